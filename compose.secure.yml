@@ -1,4 +1,4 @@
-# Adds keys to compose.yml: every request needs one. docs/security.md has the steps.
+# Adds keys to compose.yml: every request needs one. docs/operations/security.md has the steps.
 
 secrets:
   secret: { file: "${SECRETS_DIR:-./secrets}/secret" }

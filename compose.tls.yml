@@ -1,4 +1,4 @@
-# Adds TLS to compose.yml, with the certificates of `dronedispatch certs secrets/certs`. docs/security.md has the steps.
+# Adds TLS to compose.yml, with the certificates of `dronedispatch certs secrets/certs`. docs/operations/security.md has the steps.
 # Each service gets a folder and not single files, so that it sees renewed ones.
 
 x-tls: &tls

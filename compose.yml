@@ -6,7 +6,7 @@
 # Works with today's `docker compose` and with docker-compose 1.29.2.
 # Every ${NAME:-default} can be set in the environment or in a file `.env` next to this one. Program settings that are
 # listed without a value are handed on when set, else the program's own default holds (`--help` lists them).
-# Ports are published on 127.0.0.1 only; BIND_ADDR=0.0.0.0 opens them to the network. Read docs/security.md first.
+# Ports are published on 127.0.0.1 only; BIND_ADDR=0.0.0.0 opens them to the network. Read docs/operations/security.md first.
 
 # What containers may do: write to their volumes, and nothing that needs root's capabilities.
 x-hardened: &hardened
@@ -52,7 +52,7 @@ x-traces: &traces
 #     gateway: { secrets: [rabbit_pass], environment: { RABBIT_PASS: "", RABBIT_PASS_FILE: /run/secrets/rabbit_pass } }
 # and for the broker, once: docker compose exec -T rabbitmq rabbitmqctl change_password drone < rabbit_pass
 
-# Who is let in. Public names and pages of other sites: docs/operations.md. Keys: compose.secure.yml and docs/security.md.
+# Who is let in. Public names and pages of other sites: docs/operations/operations.md. Keys: compose.secure.yml and docs/operations/security.md.
 x-door: &door
   HOSTS:
   SECURE:
@@ -85,6 +85,7 @@ x-kvstore: &kvstore
     DB_FILE: /data/kv_store.db
     MAX_CACHE_ITEMS:
     MAX_CACHE_SIZE_BYTES:
+    DISK_RESERVE_BYTES:
     MAX_CLOCK_SKEW_MS:
     MAX_VALUE_BYTES:
     ADOPT_RING:
@@ -95,7 +96,7 @@ x-kvstore: &kvstore
 services:
   rabbitmq:
     <<: *hardened
-    image: ${RABBIT_IMAGE:-rabbitmq:4.2-management} # opens a volume of 3.13; for older ones see docs/operations.md
+    image: ${RABBIT_IMAGE:-rabbitmq:4.2-management} # opens a volume of 3.13; for older ones see docs/operations/upgrading.md
     hostname: rabbitmq # the broker's data belong to its host name
     # A broker that is stopped while it creates its database never starts again. So a first start that has not opened its port is
     # discarded; no client can have used it.
@@ -161,7 +162,7 @@ services:
       PUBLISHED: ${BIND_ADDR:-127.0.0.1}:${KVSTORE_C_PORT:-9003}
     volumes: ["kvstore_c_data:/data"]
     ports: ["${BIND_ADDR:-127.0.0.1}:${KVSTORE_C_PORT:-9003}:9000"]
-  # A fourth node. It holds nothing until it is added to the ring (docs/ring.md):
+  # A fourth node. It holds nothing until it is added to the ring (docs/kv/ring.md):
   #   echo COMPOSE_PROFILES=four-nodes >> .env && docker compose up -d kvstore_d
   #   docker compose exec kvfront dronedispatch ring add kvstore_d=http://kvstore_d:9000
   kvstore_d:
@@ -197,6 +198,7 @@ services:
       MAX_CLOCK_SKEW_MS:
       MAX_VALUE_BYTES:
       MAX_CONCURRENT_OPS:
+      MAX_WATCHERS:
     depends_on:
       kvstore_a: { condition: service_healthy }
       kvstore_b: { condition: service_healthy }
@@ -328,6 +330,7 @@ services:
       DRONE_UPDATES_QUEUE:
       DELIVERY_STATUS_QUEUE:
       POLICY:
+      REPOSITION:
       DRONE_TICK_SEC: ${DRONE_TICK_SEC:-0.375}
       CHARGE_PER_TICK:
       SPEED_BASE_KMH:
@@ -365,7 +368,7 @@ services:
       DRONE_TICK_SEC: ${DRONE_TICK_SEC:-0.375}
       BATTERY_PER_KM: ${BATTERY_PER_KM:-2}
       DRONE_UPDATES_QUEUE:
-      SHARD: # several processes that fly the fleet: docs/operations.md
+      SHARD: # several processes that fly the fleet: docs/operations/operations.md
       CHARGE_PER_TICK:
       CHARGER_SLOTS:
       SPEED_BASE_KMH:
@@ -462,7 +465,7 @@ services:
     depends_on:
       lb: { condition: service_healthy }
 
-  # etcd as the KV's engine, when asked for (docs/etcd.md):
+  # etcd as the KV's engine, when asked for (docs/kv/etcd.md):
   #   KV_BACKENDS=etcd://etcd_a,etcd_b,etcd_c docker compose --profile etcd up -d --build
   etcd_a: &etcd
     <<: *hardened
@@ -489,7 +492,7 @@ services:
     command: etcd --name c --advertise-client-urls http://etcd_c:2379 --initial-advertise-peer-urls http://etcd_c:2380
     volumes: ["etcd_c_data:/data"]
 
-  # A database for ended orders, when asked for: docs/history.md
+  # A database for ended orders, when asked for: docs/operations/history.md
   postgres:
     <<: *hardened
     image: ${POSTGRES_IMAGE:-postgres:17}
@@ -558,7 +561,7 @@ services:
       <<: *healthcheck
       test: ["CMD", "/usr/local/bin/lb", "--check-health"]
 
-  # Not a server: `docker compose build compiled` keeps the compiler's results for BUILD_FROM (docs/operations.md).
+  # Not a server: `docker compose build compiled` keeps the compiler's results for BUILD_FROM (docs/operations/operations.md).
   compiled:
     <<: *hardened
     image: dronedispatch:compiled

@@ -1,7 +1,8 @@
 // The gateway's alerts as lines of the banner. Many alerts of one kind share a line.
 
+import { actionWords, reasonWords } from "/dashboard/drone-trouble.js";
 import { clock, point, shortId } from "/dashboard/format.js";
-import { addWords, t } from "/dashboard/i18n.js";
+import { addWords, isWord, t } from "/dashboard/i18n.js";
 import { notice } from "/dashboard/notice.js";
 import { causeOf, request } from "/dashboard/request.js";
 
@@ -34,6 +35,11 @@ addWords({
     "{drone} è bloccato: la batteria non basta per raggiungere una ricarica.",
   ],
   "alert.drone_stranded.many": ["{count} drones are stranded: {names}", "{count} droni sono bloccati: {names}"],
+  "alert.drone_outside_area": ["{drone} is outside the area.", "{drone} è fuori dall’area."],
+  "alert.drone_outside_area.many": ["{count} drones are outside the area: {names}", "{count} droni sono fuori dall’area: {names}"],
+  "alert.mission_interrupted": ["{drone} {does}: {why}.", "{drone} {does}: {why}."],
+  "alert.cannotGoOn": ["cannot go on", "non può proseguire"],
+  "alert.mission_interrupted.many": ["{count} drones cannot go on: {names}", "{count} droni non possono proseguire: {names}"],
   "alert.fleet_stopped": ["The fleet is out of service.", "La flotta è fuori servizio."],
   "alert.stoppedFor": ["The fleet is out of service: {detail}", "La flotta è fuori servizio: {detail}"],
   "alert.city_unusable": ["Problem with the city: {detail}", "Problema con la città: {detail}"],
@@ -49,7 +55,7 @@ addWords({
 
 /**
  * @typedef {object} Line
- * @property {string} key @property {string} text @property {string} href
+ * @property {string} key @property {string} text @property {string} href @property {"critical"|"warning"} severity
  * @property {object} [parcel] the alert that its button acknowledges
  */
 
@@ -67,7 +73,10 @@ const live = (values = {}) => `#live?${new URLSearchParams(values)}`;
 /** The order of a lost parcel, as people know it. */
 export const orderName = (alert) => alert.reference ?? shortId(alert.delivery_id);
 
-function sentence(alert) {
+/** An older gateway sends no severity. */
+const severityOf = (alerts) => (alerts.every(({ severity }) => severity === "warning") ? "warning" : "critical");
+
+function sentence(alert, trouble) {
   const [field, exact] = EXACT[alert.kind] ?? [];
   const key = alert[field] ? exact : `alert.${alert.kind}`;
   const text = t(key, {
@@ -77,33 +86,45 @@ function sentence(alert) {
     position: point(alert.position),
     time: clock(alert.reported_at),
     detail: alert.detail,
+    does: actionWords(trouble?.action) || t("alert.cannotGoOn"),
+    why: reasonWords(trouble?.reason ?? alert.detail),
   });
   // A newer gateway may know more kinds than this page.
   return text === key ? alert.message : text;
 }
 
-function lineOf(alert) {
-  const text = sentence(alert);
+function lineOf(alert, drones) {
+  const text = sentence(alert, drones.get(alert.drone_id)?.trouble);
   if (alert.kind === "parcel_lost") return { key: alert.id, text, href: live({ order: alert.delivery_id }), parcel: alert };
   return { key: alert.kind, text, href: live(alert.drone_id ? { drone: alert.drone_id } : {}) };
 }
 
+function nameOf({ kind, drone_id: drone, no_fly_zone: zone, detail, message }) {
+  if (!isWord(`alert.${kind}.many`)) return message;
+  const cause = kind === "mission_interrupted" ? reasonWords(detail) : zone;
+  return cause ? `${drone} (${cause})` : drone;
+}
+
 function groupOf(kind, alerts, count) {
-  const nameOf = ({ drone_id: drone, no_fly_zone: zone }) => (zone ? `${drone} (${zone})` : drone);
   const [shown, more] = [alerts.map(nameOf).join(", "), count - alerts.length];
   const names = more ? t("alert.andMore", { names: shown, count: more }) : shown;
-  const href = live(kind === "drone_lost" ? { "fleet.status": "lost" } : { drone: alerts[0].drone_id });
-  return { key: kind, text: t(`alert.${kind}.many`, { count, names }), href };
+  const href = live(kind === "drone_lost" ? { "fleet.status": "lost" } : { drone: alerts[0].drone_id ?? "" });
+  const key = `alert.${kind}.many`;
+  return { key: kind, text: isWord(key) ? t(key, { count, names }) : names, href };
+}
+
+function linesOf(kind, alerts, count, drones) {
+  if (kind !== "parcel_lost") return [count === 1 ? lineOf(alerts[0], drones) : groupOf(kind, alerts, count)];
+  const more = count - alerts.length;
+  const rest = { key: kind, text: t("alert.moreParcels", { count: more }), href: live({ "orders.status": "failed" }) };
+  return [...alerts.map((alert) => lineOf(alert, drones)), ...(more ? [rest] : [])];
 }
 
 /** The lines for the `alerts` of the event `cluster`, in the current language. @returns {Line[]} */
-export function alertLines({ counts, items }) {
+export function alertLines({ counts, items }, drones) {
   return Object.entries(counts).flatMap(([kind, count]) => {
     const alerts = items.filter((alert) => alert.kind === kind);
-    if (kind !== "parcel_lost") return [count === 1 ? lineOf(alerts[0]) : groupOf(kind, alerts, count)];
-    const more = count - alerts.length;
-    const rest = { key: kind, text: t("alert.moreParcels", { count: more }), href: live({ "orders.status": "failed" }) };
-    return [...alerts.map(lineOf), ...(more ? [rest] : [])];
+    return linesOf(kind, alerts, count, drones).map((line) => ({ ...line, severity: severityOf(alerts) }));
   });
 }
 

@@ -4,6 +4,7 @@
 import { isShown, onAddress } from "/dashboard/address.js";
 import { currentCity, noteCityMarker } from "/dashboard/city-feed.js";
 import { byId, setAttribute, setText } from "/dashboard/dom.js";
+import { noteDroneAlerts } from "/dashboard/drone-trouble.js";
 import { Filters } from "/dashboard/filters.js";
 import { FleetSwitch } from "/dashboard/fleet-switch.js";
 import { age, count } from "/dashboard/format.js";
@@ -41,7 +42,7 @@ const map = new LiveMap(store, { pick: toggle, mark: (place) => form.takePoint(p
 const history = new History();
 store.orderListeners.push((order) => history.note(order));
 const promises = new Promises(byId("promises"), byId("plots"), history);
-const trouble = new Trouble(byId("trouble"));
+const trouble = new Trouble(byId("trouble"), store.drones);
 const light = new Light(byId("trouble"));
 const playback = new Playback(byId("playback"), byId("map-badge"), store, (scene) => map.setScene(scene));
 const selection = new Selection(byId("detail"), map, select);
@@ -77,6 +78,7 @@ const scrollToMap = () => byId("map-area").scrollIntoView({ block: "nearest" });
 function show(only = null) {
   const { scene } = map;
   map.setCity(currentCity());
+  noteDroneAlerts(scene.isLive ? trouble.alerts : null);
   selection.show();
   if (only !== "fleet") showOrders(scene);
   if (only !== "orders") showFleet(scene);

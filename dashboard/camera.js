@@ -121,10 +121,15 @@ export class Camera {
 /**
  * Lets people move the camera over `canvas`.
  * @param {HTMLCanvasElement} canvas @param {Camera} camera
- * @param {{onClick: (x: number, y: number) => void, onHand: () => void, onStep: (by: 1|-1) => void, onNext: (kind: "charge"|"nofly") => void}} hooks a click;
- *   the user moved the map; select the next or previous drone; select the next charge point or no-fly zone
+ * @param {object} hooks
+ * @param {(x: number, y: number) => void} hooks.onClick
+ * @param {(x: number, y: number) => void} hooks.onHover a pointer moves without being pressed
+ * @param {() => void} hooks.onLeave the mouse or the focus has left the map
+ * @param {() => void} hooks.onHand the user moved the map
+ * @param {(by: 1|-1) => void} hooks.onStep select the next or previous drone
+ * @param {(kind: "charge"|"nofly") => void} hooks.onNext select the next charge point or no-fly zone
  */
-export function handControl(canvas, camera, { onClick, onHand, onStep, onNext }) {
+export function handControl(canvas, camera, { onClick, onHover, onLeave, onHand, onStep, onNext }) {
   const fingers = new Map();
   let moved = 0;
   // On a large screen, one of the camera's pixels is several of the page's.
@@ -145,8 +150,11 @@ export function handControl(canvas, camera, { onClick, onHand, onStep, onNext })
   });
   canvas.addEventListener("pointermove", (event) => {
     const finger = fingers.get(event.pointerId);
-    if (!finger) return;
     const [x, y] = at(event);
+    if (!finger) {
+      onHover(x, y);
+      return;
+    }
     const to = { x, y };
     moved += Math.hypot(to.x - finger.x, to.y - finger.y);
     if (fingers.size === 2) {
@@ -167,6 +175,9 @@ export function handControl(canvas, camera, { onClick, onHand, onStep, onNext })
     if (wasOne && moved <= CLICK_MAX_PX) onClick(...at(event));
   });
   canvas.addEventListener("pointercancel", (event) => fingers.delete(event.pointerId));
+  // A finger or a pen leaves after every tap.
+  canvas.addEventListener("pointerleave", (event) => event.pointerType === "mouse" && onLeave());
+  canvas.addEventListener("blur", onLeave);
   canvas.addEventListener("dblclick", (event) => change(() => camera.zoomAt(2, ...at(event))));
   canvas.addEventListener("wheel", (event) => {
     // The whole map is visible and cannot be zoomed out further, so the wheel scrolls the page.

@@ -34,9 +34,9 @@ export class CardBody {
     return el("p", { class: "muted" }, note);
   }
 
-  link({ order, drone, text, status }) {
+  link({ order, drone, text, status, words }) {
     const item = el("li", {}, button({ class: "pick", "data-key": order ?? drone }, () => this.select({ order, drone }), text));
-    if (status) setBadge(item.appendChild(el("span", { class: "badge" })), status);
+    if (status) setBadge(item.appendChild(el("span", { class: "badge" })), status, words);
     return item;
   }
 }

@@ -3,6 +3,7 @@
 import { el, Keyed, setAttribute, setText } from "/dashboard/dom.js";
 import { isWord, t } from "/dashboard/i18n.js";
 import { EXPERIMENTS, Experiment } from "/dashboard/experiments.js";
+import { CONCEPT_EXPERIMENTS } from "/dashboard/experiments-concepts.js";
 import { RING_EXPERIMENTS } from "/dashboard/experiments-ring.js";
 import { idempotencyKey, request } from "/dashboard/request.js";
 
@@ -31,16 +32,17 @@ export function act(service, action) {
 export const services = async () => (await request("/chaos")).services;
 
 export class Chaos {
-  constructor({ panel, services: body, experiments, ringExperiments, faults, runAll, follow, watchRing }) {
+  constructor({ panel, services: body, experiments, conceptExperiments, ringExperiments, faults, runAll, follow, watchRing }) {
     Object.assign(this, { panel, faultsRow: faults.parentElement, services: [] });
     const show = (row, service) => this.showRow(row, service);
     this.rows = new Keyed(body, (service) => this.makeRow(service), show);
     this.faults = new Keyed(faults, (service) => this.makeFaults(service), show);
     const make = (script) => new Experiment(script, { act, services, follow, refresh: () => this.update(true) });
-    const [failures, growth] = [EXPERIMENTS.map(make), RING_EXPERIMENTS.map(make)];
+    const [failures, concepts, growth] = [EXPERIMENTS.map(make), CONCEPT_EXPERIMENTS.map(make), RING_EXPERIMENTS.map(make)];
     experiments.replaceChildren(...failures.map((experiment) => experiment.root));
+    conceptExperiments.replaceChildren(...concepts.map((experiment) => experiment.root));
     ringExperiments.replaceChildren(...growth.map((experiment) => experiment.root));
-    this.experiments = [...failures, ...growth];
+    this.experiments = [...failures, ...concepts, ...growth];
     this.busy = false;
     this.runAllButton = runAll;
     runAll.addEventListener("click", () => this.run(failures));

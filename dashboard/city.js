@@ -12,7 +12,7 @@ const TRIP_DIRECTIONS = 12;
 const TRIP_CHARGERS_MAX = 16;
 
 /** @typedef {{lat: number, lon: number}} Place
- *  @typedef {{id: string, pos: Place, slots?: number, name?: string, zone?: string}} Charger `zone` is the cell of a default charger
+ *  @typedef {{id: string, pos: Place, slots?: number, name?: string, zone?: string, isClosed: boolean, closedBy?: NoFlyZone}} Charger `zone` is the cell of a default charger
  *  @typedef {{id: string, name?: string, valid: object[], shape: Shape, state: "active"|"soon"|"off"}} NoFlyZone */
 
 const middleOf = (bounds) => ({ lat: (bounds.lat_min + bounds.lat_max) / 2, lon: (bounds.lon_min + bounds.lon_max) / 2 });
@@ -32,8 +32,8 @@ function withIds(items) {
 
 export class City {
   /** @param {any} zones the response of GET /zones */
-  constructor({ name, bounds, zones, area = [], chargers = [], no_fly: noFly = [] }) {
-    Object.assign(this, { ownName: name, bounds, cells: zones, middle: middleOf(bounds) });
+  constructor({ name, bounds, zones, area = [], chargers = [], no_fly: noFly = [], stay_in_area: staysInArea = false }) {
+    Object.assign(this, { ownName: name, bounds, staysInArea, cells: zones, middle: middleOf(bounds) });
     this.isRome = isWithin(this.middle, ROME);
     this.area = area.map((outline) => new Shape(outline, this.middle.lon));
     /** @type {Charger[]} */
@@ -41,6 +41,15 @@ export class City {
     this.chargerRows = Map.groupBy(this.chargers, ({ pos }) => rowOf(pos.lat));
     /** @type {NoFlyZone[]} */
     this.noFly = withIds(noFly.map((zone) => ({ name: zone.name, valid: zone.valid ?? [], shape: new Shape(zone, this.middle.lon), state: "active" })));
+    this.closeChargers();
+  }
+
+  /** A charger is closed while drones avoid a zone that covers it, and outside an area that they must stay in. */
+  closeChargers() {
+    for (const charger of this.chargers) {
+      charger.closedBy = this.noFlyAt(charger.pos).find(({ state }) => state !== "off");
+      charger.isClosed = Boolean(charger.closedBy) || (this.staysInArea && !this.serves(charger.pos));
+    }
   }
 
   /** Empty if it has none. */
@@ -63,6 +72,7 @@ export class City {
       hasChanged ||= state !== zone.state;
       zone.state = state;
     }
+    if (hasChanged) this.closeChargers();
     return hasChanged;
   }
 
@@ -75,8 +85,9 @@ export class City {
     return this.noFly.filter(({ shape }) => shape.covers(place)).sort((a, b) => a.shape.size - b.shape.size);
   }
 
-  /** Whether the straight line between two places enters no zone that drones avoid. */
+  /** Whether the straight line between two places enters no zone that drones avoid, and leaves no area that they must stay in. */
   isClear(from, to) {
+    if (this.staysInArea && this.area.some((shape) => shape.isCrossed(from, to))) return false;
     return !this.noFly.some(({ state, shape }) => state !== "off" && shape.isCrossed(from, to));
   }
 

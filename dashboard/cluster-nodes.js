@@ -1,4 +1,4 @@
-// One card per node: its state as shape, word and colour, whether it joins or leaves, its waiting hints, and its clock.
+// One card per node: its state as shape, word and colour, whether it joins or leaves, its waiting hints, its disk, and its clock.
 
 import { el, Keyed, setAttribute, setText, svg } from "/dashboard/dom.js";
 import { amount, count } from "/dashboard/format.js";
@@ -34,6 +34,14 @@ function roleText({ role, replaces } = {}) {
   return role === "leaving" ? t("node.leaving") : "";
 }
 
+/// `diskLow` or `diskFull`, for a node that has no other trouble.
+const diskTrouble = (node) => (node.shown === "up" ? { low: "diskLow", full: "diskFull" }[node.disk?.state] : undefined);
+
+function freeSpace({ disk }) {
+  if (!disk) return "–";
+  return disk.free_bytes < 10 * 2 ** 30 ? `${count(disk.free_bytes / 2 ** 20)} MiB` : `${count(disk.free_bytes / 2 ** 30)} GiB`;
+}
+
 /// The facts on a card, by engine.
 const FACTS = {
   kvstore: {
@@ -44,6 +52,7 @@ const FACTS = {
     share,
     records: (node) => count(node.inRing?.records),
     generation: (node) => count(node.generation),
+    free: freeSpace,
   },
   etcd: {
     role: (node) => (node.up ? t(node.leader ? "node.leader" : "node.follower") : "–"),
@@ -86,12 +95,14 @@ export class NodeCards {
     if (colour) setAttribute(colour, "data-colour", this.colourOf(node.name));
     setAttribute(root, "data-role", node.inRing?.role ?? "member");
     setText(role, roleText(node.inRing));
+    const state = diskTrouble(node) ?? node.shown;
     setAttribute(root, "data-state", node.shown);
+    setAttribute(root, "data-disk", node.disk?.state ?? "unknown");
     setAttribute(root, "data-standing", node.standing ?? "unknown");
     setAttribute(root, "data-generation", node.generation ?? 0);
     setAttribute(root, "data-hints", node.hints_waiting ?? 0);
-    setAttribute(path, "d", SHAPES[node.shown] ?? SHAPES.suspected);
-    setText(word, stateName(node.shown));
+    setAttribute(path, "d", SHAPES[state] ?? SHAPES.suspected);
+    setText(word, stateName(state));
     for (const [id, text] of Object.entries(FACTS[this.cluster.engine])) setText(facts[id], text(node, this.cluster));
     setText(error, node.shown === "up" ? "" : node.error ?? "");
   }

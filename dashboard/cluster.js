@@ -63,6 +63,7 @@ const chaos = new Chaos({
   panel: byId("chaos"),
   services: byId("chaos-services"),
   experiments: byId("chaos-experiments"),
+  conceptExperiments: byId("learn-experiments"),
   ringExperiments: byId("grow-experiments"),
   faults: byId("change-faults"),
   runAll: byId("chaos-run-all"),
@@ -138,6 +139,7 @@ function showRabbit({ says, error }) {
 function showChange({ kv, chaos: isAllowed }) {
   change.update(kv.says ? kv.says.change : change.change, chaos.services);
   chaos.showFaults(change.change);
+  byId("learn").hidden = !change.change || !isAllowed;
   byId("grow").hidden = !change.change;
   byId("grow-experiments").hidden = !isAllowed;
   byId("grow-commands").hidden = isAllowed;

@@ -38,9 +38,9 @@ export function setAttribute(node, name, value) {
   if (node.getAttribute(name) !== String(value)) node.setAttribute(name, String(value));
 }
 
-/// Shows a status by its name and in its colour.
-export function setBadge(node, status) {
-  setText(node, statusName(status));
+/// Shows a status in its colour, and by its name unless other words are given.
+export function setBadge(node, status, words = statusName(status)) {
+  setText(node, words);
   setAttribute(node, "data-tone", status);
 }
 

@@ -2,6 +2,7 @@
 
 import { choiceField, confirmAction, reasonField, reasonOf, setWords, showResult } from "/dashboard/control-dialog.js";
 import { button, el } from "/dashboard/dom.js";
+import { orderOf } from "/dashboard/drone-trouble.js";
 import { zone } from "/dashboard/format.js";
 import { addWords, t } from "/dashboard/i18n.js";
 import { request } from "/dashboard/request.js";
@@ -43,7 +44,7 @@ addWords({
 const pathOf = (id, action) => `/drones/${encodeURIComponent(id)}/${action}`;
 
 function chargerField(chargers) {
-  const options = chargers.map(({ id, name }, index) => el("option", { value: index }, name ?? zone(id)));
+  const options = chargers.map(({ id, name, isClosed }, index) => el("option", { value: index, disabled: isClosed }, name ?? zone(id)));
   const select = el("select", { name: "charger" }, el("option", { value: "" }, t("recall.nearest")), ...options);
   return el("label", {}, el("span", {}, t("recall.charger")), select);
 }
@@ -80,10 +81,10 @@ export class DroneActions {
   }
 
   callBack() {
-    const { id, current_delivery: order } = this.drone;
+    const { id } = this.drone;
     const chargers = this.map.city?.chargers ?? [];
     // A drone on its way to the pick-up may have the parcel by the time the operator confirms.
-    const parcel = order ? [choiceField("parcel", "recall.parcel", ["deliver", "return"])] : [];
+    const parcel = orderOf(this.drone) ? [choiceField("parcel", "recall.parcel", ["deliver", "return"])] : [];
     const send = (form) => {
       const body = { charger: chargers[form.get("charger")]?.pos, parcel: form.get("parcel") ?? undefined };
       return request(pathOf(id, "recall"), { body });

@@ -5,7 +5,7 @@ import { journeyOf } from "/dashboard/cluster-journey.js";
 import { copyOf, Failed, insist, unharmed } from "/dashboard/experiments.js";
 import { request } from "/dashboard/request.js";
 
-const NODE = "kvstore_d";
+export const NODE = "kvstore_d";
 const CHANGE_WITHIN_MS = 600_000;
 const PRACTICE_PREFIX = "chaos:practice:";
 const KEYS_TRIED = 64; // until one lives on the new node, which is a home of about half of them
@@ -65,7 +65,7 @@ async function orderWhileCopying(run) {
   await run.order();
 }
 
-async function withoutNode(run) {
+export async function withoutNode(run) {
   await ringBecomes(run, () => true);
   const wasThere = await rowOf(run);
   if (wasThere) {
@@ -75,7 +75,7 @@ async function withoutNode(run) {
   await ringBecomes(run, (ring) => ring.phase === "settled" && !(wasThere && roleIn(ring)));
 }
 
-async function withNode(run) {
+export async function withNode(run) {
   await settled(run);
   if (roleIn(run.ring)) return;
   await startNode(run);

@@ -15,7 +15,7 @@ const ORDERS_MAX = 24; // orders tried until one is stored on the wanted node; e
 const READS = 20;
 const UNDER_WAY = ["assigned", "in_flight", "delivered"];
 
-const pause = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
+export const pause = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
 
 /// The state of a node as the page shows it, read from its card.
 const card = (node) => document.querySelector(`[data-testid=node-card][data-node="${CSS.escape(node)}"]`)?.dataset ?? {};
@@ -50,7 +50,8 @@ class Run {
     let trouble = "";
     while (performance.now() < end) {
       try {
-        if (await holds()) return;
+        const result = await holds();
+        if (result) return result;
       } catch (error) {
         trouble = error.message;
       }
@@ -120,8 +121,8 @@ class Run {
   }
 }
 
-const wholeAgain = (run, node) => run.until(() => isWhole(node));
-const shownAway = (run, node) => run.until(() => ["suspected", "down"].includes(card(node).state));
+export const wholeAgain = (run, node) => run.until(() => isWhole(node));
+export const shownAway = (run, node) => run.until(() => ["suspected", "down"].includes(card(node).state));
 
 /// The last step of each experiment, with the same text everywhere.
 export const unharmed = (run) => run.unharmed();
@@ -239,18 +240,19 @@ export class Experiment {
     this.button = el("button", { type: "button", "data-i18n": "exp.run" }, t("exp.run"));
     this.steps = script.steps.map((step, number) => {
       const mark = el("span", { class: "step-mark", "aria-hidden": "true" }, MARKS.waiting);
-      const note = el("span", { class: "step-note" });
+      const note = el("div", { class: "step-note" });
       const words = step === unharmed ? "exp.unharmed" : `${key}.${number + 1}`;
       return { mark, note, root: el("li", { "data-step": "waiting" }, mark, el("span", { "data-i18n": words }, t(words)), note) };
     });
     this.root = el("article", { class: "experiment", "data-testid": "experiment", "data-experiment": script.id, "data-result": "waiting" },
       el("header", {}, el("h3", { "data-i18n": key }, t(key)), this.verdict, this.button),
       el("p", { class: "muted", "data-i18n": `${key}.about` }, t(`${key}.about`)),
-      el("ol", {}, ...this.steps.map((step) => step.root)));
+      el("ol", {}, ...this.steps.map((step) => step.root)),
+      script.source && el("p", { class: "source" }, el("span", { "data-i18n": "exp.source" }, t("exp.source")), " ", el("code", { class: "code", lang: "zxx" }, script.source)));
     this.words();
   }
 
-  /// `note`: the key of a text and its values, or a text from the server.
+  /// `note`: the key of a text and its values, a table, or a text from the server.
   set(step, state, note = null) {
     setAttribute(step.root, "data-step", state);
     setText(step.mark, MARKS[state]);
@@ -259,7 +261,8 @@ export class Experiment {
   }
 
   say({ note, said }) {
-    setText(note, Array.isArray(said) ? t(...said) : (said ?? ""));
+    if (said instanceof Element) note.replaceChildren(said);
+    else setText(note, Array.isArray(said) ? t(...said) : (said ?? ""));
   }
 
   setResult(result) {
@@ -284,7 +287,7 @@ export class Experiment {
   async run() {
     this.wait();
     this.setResult("running");
-    const run = new Run(this.tools);
+    const run = new Run({ ...this.tools, mend: [...(this.script.mend ?? [])] });
     let good = true;
     for (const [number, make] of this.script.steps.entries()) {
       const step = this.steps[number];
@@ -293,14 +296,14 @@ export class Experiment {
         const { node } = this.script;
         if (node && number === 0) insist(members().includes(node), "exp.absent", { node });
         const note = await make(run);
-        this.set(step, "ok", Array.isArray(note) ? note : null);
+        this.set(step, "ok", Array.isArray(note) || note instanceof Element ? note : null);
       } catch (error) {
         this.set(step, "failed", error instanceof Failed ? [error.key, error.values] : error.message);
         good = false;
         break;
       }
     }
-    for (const [service, action] of this.script.mend) await run.do(service, action).catch(() => {});
+    for (const [service, action] of run.mend) await run.do(service, action).catch(() => {});
     this.setResult(good ? "ok" : "failed");
   }
 }

@@ -18,7 +18,7 @@ addWords({
   "fleet.in.button": ["Put fleet back in service", "Rimetti la flotta in servizio"],
   "fleet.in": ["Put the fleet back in service?", "Rimettere la flotta in servizio?"],
   "fleet.in.text": [
-    "Drones take off for the waiting orders at once. Those that were taken out by themselves stay out of service.",
+    "Drones take off for the waiting orders at once. Those that were taken out individually stay out of service.",
     "I droni decollano subito per gli ordini in attesa. Quelli messi fuori servizio singolarmente lo restano.",
   ],
   "fleet.in.yes": ["Yes, let it fly", "Sì, falla volare"],

@@ -18,11 +18,14 @@ addWords({
   "waits.near": ["no {type} drone near; one that is {km} km away may come {sec} s after the order", "nessun drone {type} vicino; uno a {km} km può partire {sec} s dopo l’ordine"],
   "waits.battery": ["no {type} drone with enough battery; one has to charge first", "nessun drone {type} con batteria sufficiente; uno deve prima ricaricarsi"],
   "waits.way": ["no way around the no-fly zones", "nessun percorso attorno alle zone con divieto di volo"],
+  "waits.charge": ["its drone has to charge first", "il suo drone deve prima ricaricarsi"],
+  "waits.stranded": ["its drone cannot reach a charger", "il suo drone non può raggiungere una ricarica"],
+  "waits.returns": ["out of range; its drone returns the parcel", "fuori portata; il suo drone riporta il pacco"],
   "waits.time": ["its scheduled time", "l’orario programmato"],
   "waits.turn": ["its turn has come", "è il suo turno"],
 });
 
-/** The sentences of `waits_for`, as dispatcher/src/outlook.rs writes them. */
+/** The sentences of `waits_for`, as the dispatcher writes them. */
 const WAITS = {
   "waits.stopped": /^the fleet is out of service$/,
   "waits.free": /^no (?<type>\w+) drone free; next in (?<sec>\d+) s$/,
@@ -30,6 +33,9 @@ const WAITS = {
   "waits.near": /^no (?<type>\w+) drone near; one that is (?<km>\d+) km away may come (?<sec>[\d.]+) s/,
   "waits.battery": /^no (?<type>\w+) drone with enough battery/,
   "waits.way": /^no way around the no-fly zones$/,
+  "waits.charge": /^its drone has to charge first$/,
+  "waits.stranded": /^its drone cannot reach a charger$/,
+  "waits.returns": /^out of range; its drone returns the parcel$/,
   "waits.time": /^scheduled for later/,
   "waits.turn": /^its turn has come$/,
 };

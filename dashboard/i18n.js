@@ -29,7 +29,7 @@ const WORDS = {
   "link.offline": ["no answer, retrying", "nessuna risposta, riprovo"],
   "link.old": ["data {age} old", "dati di {age} fa"],
   "back.whole": ["Connected again after {age}; nothing was missed.", "Di nuovo connessi dopo {age}; non manca nulla."],
-  "back.anew": ["Connected again after {age}; everything read anew.", "Di nuovo connessi dopo {age}; tutto riletto."],
+  "back.anew": ["Connected again after {age}; all data was reloaded.", "Di nuovo connessi dopo {age}; tutto riletto."],
   "map.title": ["Live map", "Mappa dal vivo"],
   "map.label": ["Map: {drones} drones, {flying} of them flying, {orders} open orders. Arrows move it, plus and minus zoom, N and P go through the drones, C through the charge points, Z through the no-fly zones.",
     "Mappa: {drones} droni, {flying} in volo, {orders} ordini aperti. Le frecce la spostano, più e meno ingrandiscono, N e P scorrono i droni, C i punti di ricarica, Z i divieti di volo."],

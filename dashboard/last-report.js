@@ -10,8 +10,6 @@ addWords({
   "reported.ago": ["{age} ago", "{age} fa"],
   "reported.unknown": ["not known", "non noto"],
   "reported.invalid": ["Invalid telemetry", "Telemetria non valida"],
-  "reported.stranded": ["Stranded", "Bloccato"],
-  "reported.noCharger": ["its battery reaches no charger", "la batteria non basta per raggiungere una ricarica"],
 });
 
 const ago = (at, now) => t("reported.ago", { age: age(now - at) });
@@ -25,10 +23,9 @@ export const REPORTED_COLUMN = {
 };
 
 /** Facts for a drone's card. Frames of the past have no times of reports. */
-export function reportFacts({ reported_at: at, telemetry_error: error, stranded }, scene) {
+export function reportFacts({ reported_at: at, telemetry_error: error }, scene) {
   return [
     scene.isLive && [t("reported.last"), at ? `${ago(at, scene.now())} · ${clock(at)}` : t("reported.unknown")],
     error && [t("reported.invalid"), String(error)],
-    stranded && [t("reported.stranded"), t("reported.noCharger")],
   ].filter(Boolean);
 }

@@ -13,12 +13,16 @@ addWords({
   "legend.heading": ["trail and heading", "scia e direzione"],
   "legend.number": ["number of a busy drone", "numero di un drone occupato"],
   "legend.chosen": ["selected", "selezionato"],
-  "legend.parked": ["so many stand here", "tanti sono fermi qui"],
+  "legend.parked": ["number of drones here", "tanti sono fermi qui"],
+  "legend.trouble": ["in trouble", "in difficoltà"],
+  "legend.ofThem": ["of them in trouble, out of service", "di cui in difficoltà, fuori servizio"],
+  "legend.closed": ["closed charge point", "punto di ricarica chiuso"],
+  "legend.soon": ["in force soon", "presto in vigore"],
   "legend.waiting": ["waits for a drone", "attende un drone"],
   "legend.pickup": ["pick-up; a drone is coming", "ritiro; un drone sta arrivando"],
   "legend.destination": ["destination", "destinazione"],
   "legend.eta": ["time until it arrives", "tempo all’arrivo"],
-  "legend.later": ["way after the pick-up", "tratta dopo il ritiro"],
+  "legend.later": ["route after the pick-up", "tratta dopo il ritiro"],
   "legend.route": ["selected order, from A to B", "ordine selezionato, da A a B"],
   "legend.charge": ["charge point", "punto di ricarica"],
   "legend.here": ["drones that charge there / slots", "droni lì in carica / posti"],
@@ -38,6 +42,8 @@ export const TYPE_SHAPES = { light: "M8 2 14.5 13.5h-13Z", medium: "M8 1 15 8 8 
 const circle = (radius) => `M${8 - radius} 8a${radius} ${radius} 0 1 0 ${2 * radius} 0a${radius} ${radius} 0 1 0 ${-2 * radius} 0`;
 const LINE = "M-6 8h28";
 const BOX = "M-4 2h24v12h-24Z";
+const BOLT = "M9 3 5 9h3l-1 4 4-6H8Z";
+const tinted = (d) => svg("path", { d, fill: "currentColor", opacity: 0.2 });
 const solid = (d) => svg("path", { d, fill: "currentColor" });
 const drawn = (d, width = 2, dashes = null) => svg("path", { d, fill: "none", stroke: "currentColor", "stroke-width": width, "stroke-dasharray": dashes });
 const written = (text) => svg("text", { x: 8, y: 12, fill: "currentColor", "text-anchor": "middle", "font-size": 11, "font-weight": 600 }, text);
@@ -53,7 +59,9 @@ const SIGNS = {
     ["legend.heading", "busy", drawn("M-6 8h16", 1), solid("M14 3l7 5-7 5Z")],
     ["legend.number", "text", written("14")],
     ["legend.chosen", "accent", drawn(circle(7), 2.5)],
-    ["legend.parked", "map-label", written("P 40")],
+    ["legend.trouble", "critical", drawn(circle(7)), written("!")],
+    ["legend.parked", "text", written("P 40")],
+    ["legend.ofThem", "critical", written("!1 Ø2")],
   ],
   "orders": [
     ["legend.waiting", "pending", drawn(circle(4)), drawn("M12 8h10", 0.5)],
@@ -66,11 +74,13 @@ const SIGNS = {
     ["legend.route", "accent", written("A—B")],
   ],
   "legend.places": [
-    ["legend.charge", "charging", drawn(circle(7.5), 1), solid("M9 3 5 9h3l-1 4 4-6H8Z")],
+    ["legend.charge", "charging", drawn(circle(7.5), 1), solid(BOLT)],
+    ["legend.closed", "map-label", drawn(circle(7.5), 1), solid(BOLT), drawn("M1 1l14 14")],
     ["legend.here", "charging", written("2/4")],
     ["legend.queue", "failed", written("‖3")],
     ["legend.coming", "map-label", written("+1")],
-    ["no.fly", "failed", drawn(`${BOX}m0 12 12-12m-6 12 12-12m-6 12 12-12`, 1)],
+    ["no.fly", "map-zone-edge", tinted(BOX), drawn(BOX, 0.5)],
+    ["legend.soon", "map-zone-edge", tinted(BOX), drawn(BOX, 1, "3 2")],
     ["no.fly.off", "map-label", drawn(BOX, 1, "3 2")],
     ["legend.zone", "map-line", drawn(BOX, 1)],
     ["legend.outside", "map-out", solid(BOX)],

@@ -21,6 +21,7 @@ export class Light {
     const word = byId("link-state");
     setAttribute(word.parentElement, "data-state", link);
     setAttribute(word.parentElement, "data-trouble", hasTrouble);
+    setAttribute(word.parentElement, "data-severity", this.banner.dataset.severity ?? "");
     setText(word, t(link === "live" && hasTrouble ? "link.trouble" : `link.${link}`));
   }
 }

@@ -1,5 +1,6 @@
 // Drones in full detail, for a few in view: battery, heading, a fading trail, the remaining way, the ETA and the name.
 
+import { troubleOf } from "/dashboard/drone-trouble.js";
 import { minutes } from "/dashboard/format.js";
 import { SPRITE_PX } from "/dashboard/sprites.js";
 import { TRAIL } from "/dashboard/tracks.js";
@@ -20,6 +21,7 @@ export function drawFew(context, map, visible) {
   drawHeadings(context, map, visible);
   const half = SPRITE_PX / 2;
   for (const { drone, x, y } of visible) context.drawImage(map.sprites.of(drone.type, drone.status, drone.battery), x - half, y - half, SPRITE_PX, SPRITE_PX);
+  if (map.showsFleet) drawTroubled(context, map, visible);
   const chosen = visible.find(({ drone }) => drone.id === map.selected.drone);
   if (chosen) drawSelected(context, map, chosen);
   drawOutOfService(context, map, visible, half - 3);
@@ -63,7 +65,8 @@ function drawRemaining(context, map, visible) {
   const { camera, scene, colour } = map;
   const flying = visible.flatMap((entry) => {
     const order = scene.open.get(entry.drone.current_delivery);
-    return order && order.leg ? [{ ...entry, order }] : [];
+    // An interrupted mission does not follow that way.
+    return order?.leg && !entry.drone.trouble ? [{ ...entry, order }] : [];
   });
   for (const leg of ["to_origin", "to_destination"]) {
     context.strokeStyle = colour.in_flight;
@@ -97,7 +100,7 @@ function drawHeadings(context, { colour, scene: { tracks } }, visible) {
   context.beginPath();
   for (const { drone, slot, x, y } of visible) {
     const heading = tracks.heading(slot);
-    if (drone.status !== "busy" || Number.isNaN(heading)) continue;
+    if (drone.status !== "busy" || drone.trouble?.action === "hold" || Number.isNaN(heading)) continue;
     const [sin, cos] = [Math.sin(heading), -Math.cos(heading)];
     context.moveTo(x + 20 * sin, y + 20 * cos);
     context.lineTo(x + 13 * sin - 5 * cos, y + 13 * cos + 5 * sin);
@@ -105,6 +108,24 @@ function drawHeadings(context, { colour, scene: { tracks } }, visible) {
     context.closePath();
   }
   context.fill();
+}
+
+/** Draws those of these drones that are in trouble on top, each with an exclamation mark. @param {Entry[]} entries */
+export function drawTroubled(context, { sprites, colour, font }, entries) {
+  const half = SPRITE_PX / 2;
+  context.font = `800 12px ${font}`;
+  for (const { drone, x, y } of entries) {
+    const trouble = drone && troubleOf(drone);
+    if (!trouble) continue;
+    context.fillStyle = colour[trouble.severity];
+    context.beginPath();
+    context.arc(x, y, half - 1, 0, 2 * Math.PI);
+    context.roundRect(x - half - 5, y - half - 5, 16, 16, 8);
+    context.fill();
+    context.drawImage(sprites.of(drone.type, drone.status, drone.battery), x - half, y - half, SPRITE_PX, SPRITE_PX);
+    context.fillStyle = colour["map-halo"];
+    context.fillText("!", x - half + 3 - context.measureText("!").width / 2, y - half + 7);
+  }
 }
 
 /** The selected drone, in full detail and with a ring. @param {CanvasRenderingContext2D} context @param {LiveMap} map @param {Entry} entry */
@@ -120,7 +141,7 @@ export function drawSelected(context, map, { drone, x, y }) {
 }
 
 function drawLabels(context, map, visible) {
-  const named = visible.filter(({ drone }) => drone.status === "busy" && drone.id !== map.selected.drone);
+  const named = visible.filter(({ drone }) => (drone.status === "busy" || troubleOf(drone)) && drone.id !== map.selected.drone);
   if (named.length > LABELS_MAX && map.camera.zoom < 3) return;
   for (const { drone, x, y } of named) text(context, map, drone.id.replace("drone-", ""), x + 15, y - 8, map.colour.text, 600);
 }

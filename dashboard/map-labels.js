@@ -1,6 +1,5 @@
 // Names on the map. A name that would cover an earlier one is left out.
 
-const LABELS_MAX = 60;
 const CHARS_MAX = 28;
 const HEIGHT_PX = 15;
 
@@ -10,10 +9,14 @@ export class Labels {
     Object.assign(this, { context, camera, colour, font, placed: [] });
   }
 
+  /** Keeps names away from a sign with its middle at (x, y). */
+  avoid(x, y, half) {
+    this.placed.push({ x, y, half });
+  }
+
   /** Writes a name with its middle at (middle, y), or as near as fits into the view. */
   add(name, middle, y, tone) {
     const { context, placed } = this;
-    if (placed.length >= LABELS_MAX) return;
     const letters = [...name];
     const text = letters.length > CHARS_MAX ? `${letters.slice(0, CHARS_MAX - 1).join("")}…` : name;
     context.font = `600 11px ${this.font}`;

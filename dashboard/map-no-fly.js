@@ -1,12 +1,9 @@
-// The no-fly zones on the map: hatched while drones avoid them, and only outlined otherwise.
+// The no-fly zones on the map: tinted while drones avoid them, and only outlined otherwise. Names are in map-zone-tip.js.
 //
 // Thousands of corners take longer than a frame. So while the view moves, the last picture of them moves with it.
 
-import { Labels } from "/dashboard/map-labels.js";
-
-const HATCH_PX = 8; // distance of the lines
+const OPACITY = 0.4; // of the whole picture, so that overlapping zones are no darker than one
 const DOT_PX = 3; // smaller zones are drawn as a dot of this size
-const NAMED_FROM_PX = 48; // width of a zone
 const QUICK_CORNERS = 2000; // so many are drawn anew in every frame
 const REST_MS = 150; // the view is at rest after this time
 const PICTURE_MAX_MS = 1000; // a view that never rests, as when it follows a drone, still gets new pictures
@@ -36,7 +33,9 @@ export class NoFlyLayer {
     const { picture } = this;
     this.movedMs = picture.version === version ? Infinity : performance.now();
     const zoom = kx / picture.kx;
+    context.globalAlpha = OPACITY;
     context.drawImage(this.context.canvas, x0 - picture.x0 * zoom, y0 - picture.y0 * zoom, picture.width * zoom, picture.height * zoom);
+    context.globalAlpha = 1;
   }
 
   /** Returns the number of corners drawn. */
@@ -45,59 +44,32 @@ export class NoFlyLayer {
     const { context } = this;
     Object.assign(context.canvas, { width: Math.max(1, Math.round(camera.width * scale)), height: Math.max(1, Math.round(camera.height * scale)) });
     context.scale(scale, scale);
-    context.lineWidth = 1;
-    const visible = city.noFly.filter(({ shape }) => shape.isInView(camera));
-    const hatch = hatchOf(context, colour.failed, scale);
+    context.lineJoin = "bevel";
+    const visible = Map.groupBy(city.noFly.filter(({ shape }) => shape.isInView(camera)), ({ state }) => state);
     let corners = 0;
-    // One path for each zone, because in a common one overlaps would cancel out.
-    for (const { shape, state } of visible.toSorted((a, b) => (a.state !== "off") - (b.state !== "off"))) {
-      const { left, right, top, bottom } = shape.box(camera);
-      const tone = state === "off" ? colour["map-label"] : colour.failed;
-      if (Math.max(right - left, bottom - top) < DOT_PX) {
-        context.fillStyle = tone;
-        context.fillRect((left + right - DOT_PX) / 2, (top + bottom - DOT_PX) / 2, DOT_PX, DOT_PX);
-        corners += 1;
-        continue;
-      }
-      context.beginPath();
-      corners += shape.trace(context, camera);
-      context.fillStyle = hatch;
-      if (state !== "off") context.fill("evenodd");
-      context.strokeStyle = tone;
-      context.lineWidth = visible.length > 100 ? 1 : 1.5;
+    for (const state of ["off", "soon", "active"]) {
+      const isAvoided = state !== "off";
+      context.strokeStyle = context.fillStyle = colour[isAvoided ? "map-zone-edge" : "map-label"];
+      context.lineWidth = isAvoided ? 2 : 1;
       context.setLineDash(state === "active" ? [] : [5, 4]);
-      context.stroke();
+      // One path for each zone, because in a common one overlaps would cancel out.
+      const paths = [];
+      for (const { shape } of visible.get(state) ?? []) {
+        const { left, right, top, bottom } = shape.box(camera);
+        if (Math.max(right - left, bottom - top) < DOT_PX) {
+          context.fillRect((left + right - DOT_PX) / 2, (top + bottom - DOT_PX) / 2, DOT_PX, DOT_PX);
+          corners += 1;
+          continue;
+        }
+        const path = new Path2D();
+        corners += shape.trace(path, camera);
+        context.stroke(path);
+        paths.push(path);
+      }
+      // Filling last covers the edges within other zones, and leaves the outline of the closed airspace.
+      context.fillStyle = colour["map-zone"];
+      if (isAvoided) for (const path of paths) context.fill(path, "evenodd");
     }
-    context.setLineDash([]);
-    drawNames(context, map, visible);
     return corners;
-  }
-}
-
-function hatchOf(context, tone, scale) {
-  const side = Math.round(HATCH_PX * scale);
-  const tile = Object.assign(document.createElement("canvas"), { width: side, height: side }).getContext("2d");
-  Object.assign(tile, { strokeStyle: tone, lineWidth: scale, globalAlpha: 0.7 });
-  for (const shift of [-side, 0, side]) {
-    tile.moveTo(shift - 1, side + 1);
-    tile.lineTo(shift + side + 1, -1);
-  }
-  tile.stroke();
-  const pattern = context.createPattern(tile.canvas, "repeat");
-  pattern.setTransform(new DOMMatrix().scale(1 / scale));
-  return pattern;
-}
-
-function drawNames(context, map, visible) {
-  const { camera, colour } = map;
-  const labels = new Labels(context, map);
-  for (const { name, shape, state } of visible.toSorted((a, b) => b.shape.size - a.shape.size)) {
-    const { left, right, top, bottom } = shape.box(camera);
-    if (!name || right - left < NAMED_FROM_PX) continue;
-    const x = (Math.max(0, left) + Math.min(camera.width, right)) / 2;
-    // The middle may lie in a hole or a bay.
-    const heights = [0.5, 0.3, 0.7, 0.1, 0.9].map((part) => Math.max(0, top) * (1 - part) + Math.min(camera.height, bottom) * part);
-    const y = heights.find((height) => shape.covers(camera.placeAt(x, height)));
-    if (y !== undefined) labels.add(name, x, y, state === "off" ? colour["map-label"] : colour.failed);
   }
 }

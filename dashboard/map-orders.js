@@ -2,11 +2,14 @@
 
 import { count } from "/dashboard/format.js";
 import { Labels } from "/dashboard/map-labels.js";
+import { isStanding } from "/dashboard/map-parking.js";
 
 export const CHARGE_PX = 10; // radius of a charge point's symbol
 const CHARGERS_MAX = 60; // with more in view, those without drones are dots
 const DOT_PX = 5;
-const NAME_ABOVE_PX = 18; // inside the ring of parked drones
+const ABOVE_PX = 19; // from a symbol to the middle of the plate over it
+const PLATE_PX = { wide: 32, high: 16 }; // the room of a short count
+const NAMES_FROM_PX = 420; // a narrower map names chargers only when zoomed in
 const PIN_PX = 9;
 const LINES_MAX = 150; // more lines than this hide the city
 
@@ -14,18 +17,17 @@ const LINES_MAX = 150; // more lines than this hide the city
 
 /** @param {CanvasRenderingContext2D} context @param {LiveMap} map */
 export function drawOrders(context, map) {
-  drawSelectedZone(context, map);
-  drawChargers(context, map);
-  for (const crowd of map.crowds) drawLabel(context, map, map.camera.x(crowd.lon), map.camera.y(crowd.lat) - 27, [[`P ${count(crowd.count)}`, map.colour["map-label"]]]);
+  outlineZone(context, map, map.tip.zones[0], "map-zone-edge", 2);
+  outlineZone(context, map, map.noFlyZone(map.selected.nofly), "accent", 3);
   if (map.showsOrders) drawOpen(context, map);
+  drawChargers(context, map);
   drawRoute(context, map, map.draft ? [map.draft.origin, map.draft.destination] : map.selected.route);
 }
 
-function drawSelectedZone(context, map) {
-  const zone = map.noFlyZone(map.selected.nofly);
+function outlineZone(context, map, zone, tone, width) {
   if (!zone) return;
-  context.strokeStyle = map.colour.accent;
-  context.lineWidth = 3;
+  context.strokeStyle = map.colour[tone];
+  context.lineWidth = width;
   context.lineJoin = "round";
   context.beginPath();
   zone.shape.trace(context, map.camera);
@@ -35,17 +37,47 @@ function drawSelectedZone(context, map) {
 function drawChargers(context, map) {
   const { camera, colour } = map;
   const visible = chargePoints(map).map((point) => ({ ...point, x: camera.x(point.charger.pos.lon), y: camera.y(point.charger.pos.lat) }))
-    .filter(({ x, y }) => x > -CHARGE_PX && y > -CHARGE_PX && x < camera.width + CHARGE_PX && y < camera.height + CHARGE_PX);
+    .filter((point) => isInView(camera, point));
   const labels = new Labels(context, map);
   for (const point of visible) {
-    const { charger, here, waiting, coming, x, y } = point;
-    if (visible.length > CHARGERS_MAX && !(here.length + waiting.length + coming.length) && charger.id !== map.selected.charge) {
-      context.fillStyle = colour.charging;
+    const { charger, here, waiting, parked, coming, x, y } = point;
+    if (visible.length > CHARGERS_MAX && !(here.length + waiting.length + parked.length + coming.length) && charger.id !== map.selected.charge) {
+      context.fillStyle = toneOf(charger, colour);
       context.fillRect(x - DOT_PX / 2, y - DOT_PX / 2, DOT_PX, DOT_PX);
       continue;
     }
     drawCharge(context, map, point);
-    if (charger.name && visible.length <= CHARGERS_MAX) labels.add(charger.name, x, y - NAME_ABOVE_PX, colour.charging);
+    labels.avoid(x, y, CHARGE_PX);
+  }
+  drawCrowds(context, map, labels);
+  if (visible.length > CHARGERS_MAX || camera.width * camera.zoom < NAMES_FROM_PX) return;
+  for (const { charger, x, y } of visible) {
+    const crowd = map.crowds.find((one) => one.charger === charger);
+    if (charger.name) labels.add(charger.name, x, y - (crowd ? heightOf(crowd) + PLATE_PX.high : ABOVE_PX), toneOf(charger, colour));
+  }
+}
+
+const isInView = (camera, { x, y }) => x > -CHARGE_PX && y > -CHARGE_PX && x < camera.width + CHARGE_PX && y < camera.height + CHARGE_PX;
+const toneOf = (charger, colour) => (charger.isClosed ? colour["map-label"] : colour.charging);
+/** A drone's picture needs more room than a charger's symbol. */
+const heightOf = (crowd) => ABOVE_PX + (crowd.hasSelected || !crowd.charger ? 9 : 0);
+
+/** The numbers of drones that stand (P), are in trouble (!) and are out of service (Ø). Counts that would cover each other are added. */
+function drawCrowds(context, map, labels) {
+  const { camera, colour } = map;
+  const plates = [];
+  for (const crowd of map.crowds) {
+    const [x, y] = [camera.x(crowd.lon), camera.y(crowd.lat)];
+    if (!isInView(camera, { x, y })) continue;
+    const near = plates.find((plate) => Math.abs(plate.x - x) < PLATE_PX.wide && Math.abs(plate.y - y) < PLATE_PX.high);
+    if (near) for (const number of ["drones", "troubled", "critical", "out"]) near[number] += crowd[number];
+    else plates.push({ ...crowd, x, y });
+  }
+  for (const plate of plates) {
+    const numbers = [["P ", plate.drones], ["!", plate.troubled], ["Ø", plate.out]].filter(([, number]) => number);
+    const said = numbers.map(([sign, number]) => [sign + count(number), colour["map-halo"]]);
+    const y = Math.max(PLATE_PX.high / 2, plate.y - heightOf(plate));
+    labels.avoid(plate.x, y, drawLabel(context, map, plate.x, y - 7, said, plate.critical ? "critical" : plate.troubled ? "warning" : "text") / 2);
   }
 }
 
@@ -125,17 +157,22 @@ function drawWays(context, { camera, colour, ways }, visible) {
 }
 
 /**
- * Every charge point with the drones that charge there, that wait there for a slot (sorted by turn), and that
- * are on their way to it.
+ * Every charge point with the drones that charge there, that wait there for a slot (sorted by turn), that are parked
+ * there, and that are on their way to it.
  * @param {LiveMap} map
  */
 export function chargePoints({ city, chargers, scene }) {
-  const byCharger = new Map(chargers.map((charger) => [charger, { charger, here: [], waiting: [], coming: [] }]));
+  const byCharger = new Map(chargers.map((charger) => [charger, { charger, here: [], waiting: [], parked: [], coming: [] }]));
+  const open = chargers.filter(({ isClosed }) => !isClosed);
   for (const drone of chargers.length ? scene.drones.values() : []) {
     const { status, at_charge, pos, charge_at, charge_queue } = drone;
-    if ((status !== "charging" && status !== "retiring") || !pos) continue;
+    if (!pos) continue;
+    if ((status !== "charging" && status !== "retiring") || (isStanding(drone) && !at_charge)) {
+      if (isStanding(drone)) byCharger.get(city.chargerAt(pos))?.parked.push(drone);
+      continue;
+    }
     const target = at_charge ? pos : (charge_at ?? pos);
-    const point = byCharger.get(city.chargerAt(target) ?? (at_charge ? undefined : city.nearestCharger(target)));
+    const point = byCharger.get(city.chargerAt(target) ?? (at_charge ? undefined : city.nearestCharger(target, open)));
     point?.[!at_charge ? "coming" : charge_queue > 0 ? "waiting" : "here"].push(drone);
   }
   const points = [...byCharger.values()];
@@ -143,30 +180,38 @@ export function chargePoints({ city, chargers, scene }) {
   return points;
 }
 
-/** The symbol of a charge point, with the numbers of drones that charge, wait (‖) and approach (+). */
+/** The symbol of a charge point, with the numbers of drones that charge, wait (‖) and approach (+). A closed one is struck out. */
 function drawCharge(context, { colour, font, selected }, { charger, x, y, here, waiting, coming }) {
   context.fillStyle = colour["map-halo"];
-  context.strokeStyle = selected.charge === charger.id ? colour.accent : colour.charging;
+  context.strokeStyle = selected.charge === charger.id ? colour.accent : toneOf(charger, colour);
   context.lineWidth = selected.charge === charger.id ? 3 : 1.5;
   context.beginPath();
   context.arc(x, y, CHARGE_PX, 0, 2 * Math.PI);
   context.fill();
   context.stroke();
-  context.fillStyle = colour.charging;
+  context.fillStyle = toneOf(charger, colour);
   context.beginPath();
   for (const [dx, dy] of [[1, -6.5], [-4, 1.5], [-0.4, 1.5], [-1, 6.5], [4, -1.5], [0.4, -1.5]]) context.lineTo(x + dx, y + dy);
   context.fill();
+  if (charger.isClosed) {
+    context.strokeStyle = colour.failed;
+    context.lineWidth = 2.5;
+    context.beginPath();
+    context.moveTo(x - CHARGE_PX, y - CHARGE_PX);
+    context.lineTo(x + CHARGE_PX, y + CHARGE_PX);
+    context.stroke();
+  }
   const parts = [[charger.slots ? `${here.length}/${charger.slots}` : String(here.length), colour.charging], [`‖${waiting.length}`, colour.failed], [`+${coming.length}`, colour["map-label"]]];
-  const said = parts.filter((_, index) => [here, waiting, coming][index].length || (index === 0 && (charger.slots || waiting.length + coming.length)));
+  const said = parts.filter((_, index) => [here, waiting, coming][index].length || (index === 0 && !charger.isClosed && (charger.slots || waiting.length + coming.length)));
   if (said.length) drawLabel(context, { colour, font }, x, y + 12, said);
 }
 
-/** Words on a small plate. `x` is its middle, `top` its upper edge. @param {[string, string][]} said words and their colours */
-function drawLabel(context, { colour, font }, x, top, said) {
+/** Words on a small plate. `x` is its middle, `top` its upper edge. Returns its width. @param {[string, string][]} said words and their colours */
+function drawLabel(context, { colour, font }, x, top, said, ground = "map-halo") {
   context.font = `600 11px ${font}`;
   const widths = said.map(([words]) => context.measureText(words).width);
   const width = widths.reduce((sum, wide) => sum + wide + 4, 6);
-  context.fillStyle = colour["map-halo"];
+  context.fillStyle = colour[ground];
   context.beginPath();
   context.roundRect(x - width / 2, top, width, 15, 7);
   context.fill();
@@ -176,4 +221,5 @@ function drawLabel(context, { colour, font }, x, top, said) {
     context.fillText(words, left, top + 11);
     left += widths[index] + 4;
   });
+  return width;
 }

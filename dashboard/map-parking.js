@@ -1,48 +1,46 @@
-// Drones that stand at one place. A few form a ring, so that each is visible. Many become one sign with their number, so that they do not
-// hide the drones that fly.
+// Drones that stand at one place are shown as a count. None is moved aside, because it would seem to stand where it does not.
 
 import { AT_CHARGE_DEG } from "/dashboard/city.js";
-import { SPRITE_PX } from "/dashboard/sprites.js";
+import { troubleOf } from "/dashboard/drone-trouble.js";
 
 const LARGE_FLEET = 150;
-const RING_MAX = { small: 16, large: 2 }; // drones in a ring, by the size of the fleet
-const RING_MIN_PX = 36; // leaves room for a charge point's symbol and numbers
+const CROWD_MIN = { small: 2, large: 17 }; // drones that get a count away from a charger, by the size of the fleet
+
+/** @typedef {{lat: number, lon: number, charger?: object, drones: number, troubled: number, critical: number, out: number, hasSelected: boolean}} Crowd */
+
+export function isStanding({ status, trouble, at_charge: isAtCharger, wait_at: goal }) {
+  if (trouble?.action === "stay_on_ground") return true;
+  if (status === "idle") return !goal;
+  return status === "charging" || status === "retiring" ? Boolean(isAtCharger) : status !== "busy";
+}
 
 /**
- * Writes each drone's offset in pixels into `offsets`; NaN hides a drone in a crowd. Returns the crowds.
- * @param {import("/dashboard/map.js").LiveMap} map @returns {{lat: number, lon: number, count: number}[]}
+ * Marks in `isCounted` the drones that only a count shows. Returns the crowds.
+ * @param {import("/dashboard/map.js").LiveMap} map @returns {Crowd[]}
  */
-export function park({ scene: { tracks, drones }, offsets, shows, selected, city, showsFleet }) {
+export function park({ scene: { tracks, drones }, isCounted, shows, selected, city, showsFleet }) {
   const groups = new Map();
   for (const [id, slot] of tracks.slots) {
     const drone = drones.get(id);
-    if (!drone || drone.status === "busy" || !shows(drone)) continue;
-    const [lat, lon] = [tracks.lat[slot], tracks.lon[slot]];
-    const charger = showsFleet ? city?.chargerAt({ lat, lon }) : undefined;
-    const key = charger ?? Math.round(lat / AT_CHARGE_DEG) * 1e6 + Math.round(lon / AT_CHARGE_DEG);
-    if (!groups.has(key)) groups.set(key, { lat, lon, charger, slots: [] });
-    groups.get(key).slots.push(slot);
+    if (!drone || !isStanding(drone) || !shows(drone)) continue;
+    const place = { lat: tracks.lat[slot], lon: tracks.lon[slot] };
+    const charger = showsFleet ? city?.chargerAt(place) : undefined;
+    const key = charger ?? Math.round(place.lat / AT_CHARGE_DEG) * 1e6 + Math.round(place.lon / AT_CHARGE_DEG);
+    if (!groups.has(key)) groups.set(key, { place: charger?.pos ?? place, charger, members: [] });
+    groups.get(key).members.push(drone);
   }
-  offsets.fill(0);
-  const isLarge = drones.size > LARGE_FLEET;
-  const chosen = tracks.slots.get(selected.drone);
+  isCounted.fill(0);
   const crowds = [];
-  for (const { lat, lon, charger, slots } of groups.values()) {
-    if (slots.length > (isLarge && charger ? RING_MAX.large : RING_MAX.small)) {
-      crowds.push({ lat, lon, count: slots.length });
-      for (const slot of slots) offsets[slot * 2] = slot === chosen ? RING_MIN_PX : NaN;
-    } else if (charger || (slots.length > 1 && !isLarge)) {
-      ring(offsets, slots.sort((a, b) => a - b));
-    }
+  for (const { place, charger, members } of groups.values()) {
+    if (!charger && members.length < (drones.size > LARGE_FLEET ? CROWD_MIN.large : CROWD_MIN.small)) continue;
+    const troubled = members.filter(troubleOf);
+    const chosen = members.find(({ id }) => id === selected.drone);
+    // Without a charger's symbol, one of the drones marks the place.
+    const drawn = chosen ?? (charger ? null : (troubled[0] ?? members[0]));
+    for (const drone of members) isCounted[tracks.slots.get(drone.id)] = drone !== drawn;
+    const out = members.filter((drone) => drone.out_of_service).length;
+    const critical = troubled.filter((drone) => troubleOf(drone).severity === "critical").length;
+    crowds.push({ ...place, charger, drones: members.length, troubled: troubled.length, critical, out, hasSelected: Boolean(chosen) });
   }
   return crowds;
-}
-
-function ring(offsets, slots) {
-  const radius = Math.max(RING_MIN_PX, (slots.length * (SPRITE_PX - 3)) / (2 * Math.PI));
-  slots.forEach((slot, index) => {
-    const angle = (index / slots.length) * 2 * Math.PI - Math.PI / 2;
-    offsets[slot * 2] = radius * Math.cos(angle);
-    offsets[slot * 2 + 1] = radius * Math.sin(angle);
-  });
 }

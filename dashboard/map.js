@@ -7,11 +7,13 @@
 import { drawBase } from "/dashboard/basemap.js";
 import { Camera, handControl } from "/dashboard/camera.js";
 import { byId } from "/dashboard/dom.js";
+import { troubleOf } from "/dashboard/drone-trouble.js";
 import { onLanguage, t } from "/dashboard/i18n.js";
-import { drawFew, drawSelected } from "/dashboard/map-drones.js";
+import { drawFew, drawSelected, drawTroubled } from "/dashboard/map-drones.js";
 import { NoFlyLayer } from "/dashboard/map-no-fly.js";
 import { CHARGE_PX, chargePoints, drawOrders } from "/dashboard/map-orders.js";
 import { park } from "/dashboard/map-parking.js";
+import { ZoneTip } from "/dashboard/map-zone-tip.js";
 import { smallCode, smallPictures, SPRITE_PX, Sprites } from "/dashboard/sprites.js";
 import { STRIDE } from "/dashboard/swarm-pixels.js";
 import { Swarm } from "/dashboard/swarm.js";
@@ -23,6 +25,7 @@ import { drawOutOfService, isOutByItself } from "/dashboard/withheld.js";
 const TONES = [
   "idle", "busy", "charging", "retiring", "inactive", "lost", "pending", "assigned", "in_flight", "failed", "text", "muted", "accent",
   "map-bg", "map-out", "map-line", "map-label", "map-halo", "map-park", "map-road", "map-wall", "map-water", "map-place",
+  "map-zone", "map-zone-edge", "critical", "warning",
 ];
 /** Levels of detail: 0 shows everything about a drone. A level holds up to `max` drones in view; pictures are `wide` CSS pixels. */
 const LEVELS = [{ max: 150 }, { max: 1500, wide: 14 }, { max: Infinity, wide: 9 }];
@@ -33,6 +36,8 @@ const ORDERS_EVERY_MS = 250;
 const LIST_EVERY_MS = 250;
 const ARRANGE_EVERY_MS = 500;
 const PICK_PX = 18;
+const COUNTS_PX = 28; // a charge point with its counts
+const SMALL_ZONE_PX = 16; // a smaller zone can be pointed at as if it had this size
 const USUAL_FONT_PX = 16;
 const FOLLOW_PART = 0.12; // of the way per frame
 
@@ -40,10 +45,11 @@ const FOLLOW_PART = 0.12; // of the way per frame
 
 export class LiveMap {
   /** @param {Scene} scene @param {object} options
-   *  @param {(what: {drone?: string, order?: string, charge?: string, nofly?: string}) => void} [options.pick] the user has chosen something
+   *  @param {(what: {drone?: string, order?: string, charge?: string, nofly?: string}) => void} [options.pick] the user has chosen something;
+   *    without it, a click or a key only names zones
    *  @param {(place: {lat: number, lon: number}) => void} [options.mark] the user has clicked a place for a new order
    *  @param {boolean} [options.showsFleet] false leaves out zones and charge points, which mean nothing to a customer */
-  constructor(scene, { pick = () => {}, mark, showsFleet = true }) {
+  constructor(scene, { pick, mark, showsFleet = true }) {
     const layers = { base: byId("map-base"), orders: byId("map-orders"), drones: byId("map") };
     this.layers = layers;
     this.showsFleet = showsFleet;
@@ -59,6 +65,7 @@ export class LiveMap {
     /** @type {import("/dashboard/city.js").City|null} */
     this.city = null;
     this.noFly = new NoFlyLayer();
+    this.tip = new ZoneTip(byId("map-box"), this.camera, () => { this.ordersDrawn.version = -1; });
     this.forgetWays();
     this.scene = scene;
     this.selected = { first: null, order: null, drone: null, charge: null, nofly: null, route: [] };
@@ -76,14 +83,21 @@ export class LiveMap {
     this.isDirty = true;
     this.readColours();
     matchMedia("(prefers-color-scheme: dark)").addEventListener("change", () => this.readColours());
-    onLanguage(() => this.redraw());
+    onLanguage(() => {
+      this.tip.hide();
+      this.redraw();
+    });
     new ResizeObserver(() => this.resize()).observe(layers.drones);
     this.resize();
+    const nameZones = (x, y) => this.tip.show(this.zonesAt(x, y), x, y);
+    const choose = pick ? (x, y) => pick(this.at(x, y)) : nameZones;
     handControl(layers.drones, this.camera, {
-      onClick: (x, y) => (this.draft ? mark(this.camera.placeAt(x, y)) : this.pick(this.at(x, y))),
+      onClick: (x, y) => (this.draft ? mark(this.camera.placeAt(x, y)) : choose(x, y)),
+      onHover: nameZones,
+      onLeave: () => this.tip.hide(),
       onHand: () => this.release(),
-      onStep: (by) => this.step(by),
-      onNext: (kind) => this.stepPlace(kind),
+      onStep: (by) => pick && this.step(by),
+      onNext: (kind) => (pick ? this.stepPlace(kind) : kind === "nofly" && this.tip.step(this.city?.noFly ?? [])),
     });
   }
 
@@ -112,6 +126,7 @@ export class LiveMap {
     const zonesChanged = city.setTime(this.scene.now());
     if (city === this.city && !zonesChanged) return;
     this.city = city;
+    this.tip.hide();
     if (JSON.stringify(city.extent) !== JSON.stringify(this.camera.bounds)) {
       this.release();
       this.camera.setBounds(city.extent);
@@ -218,6 +233,7 @@ export class LiveMap {
     if (this.follows) this.followOn();
     const viewChanged = camera.version !== this.drawnVersion || this.noFly.isDue;
     if (viewChanged) {
+      this.tip.hideIfMoved();
       drawBase(this.begin("base"), this);
       this.drawnVersion = camera.version;
       this.layers.drones.dataset.view = `${camera.zoom.toFixed(3)} ${camera.lat.toFixed(5)} ${camera.lon.toFixed(5)}`;
@@ -241,10 +257,11 @@ export class LiveMap {
 
   /** Allocates arrays for that many drones. They are reused, so that frames create no garbage. */
   hold(capacity) {
-    this.offsets = new Float32Array(capacity * 2);
+    this.isCounted = new Uint8Array(capacity); // by slot; see map-parking.js
     this.slots = new Int32Array(capacity); // the shown drones, in drawing order
     this.codes = new Uint8Array(capacity);
     this.isOut = new Uint8Array(capacity); // among many drones only single ones are marked; the banner shows a stopped fleet
+    this.isTroubled = new Uint8Array(capacity);
     /** @type {string[]} */
     this.ids = [];
     this.listCount = 0;
@@ -266,6 +283,7 @@ export class LiveMap {
         this.slots[count] = slot;
         this.codes[count] = smallCode(drone.type, drone.status);
         this.isOut[count] = isOutByItself(drone);
+        this.isTroubled[count] = Boolean(troubleOf(drone));
         this.ids[count] = id;
         count += 1;
       }
@@ -290,16 +308,16 @@ export class LiveMap {
 
   /** Finds the drones in view. Returns their number. */
   locate() {
-    const { camera, slots, offsets } = this;
+    const { camera, slots, isCounted } = this;
     const { lat, lon } = this.scene.tracks;
     const right = camera.width + SPRITE_PX;
     const bottom = camera.height + SPRITE_PX;
     let count = 0;
     for (let place = 0; place < this.listCount; place += 1) {
       const slot = slots[place];
-      const x = camera.x(lon[slot]) + offsets[slot * 2];
-      const y = camera.y(lat[slot]) + offsets[slot * 2 + 1];
-      if (!(x > -SPRITE_PX && y > -SPRITE_PX && x < right && y < bottom)) continue;
+      const x = camera.x(lon[slot]);
+      const y = camera.y(lat[slot]);
+      if (isCounted[slot] || !(x > -SPRITE_PX && y > -SPRITE_PX && x < right && y < bottom)) continue;
       this.seen[count] = place;
       this.seenX[count] = x;
       this.seenY[count] = y;
@@ -335,7 +353,7 @@ export class LiveMap {
     const { tracks } = this.scene;
     const hasTrails = count <= TRAILS_MAX;
     let chosen = -1;
-    const out = [];
+    const [out, troubled] = [[], []];
     for (let index = 0, at = 0; index < count; index += 1, at += STRIDE) {
       const place = this.seen[index];
       const slot = this.slots[place];
@@ -350,12 +368,14 @@ export class LiveMap {
       }
       if (this.ids[place] === this.selected.drone) chosen = index;
       if (this.isOut[place]) out.push(this.entry(index));
+      if (this.isTroubled[place] && troubled.length < LEVELS[0].max) troubled.push(this.entry(index));
     }
     this.swarm.draw({ data, count, hasTrails });
-    if (chosen < 0 && !out.length && !this.hasDetail) return;
+    if (chosen < 0 && !out.length && !troubled.length && !this.hasDetail) return;
     const context = this.begin("drones");
     const entry = chosen < 0 ? null : this.entry(chosen);
-    this.hasDetail = Boolean(entry?.drone) || out.length > 0;
+    this.hasDetail = Boolean(entry?.drone) || out.length + troubled.length > 0;
+    drawTroubled(context, this, troubled);
     if (entry?.drone) drawSelected(context, this, entry);
     drawOutOfService(context, this, out, LEVELS[this.level].wide / 2);
   }
@@ -381,8 +401,8 @@ export class LiveMap {
     let best = { far: PICK_PX };
     const place = this.camera.placeAt(x, y);
     const charger = this.city?.nearestCharger(place, this.chargers);
-    // Only the symbol: the drones are arranged around it.
-    if (charger && Math.hypot(this.camera.x(charger.pos.lon) - x, this.camera.y(charger.pos.lat) - y) <= CHARGE_PX) return { charge: charger.id };
+    const toCharger = charger ? Math.hypot(this.camera.x(charger.pos.lon) - x, this.camera.y(charger.pos.lat) - y) : Infinity;
+    if (toCharger <= CHARGE_PX) return { charge: charger.id };
     for (let index = 0; index < this.seenCount; index += 1) {
       const far = Math.hypot(this.seenX[index] - x, this.seenY[index] - y);
       if (far < best.far) best = { far, drone: this.ids[this.seen[index]] };
@@ -394,7 +414,20 @@ export class LiveMap {
         if (far < best.far) best = { far, order: order.id };
       }
     }
-    return best.order ? { order: best.order } : { nofly: this.city?.noFlyAt(place)[0]?.id };
+    if (best.order) return { order: best.order };
+    const isOnCounts = toCharger <= COUNTS_PX && this.crowds.some((crowd) => crowd.charger === charger);
+    return isOnCounts ? { charge: charger.id } : { nofly: this.zonesAt(x, y)[0]?.id };
+  }
+
+  /** The no-fly zones at this position of the canvas, the smallest first. */
+  zonesAt(x, y) {
+    if (!this.city) return [];
+    const small = this.city.noFly.flatMap((zone) => {
+      const { left, right, top, bottom } = zone.shape.box(this.camera);
+      const far = Math.hypot((left + right) / 2 - x, (top + bottom) / 2 - y);
+      return Math.max(right - left, bottom - top, 2 * far) < SMALL_ZONE_PX ? [{ zone, far }] : [];
+    });
+    return [...new Set([...small.sort((a, b) => a.far - b.far).map(({ zone }) => zone), ...this.city.noFlyAt(this.camera.placeAt(x, y))])];
   }
 
   /** Selects the next or previous one of the shown drones. */

@@ -26,7 +26,7 @@ addWords({
   ],
 });
 
-/** The warning as gateway/src/weight.rs writes it. */
+/** The warning as gateway/src/orders/weight.rs writes it. */
 const HEAVY = /^weight: (\S+) kg is above [^;]*;[^;]*kilograms$/;
 const WARNINGS_MAX = 100;
 

@@ -4,6 +4,7 @@ import { CardBody, orderFacts, orderSteps } from "/dashboard/card.js";
 import { chargerCard, noFlyCard } from "/dashboard/city-cards.js";
 import { button, el, setAttribute, setBadge, setText } from "/dashboard/dom.js";
 import { DroneActions } from "/dashboard/drone-actions.js";
+import { troubleOf } from "/dashboard/drone-trouble.js";
 import { amount, point, shortId, zone } from "/dashboard/format.js";
 import { t, typeName } from "/dashboard/i18n.js";
 import { reportFacts } from "/dashboard/last-report.js";
@@ -44,10 +45,10 @@ export class Panel {
     else this.showOrder(selected.order, order, scene);
   }
 
-  fill(title, status, parts) {
+  fill(title, status, parts, words) {
     setText(this.title, title);
     this.badge.hidden = !status;
-    setBadge(this.badge, status);
+    setBadge(this.badge, status, words);
     this.body.fill(parts);
   }
 
@@ -60,9 +61,12 @@ export class Panel {
     const facts = [[t("type"), typeName(drone.type)], [t("battery"), amount(drone.battery, " %")], [t("zone"), zone(drone.zone)], [t("detail.position"), point(drone.pos)]];
     if (drone.telemetry_error) facts.push([t("detail.invalid"), drone.telemetry_error]);
     facts.unshift(...withheldFacts(drone));
+    const trouble = troubleOf(drone);
+    if (trouble?.why) facts.unshift([t("drone.problem"), trouble.why]);
     const flown = [...scene.orders.values()].filter((order) => order.drone_id === id).sort((a, b) => b.timestamp - a.timestamp);
-    const links = flown.slice(0, FLOWN_MAX).map((order) => ({ order: order.id, text: shortId(order.id), status: order.status }));
-    this.fill(id, drone.status, [{ facts: [...facts, ...reportFacts(drone, scene)] }, { title: t("detail.flown") }, links.length ? { links } : { note: t("detail.noOrders") }]);
+    const links = flown.slice(0, FLOWN_MAX).map((order) => ({ order: order.id, text: [shortId(order.id), order.reference].filter(Boolean).join(" · "), status: order.status }));
+    const parts = [{ facts: [...facts, ...reportFacts(drone, scene)] }, { title: t("detail.flown") }, links.length ? { links } : { note: t("detail.noOrders") }];
+    this.fill(id, trouble?.severity ?? drone.status, parts, trouble?.what);
   }
 
   showOrder(id, order, scene) {

@@ -35,7 +35,7 @@ addWords({
       + "ordini, con un drone a ogni porta o l’intera flotta in uno. È dunque il massimo che resta da guadagnare, e lo 0 % è irraggiungibile."],
   "history.title": ["The last hour", "L’ultima ora"],
   "history.note": ["per minute; from the orders’ own records", "al minuto; dai dati degli ordini stessi"],
-  "history.flow": ["Ordered and delivered a minute", "Ordinati e consegnati al minuto"],
+  "history.flow": ["Ordered and delivered per minute", "Ordinati e consegnati al minuto"],
   "history.backlog": ["Waiting for a drone", "In attesa di un drone"],
   "history.assign": ["Assigned within: half / 95 %", "Assegnati entro: metà / 95 %"],
   "history.deliver": ["Delivered within: half / 95 %", "Consegnati entro: metà / 95 %"],
@@ -158,7 +158,7 @@ export class Promises {
     for (const { name, plot, series } of this.plots) plot.show(series.map((key) => bins[key]), t(`history.${name}`));
   }
 
-  /** How far the mean time to deliver is above its lower bound, see docs/dispatch.md. */
+  /** How far the mean time to deliver is above its lower bound, see docs/fleet/dispatch.md. */
   showGap() {
     const { node, value, more, figures } = this.gap;
     const { gap = null, count = 0, mean_sec: mean, lower_bound_sec: bound } = this.latency?.bound ?? {};

@@ -1,6 +1,7 @@
 // What is selected: an order, a drone, a charge point or a no-fly zone. It is part of the address, has a card, and the map moves to it.
 
 import { onAddress, remember } from "/dashboard/address.js";
+import { orderOf } from "/dashboard/drone-trouble.js";
 import { Panel } from "/dashboard/panel.js";
 
 const KINDS = ["order", "drone", "charge", "nofly"];
@@ -32,7 +33,7 @@ export class Selection {
     const { map, kind, id } = this;
     map.select({
       first: kind,
-      order: kind === "order" ? id : (kind === "drone" && map.scene.drones.get(id)?.current_delivery) || null,
+      order: kind === "order" ? id : (kind === "drone" && orderOf(map.scene.drones.get(id))) || null,
       drone: kind === "drone" ? id : (kind === "order" && map.scene.open.get(id)?.drone_id) || null,
       charge: kind === "charge" ? id : null,
       nofly: kind === "nofly" ? id : null,

@@ -1,4 +1,4 @@
-// Judges the objectives of GET /slo by the rules of `dronedispatch slo` (docs/slo.md), for the orders that this page knows.
+// Judges the objectives of GET /slo by the rules of `dronedispatch slo` (docs/operations/slo.md), for the orders that this page knows.
 
 const MILLION = 1_000_000;
 const ANSWERS_MAX = 7200; // of GET /stats, two a second

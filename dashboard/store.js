@@ -8,7 +8,8 @@ import { ServerClock, Tracks } from "/dashboard/tracks.js";
  * @typedef {object} Drone
  * @property {string} id @property {string} type @property {string} status @property {number} battery @property {Point} pos
  * @property {string|null} current_delivery @property {string|null} zone @property {boolean} at_charge
- * @typedef {object} Order  a delivery's record, see docs/api.md
+ * @property {{action: string, reason: string, delivery_id?: string}|null} [trouble]
+ * @typedef {object} Order  a delivery's record, see docs/reference/api.md
  * @property {string} id @property {string} status @property {string|null} drone_id @property {Point} origin @property {Point} destination
  * @property {number} weight @property {string|null} leg @property {number} timestamp @property {object[]} [history]
  * @property {number} [pickup_eta] @property {number} [delivery_eta] @property {string} [waits_for]

@@ -25,9 +25,12 @@ const ROWS_AT_ONCE = 25; // each row costs layout in every update
  * @property {(record: any) => string|number} value  what it is sorted by
  * @property {(node: HTMLElement, record: any, now: number) => void} show  fills the element in a cell
  * @property {string} [look]  the class of that element
+ * @property {(record: any) => string|undefined} [note]  a second line in the cell
+ * @property {string} [noteLanguage]  `und` for users' text, which is not in the language of the page
  * @typedef {object} Kind
  * @property {string} name @property {string} testId @property {Column[]} columns @property {string[]} statuses
  * @property {string} sort  the column that it is sorted by at first
+ * @property {(record: any) => number} [urgency]  higher ones come first, until the user chooses another order
  * @property {(record: any) => any[]} searched  the texts that a search looks at
  * @property {(record: any) => object} flat  the columns of a CSV file
  */
@@ -110,18 +113,28 @@ export class Table {
   sorted(records) {
     const direction = this.sort.startsWith("-") ? -1 : 1;
     const { value } = this.kind.columns.find(({ name }) => name === this.sort.replace(/^-/, ""));
-    const keyed = records.map((record) => ({ key: value(record), record }));
-    return keyed.sort((a, b) => direction * ((a.key > b.key) - (a.key < b.key))).map(({ record }) => record);
+    const urgency = this.sort === this.kind.sort ? this.kind.urgency : undefined;
+    const keyed = records.map((record) => ({ urgency: urgency?.(record) ?? 0, key: value(record), record }));
+    return keyed.sort((a, b) => b.urgency - a.urgency || direction * ((a.key > b.key) - (a.key < b.key))).map(({ record }) => record);
   }
 
   makeRow(id) {
     const nodes = this.kind.columns.map(({ look }, index) => (index ? el("span", { class: look }) : button({ class: look }, () => this.pick(id))));
-    return { root: el("tr", { "data-testid": this.kind.testId }, ...nodes.map((node) => el("td", {}, node))), nodes };
+    const notes = this.kind.columns.map(({ note, noteLanguage: lang }) => note && el("span", { class: "cell-note", lang, hidden: true }));
+    return { root: el("tr", { "data-testid": this.kind.testId }, ...nodes.map((node, index) => el("td", {}, node, notes[index]))), nodes, notes };
   }
 
-  fillRow({ root, nodes }, record) {
+  fillRow({ root, nodes, notes }, record) {
     setAttribute(root, "data-selected", record.id === this.selectedId);
     setAttribute(nodes[0], "aria-pressed", record.id === this.selectedId);
-    this.kind.columns.forEach((column, index) => column.show(nodes[index], record, this.now));
+    this.kind.columns.forEach((column, index) => {
+      column.show(nodes[index], record, this.now);
+      if (column.note) showNote(notes[index], column.note(record) ?? "");
+    });
   }
+}
+
+/** The title has the whole of a text that is cut off. */
+function showNote(node, text) {
+  if (node.textContent !== text) Object.assign(node, { textContent: text, title: text, hidden: !text });
 }

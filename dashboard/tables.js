@@ -1,11 +1,11 @@
 // The columns of the two tables: orders and fleet.
 
 import { setAttribute, setBadge, setText } from "/dashboard/dom.js";
+import { droneBadge, orderOf, troubleOf, urgency } from "/dashboard/drone-trouble.js";
 import { age, amount, shortId, weight, zone } from "/dashboard/format.js";
 import { statusName, t, typeName } from "/dashboard/i18n.js";
 import { REPORTED_COLUMN } from "/dashboard/last-report.js";
 import { DRONE_STATUSES, ORDER_STATUSES } from "/dashboard/store.js";
-import { droneStatus, setDroneBadge } from "/dashboard/withheld.js";
 
 const LOW_PCT = 30;
 const HIGH_PCT = 60;
@@ -27,6 +27,11 @@ function idColumn(name, look, text, value) {
   return { name, look, value: ({ id }) => value(id), show };
 }
 
+function showDroneStatus(node, drone) {
+  const { status, words } = droneBadge(drone);
+  setBadge(node, status, words);
+}
+
 // Not a <meter>: dozens of them cost more to paint than the rest of the page, because each has boxes and clips inside.
 function showBattery(node, { battery }) {
   const text = amount(battery, " %");
@@ -43,7 +48,7 @@ export const ORDERS = {
   statuses: ORDER_STATUSES,
   sort: "age",
   columns: [
-    idColumn("order", "pick code", shortId, shortId),
+    { ...idColumn("order", "pick code", shortId, shortId), note: (order) => order.reference, noteLanguage: "und" },
     statusColumn,
     textColumn("weight", (order) => weight(order.weight), { look: "num", value: (order) => order.weight }),
     textColumn("route", (order) => `${shortZone(order.origin_zone)} → ${shortZone(order.destination_zone)}`),
@@ -65,15 +70,16 @@ export const FLEET = {
   testId: "drone-row",
   statuses: DRONE_STATUSES,
   sort: "drone",
+  urgency,
   columns: [
     idColumn("drone", "pick", String, byLength),
     textColumn("type", (drone) => typeName(drone.type)),
-    { ...statusColumn, value: droneStatus, show: setDroneBadge },
+    { ...statusColumn, value: (drone) => droneBadge(drone).words, show: showDroneStatus, note: (drone) => troubleOf(drone)?.why },
     { name: "battery", look: "battery", value: (drone) => drone.battery, show: showBattery },
     textColumn("zone", (drone) => shortZone(drone.zone)),
-    textColumn("order", (drone) => shortId(drone.current_delivery ?? "–")),
+    textColumn("order", (drone) => shortId(orderOf(drone) ?? "–")),
     REPORTED_COLUMN,
   ],
-  searched: (drone) => [drone.id, drone.type, typeName(drone.type), zone(drone.zone), shortZone(drone.zone), drone.current_delivery, droneStatus(drone)],
+  searched: (drone) => [drone.id, drone.type, typeName(drone.type), zone(drone.zone), shortZone(drone.zone), orderOf(drone), droneBadge(drone).words, troubleOf(drone)?.why],
   flat: ({ id, type, status, battery, pos, zone: name, current_delivery }) => ({ id, type, status, battery, lat: pos?.lat, lon: pos?.lon, zone: name, current_delivery }),
 };

@@ -17,6 +17,8 @@ addWords({
   "track.pending": ["Your order waits for a drone", "Il tuo ordine attende un drone"],
   "track.to_origin": ["A drone is coming for your parcel", "Un drone va a ritirare il tuo pacco"],
   "track.to_destination": ["Your parcel is on its way", "Il tuo pacco è in viaggio"],
+  "track.delayed": ["Your delivery is delayed", "La tua consegna è in ritardo"],
+  "track.returning": ["Your parcel cannot be delivered, and is being brought back", "Il tuo pacco non può essere consegnato e viene riportato indietro"],
   "track.delivered": ["Your parcel is delivered", "Il tuo pacco è consegnato"],
   "track.cancelled": ["Your order is cancelled", "Il tuo ordine è annullato"],
   "track.failed": ["Your parcel could not be delivered", "Non è stato possibile consegnare il tuo pacco"],
@@ -24,7 +26,7 @@ addWords({
   "track.arrived": ["Arrived at {time}", "Arrivato alle {time}"],
   "track.silent": ["No connection. What you see here may be old.", "Nessuna connessione. Ciò che vedi qui può essere vecchio."],
   "track.noContact": ["We have no contact with the drone, so we cannot say when it arrives.", "Non abbiamo contatto con il drone, quindi non possiamo dire quando arriverà."],
-  "track.map": ["Map of the way from the pick-up, A, to the destination, B", "Mappa del tragitto dal ritiro, A, alla destinazione, B"],
+  "track.map": ["Map of the route from the pick-up, A, to the destination, B. Z names the no-fly zones.", "Mappa del tragitto dal ritiro, A, alla destinazione, B. Z elenca i divieti di volo."],
 });
 
 const PERIOD_MS = 500; // drones are drawn 0.6 s late, so this keeps the flight smooth
@@ -49,9 +51,17 @@ async function look() {
   store.apply("snapshot", { at: serverTime(), drones: drone ? [drone] : [], deliveries: [order] });
 }
 
+/** The key of the headline. */
+function stage() {
+  if (!order) return order === null ? "unknown" : "loading";
+  if (order.status === "pending" && order.not_before > serverTime()) return "scheduled";
+  const trouble = store.drones.get(order.drone_id)?.trouble;
+  if (trouble) return trouble.action === "return_parcel" ? "returning" : "delayed";
+  return order.leg ?? order.status;
+}
+
 function show() {
-  const isScheduled = order?.status === "pending" && order.not_before > serverTime();
-  const headline = t(`track.${isScheduled ? "scheduled" : order ? (order.leg ?? order.status) : order === null ? "unknown" : "loading"}`);
+  const headline = t(`track.${stage()}`);
   setText(byId("headline"), headline);
   setTabTitle(headline);
   setText(byId("trouble"), isSilent ? t("track.silent") : "");
@@ -61,6 +71,7 @@ function show() {
   setText(byId("expected"), arrived ? t("track.arrived", { time: clock(arrived) }) : eta ? t("track.expected", { time: expected(eta, store.now()) }) : isDroneSilent ? t("track.noContact") : "");
   card.fill([{ steps: orderSteps(order) }, { facts: [...orderFacts(rest, store.now()), [t("order"), order.id]] }]);
   map.setCity(currentCity());
+  byId("map-key").hidden = !map.city?.noFly.some(({ state }) => state !== "off");
   const drone = order.leg ? order.drone_id : null;
   if (drone !== map.selected.drone) isInView = false;
   map.select({ first: "order", order: order.id, drone, charge: null });

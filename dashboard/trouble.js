@@ -7,9 +7,12 @@ import { mayOperate } from "/dashboard/session.js";
 import { setTabTitle } from "/dashboard/tab-title.js";
 
 addWords({
+  "severity.critical": ["Critical", "Critico"],
+  "severity.warning": ["Warning", "Avviso"],
   "trouble.gateway": ["No gateway answers. What you see here is old.", "Nessun gateway risponde. Ciò che vedi qui è vecchio."],
   "trouble.kv": ["Orders are refused: the KV does not answer.", "Gli ordini sono rifiutati: il KV non risponde."],
   "trouble.quorum": ["Orders are refused: only {up} of {all} KV nodes answer.", "Gli ordini sono rifiutati: rispondono solo {up} nodi KV su {all}."],
+  "trouble.disk": ["Orders may be refused: the disk is full on {nodes}.", "Gli ordini possono essere rifiutati: il disco è pieno su {nodes}."],
   "trouble.alarm": ["Orders are refused: etcd has raised the alarm {alarm}.", "Gli ordini sono rifiutati: etcd ha dato l’allarme {alarm}."],
   "trouble.dispatch": ["Nobody dispatches: orders wait until a dispatcher runs.", "Nessuno assegna: gli ordini attendono che parta un dispatcher."],
   "trouble.promise": ["Promise broken: {what}", "Promessa non mantenuta: {what}"],
@@ -19,8 +22,9 @@ addWords({
 const CAUSES = { gateway: "#cluster", kv: "#cluster", dispatch: "#cluster", promise: "#promises" };
 
 export class Trouble {
-  /** @param {HTMLElement} banner */
-  constructor(banner) {
+  /** @param {HTMLElement} banner @param {Map<string, object>} drones the live fleet */
+  constructor(banner, drones) {
+    Object.assign(this, { banner, drones });
     this.rows = new Keyed(banner, makeRow, fillRow);
     this.alerts = { counts: {}, items: [] };
     /** @type {Record<string, (() => string) | null>} the words of each present cause, in the current language */
@@ -41,22 +45,26 @@ export class Trouble {
     const nodes = (cluster?.nodes ?? []).filter((node) => !joining.has(node.name));
     const refused = () => (nodes.length ? t("trouble.quorum", { up: nodes.filter((node) => node.up).length, all: nodes.length }) : t("trouble.kv"));
     const alarm = cluster?.alarms?.join(", ");
+    const full = nodes.filter((node) => node.disk?.state === "full").map((node) => node.name).join(", ");
     if (alarm) this.set("kv", () => t("trouble.alarm", { alarm }));
+    else if (full && hasQuorum !== false) this.set("kv", () => t("trouble.disk", { nodes: full }));
     else this.set("kv", hasQuorum === false ? refused : null);
     this.set("dispatch", dispatching === false ? () => t("trouble.dispatch") : null);
   }
 
   /** The lines to show, the gravest first. @returns {import("/dashboard/alerts.js").Line[]} */
   lines() {
-    const lineOf = (key) => (this.present[key] ? [{ key, text: this.present[key](), href: CAUSES[key] }] : []);
+    const lineOf = (key, severity = "critical") => (this.present[key] ? [{ key, severity, text: this.present[key](), href: CAUSES[key] }] : []);
     // Without a gateway, the rest is not known.
     if (this.present.gateway) return lineOf("gateway");
-    return [...lineOf("kv"), ...lineOf("dispatch"), ...alertLines(this.alerts), ...lineOf("promise")];
+    const lines = [...lineOf("kv"), ...lineOf("dispatch"), ...alertLines(this.alerts, this.drones), ...lineOf("promise", "warning")];
+    return lines.sort((a, b) => (a.severity === "warning") - (b.severity === "warning"));
   }
 
   show() {
     const lines = this.lines();
     this.rows.update(lines, ({ key }) => key);
+    setAttribute(this.banner, "data-severity", lines[0]?.severity ?? "");
     setTabTitle(lines.length ? `⚠ ${lines[0].text}` : null);
   }
 }
@@ -69,9 +77,11 @@ function makeRow({ parcel }) {
 }
 
 /** Only differences are written, because screen readers read each change aloud. */
-function fillRow({ link, control }, { text, href, parcel }) {
+function fillRow({ link, control }, { text, href, severity, parcel }) {
   setText(link, text);
   setAttribute(link, "href", href);
+  setAttribute(link, "data-severity", severity);
+  setAttribute(link, "data-label", t(`severity.${severity}`));
   if (!control) return;
   setText(control, t("alert.acknowledge"));
   setAttribute(control, "aria-label", t("alert.acknowledgeOrder", { order: orderName(parcel) }));

@@ -3,13 +3,16 @@
 import { addWords, locale, t } from "/dashboard/i18n.js";
 
 addWords({
+  "nofly.active": ["in force", "in vigore"],
+  "nofly.soon": ["in force within {min} min; drones avoid it already", "in vigore entro {min} min; i droni la evitano già"],
+  "nofly.off": ["not in force", "non in vigore"],
   "valid.always": ["always", "sempre"],
   "valid.from": ["from {time}", "dal {time}"],
   "valid.until": ["until {time}", "fino al {time}"],
 });
 
 /** Drones avoid a zone so long before it applies. */
-export const LEAD_SEC = 1800;
+const LEAD_SEC = 1800;
 const DAY_SEC = 86_400;
 const WEEK_SEC = 7 * DAY_SEC;
 /** Unix time began on a Thursday. */
@@ -32,6 +35,8 @@ export function stateAt(periods, now) {
   if (!periods.length || periods.some((period) => meets(period, now, now))) return "active";
   return periods.some((period) => meets(period, now, now + LEAD_SEC)) ? "soon" : "off";
 }
+
+export const stateWords = (state) => t(`nofly.${state}`, { min: LEAD_SEC / 60 });
 
 const written = (seconds, options) => new Date(seconds * 1000).toLocaleString(locale(), options);
 const moment = (seconds) => written(seconds, { dateStyle: "medium", timeStyle: "short" });

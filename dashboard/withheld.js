@@ -1,6 +1,5 @@
 // How the table, the card and the map show a drone that is out of service or recalled.
 
-import { setAttribute, setBadge, setText } from "/dashboard/dom.js";
 import { clock } from "/dashboard/format.js";
 import { addWords, statusName, t } from "/dashboard/i18n.js";
 
@@ -17,19 +16,12 @@ const SHOWN_TOO = new Set(["busy", "lost"]);
 
 export const isOutByItself = ({ out_of_service: mark }) => Boolean(mark) && !mark.fleet;
 
-/** The drone's status, and whether an operator withholds it. */
-export function droneStatus({ status, out_of_service: mark, recall }) {
-  if (!mark && !recall) return statusName(status);
+/** The drone's status, or its `trouble` in words, and whether an operator withholds it. */
+export function droneStatus({ status, out_of_service: mark, recall }, trouble) {
+  const words = trouble ?? statusName(status);
+  if (!mark && !recall) return words;
   const withheld = t(recall ? "withheld.recalled" : "withheld.out");
-  return SHOWN_TOO.has(status) ? `${statusName(status)} · ${withheld}` : withheld;
-}
-
-/** Shows `droneStatus` in a badge. */
-export function setDroneBadge(node, drone) {
-  if (drone.out_of_service || drone.recall) {
-    setText(node, droneStatus(drone));
-    setAttribute(node, "data-tone", drone.status === "lost" ? "lost" : "withheld");
-  } else setBadge(node, drone.status);
+  return trouble || SHOWN_TOO.has(status) ? `${words} · ${withheld}` : withheld;
 }
 
 /** The facts for its card. */

@@ -1,4 +1,4 @@
-# Webhooks. More than one needs DATABASE_URL: docs/distributor.md.
+# Webhooks. More than one needs DATABASE_URL: docs/webhooks/distributor.md.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata: { name: distributor }

@@ -1,4 +1,4 @@
-# The whole system on three or more nodes. docs/kubernetes.md has the steps.
+# The whole system on three or more nodes. docs/operations/kubernetes.md has the steps.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: dronedispatch
@@ -8,7 +8,7 @@ images:
     newName: dronedispatch # the image of deploy/Dockerfile in your registry
     newTag: 0.1.0
 
-# Settings of all programs: docs/settings.md
+# Settings of all programs: docs/reference/settings.md
 configMapGenerator:
   - name: settings
     literals:

@@ -1,5 +1,5 @@
 # A node is ready only while it votes, so evictions never take two away.
-# `replicas` only starts and stops pods. Raise it before `dronedispatch ring add`, and lower it after `ring remove`: docs/kubernetes.md.
+# `replicas` only starts and stops pods. Raise it before `dronedispatch ring add`, and lower it after `ring remove`: docs/operations/kubernetes.md.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata: { name: kvstore }

@@ -1,4 +1,4 @@
-# Workflows. More than one needs DATABASE_URL: docs/workflows.md.
+# Workflows. More than one needs DATABASE_URL: docs/workflows/workflows.md.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata: { name: workflow }

@@ -74,7 +74,7 @@ tests:
           - exp_labels: { node: kvstore_a, severity: ticket }
             exp_annotations:
               summary: kvfront suspects the node kvstore_a
-              description: "Nothing is lost while it is the only one: start it, or replace it (docs/ring.md)."
+              description: "Nothing is lost while it is the only one: start it, or replace it (docs/kv/ring.md)."
       - { eval_time: 3m, alertname: TwoNodesSuspected, exp_alerts: [] }
       - eval_time: 5m
         alertname: TwoNodesSuspected
@@ -189,9 +189,14 @@ tests:
       - { series: 'gateway_alerts{kind="drone_lost",instance="b"}', values: "0 2 2 0 0" }
       - { series: 'gateway_alerts{kind="parcel_lost",instance="a"}', values: "0 1 1 1 0" }
       - { series: 'gateway_alerts{kind="drone_stranded",instance="a"}', values: "0 1 1 0 0" }
+      - { series: 'gateway_alerts{kind="drone_outside_area",instance="a"}', values: "0 1 1 0 0" }
+      - { series: 'gateway_alerts{kind="mission_interrupted",instance="a"}', values: "0 1 1 0 0" }
       - { series: 'gateway_alerts{kind="city_unusable",instance="a"}', values: "0 1 1 0 0" }
     promql_expr_test:
-      - expr: count(ALERTS{alertname=~"FleetSilent|Drone.*|ParcelLost|CityUnusable"})
+      - expr: count(ALERTS{alertname=~"DroneOutsideArea|MissionInterrupted",alertstate="firing"})
+        eval_time: 2m
+        exp_samples: [{ labels: "{}", value: 2 }]
+      - expr: count(ALERTS{alertname=~"FleetSilent|Drone.*|MissionInterrupted|ParcelLost|CityUnusable"})
         eval_time: 4m
         exp_samples: []
     alert_rule_test:
@@ -265,3 +270,17 @@ tests:
           - { labels: '{alertname="WorkflowsStandStill"}', value: 1 }
           - { labels: '{alertname="JobsLate"}', value: 1 }
           - { labels: '{alertname="DatabaseNearlyFull"}', value: 1 }
+
+  # A disk runs low, fills up, and is freed.
+  - interval: 1m
+    input_series:
+      - { series: "kvstore_disk_state", values: "0x4 1x4 2x4 0x4" }
+      - { series: "kvstore_disk_free_bytes", values: "9e9x4 1e9x4 0x4 9e9x4" }
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertname=~"Disk.*", alertstate="firing"})'
+        eval_time: 8m
+        exp_samples: [{ labels: '{alertname="DiskNearlyFull"}', value: 1 }]
+      - expr: 'count by (alertname) (ALERTS{alertname=~"Disk.*", alertstate="firing"})'
+        eval_time: 12m
+        exp_samples: [{ labels: '{alertname="DiskFull"}', value: 1 }]
+      - { expr: 'count(ALERTS{alertname=~"Disk.*"})', eval_time: 17m, exp_samples: [] }

@@ -1,4 +1,4 @@
-# Are promises kept? The objectives of `dronedispatch slo` as far as metrics can tell (docs/slo.md), with an error budget
+# Are promises kept? The objectives of `dronedispatch slo` as far as metrics can tell (docs/operations/slo.md), with an error budget
 # over 30 days and alerts on how fast it burns.
 #
 # Each alert looks at two windows: the long one says that it matters, the short one that it has not stopped. The

@@ -35,7 +35,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: 'kvfront suspects the node {{ $labels.node }}'
-          description: 'Nothing is lost while it is the only one: start it, or replace it (docs/ring.md).'
+          description: 'Nothing is lost while it is the only one: start it, or replace it (docs/kv/ring.md).'
       # Two with RF=2. A larger RF tolerates more, and nodes that are still joining count for no quorum.
       - alert: TwoNodesSuspected
         expr: |-
@@ -52,7 +52,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: 'the node {{ $labels.node }} does not vote'
-          description: 'It is being filled for half an hour: docs/operations.md, "A node lost its disk".'
+          description: 'It is being filled for half an hour: docs/operations/operations.md, "A node lost its disk".'
       - alert: RingChangeStuck
         expr: |-
           max(min_over_time(kvfront_ring_changing[10m])) == 1
@@ -78,14 +78,28 @@ groups:
         labels: { severity: page }
         annotations:
           summary: 'etcd has raised {{ $labels.alarm }}'
-          description: 'It takes no writes: docs/etcd.md, "Health".'
+          description: 'It takes no writes: docs/kv/etcd.md, "Health".'
       - alert: EtcdNearlyFull
         expr: 'max by (node) (kvfront_etcd_db_bytes / kvfront_etcd_quota_bytes) > 0.8'
         for: 1m
         labels: { severity: ticket }
         annotations:
           summary: '{{ $labels.node }} uses {{ $value | humanizePercentage }} of its quota'
-          description: 'Compact and defragment it, and set --auto-compaction-retention: docs/etcd.md.'
+          description: 'Compact and defragment it, and set --auto-compaction-retention: docs/kv/etcd.md.'
+      - alert: DiskNearlyFull
+        expr: 'kvstore_disk_free_bytes and kvstore_disk_state == 1'
+        for: 1m
+        labels: { severity: ticket }
+        annotations:
+          summary: 'the disk of {{ $labels.instance }} has only {{ $value | humanize1024 }}B free'
+          description: 'Delete keys or add space: docs/operations/operations.md, "A disk is full".'
+      - alert: DiskFull
+        expr: 'kvstore_disk_state == 2'
+        for: 0s
+        labels: { severity: page }
+        annotations:
+          summary: 'the disk of {{ $labels.instance }} is full'
+          description: 'It rejects new keys and longer values. Delete keys or add space: docs/operations/operations.md, "A disk is full".'
       - alert: CommitsFail
         expr: 'increase(kvstore_commit_failures_total[5m]) > 0'
         for: 0s
@@ -140,7 +154,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: 'the distributor gives up messages'
-          description: '`GET /api/v1/distribution/list?status=failed` names them. They can be sent again: docs/messages.md.'
+          description: '`GET /api/v1/distribution/list?status=failed` names them. They can be sent again: docs/webhooks/messages.md.'
       - alert: DestinationsFail
         expr: 'max(distributor_destinations_failing) > 0'
         labels: { severity: ticket }
@@ -189,7 +203,7 @@ groups:
         annotations:
           summary: 'the drones'' simulator does not keep up'
           description: 'Fewer drones, a longer DRONE_TICK_SEC, more processor, or several processes (SHARD).'
-      # All gateways count the same alerts (docs/alerts.md).
+      # All gateways count the same alerts (docs/fleet/alerts.md).
       - alert: FleetSilent
         expr: 'max(gateway_alerts{kind="fleet_silent"}) > 0'
         labels: { severity: page }
@@ -221,6 +235,20 @@ groups:
         annotations:
           summary: 'drones whose batteries reach no charger: {{ $value }}'
           description: '`dronedispatch alerts` names them. Somebody has to fetch them.'
+      - alert: DroneOutsideArea
+        expr: 'max(gateway_alerts{kind="drone_outside_area"}) > 0'
+        for: 1m
+        labels: { severity: ticket }
+        annotations:
+          summary: 'drones outside the area: {{ $value }}'
+          description: '`dronedispatch alerts` names them.'
+      - alert: MissionInterrupted
+        expr: 'max(gateway_alerts{kind="mission_interrupted"}) > 0'
+        for: 1m
+        labels: { severity: ticket }
+        annotations:
+          summary: 'interrupted missions: {{ $value }}'
+          description: '`dronedispatch alerts` says what each drone does, and why.'
       - alert: CityUnusable
         expr: 'max(gateway_alerts{kind="city_unusable"}) > 0'
         for: 1m

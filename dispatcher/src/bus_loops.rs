@@ -111,7 +111,7 @@ async fn consume<T: DeserializeOwned>(source: Source, beat: Heartbeat, shutdown:
             }
             Err(error) => {
                 let shown = String::from_utf8_lossy(&message.body[..message.body.len().min(SHOWN_BYTES)]).into_owned();
-                tracing::warn!(topic = %source.topic, %error, body = shown, "a message cannot be read; moved to the dead letters");
+                tracing::warn!(topic = %source.topic, %error, body = shown, "unreadable message moved to the dead-letter queue");
                 message.reject().await;
             }
         }
@@ -143,13 +143,13 @@ pub(crate) async fn publish_status(
         match bus.publish(&topic, Bytes::from(body)).await {
             Ok(()) => {
                 if std::mem::take(&mut failing) {
-                    tracing::info!("status messages are published again");
+                    tracing::info!("publishing of status messages has resumed");
                 }
             }
             Err(error) => {
                 metrics.unpublished.inc();
                 if !std::mem::replace(&mut failing, true) {
-                    tracing::warn!(%error, delivery = message.delivery_id, "status messages are not published");
+                    tracing::warn!(%error, delivery = message.delivery_id, "cannot publish status messages");
                 }
             }
         }

@@ -176,7 +176,7 @@ pub fn with_parcels(carriers: &[(&Drone, &Delivery)], zones: &ZonesConfig, rules
         .iter()
         .filter(|(drone, order)| !can_carry_on(drone, order.destination, zones, rules));
     low.filter_map(|(drone, _)| {
-        let why = "its parcel is on board, and its battery does not take it there";
+        let why = "parcel on board, but too little battery to deliver it";
         match drone.status {
             _ if drone.is_available() => Some(DroneChange::new(drone, Change::Charge { at: None }, why)),
             DroneStatus::Inactive => Some(DroneChange::new(drone, Change::Wake, why)),
@@ -296,7 +296,7 @@ struct Start {
 type Starts<F> = LazyCell<Vec<Start>, F>;
 
 fn starts(order: &Delivery, zones: &ZonesConfig, can_from: impl Fn(Point) -> bool) -> Vec<Start> {
-    let mut charges: Vec<Point> = zones.charge_points().filter(|at| !zones.no_fly.closes(*at)).collect();
+    let mut charges: Vec<Point> = zones.open_charge_points().collect();
     if charges.len() > STARTS_MAX {
         charges.sort_by(|a, b| a.distance_km(order.origin).total_cmp(&b.distance_km(order.origin)));
         charges.truncate(STARTS_MAX);

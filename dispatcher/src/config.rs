@@ -19,7 +19,7 @@ use crate::rules::{Autoscale, Pace, Rules};
 /// Minimum of `DRONE_LOST_SEC`, in fleet ticks. A flying drone reports once per tick.
 const LOST_TICKS_MIN: f64 = 3.0;
 
-/// Assigns drones to deliveries, advances them, charges and sizes the fleet.
+/// Assigns drones to deliveries, tracks their progress, and manages charging and fleet size.
 #[derive(Debug, Clone, Parser)]
 #[command(name = "dispatcher", version)]
 pub struct Config {
@@ -27,11 +27,11 @@ pub struct Config {
     #[arg(long, env = "LISTEN", default_value = "0.0.0.0:8100", value_name = "ADDRESS:PORT")]
     pub listen: SocketAddr,
 
-    /// Where the KV is: the URL of kvfront
+    /// URL of kvfront
     #[arg(long, env = "KV_URL", default_value = kv_client::DEFAULT_URL, value_name = "URL")]
     pub kv_url: String,
 
-    /// Where RabbitMQ is, an amqp:// URL
+    /// URL of RabbitMQ, amqp://host:port/vhost
     #[arg(long, env = "RABBIT_URL", default_value = bus::DEFAULT_URL, value_name = "URL", hide_env_values = true)]
     pub rabbit_url: String,
 
@@ -40,125 +40,151 @@ pub struct Config {
     pub broker: bus::BrokerArgs,
 
     /// Queue on which gateways announce orders
-    #[arg(long, env = "DELIVERY_REQ_QUEUE", default_value = keys::DELIVERY_REQ_QUEUE, value_parser = NonEmptyStringValueParser::new(), value_name = "NAME")]
+    #[arg(long, env = "DELIVERY_REQ_QUEUE", default_value = keys::DELIVERY_REQ_QUEUE, value_parser = NonEmptyStringValueParser::new(), value_name = "NAME",
+        help_heading = "Message bus")]
     pub delivery_req_queue: String,
 
     /// Queue on which the fleet reports its movements
-    #[arg(long, env = "DRONE_UPDATES_QUEUE", default_value = keys::DRONE_UPDATES_QUEUE, value_parser = NonEmptyStringValueParser::new(), value_name = "NAME")]
+    #[arg(long, env = "DRONE_UPDATES_QUEUE", default_value = keys::DRONE_UPDATES_QUEUE, value_parser = NonEmptyStringValueParser::new(), value_name = "NAME",
+        help_heading = "Message bus")]
     pub drone_updates_queue: String,
 
-    /// Broadcast on which gateways learn what became of orders
-    #[arg(long, env = "DELIVERY_STATUS_QUEUE", default_value = keys::DELIVERY_STATUS_QUEUE, value_parser = NonEmptyStringValueParser::new(), value_name = "NAME")]
+    /// Broadcast topic for order status changes, read by the gateways
+    #[arg(long, env = "DELIVERY_STATUS_QUEUE", default_value = keys::DELIVERY_STATUS_QUEUE, value_parser = NonEmptyStringValueParser::new(), value_name = "NAME",
+        help_heading = "Message bus")]
     pub delivery_status_queue: String,
 
     /// How drones are chosen for orders
     #[arg(long, env = "POLICY", default_value = "optimal", value_enum)]
     pub policy: Policy,
 
-    /// Milliseconds between two rounds of assigning, 10 to 60000; an event starts one at once
-    #[arg(long, env = "ASSIGNER_TICK_MS", default_value = "200", value_parser = clap::value_parser!(u64).range(10..=60_000))]
+    /// 1 spreads idle drones over the city (POLICY=optimal), which shortens deliveries but adds empty flights
+    #[arg(long, env = "REPOSITION", default_value = "0", value_parser = switch, action = clap::ArgAction::Set,
+        help_heading = "Assignment")]
+    pub reposition: bool,
+
+    /// Milliseconds between assignment rounds, 10 to 60000; an event starts a round immediately
+    #[arg(long, env = "ASSIGNER_TICK_MS", default_value = "200", value_parser = clap::value_parser!(u64).range(10..=60_000),
+        help_heading = "Assignment")]
     pub assigner_tick_ms: u64,
 
-    /// Open orders read per sweep, oldest first, and orders of each weight class looked at per round, 1 to 1000
-    #[arg(long, env = "PENDING_SCAN_LIMIT", default_value = "500", value_parser = at_least_one)]
+    /// Open orders read per sweep (oldest first), and considered per round in each weight class, 1 to 1000
+    #[arg(long, env = "PENDING_SCAN_LIMIT", default_value = "500", value_parser = at_least_one,
+        help_heading = "Assignment")]
     pub pending_scan_limit: usize,
 
-    /// Most assignments per round
-    #[arg(long, env = "MAX_ASSIGN_PER_ROUND", default_value = "100", value_parser = at_least_one)]
+    /// Maximum assignments per round
+    #[arg(long, env = "MAX_ASSIGN_PER_ROUND", default_value = "100", value_parser = at_least_one,
+        help_heading = "Assignment")]
     pub max_assign_per_round: usize,
 
-    /// Battery that flying costs, percent per km
-    #[arg(long, env = "BATTERY_PER_KM", default_value = "2", value_parser = non_negative)]
+    /// Battery consumption, percent per km
+    #[arg(long, env = "BATTERY_PER_KM", default_value = "2", value_parser = non_negative, help_heading = "Batteries")]
     pub battery_per_km: f64,
 
-    /// Battery that must be left after a mission, percent
-    #[arg(long, env = "SAFETY_MARGIN_PCT", default_value = "5", value_parser = percent)]
+    /// Battery reserve required after a mission, percent
+    #[arg(long, env = "SAFETY_MARGIN_PCT", default_value = "5", value_parser = percent, help_heading = "Batteries")]
     pub safety_margin_pct: f64,
 
-    /// How often an order may go from a drone on its way to the pick-up to a better one (POLICY=optimal), 0 to 10; 0 turns swaps off
-    #[arg(long, env = "SWAPS_MAX", default_value = "3", value_parser = clap::value_parser!(u32).range(0..=10), value_name = "N")]
+    /// Maximum reassignments of an order to a better drone before pick-up (POLICY=optimal), 0 to 10; 0 disables swaps
+    #[arg(long, env = "SWAPS_MAX", default_value = "3", value_parser = clap::value_parser!(u32).range(0..=10), value_name = "N",
+        help_heading = "Assignment")]
     pub swaps_max: u32,
 
-    /// Minutes of flight that such a swap must save, in all
-    #[arg(long, env = "SWAP_GAIN_MIN", default_value = "0.5", value_parser = non_negative, value_name = "MIN")]
+    /// Total flight time that a swap must save, minutes
+    #[arg(long, env = "SWAP_GAIN_MIN", default_value = "0.5", value_parser = non_negative, value_name = "MIN",
+        help_heading = "Assignment")]
     pub swap_gain_min: f64,
 
-    /// Drones whose distance to the pick-up differs by less than about this count as equally near, km
-    #[arg(long, env = "NEAR_EPS_KM", default_value = "0.2", value_parser = positive)]
+    /// Tolerance within which drones count as equally close to the pick-up, km
+    #[arg(long, env = "NEAR_EPS_KM", default_value = "0.2", value_parser = positive, help_heading = "Assignment")]
     pub near_eps_km: f64,
 
-    /// Farthest way to a pick-up, km
-    #[arg(long, env = "MAX_PICKUP_KM", default_value = "20", value_parser = non_negative)]
+    /// Maximum distance to a pick-up, km
+    #[arg(long, env = "MAX_PICKUP_KM", default_value = "20", value_parser = non_negative, help_heading = "Assignment")]
     pub max_pickup_km: f64,
 
-    /// After an order has waited this long, seconds, MAX_PICKUP_KM no longer holds for it: it must not wait for ever
-    #[arg(long, env = "PICKUP_GRACE_SEC", default_value = "30", value_parser = non_negative)]
+    /// Seconds of waiting after which MAX_PICKUP_KM no longer applies to an order, so that it cannot starve
+    #[arg(long, env = "PICKUP_GRACE_SEC", default_value = "30", value_parser = non_negative,
+        help_heading = "Assignment")]
     pub pickup_grace_sec: f64,
 
-    /// A drone this near to a place has arrived there, km
-    #[arg(long, env = "ARRIVE_EPS_KM", default_value = "0.02", value_parser = positive)]
+    /// Distance within which a drone counts as arrived, km
+    #[arg(long, env = "ARRIVE_EPS_KM", default_value = "0.02", value_parser = positive, help_heading = "Flight")]
     pub arrive_eps_km: f64,
 
-    /// A drone with this much battery or less is sent to charge and gets no order, percent
-    #[arg(long, env = "CRITICAL_BATTERY", default_value = "30", value_parser = percent)]
+    /// Battery level at or below which a drone gets no orders and is sent to charge, percent
+    #[arg(long, env = "CRITICAL_BATTERY", default_value = "30", value_parser = percent, help_heading = "Batteries")]
     pub critical_battery: f64,
 
-    /// Drones that can charge at once at the charge point of a zone, as drone-sim has it; 0 is as many as there are
-    #[arg(long, env = "CHARGER_SLOTS", default_value_t = DEFAULT_CHARGER_SLOTS, value_parser = clap::value_parser!(u32).range(..=i64::from(MAX_CHARGER_SLOTS)), value_name = "N")]
+    /// Charging slots at each zone's charge point; must match drone-sim; 0 = no limit
+    #[arg(long, env = "CHARGER_SLOTS", default_value_t = DEFAULT_CHARGER_SLOTS, value_parser = clap::value_parser!(u32).range(..=i64::from(MAX_CHARGER_SLOTS)), value_name = "N",
+        help_heading = "Batteries")]
     pub charger_slots: u32,
 
-    /// A charging drone with this much battery is ready again, percent; above CRITICAL_BATTERY
-    #[arg(long, env = "FULL_AFTER", default_value = "95", value_parser = percent)]
+    /// Battery level at which a charging drone is ready again, percent; must be above CRITICAL_BATTERY
+    #[arg(long, env = "FULL_AFTER", default_value = "95", value_parser = percent, help_heading = "Batteries")]
     pub full_after: f64,
 
-    /// A drone with less battery than this, percent, tops up while no order needs it, and leaves for the first that does (POLICY=optimal);
-    /// 0 turns it off, at most FULL_AFTER counts
-    #[arg(long, env = "TOP_UP_BELOW", default_value = "80", value_parser = percent, value_name = "PCT")]
+    /// Battery level below which an idle drone charges until an order needs it (POLICY=optimal), percent; capped at
+    /// FULL_AFTER; 0 disables top-ups
+    #[arg(long, env = "TOP_UP_BELOW", default_value = "80", value_parser = percent, value_name = "PCT",
+        help_heading = "Batteries")]
     pub top_up_below: f64,
 
     /// An idle drone with too little battery for this many different orders is sent to charge, 1 to 64
-    #[arg(long, env = "EARLY_CHARGE_THRESHOLD", default_value = "5", value_parser = clap::value_parser!(u32).range(1..=64))]
+    #[arg(long, env = "EARLY_CHARGE_THRESHOLD", default_value = "5", value_parser = clap::value_parser!(u32).range(1..=64),
+        help_heading = "Batteries")]
     pub early_charge_threshold: u32,
 
-    /// A drone of which nothing is heard for this long, seconds, while others are, is lost: its order waits again, or fails with the
-    /// parcel on board; at least 3 DRONE_TICK_SEC
-    #[arg(long, env = "DRONE_LOST_SEC", default_value = "30", value_parser = positive, value_name = "SEC")]
+    /// Seconds without a report, while other drones report, after which a drone is lost; at least 3 times
+    /// DRONE_TICK_SEC. Its order is requeued, or fails if the parcel is on board
+    #[arg(long, env = "DRONE_LOST_SEC", default_value = "30", value_parser = positive, value_name = "SEC",
+        help_heading = "Flight")]
     pub drone_lost_sec: f64,
 
-    /// Cruising speed of a medium drone, km/h, as drone-sim has it; POLICY=optimal guesses from it when drones will be free
-    #[arg(long, env = "SPEED_BASE_KMH", default_value = "120", value_parser = positive, value_name = "KMH")]
+    /// Cruising speed of a medium drone, km/h; must match drone-sim. POLICY=optimal uses it to estimate when drones
+    /// will be free
+    #[arg(long, env = "SPEED_BASE_KMH", default_value = "120", value_parser = positive, value_name = "KMH",
+        help_heading = "Flight")]
     pub speed_base_kmh: f64,
 
-    /// Seconds of flight per second of clock, as drone-sim has it; POLICY=optimal guesses with it
-    #[arg(long, env = "TIME_SCALE", default_value = "28", value_parser = positive, value_name = "FACTOR")]
+    /// Simulated flight seconds per real second; must match drone-sim. Used for the estimates of POLICY=optimal
+    #[arg(long, env = "TIME_SCALE", default_value = "28", value_parser = positive, value_name = "FACTOR",
+        help_heading = "Flight")]
     pub time_scale: f64,
 
-    /// Battery gained per tick at a charge point, percent, as drone-sim has it; POLICY=optimal guesses with it
-    #[arg(long, env = "CHARGE_PER_TICK", default_value = "5", value_parser = percent, value_name = "PCT")]
+    /// Battery gained per tick at a charge point, percent; must match drone-sim. Used for the estimates of
+    /// POLICY=optimal
+    #[arg(long, env = "CHARGE_PER_TICK", default_value = "5", value_parser = percent, value_name = "PCT",
+        help_heading = "Batteries")]
     pub charge_per_tick: f64,
 
-    /// Seconds between two ticks of drone-sim, for CHARGE_PER_TICK
-    #[arg(long, env = "DRONE_TICK_SEC", default_value = "0.05", value_parser = positive, value_name = "SEC")]
+    /// Tick interval of drone-sim, seconds; used with CHARGE_PER_TICK
+    #[arg(long, env = "DRONE_TICK_SEC", default_value = "0.05", value_parser = positive, value_name = "SEC",
+        help_heading = "Flight")]
     pub drone_tick_sec: f64,
 
-    /// Most drones in the active fleet
+    /// Maximum size of the active fleet
     #[arg(long, env = "DRONE_POOL_MAX", default_value = "20", value_parser = at_least_one)]
     pub drone_pool_max: usize,
 
-    /// Fewest drones in the active fleet (at most DRONE_POOL_MAX count)
-    #[arg(long, env = "BASE_ACTIVE", default_value_t = 4)]
+    /// Minimum size of the active fleet; capped at DRONE_POOL_MAX
+    #[arg(long, env = "BASE_ACTIVE", default_value_t = 4, help_heading = "Autoscaling")]
     pub base_active: usize,
 
-    /// Active drones wanted per waiting order
-    #[arg(long, env = "SCALE_RATIO", default_value = "0.8", value_parser = non_negative)]
+    /// Target number of active drones per waiting order
+    #[arg(long, env = "SCALE_RATIO", default_value = "0.8", value_parser = non_negative, help_heading = "Autoscaling")]
     pub scale_ratio: f64,
 
-    /// 1 leaves the size of the fleet alone
-    #[arg(long, env = "AUTOSCALE_DISABLED", default_value = "0", value_parser = switch, action = clap::ArgAction::Set)]
+    /// 1 disables autoscaling of the fleet
+    #[arg(long, env = "AUTOSCALE_DISABLED", default_value = "0", value_parser = switch, action = clap::ArgAction::Set,
+        help_heading = "Autoscaling")]
     pub autoscale_disabled: bool,
 
     /// 1 logs every decision about charging
-    #[arg(long, env = "DEBUG_CHARGE", default_value = "1", value_parser = switch, action = clap::ArgAction::Set)]
+    #[arg(long, env = "DEBUG_CHARGE", default_value = "1", value_parser = switch, action = clap::ArgAction::Set,
+        help_heading = "Batteries")]
     pub debug_charge: bool,
 
     /// Where traces go.
@@ -235,6 +261,13 @@ impl Program for Config {
 
     fn validate(&self) -> Result<(), SettingError> {
         self.traces.validate()?;
+        if self.reposition && self.policy != Policy::Optimal {
+            return Err(SettingError::new(
+                "REPOSITION (--reposition)",
+                1,
+                "0 unless POLICY is optimal",
+            ));
+        }
         if self.full_after <= self.critical_battery {
             let takes = format!("more than CRITICAL_BATTERY ({})", self.critical_battery);
             return Err(SettingError::new("FULL_AFTER (--full-after)", self.full_after, takes));
@@ -342,6 +375,16 @@ mod tests {
         assert!(top_up(&["--policy", "greedy"]).abs() < 1e-9);
         assert!(top_up(&["--top-up-below", "0"]).abs() < 1e-9);
         assert!((top_up(&["--full-after", "60"]) - 60.0).abs() < 1e-9);
+    }
+
+    #[test]
+    fn repositioning_is_off_by_default_and_needs_the_optimal_policy() {
+        let parse = |args: &[&str]| try_parse_from::<Config>(["dispatcher"].iter().chain(args));
+        assert!(!parse(&[]).unwrap().reposition);
+        parse(&["--reposition", "1"]).unwrap().validate().unwrap();
+        let greedy = parse(&["--reposition", "1", "--policy", "greedy"]).unwrap();
+        assert!(greedy.validate().unwrap_err().to_string().contains("REPOSITION"));
+        assert!(parse(&["--reposition", "2"]).is_err());
     }
 
     #[test]

@@ -23,6 +23,7 @@ pub fn plan(drone: &Drone, zones: &ZonesConfig, rules: &Rules) -> Option<DroneCh
     let send_home = || home_of(drone, zones, rules).map(|at| Change::SendHome { at, recall });
     let (change, why) = match drone.status {
         DroneStatus::Busy | DroneStatus::Lost => return None,
+        _ if drone.keeps_parcel() => return None,
         _ if drone.arrived_home().is_some() => (Change::ArriveHome, "it is at the charger"),
         _ if drone.recall.is_some() && drone.home().is_some() => return None,
         _ if drone.recall.is_some() => (send_home()?, "recalled"),

@@ -186,6 +186,22 @@ impl Change {
         }
     }
 
+    /// Whether the change begins, redirects or ends the flight to a charger, or readies the drone for another flight.
+    pub(crate) const fn steers(&self) -> bool {
+        matches!(
+            self,
+            Self::Wake
+                | Self::Charge { .. }
+                | Self::TopUp
+                | Self::Divert { .. }
+                | Self::Charged { .. }
+                | Self::Retire
+                | Self::SendHome { .. }
+                | Self::Resume { .. }
+                | Self::Aim { .. }
+        )
+    }
+
     /// True if the change may free the drone for an order, so that another round should follow at once.
     #[must_use]
     pub const fn frees(&self) -> bool {

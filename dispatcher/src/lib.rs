@@ -26,6 +26,7 @@ mod mirror;
 pub mod outlook;
 pub mod policy;
 mod presence;
+mod reposition;
 pub mod rules;
 pub mod scale;
 mod scheduled;
@@ -101,6 +102,7 @@ async fn serve(config: Config, listener: TcpListener, bus: Arc<dyn Bus>, shutdow
         outbox,
         metrics: dispatch_metrics.clone(),
     })
+    .repositioning(config.reposition)
     .traced(tracer.clone());
     let tick = Duration::from_millis(config.assigner_tick_ms);
     let silence = ROUND_MAX_SILENCE.max(tick * 3);
@@ -149,7 +151,7 @@ async fn rounds(mut engine: Engine, inbox: Arc<Inbox>, tick: Duration, beat: Hea
         let again = match engine.round(inbox.take()).await {
             Ok(report) => {
                 if std::mem::take(&mut failing) {
-                    tracing::info!("the KV answers again");
+                    tracing::info!("the KV is reachable again");
                 }
                 beat.ok();
                 inbox.watch(engine.watches());
@@ -157,7 +159,7 @@ async fn rounds(mut engine: Engine, inbox: Arc<Inbox>, tick: Duration, beat: Hea
             }
             Err(error) => {
                 if !std::mem::replace(&mut failing, true) {
-                    tracing::warn!(%error, "a round failed; trying on");
+                    tracing::warn!(%error, "round failed; retrying");
                 }
                 beat.failed(&error);
                 false

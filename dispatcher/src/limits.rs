@@ -60,6 +60,9 @@ pub const CAS_ATTEMPTS: usize = 6;
 /// such orders a search runs every 0.4 s and takes about 10 ms.
 pub const SWAPS_PER_ORDER_SEC: f64 = 0.001;
 
+/// An order fails as out of range if a low battery ends a flight to its pickup, and it has had this many. Its `history` holds ten.
+pub const PICKUP_ATTEMPTS_MAX: usize = 8;
+
 /// How long a surplus of active drones must last before any retires, in seconds: bursts come in waves.
 pub const RETIRE_AFTER_SEC: f64 = 5.0;
 

@@ -73,21 +73,21 @@ impl DispatchMetrics {
                 "Invalid versions of drone records that were read",
                 Counter::default(),
             ),
-            transitions: metrics.register("transitions", "Transitions of deliveries made", Family::default()),
-            drone_changes: metrics.register("drone_changes", "Changes of drones made", Family::default()),
+            transitions: metrics.register("transitions", "Delivery state transitions", Family::default()),
+            drone_changes: metrics.register("drone_changes", "Drone state changes", Family::default()),
             lost_races: metrics.register(
                 "lost_races",
-                "Changes refused because a record had moved on",
+                "Changes rejected because of a concurrent update",
                 Family::default(),
             ),
             repairs: metrics.register(
                 "repairs",
-                "Repairs of what a crash or somebody else left behind",
+                "Repairs of inconsistent records left by a crash or another writer",
                 Family::default(),
             ),
             reassigned: metrics.register(
                 "reassigned",
-                "Orders that lost their drone before pick-up and wait again",
+                "Orders requeued after losing their drone before pick-up",
                 Counter::default(),
             ),
             swaps: metrics.register(
@@ -98,7 +98,7 @@ impl DispatchMetrics {
             unpublished: metrics.register("unpublished", "Status messages not published", Counter::default()),
             fallbacks: metrics.register(
                 "policy_fallbacks",
-                "Rounds in which there was too much to decide at once, so that greedy decided",
+                "Rounds that were too large and fell back to the greedy policy",
                 Counter::default(),
             ),
             assign_seconds: metrics.register(
@@ -111,7 +111,7 @@ impl DispatchMetrics {
                 "Seconds from acceptance to delivery",
                 Histogram::new(WAIT_BOUNDS_SEC),
             ),
-            round_seconds: metrics.latency("round_seconds", "Seconds a round takes"),
+            round_seconds: metrics.latency("round_seconds", "Duration of a round in seconds"),
         }
     }
 

@@ -9,6 +9,7 @@ use std::collections::HashMap;
 use domain::delivery::{Delivery, Leg, Outlook, WAITS_FOR_ITS_TIME};
 use domain::drone::Drone;
 use domain::energy::loaded_and_home_km;
+use domain::mission::{Action, Reason};
 use domain::zones::ZonesConfig;
 
 use crate::chargers::Chargers;
@@ -20,6 +21,9 @@ use crate::rules::Rules;
 /// The outlook of an order that `drone` flies.
 #[must_use]
 pub fn flying(order: &Delivery, drone: &Drone, now: f64, zones: &ZonesConfig, rules: &Rules) -> Outlook {
+    if let Some(outlook) = interrupted(drone).filter(|_| drone.order_id() == Some(order.id.as_str())) {
+        return outlook;
+    }
     let km_per_min = rules.pace.km_per_min(drone.kind);
     let frozen_sec = drone.freeze_until.map_or(0.0, |until| (until - now).max(0.0));
     let after = |km: f64| now + frozen_sec + rules.pace.clock_sec(km / km_per_min);
@@ -28,8 +32,8 @@ pub fn flying(order: &Delivery, drone: &Drone, now: f64, zones: &ZonesConfig, ru
         || zones.way_km(drone.pos, order.destination),
         |km| km + zones.way_km(order.origin, order.destination),
     );
-    // A real drone holds while its goal is in a zone.
-    let holds = drone.self_reporting && order.target().is_some_and(|goal| zones.no_fly.zone_of(goal).is_some());
+    // A drone holds while its goal is in a zone.
+    let holds = order.target().is_some_and(|goal| zones.no_fly.zone_of(goal).is_some());
     if holds || delivery_km.is_infinite() {
         return without_way();
     }
@@ -38,6 +42,21 @@ pub fn flying(order: &Delivery, drone: &Drone, now: f64, zones: &ZonesConfig, ru
         delivery_at: Some(after(delivery_km)),
         waits_for: None,
     }
+}
+
+/// The outlook of the order of a drone that does not go on; `None` if it does.
+pub(crate) fn interrupted(drone: &Drone) -> Option<Outlook> {
+    let trouble = drone.trouble()?;
+    let why = match (trouble.action, trouble.reason) {
+        (Action::ReturnParcel, _) => "out of range; its drone returns the parcel",
+        (Action::ChargeFirst, Reason::LowBattery) => "its drone has to charge first",
+        (_, Reason::LowBattery) => "its drone cannot reach a charger",
+        _ => return Some(without_way()),
+    };
+    Some(Outlook {
+        waits_for: Some(why.to_owned()),
+        ..Outlook::default()
+    })
 }
 
 /// The outlook of an order that no-fly zones cut off from its drone, or from all drones.

@@ -2,6 +2,7 @@
 
 use domain::drone::DroneType;
 use domain::energy::EnergyModel;
+use domain::mission::Rule;
 
 /// The settings that decisions depend on.
 #[derive(Debug, Clone)]
@@ -49,6 +50,12 @@ pub struct Rules {
 }
 
 impl Rules {
+    /// The rule for missions under these settings.
+    #[must_use]
+    pub const fn mission(&self) -> Rule {
+        Rule::new(self.energy, self.arrive_eps_km).full_after(self.full_after_pct)
+    }
+
     /// Whether a drone of class `drone` may carry a parcel of class `parcel`.
     #[must_use]
     pub fn carries(&self, drone: DroneType, parcel: DroneType) -> bool {

@@ -132,7 +132,7 @@ impl Silence {
         let change = |drone: &Drone| {
             let heard = self.heard.get(&drone.id)?;
             if drone.status == DroneStatus::Lost {
-                return heard.is_back.then_some((Change::Found, "heard of again"));
+                return heard.is_back.then_some((Change::Found, "reporting again"));
             }
             let is_lost = self.has_lasted(&drone.id, limit_sec(drone.status, drone.seen_at.is_some(), lost_sec)?);
             is_lost.then_some((Change::Lose { last: heard.sign? }, "silent for too long"))

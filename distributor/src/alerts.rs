@@ -14,8 +14,9 @@ use error::{Error, Result};
 use kv_api::RawValue;
 
 use crate::follow::{Follower, PAGE, Source, TRANSACTION_TIME};
-use crate::model::event::Event;
-use crate::model::order::timestamp;
+use crate::model::events::alert::start_type;
+use crate::model::events::event::Event;
+use crate::model::events::order::timestamp;
 use crate::operations::Context;
 use crate::operations::routing::Router;
 use crate::store::alerts;
@@ -48,7 +49,8 @@ impl Source for AlertEvents {
     async fn process(&mut self, follower: &Follower, records: Vec<(String, Box<RawValue>)>) -> Result<()> {
         let parse = |(key, record): (String, Box<RawValue>)| {
             let alert = serde_json::from_str(record.get());
-            let alert = alert.inspect_err(|error| tracing::warn!(key, %error, "no event: the record is no alert"));
+            let alert =
+                alert.inspect_err(|error| tracing::warn!(key, %error, "event skipped: the record is not an alert"));
             Some((alert.ok()?, record))
         };
         let stored: Arc<Vec<Stored>> = Arc::new(records.into_iter().filter_map(parse).collect());
@@ -78,7 +80,10 @@ fn create_events(cx: &mut Context<'_>, stored: &[Stored]) -> Result<usize> {
         }
         let new = alerts::lock(cx.tx, &alert.id)?.new_events(alert);
         for (kind, at) in &new {
-            let event = Event::new(kind, *at, record.get(), Creator::Staff, &chain);
+            let event = Event {
+                admitted_as: start_type(alert).unwrap_or(kind),
+                ..Event::new(kind, *at, record.get(), Creator::Staff, &chain)
+            };
             routers.iter().try_for_each(|router| router.publish(cx, &event, None))?;
         }
         // The feed may give an older record than the one that was read.

@@ -13,20 +13,20 @@ use service::settings::{CommonArgs, SettingError, positive, switch};
 /// Port of the distributor unless `LISTEN` says otherwise.
 const DEFAULT_PORT: u16 = 8300;
 
-/// Sends order events and other programs' results to those who subscribed.
+/// Sends order events and other programs' results to subscribers.
 #[derive(Debug, Clone, Parser)]
 #[command(name = "distributor", version, about)]
 pub struct Config {
-    /// Address and port to listen on; port 0 takes a free one and prints it
+    /// Address and port to listen on; port 0 picks a free port and prints it
     #[arg(long, env = "LISTEN", default_value_t = SocketAddr::from((Ipv4Addr::UNSPECIFIED, DEFAULT_PORT)), value_name = "ADDRESS:PORT")]
     pub listen: SocketAddr,
 
-    /// Address and port for gRPC, such as 127.0.0.1:8301, or off; it has the keys and TLS of the HTTP port
+    /// Address and port for gRPC, such as 127.0.0.1:8301, or off; uses the same keys and TLS as the HTTP port
     // With the full path, clap leaves the `Option` to the parser.
     #[arg(long, env = "GRPC_LISTEN", default_value = "off", value_parser = address_or_off, value_name = "ADDRESS:PORT")]
     pub grpc_listen: std::option::Option<SocketAddr>,
 
-    /// kvfront's address, http://host:port, for the events of orders; several are separated by commas
+    /// Comma-separated kvfront URLs (http://host:port), the source of order events
     #[arg(long, env = "KV_URL", default_value = kv_client::DEFAULT_URL, value_name = "URL")]
     pub kv_url: String,
 
@@ -34,80 +34,131 @@ pub struct Config {
     #[arg(long, env = "DB_FILE", default_value = "/data/distributor.db", value_name = "FILE")]
     pub db_file: PathBuf,
 
-    /// A PostgreSQL server to use instead, postgres://user:password@host/database?sslmode=require; several distributors may share it
+    /// PostgreSQL server to use instead of DB_FILE; postgres://user:password@host/database?sslmode=require. Several
+    /// distributors may share it
     #[arg(long, env = "DATABASE_URL", value_name = "URL", hide_env_values = true)]
     pub database_url: Option<String>,
 
-    /// Most that the database file may hold, GB; then the oldest ended distributions go first, and at last nothing new is accepted
-    #[arg(long, env = "KEEP_MAX_GB", default_value_t = 10.0, value_name = "GB", value_parser = positive)]
+    /// Maximum size of the database file, GB. At the limit, the oldest finished distributions are deleted; if there are
+    /// none, new ones are rejected
+    #[arg(long, env = "KEEP_MAX_GB", default_value_t = 10.0, value_name = "GB", value_parser = positive,
+        help_heading = "Storage")]
     pub keep_max_gb: f64,
 
-    /// File with the key that stored secrets are encrypted with; created if it is missing and the database holds no secrets. Several distributors need the same one
+    /// File with the encryption key for stored secrets; created if it is missing and the database holds no secrets. All
+    /// distributors on a database need the same key
     #[arg(
         long,
         env = "SECRETS_KEY_FILE",
         default_value = "/data/distributor.key",
-        value_name = "FILE"
+        value_name = "FILE",
+        help_heading = "Storage"
     )]
     pub secrets_key_file: PathBuf,
 
-    /// Encrypt payloads and receivers' responses with that key before they are stored (1 or 0); older rows stay readable either way
+    /// Encrypt stored payloads and receivers' responses with the key in SECRETS_KEY_FILE (1 or 0); existing rows stay
+    /// readable either way
     #[arg(long, env = "ENCRYPT_PAYLOADS", default_value = "0", default_missing_value = "1", num_args = 0..=1, require_equals = true,
-        action = ArgAction::Set, value_parser = switch, value_name = "1|0")]
+        action = ArgAction::Set, value_parser = switch, value_name = "1|0", help_heading = "Storage")]
     pub encrypt_payloads: bool,
 
-    /// PEM file with more certificate authorities to trust, for receivers, the mail server and the PostgreSQL server
-    #[arg(long, env = "CA_FILE", value_name = "FILE")]
+    /// PEM file with additional trusted CAs, for receivers, the mail server and PostgreSQL
+    #[arg(long, env = "CA_FILE", value_name = "FILE", help_heading = "Channels")]
     pub ca_file: Option<PathBuf>,
 
     /// The mail server for destinations with the protocol EMAIL: smtps://user:password@host, or smtp://user:password@host:587 with STARTTLS (?tls=none turns it off). Without it no e-mail is sent
-    #[arg(long, env = "SMTP_URL", value_name = "URL", hide_env_values = true)]
+    #[arg(
+        long,
+        env = "SMTP_URL",
+        value_name = "URL",
+        hide_env_values = true,
+        help_heading = "Channels"
+    )]
     pub smtp_url: Option<String>,
 
-    /// Who e-mail is from
+    /// Sender address of e-mails
     #[arg(
         long,
         env = "MAIL_FROM",
         default_value = "DroneDispatch <dronedispatch@localhost>",
-        value_name = "ADDRESS"
+        value_name = "ADDRESS",
+        help_heading = "Channels"
     )]
     pub mail_from: String,
 
-    /// A RabbitMQ server for destinations with the protocol AMQP, amqp://user:password@host:port/vhost. Without it there are none
-    #[arg(long, env = "AMQP_URL", value_name = "URL", hide_env_values = true)]
+    /// RabbitMQ server, required for destinations with the protocol AMQP; amqp://user:password@host:port/vhost
+    #[arg(
+        long,
+        env = "AMQP_URL",
+        value_name = "URL",
+        hide_env_values = true,
+        help_heading = "Channels"
+    )]
     pub amqp_url: Option<String>,
 
     /// Seconds for which a destination's attempts may fail before its owner and the operators are notified
-    #[arg(long, env = "FAILING_AFTER_SEC", default_value_t = 300, value_name = "SECONDS")]
+    #[arg(
+        long,
+        env = "FAILING_AFTER_SEC",
+        default_value_t = 300,
+        value_name = "SECONDS",
+        help_heading = "Channels"
+    )]
     pub failing_after_sec: u32,
 
     /// File with the objectives that reports compare orders with, as for `dronedispatch slo`
-    #[arg(long, env = "SLO_FILE", value_name = "FILE")]
+    #[arg(long, env = "SLO_FILE", value_name = "FILE", help_heading = "Reports")]
     pub slo_file: Option<PathBuf>,
 
-    /// Seconds of flight per second of clock, as the gateway has it; the built-in objectives of orders follow it
-    #[arg(long, env = "TIME_SCALE", default_value = "28", value_parser = positive, value_name = "FACTOR")]
+    /// Simulated flight seconds per real second; must match the gateway. Scales the built-in order objectives
+    #[arg(long, env = "TIME_SCALE", default_value = "28", value_parser = positive, value_name = "FACTOR",
+        help_heading = "Reports")]
     pub time_scale: f64,
 
-    /// Internal networks that all receivers may be in, customers' too, also without TLS, such as 10.1.0.0/16; separated by commas
-    #[arg(long, env = "ALLOW_NETS", value_delimiter = ',', value_name = "NETWORKS")]
+    /// Comma-separated internal networks that all destinations, including customers', may reach even without TLS, such
+    /// as 10.1.0.0/16
+    #[arg(
+        long,
+        env = "ALLOW_NETS",
+        value_delimiter = ',',
+        value_name = "NETWORKS",
+        help_heading = "Internal receivers"
+    )]
     pub allow_nets: Vec<IpNet>,
 
-    /// Internal receivers that everybody may use, whatever their address, host:port; separated by commas
-    #[arg(long, env = "ALLOW_HOSTS", value_delimiter = ',', value_name = "SERVERS")]
+    /// Comma-separated internal receivers (host:port) that all destinations may reach, whatever address they resolve to
+    #[arg(
+        long,
+        env = "ALLOW_HOSTS",
+        value_delimiter = ',',
+        value_name = "SERVERS",
+        help_heading = "Internal receivers"
+    )]
     pub allow_hosts: Vec<String>,
 
-    /// Like ALLOW_NETS, but not for what customers registered
-    #[arg(long, env = "STAFF_NETS", value_delimiter = ',', value_name = "NETWORKS")]
+    /// Like ALLOW_NETS, but not for customers' destinations
+    #[arg(
+        long,
+        env = "STAFF_NETS",
+        value_delimiter = ',',
+        value_name = "NETWORKS",
+        help_heading = "Internal receivers"
+    )]
     pub staff_nets: Vec<IpNet>,
 
-    /// Like ALLOW_HOSTS, but not for what customers registered
-    #[arg(long, env = "STAFF_HOSTS", value_delimiter = ',', value_name = "SERVERS")]
+    /// Like ALLOW_HOSTS, but not for customers' destinations
+    #[arg(
+        long,
+        env = "STAFF_HOSTS",
+        value_delimiter = ',',
+        value_name = "SERVERS",
+        help_heading = "Internal receivers"
+    )]
     pub staff_hosts: Vec<String>,
 
     /// Only accept `dronedispatch restore`, and do nothing else (1 or 0)
     #[arg(long, env = "FOR_RESTORE", default_value = "0", default_missing_value = "1", num_args = 0..=1, require_equals = true,
-        action = ArgAction::Set, value_parser = switch, value_name = "1|0")]
+        action = ArgAction::Set, value_parser = switch, value_name = "1|0", help_heading = "Storage")]
     pub for_restore: bool,
 
     /// Who is let in.

@@ -11,7 +11,7 @@ use jobs::{Job, Outcome, SettleError, Settled};
 use outbound::{Request, SHORT_REPLY_BYTES};
 
 use crate::channels::Channels;
-use crate::model::masked_url::is_same_server;
+use crate::model::secrets::masked_url::is_same_server;
 use crate::operations::{Context, Storage};
 use crate::store::destinations;
 
@@ -39,7 +39,7 @@ pub(crate) async fn check(storage: &Storage, channels: &Channels, id: &Destinati
             .transpose()
     });
     let found = found.await.map_err(|error| {
-        tracing::warn!(destination = id.as_str(), %error, "a health check waits: its destination cannot be read");
+        tracing::warn!(destination = id.as_str(), %error, "health check postponed: cannot read its destination");
         Outcome::Later((now + DATABASE_PAUSE).as_millis())
     })?;
     let (check, configuration, creator) = found.ok_or(Outcome::Done)?;
@@ -89,7 +89,7 @@ pub(crate) fn abandon(cx: &mut Context<'_>, id: &DestinationId, reason: &str) ->
     tracing::error!(
         destination = id.as_str(),
         reason,
-        "health checks end until the destination is updated"
+        "health checks are suspended until the destination is updated"
     );
     Ok(destinations::clear_health(cx.tx, id)?)
 }

@@ -6,7 +6,7 @@ use db::Database;
 use db_service::key_file::{self, KeyError};
 use jobs::JobState;
 
-use crate::model::vault::Vault;
+use crate::model::secrets::vault::Vault;
 use crate::store::secrets::{any_sealed, keep_key_check};
 
 /// Reads the key of a database. Creates a key only if the database holds nothing that was sealed with an earlier one.

@@ -23,9 +23,9 @@ use service::auth::tenant_of;
 use tokio::sync::{Mutex, watch};
 
 use crate::follow::{Follower, PAGE, Source, TRANSACTION_TIME};
-use crate::model::event::Event;
-use crate::model::order::{LOOK_BACK, Progress, event_of, key_of_time, name_of, timestamp};
-use crate::model::order_step::record_at;
+use crate::model::events::event::Event;
+use crate::model::events::order::{LOOK_BACK, Progress, event_of, key_of_time, name_of, timestamp};
+use crate::model::events::order_step::record_at;
 use crate::operations::Context;
 use crate::operations::routing::Router;
 use crate::store::orders;
@@ -101,7 +101,7 @@ impl Source for OrderEvents {
         let mut changed = Vec::new();
         for (key, record) in records {
             let (Some(id), Ok(order)) = (keys::delivery_id(&key), serde_json::from_str::<Order>(record.get())) else {
-                tracing::warn!(key, "no event: the record is no order");
+                tracing::warn!(key, "event skipped: the record is not an order");
                 continue;
             };
             let Some(last) = order.history.last().map(name_of) else {
@@ -212,7 +212,7 @@ mod tests {
     use clock::Timestamp;
 
     use super::*;
-    use crate::model::vault::{Vault, new_key};
+    use crate::model::secrets::vault::{Vault, new_key};
     use crate::store::MIGRATIONS;
 
     #[tokio::test]

@@ -9,8 +9,8 @@ use db::{Database, DbError, Transaction};
 use db_service::{Retention, SizeLimit};
 use domain::alert::KEEP_ENDED;
 
-use crate::model::order::LOOK_BACK;
-use crate::model::tenant;
+use crate::model::events::order::LOOK_BACK;
+use crate::model::tenants::tenant;
 use crate::orders::Interest;
 use crate::store::lists;
 use crate::store::retention::{self, Ended};
@@ -95,9 +95,9 @@ mod tests {
     use distributor_api::Creator;
 
     use super::*;
-    use crate::model::distribution::NewDistribution;
-    use crate::model::event::Event;
-    use crate::model::vault::Vault;
+    use crate::model::events::event::Event;
+    use crate::model::messages::distribution::NewDistribution;
+    use crate::model::secrets::vault::Vault;
     use crate::store::{MIGRATIONS, distributions};
 
     #[tokio::test]

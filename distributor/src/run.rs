@@ -21,7 +21,7 @@ use crate::channels::{Broker, CertifiedClients, Channels, Jdbc, Kafka, Mailer, R
 use crate::config::Config;
 use crate::delivery::AttemptCounters;
 use crate::follow::Follower;
-use crate::model::event::PAYLOAD_MAX;
+use crate::model::events::event::PAYLOAD_MAX;
 use crate::monitor::Monitor;
 use crate::operations::Storage;
 use crate::orders::{Interest, OrderEvents};

@@ -14,13 +14,13 @@ use expr::Json;
 use service::{Heartbeat, Shutdown};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, watch};
 
-use crate::model::caller::Caller;
-use crate::model::event::matches;
-use crate::model::generation::family_of;
-use crate::model::report::SOURCE_SERVICE;
+use crate::model::events::event::matches;
+use crate::model::events::generation::family_of;
+use crate::model::messages::webhook;
+use crate::model::reports::report::SOURCE_SERVICE;
+use crate::model::secrets::vault::Vault;
 use crate::model::task::SubscriptionKey;
-use crate::model::vault::Vault;
-use crate::model::webhook;
+use crate::model::tenants::caller::Caller;
 use crate::store::streams;
 use crate::tenant_cache::TenantCache;
 

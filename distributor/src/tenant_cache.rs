@@ -11,7 +11,7 @@ use api_common::TenantId;
 use db::{Database, DbError, Transaction};
 use service::{Heartbeat, Shutdown};
 
-use crate::model::tenant::TenantSettings;
+use crate::model::tenants::tenant::TenantSettings;
 use crate::store::{data_types, tenants};
 
 /// How long a change by another distributor may go unnoticed.

@@ -27,25 +27,25 @@ pub const TICK_RANGE_SEC: std::ops::RangeInclusive<f64> = 0.005..=60.0;
 /// How drones move.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Motion {
-    /// At constant speed: `SPEED_BASE_KMH` scaled by the drone's type, `TIME_SCALE` times as fast as the clock
+    /// Constant speed: `SPEED_BASE_KMH`, scaled by the drone's type and by `TIME_SCALE`
     Cruise,
-    /// Each tick the fraction `speed` of the remaining way
+    /// Each tick covers the fraction `speed` of the remaining distance
     Fraction,
 }
 
-/// The simulated fleet: flies, spends battery, charges, and tells where everybody is.
+/// The simulated fleet: motion, battery, charging and telemetry.
 #[derive(Debug, Clone, Parser)]
 #[command(name = "drone-sim", version, about)]
 pub struct Config {
-    /// Address and port to listen on for /health, /ready and /metrics; port 0 takes a free one and prints it
+    /// Address and port for /health, /ready and /metrics; port 0 picks a free port and prints it
     #[arg(long, env = "LISTEN", default_value_t = SocketAddr::from((Ipv4Addr::UNSPECIFIED, DEFAULT_PORT)), value_name = "ADDRESS:PORT")]
     pub listen: SocketAddr,
 
-    /// kvfront's address, http://host:port; several are separated by commas
+    /// Comma-separated kvfront URLs, http://host:port
     #[arg(long, env = "KV_URL", default_value = kv_client::DEFAULT_URL, value_name = "URL")]
     pub kv_url: String,
 
-    /// RabbitMQ's address, amqp://host:port/vhost; several are separated by commas
+    /// Comma-separated RabbitMQ URLs, amqp://host:port/vhost
     #[arg(long, env = "RABBIT_URL", default_value = bus::DEFAULT_URL, value_name = "URL", hide_env_values = true)]
     pub rabbit_url: String,
 
@@ -53,15 +53,17 @@ pub struct Config {
     #[command(flatten)]
     pub broker: bus::BrokerArgs,
 
-    /// Queue on which the dispatcher learns where drones are
-    #[arg(long, env = "DRONE_UPDATES_QUEUE", default_value = keys::DRONE_UPDATES_QUEUE, value_parser = NonEmptyStringValueParser::new(), value_name = "NAME")]
+    /// Queue for position updates to the dispatcher
+    #[arg(long, env = "DRONE_UPDATES_QUEUE", default_value = keys::DRONE_UPDATES_QUEUE, value_parser = NonEmptyStringValueParser::new(), value_name = "NAME",
+        help_heading = "Message bus")]
     pub drone_updates_queue: String,
 
-    /// Drones of the fleet, drone-1 to drone-N, at most 5000; records of further drones are kept and simulated too
+    /// Fleet size (drone-1 to drone-N), at most 5000; existing records of other drones are kept and simulated too
     #[arg(long, env = "DRONE_POOL_MAX", default_value = "20", value_parser = pool, value_name = "N")]
     pub drone_pool_max: u32,
 
-    /// Which part of the fleet this process flies, I/N: of N processes the I-th, N at most 64 and at most DRONE_POOL_MAX. Each of 1/N to N/N has to run, once, all with the same DRONE_POOL_MAX
+    /// Shard of the fleet that this process simulates, I/N; N is at most 64 and at most DRONE_POOL_MAX. Run each of 1/N
+    /// to N/N exactly once, all with the same DRONE_POOL_MAX
     #[arg(long, env = "SHARD", default_value_t = Shard::WHOLE, value_name = "I/N")]
     pub shard: Shard,
 
@@ -70,22 +72,25 @@ pub struct Config {
     pub drone_tick_sec: f64,
 
     /// Battery gained per tick at a charge point, percent
-    #[arg(long, env = "CHARGE_PER_TICK", default_value = "5", value_parser = percent, value_name = "PCT")]
+    #[arg(long, env = "CHARGE_PER_TICK", default_value = "5", value_parser = percent, value_name = "PCT",
+        help_heading = "Batteries")]
     pub charge_per_tick: f64,
 
-    /// Drones that can charge at once at the charge point of a zone, the others wait their turn; 0 is as many as there are
-    #[arg(long, env = "CHARGER_SLOTS", default_value_t = DEFAULT_CHARGER_SLOTS, value_parser = clap::value_parser!(u32).range(..=i64::from(MAX_CHARGER_SLOTS)), value_name = "N")]
+    /// Charging slots at each zone's charge point; other drones queue; 0 = no limit
+    #[arg(long, env = "CHARGER_SLOTS", default_value_t = DEFAULT_CHARGER_SLOTS, value_parser = clap::value_parser!(u32).range(..=i64::from(MAX_CHARGER_SLOTS)), value_name = "N",
+        help_heading = "Batteries")]
     pub charger_slots: u32,
 
     /// Battery spent per kilometre, percent
-    #[arg(long, env = "BATTERY_PER_KM", default_value = "1.2", value_parser = non_negative, value_name = "PCT")]
+    #[arg(long, env = "BATTERY_PER_KM", default_value = "1.2", value_parser = non_negative, value_name = "PCT",
+        help_heading = "Batteries")]
     pub battery_per_km: f64,
 
     /// Cruising speed of a medium drone, km/h; light ones fly 1.2 times, heavy ones 0.8 times as fast
     #[arg(long, env = "SPEED_BASE_KMH", default_value = "120", value_parser = positive, value_name = "KMH")]
     pub speed_base_kmh: f64,
 
-    /// Seconds of flight per second of clock (MOTION=cruise); with 28 an order across the city takes 10 to 40 s
+    /// Simulated flight seconds per real second (MOTION=cruise); at 28, an order across the city takes 10 to 40 s
     #[arg(long, env = "TIME_SCALE", default_value = "28", value_parser = positive, value_name = "FACTOR")]
     pub time_scale: f64,
 
@@ -93,8 +98,9 @@ pub struct Config {
     #[arg(long, env = "MOTION", default_value = "cruise", value_enum)]
     pub motion: Motion,
 
-    /// Position events kept while the broker is slow or away, at least 1; beyond that the oldest are dropped
-    #[arg(long, env = "EVENT_QUEUE_MAX", default_value = "2000", value_parser = at_least_one, value_name = "N")]
+    /// Position events buffered while the broker is slow or down, at least 1; the oldest are dropped first
+    #[arg(long, env = "EVENT_QUEUE_MAX", default_value = "2000", value_parser = at_least_one, value_name = "N",
+        help_heading = "Message bus")]
     pub event_queue_max: usize,
 
     /// Where traces go.

@@ -29,9 +29,7 @@ pub struct Legs {
 #[derive(Debug)]
 struct Leg {
     read_at_sec: f64,
-    drone_id: Option<String>,
-    target: Option<Point>,
-    leg: domain::delivery::Leg,
+    order: Option<Delivery>,
     /// The order's trace, and its last span.
     context: Context,
 }
@@ -80,13 +78,8 @@ impl Legs {
                 };
                 let leg = Leg {
                     read_at_sec: steady_sec,
-                    drone_id: found.as_ref().and_then(|delivery| delivery.drone_id.clone()),
-                    target: found.as_ref().and_then(target),
-                    leg: found
-                        .as_ref()
-                        .and_then(|delivery| delivery.leg)
-                        .unwrap_or(domain::delivery::Leg::ToOrigin),
                     context: found.as_ref().map(context_of).unwrap_or_default(),
+                    order: found,
                 };
                 self.known.insert((*id).to_owned(), leg);
             }
@@ -98,9 +91,14 @@ impl Legs {
     /// name this drone.
     #[must_use]
     pub fn target(&self, drone: &Drone) -> Option<Point> {
+        self.order(drone).and_then(target)
+    }
+
+    /// The delivery of `drone`, if it names this drone.
+    #[must_use]
+    pub fn order(&self, drone: &Drone) -> Option<&Delivery> {
         let leg = self.known.get(drone.current_delivery.as_deref()?)?;
-        leg.target
-            .filter(|_| leg.drone_id.as_deref() == Some(drone.id.as_str()))
+        (leg.order.as_ref()).filter(|order| order.drone_id.as_ref() == Some(&drone.id))
     }
 
     /// The flight of `drone` for its delivery; `None` when it has no known target.
@@ -110,7 +108,7 @@ impl Legs {
         let (target, leg) = (self.target(drone)?, self.known.get(delivery_id)?);
         Some(Way {
             delivery_id: delivery_id.to_owned(),
-            leg: leg.leg,
+            leg: leg.order.as_ref()?.leg.unwrap_or(domain::delivery::Leg::ToOrigin),
             target,
             context: leg.context.clone(),
         })

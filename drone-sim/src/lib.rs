@@ -30,6 +30,7 @@ use kv_client::{Kv, KvError, Options};
 use rand::RngExt;
 use rand::rngs::StdRng;
 use service::auth::Right;
+use service::clock::backoff::Backoff;
 use service::http::{Routes, Server, health, serve_router};
 use service::metrics::Metrics;
 use service::program::Program;
@@ -172,7 +173,7 @@ impl Ticker {
             .with_pulse()
             .traced(self.tracer.clone());
         let tick = self.config.tick();
-        let mut backoff = Backoff::default();
+        let mut outage = KvOutage::new();
         let mut due_sec = self.clock.now().steady_sec;
         loop {
             let now = self.clock.now();
@@ -185,12 +186,12 @@ impl Ticker {
             match outcome {
                 Ok(_) => {
                     beat.ok();
-                    backoff.reset();
+                    outage.end();
                 }
                 Err(error) => {
                     beat.failed(&error);
                     self.metrics.ticks_failed.inc();
-                    backoff.wait(&mut self.rng, &error).await;
+                    outage.wait(&mut self.rng, &error).await;
                 }
             }
             // Continues with the next tick that is still ahead. Late ticks are skipped, so they never pile
@@ -207,10 +208,10 @@ impl Ticker {
 
     async fn await_city(&mut self, beat: &Heartbeat, shutdown: &Shutdown) -> Follower {
         let mut city = Follower::new(fleet::default_zones());
-        let mut backoff = Backoff::default();
+        let mut outage = KvOutage::new();
         while let Err(error) = fleet::await_city(&self.kv, &mut city, shutdown).await {
             beat.failed(format_args!("zones: {error}"));
-            backoff.wait(&mut self.rng, &error).await;
+            outage.wait(&mut self.rng, &error).await;
         }
         city
     }
@@ -220,42 +221,43 @@ impl Ticker {
     where
         Fut: Future<Output = Result<T, KvError>>,
     {
-        let mut backoff = Backoff::default();
+        let mut outage = KvOutage::new();
         loop {
             match act().await {
                 Ok(done) => return done,
                 Err(error) => {
                     beat.failed(format_args!("{what}: {error}"));
-                    backoff.wait(&mut self.rng, &error).await;
+                    outage.wait(&mut self.rng, &error).await;
                 }
             }
         }
     }
 }
 
-/// Growing pauses with jitter. Only the first failure in a row is logged as a warning.
-#[derive(Debug, Default)]
-struct Backoff {
-    failures: u32,
-}
+/// Waits between retries while the KV fails. Only the first failure in a row is logged as a warning.
+#[derive(Debug)]
+struct KvOutage(Backoff);
 
-impl Backoff {
+impl KvOutage {
+    fn new() -> Self {
+        Self(Backoff::new(KV_BACKOFF_MIN, KV_BACKOFF_MAX))
+    }
+
     async fn wait(&mut self, rng: &mut StdRng, error: &KvError) {
-        if self.failures == 0 {
-            tracing::warn!(%error, "the KV does not answer; the fleet waits");
+        if self.0.failures() == 0 {
+            tracing::warn!(%error, "the KV is unreachable; the fleet is paused");
         } else {
-            tracing::debug!(%error, failures = self.failures, "the KV does not answer");
+            tracing::debug!(%error, failures = self.0.failures(), "the KV is unreachable");
         }
-        let pause = (KV_BACKOFF_MIN * 2_u32.saturating_pow(self.failures)).min(KV_BACKOFF_MAX);
-        self.failures = self.failures.saturating_add(1).min(16);
+        let pause = self.0.next_delay();
         tokio::time::sleep(pause.mul_f64(rng.random_range(0.5..1.5))).await;
     }
 
-    fn reset(&mut self) {
-        if self.failures > 0 {
-            tracing::info!("the KV answers again; the fleet flies on");
+    fn end(&mut self) {
+        if self.0.failures() > 0 {
+            tracing::info!("the KV is reachable again; the fleet resumes");
         }
-        self.failures = 0;
+        self.0.reset();
     }
 }
 

@@ -68,17 +68,17 @@ impl FleetMetrics {
             tick_lag_seconds: metrics.latency("tick_lag_seconds", "Seconds by which a tick started late"),
             ticks_skipped: metrics.register(
                 "ticks_skipped",
-                "Ticks that fell out because the one before was slow",
+                "Ticks skipped because the previous one was slow",
                 Counter::default(),
             ),
             ticks_failed: metrics.register("ticks_failed", "Ticks that failed as a whole", Counter::default()),
             writes: metrics.register("writes", "Drone records written", Counter::default()),
             conflicts: metrics.register(
                 "conflicts",
-                "Writes refused because the record had changed, then merged",
+                "Writes that conflicted with a concurrent update and were merged",
                 Counter::default(),
             ),
-            writes_lost: metrics.register("writes_lost", "Writes given up in their tick", Counter::default()),
+            writes_lost: metrics.register("writes_lost", "Writes abandoned within their tick", Counter::default()),
             events_published: metrics.register("events_published", "Events confirmed by the bus", Counter::default()),
             events_dropped: metrics.register(
                 "events_dropped",

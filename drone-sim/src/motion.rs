@@ -5,7 +5,7 @@
 //!   route around no-fly zones ([`ZonesConfig::way`]).
 //! - Every kilometre costs `BATTERY_PER_KM`, and the battery stays in [0, 100].
 //! - A frozen drone does not change.
-//! - Only `pos`, `battery` and `at_charge` change. The queue at a charge point is decided elsewhere
+//! - In a step only `pos`, `battery` and `at_charge` change. The queue at a charge point is decided elsewhere
 //!   ([`domain::chargers`]). Only [`Flight::relocated`] moves a drone without flying.
 //!
 //! **Empty batteries.** Below [`EMPTY_PCT`] a drone continues towards its target on a reserve, at
@@ -13,9 +13,11 @@
 //! on board, because nothing else can move it.
 
 use domain::chargers::slots_of;
+use domain::delivery::Delivery;
 use domain::drone::{Drone, DroneStatus, number_of};
 use domain::energy::{EnergyModel, FULL_PCT};
 use domain::geo::Point;
+use domain::mission::Rule;
 use domain::zones::ZonesConfig;
 
 /// Below this many percent a battery counts as empty.
@@ -59,7 +61,7 @@ pub struct Flight {
 }
 
 /// The target of `drone`: `mission` when busy, its charge point when charging or retiring, and none
-/// otherwise.
+/// otherwise. Unlike [`Flight::steer`], this ignores battery and airspace.
 #[must_use]
 pub fn target(drone: &Drone, mission: Option<Point>, zones: &ZonesConfig) -> Option<Point> {
     match drone.status {
@@ -79,6 +81,30 @@ pub fn ran_out(from: &Drone, to: &Drone) -> bool {
 }
 
 impl Flight {
+    /// Where `drone` flies under [`domain::mission`], and its next record if that takes it off `order`.
+    ///
+    /// The simulator knows its consumption exactly and keeps no margin, so it never interrupts a mission that the dispatcher would
+    /// continue. It leaves resuming to the dispatcher, whose settings may ask for more battery.
+    #[must_use]
+    pub fn steer(
+        &self,
+        drone: &Drone,
+        order: Option<&Delivery>,
+        zones: &ZonesConfig,
+        now: f64,
+    ) -> (Option<Point>, Option<Drone>) {
+        let energy = EnergyModel {
+            battery_per_km: self.battery_per_km,
+            safety_margin_pct: 0.0,
+        };
+        let decision = Rule::new(energy, SNAP_KM).decide(drone, order, zones, now);
+        let next = order.and_then(|_| decision.apply(drone));
+        (
+            decision.target(drone, zones),
+            next.filter(|next| next.status != drone.status),
+        )
+    }
+
     /// The record after this number of ticks (also fractions) on the way to `target`; `None` when nothing
     /// changes. `now` is in Unix seconds.
     #[must_use]

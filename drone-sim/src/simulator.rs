@@ -8,7 +8,8 @@
 //! - A drone that stands still shows now and then that it is alive, in its record (`seen_at`) and on the bus.
 //!   A frozen one does not.
 //! - A drone that reports by itself, or whose telemetry is invalid, is never written.
-//! - Only `pos`, `battery`, `at_charge`, `charge_since`, `charge_queue` and `seen_at` are changed, by CAS. If
+//! - A drone flies where [`domain::mission`] says. Its status changes only if that takes it off its order.
+//! - Otherwise only `pos`, `battery`, `at_charge`, `charge_since`, `charge_queue` and `seen_at` are changed, by CAS. If
 //!   another process changed the record first, the step is computed again from the new record, up to
 //!   [`MERGE_ROUNDS`] times a tick. So neither change is lost.
 //! - A drone moves for the time since it last moved, but for at most [`catch_up_ticks`]. So a slow KV makes the steps
@@ -286,7 +287,7 @@ impl Simulator {
 
     fn warn_once(&mut self, key: &str, reason: &str) {
         if self.unreadable.len() < MAX_RECORDS && self.unreadable.insert(key.to_owned()) {
-            tracing::warn!(key, reason, "this record is no drone and is left alone");
+            tracing::warn!(key, reason, "ignoring a record that is not a drone");
         }
     }
 
@@ -313,8 +314,11 @@ impl Simulator {
         // A shared slot belongs to one stay of a drone at the point. A drone that was sent elsewhere or came
         // again must take a new slot.
         let place = place.filter(|place| self.slots.is_none() || place.is_of(drone, now.unix_sec));
-        let placed = drone.placed(place.filter(|_| chargers::stands_at_charger(drone, &self.zones)));
-        let target = motion::target(drone, self.legs.target(drone), &self.zones);
+        let (target, diverted) = self
+            .flight
+            .steer(drone, self.legs.order(drone), &self.zones, now.unix_sec);
+        let placed =
+            diverted.unwrap_or_else(|| drone.placed(place.filter(|_| chargers::stands_at_charger(drone, &self.zones))));
         let next = self.flight.step(&placed, target, &self.zones, ticks, now.unix_sec);
         let next = next.unwrap_or(placed);
         (next != *drone).then(|| self.stamped(next, now))
@@ -458,7 +462,7 @@ impl Simulator {
         if motion::ran_out(&step.from.value, &step.to) {
             self.metrics.empty_in_air.inc();
             let (drone, status) = (&step.to.id, step.to.status.name());
-            tracing::warn!(drone, status, "its battery ran out in the air; it creeps on");
+            tracing::warn!(drone, status, "battery ran out in flight; continuing at reduced speed");
         }
     }
 

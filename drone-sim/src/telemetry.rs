@@ -16,6 +16,7 @@ use domain::events::DroneUpdate;
 use futures_util::future::join_all;
 use rand::RngExt;
 use rand::rngs::StdRng;
+use service::clock::backoff::Backoff;
 use service::{Heartbeat, Shutdown};
 use tokio::sync::Notify;
 use trace::Scope;
@@ -110,7 +111,7 @@ impl Telemetry {
             Ok(body) => Bytes::from(body),
             Err(error) => {
                 // Unreachable: the numbers come from a JSON record, so they are finite.
-                tracing::error!(drone = update.drone_id, %error, "an event cannot be written");
+                tracing::error!(drone = update.drone_id, %error, "cannot serialize an event");
                 return;
             }
         };
@@ -142,7 +143,7 @@ impl Telemetry {
         beat: Heartbeat,
         shutdown: Shutdown,
     ) {
-        let mut backoff = BACKOFF_MIN;
+        let mut backoff = Backoff::new(BACKOFF_MIN, BACKOFF_MAX);
         while !shutdown.is_stopping() {
             // An unreachable broker shows in `bus_connected`, and does not make this service unready.
             beat.ok();
@@ -188,18 +189,16 @@ impl Telemetry {
                 }
             }
             if again.is_empty() {
-                backoff = BACKOFF_MIN;
+                backoff.reset();
                 continue;
             }
-            if backoff == BACKOFF_MIN {
-                tracing::warn!(
-                    waiting = self.len() + again.len(),
-                    "the bus takes no events; trying again"
-                );
+            if backoff.failures() == 0 {
+                tracing::warn!(waiting = self.len() + again.len(), "cannot publish events; retrying");
             }
             self.give_back(again);
-            shutdown.sleep(backoff.mul_f64(rng.random_range(0.5..1.5))).await;
-            backoff = (backoff * 2).min(BACKOFF_MAX);
+            shutdown
+                .sleep(backoff.next_delay().mul_f64(rng.random_range(0.5..1.5)))
+                .await;
         }
     }
 

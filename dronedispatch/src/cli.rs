@@ -1,21 +1,80 @@
 //! The settings of the one command.
 
-use std::net::IpAddr;
-use std::path::PathBuf;
+pub(crate) mod up;
 
-use clap::{ArgAction, Args, Parser, Subcommand, ValueEnum};
-use service::door::DoorArgs;
-use service::settings::{LogFormat, switch};
+use clap::{Parser, Subcommand};
+use service::settings::help::CommandGroup;
 
+pub use self::up::{Orders, UpArgs};
 use crate::extras;
 
-/// The drone-delivery platform: with one command the whole system, to watch and to break.
+/// How the help groups long lists of commands.
+pub const COMMAND_GROUPS: &[CommandGroup] = &[
+    CommandGroup::new("dronedispatch", "Run", &["up", "receive", "simulate", "bench"]),
+    CommandGroup::new("dronedispatch", "Key-value store", &["kv", "ring", "new-cluster-id"]),
+    CommandGroup::new(
+        "dronedispatch",
+        "Deliveries",
+        &["fleet", "city", "webhooks", "workflow"],
+    ),
+    CommandGroup::new(
+        "dronedispatch",
+        "Monitoring",
+        &["top", "alerts", "doctor", "slo", "slo-watch"],
+    ),
+    CommandGroup::new(
+        "dronedispatch",
+        "Administration",
+        &["backup", "restore", "key", "certs", "audit", "completions", "help"],
+    ),
+    CommandGroup::new(
+        "dronedispatch kv",
+        "Keys",
+        &["get", "put", "cas", "incr", "del", "scan", "count", "watch"],
+    ),
+    CommandGroup::new(
+        "dronedispatch kv",
+        "Coordination",
+        &["lock", "locks", "elect", "leader", "register"],
+    ),
+    CommandGroup::new("dronedispatch kv", "Other", &["explain", "help"]),
+    CommandGroup::new(
+        "dronedispatch webhooks",
+        "Destinations",
+        &["list", "show", "add", "change", "delete", "rotate-secret"],
+    ),
+    CommandGroup::new(
+        "dronedispatch webhooks",
+        "Messages",
+        &["test", "messages", "message", "resend", "replay"],
+    ),
+    CommandGroup::new("dronedispatch webhooks", "Other", &["rules", "subscriptions", "help"]),
+    CommandGroup::new(
+        "dronedispatch workflow",
+        "Definitions",
+        &["check", "schema", "store", "definitions", "triggers"],
+    ),
+    CommandGroup::new(
+        "dronedispatch workflow",
+        "Control",
+        &["start", "decide", "cancel", "retry", "skip", "delete"],
+    ),
+    CommandGroup::new(
+        "dronedispatch workflow",
+        "Inspect",
+        &["list", "watch", "status", "step", "items", "approvals"],
+    ),
+    CommandGroup::new("dronedispatch workflow", "Other", &["export", "erase", "help"]),
+];
+
+/// The drone-delivery platform: run the whole system with one command, watch it and break it.
 ///
-/// Every setting of every service can be given through its environment variable (`kvstore --help`, `dispatcher --help`, … list them).
+/// Configure the services through their environment variables, which `kvstore --help`, `dispatcher --help` and so on
+/// list.
 #[derive(Debug, Parser)]
 #[command(name = "dronedispatch", version, args_conflicts_with_subcommands = true, after_help = extras::NOTICE)]
 pub struct Cli {
-    /// What to do; `up` when nothing is said.
+    /// The command to run; `up` by default.
     #[command(subcommand)]
     pub command: Option<Command>,
     /// The settings of `up`.
@@ -27,17 +86,18 @@ pub struct Cli {
 #[derive(Debug, Subcommand)]
 #[expect(clippy::large_enum_variant, reason = "a program has only one")]
 pub enum Command {
-    /// Run the whole system in this process (what happens when no command is given)
+    /// Run the whole system in this process (the default)
     Up(UpArgs),
     #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
     Simulate(Box<extras::dispatch_bench::Args>),
-    /// Save the KV, the webhooks and the workflows of a running installation to a file
+    /// Save the KV, webhooks and workflows of a running installation to a file
     #[cfg_attr(not(feature = "full"), command(about = "Not in this demo build"))]
+    #[cfg_attr(feature = "full", command(arg = extras::backup::from_nodes_flag()))]
     Backup(Box<extras::backup::Args>),
-    /// Write a backup into an empty installation
+    /// Restore a backup into an empty installation
     #[cfg_attr(not(feature = "full"), command(about = "Not in this demo build"))]
     Restore(Box<extras::backup::Args>),
-    /// Measure how fast it is
+    /// Run benchmarks
     #[command(subcommand)]
     #[cfg_attr(not(feature = "full"), command(about = "Not in this demo build"))]
     Bench(Bench),
@@ -58,6 +118,8 @@ pub enum Command {
     #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
     Kv(Box<operator_tools::kv::Args>),
     #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
+    NewClusterId(crate::new_cluster_id::Args),
+    #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
     Receive(Box<extras::receive::Args>),
     #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
     Ring(Box<operator_tools::ring::Args>),
@@ -71,9 +133,9 @@ pub enum Command {
     Webhooks(Box<extras::webhooks::Args>),
     #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
     Workflow(Box<extras::workflow::Args>),
-    /// Print the completions of a shell, for it to read at its start
+    /// Print a shell completion script
     Completions {
-        /// Which shell
+        /// Target shell
         shell: clap_complete::Shell,
     },
 }
@@ -83,115 +145,4 @@ pub enum Command {
 pub enum Bench {
     #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
     Kv(Box<extras::kv_bench::Args>),
-}
-
-/// Who makes orders.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum Orders {
-    /// Waves of synthetic orders: calm, peak, calm, silence.
-    Bursty,
-    /// Nobody: send your own.
-    None,
-}
-
-/// The settings of `up`.
-#[derive(Debug, Clone, Args)]
-pub struct UpArgs {
-    /// Folder for everything that is kept; it survives restarts
-    #[arg(long, env = "DATA_DIR", default_value = "./data", value_name = "FOLDER")]
-    pub data_dir: PathBuf,
-
-    /// An etcd to use instead of kvstores, etcd://a:2379,b:2379,c:2379. The variable BACKENDS counts too if it names one
-    #[arg(long, value_parser = etcd, value_name = "URL")]
-    pub backends: Option<String>,
-
-    /// Run only the key-value store. The distributor and the workflow service accept a restore, and do nothing else
-    #[arg(long)]
-    pub kv_only: bool,
-
-    /// Start in the city of this file: GeoJSON, ED-269 or ED-318; repeat it for several. See docs/city.md
-    #[arg(long, value_name = "FILE", conflicts_with = "kv_only")]
-    pub city: Vec<PathBuf>,
-
-    /// Synthetic orders
-    #[arg(long, env = "ORDERS", default_value = "bursty", value_enum, value_name = "KIND")]
-    pub orders: Orders,
-
-    /// Simulated drones; 0 runs no simulator, for a fleet of real drones
-    #[arg(long, env = "DRONE_POOL_MAX", default_value = "18", value_parser = simulated_drones, value_name = "N")]
-    pub drones: u32,
-
-    /// Gateways behind the load balancer
-    #[arg(long, env = "GATEWAYS", default_value = "3", value_parser = gateways, value_name = "N")]
-    pub gateways: usize,
-
-    /// A RabbitMQ to use instead of the in-process bus, amqp://host:port/vhost; several are separated by commas
-    #[arg(long, env = "RABBIT_URL", value_name = "URL", hide_env_values = true)]
-    pub rabbit_url: Option<String>,
-
-    /// Who logs in there, and which queues are used
-    #[command(flatten)]
-    pub broker: bus::BrokerArgs,
-
-    /// Moves every port: gateways at N, lb at N+80, dispatcher at N+100, drones at N+200, distributor at N+300, workflow at N+400, kvfront at N+1000, kvstores after it;
-    /// 0 takes free ports
-    #[arg(long, env = "PORT_BASE", default_value_t = 8_000, value_name = "N", value_parser = clap::value_parser!(u16).range(..=64_000))]
-    pub port_base: u16,
-
-    /// Address to listen on; 0.0.0.0 opens every service to the network
-    #[arg(long, env = "BIND_ADDR", default_value = "127.0.0.1", value_name = "ADDRESS")]
-    pub bind: IpAddr,
-
-    /// Who is let in.
-    #[command(flatten)]
-    pub door: DoorArgs,
-
-    /// Lets the dashboard stop, pause, isolate, slow and wipe services, to see what the others do about it; for demonstrations (1 or 0)
-    #[arg(long, env = "CHAOS", default_value = "0", default_missing_value = "1", num_args = 0..=1, require_equals = true, action = ArgAction::Set, value_parser = switch, value_name = "1|0")]
-    pub chaos: bool,
-
-    /// What is logged: a level (error, warn, info, debug, trace) or a filter such as `warn,kvfront=debug`
-    #[arg(long, env = "LOG", default_value = "warn", value_name = "FILTER")]
-    pub log: String,
-
-    /// How log lines look
-    #[arg(long, env = "LOG_FORMAT", default_value = "text", value_enum, value_name = "FORMAT")]
-    pub log_format: LogFormat,
-}
-
-impl UpArgs {
-    /// The etcd to use, if any. A `BACKENDS` that lists kvstores is ignored, because it is meant for a standalone
-    /// kvfront.
-    #[must_use]
-    pub fn etcd(&self) -> Option<String> {
-        self.backends
-            .clone()
-            .or_else(|| etcd(&std::env::var("BACKENDS").ok()?).ok())
-    }
-}
-
-fn etcd(text: &str) -> Result<String, String> {
-    match text.trim().split_once("://") {
-        Some(("etcd" | "etcds", _)) => Ok(text.to_owned()),
-        _ => Err(
-            "etcd://host:port,host:port or etcds://… is expected; without this flag the process runs its own kvstores"
-                .to_owned(),
-        ),
-    }
-}
-
-/// Most gateways in one process. More would reach the load balancer's port.
-const MAX_GATEWAYS: usize = 80;
-
-fn gateways(text: &str) -> Result<usize, String> {
-    match text.parse() {
-        Ok(n @ 1..=MAX_GATEWAYS) => Ok(n),
-        _ => Err(format!("a whole number from 1 to {MAX_GATEWAYS} is expected")),
-    }
-}
-
-fn simulated_drones(text: &str) -> Result<u32, String> {
-    let most = drone_sim::DRONE_POOL_LIMIT;
-    let drones = text.trim().parse().ok().filter(|drones| *drones <= most);
-    drones.ok_or_else(|| format!("a whole number from 0 to {most} is expected"))
 }

@@ -12,6 +12,7 @@
 //! - [`system`]: starts every service, and stops them in an order that loses nothing
 //! - [`ports`]: the listeners of all services
 //! - [`ring`]: reads and changes the ring of the process's own KV
+//! - [`new_cluster_id`]: the command of that name
 //! - [`cli`]: the settings
 //! - `extras`: what the demo build lacks
 //! - `security`: what `--secure` adds
@@ -20,7 +21,9 @@
 
 pub mod chaos;
 pub mod cli;
+mod compat;
 mod extras;
+pub mod new_cluster_id;
 pub mod ports;
 pub mod ring;
 mod security;
@@ -34,14 +37,16 @@ use clap::CommandFactory as _;
 use service::Shutdown;
 use service::settings::{CommonArgs, exit_with};
 
-use crate::cli::{Bench, Cli, Command, UpArgs};
+use crate::cli::up::UpArgs;
+use crate::cli::{Bench, Cli, Command};
 
 /// The program.
 #[must_use]
 pub fn main() -> ExitCode {
-    let Cli { command, up } = service::settings::parse();
+    let Cli { command, up } = service::settings::parse_with_groups(cli::COMMAND_GROUPS);
     let result = match command.unwrap_or(Command::Up(up)) {
         Command::Up(args) => run_up(&args),
+        Command::NewClusterId(args) => new_cluster_id::main(&args),
         Command::Simulate(args) => extras::dispatch_bench::main(&args),
         Command::Bench(Bench::Kv(args)) => extras::kv_bench::main(&args),
         Command::Backup(args) => return extras::backup::backup(&args),

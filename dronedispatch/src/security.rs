@@ -8,7 +8,7 @@ use service::files::write_private;
 use service::secrets::secret_in;
 use service::settings::is_set;
 
-use crate::cli::UpArgs;
+use crate::cli::up::UpArgs;
 use crate::status;
 
 /// The settings, with the data folder's secret added if one is needed and none is given. The first start creates that
@@ -36,7 +36,7 @@ pub(crate) fn with_secret(args: &UpArgs) -> anyhow::Result<UpArgs> {
             ensure!(
                 !was_closed,
                 "the data folder {folder:?} is closed, but its secret is missing; expected SECRET, SECRET_FILE or the file \
-                 {path:?}. If it is lost, write a new one there with `dronedispatch key secret` and make all keys anew"
+                 {path:?}. If it is lost, write a new one there with `dronedispatch key secret` and recreate all keys"
             );
             write_private(&path, &(access::new_secret() + "\n")).with_context(|| format!("cannot write {path:?}"))?;
         }

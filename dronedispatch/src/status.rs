@@ -119,7 +119,7 @@ async fn line(client: &http_client::Client, stats_url: &str, ring: Option<&RingC
     let (stats, change) = tokio::join!(figures(client, stats_url), change);
     let line = match stats {
         Ok(stats) => describe(&stats),
-        Err(error) => format!("no figures: {error}"),
+        Err(error) => format!("status unavailable: {error}"),
     };
     // In front, because the end of a long line is cut.
     match change {

@@ -3,6 +3,8 @@
 
 mod city;
 mod kv;
+pub(crate) mod layer;
+pub(crate) mod wiring;
 
 use std::ffi::OsString;
 use std::fs::{File, TryLockError};
@@ -10,25 +12,23 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use access::Access;
 use anyhow::{Context, bail};
 use bus::{Bus, InProcess, Rabbit};
 use http_client::{Client, Options, Response};
 use kv_client::{Kv, RESTORE_UNFINISHED};
+use service::Shutdown;
 use service::auth::ClientArgs;
-use service::door::DoorArgs;
-use service::settings::{SettingError, is_set, try_parse_from};
-use service::{Running, Shutdown};
 use tokio::net::TcpListener;
-use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
 use self::kv::KvListeners;
+use self::layer::{Layer, stop_layers};
+use self::wiring::{Services, door, settings};
 use crate::chaos::bus::SwitchedBus;
 use crate::chaos::control::{Control, Switches};
 use crate::chaos::growth::Growth;
 use crate::chaos::switch::{Action, Switch};
-use crate::cli::{Orders, UpArgs};
+use crate::cli::up::{Orders, UpArgs};
 use crate::ports::{Listeners, ServiceListeners, url};
 use crate::ring::{Reported, RingClient};
 use crate::status::{self, Above};
@@ -36,8 +36,6 @@ use crate::{chaos, extras, security};
 
 /// Longest time from Ctrl-C until everything has ended.
 const STOP_WITHIN: Duration = Duration::from_millis(4_500);
-/// Longest time for one layer.
-const LAYER_STOP_WITHIN: Duration = Duration::from_millis(1_500);
 /// How long the system may take until it answers its first request.
 const START_WITHIN: Duration = Duration::from_secs(30);
 /// Timeout of each request that checks whether the system has started.
@@ -45,80 +43,6 @@ const ASK_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Pause between two such requests.
 const START_POLL: Duration = Duration::from_millis(50);
-
-/// The demo's settings where they differ from the programs' defaults, as in `compose.yml`: variable and
-/// value. The environment takes precedence.
-const DEMO: [(&str, &str); 7] = [
-    ("DRONE_TICK_SEC", "0.375"),
-    ("BATTERY_PER_KM", "2"),
-    ("BASE_ACTIVE", "6"),
-    ("SCALE_RATIO", "1"),
-    ("LOW_RPS", "0.2"),
-    ("PEAK_SEC", "7"),
-    ("ACCESS_LOG", "off"),
-];
-
-/// Services that stop together, after the layers before them.
-pub(crate) struct Layer {
-    stop: Shutdown,
-    running: JoinSet<(&'static str, anyhow::Result<()>)>,
-    /// Whether its services close a database as their last step. It is then waited for until the whole system's deadline.
-    pub(crate) closes_databases: bool,
-}
-
-impl Layer {
-    pub(crate) fn new() -> Self {
-        Self {
-            stop: Shutdown::new(),
-            running: JoinSet::new(),
-            closes_databases: false,
-        }
-    }
-
-    pub(crate) fn start(&mut self, name: &'static str, run: impl FnOnce(Shutdown) -> Running) {
-        let service = run(self.stop.child());
-        self.running.spawn(async move { (name, service.await) });
-    }
-
-    /// Like [`Self::start`], for a service with a listener. With a switch, the service can be broken on
-    /// purpose.
-    fn start_switched(
-        &mut self,
-        name: &'static str,
-        listener: TcpListener,
-        switch: Option<Arc<Switch>>,
-        run: impl Fn(TcpListener, Shutdown) -> Running + Send + Sync + 'static,
-    ) {
-        match switch {
-            Some(switch) => self.start(name, |stop| Box::pin(switch.run(listener, Box::new(run), stop))),
-            None => self.start(name, |stop| run(listener, stop)),
-        }
-    }
-
-    /// Stops the layer, waiting no longer than `deadline`.
-    async fn stop(&mut self, deadline: Instant) {
-        self.stop.stop();
-        while let Ok(Some(ended)) = timeout_at(deadline, self.running.join_next()).await {
-            if let Ok((name, Err(error))) = ended {
-                tracing::warn!(service = name, "ended with an error: {error:#}");
-            }
-        }
-    }
-}
-
-/// Stops the layers from first to last. A slow one does not keep the later ones from stopping in time.
-async fn stop_layers(layers: Vec<Layer>, deadline: Instant) {
-    let mut closing = Vec::new();
-    for mut layer in layers {
-        layer.stop(deadline.min(Instant::now() + LAYER_STOP_WITHIN)).await;
-        if layer.closes_databases {
-            closing.push(layer);
-        }
-    }
-    for mut layer in closing {
-        layer.stop(deadline).await;
-    }
-}
 
 /// Runs the whole system until `shutdown`.
 ///
@@ -228,7 +152,7 @@ pub async fn up(args: &UpArgs, shutdown: Shutdown) -> anyhow::Result<()> {
         let _ = timeout_at(deadline, rabbit.closed()).await;
     }
     match state {
-        SystemState::ServiceEnded(name, Ok(())) => bail!("{name} ended by itself"),
+        SystemState::ServiceEnded(name, Ok(())) => bail!("{name} exited unexpectedly"),
         SystemState::ServiceEnded(name, Err(error)) => Err(error.context(format!("{name} failed"))),
         SystemState::HalfRestored => bail!(
             "the KV holds only a part of a backup: start with --kv-only, and run `dronedispatch restore` again to finish it"
@@ -313,26 +237,6 @@ fn switch(
     let switch = Switch::new(names, Some(listener.local_addr()?), actions, database);
     board.switches.push(Arc::clone(&switch));
     Ok(Some(switch))
-}
-
-/// The door settings of a service. A service with a switch listens behind a gate on another port, but
-/// browsers send the gate's address.
-pub(crate) fn door(args: &UpArgs, switch: Option<&Arc<Switch>>) -> DoorArgs {
-    let gate = switch.and_then(|switch| switch.addr).map(Into::into);
-    DoorArgs {
-        published: gate.or_else(|| args.door.published.clone()),
-        ..args.door.clone()
-    }
-}
-
-/// The addresses and the bus that the services around the KV use.
-pub(crate) struct Services<'a> {
-    pub(crate) kv_url: &'a str,
-    pub(crate) lb_url: &'a str,
-    bus: &'a Arc<dyn Bus>,
-    /// Signalled when all users of the bus have ended.
-    bus_stop: &'a Shutdown,
-    pub(crate) access: &'a Access,
 }
 
 impl Services<'_> {
@@ -460,36 +364,6 @@ impl Services<'_> {
     }
 }
 
-/// A service's settings. In order of precedence: `fixed`, the environment, the demo's values, the service's
-/// defaults.
-pub(crate) fn settings<C, const N: usize>(service: &str, fixed: [(&str, OsString); N]) -> Result<C, SettingError>
-where
-    C: service::program::Program,
-{
-    let mut args = vec![OsString::from(service)];
-    let command = C::command();
-    for (variable, value) in DEMO {
-        let arg = command
-            .get_arguments()
-            .find(|arg| arg.get_env().is_some_and(|env| env == variable));
-        if let Some(long) = arg.and_then(|arg| arg.get_long())
-            && !is_set(variable)
-        {
-            args.push(format!("--{long}={value}").into());
-        }
-    }
-    for (flag, value) in fixed {
-        args.extend([flag.into(), value]);
-    }
-    // The listener is already open, so an invalid LISTEN in the environment must not fail this service.
-    if command.get_arguments().any(|arg| arg.get_long() == Some("listen")) {
-        args.push("--listen=127.0.0.1:0".into());
-    }
-    let config = try_parse_from(args).and_then(|config: C| config.validate().map(|()| config));
-    // Users can set only the variables here, so the error names no flags.
-    config.map_err(|error| error.without_flags())
-}
-
 /// Whether and why the system has ended.
 enum SystemState {
     Running,
@@ -566,14 +440,14 @@ fn print_addresses(args: &UpArgs, lb_url: &str, kv_url: &str, store_urls: &[Stri
     let what = if args.etcd().is_some() {
         "webhooks and workflows; all else is in etcd"
     } else {
-        "delete it to start anew"
+        "delete it to start over"
     };
     status::say(&format!("  data       {}   ({what})", args.data_dir.display()));
     if args.chaos {
         let who = if args.door.security.is_on() {
             "operators"
         } else {
-            "whoever reaches the dashboard"
+            "anyone with access to the dashboard"
         };
         status::say(&format!("  CHAOS      {who} can stop, pause and wipe these services"));
     }
@@ -583,7 +457,7 @@ fn print_addresses(args: &UpArgs, lb_url: &str, kv_url: &str, store_urls: &[Stri
 fn lock_data_dir(folder: &Path) -> anyhow::Result<File> {
     let name = folder.display();
     service::files::make_private_folder(folder)
-        .with_context(|| format!("cannot make the data folder {name} (--data-dir)"))?;
+        .with_context(|| format!("cannot create the data folder {name} (--data-dir)"))?;
     let path = folder.join("lock");
     let lock = File::create(&path).with_context(|| format!("cannot write {} (--data-dir)", path.display()))?;
     match lock.try_lock() {

@@ -10,16 +10,16 @@ use service::metrics::prometheus_client::metrics::counter::Counter;
 use crate::alerts::{Board, Observer, Promises};
 use crate::clock::Clock;
 use crate::cluster::Dispatchers;
+use crate::dashboard::playback::Recording;
 use crate::feed::Feed;
-use crate::hints::HintSender;
-use crate::idempotency::OpenEntries;
-use crate::index::IndexQueue;
-use crate::listing::Listing;
-use crate::playback::Recording;
-use crate::quorum::Quorum;
+use crate::kv::quorum::Quorum;
+use crate::orders::hints::HintSender;
+use crate::orders::idempotency::OpenEntries;
+use crate::orders::index::IndexQueue;
+use crate::orders::listing::Listing;
+use crate::orders::status::RecentEvents;
+use crate::orders::weight::WeightLimit;
 use crate::stats::Stats;
-use crate::status::RecentEvents;
-use crate::weight::WeightLimit;
 use crate::zones::Zones;
 
 /// The gateway's parts. Handlers hold it as an `Arc`.
@@ -63,20 +63,14 @@ impl OrderCounters {
     pub(crate) fn new(metrics: &Metrics) -> Self {
         let counter = |name, help| metrics.register(name, help, Counter::default());
         Self {
-            created: counter("orders_created", "Orders answered with 201"),
+            created: counter("orders_created", "Orders accepted with 201"),
             repeated: counter(
                 "orders_repeated",
                 "Orders with a known idempotency key, answered with 200",
             ),
             refused: counter("orders_refused", "Orders that were malformed, too large or not valid"),
-            unavailable: counter(
-                "orders_unavailable",
-                "Orders not stored because the KV did not take them",
-            ),
-            unknown: counter(
-                "orders_unknown",
-                "Orders of which it is not known whether they were stored",
-            ),
+            unavailable: counter("orders_unavailable", "Orders not stored because the KV rejected them"),
+            unknown: counter("orders_unknown", "Orders whose write had an unknown outcome"),
             cancelled: counter("orders_cancelled", "Orders cancelled through the API"),
             ended: counter("orders_ended", "Orders that an operator ended after their pick-up"),
         }

@@ -18,8 +18,8 @@ use service::traces::TraceArgs;
 use slo::Spec;
 
 use crate::clock::system_clock;
+use crate::dashboard::tiles::Tiles;
 use crate::history::{Archive, HistoryArgs};
-use crate::tiles::Tiles;
 
 /// Port of the gateway unless `LISTEN` says otherwise.
 const DEFAULT_PORT: u16 = 8000;
@@ -34,15 +34,15 @@ const EVENTS_INTERVAL_MS: RangeInclusive<u64> = 10..=10_000;
 #[derive(Debug, Clone, Parser)]
 #[command(name = "gateway", version, about)]
 pub struct Config {
-    /// Address and port to listen on; port 0 takes a free one and prints it
+    /// Address and port to listen on; port 0 picks a free port and prints it
     #[arg(long, env = "LISTEN", default_value_t = SocketAddr::from((Ipv4Addr::UNSPECIFIED, DEFAULT_PORT)), value_name = "ADDRESS:PORT")]
     pub listen: SocketAddr,
 
-    /// kvfront's address, http://host:port; several are separated by commas
+    /// Comma-separated kvfront URLs, http://host:port
     #[arg(long, env = "KV_URL", default_value = kv_client::DEFAULT_URL, value_name = "URL")]
     pub kv_url: String,
 
-    /// RabbitMQ's address, amqp://host:port/vhost; several are separated by commas
+    /// Comma-separated RabbitMQ URLs, amqp://host:port/vhost
     #[arg(long, env = "RABBIT_URL", default_value = bus::DEFAULT_URL, value_name = "URL", hide_env_values = true)]
     pub rabbit_url: String,
 
@@ -50,96 +50,126 @@ pub struct Config {
     #[command(flatten)]
     pub broker: bus::BrokerArgs,
 
-    /// Rows of the zone grid, 1 to 32; counts only until the grid is stored in the KV
-    #[arg(long, env = "GRID_ROWS", default_value_t = DEFAULT_GRID_ROWS, value_parser = grid_side, value_name = "N")]
+    /// Rows of the zone grid, 1 to 32; ignored once the grid is stored in the KV
+    #[arg(long, env = "GRID_ROWS", default_value_t = DEFAULT_GRID_ROWS, value_parser = grid_side, value_name = "N",
+        help_heading = "City")]
     pub grid_rows: u32,
 
-    /// Columns of the zone grid, 1 to 32; counts only until the grid is stored in the KV
-    #[arg(long, env = "GRID_COLS", default_value_t = DEFAULT_GRID_COLS, value_parser = grid_side, value_name = "N")]
+    /// Columns of the zone grid, 1 to 32; ignored once the grid is stored in the KV
+    #[arg(long, env = "GRID_COLS", default_value_t = DEFAULT_GRID_COLS, value_parser = grid_side, value_name = "N",
+        help_heading = "City")]
     pub grid_cols: u32,
 
     /// Zones that nobody flies over
     #[command(flatten)]
     pub no_fly: NoFlyArgs,
 
-    /// Heaviest order that is accepted, kilograms; by default any, with a warning above 100
+    /// Maximum weight of an order, kilograms; unlimited by default, with a warning above 100
     #[arg(long, env = "MAX_WEIGHT_KG", value_parser = positive, value_name = "KG")]
     pub max_weight_kg: Option<f64>,
 
     /// Queue that announces accepted orders to the dispatcher
-    #[arg(long, env = "DELIVERY_REQ_QUEUE", default_value = keys::DELIVERY_REQ_QUEUE, value_parser = NonEmptyStringValueParser::new(), value_name = "NAME")]
+    #[arg(long, env = "DELIVERY_REQ_QUEUE", default_value = keys::DELIVERY_REQ_QUEUE, value_parser = NonEmptyStringValueParser::new(), value_name = "NAME",
+        help_heading = "Message bus")]
     pub delivery_req_queue: String,
 
-    /// Name under which the dispatcher announces changes of deliveries to every gateway
-    #[arg(long, env = "DELIVERY_STATUS_QUEUE", default_value = keys::DELIVERY_STATUS_QUEUE, value_parser = NonEmptyStringValueParser::new(), value_name = "NAME")]
+    /// Broadcast topic on which the dispatcher announces order status changes
+    #[arg(long, env = "DELIVERY_STATUS_QUEUE", default_value = keys::DELIVERY_STATUS_QUEUE, value_parser = NonEmptyStringValueParser::new(), value_name = "NAME",
+        help_heading = "Message bus")]
     pub delivery_status_queue: String,
 
-    /// Time between two events of a GET /events stream, 10 to 10000; what changes meanwhile is told together, milliseconds
-    #[arg(long, env = "EVENTS_INTERVAL_MS", default_value = "100", value_parser = events_interval_ms, value_name = "MS")]
+    /// Interval between events of a GET /events stream, milliseconds, 10 to 10000; changes within it are batched
+    #[arg(long, env = "EVENTS_INTERVAL_MS", default_value = "100", value_parser = events_interval_ms, value_name = "MS",
+        help_heading = "Event stream")]
     pub events_interval_ms: u64,
 
-    /// A GET /events stream without news carries a sign of life this often, seconds
-    #[arg(long, env = "EVENTS_HEARTBEAT_SEC", default_value = "10", value_parser = positive, value_name = "SEC")]
+    /// Heartbeat interval of an idle GET /events stream, seconds
+    #[arg(long, env = "EVENTS_HEARTBEAT_SEC", default_value = "10", value_parser = positive, value_name = "SEC",
+        help_heading = "Event stream")]
     pub events_heartbeat_sec: f64,
 
-    /// Clients of GET /events served at once; further ones are answered 503
-    #[arg(long, env = "EVENTS_VIEWERS_MAX", default_value = "4000", value_parser = at_least_one, value_name = "N")]
+    /// Maximum concurrent clients of GET /events; others get 503
+    #[arg(long, env = "EVENTS_VIEWERS_MAX", default_value = "4000", value_parser = at_least_one, value_name = "N",
+        help_heading = "Event stream")]
     pub events_viewers_max: usize,
 
-    /// A drone counts as silent after this long without a report, and the fleet when no drone reports for so long, seconds
-    #[arg(long, env = "DRONE_SILENT_SEC", default_value = "12", value_parser = positive, value_name = "SEC")]
+    /// Time without a report after which a drone, or the whole fleet, counts as silent, seconds
+    #[arg(long, env = "DRONE_SILENT_SEC", default_value = "12", value_parser = positive, value_name = "SEC",
+        help_heading = "Fleet")]
     pub drone_silent_sec: f64,
 
-    /// How far back the times in GET /stats reach, seconds
-    #[arg(long, env = "STATS_WINDOW_SEC", default_value = "900", value_parser = positive, value_name = "SEC")]
+    /// Window for the durations in GET /stats, seconds
+    #[arg(long, env = "STATS_WINDOW_SEC", default_value = "900", value_parser = positive, value_name = "SEC",
+        help_heading = "Dashboard")]
     pub stats_window_sec: f64,
 
-    /// Cruising speed of a medium drone, km/h, as drone-sim has it; GET /stats tells with it how far deliveries are from the best possible
-    #[arg(long, env = "SPEED_BASE_KMH", default_value = "120", value_parser = positive, value_name = "KMH")]
+    /// Cruising speed of a medium drone, km/h; must match drone-sim. GET /stats uses it for the best possible delivery
+    /// time
+    #[arg(long, env = "SPEED_BASE_KMH", default_value = "120", value_parser = positive, value_name = "KMH",
+        help_heading = "Fleet")]
     pub speed_base_kmh: f64,
 
-    /// Seconds of flight per second of clock, as drone-sim has it; for the same, and the built-in objectives of orders follow it
-    #[arg(long, env = "TIME_SCALE", default_value = "28", value_parser = positive, value_name = "FACTOR")]
+    /// Simulated flight seconds per real second; must match drone-sim. Used by GET /stats, and scales the built-in
+    /// order objectives
+    #[arg(long, env = "TIME_SCALE", default_value = "28", value_parser = positive, value_name = "FACTOR",
+        help_heading = "Fleet")]
     pub time_scale: f64,
 
     /// File with the objectives that GET /slo returns and the dashboard shows, as for `dronedispatch slo`
     #[arg(long, env = "SLO_FILE", value_name = "FILE")]
     pub slo_file: Option<PathBuf>,
 
-    /// A drone that reports has arrived within this distance of its goal, and may confirm there, km; as the dispatcher has it
-    #[arg(long, env = "ARRIVE_EPS_KM", default_value = "0.02", value_parser = positive, value_name = "KM")]
+    /// Distance from its goal within which a drone counts as arrived and may confirm, km; must match the dispatcher
+    #[arg(long, env = "ARRIVE_EPS_KM", default_value = "0.02", value_parser = positive, value_name = "KM",
+        help_heading = "Fleet")]
     pub arrive_eps_km: f64,
 
-    /// Drones that charge at once at a charger without slots of its own, as the dispatcher has it; 0 is any number
-    #[arg(long, env = "CHARGER_SLOTS", default_value_t = DEFAULT_CHARGER_SLOTS, value_parser = clap::value_parser!(u32).range(..=i64::from(MAX_CHARGER_SLOTS)), value_name = "N")]
+    /// Default number of slots per charger; must match the dispatcher; 0 = no limit
+    #[arg(long, env = "CHARGER_SLOTS", default_value_t = DEFAULT_CHARGER_SLOTS, value_parser = clap::value_parser!(u32).range(..=i64::from(MAX_CHARGER_SLOTS)), value_name = "N",
+        help_heading = "Fleet")]
     pub charger_slots: u32,
 
-    /// Battery that flying costs, percent per km, as the dispatcher has it; a recall to a charger out of reach is rejected
-    #[arg(long, env = "BATTERY_PER_KM", default_value = "2", value_parser = non_negative, value_name = "PCT")]
+    /// Battery consumption, percent per km; must match the dispatcher. Used to reject a recall to a charger out of
+    /// range
+    #[arg(long, env = "BATTERY_PER_KM", default_value = "2", value_parser = non_negative, value_name = "PCT",
+        help_heading = "Fleet")]
     pub battery_per_km: f64,
 
-    /// Battery that must be left after a mission, percent, as the dispatcher has it; for the same
-    #[arg(long, env = "SAFETY_MARGIN_PCT", default_value = "5", value_parser = percent, value_name = "PCT")]
+    /// Battery reserve required after a mission, percent; must match the dispatcher. Used to check recalls
+    #[arg(long, env = "SAFETY_MARGIN_PCT", default_value = "5", value_parser = percent, value_name = "PCT",
+        help_heading = "Fleet")]
     pub safety_margin_pct: f64,
 
-    /// lb's address, http://host:port, for its figures in GET /cluster; none are shown when it is empty
-    #[arg(long, env = "LB_STATUS_URL", value_name = "URL")]
+    /// URL of lb (http://host:port), for its statistics in GET /cluster; empty omits them
+    #[arg(long, env = "LB_STATUS_URL", value_name = "URL", help_heading = "Dashboard")]
     pub lb_status_url: Option<String>,
 
-    /// RabbitMQ's management API, http://host:15672, for its queues in GET /cluster; none are shown when it is empty
-    #[arg(long, env = "RABBIT_MANAGEMENT_URL", value_name = "URL", hide_env_values = true)]
+    /// URL of RabbitMQ's management API (http://host:15672), for its queues in GET /cluster; empty omits them
+    #[arg(
+        long,
+        env = "RABBIT_MANAGEMENT_URL",
+        value_name = "URL",
+        hide_env_values = true,
+        help_heading = "Dashboard"
+    )]
     pub rabbit_management_url: Option<String>,
 
-    /// Where the demo takes orders to break its own services (`CHAOS=1 dronedispatch`); empty: nobody can
-    #[arg(long, env = "CHAOS_URL", hide_env_values = true, value_name = "URL")]
+    /// URL of the demo's fault injection API (`CHAOS=1 dronedispatch`); empty disables fault injection
+    #[arg(
+        long,
+        env = "CHAOS_URL",
+        hide_env_values = true,
+        value_name = "URL",
+        help_heading = "Dashboard"
+    )]
     pub chaos_url: Option<String>,
 
-    /// Raster tiles below the dashboard's map, for example `https://HOST/{z}/{x}/{y}.png`; empty: the map's own sketch alone
-    #[arg(long, env = "TILE_URL", value_name = "URL")]
+    /// Raster tiles for the dashboard's map, such as `https://HOST/{z}/{x}/{y}.png`; empty shows only the built-in map
+    #[arg(long, env = "TILE_URL", value_name = "URL", help_heading = "Dashboard")]
     pub tile_url: Option<String>,
 
-    /// Who made the tiles, as their terms want it told on the map; at most 200 bytes
-    #[arg(long, env = "TILE_ATTRIBUTION", value_name = "TEXT")]
+    /// Attribution shown on the map, as the tile provider requires; at most 200 bytes
+    #[arg(long, env = "TILE_ATTRIBUTION", value_name = "TEXT", help_heading = "Dashboard")]
     pub tile_attribution: Option<String>,
 
     /// Where ended orders go.
@@ -186,7 +216,7 @@ fn check_optional_url(setting: &str, url: &str) -> Result<(), SettingError> {
     // The URL may contain a password, so the error does not repeat it.
     Err(SettingError::new(
         setting,
-        "what is no such URL",
+        "an invalid URL",
         "http://host:port, or nothing",
     ))
 }
@@ -213,9 +243,9 @@ impl Config {
                 "corners \"lat,lon\" of zones in the served area",
             ),
             error => SettingError::new(
-                "NO_FLY_ZONES (--no-fly-zones), GRID_ROWS (--grid-rows) or GRID_COLS (--grid-cols)",
+                "GRID_ROWS (--grid-rows) or GRID_COLS (--grid-cols)",
                 error.to_string(),
-                "a grid whose charge points lie outside the no-fly zones",
+                "1 to 32 rows and columns",
             ),
         })
     }
@@ -305,15 +335,9 @@ mod tests {
             error.contains("NO_FLY_ZONES") && error.contains("no_fly[0].vertices[1] is \"41.88\""),
             "{error}"
         );
-        let error = parsed("41.8,12.4 41.8,12.6 41.95,12.6")
-            .unwrap()
-            .validate()
-            .unwrap_err()
-            .to_string();
-        assert!(
-            error.contains("NO_FLY_ZONES") && error.contains("the charge point of zone 3"),
-            "{error}"
-        );
+        let over_chargers = parsed("41.8,12.4 41.8,12.6 41.95,12.6").unwrap();
+        over_chargers.validate().unwrap();
+        assert_eq!(over_chargers.zones().unwrap().closed_charge_points().count(), 1);
         // Longitude first, as in GeoJSON.
         let geojson = parsed("12.47,41.88 12.49,41.88 12.48,41.90")
             .unwrap()

@@ -14,26 +14,26 @@ use service::{Running, Shutdown, Tasks};
 use tokio::net::TcpListener;
 
 use crate::alerts::{Board, Keeper, Observer, Promises};
+use crate::api::routes::{ORDER_MAX_BYTES, routes};
+use crate::api::slashes;
 use crate::app::{App, OrderCounters};
 use crate::clock::system_clock;
 use crate::cluster::{self, ClusterView, Dispatchers};
 use crate::config::Config;
+use crate::dashboard::page::Pages;
+use crate::dashboard::playback::{self, Recording};
 use crate::feed::{self, Feed, FrameTimes};
-use crate::hints::{self, HintSender};
 use crate::history::{Archive, Copier, Sweeper};
-use crate::idempotency::{self, OpenEntries};
-use crate::index::{self, IndexQueue};
-use crate::listing::Listing;
+use crate::kv::quorum::Quorum;
 use crate::order_index::Upkeep;
-use crate::page::Pages;
-use crate::playback::{self, Recording};
-use crate::quorum::Quorum;
+use crate::orders::hints::{self, HintSender};
+use crate::orders::idempotency::{self, OpenEntries};
+use crate::orders::index::{self, IndexQueue};
+use crate::orders::listing::Listing;
+use crate::orders::status::{self, RecentEvents};
+use crate::orders::weight::WeightLimit;
 use crate::report::{self, Reports};
-use crate::routes::{ORDER_MAX_BYTES, routes};
-use crate::slashes;
 use crate::stats::{self, Stats};
-use crate::status::{self, RecentEvents};
-use crate::weight::WeightLimit;
 use crate::zones::{self, Zones};
 
 /// Longest wait for one KV call: a request has two seconds in all.
@@ -74,7 +74,12 @@ pub fn run_switches(config: Config, listener: TcpListener, shutdown: Shutdown) -
         let tasks = Tasks::new(shutdown.child());
         access.start(&tasks);
         let routes = cluster::only_switches(ClusterView::new(&config, access.credentials()), system_clock());
-        let server = Server::new(tasks.clone(), Metrics::new(Config::NAME), 0, access.guard());
+        let server = Server::new(
+            tasks.clone(),
+            Metrics::new(Config::NAME),
+            cluster::CHAOS_BODY_MAX_BYTES,
+            access.guard(),
+        );
         serve_router(listener, server.router(routes), access.limits(), shutdown).await;
         tasks.stop().await;
         Ok(())
@@ -83,7 +88,7 @@ pub fn run_switches(config: Config, listener: TcpListener, shutdown: Shutdown) -
 
 async fn serve(config: Config, listener: TcpListener, bus: Arc<dyn Bus>, shutdown: Shutdown) -> anyhow::Result<()> {
     if let Some(files) = service::files::raise_limit() {
-        tracing::info!(files, viewers = config.events_viewers_max, "open files allowed");
+        tracing::info!(files, viewers = config.events_viewers_max, "open file limit");
     }
     let options = Options {
         request_timeout: KV_TIMEOUT,

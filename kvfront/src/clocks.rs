@@ -5,8 +5,8 @@
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use register::HlcTime;
-use register::ballot::SkewError;
-use register::proposer::{Action, Coordinator, Event, Limits, Members, Operation};
+use register::paxos::ballot::SkewError;
+use register::paxos::proposer::{Action, Coordinator, Event, Limits, Members, Operation};
 use service::clock::WallClock;
 
 /// The hybrid logical clock and what the coordinator remembers, behind one lock.
@@ -103,7 +103,7 @@ impl Clocks {
 /// The error message for a wall clock that was ahead and has been corrected. The nodes keep refusing this kvfront until it restarts.
 pub(crate) fn set_back_error(ahead_ms: u64) -> String {
     format!(
-        "this machine's clock was set back, and the versions drawn before are {ahead_ms} ms ahead of it; restart this kvfront"
+        "this machine's clock was set back, and versions issued earlier are {ahead_ms} ms ahead of it; restart this kvfront"
     )
 }
 

@@ -4,32 +4,34 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use clap::{Parser, ValueEnum};
-use register::proposer::Consistency;
+use register::paxos::proposer::Consistency;
 use service::door::DoorArgs;
 use service::program::Program;
 use service::settings::{CommonArgs, SettingError, at_least_one, positive, switch};
 use service::traces::TraceArgs;
 
-use crate::etcd_config::EtcdArgs;
+use crate::etcd::config::EtcdArgs;
 use crate::ring::{Backend, Ring, RingError};
 
 /// The largest `MAX_VALUE_BYTES`: a batch or page with a few such values still fits every limit on the way.
 const MAX_VALUE_BYTES_MAX: usize = 4 << 20;
 /// The largest `MAX_CLOCK_SKEW_MS`: beyond it, last-write-wins and TTLs mean nothing.
 const MAX_CLOCK_SKEW_MS_MAX: u64 = 60_000;
+/// The largest `MAX_WATCHERS`: about the most files that Linux lets a process open by default.
+const MAX_WATCHERS_MAX: usize = 1_000_000;
 /// The largest `HINT_FLUSH_SEC`.
 const HINT_FLUSH_SEC_MAX: f64 = 3_600.0;
 /// The largest `REPAIR_EVERY_SEC`, `COLLECT_EVERY_SEC` and `TOMBSTONE_KEEP_SEC`: a day.
-const UPKEEP_SEC_MAX: f64 = 86_400.0;
+const BACKGROUND_SEC_MAX: f64 = 86_400.0;
 /// The smallest pause between two passes of a loop, in seconds.
 const PAUSE_SEC_MIN: f64 = 0.05;
 
 /// How many replicas a get or put waits for when the call does not say.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum DefaultConsistency {
-    /// A majority of the key's list: linearizable.
+    /// A majority of the key's nodes: linearizable.
     Quorum,
-    /// One answer or ack is enough; a get may be stale.
+    /// One replica is enough; a get may be stale.
     One,
 }
 
@@ -58,43 +60,48 @@ pub struct Config {
     #[command(flatten)]
     pub common: CommonArgs,
 
-    /// Address to listen on (ADDRESS:PORT; port 0 takes a free one and prints it)
+    /// Address to listen on; port 0 picks a free one and prints it
     #[arg(long, env = "LISTEN", default_value = "0.0.0.0:9000", value_name = "ADDRESS:PORT")]
     pub listen: SocketAddr,
 
-    /// The kvstores, comma-separated: URLs like http://kvstore_a:9000, or NAME=URL for one that may move; the same names in every kvfront, in any order. Once the ring has changed (dronedispatch ring), only the nodes to contact first. Or an etcd: etcd://a:2379,b:2379,c:2379
+    /// The kvstores, comma-separated. Each is a URL like http://kvstore_a:9000, or NAME=URL if it may move. Use the same names in every kvfront, in any order. After a ring change (dronedispatch ring), these are only the nodes to contact first. For etcd: etcd://a:2379,b:2379,c:2379
     #[arg(long, env = "BACKENDS", value_name = "NODES")]
     pub backends: String,
 
-    /// Copies of each key in the first ring (1 to the number of kvstores); dronedispatch ring rf changes it later
+    /// Replication factor of the first ring. From 1 to the number of kvstores; change it later with dronedispatch ring rf
     #[arg(long, env = "RF", default_value = "2", value_name = "COPIES", value_parser = at_least_one)]
     pub rf: usize,
 
-    /// 1: a get also brings a third, lagging copy up to date; 0: leave it (what a get answers is on a quorum either way)
+    /// Whether a get also repairs a stale copy outside its quorum. The value that it returns is on a quorum either way
     #[arg(long, env = "READ_REPAIR", default_value = "1", value_name = "0|1", value_parser = switch, action = clap::ArgAction::Set)]
     pub read_repair: bool,
 
-    /// Seconds between two flushes of hints to homes that are back
-    #[arg(long, env = "HINT_FLUSH_SEC", default_value = "2", value_name = "SECONDS", value_parser = positive)]
+    /// Seconds between hinted handoff passes
+    #[arg(long, env = "HINT_FLUSH_SEC", default_value = "2", value_name = "SECONDS", value_parser = positive,
+        help_heading = "Background repair")]
     pub hint_flush_sec: f64,
 
-    /// Keys that upkeep (filling a node whose disk was lost, repairing what differs, copying during a change of the ring) goes through in a second
-    #[arg(long, env = "REPAIR_KEYS_PER_SEC", default_value = "2000", value_name = "KEYS", value_parser = clap::value_parser!(u32).range(1..))]
+    /// Keys per second for anti-entropy, rebalancing and refilling a lost disk
+    #[arg(long, env = "REPAIR_KEYS_PER_SEC", default_value = "2000", value_name = "KEYS", value_parser = clap::value_parser!(u32).range(1..),
+        help_heading = "Background repair")]
     pub repair_keys_per_sec: u32,
 
-    /// Seconds between two comparisons of replicas by their hashes
-    #[arg(long, env = "REPAIR_EVERY_SEC", default_value = "60", value_name = "SECONDS", value_parser = positive)]
+    /// Seconds between anti-entropy passes, which compare replicas by their hashes
+    #[arg(long, env = "REPAIR_EVERY_SEC", default_value = "60", value_name = "SECONDS", value_parser = positive,
+        help_heading = "Background repair")]
     pub repair_every_sec: f64,
 
-    /// Seconds between two collections of tombstones and promises. Expiry does not wait for it, except on etcd while nobody watches
-    #[arg(long, env = "COLLECT_EVERY_SEC", default_value = "5", value_name = "SECONDS", value_parser = positive)]
+    /// Seconds between garbage collections of tombstones and promises. Expiry does not wait for them, except on etcd without watchers
+    #[arg(long, env = "COLLECT_EVERY_SEC", default_value = "5", value_name = "SECONDS", value_parser = positive,
+        help_heading = "Background repair")]
     pub collect_every_sec: f64,
 
-    /// Seconds a tombstone is kept at least, so that operations and watchers learn of the delete
-    #[arg(long, env = "TOMBSTONE_KEEP_SEC", default_value = "30", value_name = "SECONDS", value_parser = positive)]
+    /// Minimum seconds to keep a tombstone, so that operations and watchers see the delete
+    #[arg(long, env = "TOMBSTONE_KEEP_SEC", default_value = "30", value_name = "SECONDS", value_parser = positive,
+        help_heading = "Background repair")]
     pub tombstone_keep_sec: f64,
 
-    /// What get and put wait for when the call does not say `?consistency=`
+    /// Consistency of gets and puts without `?consistency=`
     #[arg(
         long,
         env = "DEFAULT_CONSISTENCY",
@@ -104,17 +111,30 @@ pub struct Config {
     )]
     pub default_consistency: DefaultConsistency,
 
-    /// Milliseconds another machine's clock may be ahead of this one's before its messages are refused (1 to 60000)
-    #[arg(long, env = "MAX_CLOCK_SKEW_MS", default_value_t = 500, value_name = "MS")]
+    /// Maximum clock skew in milliseconds (1 to 60000). Messages from a clock further ahead are rejected
+    #[arg(
+        long,
+        env = "MAX_CLOCK_SKEW_MS",
+        default_value_t = 500,
+        value_name = "MS",
+        help_heading = "Limits"
+    )]
     pub max_clock_skew_ms: u64,
 
-    /// Bytes of the largest value, as JSON text (1 to 4194304); larger ones are answered with 413
-    #[arg(long, env = "MAX_VALUE_BYTES", default_value = "1048576", value_name = "BYTES", value_parser = at_least_one)]
+    /// Maximum size of a value in bytes of JSON (1 to 4194304). Larger ones get 413
+    #[arg(long, env = "MAX_VALUE_BYTES", default_value = "1048576", value_name = "BYTES", value_parser = at_least_one,
+        help_heading = "Limits")]
     pub max_value_bytes: usize,
 
-    /// Operations under way at once, each key of a batch counted, a scan as 128; more are answered with 503 and Retry-After
-    #[arg(long, env = "MAX_CONCURRENT_OPS", default_value = "4096", value_name = "OPERATIONS", value_parser = at_least_one)]
+    /// Maximum concurrent operations. Each key of a batch counts as one, and a scan as 128; further requests get 503 with Retry-After
+    #[arg(long, env = "MAX_CONCURRENT_OPS", default_value = "4096", value_name = "OPERATIONS", value_parser = at_least_one,
+        help_heading = "Limits")]
     pub max_concurrent_ops: usize,
+
+    /// Maximum concurrent watchers of keys or locks (1 to 1000000). The open file limit may lower it; further clients get 503 with Retry-After
+    #[arg(long, env = "MAX_WATCHERS", default_value = "16384", value_name = "CLIENTS", value_parser = at_least_one,
+        help_heading = "Limits")]
+    pub max_watchers: usize,
 
     /// Names and URLs of nodes that are not in the first ring, but may have joined since. For a program that starts the nodes itself.
     #[arg(skip)]
@@ -124,7 +144,7 @@ pub struct Config {
     #[arg(skip)]
     pub has_own_nodes: bool,
 
-    /// How to get into etcd.
+    /// Credentials for etcd.
     #[command(flatten)]
     pub etcd: EtcdArgs,
 }
@@ -170,19 +190,19 @@ impl Config {
     /// Pause between two comparisons of replicas.
     #[must_use]
     pub fn repair_every(&self) -> Duration {
-        Duration::from_secs_f64(self.repair_every_sec.clamp(PAUSE_SEC_MIN, UPKEEP_SEC_MAX))
+        Duration::from_secs_f64(self.repair_every_sec.clamp(PAUSE_SEC_MIN, BACKGROUND_SEC_MAX))
     }
 
     /// Pause between two collections.
     #[must_use]
     pub fn collect_every(&self) -> Duration {
-        Duration::from_secs_f64(self.collect_every_sec.clamp(PAUSE_SEC_MIN, UPKEEP_SEC_MAX))
+        Duration::from_secs_f64(self.collect_every_sec.clamp(PAUSE_SEC_MIN, BACKGROUND_SEC_MAX))
     }
 
     /// How long tombstones are kept.
     #[must_use]
     pub fn tombstone_keep(&self) -> Duration {
-        Duration::from_secs_f64(self.tombstone_keep_sec.clamp(0.0, UPKEEP_SEC_MAX))
+        Duration::from_secs_f64(self.tombstone_keep_sec.clamp(0.0, BACKGROUND_SEC_MAX))
     }
 }
 
@@ -217,8 +237,8 @@ impl Program for Config {
             ("COLLECT_EVERY_SEC", self.collect_every_sec),
             ("TOMBSTONE_KEEP_SEC", self.tombstone_keep_sec),
         ] {
-            if seconds > UPKEEP_SEC_MAX {
-                let takes = format!("seconds above 0, at most {UPKEEP_SEC_MAX}");
+            if seconds > BACKGROUND_SEC_MAX {
+                let takes = format!("seconds above 0, at most {BACKGROUND_SEC_MAX}");
                 return Err(SettingError::new(setting, seconds, takes));
             }
         }
@@ -229,6 +249,10 @@ impl Program for Config {
         if self.max_value_bytes > MAX_VALUE_BYTES_MAX {
             let takes = format!("bytes from 1 to {MAX_VALUE_BYTES_MAX}");
             return Err(SettingError::new("MAX_VALUE_BYTES", self.max_value_bytes, takes));
+        }
+        if self.max_watchers > MAX_WATCHERS_MAX {
+            let takes = format!("clients from 1 to {MAX_WATCHERS_MAX}");
+            return Err(SettingError::new("MAX_WATCHERS", self.max_watchers, takes));
         }
         if self.etcd.target(&self.backends)?.is_some() {
             return Ok(());
@@ -268,6 +292,7 @@ mod tests {
             (2, true, 500)
         );
         assert_eq!((config.max_value_bytes, config.listen.port()), (1 << 20, 9000));
+        assert_eq!(config.max_watchers, 16_384);
         assert_eq!(config.hint_flush().as_millis(), 2_000);
         assert_eq!(
             (config.repair_every().as_secs(), config.repair_keys_per_sec),
@@ -284,6 +309,11 @@ mod tests {
         let three = ["--backends", "http://a:1,http://b:1,http://c:1"];
         for (args, parts) in [
             (vec!["--backends", "ftp://a:1"], vec!["BACKENDS", "ftp"]),
+            (vec![three[0], three[1], "--max-watchers", "0"], vec!["MAX_WATCHERS"]),
+            (
+                vec![three[0], three[1], "--max-watchers", "1000001"],
+                vec!["MAX_WATCHERS", "1000001", "1000000"],
+            ),
             (
                 vec![three[0], three[1], "--max-clock-skew-ms", "0"],
                 vec!["MAX_CLOCK_SKEW_MS", "60000"],

@@ -8,32 +8,31 @@ use kv_api::ExportPage;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use register::Key;
-use register::proposer::{Limits, Outcome, Retry};
+use register::paxos::proposer::{Limits, Outcome, Retry};
 use service::Tasks;
 use service::clock::system_clock;
 use service::metrics::Metrics;
 use tokio::sync::OwnedSemaphorePermit;
 
-use crate::answers::{OpError, RegisterAnswer};
+use crate::background::Workers;
 use crate::clocks::Clocks;
 use crate::config::Config;
-use crate::front::{Front, KeyCommand, NotStarted};
-use crate::fronts::Fronts;
-use crate::key_space::KeySpace;
+use crate::coordinator::{Front, Fronts, NotStarted, bootstrap};
+use crate::etcd::EtcdEngine;
 use crate::metrics::FrontMetrics;
-use crate::on_etcd::EtcdEngine;
-use crate::scan::ScanRange;
-use crate::transport::Transport;
-use crate::upkeep::Upkeep;
-use crate::watch::{Hub, Listener};
-use crate::{export, first_ring, scan};
+use crate::model::answers::{OpError, RegisterAnswer};
+use crate::model::command::KeyCommand;
+use crate::model::key_space::KeySpace;
+use crate::scan::{self, ScanRange, export};
+use crate::transport::{OwnCluster, Transport};
+use crate::watch::{Hub, Listener, WatcherLimit};
 
 /// etcd's futures are boxed here, so that they do not enlarge those of our own nodes.
 #[derive(Debug)]
 pub(crate) enum Engine {
     Nodes {
         fronts: Arc<Fronts>,
-        upkeep: Arc<Upkeep>,
+        workers: Arc<Workers>,
         hub: Arc<Hub>,
     },
     Etcd(Arc<EtcdEngine>),
@@ -43,6 +42,7 @@ impl Engine {
     /// Starts the engine that `BACKENDS` names, with its background loops.
     pub(crate) async fn start(
         config: &Config,
+        watchers: WatcherLimit,
         credentials: &Credentials,
         registry: &Metrics,
         tasks: &Tasks,
@@ -56,12 +56,15 @@ impl Engine {
         );
         if let Some(target) = config.etcd.target(&config.backends)? {
             running.get_or_create(&[("engine", "etcd")]).set(1);
-            return Ok(Self::Etcd(EtcdEngine::start(target, config, clocks, registry, tasks)));
+            return Ok(Self::Etcd(EtcdEngine::start(
+                target, config, watchers, clocks, registry, tasks,
+            )));
         }
         running.get_or_create(&[("engine", "kvstore")]).set(1);
-        let newest = first_ring::find(config, credentials, &clocks).await?;
+        let own = OwnCluster::new([config.nodes()?, config.later_nodes()?].concat(), credentials, clocks);
+        let newest = bootstrap::find(config, &own).await?;
         let metrics = Arc::new(FrontMetrics::new(registry));
-        let transport = Transport::start_with(newest, clocks, &metrics, credentials);
+        let transport = Transport::start_for(own, newest, &metrics);
         let front = Front::new(
             transport,
             metrics,
@@ -71,8 +74,8 @@ impl Engine {
         );
         let fronts = Fronts::new(Arc::new(front), config.has_tls());
         Ok(Self::Nodes {
-            upkeep: Upkeep::start(&fronts, config, tasks),
-            hub: Hub::start(Arc::clone(&fronts), tasks),
+            workers: Workers::start(&fronts, config, tasks),
+            hub: Hub::start(Arc::clone(&fronts), watchers, tasks),
             fronts,
         })
     }

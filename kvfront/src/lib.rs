@@ -1,51 +1,52 @@
-//! The KV coordinator: ring, proposer, hints, repair and scan, behind HTTP.
+//! The coordinator of the key-value store: it takes HTTP requests and runs them on the kvstores that hold the key.
 //!
-//! Stateless: what it knows is learnt from the kvstores, and any number of kvfronts may run over the same ones. It is a thin shell around
-//! `register::proposer`, which decides everything that matters for correctness.
+//! It is stateless, so any number of kvfronts may run over the same kvstores. The `register` crate holds the replication protocol, without
+//! I/O. This crate chooses the nodes, carries the messages and runs the background repair.
 //!
-//! A call goes down this list, and its answer up:
+//! | concept | here | in `libs/kv/register/src` |
+//! | --- | --- | --- |
+//! | consistent hashing | `ring/consistent_hashing.rs` | |
+//! | last write wins (LWW) | `ops.rs`, `clocks.rs` | `command/lww.rs` |
+//! | compare-and-swap (CAS) | `ops.rs` | `command/cas.rs` |
+//! | locks | `locks/` | `command/lock.rs` |
+//! | quorum reads and writes | `coordinator/` | `paxos/` |
+//! | read repair | `coordinator/driver.rs` | `paxos/proposer/read_repair.rs` |
+//! | hinted handoff | `background/hinted_handoff.rs` | `repair/hinted_handoff.rs` |
+//! | anti-entropy | `background/anti_entropy.rs` | `repair/merkle.rs` |
+//! | tombstone garbage collection | `background/tombstone_gc.rs` | `repair/tombstone_gc.rs` |
+//! | rebalancing | `rebalance/` | `reconfiguration/` |
+//! | failure detection | `transport/health.rs` | |
+//! | load shedding | `coordinator/admission.rs` | |
+//! | range scans | `scan/` | |
+//! | change feeds | `watch/` | |
 //!
-//! - `api`: the HTTP routes and their description. [`ops`]: checks calls and turns them into register commands. `scan`, `export`,
-//!   `prefix` and `watch`: the calls on many keys. [`answers`]: turns the register's answer into an answer or error of the API.
-//! - `locks`: who holds locks, and acquisitions that wait.
-//! - `engine`: our own nodes, as below, or `on_etcd`, where `cells` runs the operations.
-//! - [`fronts`]: the front of the newest ring document. `first_ring`: the document at the start.
-//! - [`front`]: `admission`, and `turns` at a key; `driver`: runs a `command` to its end.
-//! - [`ring`]: key → preference list. [`clocks`]: the hybrid clock.
-//! - [`transport`]: messages to the nodes, batched, each answered exactly once, never sent twice; node health.
+//! A request goes down this list, and its response up:
 //!
-//! Beside the calls, `upkeep` has the background workers. [`config`]: the settings. [`metrics`]: what is counted.
+//! 1. `api` parses the HTTP request.
+//! 2. [`ops`] validates it and builds a command of the [`model`].
+//! 3. `engine` passes that to the [`coordinator`], or to `etcd` if etcd stores the keys.
+//! 4. The coordinator finds the key's nodes on the [`ring`] and runs the protocol.
+//! 5. [`transport`] batches the messages to the nodes.
 
-mod admission;
-pub mod answers;
 mod api;
-mod cells;
-mod change;
+mod background;
 pub mod clocks;
-mod cluster_report;
-mod command;
+mod compat;
 pub mod config;
-mod driver;
+pub mod coordinator;
 mod engine;
-mod etcd_config;
-mod export;
-mod first_ring;
-pub mod front;
-pub mod fronts;
+mod etcd;
 #[cfg(test)]
 #[path = "../../tests/idle_clock.rs"]
 mod idle_clock;
-mod key_space;
 mod locks;
 pub mod metrics;
-mod on_etcd;
+pub mod model;
 pub mod ops;
-mod prefix;
+mod rebalance;
 pub mod ring;
 mod scan;
 pub mod transport;
-mod turns;
-mod upkeep;
 mod watch;
 
 use std::sync::Arc;
@@ -57,12 +58,15 @@ use service::program::Program;
 use service::{Running, Shutdown, Tasks};
 use tokio::net::TcpListener;
 
-pub use config::Config;
-pub use etcd_config::EtcdArgs;
+#[doc(hidden)]
+pub use self::compat::{answers, front, fronts};
+pub use self::config::Config;
+pub use self::etcd::config::EtcdArgs;
 
 use crate::engine::Engine;
 use crate::locks::{MAX_LOCK_WAITERS, Waiters};
 use crate::ops::Ops;
+use crate::watch::WatcherLimit;
 
 /// Serves until `shutdown`. Operations under way then are answered within the server's grace.
 ///
@@ -78,8 +82,9 @@ async fn coordinate(config: Config, listener: TcpListener, shutdown: Shutdown) -
     let metrics = Metrics::new(Config::NAME);
     let tasks = Tasks::new(shutdown.child());
     let tracer = config.traces.start(Config::NAME, &metrics, &tasks)?;
+    let watchers = WatcherLimit::new(config.max_watchers, service::files::raise_limit());
     let ops = Arc::new(Ops {
-        engine: Engine::start(&config, access.credentials(), &metrics, &tasks).await?,
+        engine: Engine::start(&config, watchers, access.credentials(), &metrics, &tasks).await?,
         default_consistency: config.default_consistency.into(),
         max_value_bytes: config.max_value_bytes,
     });
@@ -95,7 +100,10 @@ async fn coordinate(config: Config, listener: TcpListener, shutdown: Shutdown) -
         &access,
     );
     access.start(&tasks);
-    serve_short_cuts(listener, routes, access.limits(), shutdown).await;
+    // Each watcher keeps a connection, which other requests must not have to wait for.
+    let mut limits = access.limits();
+    limits.max_connections += watchers.get();
+    serve_short_cuts(listener, routes, limits, shutdown).await;
     tasks.stop().await;
     ops.engine.stop().await;
     Ok(())

@@ -2,10 +2,11 @@
 
 use std::process::ExitCode;
 
-use allocator as _;
 use service::settings::{SettingError, exit_with};
 
 fn main() -> ExitCode {
+    // Most of a watcher's connection buffers is never written. Huge pages would keep it resident nevertheless.
+    allocator::disable_huge_pages();
     service::program::serve(|config, listener, shutdown| async {
         let result = kvfront::run(config, listener, shutdown).await;
         // Whether `RF` fits is known only after the nodes were asked. It ends the program like any other wrong setting.

@@ -1,4 +1,4 @@
-//! The operations of the KV API, independent of HTTP. Each checks its input and builds a register command. [`crate::answers`] turns the
+//! The operations of the KV API, independent of HTTP. Each checks its input and builds a register command. [`crate::model::answers`] turns the
 //! outcome into an answer.
 //!
 //! Single calls and batches run through the same functions, so both answer alike.
@@ -9,13 +9,13 @@ use kv_api::{
     CasAnswer, CasRequest, DeleteQuery, IncrAnswer, IncrRequest, LockAnswer, Operation, PutAnswer, PutBody,
     RequestName, Version,
 };
-use register::change::{Command, ExactJson, Expect, Precondition};
-use register::proposer::{Consistency, Outcome};
+use register::command::{Command, ExactJson, Expect, Precondition};
+use register::paxos::proposer::{Consistency, Outcome};
 use register::{Ballot, Key};
 
-use crate::answers::{Found, OpAnswer, OpError};
 use crate::engine::Engine;
-use crate::front::{ClientRequest, KeyCommand};
+use crate::model::answers::{Found, OpAnswer, OpError};
+use crate::model::command::{ClientRequest, KeyCommand};
 
 /// For this long after the time in its request id, the first attempt at an increment is taken to be the only one. It is the deadline of an
 /// operation, before which a client has no reason to retry.

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use register::ballot::{Clock, SkewError};
+use register::paxos::ballot::{Clock, SkewError};
 use register::{Ballot, HlcTime};
 use service::clock::WallClock;
 

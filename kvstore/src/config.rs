@@ -14,6 +14,9 @@ pub const MAX_VALUE_BYTES_LIMIT: usize = 8 * 1024 * 1024;
 /// Largest clock skew that can be allowed, in milliseconds: with more, a lock could be held twice for longer than anybody would accept.
 pub const MAX_CLOCK_SKEW_LIMIT_MS: u64 = 60_000;
 
+/// Smallest disk reserve: the size of the smallest segment, whose live records have to fit.
+const MIN_DISK_RESERVE_BYTES: u64 = 1024 * 1024;
+
 /// One node of the KV cluster: SQLite with group commit and an LRU cache behind HTTP
 #[derive(Debug, Clone, Parser)]
 #[command(name = "kvstore", version)]
@@ -22,11 +25,11 @@ pub struct Config {
     #[arg(long, env = "DB_FILE", default_value = "/data/kv_store.db", value_name = "PATH")]
     pub db_file: PathBuf,
 
-    /// Most records kept in the cache; 0 turns it off
+    /// Maximum records in the cache; 0 disables the cache
     #[arg(long, env = "MAX_CACHE_ITEMS", default_value_t = 10_000, value_name = "N")]
     pub max_cache_items: usize,
 
-    /// Most bytes kept in the cache, keys and bookkeeping included; 0 turns it off
+    /// Maximum cache size in bytes, including keys and overhead; 0 disables the cache
     #[arg(
         long,
         env = "MAX_CACHE_SIZE_BYTES",
@@ -35,20 +38,33 @@ pub struct Config {
     )]
     pub max_cache_size_bytes: usize,
 
-    /// Address to bind; port 0 takes a free one and prints it
+    /// Disk space reserved so that a full disk still serves reads, deletes and locks, bytes; at least 1048576, capped
+    /// at an eighth of the file system; 0 disables the reserve
+    #[arg(long, env = "DISK_RESERVE_BYTES", default_value_t = 33_554_432, value_name = "BYTES")]
+    pub disk_reserve_bytes: u64,
+
+    /// Address to listen on; port 0 picks a free port and prints it
     #[arg(long, env = "LISTEN", default_value = "0.0.0.0:9000", value_name = "ADDRESS:PORT")]
     pub listen: SocketAddr,
 
-    /// Largest value, bytes of JSON text (at most 8388608)
-    #[arg(long, env = "MAX_VALUE_BYTES", default_value_t = kv_api::MAX_VALUE_BYTES, value_name = "BYTES")]
+    /// Maximum value size, bytes of JSON text (at most 8388608)
+    #[arg(long, env = "MAX_VALUE_BYTES", default_value_t = kv_api::MAX_VALUE_BYTES, value_name = "BYTES",
+        help_heading = "Limits")]
     pub max_value_bytes: usize,
 
-    /// How far ahead of this machine's clock a sender's may be, milliseconds (at most 60000); what is further ahead is refused
-    #[arg(long, env = "MAX_CLOCK_SKEW_MS", default_value_t = 500, value_name = "MS")]
+    /// How far a sender's clock may be ahead of this machine's, milliseconds (at most 60000); messages beyond that are
+    /// rejected
+    #[arg(
+        long,
+        env = "MAX_CLOCK_SKEW_MS",
+        default_value_t = 500,
+        value_name = "MS",
+        help_heading = "Limits"
+    )]
     pub max_clock_skew_ms: u64,
 
-    /// 1: forget at start which ring (BACKENDS and RF of the kvfronts) this node belongs to, and take the next kvfront's; only for a start
-    /// after these were changed on purpose everywhere, and rejected once `dronedispatch ring` has changed the ring
+    /// 1 forgets the stored ring at startup and adopts that of the next kvfront (its BACKENDS and RF). Only for
+    /// renaming nodes, as it moves no keys; rejected once `dronedispatch ring` has changed the ring
     #[arg(
         long,
         env = "ADOPT_RING",
@@ -59,8 +75,9 @@ pub struct Config {
     )]
     pub adopt_ring: bool,
 
-    /// With SECURE=1: kvfront's address, for the keys that are stored there. Without it only derived keys read this server's metrics
-    #[arg(long, env = "KV_URL", value_name = "URL")]
+    /// URL of kvfront, to look up stored API keys with SECURE=1. Without it, only derived keys can read this server's
+    /// metrics
+    #[arg(long, env = "KV_URL", value_name = "URL", help_heading = "Security")]
     pub kv_url: Option<String>,
 
     /// Who is let in.
@@ -102,6 +119,14 @@ impl Program for Config {
                 takes,
             ));
         }
+        if (1..MIN_DISK_RESERVE_BYTES).contains(&self.disk_reserve_bytes) {
+            let takes = format!("0, or at least {MIN_DISK_RESERVE_BYTES} bytes");
+            return Err(SettingError::new(
+                "DISK_RESERVE_BYTES (--disk-reserve-bytes)",
+                self.disk_reserve_bytes,
+                takes,
+            ));
+        }
         if self.max_clock_skew_ms > MAX_CLOCK_SKEW_LIMIT_MS {
             let takes = format!("0 to {MAX_CLOCK_SKEW_LIMIT_MS} milliseconds");
             return Err(SettingError::new(
@@ -129,6 +154,7 @@ mod tests {
             (10_000, 33_554_432)
         );
         assert_eq!((config.max_value_bytes, config.max_clock_skew_ms), (1_048_576, 500));
+        assert_eq!(config.disk_reserve_bytes, 33_554_432);
         assert_eq!(config.listen.to_string(), "0.0.0.0:9000");
         assert!(!config.adopt_ring);
         config.validate().unwrap();
@@ -142,6 +168,7 @@ mod tests {
         };
         assert!(refuse(["--max-value-bytes", "0"]).contains("MAX_VALUE_BYTES"));
         assert!(refuse(["--max-clock-skew-ms", "60001"]).contains("MAX_CLOCK_SKEW_MS"));
+        assert!(refuse(["--disk-reserve-bytes", "32"]).contains("DISK_RESERVE_BYTES"));
         let adopt: Config = try_parse_from(["kvstore", "--adopt-ring", "1"]).unwrap();
         assert!(adopt.adopt_ring);
         let error = try_parse_from::<Config>(["kvstore", "--adopt-ring", "maybe"])

@@ -1,7 +1,7 @@
 //! One node of the KV cluster: the acceptor of [`register`] with durable storage (SQLite and files of records), an LRU cache and HTTP.
 //!
 //! A node does not know the other nodes. It answers the requests of coordinators (kvfront), durably and in order. It also serves the KV API
-//! over its own data. [`storage`] says what coordinators may rely on; the protocol is in [`register::acceptor`].
+//! over its own data. [`storage`] says what coordinators may rely on; the protocol is in [`register::paxos::acceptor`].
 //!
 //! - [`config`] – settings.
 //! - [`storage`] – the durable state.

@@ -7,7 +7,8 @@ use access::{Access, KeySource};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use register::HlcTime;
-use register::ballot::SkewError;
+use register::identity::ProcessId;
+use register::paxos::ballot::SkewError;
 use service::clock::WallClock;
 use service::metrics::Metrics;
 
@@ -19,6 +20,7 @@ use crate::storage::{CacheLimits, OpenError, Store, StoreMetrics, StoreOptions};
 #[derive(Debug, Clone)]
 pub struct Node {
     pub(crate) store: Store,
+    pub(crate) process: ProcessId,
     pub(crate) metrics: Metrics,
     pub(crate) clock_watch: Arc<ClockWatch>,
     skew_refusals: Counter,
@@ -48,7 +50,7 @@ impl Node {
         };
         // The heap keeps one file open for every few megabytes of records.
         let _most = service::files::raise_limit();
-        let store = Store::open(&config.db_file, options)?;
+        let store = Store::open_with_reserve(&config.db_file, options, config.disk_reserve_bytes)?;
         let skew_refusals = metrics.register(
             "skew_refusals",
             "Messages whose clock was too far ahead",
@@ -66,6 +68,7 @@ impl Node {
         );
         Ok(Self {
             store,
+            process: ProcessId(rand::random()),
             metrics,
             clock_watch: Arc::new(ClockWatch::new(config.max_clock_skew_ms, clock_offset_ms)),
             skew_refusals,

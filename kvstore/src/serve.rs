@@ -14,7 +14,7 @@ use crate::http;
 use crate::node::Node;
 use crate::storage::Trouble;
 
-/// How often the storage's health line is renewed, and a failing disk is tried again.
+/// How often the storage's health line is renewed, disk space is checked, and a failing disk is tried again.
 const STORAGE_CHECK_EVERY: Duration = Duration::from_millis(250);
 
 /// How long the storage's health line stays good without being renewed.
@@ -50,6 +50,7 @@ impl Node {
         let store = self.store.clone();
         tasks.spawn("storage", STORAGE_SILENCE_MAX, move |heartbeat, shutdown| async move {
             loop {
+                store.check_space();
                 // Without writes nothing else would notice that the disk has recovered.
                 let health = match store.trouble() {
                     None => Ok(()),
@@ -99,7 +100,7 @@ pub fn run_with_clock(config: Config, listener: TcpListener, shutdown: Shutdown,
     Box::pin(async move {
         service::auth::keep_closed(&config.door.security, &config.db_file)?;
         let node = tokio::task::spawn_blocking(move || Node::open(&config, wall)).await;
-        let node = node.context("opening the database died")??;
+        let node = node.context("the task that opens the database failed")??;
         node.serve(listener, shutdown).await;
         Ok(())
     })

@@ -1,7 +1,7 @@
 //! Ring documents for tests.
 
-use register::hashing::{PARTITIONS, partition_of};
-use register::ring::{Adoption, Document, Layout, Member, Phase, Stage};
+use register::partition::{PARTITIONS, partition_of};
+use register::reconfiguration::{Adoption, Document, Layout, Member, Phase, Stage};
 use register::scan::Partitions;
 use register::{Epoch, Key};
 

@@ -7,10 +7,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use register::hashing::{HashTree, partition_of};
 use register::membership::{NodeRequest, NodeStatus, Peer};
 use register::message::{HashReply, HashRequest, NodeEnvelope, NodeEnvelopeReply, RingReply, RingRequest};
-use register::ring::{Adoption, Stage};
+use register::partition::partition_of;
+use register::reconfiguration::{Adoption, Stage};
+use register::repair::merkle::MerkleTree;
 use register::{Ballot, Envelope, EnvelopeReply, Epoch, HlcTime, Key, Reply, Request, Standing, State};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -246,7 +247,7 @@ async fn a_sweep_survives_kill_9() {
     let mut running = start(&db_file).await;
     let (keys, ballot) = copy_to(&running, SWEPT_RECORDS).await;
     let (kept, taken): (Vec<_>, Vec<_>) = keys.into_iter().partition(|key| partition_of(key).is_multiple_of(4));
-    let mut tree = HashTree::default();
+    let mut tree = MerkleTree::default();
     for key in &kept {
         tree.change(key, Ballot::ZERO, ballot);
     }

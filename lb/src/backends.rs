@@ -75,7 +75,7 @@ impl Pick {
     pub(crate) fn unreachable(&self, error: &std::io::Error, metrics: &LbMetrics) {
         if self.backend.health.failed(Instant::now(), self.probe) {
             metrics.ejections.inc();
-            tracing::warn!(backend = %self.backend.addr, %error, "a gateway takes no connection; skipping it for a while");
+            tracing::warn!(backend = %self.backend.addr, %error, "cannot connect to a gateway; ejecting it temporarily");
         }
     }
 }
@@ -258,7 +258,7 @@ impl Backends {
         let claimed = backend.health.claim(now);
         if claimed && backend.health.is_silent(now) {
             self.metrics.ejections.inc();
-            tracing::warn!(backend = %backend.addr, "a gateway answers nothing; skipping it but for a request now and then");
+            tracing::warn!(backend = %backend.addr, "gateway is not responding; sending it only occasional probe requests");
         }
         claimed
     }
@@ -317,7 +317,7 @@ impl Backends {
         if another_is_clean && is_half(left, list.len()) {
             backend.health.eject(now);
             self.metrics.ejections.inc();
-            tracing::warn!(backend = %backend.addr, errors, "a gateway fails and others do not; skipping it for a while");
+            tracing::warn!(backend = %backend.addr, errors, "gateway is failing while others are healthy; ejecting it temporarily");
         }
     }
 
@@ -331,14 +331,14 @@ impl Backends {
         let is_left = |other: &&Arc<Backend>| other.addr != backend.addr && !other.health.is_left_out();
         if is_half(list.iter().filter(is_left).count(), list.len()) && backend.health.mark_unhealthy() {
             self.metrics.ejections.inc();
-            tracing::warn!(backend = %backend.addr, %error, "a gateway fails its health checks; leaving it out");
+            tracing::warn!(backend = %backend.addr, %error, "gateway failed its health checks; removing it from rotation");
         }
     }
 
     /// Brings a gateway back that passes its health checks again.
     pub(crate) fn mark_healthy(&self, backend: &Backend, now: Instant) {
         if backend.health.mark_healthy(now) {
-            tracing::info!(backend = %backend.addr, "a gateway that was left out is back");
+            tracing::info!(backend = %backend.addr, "gateway is back in rotation");
         }
     }
 

@@ -131,7 +131,7 @@ pub(crate) async fn ask(hosts: &Hosts, tls: &Tls, addr: SocketAddr, path: &str) 
     match status(&line) {
         Some(..500) => Ok(()),
         Some(status) => Err(io::Error::other(format!("it answers {status}"))),
-        None => Err(io::Error::new(io::ErrorKind::InvalidData, "its answer is not HTTP/1")),
+        None => Err(io::Error::new(io::ErrorKind::InvalidData, "its response is not HTTP/1")),
     }
 }
 

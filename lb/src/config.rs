@@ -32,28 +32,29 @@ const DEFAULT_LISTEN: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIF
 
 /// The load balancer: a streaming reverse proxy with retries, rate limits and an access log.
 ///
-/// Answers `/ready` and `/metrics` itself (they describe the load balancer); everything else, `/health` included, is forwarded.
+/// It serves its own `/ready` and `/metrics`, and forwards everything else, including `/health`.
 #[derive(Debug, Clone, Parser)]
 #[command(name = "lb", version)]
 pub struct Config {
-    /// Address to listen on; port 0 takes a free one and prints it
+    /// Address to listen on; port 0 picks a free port and prints it
     #[arg(long, env = "LISTEN", default_value_t = DEFAULT_LISTEN, value_name = "ADDRESS:PORT")]
     pub listen: SocketAddr,
 
-    /// Where to forward: an `http://host:port`, or several separated by commas; every address they resolve to takes its turn
+    /// Comma-separated gateway URLs, `http://host:port`; requests are balanced over all addresses that they resolve to
     #[arg(long, env = "TARGET_URL", default_value = "http://gateway:8000", value_delimiter = ',',
           value_parser = Target::parse, value_name = "URL[,URL]")]
     pub target_url: Vec<Target>,
 
-    /// Other services behind the same address: paths that begin with PREFIX go to URL, the longest prefix wins
+    /// Route paths that start with PREFIX to the service at URL; the longest prefix wins
     #[arg(long, env = "ROUTES", value_delimiter = ',', value_parser = PathRoute::parse, value_name = "PREFIX=URL[,PREFIX=URL]")]
     pub routes: Vec<PathRoute>,
 
-    /// How often the targets' names are resolved again, seconds
-    #[arg(long, env = "LB_RESOLVE_TTL_SEC", default_value = "5", value_parser = positive, value_name = "SEC")]
+    /// Interval between DNS lookups of the targets, seconds
+    #[arg(long, env = "LB_RESOLVE_TTL_SEC", default_value = "5", value_parser = positive, value_name = "SEC",
+        help_heading = "Health checks")]
     pub lb_resolve_ttl_sec: f64,
 
-    /// Which gateway gets the next request: each in turn, the one with the fewest under way, or of two at random the one expected to answer sooner
+    /// Load balancing policy
     #[arg(
         long,
         env = "LB_POLICY",
@@ -75,28 +76,34 @@ pub struct Config {
     #[command(flatten)]
     pub faults: FaultArgs,
 
-    /// Proxies before this one, as addresses or networks (10.0.0.0/8) separated by commas: what they say in `X-Forwarded-For` tells who the client is, for
-    /// limits and log; what others say in it, or in `X-Forwarded-Proto` and `-Host`, is dropped. Unset: it is handed on, and not believed
-    #[arg(long, env = "TRUSTED_PROXIES", value_delimiter = ',', value_parser = network, value_name = "NETWORK[,NETWORK]")]
+    /// Comma-separated addresses or networks (10.0.0.0/8) of trusted proxies. Their `X-Forwarded-For` identifies the
+    /// client for limits and logs; `X-Forwarded-For`, `-Proto` and `-Host` from other peers are dropped. If unset, the
+    /// headers are forwarded but not trusted
+    #[arg(long, env = "TRUSTED_PROXIES", value_delimiter = ',', value_parser = network, value_name = "NETWORK[,NETWORK]",
+        help_heading = "Security")]
     pub trusted_proxies: Vec<IpNet>,
 
-    /// Requests a second let through in all; 0 = no limit
-    #[arg(long, env = "RL_GLOBAL_RATE", default_value = "0", value_parser = non_negative, value_name = "PER_SEC")]
+    /// Global rate limit, requests per second; 0 = no limit
+    #[arg(long, env = "RL_GLOBAL_RATE", default_value = "0", value_parser = non_negative, value_name = "PER_SEC",
+        help_heading = "Rate limits")]
     pub rl_global_rate: f64,
 
-    /// Requests let through at once in all, at least 1; 0 = as many as a second's rate
-    #[arg(long, env = "RL_GLOBAL_BURST", default_value = "0", value_parser = non_negative, value_name = "N")]
+    /// Global burst size, at least 1; 0 = one second's worth of requests
+    #[arg(long, env = "RL_GLOBAL_BURST", default_value = "0", value_parser = non_negative, value_name = "N",
+        help_heading = "Rate limits")]
     pub rl_global_burst: f64,
 
-    /// Requests a second let through per client address, and with SECURE=1 per key; 0 = no limit
-    #[arg(long, env = "RL_CLIENT_RATE", default_value = "0", value_parser = non_negative, value_name = "PER_SEC")]
+    /// Rate limit per client address (and per key with SECURE=1), requests per second; 0 = no limit
+    #[arg(long, env = "RL_CLIENT_RATE", default_value = "0", value_parser = non_negative, value_name = "PER_SEC",
+        help_heading = "Rate limits")]
     pub rl_client_rate: f64,
 
-    /// Requests let through at once per client address, at least 1; 0 = as many as a second's rate
-    #[arg(long, env = "RL_CLIENT_BURST", default_value = "0", value_parser = non_negative, value_name = "N")]
+    /// Burst size per client address, at least 1; 0 = one second's worth of requests
+    #[arg(long, env = "RL_CLIENT_BURST", default_value = "0", value_parser = non_negative, value_name = "N",
+        help_heading = "Rate limits")]
     pub rl_client_burst: f64,
 
-    /// How a request is logged on standard output
+    /// Format of the access log on standard output
     #[arg(long, env = "ACCESS_LOG", default_value = "text", value_enum, value_name = "FORMAT")]
     pub access_log: AccessFormat,
 
@@ -104,16 +111,29 @@ pub struct Config {
     #[command(flatten)]
     pub traces: TraceArgs,
 
-    /// The public certificate, followed by intermediate ones (PEM). The port then serves HTTPS too. It is read again when it changes
-    #[arg(long, env = "LB_CERT", requires = "lb_key", value_name = "FILE")]
+    /// Public certificate chain (PEM); enables HTTPS on the same port. Reloaded when the file changes
+    #[arg(
+        long,
+        env = "LB_CERT",
+        requires = "lb_key",
+        value_name = "FILE",
+        help_heading = "Security"
+    )]
     pub lb_cert: Option<PathBuf>,
 
     /// The private key of LB_CERT (PEM)
-    #[arg(long, env = "LB_KEY", requires = "lb_cert", value_name = "FILE")]
+    #[arg(
+        long,
+        env = "LB_KEY",
+        requires = "lb_cert",
+        value_name = "FILE",
+        help_heading = "Security"
+    )]
     pub lb_key: Option<PathBuf>,
 
-    /// With SECURE=1: kvfront's address, for the keys that are stored there. Without it only derived keys read this server's metrics
-    #[arg(long, env = "KV_URL", value_name = "URL")]
+    /// URL of kvfront, to look up stored API keys with SECURE=1. Without it, only derived keys can read this server's
+    /// metrics
+    #[arg(long, env = "KV_URL", value_name = "URL", help_heading = "Security")]
     pub kv_url: Option<String>,
 
     /// Who is let in.
@@ -295,7 +315,10 @@ mod tests {
         ] {
             let config: Config = try_parse_from(["lb", flag, value]).unwrap();
             let error = config.validate().unwrap_err().to_string();
-            assert!(error.contains(name) && error.contains("it takes"), "{error}");
+            assert!(
+                error.contains(name) && (error.contains("; expected ") || error.contains("; help: ")),
+                "{error}"
+            );
         }
         for flag in [
             "--lb-keep-alive-sec",

@@ -14,7 +14,8 @@ use tokio::net::TcpStream;
 
 use crate::access_entry::Entry;
 use crate::buffer::Buffer;
-use crate::clients::{ConnectionLimitReached, Trust};
+use crate::clients::ConnectionLimitReached;
+use crate::connection_state::Connection;
 use crate::download::own_head;
 use crate::error::{BodyError, ProxyError};
 use crate::exchange::Outcome;
@@ -38,26 +39,6 @@ const CLIENT_GONE: u16 = 499;
 
 /// Bytes of memory for heads that an idle connection keeps.
 const KEPT_BYTES: usize = 1024;
-
-/// A client's connection, with buffers that its requests reuse.
-#[derive(Debug)]
-pub(crate) struct Connection {
-    pub(crate) worker: Rc<Worker>,
-    pub(crate) watch: Rc<Watch>,
-    peer: IpAddr,
-    /// How far the connection's forwarding headers are trusted.
-    trust: Trust,
-    pub(crate) stream: Socket,
-    /// Bytes that were read and not yet used.
-    pub(crate) input: Buffer,
-    /// The request head for the gateway.
-    pub(crate) head: Vec<u8>,
-    /// The part of the request body that has been read, in the form in which it is forwarded.
-    pub(crate) body: Vec<u8>,
-    /// Bytes to be sent to the client.
-    pub(crate) out: Vec<u8>,
-    pub(crate) entry: Entry,
-}
 
 /// Counts an unanswered request in the metrics until it is dropped.
 struct InFlight<'a>(&'a Shared);
@@ -341,7 +322,7 @@ impl Connection {
 
     /// The same for an error whose response has a body of so many bytes.
     fn note_error(&mut self, error: &ProxyError, bytes: usize) {
-        tracing::debug!(status = error.status().as_u16(), %error, "answered with an error");
+        tracing::debug!(status = error.status().as_u16(), %error, "responded with an error");
         self.entry.status = error.status().as_u16();
         self.entry.bytes = bytes as u64;
         self.write_entry(Some(error));

@@ -69,12 +69,14 @@ impl Sink<'_, '_, '_> {
                         // The load balancer has already sent "100 Continue" itself.
                         100 | 102..=199 => continue,
                         101 if !request.upgrade => {
-                            return Err(HeadError::Broken("it switches protocols unasked".to_owned()));
+                            return Err(HeadError::Broken("unexpected protocol switch".to_owned()));
                         }
                         _ => return Ok(answer),
                     }
                 }
-                Ok(None) if self.input.is_full() => return Err(HeadError::Broken("its head is too long".to_owned())),
+                Ok(None) if self.input.is_full() => {
+                    return Err(HeadError::Broken("response headers too large".to_owned()));
+                }
                 Ok(None) => {}
                 Err(fault) => return Err(HeadError::Broken(fault.to_owned())),
             }
@@ -86,9 +88,7 @@ impl Sink<'_, '_, '_> {
             .await
             {
                 Ok(0) => {
-                    return Err(HeadError::Broken(
-                        "it closed the connection without an answer".to_owned(),
-                    ));
+                    return Err(HeadError::Broken("connection closed without a response".to_owned()));
                 }
                 Ok(_) => {}
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => return Err(HeadError::Cut),
@@ -115,7 +115,7 @@ impl Sink<'_, '_, '_> {
             Framing::Chunked | Framing::UntilClose => self.unsized_body(answer, entry).await,
         };
         passed.unwrap_or_else(|error| {
-            tracing::debug!(%error, "an answer was broken off");
+            tracing::debug!(%error, "response aborted");
             End::Broken
         })
     }

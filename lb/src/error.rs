@@ -23,12 +23,12 @@ use crate::target::PathRoute;
 pub(crate) enum BodyError {
     #[error("{0}")]
     Malformed(#[from] BadChunk),
-    #[error("nothing came for {0:?}")]
+    #[error("no data received for {0:?}")]
     Idle(Duration),
     #[error("it is larger than {0} bytes")]
     TooLarge(u64),
     /// The client has gone, so nobody needs an answer.
-    #[error("it broke off")]
+    #[error("it was interrupted")]
     Gone,
 }
 
@@ -65,9 +65,9 @@ pub(crate) enum ProxyError {
     Unsupported(&'static str),
     #[error("the request is malformed: {0}")]
     Malformed(&'static str),
-    #[error("no expectation other than 100-continue is met here")]
+    #[error("only Expect: 100-continue is supported")]
     Expectation,
-    #[error("the request's head did not come to its end within {0:?}")]
+    #[error("incomplete request headers after {0:?}")]
     SlowHead(Duration),
     #[error("the request has more than {HEADERS_MAX} headers")]
     TooManyHeaders,
@@ -77,13 +77,13 @@ pub(crate) enum ProxyError {
     Door(#[from] DoorRefusal),
     #[error("the path and query are longer than {0} bytes")]
     UriTooLong(usize),
-    #[error("the request's headers have {bytes} bytes; at most {max_bytes} are taken")]
+    #[error("the request's headers have {bytes} bytes; at most {max_bytes} are allowed")]
     HeadersTooLarge { bytes: usize, max_bytes: usize },
-    #[error("{method} {path} is not served here; GET is")]
+    #[error("{method} {path} is not allowed; use GET")]
     MethodNotAllowed { method: String, path: &'static str },
     #[error("rate limit ({})", .0.scope.name())]
     RateLimited(Refusal),
-    #[error("more than {0} requests are under way; try again soon")]
+    #[error("more than {0} requests are in flight; try again soon")]
     Busy(usize),
     #[error("more than {0} event streams are open; try again soon")]
     TooManyStreams(usize),
@@ -97,13 +97,13 @@ pub(crate) enum ProxyError {
     #[error("{}: {reason}", .backend.unreachable())]
     Unreachable { backend: Server, reason: String },
     /// The connection broke after the request had been sent.
-    #[error("{backend} broke off: {reason}")]
+    #[error("the exchange with {backend} failed: {reason}")]
     BrokenOff {
         backend: Server,
         reason: String,
         outcome_unknown: bool,
     },
-    #[error("{backend} did not begin its answer within {waited_sec} s")]
+    #[error("{backend} did not start its response within {waited_sec} s")]
     Timeout {
         backend: Server,
         waited_sec: f64,

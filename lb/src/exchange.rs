@@ -23,7 +23,7 @@ use tokio::io::AsyncWrite;
 
 use crate::backends::{Backends, Pick};
 use crate::buffer::Buffer;
-use crate::connection::Connection;
+use crate::connection_state::Connection;
 use crate::download::{End, HeadError, Sink};
 use crate::error::{BodyError, ProxyError};
 use crate::head::request::Request;
@@ -177,7 +177,7 @@ impl Connection {
                 if !again_elsewhere {
                     return Outcome::Refused(error);
                 }
-                tracing::debug!(%error, "sending a request again on another gateway");
+                tracing::debug!(%error, "retrying a request on another gateway");
                 last_error = Some(error);
                 repeated = true;
                 shared.metrics.retries.inc();

@@ -7,6 +7,8 @@
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use service::clock::backoff;
+
 use crate::limits::{EJECT_MAX, EJECT_MIN, RETURN_SHARE_MIN, SILENT_MAX};
 
 /// A special value of `skipped_until_ms`: the gateway is left out until its health checks succeed.
@@ -77,8 +79,8 @@ impl Health {
         if before == UNHEALTHY || (!probe && self.state(now) == State::Skipped) {
             return false;
         }
-        let failures = self.failures.fetch_add(1, Ordering::Relaxed).min(16);
-        let pause = EJECT_MIN.saturating_mul(1 << failures).min(EJECT_MAX);
+        let failures = self.failures.fetch_add(1, Ordering::Relaxed);
+        let pause = backoff::delay(EJECT_MIN, EJECT_MAX, failures);
         let until = self.ms(now + pause).max(1);
         // The swap fails if another request has just set the same time or a later one.
         let _ = self

@@ -30,6 +30,7 @@ mod chunked;
 mod clients;
 mod config;
 mod connection;
+mod connection_state;
 mod download;
 mod error;
 mod exchange;

@@ -86,53 +86,53 @@ impl LbMetrics {
     pub(crate) fn new(metrics: &Metrics) -> Self {
         let requests = metrics.register(
             "requests",
-            "Requests answered, by class of status",
+            "Responses by status class",
             Family::<ClassLabels, Counter>::default(),
         );
         Self {
             classes: CLASSES.map(|class| requests.get_or_create(&ClassLabels { class }).clone()),
             picks: metrics.register(
                 "backend_picks",
-                "Requests given to each gateway address",
+                "Requests sent to each gateway address",
                 Family::default(),
             ),
             answers: metrics.register(
                 "backend_answers",
-                "Answers of each gateway address whose heads came",
+                "Responses whose headers were received, by gateway address",
                 Family::default(),
             ),
             answer_seconds: metrics.register(
                 "backend_answer_seconds",
-                "Seconds until those heads, added up",
+                "Total seconds until response headers, by gateway address",
                 Family::default(),
             ),
-            limited: metrics.register("rate_limited", "Requests refused by a rate limit", Family::default()),
+            limited: metrics.register("rate_limited", "Requests rejected by a rate limit", Family::default()),
             retries: metrics.register(
                 "retries",
-                "Requests sent again after a gateway broke off",
+                "Requests retried after a gateway connection broke",
                 Counter::default(),
             ),
             retries_refused: metrics.register(
                 "retries_refused",
-                "Requests not sent again because too many others had been",
+                "Retries denied by the retry budget",
                 Counter::default(),
             ),
             ejections: metrics.register(
                 "ejections",
-                "Times a gateway was skipped: it took no connection, answered nothing, or nothing but errors",
+                "Gateway ejections after connection failures, timeouts or repeated errors",
                 Counter::default(),
             ),
-            in_flight: metrics.register("in_flight", "Requests whose answer has not ended", Gauge::default()),
+            in_flight: metrics.register("in_flight", "Requests in flight", Gauge::default()),
             backends: metrics.register("backends", "Gateway addresses known", Gauge::default()),
             connects: metrics.register(
                 "upstream_connects",
                 "Connections opened to gateways",
                 Counter::default(),
             ),
-            upstream_seconds: metrics.latency("upstream_seconds", "Seconds until the head of a gateway's answer"),
+            upstream_seconds: metrics.latency("upstream_seconds", "Seconds until a gateway's response headers"),
             connections_refused: metrics.register(
                 "connections_refused",
-                "Connections refused because their client had as many as it may",
+                "Connections rejected by the per-client limit",
                 Counter::default(),
             ),
             access_dropped: metrics.register(

@@ -17,13 +17,13 @@ use crate::limits::{ERROR_LATENCY, EWMA_DECAY, INITIAL_LATENCY};
 /// How a gateway is chosen.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Policy {
-    /// One after the other.
+    /// Each gateway in turn.
     #[value(name = "round_robin")]
     RoundRobin,
-    /// The one with the fewest requests under way.
+    /// The gateway with the fewest requests in flight.
     #[value(name = "least_conn")]
     LeastConn,
-    /// The one of two drawn at random that is expected to answer sooner.
+    /// Of two random gateways, the one with the lower expected latency.
     #[value(name = "p2c_ewma")]
     P2cEwma,
 }

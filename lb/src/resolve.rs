@@ -67,7 +67,9 @@ pub(crate) async fn keep_resolved(
         backends.hosts.replace(hosts.collect());
         backends.replace(&addrs);
         match &failure {
-            Some(error) if !was_failing => tracing::warn!(%error, "cannot resolve a target; keeping what was known"),
+            Some(error) if !was_failing => {
+                tracing::warn!(%error, "cannot resolve a target; keeping its previous addresses")
+            }
             None if was_failing => tracing::info!("targets resolve again"),
             _ => {}
         }

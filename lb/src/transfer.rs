@@ -81,7 +81,7 @@ pub(crate) async fn shut_down(
 }
 
 fn too_slow(limit: Duration) -> io::Error {
-    io::Error::new(io::ErrorKind::TimedOut, format!("nothing moved for {limit:?}"))
+    io::Error::new(io::ErrorKind::TimedOut, format!("no data transferred for {limit:?}"))
 }
 
 /// Takes the available part of a chunked body and appends its data to `out`, with or without chunks. Returns the number

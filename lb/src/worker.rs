@@ -107,7 +107,7 @@ fn hand_over(handles: &[WorkerHandle], accepted: AcceptedConnection) {
     };
     worker.connections.fetch_add(1, Ordering::Relaxed);
     if worker.sender.send(accepted).is_err() {
-        tracing::error!("a worker has ended before its time");
+        tracing::error!("a worker exited unexpectedly");
     }
 }
 

@@ -109,7 +109,7 @@ fn is_final(status: StatusCode) -> bool {
 }
 
 fn parse(body: &[u8]) -> anyhow::Result<ZonesConfig> {
-    let city: ZonesConfig = serde_json::from_slice(body).context("the response is no city")?;
+    let city: ZonesConfig = serde_json::from_slice(body).context("the response is not a city")?;
     city.check()?;
     Ok(city)
 }

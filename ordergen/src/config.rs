@@ -21,15 +21,16 @@ const RATE_MAX_PER_SEC: f64 = 100_000.0;
 /// Most orders under way at once.
 const CONCURRENCY_MAX: usize = 10_000;
 
-/// The order generator: synthetic orders in a cycle of four phases (low, peak, low, silent), at a steady rate, or from a file.
+/// The order generator: synthetic orders in a cycle of four phases (low, peak, low, silent), at a steady rate, or from
+/// a file.
 ///
-/// Every order carries an `Idempotency-Key` of its own and is sent again when the answer says so or does not come, so none is doubled.
-/// With --rate or --replay, response times count from the moment an order was due, whether or not the system keeps up; the exit status is
-/// 1 when an order was lost.
+/// Each order has its own `Idempotency-Key`, so retries create no duplicates. With --rate or --replay, response times
+/// count from the moment an order was due, whether or not the system keeps up; the exit status is 1 if an order was
+/// lost.
 #[derive(Debug, Clone, Parser)]
 #[command(name = "ordergen", version)]
 pub struct Config {
-    /// The load balancer
+    /// URL of the load balancer
     #[arg(long, env = "LB_URL", default_value = "http://lb:8080", value_parser = base_url, value_name = "URL")]
     pub lb_url: Url,
 
@@ -41,80 +42,89 @@ pub struct Config {
     #[command(flatten)]
     pub secret: SecretArgs,
 
-    /// Accepted orders after which it ends; 0 = for ever
+    /// Stop after this many accepted orders; 0 = never
     #[arg(long, env = "TOTAL", default_value = "0", value_name = "N")]
     pub total: u64,
 
-    /// Orders a second in both low phases
-    #[arg(long, env = "LOW_RPS", default_value = "0.5", value_parser = rate, value_name = "PER_SEC")]
+    /// Orders per second in both low phases
+    #[arg(long, env = "LOW_RPS", default_value = "0.5", value_parser = rate, value_name = "PER_SEC",
+        help_heading = "Cycle")]
     pub low_rps: f64,
 
-    /// Orders a second in the peak
-    #[arg(long, env = "PEAK_RPS", default_value = "2", value_parser = rate, value_name = "PER_SEC")]
+    /// Orders per second in the peak
+    #[arg(long, env = "PEAK_RPS", default_value = "2", value_parser = rate, value_name = "PER_SEC",
+        help_heading = "Cycle")]
     pub peak_rps: f64,
 
     /// Length of the low phase before the peak, seconds
-    #[arg(long, env = "LOW1_SEC", default_value = "30", value_parser = non_negative, value_name = "SEC")]
+    #[arg(long, env = "LOW1_SEC", default_value = "30", value_parser = non_negative, value_name = "SEC",
+        help_heading = "Cycle")]
     pub low1_sec: f64,
 
     /// Length of the peak, seconds
-    #[arg(long, env = "PEAK_SEC", default_value = "10", value_parser = non_negative, value_name = "SEC")]
+    #[arg(long, env = "PEAK_SEC", default_value = "10", value_parser = non_negative, value_name = "SEC",
+        help_heading = "Cycle")]
     pub peak_sec: f64,
 
     /// Length of the low phase after the peak, seconds
-    #[arg(long, env = "LOW2_SEC", default_value = "20", value_parser = non_negative, value_name = "SEC")]
+    #[arg(long, env = "LOW2_SEC", default_value = "20", value_parser = non_negative, value_name = "SEC",
+        help_heading = "Cycle")]
     pub low2_sec: f64,
 
     /// Length of the phase without orders, seconds
-    #[arg(long, env = "SILENT_SEC", default_value = "60", value_parser = non_negative, value_name = "SEC")]
+    #[arg(long, env = "SILENT_SEC", default_value = "60", value_parser = non_negative, value_name = "SEC",
+        help_heading = "Cycle")]
     pub silent_sec: f64,
 
     /// Lightest parcel, kilograms
-    #[arg(long, env = "WEIGHT_MIN", default_value = "0.2", value_parser = positive, value_name = "KG")]
+    #[arg(long, env = "WEIGHT_MIN", default_value = "0.2", value_parser = positive, value_name = "KG",
+        help_heading = "Parcels")]
     pub weight_min: f64,
 
     /// Heaviest parcel, kilograms
-    #[arg(long, env = "WEIGHT_MAX", default_value = "10", value_parser = positive, value_name = "KG")]
+    #[arg(long, env = "WEIGHT_MAX", default_value = "10", value_parser = positive, value_name = "KG",
+        help_heading = "Parcels")]
     pub weight_max: f64,
 
     /// Zones from and to which no orders go
     #[command(flatten)]
     pub no_fly: NoFlyArgs,
 
-    /// Makes the sequence of orders repeatable; by default every run has its own
+    /// Seed for a repeatable sequence of orders; random by default
     #[arg(long, env = "SEED", value_name = "N")]
     pub seed: Option<u64>,
 
-    /// Orders a second, all the time, instead of the cycle
+    /// Constant rate in orders per second, instead of the cycle
     #[arg(long, env = "RATE", value_parser = steady_rate, value_name = "PER_SEC")]
     pub rate: Option<f64>,
 
-    /// Orders of a file instead of random ones, JSON lines or CSV, each with "at_sec" (seconds after the first), "timestamp" or "time",
-    /// unless --rate says when they are due; "idempotency_key" is optional
+    /// Replay orders from a JSON lines or CSV file. Without --rate, each needs "at_sec" (seconds after the first),
+    /// "timestamp" or "time"; "idempotency_key" is optional
     #[arg(long, env = "REPLAY", value_name = "FILE")]
     pub replay: Option<PathBuf>,
 
-    /// Ends after this long, and when what was due by then is answered, seconds
+    /// Stop after this many seconds, once all orders due by then have a response
     #[arg(long = "duration", visible_alias = "duration-sec", env = "DURATION_SEC", value_parser = positive, value_name = "SEC")]
     pub duration_sec: Option<f64>,
 
-    /// Orders under way at once. With --rate or --replay further ones wait, and their waiting counts; in the cycle they are skipped
+    /// Maximum orders in flight. With --rate or --replay, others queue, which adds to their response time; in the cycle
+    /// they are skipped
     #[arg(long, env = "CONCURRENCY", default_value = "256", value_parser = concurrency, value_name = "N")]
     pub concurrency: usize,
 
-    /// Waits until the accepted orders have ended, and tells how long they took to be assigned and delivered
+    /// Wait for the accepted orders to finish, and report their times to assignment and delivery
     #[arg(long, env = "TRACK", default_value = "0", default_missing_value = "1", num_args = 0..=1, require_equals = true, value_parser = switch, value_name = "0|1")]
     pub track: bool,
 
-    /// How long --track waits at most after the last order, seconds
+    /// Timeout for --track after the last order, seconds
     #[arg(long, env = "TRACK_TIMEOUT_SEC", default_value = "600", value_parser = positive, value_name = "SEC")]
     pub track_timeout_sec: f64,
 
-    /// Checks at the end that each accepted order exists exactly once
+    /// Check at the end that each accepted order exists exactly once
     #[arg(long, env = "VERIFY", default_value = "0", default_missing_value = "1", num_args = 0..=1, require_equals = true, value_parser = switch, value_name = "0|1")]
     pub verify: bool,
 
-    /// The summary as JSON on standard output, instead of a table
+    /// Print the summary as JSON instead of a table
     #[arg(long, env = "JSON", default_value = "0", default_missing_value = "1", num_args = 0..=1, require_equals = true, value_parser = switch, value_name = "0|1")]
     pub json: bool,
 

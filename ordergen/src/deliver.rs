@@ -11,6 +11,7 @@ use http_client::{Client, Error, Response, StatusCode, Url};
 use rand::RngExt;
 use serde::Deserialize;
 use service::Shutdown;
+use service::clock::backoff;
 
 use crate::report::Errors;
 
@@ -51,7 +52,7 @@ impl Pauses {
     /// The pause after attempt `attempt` (the first is 0). It is never shorter than the pause that the server asked
     /// for.
     pub(crate) fn after(self, attempt: u32, asked: Option<Duration>, dice: f64) -> Duration {
-        let full = self.first.saturating_mul(1 << attempt.min(16)).min(self.max);
+        let full = backoff::delay(self.first, self.max, attempt);
         let own = full.mul_f64(0.5 + dice.clamp(0.0, 1.0) / 2.0);
         asked.map_or(own, |asked| asked.min(RETRY_AFTER_MAX) + own.mul_f64(0.5))
     }

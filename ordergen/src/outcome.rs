@@ -90,7 +90,7 @@ impl Report {
             let _ = writeln!(out, "{name:<14} {count:>9}");
         }
         let (took_sec, per_sec) = (self.took.as_secs_f64(), self.per_sec());
-        let _ = writeln!(out, "in {took_sec:.1} s, {per_sec:.1} accepted a second\n");
+        let _ = writeln!(out, "in {took_sec:.1} s, {per_sec:.1} accepted per second\n");
         let _ = writeln!(
             out,
             "{:<14} {:>9} {:>9} {:>9} {:>9} {:>9}",
@@ -115,7 +115,7 @@ impl Report {
                 (0, 0) => writeln!(out, "verified: each of {accepted} accepted orders exists exactly once"),
                 _ => writeln!(
                     out,
-                    "NOT verified: of {accepted} accepted orders {missing} are missing, and {doubled} records are doubles: {}",
+                    "NOT verified: of {accepted} accepted orders {missing} are missing, and {doubled} records are duplicates: {}",
                     examples.join(", ")
                 ),
             };

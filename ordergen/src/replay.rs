@@ -125,6 +125,16 @@ mod tests {
     }
 
     #[test]
+    fn a_table_with_decimal_commas_may_have_iso_times() {
+        let lines = [
+            "not_before;origin_lat;origin_lon;destination_lat;destination_lon;weight",
+            "2027-01-15T09:00:00.000+01:00;41,9;12,5;41,8;12,4;1,5",
+        ];
+        let order = read(file(&lines).path(), false).unwrap().0.remove(0).order;
+        assert_eq!(order.not_before, Some(1.8e9));
+    }
+
+    #[test]
     fn orders_come_by_their_time() {
         let lines = [
             r#"{"timestamp":1800000002.5,ORDER}"#,

@@ -76,7 +76,11 @@ impl Errors {
         };
         drop(classes);
         if first {
-            tracing::warn!(class, detail, "an attempt failed; more of this kind are counted only");
+            tracing::warn!(
+                class,
+                detail,
+                "an attempt failed; further failures of this kind are only counted"
+            );
         }
     }
 

@@ -261,7 +261,9 @@ impl Survey<'_> {
         loop {
             let trouble = match self.client.get(url.clone()).send().await {
                 Ok(answer) if answer.status() == StatusCode::OK => match answer.bytes().await {
-                    Ok(body) => return serde_json::from_slice(&body).with_context(|| format!("the answer of {url}")),
+                    Ok(body) => {
+                        return serde_json::from_slice(&body).with_context(|| format!("the response from {url}"));
+                    }
                     Err(error) => error.to_string(),
                 },
                 Ok(answer) => format!("status {}", answer.status()),

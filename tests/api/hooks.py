@@ -5,6 +5,7 @@ import os
 import re
 import time
 import uuid
+from datetime import datetime
 
 import schemathesis
 
@@ -18,6 +19,8 @@ EXPRESSION_MAX = 4 * 1024  # characters
 PEM_MAX = 32 * 1024  # characters
 LOCK_WAIT_SEC = 0.01
 LOCK_WAIT_MAX_SEC = 60
+ISO_TIME = re.compile(r"(?i)\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:\d\d)")
+LEAP_YEAR = 2096  # has every day of any other year
 KV_FIELDS = set("ops ordered atomic op key request_id value old new version ttl_sec fence owner token".split())
 RECEIVER = os.environ.get("RECEIVER", "")
 ADDRESSES = ("endpoint", "callback_url", "url", "API_WEBHOOK", "SLACK_INTEGRATION", "MOBILE_PUSH", "S3")  # fields with somebody whom our services call
@@ -45,9 +48,8 @@ def before_call(context, case, kwargs):
         shorten_wait(case.query or {})
     if case.path == "/zones":
         headers.pop("If-Match", None)  # no made-up tag is the city's
-    times = [body.get("not_before"), body.get("deadline")]
-    if all(isinstance(at, (int, float)) for at in times):
-        body["not_before"], body["deadline"] = sorted(times)  # no schema can say that one comes first
+    if case.path == "/deliveries":
+        arrange_times(body)
     if case.path.endswith(("/rotate", "/rotate-secret")) and case.body is None:
         case.body = []  # `null` counts as no body there, so another wrong type takes its place
     if case.path == "/api/v1/data-types":
@@ -74,6 +76,21 @@ def before_call(context, case, kwargs):
             for name in change.keys() - KV_FIELDS:
                 del change[name]
                 change["comment"] = name
+
+
+def arrange_times(order: dict) -> None:
+    """No schema can give ISO times a range, or say that one time comes first. An invalid time stays."""
+    seconds = {}
+    for name in ("not_before", "deadline"):
+        at = order.get(name)
+        if isinstance(at, (int, float)):
+            seconds[name] = at
+        elif isinstance(at, str) and ISO_TIME.fullmatch(at):
+            with contextlib.suppress(ValueError):
+                moment = datetime.fromisoformat(at.upper()).replace(year=LEAP_YEAR)
+                order[name], seconds[name] = moment.isoformat(), moment.timestamp()
+    if len(seconds) == 2 and seconds["not_before"] > seconds["deadline"]:
+        order["not_before"], order["deadline"] = order["deadline"], order["not_before"]
 
 
 def shorten_wait(query: dict[str, object]) -> None:

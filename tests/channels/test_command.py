@@ -79,7 +79,7 @@ class Webhooks:
 
     def text(self, *words: str, code: int = 0, stdin: str = "") -> str:
         done = self.run(*words, code=code, stdin=stdin)
-        text = done.stdout + done.stderr
+        text = done.stdout + done.stderr.removeprefix(f'using the API at "http://{self.distributor.address}"\n')
         assert not re.search(r"[\x00-\x09\x0b-\x1f\x7f-\x9f]|\nforged", text), text
         return text
 

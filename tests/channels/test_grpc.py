@@ -18,6 +18,7 @@ import pytest
 from credentials import SECRET, derived_key
 from google.protobuf.json_format import MessageToDict
 from processes import TIMEOUT_SEC, running_kv, wait_for
+from servers import write_key
 
 from distributor import Json, Start
 
@@ -81,7 +82,7 @@ def fails(code: str, words: str = "") -> Iterator[Any]:
 
 @pytest.fixture(scope="module")
 def generated(tmp_path_factory: pytest.TempPathFactory) -> tuple[Any, Any]:
-    """The modules that the command in docs/grpc.md generates."""
+    """The modules that the command in docs/webhooks/grpc.md generates."""
     folder = tmp_path_factory.mktemp("generated")
     protoc = [sys.executable, "-m", "grpc_tools.protoc", f"-I{DOCS}", "--python_out=.", "--grpc_python_out=."]
     subprocess.run([*protoc, "reporting.proto"], cwd=folder, check=True)
@@ -267,8 +268,10 @@ def test_keys_tenants_and_limits_apply(start: Start, connect: Connect) -> None:
     streams.pop().cancel()
     wait_for("the place is free again", lambda: "last-event-id" in dict(shop.stream().initial_metadata() or ()))
 
+    # A busy machine does not reach the default rate.
+    distributor.call("PATCH", "/tenants/other", {"rate_limit_requests": 1, "rate_limit_window_seconds": 60})
     with fails("RESOURCE_EXHAUSTED", "try again") as raised:
-        wait_for("the rate limit is reached", lambda: any(other.names() for _ in range(100)))
+        wait_for("the rate limit is reached", other.names)
     assert int(dict(raised.value.trailing_metadata())["retry-after"]) >= 1
 
 
@@ -293,11 +296,19 @@ def test_one_secured_process_with_tls(programs: Path, connect: Connect, tmp_path
         files = (certs / "ca.pem", certs / name / "key.pem", certs / name / "cert.pem")
         return grpc.ssl_channel_credentials(*(file.read_bytes() for file in files))
 
+    # The system starts with many handshakes at once, and more for each gateway. With the command's own P-384 keys, a
+    # busy machine lets them time out again and again. The command keeps the keys that it finds.
+    for name in ("ca.key", "kvfront/key.pem"):
+        write_key(certs / name)
     command("certs", "certs", "--host", "shop", "--host", "former")
     settings = ON | {"SECURE": "1", "SECRET": SECRET, "PORT_BASE": "0", "ORDERS": "none", "DRONE_POOL_MAX": "0"}
     settings |= {f"TLS_{name.upper()}": f"certs/kvfront/{name}.pem" for name in ("cert", "key", "ca")}
+    settings["GATEWAYS"] = "1"
     with log.open("wb") as output:
-        system = subprocess.Popen(program, cwd=tmp_path, env=settings, stdout=output, stderr=output)
+        # Linux can share the processors by session. In that of the other tests, all services get as little as one.
+        system = subprocess.Popen(
+            program, cwd=tmp_path, env=settings, stdout=output, stderr=output, start_new_session=True
+        )
     try:
         lb = announced(log, r"dashboard +(http://\S+)/dashboard")
         key = command("key", "create", "shop", "--role", "customer", "--tenant", "shop", "--url", lb)

@@ -73,7 +73,7 @@ def check_rebuilds(checks: Checks, scratch: Path) -> None:
     write(checkout, WORKSPACE)
     run(checkout, "cargo", "generate-lockfile", "--offline")
     first = select(checkout, scratch)
-    write(checkout, dict.fromkeys(["docs/ring.md", "notes.txt", "lb/tests/new.rs", "lb/benches/speed.rs"], "// new"))
+    write(checkout, dict.fromkeys(["docs/kv/ring.md", "notes.txt", "lb/tests/new.rs", "lb/benches/speed.rs"], "// new"))
     (checkout / "lb/src/empty").mkdir()
     same = contents(first) == contents(select(checkout, scratch))
     checks.check("the manual, notes, tests and empty folders invalidate no layer", same)

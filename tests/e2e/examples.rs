@@ -55,9 +55,9 @@ fn example(interpreter: &[&str], name: &str, args: &[&str], kv: &KvCluster) -> C
 #[test]
 fn pages_show_the_examples_as_they_are() {
     for (page, language, example) in [
-        ("kv-alone.md", "go", "examples/kv.go"),
-        ("your-own-drones.md", "python", "examples/drone.py"),
-        ("drones-in-the-kv.md", "python", "examples/drone_kv.py"),
+        ("kv/kv-alone.md", "go", "examples/kv.go"),
+        ("fleet/your-own-drones.md", "python", "examples/drone.py"),
+        ("fleet/drones-in-the-kv.md", "python", "examples/drone_kv.py"),
     ] {
         let (blocks, program) = (blocks(page, language), read(example));
         assert!(!blocks.is_empty(), "docs/{page} shows nothing of {example}");

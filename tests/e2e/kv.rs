@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use futures_util::future::join_all;
 use serde_json::{Value, json};
 
-use crate::process::wait_until;
+use crate::process::{program, wait_until};
 use crate::speed;
 use crate::system::{KvCluster, body, send, turn};
 
@@ -201,4 +201,21 @@ async fn a_killed_node_is_missed_by_nobody_and_gets_what_it_missed() {
             .is_some_and(|detail| detail.contains('3')),
         "it says how many answered"
     );
+}
+
+#[tokio::test]
+#[ignore = "needs strace"]
+async fn kv_lock_releases_after_a_command_that_ends_in_the_middle_of_a_poll() {
+    let _turn = turn().await;
+    let kv = KvCluster::start().await;
+    // The command ends while strace delays the poll's second system call.
+    let output = tokio::process::Command::new("strace")
+        .args(["-o", "/dev/null", "-e", "inject=waitid:delay_enter=1000000"])
+        .arg(program("dronedispatch"))
+        .args(["kv", "--url", &kv.front.url(), "lock", "job", "--ttl", "600"])
+        .args(["--", "sh", "-c", "sleep 0.5; exit 7"])
+        .output();
+    let output = output.await.expect("strace runs");
+    assert_eq!(output.status.code(), Some(7), "{output:?}");
+    assert!(!kv.client().lock_status("job").await.expect("a status").held);
 }

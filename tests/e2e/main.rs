@@ -12,6 +12,8 @@
 //! - `take_over`: another dispatcher takes over the work of a killed one in time.
 //! - `shards`: several drone-sims share a fleet.
 //! - `synced`: a write is on two disks before it is acknowledged, and survives failing syncs.
+//! - `identity`: wrong URLs and copied files harm no cluster.
+//! - `full_disks`: the KV on small file systems that fill up.
 //! - `released`: data folders of released versions.
 //! - `backup`: taken under load, and restored; its `drill` loses a whole closed installation.
 //! - `history`: ended orders go to PostgreSQL while gateways die.
@@ -31,7 +33,9 @@ mod contract;
 mod examples;
 mod faults;
 mod fleet;
+mod full_disks;
 mod history;
+mod identity;
 mod installation;
 mod kv;
 mod no_fly;

@@ -19,7 +19,7 @@ use crate::process::{Process, wait_until};
 use crate::speed::{self, HUNG_AFTER};
 use crate::system::{Options, System, body, broker, delivery, id_of, order, send, turn};
 
-/// How long an order may have no drone after the kill, or after it was placed, in seconds. This is the guarantee in docs/dispatch.md.
+/// How long an order may have no drone after the kill, or after it was placed, in seconds. This is the guarantee in docs/fleet/dispatch.md.
 const ASSIGNED_WITHIN_SEC: f64 = 3.0;
 /// Time between two orders. It is long enough that there is always a free drone.
 const ORDER_EVERY: Duration = Duration::from_millis(300);

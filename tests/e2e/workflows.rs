@@ -21,7 +21,7 @@ struct Shell {
 }
 
 impl Shell {
-    /// Runs `dronedispatch ARGS` until it ends.
+    /// Runs `dronedispatch ARGS` until it ends. Leaves out the line that names the target.
     async fn run(&self, args: &[&str]) -> (Option<i32>, String) {
         let mut command = Command::new(program("dronedispatch"));
         command.args(args).args(["--url", &self.lb]).stdin(Stdio::null());
@@ -31,7 +31,10 @@ impl Shell {
             .expect("it ends")
             .expect("it starts");
         let text = String::from_utf8_lossy(&stdout).into_owned() + &String::from_utf8_lossy(&stderr);
-        (status.code(), text)
+        (
+            status.code(),
+            text.replace(&format!("using the API at {:?}\n", self.lb), ""),
+        )
     }
 
     async fn start(&self, example: &str, input: &Value, flags: &[&str]) -> (Option<i32>, String) {

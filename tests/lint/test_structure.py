@@ -2,6 +2,7 @@
 
 import graphlib
 import re
+import tomllib
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -12,12 +13,16 @@ COMMENT_OR_LITERAL = re.compile(
     r"""//[^\n]*|/\*.*?\*/|'(?:\\.|[^\\'])'|(?P<string>\bb?r(?P<hashes>\#*)".*?"(?P=hashes)|"(?:\\.|[^\\"])*")""",
     re.DOTALL,
 )
-TEST_ITEM = re.compile(r"(?ms)^#\[cfg\(test\)\]\n(?:#[^\n]*\n)*(?:[^\n]*[;}]$|.*?^[}\]];?$)")
+TEST_ITEM = re.compile(r"(?ms)^#\[cfg\((?:test|all\(test,[^\n]*)\)\]\n(?:#[^\n]*\n)*(?:[^\n]*[;}]$|.*?^[}\]];?$)")
 USE = re.compile(r"(pub(?:\([^)]*\))?\s+)?\buse\s+([\w:{][^;]*);")
 SQL = re.compile(
     r"\b(SELECT\s|INSERT INTO|UPDATE\s+\S+\s+SET|DELETE FROM|(CREATE|ALTER|DROP) (TABLE|INDEX|UNIQUE)"
     r"|WHERE\s|ORDER BY|IS (NOT )?NULL)"
 )
+ROOT = Path(__file__).parents[2]
+CRATES = tomllib.loads((ROOT / "Cargo.toml").read_text())["workspace"]["members"]
+# Here, not even a module and its own submodules may import each other.
+LAYERED = ["distributor/src", "workflow/src", "kvstore/src/storage", "libs/base/db/src", "libs/base/jobs/src"]
 
 ModulePath = tuple[str, ...]
 
@@ -64,17 +69,20 @@ def parsed(file: Path) -> Module:
 
 
 def modules_of(source: Path) -> dict[ModulePath, Module]:
-    """The files that a crate's `lib.rs` declares, directly or not."""
+    """The files that a crate's `lib.rs`, or else its `main.rs`, declares, directly or not."""
     modules = {}
-    waiting: list[tuple[ModulePath, Path]] = [((), source / "lib.rs")]
+    root = source / "lib.rs" if (source / "lib.rs").exists() else source / "main.rs"
+    waiting: list[tuple[ModulePath, Path]] = [((), root)]
     while waiting:
         path, file = waiting.pop()
         modules[path] = parsed(file)
         for name in re.findall(r"\bmod (\w+);", modules[path].code):
             folder = source.joinpath(*path, name)
-            waiting.append(
-                ((*path, name), folder / "mod.rs" if (folder / "mod.rs").exists() else folder.with_suffix(".rs"))
-            )
+            if named := re.search(rf'path = "([^"]+)".*\n(?:#.*\n)*.*\bmod {name};', file.read_text()):
+                child = file.parent / named[1]
+            else:
+                child = folder / "mod.rs" if (folder / "mod.rs").exists() else folder.with_suffix(".rs")
+            waiting.append(((*path, name), child))
     return modules
 
 
@@ -100,14 +108,18 @@ def resolved(
     return next((found for found in through_globs if found is not None), None if module.globs else at)
 
 
-def import_circle(source: Path, below: ModulePath = ()) -> list[str]:
-    """The files of one circle, each of which imports the next. Empty if there is none."""
+def import_circle(source: Path, below: ModulePath = (), *, is_layered: bool = True) -> list[str]:
+    """The files of one circle, each of which imports the next. Empty if there is none.
+
+    Submodules are parts of their parent, so its imports from them count only if `is_layered`.
+    """
     modules = modules_of(source)
     imports = {}
     for at, module in modules.items():
         if at[: len(below)] == below:
             targets = {resolved(modules, at, path, is_start=True) for path in module.used}
-            imports[module.file] = sorted(modules[to].file for to in targets if to is not None and to != at)
+            others = (to for to in targets if to is not None and to != at)
+            imports[module.file] = sorted(modules[to].file for to in others if is_layered or to[: len(at)] != at)
     try:
         graphlib.TopologicalSorter(imports).prepare()
     except graphlib.CycleError as error:
@@ -130,10 +142,16 @@ def test_all_sql_is_in_the_store(pytestconfig: pytest.Config, service: str) -> N
     assert not found, "\n".join(found)
 
 
-@pytest.mark.parametrize(
-    "folder", ["distributor/src", "workflow/src", "kvstore/src/storage", "libs/base/db/src", "libs/base/jobs/src"]
-)
-def test_no_import_circles(pytestconfig: pytest.Config, folder: str) -> None:
+@pytest.mark.parametrize("crate", CRATES)
+def test_no_import_circles(crate: str) -> None:
+    manifest = tomllib.loads((ROOT / crate / "Cargo.toml").read_text())
+    library = ROOT / crate / manifest.get("lib", {}).get("path", "src/lib.rs")
+    circle = import_circle(library.parent, is_layered=False)
+    assert not circle, " imports ".join(circle)
+
+
+@pytest.mark.parametrize("folder", LAYERED)
+def test_no_import_circles_with_submodules(pytestconfig: pytest.Config, folder: str) -> None:
     crate, _, below = folder.partition("/src")
     circle = import_circle(pytestconfig.rootpath / crate / "src", tuple(below.split("/")[1:]))
     assert not circle, " imports ".join(circle)
@@ -156,3 +174,11 @@ def test_the_rules_notice_violations(tmp_path: Path, code: str, has_circle: bool
     (tmp_path / "b.rs").write_text(f"pub struct B;\n{code}\n")
     (tmp_path / "store.rs").write_text('const Q: &str = "SELECT 1";')
     assert (bool(import_circle(tmp_path)), bool(sql_outside_store(tmp_path))) == (has_circle, has_sql)
+    assert bool(import_circle(tmp_path, is_layered=False)) == has_circle
+
+
+def test_a_circle_with_a_submodule_counts_only_in_layered_code(tmp_path: Path) -> None:
+    (tmp_path / "main.rs").write_text("mod part; struct Whole(part::Part);")
+    (tmp_path / "part.rs").write_text("use super::Whole; pub struct Part;")
+    assert import_circle(tmp_path)
+    assert not import_circle(tmp_path, is_layered=False)

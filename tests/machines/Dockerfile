@@ -1,4 +1,4 @@
-# A machine for docs/three-machines.md: Debian with systemd. What the page installs is downloaded already, because the hosts have no way out.
+# A machine for docs/operations/three-machines.md: Debian with systemd. What the page installs is downloaded already, because the hosts have no way out.
 FROM debian:bookworm-slim
 RUN rm -f /etc/apt/apt.conf.d/docker-clean /usr/sbin/policy-rc.d \
  && apt-get -q update \

@@ -1,6 +1,7 @@
 """Made-up cities, in the form of `GET /zones`, and places on the page's map."""
 
 import math
+import random
 from typing import Any
 
 from playwright.sync_api import FloatRect, Page, Position
@@ -65,6 +66,34 @@ def country() -> Json:
 
     chargers = [{"name": f"Pad {n}", "pos": place(46.052 + n // 20 * 0.128, 6.09 + n % 20 * 0.2)} for n in range(200)]
     return grid(46.0, 6.0, 47.6, 10.0) | {"name": "Midland", "chargers": chargers, "no_fly": [*map(zone, range(1000))]}
+
+
+def crowded() -> Json:
+    """Rome's bounds with 200 zones, many of which overlap. "Fire" closes the last of four chargers."""
+    chance = random.Random(1)
+    pads = {"North": (41.935, 12.4275), "East": (41.935, 12.5425), "West": (41.845, 12.4275), "Port": (41.845, 12.5425)}
+
+    def circle(name: str, lat: float, lon: float, radius: float) -> Json:
+        turns = [2 * math.pi * corner / 24 for corner in range(24)]
+        ring = [place(lat + radius * math.sin(turn), lon + radius * math.cos(turn) / 0.744) for turn in turns]
+        return {"name": name, "vertices": ring}
+
+    zones = [circle("Fire <b>", *pads["Port"], 0.012), circle("Mast", 41.802, 12.373, 0.0001)]
+    while len(zones) < 200:
+        lat, lon = chance.gauss(41.89, 0.035), chance.gauss(12.485, 0.045)
+        radius = 0.002 + 0.016 * chance.random() ** 6
+        if all(math.hypot(lat - north, (lon - east) * 0.744) > radius + 0.013 for north, east in pads.values()):
+            times = {"valid": [{"until": 1}]} if len(zones) % 7 == 0 else {}
+            zones.append(circle(f"Restricted area {len(zones)}", lat, lon, radius) | times)
+    chargers = [{"name": name, "pos": place(*at), "slots": 2} for name, at in pads.items()]
+    return grid(41.80, 12.37, 41.98, 12.60) | {"chargers": chargers, "no_fly": zones}
+
+
+def redness(page: Page, position: Position) -> int:
+    """By how much red exceeds green in a pixel of the map's static layer."""
+    pixel = "({x, y}) => [...document.getElementById('map-base').getContext('2d').getImageData(x, y, 1, 1).data]"
+    red, green, *_ = page.evaluate(pixel, position)
+    return int(red - green)
 
 
 def on_map(page: Page, city: Json, lat: float, lon: float) -> Position:

@@ -49,7 +49,7 @@ def main() -> int:
         page.screenshot(path=LOGS / "etcd.png")
         said = shell(f"PATH='{PROGRAM.parent}' dronedispatch doctor --port-base {reserve_port_base(stack)}")  # without Docker
         checks.check("doctor names engine and alarm, and misses no kvstore", "etcd, 1 of 1" in said and "alarm NOSPACE" in said and "kvstore_a " not in said, said)
-        shell(re.search(r"```sh\n(etcdctl .*?)```", (ROOT / "docs/etcd.md").read_text(), re.S)[1])
+        shell(re.search(r"```sh\n(etcdctl .*?)```", (ROOT / "docs/kv/etcd.md").read_text(), re.S)[1])
         checks.check("the manual's commands mend it", shows("#cluster-alarms", "none") and shell(f"'{PROGRAM}' kv put k 1 && echo written").endswith("written\n"))
         checks.check("no script has failed", not errors, errors)
     print(f"{checks.passed} passed, {checks.failed} failed")

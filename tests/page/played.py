@@ -39,7 +39,7 @@ def look_at_stream(checks: Checks, browser: Browser) -> None:
     checks.check("after a break it resumes where it was, and says so", missed_nothing, text_of(first, "#notice"))
     checks.check("the other tab says so too", wait_for(lambda: "nothing was missed" in text_of(second, "#notice"), BACK_SEC, second))
     gateway.drop(epoch_too=True)
-    anew = wait_for(lambda: "read anew" in text_of(first, "#notice"), BACK_SEC, first)
+    anew = wait_for(lambda: "was reloaded" in text_of(first, "#notice"), BACK_SEC, first)
     checks.check("another gateway: everything anew, and it says so", anew, text_of(first, "#notice"))
 
     streams = gateway.opened
@@ -167,28 +167,28 @@ def look_at_charging(checks: Checks, browser: Browser) -> None:
 
 
 # The number of pixels in the map's static layer that have the colour of no-fly zones, in the light scheme.
-HATCHED = """() => {
+TINTED = """() => {
   const canvas = document.getElementById("map-base");
   const { data } = canvas.getContext("2d").getImageData(0, 0, canvas.width, canvas.height);
   let count = 0;
-  for (let at = 0; at < data.length; at += 4) count += data[at] > 160 && data[at + 1] < 110 && data[at + 2] < 110;
+  for (let at = 0; at < data.length; at += 4) count += data[at] - data[at + 1] > 12 && Math.abs(data[at + 1] - data[at + 2]) < 4;
   return count;
 }"""
 
 
 def look_at_no_fly(checks: Checks, browser: Browser) -> None:
-    """No-fly zones are hatched and explained. Without any, the map is unchanged."""
+    """No-fly zones are tinted and explained. Without any, the map is unchanged."""
     context = browser.new_context(viewport={"width": 1280, "height": 800}, locale="en-GB", color_scheme="light")
     page = opened(context, Gateway(0, World(drones=3, waiting=1)))
     key = page.get_by_test_id("no-fly-key")
-    checks.check("without no-fly zones nothing is hatched", wait_for(lambda: view_of(page) != "", LIVE_SEC, page) and page.evaluate(HATCHED) == 0, page.evaluate(HATCHED))
+    checks.check("without no-fly zones nothing is tinted", wait_for(lambda: view_of(page) != "", LIVE_SEC, page) and page.evaluate(TINTED) == 0, page.evaluate(TINTED))
     checks.check("and nothing explained", key.is_hidden())
     world = World(drones=3, waiting=1)
     corners = [(41.82, 12.47), (41.82, 12.50), (41.96, 12.50), (41.96, 12.47)]
     world.zones["no_fly"] = [{"vertices": [{"lat": lat, "lon": lon} for lat, lon in corners]}]
     page = opened(context, Gateway(0, world))
     key = page.get_by_test_id("no-fly-key")
-    checks.check("a no-fly zone is hatched", wait_for(lambda: page.evaluate(HATCHED) > 500, LIVE_SEC, page), page.evaluate(HATCHED))
+    checks.check("a no-fly zone is tinted", wait_for(lambda: page.evaluate(TINTED) > 500, LIVE_SEC, page), page.evaluate(TINTED))
     checks.check("and explained", wait_for(lambda: key.is_visible() and key.inner_text() == "no flying here", LIVE_SEC, page), key.inner_text())
     page.get_by_role("button", name="Italiano").click()
     checks.check("in Italian, too", wait_for(lambda: key.inner_text() == "divieto di volo", LIVE_SEC, page), key.inner_text())

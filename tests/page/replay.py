@@ -215,6 +215,13 @@ class Gateway(http.server.ThreadingHTTPServer):
                 self.head += 1
             self.lock.notify_all()
 
+    def send(self, kind: str, **data: object) -> None:
+        """Sends one event to all streams."""
+        with self.lock:
+            self.head += 1
+            self.frames.append(f"event: {kind}\nid: {self.head}\ndata: {json.dumps({'at': time.time()} | data)}\n\n")
+            self.lock.notify_all()
+
     def _play(self) -> None:
         due = time.monotonic()
         while True:
@@ -268,6 +275,11 @@ class Handler(http.server.BaseHTTPRequestHandler):
             self._file("index.html")
         elif path.path.startswith("/dashboard/"):
             self._file(path.path.rsplit("/", 1)[-1])
+        elif path.path.startswith("/track/"):
+            self._file("track.html")
+        elif path.path.startswith("/drones/"):
+            with self.server.lock:
+                self._json(self.server.world.drones.get(path.path.split("/")[-1]))
         elif path.path == "/events":
             self._events(urllib.parse.parse_qs(path.query).get("after", [None])[0])
         elif path.path in ("/stats", "/zones"):

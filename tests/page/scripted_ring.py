@@ -28,6 +28,7 @@ class Ring:
     number: int = 1
     phase: str = "settled"
     down: list[str] = field(default_factory=list)
+    disks: Json = field(default_factory=dict)
     # Further fields of the change's status.
     change: Json = field(default_factory=dict)
 
@@ -62,6 +63,7 @@ class Ring:
                 "state": "down" if name in self.down else "up",
                 "standing": "voting",
                 "hints_waiting": 0,
+                "disk": self.disks.get(name),
                 "home_partitions": (name in self.old) * RF * PARTITIONS // len(self.old),
             }
             for name in self.names

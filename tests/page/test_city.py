@@ -5,12 +5,12 @@ import re
 from collections.abc import Iterator
 
 import pytest
-from cities import Json, bern, country, on_map, place
+from cities import Json, bern, country, on_map, place, redness
 from layout import check_layouts, each_layout
 from one_process import wait_for
 from people import serious_faults
-from played import painted
-from playwright.sync_api import Page, Position, expect
+from played import painted, view_of
+from playwright.sync_api import Page, expect
 from replay import Gateway, World
 from small_system import WAIT_SEC, System, request
 
@@ -18,14 +18,11 @@ SETTINGS = {"CHAOS": "1", "GATEWAYS": "2"}
 BERN = bern()
 # On both sides of the airfield.
 TRIP = {"origin": place(46.945, 7.385), "destination": place(46.945, 7.435), "weight": 1}
-RED_AROUND = """({x, y}) => {
-  const { data } = document.getElementById("map-base").getContext("2d").getImageData(x - 6, y - 6, 12, 12);
-  return data.some((red, at) => at % 4 === 0 && red - data[at + 1] > 50);
+HAS_SHARP_EDGE = """() => {
+  const canvas = document.getElementById("map-base");
+  const { data } = canvas.getContext("2d").getImageData(0, canvas.height / 2, canvas.width, 1);
+  return data.some((red, at) => at % 4 === 0 && red - data[at + 1] > 10 && Math.abs(red - data[at + 4]) > 15);
 }"""
-
-
-def is_hatched(page: Page, position: Position) -> bool:
-    return bool(page.evaluate(RED_AROUND, position))
 
 
 def open_map(page: Page, url: str, city: Json) -> None:
@@ -70,8 +67,8 @@ def test_the_name_and_the_map_change_without_a_reload(page: Page, system: System
 def test_zones_and_chargers_show_their_facts(page: Page, in_bern: System) -> None:
     open_map(page, in_bern.lb, BERN)
     spots = {"zone": (46.935, 7.40), "overlap": (46.925, 7.424), "hole": (46.965, 7.41), "later": (46.935, 7.48)}
-    hatched = {name for name, spot in spots.items() if is_hatched(page, on_map(page, BERN, *spot))}
-    assert hatched == {"zone", "overlap"}
+    red = {name: redness(page, on_map(page, BERN, *spot)) for name, spot in spots.items()}
+    assert max(red["hole"], red["later"]) <= 0 < red["zone"] == red["overlap"] < 25
 
     detail = page.get_by_test_id("detail")
     page.get_by_test_id("map").click(position=on_map(page, BERN, *spots["later"]))
@@ -127,13 +124,7 @@ def test_a_zone_comes_into_force_while_the_page_is_open(page: Page, scripted: Ga
     open_map(page, scripted.url, city)
     page.goto(f"{scripted.url}/dashboard#live?nofly=Festival")
     for later_sec, words in ((0, "not in force"), (2400, "drones avoid it already"), (4000, "Statusin force")):
-        with scripted.lock:
-            scripted.frames.append(
-                f"event: drones\nid: {scripted.head + 1}\n"
-                f"data: {json.dumps({'at': scripted.world.now + later_sec, 'items': []})}\n\n"
-            )
-            scripted.head += 1
-            scripted.lock.notify_all()
+        scripted.send("drones", at=scripted.world.now + later_sec, items=[])
         expect(page.get_by_test_id("detail")).to_contain_text(words)
 
 
@@ -143,6 +134,6 @@ def test_a_national_file_is_drawn_sharply_after_each_move(page: Page, scripted: 
     check_layouts(page, "city-national")
     page.goto(f"{scripted.url}/dashboard#live?nofly=Zone+500")
     expect(page.get_by_test_id("detail")).to_contain_text("Zone 500")
-    # A picture that was only enlarged has no pixel in the plain colour of a name's plate.
-    assert wait_for(lambda: painted(page, "map-base", "map-halo")["count"] > 200, WAIT_SEC)
+    # In a picture that was only enlarged, edges are blurred.
+    assert wait_for(lambda: float(view_of(page).split()[0]) > 10 and page.evaluate(HAS_SHARP_EDGE), WAIT_SEC)
     check_layouts(page, "city-national-near")

@@ -114,3 +114,11 @@ def test_many_nodes_with_odd_names_fit(page: Page, script: Script, width: int, l
     page.screenshot(path=LOGS / f"ring-many-{width}.png", full_page=True)
     assert page.evaluate("document.documentElement.scrollWidth") <= width
     assert not serious_faults(page)
+
+
+def test_low_and_full_disks_are_shown(page: Page, script: Script) -> None:
+    low, full = {"state": "low", "free_bytes": 100 * 2**20}, {"state": "full", "free_bytes": 0}
+    script.ring = Ring(THREE, disks={THREE[0]: low, THREE[1]: full})
+    cards = page.get_by_test_id("node-card")
+    expect(cards.locator(".state-word")).to_have_text(["up, disk nearly full", "disk full, no new keys", "up"])
+    expect(cards.locator("[data-fact=free]")).to_contain_text(["100 MiB", "0 MiB"])

@@ -20,7 +20,7 @@ TEXTS = """() => {
   return [...found];
 }"""
 # Names, ids and figures with units, which are the same in every language. The end of an id has six characters, sometimes letters only.
-DATA = re.compile(r"(?:drone-0+|kvstore_[a-z]|kvfront(?:_0)?|gateway_0|zone 0|zones_config|\bz0|\bp00|\b[0-9a-f-]*0[0-9a-f-]*\b|\b[a-f]{6}\b|(?<=0)\s*(?:ms|s|min|h|d|kg|km|m|/s)\b)")
+DATA = re.compile(r"(?:drone-0+|kvstore_[a-z]|kvfront(?:_0)?|gateway_0|zone 0|zones_config|\bz0|\bp00|\b[0-9a-f-]*0[0-9a-f-]*\b|\b[a-f]{6}\b|(?<=0)\s*(?:ms|s|min|h|d|kg|km|m|MiB|GiB|/s)\b)")
 # Words that are the same in both languages.
 ALIKE = {"DroneDispatch", "CSV", "JSON", "Drone", "Cluster", "Hint", "RabbitMQ", "etcd", "dispatcher", "drones", "bus"}
 DECIMAL_POINT = re.compile(r"(?<![.0])0+\.(?:00?|0000)(?![.0])")  # neither thousands nor an IP address

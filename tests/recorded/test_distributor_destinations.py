@@ -4,6 +4,7 @@ import pytest
 from distributing import LONG_AGO, REGISTER, SUBMIT, register, submission, submit
 from jsontext import AWKWARD, Raw, compact
 from peers import Reply
+from processes import wait_for
 from scenario import Row, Scenario
 
 HOST_KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAINdamAGCsQq31Uv+08lkBzoO4XLz2qYjJa8CGmj3B1Ea"
@@ -136,6 +137,9 @@ def test_outages(s: Scenario) -> None:
     s.post(f"{gone}/replay", {"from": LONG_AGO, "to": "2020-03-02T00:00:00Z"})
     s.post(f"{gone}/replay", {"from": LONG_AGO})
     s.sent()
+    # A periodic check notices the recovery, so it is no job that `sent` waits for.
+    recoveries = "SELECT id FROM audit_log WHERE action = 'recover'"
+    wait_for("the recovery is reported", lambda: s.database.execute(recoveries).fetchall())
 
     s.note("a payload whose fields cannot be renamed")
     register(s, "mapped", s.url("/mapped"), transform_config={"field_mapping": {"data": "body"}})

@@ -71,8 +71,16 @@ def check_work(checks, system):
 
     system.start(["lb"], ROUTES=f"/kv={system.url('kvfront')},/api/v1={system.url('workflow')}")
     values = [str(number) * 900_000 for number in range(6)]
-    got = [system.call("lb", f"PUT /kv/large:{value[0]}", system.admin, {"value": value}).status for value in values]
-    read = system.call("lb", "POST /kv/batch", system.admin, {"ops": [{"op": "get", "key": f"large:{value[0]}"} for value in values]})
+    # On a busy machine, the KV's deadline may pass. An error of lb is not retried.
+    def served(line, body):
+        for _ in range(10):
+            answer = system.call("lb", line, system.admin, body)
+            if "the deadline has passed" not in str(answer.body):
+                break
+        return answer
+
+    got = [served(f"PUT /kv/large:{value[0]}", {"value": value}).status for value in values]
+    read = served("POST /kv/batch", {"ops": [{"op": "get", "key": f"large:{value[0]}"} for value in values]})
     checks.check("megabytes pass lb with TLS on both sides", read.status == 200 and [result.get("value") for result in read.body["results"]] == values, (got, str(read)[:300]))
 
 

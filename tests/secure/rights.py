@@ -9,7 +9,7 @@ ROLES = {"customer": "customer", "viewer": "viewer", "operator": "operator", "dr
 PUBLIC, NOBODY, ANY = "public", "nobody", " ".join(ROLES)
 STAFF = "viewer operator"
 
-# Who passes besides admin; the first pattern that fits counts. This is written from docs/security.md, not from the code.
+# Who passes besides admin; the first pattern that fits counts. This is written from docs/operations/security.md, not from the code.
 # Each part of a path is tried as `x`, which the role kv:x may use and the role drone:x may not.
 COMMON = [
     (r"GET (/api/v1(/workflows)?)?/(health|ready|health/live|health/ready|openapi.json)|POST /session", PUBLIC),
@@ -32,7 +32,7 @@ TABLES = {
         (r"GET /(drones|stats|slo|playback|cluster.*|chaos)", STAFF),
         (r"GET /alerts(/x)?", STAFF),
         (r"POST /alerts/x/acknowledge", "operator"),
-        (r"POST /chaos/x/x", "operator"),
+        (r"POST /chaos/(x/x|kv)", "operator"),
         (r"GET /fleet/out-of-service", STAFF),
         (r"(PUT|DELETE) /(fleet|drones/x)/out-of-service|(POST|DELETE) /drones/x/recall|POST /deliveries/x/end", "operator"),
     ],

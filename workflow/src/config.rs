@@ -29,7 +29,7 @@ const UNUSED_VARIABLES: [(&[&str], &str); 3] = [
 #[derive(Debug, Clone, Parser)]
 #[command(name = "workflow", version, about)]
 pub struct Config {
-    /// Address and port to listen on; port 0 takes a free one and prints it
+    /// Address and port to listen on; port 0 picks a free port and prints it
     #[arg(long, env = "LISTEN", default_value_t = SocketAddr::from((Ipv4Addr::UNSPECIFIED, DEFAULT_PORT)), value_name = "ADDRESS:PORT")]
     pub listen: SocketAddr,
 
@@ -37,7 +37,8 @@ pub struct Config {
     #[arg(long, env = "DB_FILE", default_value = "/data/workflow.db", value_name = "FILE")]
     pub db_file: PathBuf,
 
-    /// A PostgreSQL server to use instead, postgres://user:password@host/database?sslmode=require; several workflow services may share it
+    /// PostgreSQL server to use instead of DB_FILE; postgres://user:password@host/database?sslmode=require. Several
+    /// workflow services may share it
     #[arg(long, env = "DATABASE_URL", value_name = "URL", hide_env_values = true)]
     pub database_url: Option<String>,
 
@@ -49,34 +50,37 @@ pub struct Config {
     #[arg(long, env = "SERVICES", value_delimiter = ',', value_name = "SERVICES")]
     pub services: Vec<String>,
 
-    /// Days that workflows are kept after their end
+    /// Days to keep finished workflows
     #[arg(long, env = "KEEP_DAYS", default_value_t = 30, value_name = "DAYS")]
     pub keep_days: u32,
 
-    /// Most that the database file may hold, GB. Beyond that, workflows that have ended go earlier, and then no more start
-    #[arg(long, env = "KEEP_MAX_GB", default_value_t = 10.0, value_name = "GB", value_parser = positive)]
+    /// Maximum size of the database file, GB. At the limit, finished workflows are deleted early; if there are none,
+    /// new ones are rejected
+    #[arg(long, env = "KEEP_MAX_GB", default_value_t = 10.0, value_name = "GB", value_parser = positive,
+        help_heading = "Storage")]
     pub keep_max_gb: f64,
 
     /// Encrypt documents, inputs, requests, results and events before they are stored (1 or 0); older rows stay readable either way
     #[arg(long, env = "ENCRYPT_PAYLOADS", default_value = "0", default_missing_value = "1", num_args = 0..=1, require_equals = true,
-        action = ArgAction::Set, value_parser = switch, value_name = "1|0")]
+        action = ArgAction::Set, value_parser = switch, value_name = "1|0", help_heading = "Storage")]
     pub encrypt_payloads: bool,
 
-    /// File with the key for that; needed once ENCRYPT_PAYLOADS has been on, and created then if it is missing. Several workflow services need the same one
-    #[arg(long, env = "SECRETS_KEY_FILE", value_name = "FILE")]
+    /// File with the key for ENCRYPT_PAYLOADS, created if it is missing; required once encryption has been used. All
+    /// workflow services on a database need the same key
+    #[arg(long, env = "SECRETS_KEY_FILE", value_name = "FILE", help_heading = "Storage")]
     pub secrets_key_file: Option<PathBuf>,
 
-    /// PEM file with more certificate authorities to trust, for services and for the PostgreSQL server
-    #[arg(long, env = "CA_FILE", value_name = "FILE")]
+    /// PEM file with additional trusted CAs, for services and PostgreSQL
+    #[arg(long, env = "CA_FILE", value_name = "FILE", help_heading = "Security")]
     pub ca_file: Option<PathBuf>,
 
-    /// With SECURE=1: kvfront's address, for the keys that are stored there
-    #[arg(long, env = "KV_URL", default_value = kv_client::DEFAULT_URL, value_name = "URL")]
+    /// URL of kvfront, to look up stored API keys with SECURE=1
+    #[arg(long, env = "KV_URL", default_value = kv_client::DEFAULT_URL, value_name = "URL", help_heading = "Security")]
     pub kv_url: String,
 
     /// Only accept `dronedispatch restore`, and do nothing else (1 or 0)
     #[arg(long, env = "FOR_RESTORE", default_value = "0", default_missing_value = "1", num_args = 0..=1, require_equals = true,
-        action = ArgAction::Set, value_parser = switch, value_name = "1|0")]
+        action = ArgAction::Set, value_parser = switch, value_name = "1|0", help_heading = "Storage")]
     pub for_restore: bool,
 
     /// Who is let in.

@@ -16,25 +16,31 @@ const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b
 /// A PostgreSQL server, named in parts.
 #[derive(Debug, Clone, Args)]
 pub struct ServerArgs {
-    /// A PostgreSQL server to use, without TLS. DATABASE_URL or an existing DB_FILE wins
-    #[arg(long, env = "DB_HOST", value_name = "HOST")]
+    /// PostgreSQL server to use, without TLS. DATABASE_URL or an existing DB_FILE takes precedence
+    #[arg(long, env = "DB_HOST", value_name = "HOST", help_heading = "Storage")]
     pub db_host: Option<String>,
 
     /// The port of DB_HOST; by default 5432
     // Text, and checked only when it is used: Kubernetes sets DB_PORT=tcp://… wherever a service is called `db`.
-    #[arg(long, env = "DB_PORT", value_name = "PORT")]
+    #[arg(long, env = "DB_PORT", value_name = "PORT", help_heading = "Storage")]
     pub db_port: Option<String>,
 
-    /// The database on DB_HOST; by default the one named like the user
-    #[arg(long, env = "DB_NAME", value_name = "NAME")]
+    /// The database on DB_HOST; by default the user's name
+    #[arg(long, env = "DB_NAME", value_name = "NAME", help_heading = "Storage")]
     pub db_name: Option<String>,
 
     /// The user on DB_HOST
-    #[arg(long, env = "DB_USER", value_name = "USER")]
+    #[arg(long, env = "DB_USER", value_name = "USER", help_heading = "Storage")]
     pub db_user: Option<String>,
 
     /// The password of DB_USER
-    #[arg(long, env = "DB_PASSWORD", value_name = "PASSWORD", hide_env_values = true)]
+    #[arg(
+        long,
+        env = "DB_PASSWORD",
+        value_name = "PASSWORD",
+        hide_env_values = true,
+        help_heading = "Storage"
+    )]
     pub db_password: Option<String>,
 }
 

@@ -45,7 +45,7 @@ impl WorkflowMetrics {
         let buckets = Histogram::new(exponential_buckets(0.1, 4.0, 12));
         Self {
             active: metrics.register("active", "Workflows that have not ended", Gauge::default()),
-            stuck: metrics.register("stuck", "Workflows that stand still", Gauge::default()),
+            stuck: metrics.register("stuck", "Workflows that are stuck", Gauge::default()),
             step_failures: metrics.register("step_failures", "Steps that failed", Counter::default()),
             duration: metrics.register("duration_seconds", "How long workflows took", buckets),
             completed,

@@ -31,7 +31,7 @@ pub(crate) struct WorkflowRetention {
 impl Retention for WorkflowRetention {
     const INTERVAL: Duration = Duration::from_secs(30);
     const FULL_MESSAGE: &'static str =
-        "the database has reached KEEP_MAX_GB, and no workflow in it has ended: none starts any more";
+        "the database has reached KEEP_MAX_GB, and no workflow in it has ended: new workflows are rejected";
 
     fn delete_batch(&self, tx: &mut dyn Transaction, now: Timestamp, limit: SizeLimit) -> Result<bool, DbError> {
         for cause in Cause::ALL {

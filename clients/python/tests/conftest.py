@@ -1,5 +1,6 @@
 """Real systems for the tests. Their programs come from `debug` in `CARGO_TARGET_DIR`, by default `target`."""
 
+import contextlib
 import os
 import subprocess
 from collections.abc import Iterator
@@ -7,6 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
+from blocking import blocking_clients
 from one_process import PROGRAM
 from peers import Relay, serving
 from small_system import WAIT_SEC, System, running
@@ -17,6 +19,15 @@ def system(tmp_path_factory: pytest.TempPathFactory) -> Iterator[System]:
     """An open system that all tests share. Its drones are so fast that a delivery takes a moment."""
     with running(tmp_path_factory.mktemp("data"), "python", TIME_SCALE="1000") as started:
         yield started
+
+
+@pytest.fixture(scope="module", params=["threads", "asyncio"])
+def both_clients(request: pytest.FixtureRequest) -> Iterator[None]:
+    """Runs a test twice. The second time, the name `KV` in its module makes an `AsyncKV`."""
+    with contextlib.ExitStack() as stack, pytest.MonkeyPatch.context() as monkeypatch:
+        if request.param == "asyncio":
+            monkeypatch.setattr(request.module, "KV", stack.enter_context(blocking_clients()))
+        yield
 
 
 @dataclass

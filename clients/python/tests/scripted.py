@@ -44,12 +44,13 @@ def events(*frames: tuple[str, str, object]) -> Reply:
 
 
 class Server(ThreadingHTTPServer):
-    """Responds with its steps in order, and repeats the last one."""
+    """Responds with its steps in order, and repeats the last one. The paths in `fixed` take no step."""
 
     def __init__(self, steps: tuple[Step, ...]) -> None:
         super().__init__(("127.0.0.1", 0), _Handler)
         self.url = f"http://127.0.0.1:{self.server_port}"
         self.steps = steps
+        self.fixed = {"/health": Reply({"status": "ok", "backends": 3, "rf": 2})}
         self.requests: list[Request] = []
         self.stopped = threading.Event()
 
@@ -60,8 +61,10 @@ class _Handler(BaseHTTPRequestHandler):
     def respond(self) -> None:
         url, data = urlsplit(self.path), self.rfile.read(int(self.headers.get("Content-Length", 0)))
         request = Request(self.command, url.path, dict(parse_qsl(url.query)), self.headers, json.loads(data or "null"))
-        self.server.requests.append(request)
-        step = self.server.steps[min(len(self.server.requests), len(self.server.steps)) - 1]
+        step: Step | None = self.server.fixed.get(url.path)
+        if step is None:
+            self.server.requests.append(request)
+            step = self.server.steps[min(len(self.server.requests), len(self.server.steps)) - 1]
         reply = step if isinstance(step, Reply) else step(request)
         if reply is SILENCE:
             self.server.stopped.wait()

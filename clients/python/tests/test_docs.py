@@ -13,7 +13,7 @@ from small_system import WAIT_SEC, System
 BLOCK = re.compile(r"(?ms)^```python\n(.*?)^```$")
 
 
-@pytest.mark.parametrize("page", ["docs/python.md", "clients/python/README.md"])
+@pytest.mark.parametrize("page", ["docs/reference/python.md", "clients/python/README.md"])
 def test_the_examples_run(system: System, tmp_path: Path, page: str) -> None:
     program = tmp_path / "examples.py"
     program.write_text("\n".join(BLOCK.findall((ROOT / page).read_text(encoding="utf-8"))), encoding="utf-8")

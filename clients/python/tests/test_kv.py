@@ -13,6 +13,7 @@ from itertools import islice
 from pathlib import Path
 
 import pytest
+import scripted
 from kv_cluster import Cluster, running_cluster
 from one_process import ROOT, wait_for
 
@@ -27,7 +28,10 @@ from dronedispatch import (
     LockChange,
     Lost,
     NotAcquired,
+    OutcomeUnknown,
+    Rejected,
     ServerWarning,
+    WrongServer,
 )
 
 WAIT_SEC = 60
@@ -37,7 +41,8 @@ ODD_NAMES = ["cas", "batch", "incr", "watch", "acquire/x", "a/../b", "../x", "/a
 
 
 @pytest.fixture(scope="module")
-def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+def cluster(both_clients: None, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+    """Each form of the client gets an empty one."""
     with running_cluster(tmp_path_factory.mktemp("kv")) as started:
         yield started
 
@@ -87,7 +92,9 @@ def test_threads_share_a_client(kv: KV) -> None:
 
 
 @pytest.mark.filterwarnings("ignore:.*fork:DeprecationWarning")
-def test_forked_processes_do_not_share_connections(kv: KV) -> None:
+def test_forked_processes_do_not_share_connections(cluster: Cluster) -> None:
+    kv = dronedispatch.KV(cluster.urls, timeout=WAIT_SEC, attempt_timeout=WAIT_SEC)
+
     def use(key: str) -> None:
         assert all(kv.put(key, number) and kv.get(key) == number for number in range(10))
 
@@ -163,7 +170,8 @@ def test_another_thread_ends_a_watch(kv: KV) -> None:
         assert rest.result(WAIT_SEC) == []
 
 
-def test_a_watch_that_is_dropped_is_closed(kv: KV) -> None:
+def test_a_watch_that_is_dropped_is_closed(cluster: Cluster) -> None:
+    kv = dronedispatch.KV(cluster.urls, timeout=WAIT_SEC, attempt_timeout=WAIT_SEC)
     watch = kv.follow("quiet/")
     feed = watch._feed
     assert next(watch) == {}
@@ -218,6 +226,20 @@ def test_a_registration_is_renewed_quietly_restored_and_removed(kv: KV, monkeypa
     assert kv.entry("services/a") is None
 
 
+def test_a_registration_takes_over_a_copy_of_its_key(kv: KV, monkeypatch: pytest.MonkeyPatch) -> None:
+    with kv.register("copied", "mine", ttl=LONG_TTL_SEC):
+        kv.put("copied", "mine", ttl=LONG_TTL_SEC)
+    assert kv.entry("copied") is None
+    monkeypatch.setattr("dronedispatch.kv._lease.RENEWALS_PER_TTL", LONG_TTL_SEC * 10)
+    registration = kv.register("copied", "mine", ttl=LONG_TTL_SEC)
+    kv.put("copied", "mine", ttl=LONG_TTL_SEC)
+    copy = kv.entry("copied")
+    assert wait_for(lambda: kv.entry("copied") != copy, WAIT_SEC, 0.02)
+    # A restored copy always expires.
+    kv.put("copied", "mine")
+    assert registration.wait_lost(WAIT_SEC)
+
+
 def test_a_registration_waits_for_its_predecessor_and_yields_to_another_writer(kv: KV) -> None:
     kv.put("taken", "crashed", ttl=0.2)
     registration = kv.register("taken", "mine", ttl=0.6, wait=WAIT_SEC)
@@ -246,13 +268,13 @@ def test_the_example_runs(cluster: Cluster) -> None:
 
 def test_the_recipes_call_methods_as_they_are() -> None:
     """Most recipes run forever, so only their calls are checked."""
-    blocks = re.findall(r"(?s)```python\n(.*?)```", (ROOT / "docs/kv-alone.md").read_text())
+    blocks = re.findall(r"(?s)```python\n(.*?)```", (ROOT / "docs/kv/kv-alone.md").read_text())
     assert blocks
     for node in ast.walk(ast.parse("\n".join(blocks))):
         match node:
             case ast.Call(ast.Attribute(ast.Name("kv"), method), arguments, keywords):
                 named = {str(keyword.arg): None for keyword in keywords}
-                inspect.signature(getattr(KV, method)).bind(None, *arguments, **named)
+                inspect.signature(getattr(dronedispatch.KV, method)).bind(None, *arguments, **named)
 
 
 def test_a_forked_child_neither_holds_nor_releases_its_parents_leases(cluster: Cluster) -> None:
@@ -280,3 +302,40 @@ def test_a_delete_on_the_version_none_is_rejected(kv: KV) -> None:
 def test_a_url_that_ends_in_the_route_of_keys_is_rejected(cluster: Cluster) -> None:
     with pytest.raises(ValueError, match="without /kv"):
         KV(f"{cluster.urls[0]}/kv/")
+
+
+def test_a_kvstore_is_rejected_before_it_grants_or_counts(kv: KV, cluster: Cluster) -> None:
+    with kv.lock("direct", ttl=LONG_TTL_SEC) as lock:
+        for node in cluster.nodes:
+            direct = KV(node.url, timeout=WAIT_SEC)
+            with pytest.raises(WrongServer, match=f"got {node.url}, which is a kvstore; expected a kvfront"):
+                direct.lock("direct", wait=0)
+            for method in ("elect", "incr", "holder", "locks", "watch_locks", "follow_leader"):
+                with pytest.raises(WrongServer):
+                    getattr(direct, method)("direct")
+            assert direct.get("direct") is None
+            with pytest.raises(NotAcquired):
+                KV([node.url, *cluster.urls], timeout=WAIT_SEC).lock("direct", wait=0)
+        assert [holder.fence for holder in kv.locks("direct")] == [lock.fence]
+
+
+def test_a_retry_that_a_busy_counter_cannot_resolve_fails_at_once(kv: KV, cluster: Cluster) -> None:
+    def die_while_others_count(_: scripted.Request) -> scripted.Reply:
+        # More changes than a key remembers.
+        for _change in range(33):
+            kv.incr("busy")
+        return scripted.HANG_UP
+
+    with (
+        scripted.serving(die_while_others_count, scripted.HANG_UP) as dying,
+        pytest.raises(OutcomeUnknown, match="reach back"),
+    ):
+        KV([dying.url, cluster.urls[1]], timeout=WAIT_SEC, attempt_timeout=WAIT_SEC).incr("busy")
+    assert (len(dying.requests), kv.get("busy")) == (1, 33)
+
+
+def test_a_large_value_is_stored_and_a_larger_one_rejected(kv: KV) -> None:
+    kv.put("large", "x" * 140_000)
+    with pytest.raises(Rejected) as raised:
+        kv.put("large", "y" * 1_100_000)
+    assert (raised.value.status, kv.get("large")) == (413, "x" * 140_000)

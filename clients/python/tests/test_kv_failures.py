@@ -11,6 +11,8 @@ from scripted import BUSY, HANG_UP, SILENCE, UNKNOWN, Reply, Request, events, se
 
 from dronedispatch import KV, Change, Gap, Lost, OutcomeUnknown, Unavailable
 
+pytestmark = pytest.mark.usefixtures("both_clients")
+
 WAIT_SEC = 60
 OK = Reply({"ok": True})
 BEGUN: tuple[str, str, object] = ("0", "position", {})

@@ -13,6 +13,8 @@ from one_process import PROGRAM, wait_for
 
 from dronedispatch import KV, Forbidden, TlsError, Unauthorized
 
+pytestmark = pytest.mark.usefixtures("both_clients")
+
 
 @dataclass
 class SecureKv:

@@ -51,6 +51,11 @@ def test_an_order_is_followed_to_its_end(orders: dd.Orders) -> None:
         orders.end(order["id"], "too late")
 
 
+def test_a_time_may_be_an_iso_string(orders: dd.Orders) -> None:
+    order = orders.place(ORIGIN, DESTINATION, 1, not_before="2096-10-02T09:06:40+02:00")
+    assert orders.cancel(order["id"])["not_before"] == 4e9
+
+
 def test_a_wait_ends_at_its_timeout_or_with_the_order(orders: dd.Orders) -> None:
     order = place_for_later(orders)
     assert order["not_before"] == pytest.approx(TOMORROW.timestamp(), abs=0.01)

@@ -9,12 +9,16 @@ from email.utils import formatdate
 from pathlib import Path
 from typing import Any
 
+import blocking
 import pytest
-from dronedispatch._sse import Event, parse
-from one_process import reserve_port
+from dronedispatch._sse import Event, Parser
+from dronedispatch._transport import ID_FORGOTTEN
+from one_process import ROOT, reserve_port
 from scripted import BUSY, HANG_UP, SILENCE, UNKNOWN, Reply, serving
 
-from dronedispatch import KV, BadResponse, NotFound, OutcomeUnknown, Rejected, ServerWarning, Unavailable
+from dronedispatch import KV, BadResponse, NotFound, OutcomeUnknown, Rejected, ServerWarning, Unavailable, WrongServer
+
+pytestmark = pytest.mark.usefixtures("both_clients")
 
 WRITTEN = Reply({"ok": True, "version": "v", "value": 1})
 FOUND = Reply({"key": "k", "value": 1, "version": "v"})
@@ -77,6 +81,40 @@ def test_an_unknown_outcome_stays_unknown(later: Reply) -> None:
         KV(server.url, timeout=SHORT_SEC).put("k", 1)
 
 
+@pytest.mark.parametrize("reason", ID_FORGOTTEN)
+def test_an_id_that_the_key_has_forgotten_is_not_sent_again(reason: str) -> None:
+    sources = (
+        "kvfront/src/etcd/cells.rs",
+        "libs/kv/register/src/command/answer.rs",
+        "libs/kv/register/src/paxos/proposer/prepare.rs",
+    )
+    assert any(f'{reason}"' in (ROOT / source).read_text() for source in sources), "kvfront's wording has changed"
+    forgotten = Reply({"detail": f"not known: {reason}", "outcome": "unknown"}, 503)
+    with serving(HANG_UP, UNKNOWN, UNKNOWN, forgotten, WRITTEN) as server, pytest.raises(OutcomeUnknown, match=reason):
+        KV(server.url).incr("k")
+
+
+def test_a_proxy_with_its_own_health_is_no_kvstore_but_its_successor_may_be(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("dronedispatch._servers.IDENTIFIED_FOR_SEC", 0)
+    with serving(WRITTEN) as server:
+        server.fixed = {"/health": Reply({"status": "ok"}), "/ready/voting": Reply({"detail": "no such path"}, 404)}
+        kv = KV(server.url)
+        assert kv.incr("k") == 1
+        server.fixed["/ready/voting"] = Reply({"status": "not voting"}, 503)
+        with pytest.raises(WrongServer):
+            kv.incr("k")
+    assert len(server.requests) == 1
+
+
+@pytest.mark.parametrize("failure", [HANG_UP, Reply(b"", 502)])
+def test_a_server_that_cannot_be_identified_gets_no_increment(failure: Reply) -> None:
+    with serving(WRITTEN) as server:
+        server.fixed["/health"] = failure
+        with pytest.raises(Unavailable):
+            KV(server.url, timeout=SHORT_SEC).incr("k")
+    assert server.requests == []
+
+
 def test_a_write_without_an_id_is_sent_once() -> None:
     with serving(HANG_UP, WRITTEN) as server, pytest.raises(OutcomeUnknown):
         KV(server.url).batch([{"op": "incr", "key": "k"}])
@@ -129,7 +167,7 @@ def test_the_servers_texts_are_made_printable() -> None:
             KV(server.url).put("k", 1)
         with pytest.raises(Rejected) as raised:
             KV(server.url).put("k", 1)
-    assert caught[0].filename == __file__
+    assert caught[0].filename == (__file__ if isinstance(KV, type) else blocking.__file__)
     assert (str(raised.value), raised.value.field) == (r"PUT /kv/k: 422 a\x1b[2J", "key")
 
 
@@ -202,10 +240,14 @@ def test_bad_arguments_are_named_before_any_request(dead: str, call: Callable[[K
 def test_events_are_whole_however_their_bytes_arrive(size: int) -> None:
     data = ": hello\n\nid: 1\r\nevent: a\r\ndata: ü\u2028\r\ndata:b\r\n\r\nid: 2\n\ndata: c\r\rdata: cut off".encode()
     chunks = [data[at : at + size] for at in range(0, len(data), size)]
-    assert list(parse(chunks, 100)) == [
+
+    def parse(parser: Parser) -> list[Event]:
+        return [event for chunk in chunks for event in parser.feed(chunk)]
+
+    assert parse(Parser(100)) == [
         Event("a", "ü\u2028\nb", "1"),
         Event("message", "", "2"),
         Event("message", "c", "2"),
     ]
     with pytest.raises(BadResponse):
-        list(parse(chunks, 20))
+        parse(Parser(20))

@@ -229,7 +229,7 @@ impl Context<'_> {
         if !unlock.is_empty()
             && let Err(error) = self.store.batch(unlock, false).await
         {
-            tracing::debug!(%error, "locks not released; they will free themselves");
+            tracing::debug!(%error, "cannot release locks; they will expire");
         }
         attempt
     }

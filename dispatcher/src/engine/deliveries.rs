@@ -1,16 +1,18 @@
 //! Changes deliveries: fails those that no drone can fly, advances those whose drone has made progress, and cleans up after ended ones.
 
 use domain::delivery::{Delivery, DeliveryStatus, REASON_NO_FLY_ZONE, REASON_OUT_OF_AREA, REASON_OUT_OF_RANGE};
+use domain::drone::Drone;
 use domain::energy::loaded_and_home_km;
 use domain::events::DeliveryEvent;
 use domain::keys;
+use domain::mission::Reason;
 use domain::zones::ZonesConfig;
 use kv_client::{KvError, Swap, op};
 
 use super::Engine;
 use crate::advance;
 use crate::fleet::{Change, DroneChange};
-use crate::limits::OUTLOOK_EVERY_SEC;
+use crate::limits::{OUTLOOK_EVERY_SEC, PICKUP_ATTEMPTS_MAX};
 use crate::mirror::Stored;
 use crate::traces;
 
@@ -21,6 +23,26 @@ pub(super) struct Transition {
 }
 
 impl Transition {
+    /// What becomes of a delivery that `drone` no longer holds. Where batteries drain faster than planned, an order at the limit of the
+    /// range would be started and given back for ever.
+    pub(super) fn given_back(record: &Delivery, drone: Option<&Drone>, now: f64) -> Option<Self> {
+        let ran_low = drone
+            .and_then(Drone::trouble)
+            .is_some_and(|trouble| trouble.reason == Reason::LowBattery);
+        let attempts = record
+            .history
+            .iter()
+            .filter(|entry| entry.status == DeliveryStatus::Assigned)
+            .count();
+        if !ran_low || record.is_on_board() || attempts < PICKUP_ATTEMPTS_MAX {
+            return Self::drone_lost(record, now);
+        }
+        Some(Self {
+            next: record.fail(REASON_OUT_OF_RANGE, now).ok()?,
+            events: vec![DeliveryEvent::DeliveryFailed],
+        })
+    }
+
     /// What becomes of a delivery without its drone: it waits again, or with the parcel on board it fails.
     pub(super) fn drone_lost(record: &Delivery, now: f64) -> Option<Self> {
         let next = record.drone_lost(now).ok()?;
@@ -95,15 +117,17 @@ impl Engine {
         self.change_deliveries(steps).await.map(drop)
     }
 
-    /// Fails orders that zones have cut off before a real drone picked them up. Unlike a simulated drone, it would hold for as long as the
-    /// zones apply. This searches routes, so it runs only as often as the outlooks are updated.
+    /// Fails orders that zones have cut off before the pick-up, so that their drones need not hold. A paused simulation is left as it is.
+    /// This searches routes, so it runs only as often as the outlooks are updated.
     pub(super) async fn fail_cut_off(&mut self) -> Result<(), KvError> {
         let now = self.now();
         if !self.outlook_due.is_due(now, OUTLOOK_EVERY_SEC) || self.zones.no_fly.is_empty() {
             return Ok(());
         }
         let cut_off = self.mirror.flights().filter(|(order, drone)| {
-            drone.self_reporting && order.record.picked_up_at.is_none() && is_cut_off(&order.record, &self.zones)
+            (drone.self_reporting || !drone.is_frozen(now))
+                && order.record.picked_up_at.is_none()
+                && is_cut_off(&order.record, &self.zones)
         });
         let failed = cut_off.filter_map(|(order, _)| order.record.fail(REASON_NO_FLY_ZONE, now).ok());
         let events = vec![DeliveryEvent::DeliveryFailed];
@@ -164,7 +188,7 @@ impl Engine {
         if results.is_err() {
             // It is unknown which of the writes took effect.
             for (_, span) in &mut sent {
-                span.failed("the KV did not say what became of it");
+                span.failed("the KV did not report the outcome");
             }
             self.reread
                 .extend(sent.iter().map(|(transition, _)| transition.next.id.clone()));

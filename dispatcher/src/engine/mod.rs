@@ -48,10 +48,12 @@ mod assign;
 mod deliveries;
 mod invalid_drones;
 mod lost_parcels;
+mod missions;
 mod outlooks;
 mod reach;
 mod reconcile;
 mod refresh;
+mod reposition;
 mod scheduled;
 mod snapshot;
 mod take_back;
@@ -107,6 +109,8 @@ pub struct Engine {
     swaps_due: Timer,
     /// What [`Mirror::changes`] was when swaps were last looked for.
     swaps_seen: Option<u64>,
+    /// `None` while `REPOSITION` is off.
+    repositioning: Option<reposition::Repositioning>,
     complaints: Complaints,
     traces: Traces,
 }
@@ -147,6 +151,7 @@ impl Engine {
             surplus_since: None,
             swaps_due: Timer::default(),
             swaps_seen: None,
+            repositioning: None,
             complaints: Complaints::default(),
             traces: Traces::default(),
         }
@@ -177,10 +182,10 @@ impl Engine {
             return Ok(RoundReport { again: true });
         }
         self.advance().await?;
-        self.fail_cut_off().await?;
         self.lose_silent().await?;
-        self.reconcile().await?;
         self.check_reach().await?;
+        self.fail_cut_off().await?;
+        self.reconcile().await?;
         self.stand_down().await?;
         self.wake().await?;
         let again = self.match_and_charge().await?;
@@ -217,10 +222,13 @@ impl Engine {
         self.parts.clock.now_unix_sec()
     }
 
-    /// The drones that fleet sizing counts and changes. Withheld ones are left out, so others replace them.
+    /// The drones that fleet sizing counts and changes. Withheld and grounded ones are left out, so others replace them.
     fn scalable(&self) -> Vec<&Drone> {
         let drones = self.mirror.drones.values().map(|stored| &stored.record);
-        drones.filter(|drone| !self.withholds(drone)).collect()
+        let now = self.now();
+        drones
+            .filter(|drone| !self.withholds(drone) && !self.is_left_to_rule(drone, now))
+            .collect()
     }
 
     /// Wakes drones if the active fleet is too small for the waiting orders.
@@ -288,15 +296,16 @@ impl Engine {
             None => outlook::waiting(&snapshot, &plan, &self.parts.rules),
         });
         let fell_back = plan.fell_back;
-        let (taken_back, assignments) = (plan.taken_back, plan.assignments);
+        let (taken_back, assignments, promised) = (plan.taken_back, plan.assignments, plan.promised);
         if let Some(stopped) = fell_back {
             self.parts.metrics.fallbacks.inc();
             if self.complaints.may("policy", now) {
-                tracing::warn!(%stopped, "too much to decide at once; greedy decided");
+                tracing::warn!(%stopped, "round too large; falling back to the greedy policy");
             }
         }
         let again = self.swap(taken_back, assignments).await;
         let applied = self.change_drones(charging).await?;
+        self.reposition(&promised).await?;
         if let Some(outlooks) = outlooks {
             self.tell_outlooks(outlooks).await?;
         }
@@ -315,8 +324,14 @@ impl Engine {
                 let Some(stored) = self.mirror.drones.get(&change.drone_id) else {
                     continue;
                 };
+                if change.change.steers() && self.is_left_to_rule(&stored.record, self.now()) {
+                    continue;
+                }
                 if !charging::is_within_reach(&change.change, &stored.record, &self.zones, &self.parts.rules) {
-                    tracing::debug!(drone = change.drone_id, "its battery is no longer enough for that");
+                    tracing::debug!(
+                        drone = change.drone_id,
+                        "battery no longer sufficient for the planned change"
+                    );
                     continue;
                 }
                 match change.change.apply(&stored.record) {
@@ -429,7 +444,7 @@ impl Engine {
     fn note_failure(&mut self, what: &str, id: &str, error: &KvError) {
         let now = self.now();
         if self.complaints.may(what, now) {
-            tracing::warn!(id, %error, "{what}; trying on");
+            tracing::warn!(id, %error, "{what}; retrying");
         } else {
             tracing::debug!(id, %error, "{what}");
         }
@@ -438,7 +453,7 @@ impl Engine {
     fn complain(&mut self, key: &str, error: &dyn std::fmt::Display) {
         let now = self.now();
         if self.complaints.may(key, now) {
-            tracing::warn!(key, %error, "a record cannot be read; it is skipped");
+            tracing::warn!(key, %error, "skipping an unreadable record");
         }
     }
 }

@@ -23,6 +23,8 @@ impl Engine {
                 outlook::flying(&stored.record, drone, now, zones, rules),
             )
         });
+        let interrupted =
+            (self.mirror.carriers()).filter_map(|(drone, order)| Some((order, outlook::interrupted(drone)?)));
         let waiting = waiting.into_iter().filter_map(|(id, outlook)| {
             let record = &self.mirror.orders.get(&id)?.stored.record;
             let is_due = record.status == DeliveryStatus::Pending && now - record.due_at() >= OUTLOOK_AFTER_SEC;
@@ -30,6 +32,7 @@ impl Engine {
         });
         let told_at = |record: &Delivery| self.mirror.orders.get(&record.id).map_or(0.0, |order| order.told_at);
         let mut news: Vec<(f64, Delivery)> = flying
+            .chain(interrupted)
             .chain(waiting)
             .map(|(record, outlook)| (told_at(record), record, outlook))
             .filter(|(told_at, record, outlook)| outlook::is_news(record, outlook, now, now - told_at))

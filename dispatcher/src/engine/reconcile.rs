@@ -70,7 +70,9 @@ pub(super) fn repair(
 ) -> Repair {
     let Some(delivery_id) = &suspect.delivery_id else {
         return match drone {
-            Some(drone) if !drone.is_consistent() => Repair::Drone(Change::Mend, "status and delivery contradict"),
+            Some(drone) if !drone.is_consistent() => {
+                Repair::Drone(Change::Mend, "status and delivery are inconsistent")
+            }
             _ => Repair::None,
         };
     };
@@ -85,9 +87,10 @@ pub(super) fn repair(
             Change::Release {
                 delivery_id: delivery_id.clone(),
             },
-            "its delivery is not its own",
+            "its delivery is not assigned to it",
         ),
         (false, true, Some(delivery)) if delivery.leg == Some(Leg::ToDestination) => match drone {
+            Some(drone) if keeps_parcel_of(drone, delivery) => Repair::None,
             // It has the parcel on board, unless it flies another one by now or is lost.
             Some(drone) if !matches!(drone.status, DroneStatus::Busy | DroneStatus::Lost) => {
                 carry_on(drone, delivery, zones, rules)
@@ -96,6 +99,12 @@ pub(super) fn repair(
         },
         (false, true, _) => Repair::DroneLost,
     }
+}
+
+/// Whether [`domain::mission`] has interrupted the flight of this parcel, which is no contradiction.
+fn keeps_parcel_of(drone: &Drone, delivery: &Delivery) -> bool {
+    let is_elsewhere = matches!(drone.status, DroneStatus::Busy | DroneStatus::Lost);
+    !is_elsewhere && delivery.is_on_board() && drone.trouble().is_some()
 }
 
 /// The drone resumes the delivery if its battery is enough. Otherwise it must charge first, which [`charging::with_parcels`] arranges. If
@@ -173,7 +182,7 @@ impl Engine {
                 .mirror
                 .drones
                 .get(drone_id)
-                .is_some_and(|stored| holds(&stored.record, &record.id));
+                .is_some_and(|stored| holds(&stored.record, &record.id) || keeps_parcel_of(&stored.record, record));
             // An invalid record is silence, which has its own timeout.
             if !held && !self.mirror.invalid.contains_key(drone_id) {
                 found.push(suspect(drone_id, Some(&record.id)));
@@ -254,7 +263,7 @@ impl Engine {
                         tracing::warn!(
                             drone = suspect.drone_id,
                             delivery = next.id,
-                            "finished a half-made assignment"
+                            "completed a partial assignment"
                         );
                         self.parts.metrics.repair("assign");
                         transitions.push(Transition {
@@ -264,7 +273,8 @@ impl Engine {
                     }
                 }
                 (Repair::DroneLost, Some(record)) => {
-                    if let Some(transition) = Transition::drone_lost(&record, now) {
+                    let drone = self.mirror.drones.get(&suspect.drone_id).map(|stored| &stored.record);
+                    if let Some(transition) = Transition::given_back(&record, drone, now) {
                         self.parts.metrics.repair("drone_lost");
                         transitions.push(transition);
                     }

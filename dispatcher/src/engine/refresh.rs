@@ -41,6 +41,7 @@ impl Engine {
         }
         self.zones = Arc::clone(&city.in_force);
         self.mirror.screen_again();
+        self.reach_due.again();
         Ok(false)
     }
 

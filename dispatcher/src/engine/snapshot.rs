@@ -11,7 +11,7 @@ impl Engine {
     /// The current snapshot. It leaves out:
     ///
     /// - Orders and drones that are held off for a while, and stranded drones without an order.
-    /// - Drones that an operator withholds.
+    /// - Drones that an operator withholds, that stand in a no-fly zone, or that keep a parcel.
     /// - Pending orders that a drone is already busy with. Reconciling finishes these half-made assignments.
     /// - Drones that an order names but that do not hold it. Reconciling decides whether they resume it or charge for it.
     pub(super) fn snapshot(&self, now: f64, wants_swaps: bool) -> Snapshot<'_> {
@@ -19,7 +19,9 @@ impl Engine {
         let free_to_touch = |id: &str| !self.hold_off.contains_key(id);
         let claimed = mirror.claimed();
         let all = mirror.drones.values().map(|stored| &stored.record);
-        let fleet = all.clone().filter(|drone| !self.withholds(drone));
+        let fleet = all
+            .clone()
+            .filter(|drone| !self.withholds(drone) && !self.is_left_to_rule(drone, now));
         let busy = all.filter(|drone| drone.status == DroneStatus::Busy);
         let held: HashSet<&str> = busy.filter_map(|drone| drone.current_delivery.as_deref()).collect();
         let mut pending: Vec<_> = (mirror.pending())

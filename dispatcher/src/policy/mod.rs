@@ -9,6 +9,7 @@
 pub(crate) mod forecast;
 pub mod greedy;
 pub mod optimal;
+pub(crate) mod plane;
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -95,9 +96,9 @@ pub enum Unfit {
 /// How drones are chosen for orders.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Policy {
-    /// The least total cost over all orders and drones, those that will be free soon included
+    /// Lowest total cost over all orders and drones, including drones that will soon be free
     Optimal,
-    /// Oldest order first, nearest fit drone of its class
+    /// Oldest order first, to the nearest suitable drone of its class
     Greedy,
 }
 

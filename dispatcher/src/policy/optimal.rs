@@ -1,27 +1,27 @@
 //! `optimal`: all open orders at once, at the least total cost, over drones that are free and drones that soon will be.
 //!
-//! [`dispatch_policies::Optimal`] decides, the same code that `dronedispatch simulate` measures; docs/dispatch.md has the formulas. This module translates
+//! [`dispatch_policies::Optimal`] decides, the same code that `dronedispatch simulate` measures; docs/fleet/dispatch.md has the formulas. This module translates
 //! the dispatcher's records into its terms: a plane in km, minutes of flight, and for each pair of order and drone whether it is allowed and what it costs
 //! beside the flight ([`Costs`]).
 //!
 //! - An order matched with a drone that still flies or charges stays pending. Nothing is written, and the next plan decides anew.
 //! - An order whose drone is on its way to the pick-up takes part, and so does the drone from where it is. It keeps the order unless a swap saves
 //!   `SWAP_GAIN_MIN`.
-//! - No drone is sent anywhere without an order.
+//! - Waiting places for idle drones are planned afterwards, in `reposition.rs`.
 
 use std::collections::HashMap;
 
 pub use dispatch_policies::fleet::{CHARGER_SHARE, CLASS_STEP_KM};
 use dispatch_policies::snapshot::Pairs;
-use dispatch_policies::{Charge, Demand, Heading, MatchingSettings, Optimal, OptimalSettings, Point, Stopped};
+use dispatch_policies::{Charge, Demand, Heading, MatchingSettings, Optimal, OptimalSettings, Stopped};
 use domain::delivery::Delivery;
 use domain::drone::DroneType;
 use domain::energy::loaded_and_home_km;
-use domain::geo::Bounds;
 use domain::priority::Priority;
 use domain::zones::ZonesConfig;
 
 use super::forecast::Forecast;
+use super::plane::Plane;
 use super::{Assignment, Plan, Promise, Snapshot, Unfit, check, greedy};
 use crate::chargers::Chargers;
 use crate::rules::Rules;
@@ -54,7 +54,7 @@ pub const LOOK_AHEAD_MIN: f64 = 60.0;
 /// The work limit of a plan, in steps of [`Optimal::plan_within`]. It equals a few tenths of a second.
 pub const WORK_MAX: u64 = 20_000_000;
 
-/// The settings of the policy. Unlike in the reference simulation, drones stay where they are until they get an order.
+/// The settings of the policy. They plan no waiting places.
 #[must_use]
 pub fn settings(rules: &Rules) -> OptimalSettings {
     OptimalSettings {
@@ -110,20 +110,6 @@ fn decide<'a>(
     };
     let decided = policy.plan_within(&seen, limit)?;
     Ok(city.translate(&decided, rules))
-}
-
-/// The flat map of the city, in the policy's terms.
-struct Plane(domain::geo::Plane);
-
-impl Plane {
-    fn new(bounds: &Bounds) -> Self {
-        Self(domain::geo::Plane::around(bounds.center()))
-    }
-
-    fn point(&self, place: domain::geo::Point) -> Point {
-        let (east_km, north_km) = self.0.km(place);
-        Point::new(east_km, north_km)
-    }
 }
 
 /// An order that nobody has picked up, and what is computed once about it.

@@ -5,6 +5,7 @@
     reason = "helpers of tests may panic as well: that is the report"
 )]
 
+mod as_simulated;
 mod bad_telemetry;
 mod charging;
 mod city;
@@ -14,13 +15,16 @@ mod control;
 mod crashes;
 mod energy;
 mod fleet_size;
+mod flights;
 mod lost_drones;
 mod many_dispatchers;
+mod missions;
 mod no_fly;
 mod orders;
 mod outlooks;
 mod reach;
 mod reconcile;
+mod reposition;
 mod scheduled;
 mod starvation;
 mod support;

@@ -173,7 +173,7 @@ async fn an_order_that_loses_its_drone_is_checked_against_the_new_zones() {
 }
 
 #[tokio::test]
-async fn a_drone_whose_battery_fails_in_flight_is_marked_and_keeps_its_order() {
+async fn a_drone_whose_battery_fails_in_flight_is_marked_and_then_gives_back_its_order() {
     let mut world = World::new(1, rules());
     move_to_bern(&mut world, &[(WEST, 0)]);
     put(&world, 1, WEST, 100.0);
@@ -184,7 +184,12 @@ async fn a_drone_whose_battery_fails_in_flight_is_marked_and_keeps_its_order() {
         drone.battery = 0.5;
     });
     assert!(world.until(5.0, |world| world.drone(1).stranded).await);
-    assert_eq!(world.drone(1).current_delivery, Some(id));
+    assert_eq!(world.drone(1).current_delivery.as_ref(), Some(&id));
+    assert!(
+        world
+            .until(5.0, |world| world.status(&id) == DeliveryStatus::Pending)
+            .await
+    );
 }
 
 #[tokio::test]

@@ -14,7 +14,7 @@ use service::bucket::{Bucket, Limit};
 use service::http::ApiError;
 
 use super::app::Result;
-use crate::model::tenant::{RequestLimit, TenantSettings};
+use crate::model::tenants::tenant::{RequestLimit, TenantSettings};
 use crate::tenant_cache::TenantCache;
 
 /// Maximum number of tracked tenants. An evicted tenant starts again with a full bucket.

@@ -13,8 +13,8 @@ use service::http::{ApiError, detached};
 use tokio::sync::watch;
 
 use crate::channels::Channels;
-use crate::model::caller::Caller;
-use crate::model::caller::Key;
+use crate::model::tenants::caller::Caller;
+use crate::model::tenants::caller::Key;
 use crate::operations::{Context, Storage};
 use crate::orders::Interest;
 use crate::reporting::Generator;
@@ -71,7 +71,7 @@ impl App {
         let written = self.storage.write(work).await?;
         // The change is committed, so the request must not fail. The next poll tries again.
         if let Err(error) = self.tenants.refresh(&self.storage.store.db).await {
-            tracing::warn!(%error, "a change applies late: the tenants cannot be read");
+            tracing::warn!(%error, "cannot read the tenants; a change will apply late");
         }
         Ok(written)
     }

@@ -15,9 +15,9 @@ use service::http::route::{get, post};
 use service::http::{Json, Path, Query, Warnings};
 
 use super::app::{AppRoute, AppState, Result};
-use crate::model::caller::Caller;
 use crate::model::lists::{Kind, Selection};
 use crate::model::page::Page;
+use crate::model::tenants::caller::Caller;
 use crate::operations::control;
 use crate::store::{audit, batches, distributions, listings, totals};
 

@@ -10,8 +10,8 @@ use service::http::{Created, Json, Path, Warnings};
 
 use super::app::{App, AppRoute, AppState, Result};
 use super::read_only::WithReadOnly;
-use crate::model::caller::Caller;
-use crate::model::event_types::{self, registered};
+use crate::model::events::event_types::{self, registered};
+use crate::model::tenants::caller::Caller;
 use crate::operations::data_types;
 use crate::store;
 

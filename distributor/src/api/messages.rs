@@ -9,10 +9,10 @@ use service::http::route::{get, post};
 use service::http::{Json, Path, Query};
 
 use super::app::{AppRoute, AppState, Result};
-use crate::model::caller::Caller;
 use crate::model::lists::{Kind, Position, Selection, listed_part};
-use crate::model::message::{parse_cursor, statuses};
+use crate::model::messages::message::{parse_cursor, statuses};
 use crate::model::page::Page;
+use crate::model::tenants::caller::Caller;
 use crate::{operations, store};
 
 pub(super) fn routes() -> [AppRoute; 3] {

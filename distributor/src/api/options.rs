@@ -6,11 +6,11 @@ use service::http::Warnings;
 
 use super::app::Result;
 use super::{misspelt, order_fields};
-use crate::model::client_certificate;
-use crate::model::configuration::Configuration;
-use crate::model::destination::Destination;
-use crate::model::event::matches;
-use crate::model::event_types::order_events;
+use crate::model::destinations::client_certificate;
+use crate::model::destinations::configuration::Configuration;
+use crate::model::destinations::destination::Destination;
+use crate::model::events::event::matches;
+use crate::model::events::event_types::order_events;
 
 pub(super) fn reject_misspelt(change: &DestinationChange, warnings: &Warnings) -> Result<()> {
     if change.filter.is_none() {

@@ -7,8 +7,8 @@ use distributor_api::submission::Submission;
 use distributor_api::{Creator, LABEL_MAX};
 use service::http::Warnings;
 
-use crate::model::event::matches;
-use crate::model::event_types::{self, BuiltIn, Reach};
+use crate::model::events::event::matches;
+use crate::model::events::event_types::{self, BuiltIn, Reach};
 
 /// Most types of a batch that are compared with all registered ones.
 const NEAR_TYPES_MAX: usize = 10;
@@ -57,8 +57,8 @@ pub(super) fn warn(field: &str, patterns: &[String], events: Events, registered:
         if known.iter().any(|name| matches(pattern, name)) {
             continue;
         }
-        let misspelt =
-            nearest(pattern, &registered).map(|meant| format!("is no registered data type; did you mean {meant:?}?"));
+        let misspelt = nearest(pattern, &registered)
+            .map(|meant| format!("is not a registered data type; did you mean {meant:?}?"));
         if let Some(doubt) = misspelt.or_else(|| doubt(pattern, events)) {
             warnings.add(format!("{field}: {pattern:?} {doubt}"));
         }

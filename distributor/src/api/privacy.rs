@@ -8,8 +8,8 @@ use service::http::route::post;
 use service::http::{ApiError, Json, Warnings, detached};
 
 use super::app::{AppRoute, AppState, Result};
-use crate::model::caller::Caller;
-use crate::model::submission::check_person;
+use crate::model::messages::submission::check_person;
+use crate::model::tenants::caller::Caller;
 use crate::operations::{Storage, privacy};
 
 pub(super) fn routes() -> [AppRoute; 2] {

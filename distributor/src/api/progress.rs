@@ -10,8 +10,8 @@ use service::http::route::post;
 use workflow_api::progress::{BATCH_MAX, ProgressBatch, ProgressReceipt};
 
 use super::app::{AppRoute, AppState, Result};
-use crate::model::caller::Caller;
-use crate::model::submission::{check_person, in_item};
+use crate::model::messages::submission::{check_person, in_item};
+use crate::model::tenants::caller::Caller;
 use crate::operations::progress;
 
 pub(super) fn route() -> AppRoute {

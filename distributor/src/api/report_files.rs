@@ -18,10 +18,10 @@ use service::http::{ApiError, Json, Path, Routes, Warnings};
 
 use super::app::{App, AppState, Result};
 use super::misspelt;
-use crate::model::caller::Caller;
-use crate::model::report_file::{BINARY_TYPE, File, download_url};
+use crate::model::messages::submission::Idempotency;
+use crate::model::reports::report_file::{BINARY_TYPE, File, download_url};
 use crate::model::stored::new_id;
-use crate::model::submission::Idempotency;
+use crate::model::tenants::caller::Caller;
 use crate::operations;
 use crate::store::{deliveries, distributions, report_files};
 

@@ -18,12 +18,12 @@ use service::http::{Accepted, Json, Path, Warnings};
 
 use super::app::{AppRoute, AppState, Result};
 use super::{misspelt, warnings};
-use crate::model::caller::Caller;
-use crate::model::due::DAY;
-use crate::model::period::month_or_day;
-use crate::model::schedule::time_zone;
+use crate::model::reports::due::DAY;
+use crate::model::reports::period::month_or_day;
+use crate::model::reports::schedule::time_zone;
+use crate::model::routing::subscription;
 use crate::model::stored::new_id;
-use crate::model::subscription;
+use crate::model::tenants::caller::Caller;
 use crate::operations::configure::save_subscription;
 use crate::operations::reports;
 use crate::store::{catalog, deliveries, listings, subscriptions};

@@ -14,8 +14,8 @@ use service::http::{ApiError, Json, Path, Warnings};
 
 use super::app::{AppRoute, AppState, Result};
 use super::misspelt;
-use crate::model::caller::Caller;
-use crate::model::keyring::NextSecret;
+use crate::model::secrets::keyring::NextSecret;
+use crate::model::tenants::caller::Caller;
 use crate::operations::callbacks;
 use crate::operations::configure::save_destination;
 use crate::store::{callback_secrets, destinations};

@@ -26,8 +26,8 @@ use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
 use super::app::{App, AppRoute, AppState, Result};
 use super::misspelt;
 use super::patterns::{self, Events};
-use crate::model::caller::Caller;
 use crate::model::task::SubscriptionKey;
+use crate::model::tenants::caller::Caller;
 use crate::store::subscriptions;
 use crate::stream::{Feed, NumberedEvent, Reader};
 
@@ -107,7 +107,7 @@ async fn stream(
     if reads_everything {
         app.refresh_interest().await;
     }
-    let busy = || ApiError::unavailable("too many clients read streams already").retry_after_sec(10);
+    let busy = || ApiError::unavailable("too many open streams").retry_after_sec(10);
     let reader = reader.ok_or_else(busy)?;
     Ok(match upgrade {
         None => events(reader, clock),

@@ -13,9 +13,9 @@ use service::http::{Json, Warnings};
 
 use super::app::{App, AppRoute, AppState, Result};
 use super::{misspelt, patterns, warnings};
-use crate::model::caller::Caller;
+use crate::model::messages::submission::{self, Idempotency};
 use crate::model::stored::new_id;
-use crate::model::submission::{self, Idempotency};
+use crate::model::tenants::caller::Caller;
 use crate::operations;
 use crate::store::{batches, distributions};
 

@@ -12,10 +12,10 @@ use service::http::Warnings;
 
 use super::options::{self, has_double_braces};
 use super::patterns::{self, Events};
-use crate::model::configuration::Configuration;
-use crate::model::destination::Destination;
-use crate::model::submission::configuration_of;
-use crate::model::subscription::{ChannelAddress, address, address_field, schedule};
+use crate::model::destinations::configuration::Configuration;
+use crate::model::destinations::destination::Destination;
+use crate::model::messages::submission::configuration_of;
+use crate::model::routing::subscription::{ChannelAddress, address, address_field, schedule};
 
 /// Here and below, `registered` are the names of the tenant's data types.
 pub(super) fn of_destination(
@@ -173,7 +173,7 @@ pub(super) fn of_subscription(
     warnings: &Warnings,
 ) {
     if let Ok(Some(schedule)) = schedule(spec) {
-        crate::model::schedule::warnings(&schedule, now)
+        crate::model::reports::schedule::warnings(&schedule, now)
             .into_iter()
             .for_each(|warning| warnings.add(warning));
     }

@@ -9,8 +9,8 @@ use error::Result;
 use lru::LruCache;
 use outbound::Outbound;
 
-use crate::model::client_certificate;
-use crate::model::configuration::Configuration;
+use crate::model::destinations::client_certificate;
+use crate::model::destinations::configuration::Configuration;
 
 /// Most clients that are kept. One that was evicted is built again on its next use.
 const CLIENTS_MAX: NonZeroUsize = NonZeroUsize::new(256).unwrap();

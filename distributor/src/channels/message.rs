@@ -10,10 +10,10 @@ use outbound::Reply;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
-use crate::model::configuration::Configuration;
-use crate::model::placement::Placement;
-use crate::model::presentation::Presentation;
-use crate::model::report_file::File;
+use crate::model::destinations::configuration::Configuration;
+use crate::model::destinations::placement::Placement;
+use crate::model::messages::presentation::Presentation;
+use crate::model::reports::report_file::File;
 
 /// How long a receiver may take.
 pub(super) const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(30);

@@ -41,7 +41,7 @@ pub(crate) use self::mail::Mailer;
 pub(crate) use self::message::{Message, Presented};
 pub(crate) use self::response::{excerpt, storable};
 pub(crate) use self::rotation::Rotations;
-use crate::model::configuration::{Configuration, EndpointCheck};
+use crate::model::destinations::configuration::{Configuration, EndpointCheck};
 
 /// The clients for outgoing messages.
 #[derive(Debug, Clone)]

@@ -8,6 +8,7 @@ use distributor_api::subscription::ReportType;
 use http::header::CONTENT_TYPE;
 use http::{HeaderMap, HeaderValue, Method};
 use outbound::{Outbound, Reply, Request, SHORT_REPLY_BYTES};
+use text::shorten;
 use url::Url;
 
 use super::failure::{Failure, bad_endpoint};
@@ -52,14 +53,14 @@ pub(super) async fn send(http: &Outbound, message: &Message) -> Result<Reply, Fa
     headers.insert(CONTENT_TYPE, HeaderValue::from_static("text/plain; charset=utf-8"));
     set_default(&mut headers, &["user-agent"], "DroneDispatch");
     // RFC 2047, because a header cannot carry every character.
-    let title = BASE64_STANDARD.encode(shortened(report::subject(message), TITLE_MAX_BYTES));
+    let title = BASE64_STANDARD.encode(shorten::to_bytes(&report::subject(message), TITLE_MAX_BYTES));
     set_default(&mut headers, &TITLE, &format!("=?UTF-8?B?{title}?="));
     set_default(&mut headers, &PRIORITY, priority(message));
     let request = Request {
         method: Method::POST,
         url: &message.configuration.endpoint,
         headers,
-        body: shortened(report::text(message), TEXT_MAX_BYTES).into(),
+        body: shorten::to_bytes(&report::text(message), TEXT_MAX_BYTES).into(),
         timeout: ATTEMPT_TIMEOUT,
         reply_max_bytes: SHORT_REPLY_BYTES,
     };
@@ -101,14 +102,6 @@ fn priority(message: &Message) -> &'static str {
         Priority::Normal | Priority::High => "high",
         Priority::Critical => "urgent",
     }
-}
-
-fn shortened(mut text: String, max_bytes: usize) -> String {
-    if text.len() > max_bytes {
-        text.truncate(text.floor_char_boundary(max_bytes - '…'.len_utf8()));
-        text.push('…');
-    }
-    text
 }
 
 #[cfg(test)]

@@ -3,8 +3,9 @@
 use csv::WriterBuilder;
 use expr::Json;
 use serde::Serialize;
+use text::shorten;
 
-use crate::model::spreadsheet::no_formula;
+use crate::model::reports::spreadsheet::no_formula;
 
 /// Longest text of a message in Slack, in characters.
 const SLACK_MAX: usize = 10_000;
@@ -104,11 +105,9 @@ struct SlackMessage {
 
 /// The JSON of a [`SlackMessage`].
 pub(super) fn slack(text: &str) -> String {
-    let shortened: String = text.chars().take(SLACK_MAX).collect();
-    let end = if shortened.len() < text.len() { "…" } else { "" };
     let body = SlackMessage {
         parse: "none",
-        text: escaped(&shortened) + end,
+        text: escaped(&shorten::to_chars(text, SLACK_MAX)),
         ..SlackMessage::default()
     };
     serde_json::to_string(&body).expect("texts and booleans always serialize")

@@ -14,7 +14,7 @@ use super::{readable, report};
 /// Sends a message as a webhook. Without secrets it is not signed.
 pub(super) async fn send(http: &Outbound, message: &Message, sent_at: Timestamp) -> Result<Reply, Failure> {
     let chain = message.chain.through_webhook().map_err(|error| {
-        tracing::warn!(delivery = message.id.as_str(), %error, "a webhook is not sent");
+        tracing::warn!(delivery = message.id.as_str(), %error, "webhook not sent");
         Failure::Permanent(error.to_string())
     })?;
     let mut request = request(message, message.body.clone(), sent_at);

@@ -13,7 +13,7 @@ use rusty_s3::{Bucket, Credentials, UrlStyle};
 use super::failure::{Failure, bad_endpoint};
 use super::message::{ATTEMPT_TIMEOUT, Message};
 use super::{report, rest};
-use crate::model::configuration::Configuration;
+use crate::model::destinations::configuration::Configuration;
 
 /// How long a signature is valid.
 const SIGNED_FOR: Duration = Duration::from_mins(5);

@@ -6,7 +6,7 @@ use clock::Clock;
 use outbound::Reply;
 
 use crate::channels::{Channels, Failure, Message, storable};
-use crate::model::diagnostics::Diagnostics;
+use crate::model::routing::diagnostics::Diagnostics;
 
 /// After this time an attempt tries no further endpoint. It is enough to pass a message on after one timeout.
 const FAILOVER_TIME: Duration = Duration::from_secs(45);

@@ -21,10 +21,10 @@ use service::metrics::Metrics;
 
 use self::verdict::{Verdict, classify, failed};
 use crate::channels::{Channels, Failure, Message, excerpt, storable};
-use crate::model::diagnostics::Diagnostics;
-use crate::model::placement::Placement;
-use crate::model::transform::Transform;
-use crate::model::webhook::Envelope;
+use crate::model::destinations::placement::Placement;
+use crate::model::destinations::transform::Transform;
+use crate::model::messages::webhook::Envelope;
+use crate::model::routing::diagnostics::Diagnostics;
 use crate::operations::completion::refresh;
 use crate::operations::{Context, Storage, callbacks, notices};
 use crate::store::deliveries::{self, Exchange};
@@ -136,7 +136,7 @@ pub(crate) async fn attempt(storage: &Storage, channels: &Channels, job: &Job) -
             };
         }
         Err(error) if is_transient(&error) => {
-            tracing::warn!(delivery = job.id, %error, "a delivery waits: it cannot be read");
+            tracing::warn!(delivery = job.id, %error, "unreadable delivery postponed");
             let later = storage.clock.timestamp() + DATABASE_PAUSE;
             return Attempt::unsent(Outcome::Later(later.as_millis()));
         }
@@ -343,7 +343,7 @@ pub(crate) fn abandon(cx: &mut Context<'_>, id: &DeliveryId, reason: &str, count
     match refresh(cx, &parents.distribution_id) {
         // The callback may be what could not be stored. The statuses are written before it, and must not be rolled back.
         Err(error) if !is_transient(&error) => {
-            tracing::error!(delivery = id.as_str(), %error, "the end of a distribution is not reported");
+            tracing::error!(delivery = id.as_str(), %error, "cannot report the end of a distribution");
             Ok(())
         }
         refreshed => refreshed,

@@ -6,8 +6,8 @@ use distributor_api::subscription::Format;
 use error::Result;
 
 use crate::channels::Presented;
-use crate::model::presentation::Source;
-use crate::model::transform::Transform;
+use crate::model::destinations::transform::Transform;
+use crate::model::messages::presentation::Source;
 use crate::operations::Context;
 use crate::store::deliveries::Outgoing;
 use crate::store::report_files;

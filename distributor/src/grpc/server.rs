@@ -113,6 +113,6 @@ async fn serve_connection(socket: TcpStream, peer: SocketAddr, router: Router, l
     }
     connection.as_mut().graceful_shutdown();
     if timeout(limits.grace, connection).await.is_err() {
-        tracing::debug!(%peer, "a gRPC connection was still open after the grace of {:?}", limits.grace);
+        tracing::debug!(%peer, "a gRPC connection was still open after the grace period of {:?}", limits.grace);
     }
 }

@@ -10,6 +10,7 @@ use distributor_api::stream::StreamEvent;
 use futures_util::StreamExt;
 use futures_util::stream::{self, BoxStream};
 use http::Method;
+use text::event_stream::Event;
 use tokio::sync::{Notify, mpsc};
 use tonic::{Response, Status};
 use url::form_urlencoded;
@@ -36,7 +37,7 @@ pub(super) async fn open(
     let mut metadata = metadata_of(&response);
     let mut frames = response.into_body().into_data_stream();
     let first = frames.next().await.and_then(Result::ok).ok_or_else(ended)?;
-    if let Some(id) = field(&first, "id: ").and_then(|id| id.parse().ok()) {
+    if let Some(id) = event_of(&first).id.and_then(|id| id.parse().ok()) {
         metadata.insert(LAST_EVENT_ID, id);
     }
     // A task of its own, because a response is not polled while its client does not read.
@@ -76,7 +77,7 @@ async fn forward(mut frames: BodyDataStream, sender: &mpsc::Sender<Result<Report
     // The route writes each event as one frame, and no network lies in between that could split it.
     while let Some(Ok(frame)) = frames.next().await {
         activity.notify_one();
-        if let Some(data) = field(&frame, "data: ")
+        if let Some(data) = event_of(&frame).data
             && sender.send_timeout(message_of(data), WRITE_TIMEOUT).await.is_err()
         {
             return;
@@ -84,10 +85,8 @@ async fn forward(mut frames: BodyDataStream, sender: &mpsc::Sender<Result<Report
     }
 }
 
-/// The value of an event's field.
-fn field<'a>(frame: &'a [u8], prefix: &str) -> Option<&'a str> {
-    let mut lines = str::from_utf8(frame).ok()?.lines();
-    lines.find_map(|line| line.strip_prefix(prefix))
+fn event_of(frame: &[u8]) -> Event<'_> {
+    Event::parse(str::from_utf8(frame).unwrap_or_default())
 }
 
 fn message_of(data: &str) -> Result<ReportMessage, Status> {

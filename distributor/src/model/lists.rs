@@ -15,7 +15,7 @@ use clock::Timestamp;
 use distributor_api::{DestinationId, DistributionId};
 use serde::{Deserialize, Serialize};
 
-use super::caller::Caller;
+use super::tenants::caller::Caller;
 
 const DAY_MS: i64 = 86_400_000;
 /// The times that are listed, in Unix milliseconds. They end after the year 10000.

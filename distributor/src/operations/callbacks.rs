@@ -6,7 +6,7 @@ use distributor_api::audit::{AuditAction, AuditDetails};
 use error::Result;
 
 use super::context::Context;
-use crate::model::keyring::{Keyring, NextSecret};
+use crate::model::secrets::keyring::{Keyring, NextSecret};
 use crate::store::audit::Resource;
 use crate::store::callback_secrets;
 

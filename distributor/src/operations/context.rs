@@ -10,7 +10,7 @@ use distributor_api::audit::{AuditAction, AuditDetails};
 use error::Result;
 use service::http::ApiError;
 
-use crate::model::vault::Vault;
+use crate::model::secrets::vault::Vault;
 use crate::store::audit::{self, Resource};
 
 /// A transaction, with what every operation needs beside it.

@@ -8,7 +8,7 @@ use distributor_api::{LABEL_MAX, TEXT_MAX};
 use error::{Error, Result};
 
 use super::context::Context;
-use crate::model::event_types;
+use crate::model::events::event_types;
 use crate::store::audit::Resource;
 use crate::store::{data_types, tenants};
 

@@ -9,7 +9,7 @@ use jobs::queue;
 use super::configure::health_check_job;
 use super::context::Context;
 use super::references::require_unused;
-use crate::model::caller::Caller;
+use crate::model::tenants::caller::Caller;
 use crate::store::audit::Resource;
 use crate::store::{destinations, rules, subscriptions};
 

@@ -9,7 +9,7 @@ use serde_json::value::RawValue;
 
 use super::completion::refresh;
 use super::context::Context;
-use crate::model::caller::Caller;
+use crate::model::tenants::caller::Caller;
 use crate::store::audit::Resource;
 use crate::store::{deliveries, destinations, distributions, messages};
 

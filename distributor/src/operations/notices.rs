@@ -11,10 +11,10 @@ use service::auth::DEFAULT_TENANT;
 
 use super::context::Context;
 use super::routing::Router;
-use crate::model::delivery_health::{Change, HealthRow, Reported};
-use crate::model::destination::Destination;
-use crate::model::distribution::Receiver;
-use crate::model::event::Event;
+use crate::model::destinations::delivery_health::{Change, HealthRow, Reported};
+use crate::model::destinations::destination::Destination;
+use crate::model::events::event::Event;
+use crate::model::messages::distribution::Receiver;
 use crate::model::stored::payload_json;
 use crate::store::audit::Resource;
 use crate::store::delivery_health;

@@ -6,9 +6,9 @@ use workflow_api::progress::{ProgressBatch, ProgressEvent};
 
 use super::context::Context;
 use super::routing::Router;
-use crate::model::caller::Caller;
-use crate::model::event::Event;
+use crate::model::events::event::Event;
 use crate::model::stored::new_id;
+use crate::model::tenants::caller::Caller;
 use crate::store::batches::{self, BatchRow};
 
 fn event<'a>(progress: &'a ProgressEvent, payload: &'a str, caller: &Caller) -> Event<'a> {

@@ -13,8 +13,8 @@ use distributor_api::subscription::{Channel, Subscription};
 use error::{Error, Result};
 
 use super::context::Context;
-use crate::model::destination::Destination;
-use crate::model::subscription::StoredSubscription;
+use crate::model::destinations::destination::Destination;
+use crate::model::routing::subscription::StoredSubscription;
 use crate::store::audit::Resource;
 use crate::store::rules::StoredRule;
 use crate::store::{destinations, rules, subscriptions};

@@ -8,15 +8,15 @@ use super::completion::refresh;
 use super::context::Context;
 use super::routing::{Router, route_to_subscription};
 use super::submit::{self, Submitted};
-use crate::model::caller::Caller;
-use crate::model::distribution::NewDistribution;
-use crate::model::event::Event;
-use crate::model::presentation::{Presentation, Source};
-use crate::model::report_file::{ANY_SUBSCRIPTION, Description, File};
-use crate::model::rule::Routing;
+use crate::model::events::event::Event;
+use crate::model::messages::distribution::NewDistribution;
+use crate::model::messages::presentation::{Presentation, Source};
+use crate::model::messages::submission::{Idempotency, receivers};
+use crate::model::reports::report_file::{ANY_SUBSCRIPTION, Description, File};
+use crate::model::routing::rule::Routing;
+use crate::model::routing::subscription::StoredSubscription;
 use crate::model::stored::{new_id, payload_json};
-use crate::model::submission::{Idempotency, receivers};
-use crate::model::subscription::StoredSubscription;
+use crate::model::tenants::caller::Caller;
 use crate::store::{distributions, report_files, subscriptions};
 
 pub(crate) fn submit(

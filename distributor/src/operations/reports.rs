@@ -7,12 +7,12 @@ use error::Result;
 use super::completion::refresh;
 use super::context::Context;
 use super::routing::route_to_subscription;
-use crate::model::distribution::NewDistribution;
-use crate::model::event::Event;
-use crate::model::presentation::Source;
-use crate::model::report::Report;
+use crate::model::events::event::Event;
+use crate::model::messages::distribution::NewDistribution;
+use crate::model::messages::presentation::Source;
+use crate::model::reports::report::Report;
+use crate::model::routing::subscription::StoredSubscription;
 use crate::model::stored::payload_json;
-use crate::model::subscription::StoredSubscription;
 use crate::store::{destinations, distributions, report_files, streams};
 
 /// Stores a report with its deliveries, once for each `key`. Returns its id.

@@ -10,15 +10,15 @@ use distributor_api::{Creator, DestinationId};
 use error::Result;
 
 use super::context::Context;
-use crate::model::destination::Subscriber;
-use crate::model::destination_filter::DestinationFilter;
-use crate::model::diagnostics::Diagnostics;
-use crate::model::distribution::{NewDistribution, Receiver};
-use crate::model::due::TRIGGER_DELAY;
-use crate::model::event::Event;
-use crate::model::generation::family_of;
-use crate::model::rule::{ParsedRule, Routing};
-use crate::model::subscription::{Listener, StoredSubscription};
+use crate::model::destinations::destination::Subscriber;
+use crate::model::destinations::destination_filter::DestinationFilter;
+use crate::model::events::event::Event;
+use crate::model::events::generation::family_of;
+use crate::model::messages::distribution::{NewDistribution, Receiver};
+use crate::model::reports::due::TRIGGER_DELAY;
+use crate::model::routing::diagnostics::Diagnostics;
+use crate::model::routing::rule::{ParsedRule, Routing};
+use crate::model::routing::subscription::{Listener, StoredSubscription};
 use crate::store::warnings::{self, Subject};
 use crate::store::{destinations, distributions, rules, streams, subscriptions};
 

@@ -7,7 +7,7 @@ use error::{Error, Result};
 use service::auth::DEFAULT_TENANT;
 
 use super::context::Context;
-use crate::model::tenant::TenantSettings;
+use crate::model::tenants::tenant::TenantSettings;
 use crate::store::audit::Resource;
 use crate::store::{suspension, tenants};
 

@@ -18,15 +18,15 @@ use service::auth::{DEFAULT_TENANT, belongs_to};
 use slo::Spec;
 use tokio::sync::Semaphore;
 
-use crate::model::diagnostics::Diagnostics;
-use crate::model::filter::Filter;
-use crate::model::order::{LOOK_BACK, key_of_time};
+use crate::model::events::order::{LOOK_BACK, key_of_time};
 use crate::model::page::Page;
-use crate::model::report::{Audit, AuditLine, Content, Missed, Period, Report};
-use crate::model::report_file::File;
-use crate::model::spreadsheet::CSV_TYPE;
-use crate::model::subscription::StoredSubscription;
-use crate::model::tally::Tally;
+use crate::model::reports::report::{Audit, AuditLine, Content, Missed, Period, Report};
+use crate::model::reports::report_file::File;
+use crate::model::reports::spreadsheet::CSV_TYPE;
+use crate::model::reports::tally::Tally;
+use crate::model::routing::diagnostics::Diagnostics;
+use crate::model::routing::filter::Filter;
+use crate::model::routing::subscription::StoredSubscription;
 use crate::store::audit;
 
 /// Orders that are read at a time.

@@ -11,9 +11,9 @@ use jobs::queue::settle;
 use jobs::{Job, Outcome, SettleError, Settled};
 
 use super::generator::Generator;
-use crate::model::diagnostics::Diagnostics;
-use crate::model::due;
-use crate::model::report::Report;
+use crate::model::reports::due;
+use crate::model::reports::report::Report;
+use crate::model::routing::diagnostics::Diagnostics;
 use crate::model::task::SubscriptionKey;
 use crate::operations::{Context, Storage, reports};
 use crate::store::subscriptions;
@@ -45,7 +45,7 @@ pub(crate) async fn generate_due(
     let (now, key) = (storage.clock.timestamp(), id.clone());
     let found = storage.read(move |cx| subscriptions::find(cx.tx, cx.vault, &key)).await;
     let found = found.map_err(|error| {
-        tracing::warn!(subscription = id.as_str(), %error, "a report waits: its subscription cannot be read");
+        tracing::warn!(subscription = id.as_str(), %error, "report postponed: cannot read its subscription");
         later()
     })?;
     let stored = found.ok_or(Outcome::Done)?;
@@ -57,7 +57,7 @@ pub(crate) async fn generate_due(
                 .generate(&stored, &due::generated_types(&stored.spec), period)
                 .await;
             generated.map_err(|error| {
-                tracing::warn!(subscription = stored.spec.subscription_id, %error, "a report waits");
+                tracing::warn!(subscription = stored.spec.subscription_id, %error, "report postponed");
                 later()
             })?
         }

@@ -7,7 +7,7 @@ use distributor_api::Creator;
 use domain::alert::AlertId;
 
 use super::Result;
-use crate::model::alert::Progress;
+use crate::model::events::alert::Progress;
 
 /// The tenants whose staff may want alerts.
 pub(crate) fn audiences(tx: &mut dyn Transaction, now: Timestamp) -> Result<Vec<TenantId>> {

@@ -11,9 +11,9 @@ use serde::{Deserialize, Serialize};
 
 use super::Result;
 use super::lookup::prefer_indexes;
-use crate::model::destination::Destination;
+use crate::model::destinations::destination::Destination;
 use crate::model::page::Page;
-use crate::model::report::AuditLine;
+use crate::model::reports::report::AuditLine;
 use crate::model::stored::{new_id, null_as_default};
 use crate::model::task::SubscriptionKey;
 

@@ -9,8 +9,8 @@ use distributor_api::{BatchId, Creator, DistributionId};
 use serde::{Deserialize, Serialize};
 
 use super::Result;
+use crate::model::secrets::vault::SealedText;
 use crate::model::stored::null_as_default;
-use crate::model::vault::SealedText;
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct BatchRow {

@@ -6,8 +6,8 @@ use distributor_api::DeliveryId;
 use error::Error;
 
 use super::Result;
-use crate::model::keyring::Keyring;
-use crate::model::vault::Vault;
+use crate::model::secrets::keyring::Keyring;
+use crate::model::secrets::vault::Vault;
 
 fn query() -> &'static str {
     select!(Keyring, "FROM callback_secrets WHERE owner = $1")

@@ -12,15 +12,15 @@ use serde::Deserialize;
 use super::creators::hidden_from;
 use super::delivery_health;
 use super::rules::StoredRule;
-use crate::model::caller::Caller;
-use crate::model::change::masked_address;
-use crate::model::destination::Destination;
-use crate::model::diagnostics::{StoredWarnings, WarningColumns};
-use crate::model::filter::Filter;
-use crate::model::ownership::{Provenance, Selection};
+use crate::model::destinations::destination::Destination;
+use crate::model::routing::change::masked_address;
+use crate::model::routing::diagnostics::{StoredWarnings, WarningColumns};
+use crate::model::routing::filter::Filter;
+use crate::model::routing::subscription::shortened;
+use crate::model::secrets::vault::{Sealed, Vault};
 use crate::model::stored::null_as_default;
-use crate::model::subscription::shortened;
-use crate::model::vault::{Sealed, Vault};
+use crate::model::tenants::caller::Caller;
+use crate::model::tenants::ownership::{Provenance, Selection};
 
 /// The parts of a list's query that differ between the tables. `filter` has the parameters from `$3` on.
 struct Listing<'a> {

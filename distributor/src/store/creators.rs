@@ -8,7 +8,7 @@ use error::Error;
 use service::auth::DEFAULT_TENANT;
 
 use super::Result;
-use crate::model::caller::Caller;
+use crate::model::tenants::caller::Caller;
 
 /// Most rows of a tenant in one table. All tenants share the database.
 const QUOTA: u64 = 100;

@@ -12,12 +12,12 @@ use jobs::{NewTask, ON_HOLD, queue};
 use serde::{Deserialize, Serialize};
 
 use super::{Result, ordering};
-use crate::model::configuration::Configuration;
-use crate::model::distribution::{Address, NewDistribution, Receiver, TIMEOUT_DEFAULT};
-use crate::model::presentation::Presentation;
+use crate::model::destinations::configuration::Configuration;
+use crate::model::messages::distribution::{Address, NewDistribution, Receiver, TIMEOUT_DEFAULT};
+use crate::model::messages::presentation::Presentation;
+use crate::model::secrets::vault::{Sealed, StoredPayload};
 use crate::model::stored::{new_id, null_as_default};
 use crate::model::task::Task;
-use crate::model::vault::{Sealed, StoredPayload};
 
 /// Most deliveries that one request replays. It keeps the transaction short.
 const REPLAY_MAX: u32 = 1_000;

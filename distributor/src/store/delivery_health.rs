@@ -10,7 +10,7 @@ use distributor_api::destination::DestinationSummary;
 
 use super::lookup::{by_ids, id_list, prefer_indexes};
 use super::{Result, totals};
-use crate::model::delivery_health::{FAILURES_MIN, HealthRow, Reported};
+use crate::model::destinations::delivery_health::{FAILURES_MIN, HealthRow, Reported};
 
 /// Waiting jobs of a destination that are counted one by one. A longer backlog is read from the sums of the lists.
 const COUNTED_MAX: u64 = 200;

@@ -13,9 +13,9 @@ use jobs::limits;
 
 use super::creators::{self, hidden_from};
 use super::{Result, ordering};
-use crate::model::caller::Caller;
-use crate::model::destination::{Destination, Subscriber};
-use crate::model::sending::Sending;
+use crate::model::destinations::destination::{Destination, Subscriber};
+use crate::model::destinations::sending::Sending;
+use crate::model::tenants::caller::Caller;
 
 /// Inserts or updates a destination. Fails with a conflict if another one has its name.
 pub(crate) fn save(tx: &mut dyn Transaction, destination: &Destination) -> error::Result<()> {

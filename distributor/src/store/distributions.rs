@@ -11,9 +11,9 @@ use serde::Deserialize;
 
 use super::creators::hidden_from;
 use super::{Result, deliveries, lists};
-use crate::model::distribution::{Distribution, NewDistribution, Receiver};
+use crate::model::messages::distribution::{Distribution, NewDistribution, Receiver};
+use crate::model::secrets::vault::{SealedText, StoredPayload, Vault};
 use crate::model::stored::null_as_default;
-use crate::model::vault::{SealedText, StoredPayload, Vault};
 
 /// Stores a distribution with a delivery and a job for each receiver. Without receivers it is completed at once.
 pub(crate) fn insert(

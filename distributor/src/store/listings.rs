@@ -16,11 +16,11 @@ use super::lists::View;
 use super::lookup::{by_ids, id_list};
 use super::totals::Totals;
 use super::{Result, waiting};
-use crate::model::caller::Caller;
-use crate::model::distribution::batch_details;
 use crate::model::lists::{Selection, listed_part};
+use crate::model::messages::distribution::batch_details;
 use crate::model::page::Page;
-use crate::model::vault::{StoredPayload, Vault};
+use crate::model::secrets::vault::{StoredPayload, Vault};
+use crate::model::tenants::caller::Caller;
 
 /// The deliveries of a distribution, in the order of its receivers.
 pub(crate) fn deliveries(tx: &mut dyn Transaction, of: &DistributionId, now: Timestamp) -> Result<Vec<Delivery>> {

@@ -14,11 +14,11 @@ use super::creators::hidden_from;
 use super::lists::View;
 use super::lookup::{by_ids, id_list};
 use super::{Result, waiting};
-use crate::model::caller::Caller;
-use crate::model::configuration::Configuration;
+use crate::model::destinations::configuration::Configuration;
 use crate::model::lists::{Position, Selection};
-use crate::model::message::cursor;
-use crate::model::vault::{Sealed, StoredPayload, Vault};
+use crate::model::messages::message::cursor;
+use crate::model::secrets::vault::{Sealed, StoredPayload, Vault};
+use crate::model::tenants::caller::Caller;
 
 /// The `limit` newest messages of a selection between two positions.
 pub(crate) fn list(

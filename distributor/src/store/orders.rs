@@ -5,7 +5,7 @@ use db::{Transaction, params};
 use distributor_api::destination::DestinationStatus;
 
 use super::Result;
-use crate::model::order::Progress;
+use crate::model::events::order::Progress;
 
 /// Whether anybody wants order events.
 pub(crate) fn have_subscribers(tx: &mut dyn Transaction, now: Timestamp) -> Result<bool> {

@@ -7,8 +7,8 @@ use distributor_api::DistributionId;
 use error::{Error, Result};
 use serde::Deserialize;
 
-use crate::model::report_file::File;
-use crate::model::vault::{StoredPayload, Vault};
+use crate::model::reports::report_file::File;
+use crate::model::secrets::vault::{StoredPayload, Vault};
 
 pub(crate) fn insert(tx: &mut dyn Transaction, vault: &Vault, of: &DistributionId, file: &File) -> Result<()> {
     let content = BASE64_STANDARD.encode(&file.bytes);

@@ -10,10 +10,10 @@ use serde::Deserialize;
 
 use super::Result;
 use super::creators::hidden_from;
-use crate::model::caller::Caller;
-use crate::model::generation::Generation;
-use crate::model::rule::{ParsedRule, RuleId};
+use crate::model::events::generation::Generation;
+use crate::model::routing::rule::{ParsedRule, RuleId};
 use crate::model::stored::{new_id, null_as_default};
+use crate::model::tenants::caller::Caller;
 
 #[derive(Debug, Deserialize)]
 pub(crate) struct StoredRule {

@@ -4,7 +4,7 @@ use db::{Transaction, params};
 use jobs::JobState;
 
 use super::Result;
-use crate::model::vault::SealedText;
+use crate::model::secrets::vault::SealedText;
 
 /// The stored key check. If there is none, `candidate` becomes it.
 pub(crate) fn keep_key_check(tx: &mut dyn Transaction, candidate: &SealedText) -> Result<SealedText> {

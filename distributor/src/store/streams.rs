@@ -8,13 +8,13 @@ use serde::{Deserialize, Serialize};
 
 use super::Result;
 use super::creators::hidden_from;
-use crate::model::caller::Caller;
-use crate::model::event::Event;
-use crate::model::report::EventRouting;
+use crate::model::events::event::Event;
+use crate::model::reports::report::EventRouting;
+use crate::model::routing::subscription::StoredSubscription;
+use crate::model::secrets::vault::{StoredPayload, Vault};
 use crate::model::stored::{new_id, null_as_default};
-use crate::model::subscription::StoredSubscription;
 use crate::model::task::SubscriptionKey;
-use crate::model::vault::{StoredPayload, Vault};
+use crate::model::tenants::caller::Caller;
 
 /// Most events that one transaction numbers.
 const NUMBERED_MAX: u32 = 1_000;

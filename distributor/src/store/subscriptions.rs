@@ -11,13 +11,13 @@ use jobs::{NEVER, NewTask, Priority};
 use serde::Deserialize;
 
 use super::creators::{check_quota, hidden_from};
-use crate::model::caller::Caller;
-use crate::model::generation::Generation;
-use crate::model::presentation::Layout;
+use crate::model::events::generation::Generation;
+use crate::model::messages::presentation::Layout;
+use crate::model::routing::subscription::{Listener, StoredSubscription, follows_orders, is_listening};
+use crate::model::secrets::vault::{Sealed, Vault};
 use crate::model::stored::{new_id, null_as_default, unless_default};
-use crate::model::subscription::{Listener, StoredSubscription, follows_orders, is_listening};
 use crate::model::task::{SubscriptionKey, Task};
-use crate::model::vault::{Sealed, Vault};
+use crate::model::tenants::caller::Caller;
 
 #[derive(Debug, Deserialize)]
 struct SubscriptionRow {

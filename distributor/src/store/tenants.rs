@@ -6,7 +6,7 @@ use service::auth::DEFAULT_TENANT;
 
 use super::Result;
 use crate::model::page::Page;
-use crate::model::tenant::TenantSettings;
+use crate::model::tenants::tenant::TenantSettings;
 
 /// The tenants that have settings or have registered something, and `$1`. Keys make tenants, so there is no list of all.
 const KNOWN: &str = "(SELECT tenant FROM tenant_settings UNION SELECT owner FROM destinations

@@ -14,10 +14,10 @@ use distributor_api::distribution::{
 
 use super::Result;
 use super::lists::View;
-use crate::model::caller::Caller;
-use crate::model::distribution::percentage;
 use crate::model::lists::{ALL_TIME, Kind, Selection, Series, Sum, listed_part};
-use crate::model::message::waiting_statuses;
+use crate::model::messages::distribution::percentage;
+use crate::model::messages::message::waiting_statuses;
+use crate::model::tenants::caller::Caller;
 
 /// Most data types, and most destinations, in the statistics.
 const STATS_MAX: usize = 100;

@@ -7,7 +7,7 @@ use distributor_api::DeliveryId;
 
 use super::Result;
 use super::lookup::{by_ids, id_list};
-use crate::model::waiting::Circumstances;
+use crate::model::messages::waiting::Circumstances;
 
 /// The circumstances of those of the messages that have a job.
 pub(super) fn circumstances(tx: &mut dyn Transaction, ids: &[&str]) -> Result<HashMap<DeliveryId, Circumstances>> {

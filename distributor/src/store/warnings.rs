@@ -6,10 +6,10 @@ use db::{Transaction, columns, params};
 use distributor_api::DestinationId;
 
 use super::Result;
-use crate::model::diagnostics::{Diagnostics, WarningColumns};
-use crate::model::rule::RuleId;
+use crate::model::routing::diagnostics::{Diagnostics, WarningColumns};
+use crate::model::routing::rule::RuleId;
+use crate::model::secrets::vault::Vault;
 use crate::model::task::SubscriptionKey;
-use crate::model::vault::Vault;
 
 const DESTINATIONS: &str = "destinations";
 const RULES: &str = "distribution_rules";

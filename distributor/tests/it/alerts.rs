@@ -144,6 +144,19 @@ async fn what_was_stored_before_gets_no_alerts_until_its_patterns_change() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_earlier_receiver_gets_neither_start_nor_end_of_a_later_kind() {
+    let (mut distributor, receiver) = (Distributor::start().await, Receiver::start().await);
+    distributor.register("old", &receiver.url(), &["alert_*"]).await;
+    distributor
+        .restart_after("UPDATE destinations SET event_generation = 3")
+        .await;
+    distributor.register("new", &receiver.url(), &["alert_*"]).await;
+    end(&distributor, raise(&distributor, AlertKind::MissionInterrupted));
+    assert_eq!(types(&receiver, 2).await, ["alert_ended", "alert_mission_interrupted"]);
+    assert_eq!(receivers(&distributor).await, ["new", "new"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn customers_get_no_alerts_by_pattern_rule_or_a_row_without_creator() {
     let mut distributor = Distributor::start_closed(&["--allow-nets=127.0.0.0/8,::1/128"]).await;
     let (shop, staff) = (Receiver::start().await, Receiver::start().await);

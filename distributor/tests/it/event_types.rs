@@ -100,6 +100,7 @@ async fn real_messages_meet_the_schemas_of_the_catalogue() {
     let shared = [
         "workflow_",
         "alert_drone",
+        "alert_mission",
         "alert_parcel",
         "destination_failing",
         "destination_recovered",

@@ -155,7 +155,7 @@ async fn a_file_has_its_name_only_when_it_is_complete() {
     let other_key = PrivateKey::random(&mut rand::rng(), Algorithm::Ed25519).unwrap();
     let other_key = other_key.public_key().to_openssh().unwrap();
     for (name, key, password, why) in [
-        ("imposter", &other_key, "secret", "another key"),
+        ("imposter", &other_key, "secret", "does not match host_key"),
         ("login", &host_key, "wrong", "refuses the login"),
     ] {
         assert_eq!(register(name, key, password).await.0, 201);

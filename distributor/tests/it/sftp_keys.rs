@@ -75,7 +75,7 @@ async fn unusable_keys_and_folders_say_why() {
     let other_key = Sshd::start().await.scan(&[]).await;
     std::fs::write(server.home().join("file"), "").unwrap();
     for (name, path, host_key, why) in [
-        ("imposter", "/~", &other_key, "another key than host_key"),
+        ("imposter", "/~", &other_key, "does not match host_key"),
         (
             "blocked",
             "/~/file/below",

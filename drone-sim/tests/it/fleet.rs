@@ -694,3 +694,37 @@ async fn time_spent_standing_is_not_flown_later() {
         "{flown_km} km in the first tick"
     );
 }
+
+/// A drone at `from` with a parcel for `to` on board.
+async fn loaded(from: Point, to: Point, battery: f64) -> World {
+    let delivery = Delivery::new("d".to_owned(), &order(from, to), &zones(), 1.0);
+    let delivery = delivery.assign("drone-1", 2.0).unwrap().first_movement(3.0).unwrap();
+    let world = World::with(&[medium(from).take("d").unwrap().moved(from, battery, false)]).await;
+    world.kv.set(&keys::delivery("d"), &delivery.at_origin(4.0).unwrap());
+    world
+}
+
+#[tokio::test]
+async fn a_drone_leaves_a_zone_over_its_destination_and_holds() {
+    let mut world = loaded(Point::new(41.895, 12.48), Point::new(41.88, 12.48), 90.0).await;
+    let zone = "41.87,12.46 41.87,12.50 41.90,12.50 41.90,12.46".parse().unwrap();
+    world.kv.set(keys::ZONES_CONFIG, &zones().with_no_fly(zone).unwrap());
+    for _ in 0..5 {
+        world.tick_after(1.0).await.unwrap();
+    }
+    let drone = world.drone(1);
+    assert!((41.90..41.901).contains(&drone.pos.lat), "{drone:?}");
+}
+
+#[tokio::test]
+async fn a_low_drone_takes_its_parcel_to_a_charger_without_a_dispatcher() {
+    let mut world = loaded(Point::new(41.925, 12.43), Point::new(41.85, 12.50), 8.0).await;
+    for _ in 0..5 {
+        world.tick_after(1.0).await.unwrap();
+    }
+    let drone = world.drone(1);
+    assert!(
+        drone.keeps_parcel() && drone.at_charge && drone.battery > 50.0,
+        "{drone:?}"
+    );
+}

@@ -40,7 +40,7 @@ impl Bus for SwitchedBus {
             Passage::Open => {}
             Passage::Slow => sleep(SLOW_BY).await,
             Passage::Held | Passage::Cut => {
-                return Err(PublishError::Unavailable("it was taken away on purpose".to_owned()));
+                return Err(PublishError::Unavailable("stopped by fault injection".to_owned()));
             }
         }
         self.inner.publish(topic, body).await

@@ -74,13 +74,13 @@ impl Control {
     ///
     /// # Errors
     /// Never. The return type matches that of the other services.
-    pub async fn serve(self, switches: Switches, stop: Shutdown) -> anyhow::Result<()> {
+    pub async fn serve(self, switches: impl Into<Switches>, stop: Shutdown) -> anyhow::Result<()> {
         let credentials = BASE64_STANDARD.encode(format!("{USER}:{}", self.password));
         let expected: Arc<str> = format!("Basic {credentials}").into();
         let router = Router::new()
             .route("/chaos", get(list))
             .route("/chaos/{service}/{action}", post(act))
-            .with_state(Arc::new(switches))
+            .with_state(Arc::new(switches.into()))
             .layer(from_fn(move |request, next| {
                 admit(Arc::clone(&expected), request, next)
             }));
@@ -103,7 +103,7 @@ async fn admit(expected: Arc<str>, request: Request, next: Next) -> Response {
     if given.len() == expected.len() && differing == 0 {
         next.run(request).await
     } else {
-        let detail = "only the gateways of this system work its switches: ask one of them, or lb, for /chaos";
+        let detail = "only this system's gateways may inject faults: use /chaos on a gateway or lb";
         ApiError::new(StatusCode::UNAUTHORIZED, detail).into_response()
     }
 }

@@ -35,7 +35,7 @@ pub async fn follow(switch: Arc<Switch>, kv: Kv, stop: Shutdown) {
                 }
                 Ok(false) => pause = RETRY_EVERY,
                 Err(error) => {
-                    tracing::warn!(drone = switch.name, %error, "the record was not changed; trying again");
+                    tracing::warn!(drone = switch.name, %error, "cannot update the record; retrying");
                     pause = RETRY_EVERY;
                 }
             }

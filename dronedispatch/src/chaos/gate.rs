@@ -52,7 +52,7 @@ pub async fn keep(
                 connections.spawn(carry(client, inside, passage.clone()));
             }
             Err(error) => {
-                tracing::warn!("a connection could not be taken: {error}");
+                tracing::warn!("cannot accept a connection: {error}");
                 sleep(ACCEPT_BACKOFF).await;
             }
         }

@@ -194,7 +194,7 @@ impl Grower {
         }
         let switch = self.node.switch();
         let switch = switch.with_context(|| format!("{FOURTH_KVSTORE} does not exist; `join` creates it"))?;
-        tracing::warn!(service = FOURTH_KVSTORE, action = goal.name(), "on purpose");
+        tracing::warn!(service = FOURTH_KVSTORE, action = goal.name(), "chaos action");
         let present = Present {
             switch: Arc::clone(switch),
             task: Some(ChaosTask {

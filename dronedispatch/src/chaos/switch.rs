@@ -102,7 +102,7 @@ impl Action {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ActionError {
     /// This service does not support the action.
-    #[error("action: {name} cannot be told to {action}; one of {expected} is expected", action = action.name())]
+    #[error("action: {name} does not support {action}; one of {expected} is expected", action = action.name())]
     NotPossible {
         /// The service.
         name: String,
@@ -112,7 +112,7 @@ pub enum ActionError {
         expected: String,
     },
     /// Its files cannot be deleted while it runs.
-    #[error("{0} runs: stop it before its files are deleted")]
+    #[error("{0} is running: stop it before deleting its files")]
     Runs(String),
     /// It could not be done.
     #[error("{0}")]
@@ -234,7 +234,7 @@ impl Switch {
         match action.mode() {
             None => self.wipe(),
             Some(mode) => {
-                tracing::warn!(service = self.name, action = action.name(), "on purpose");
+                tracing::warn!(service = self.name, action = action.name(), "chaos action");
                 self.wanted.send_replace(mode);
                 Ok(())
             }
@@ -247,7 +247,7 @@ impl Switch {
             return Err(ActionError::Runs(self.name.clone()));
         }
         let delete = || -> anyhow::Result<()> {
-            let database = self.database.as_ref().context("it keeps nothing")?;
+            let database = self.database.as_ref().context("it has no stored data")?;
             let (folder, name) = (database.parent(), database.file_name());
             let (folder, name) = (folder.context("no folder")?, name.context("no name")?.to_string_lossy());
             for entry in std::fs::read_dir(folder)? {
@@ -324,7 +324,7 @@ impl Switch {
             tokio::select! {
                 ended = &mut service, if !own.is_stopping() => {
                     ended?;
-                    return if stop.is_stopping() { Ok(()) } else { Err(anyhow::anyhow!("it ended by itself")) };
+                    return if stop.is_stopping() { Ok(()) } else { Err(anyhow::anyhow!("it exited unexpectedly")) };
                 }
                 connections = &mut gate => break connections,
                 changed = wanted.changed() => changed.context("the switch is gone")?,
@@ -333,7 +333,7 @@ impl Switch {
         // The service answers the requests under way. Then its connections are cut.
         match timeout(END_WITHIN, service).await {
             Ok(ended) => ended?,
-            Err(_) => tracing::warn!(service = self.name, "did not end in time and was dropped"),
+            Err(_) => tracing::warn!(service = self.name, "did not stop in time and was aborted"),
         }
         drop(connections);
         Ok(())
@@ -468,6 +468,6 @@ mod tests {
             .run(listener, Box::new(start), Shutdown::new())
             .await
             .unwrap_err();
-        assert!(error.to_string().contains("by itself"), "{error}");
+        assert!(error.to_string().contains("unexpectedly"), "{error}");
     }
 }

@@ -9,10 +9,11 @@ use service::{Running, Shutdown};
 use tokio::net::TcpListener;
 
 use super::{DISTRIBUTOR_DB, SECRETS_KEY, WORKFLOW_DB};
-use crate::cli::UpArgs;
+use crate::cli::up::UpArgs;
 use crate::ports::{ServiceListeners, url};
 use crate::status;
-use crate::system::{Layer, Services, door, settings};
+use crate::system::layer::Layer;
+use crate::system::wiring::{Services, door, settings};
 
 /// The paths below `/api/v1` that lead to the workflow service. The others lead to the distributor.
 const WORKFLOW_PATHS: [&str; 5] = [

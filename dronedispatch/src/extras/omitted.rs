@@ -12,9 +12,10 @@ use service::settings::exit_with;
 use tokio::net::TcpListener;
 
 use super::{DISTRIBUTOR_DB, SECRETS_KEY, WORKFLOW_DB};
-use crate::cli::UpArgs;
+use crate::cli::up::UpArgs;
 use crate::ports::{ServiceListeners, url};
-use crate::system::{Layer, Services};
+use crate::system::layer::Layer;
+use crate::system::wiring::Services;
 
 /// What this build lacks.
 pub(crate) const NOTICE: Option<&str> = Some(

@@ -4,19 +4,19 @@ use access::Access;
 use anyhow::Context as _;
 use operator_tools::city::start::StartingCity;
 
-use super::settings;
-use crate::cli::UpArgs;
+use super::wiring::settings;
+use crate::cli::up::UpArgs;
 use crate::status;
 
 /// Reads and checks the files, if there are any.
 pub(super) fn read(args: &UpArgs) -> anyhow::Result<Option<StartingCity>> {
-    if args.city.is_empty() {
+    if args.city.is_empty() && args.layers.is_empty() {
         return Ok(None);
     }
     let gateway: gateway::Config = settings("gateway", [])?;
-    StartingCity::read(&args.city, gateway.zones()?)
+    StartingCity::read_with(&args.city, &args.layers, gateway.zones()?)
         .map(Some)
-        .context("--city")
+        .context(if args.layers.is_empty() { "--city" } else { "the city" })
 }
 
 pub(super) async fn store(city: StartingCity, args: &UpArgs, access: &Access, kv_urls: &str) -> anyhow::Result<()> {

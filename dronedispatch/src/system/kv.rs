@@ -7,11 +7,13 @@ use access::Access;
 use http_client::{Client, Credentials, Options};
 use tokio::net::TcpListener;
 
-use super::{ASK_TIMEOUT, Layer, Switchboard, door, settings, switch};
+use super::layer::Layer;
+use super::wiring::{door, settings};
+use super::{ASK_TIMEOUT, Switchboard, switch};
 use crate::chaos::fourth::{self, Fourth};
 use crate::chaos::growth::Growth;
 use crate::chaos::{self, practice};
-use crate::cli::UpArgs;
+use crate::cli::up::UpArgs;
 use crate::ports::{self, FOURTH_KVSTORE, KVSTORES, url};
 use crate::ring::RingClient;
 

@@ -4,8 +4,8 @@
 use clap::{Arg, Command, CommandFactory as _};
 use dronedispatch::cli::Cli;
 
-const SETTINGS: &str = include_str!("../../../docs/settings.md");
-const COMMANDS: &str = include_str!("../../../docs/cli.md");
+const SETTINGS: &str = include_str!("../../../docs/reference/settings.md");
+const COMMANDS: &str = include_str!("../../../docs/reference/cli.md");
 const COMPOSE: &str = include_str!("../../../compose.yml");
 
 /// Commands whose flags are on separate pages.
@@ -26,7 +26,7 @@ impl Row {
 }
 
 /// The programs and their settings.
-fn programs() -> Vec<(&'static str, Command)> {
+pub(crate) fn programs() -> Vec<(&'static str, Command)> {
     let up = Cli::command().find_subcommand("up").unwrap().clone();
     vec![
         ("kvstore", kvstore::Config::command()),

@@ -40,7 +40,7 @@ impl Fleet {
         Self { url, kv }
     }
 
-    /// Runs the command, checks its exit code, and returns all its output.
+    /// Runs the command, checks its exit code, and returns all its output but the line that names the target.
     #[track_caller]
     fn command(&self, line: &str, expected: i32) -> String {
         let args: Vec<&str> = ["fleet", "--url", &self.url]
@@ -49,7 +49,7 @@ impl Fleet {
             .collect();
         let (out, err, code) = block_in_place(|| run(&mut program(&args)));
         assert_eq!(code, Some(expected), "{line}: {out}{err}");
-        out + &err
+        out + err.trim_start_matches(&format!("using the API at {:?}\n", self.url))
     }
 
     #[track_caller]

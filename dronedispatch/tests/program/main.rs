@@ -9,10 +9,13 @@ mod cluster;
 mod coordination;
 mod docs;
 mod fleet;
+mod help;
 mod lock;
 mod output;
+mod released_api;
 mod ring;
 mod settings;
+mod targets;
 
 use std::io::{Read as _, Write as _};
 use std::path::Path;
@@ -26,7 +29,16 @@ const PATIENCE: Duration = Duration::from_secs(60);
 /// The program, without the settings in the environment of the tests.
 fn program(args: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_dronedispatch"));
-    for variable in ["KVFRONT_URL", "LB_URL", "PORT_BASE", "RABBIT_URL", "RABBIT_PASS"] {
+    for variable in [
+        "KV_URL",
+        "KVFRONT_URL",
+        "LB_URL",
+        "LB_URL_FILE",
+        "WORKFLOW_API_URL",
+        "PORT_BASE",
+        "RABBIT_URL",
+        "RABBIT_PASS",
+    ] {
         command.env_remove(variable);
     }
     command.args(args).stdin(Stdio::null());

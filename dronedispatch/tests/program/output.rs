@@ -33,7 +33,12 @@ async fn a_closed_pipe_is_no_error() {
         let child = program.spawn().unwrap();
         let output = child.wait_with_output().unwrap();
         let complaint = String::from_utf8(output.stderr).unwrap();
-        assert_eq!(complaint, "", "{args:?}");
+        let target = match args[0] {
+            "kv" => format!("using the KV at {:?}\n", fake.url),
+            "doctor" => "using the API at \"http://127.0.0.1:60080\"\n".to_owned(),
+            _ => String::new(),
+        };
+        assert_eq!(complaint, target, "{args:?}");
         assert!(
             output.status.success() || args[0] == "doctor",
             "{args:?}: {}",

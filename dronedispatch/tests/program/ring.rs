@@ -64,7 +64,7 @@ async fn a_change_outlives_ctrl_c_and_can_be_abandoned() {
         let mut watching = on_terminal("status --watch");
         adding.press("\x03");
         assert_eq!(adding.end(), Some(130));
-        adding.until_shown("goes on");
+        adding.until_shown("continues");
 
         watching.until_shown("] copying");
         assert_eq!(cluster.ring(&["abandon"], 0)["switch_off"], json!(["d"]));

@@ -11,23 +11,23 @@ fn usage_errors_say_what_was_probably_meant() {
     for (args, error) in [
         (
             vec!["tpo"],
-            "error: unrecognized subcommand 'tpo'; 'top' is similar (--help lists what there is)\n",
+            "error: unrecognized subcommand 'tpo'; 'top' is similar (see --help)\n",
         ),
         (
             vec!["dcotor"],
-            "error: unrecognized subcommand 'dcotor'; a similar subcommand exists: 'doctor' (--help lists what there is)\n",
+            "error: unrecognized subcommand 'dcotor'; a similar subcommand exists: 'doctor' (see --help)\n",
         ),
         (
             vec!["kv", "gte", "a"],
-            "error: unrecognized subcommand 'gte'; 'get' is similar (--help lists what there is)\n",
+            "error: unrecognized subcommand 'gte'; 'get' is similar (see --help)\n",
         ),
         (
             vec!["--drnes", "3"],
-            "error: unexpected argument '--drnes' found; a similar argument exists: '--drones' (--help lists what there is)\n",
+            "error: unexpected argument '--drnes' found; a similar argument exists: '--drones' (see --help)\n",
         ),
         (
             vec!["up", "--drones", "10000"],
-            "error: DRONE_POOL_MAX (--drones): got \"10000\": a whole number from 0 to 5000 is expected; it takes: Simulated drones; 0 runs no simulator, for a fleet of real drones\n",
+            "error: DRONE_POOL_MAX (--drones): got \"10000\": a whole number from 0 to 5000 is expected; help: Simulated drones; 0 runs no simulator, for a fleet of real drones\n",
         ),
     ] {
         assert_eq!(

@@ -10,8 +10,8 @@ use kv_client::{Kv, KvError, Versioned};
 use serde_json::Value;
 use service::http::ApiError;
 
-use crate::coalesce::Coalesced;
-use crate::error::api_error;
+use crate::kv::coalesce::Coalesced;
+use crate::kv::error::api_error;
 use crate::zones::Zones;
 
 /// Most alerts that are read. Lost parcels have the last keys, so they cannot displace the others.

@@ -10,10 +10,10 @@ use service::http::ApiError;
 use slo::{Report, Spec, Tracker, Verdict};
 
 use super::observer::Observer;
-use crate::coalesce::Coalesced;
-use crate::error::api_error;
 use crate::feed::{DISPATCHER_GRACE, Feed};
-use crate::quorum::obstacle;
+use crate::kv::coalesce::Coalesced;
+use crate::kv::error::api_error;
+use crate::kv::quorum::obstacle;
 
 /// Judging the promises reads about a thousand orders, so a verdict is reused for this long.
 const VERDICT_LASTS: Duration = Duration::from_secs(2);

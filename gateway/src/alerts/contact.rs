@@ -1,9 +1,9 @@
-//! What a gateway knows of one drone: its state, when it last reported, and the no-fly zones that it was seen in.
+//! What a gateway knows of one drone: its state, when it last reported, and the forbidden places that it was seen in.
 
 use domain::control::OutOfService;
 use domain::drone::{DroneStatus, HEARTBEAT_SEC};
 use domain::geo::Point;
-use domain::no_fly::NoFlyZone;
+use domain::mission::Trouble;
 use domain::telemetry::ERROR_FIELD;
 use kv_client::Version;
 use serde::Deserialize;
@@ -11,10 +11,10 @@ use serde_json::{Map, Value};
 
 /// How far a drone's clock may be ahead for its `seen_at` to stand in for the time of its last report, seconds.
 const CLOCK_AHEAD_MAX_SEC: f64 = 1.0;
-/// A drone counts as inside a zone for this long after it was last seen there, seconds. So a short crossing can be read, and a drone that
+/// A drone counts as being in a place for this long after it was last seen there, seconds. So a short crossing can be read, and a drone that
 /// hovers at the border has one alert.
 const VISIT_LINGERS_SEC: f64 = 5.0;
-/// Most zones that are remembered for one drone.
+/// Most places that are remembered for one drone.
 const VISITS_MAX: usize = 8;
 
 /// A moment on both of the gateway's clocks.
@@ -32,6 +32,8 @@ pub(super) struct State {
     pub(super) status: Option<DroneStatus>,
     out_of_service: Option<OutOfService>,
     pub(super) is_stranded: bool,
+    pub(super) trouble: Option<Trouble>,
+    pub(super) current_delivery: Option<String>,
     /// Why the record is no valid report.
     pub(super) telemetry_error: Option<String>,
     sign: Sign,
@@ -47,10 +49,18 @@ struct Sign {
     seen_at: Option<f64>,
 }
 
-/// A stay in a no-fly zone.
+/// Where a drone must not be.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Forbidden {
+    /// A no-fly zone, with its name if it has one.
+    Zone(Option<String>),
+    OutsideArea,
+}
+
+/// A stay in a forbidden place.
 #[derive(Debug, Clone)]
 pub(super) struct Visit {
-    pub(super) zone_name: Option<String>,
+    pub(super) place: Forbidden,
     /// The last position inside.
     pub(super) pos: Point,
     /// When that was, steady seconds.
@@ -85,6 +95,8 @@ impl State {
             status: field(record, "status"),
             out_of_service: field(record, "out_of_service"),
             is_stranded: field(record, "stranded").unwrap_or(false),
+            trouble: field(record, "trouble"),
+            current_delivery: field(record, "current_delivery"),
             telemetry_error: field(record, ERROR_FIELD),
             sign: Sign {
                 pos: field(record, "pos"),
@@ -167,17 +179,17 @@ impl Contact {
         })
     }
 
-    /// Notes the zone that it is in now, if any, and forgets old visits.
-    pub(super) fn note_zone(&mut self, zone: Option<&NoFlyZone>, now: Now) {
-        let is_same = |visit: &Visit| zone.is_some_and(|zone| zone.name == visit.zone_name);
-        self.visits
-            .retain(|visit| !is_same(visit) && now.steady_sec - visit.at_sec < VISIT_LINGERS_SEC);
-        if let (Some(zone), Some(pos)) = (zone, self.position()) {
+    /// Notes the forbidden places that it is in now, and forgets old visits.
+    pub(super) fn note_places(&mut self, places: impl Iterator<Item = Forbidden>, now: Now) {
+        let at_sec = now.steady_sec;
+        self.visits.retain(|visit| at_sec - visit.at_sec < VISIT_LINGERS_SEC);
+        let Some(pos) = self.position() else { return };
+        for place in places {
+            self.visits.retain(|visit| visit.place != place);
             if self.visits.len() >= VISITS_MAX {
                 self.visits.remove(0);
             }
-            let (zone_name, at_sec) = (zone.name.clone(), now.steady_sec);
-            self.visits.push(Visit { zone_name, pos, at_sec });
+            self.visits.push(Visit { place, pos, at_sec });
         }
     }
 

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use domain::no_fly::NoFly;
 use kv_client::Version;
 
-use super::contact::{Contact, Now, State};
+use super::contact::{Contact, Forbidden, Now, State};
 
 /// Most drones that are observed.
 pub(super) const DRONES_MAX: usize = 10_000;
@@ -133,8 +133,13 @@ impl Fleet {
     }
 }
 
-/// Tests a drone's position against the zones that apply now.
+/// Tests a drone's position against the zones that apply now, and against the fence.
 pub(super) fn locate(contact: &mut Contact, zones: &NoFly, now: Now) {
     let zone = contact.position().and_then(|pos| zones.applying_at(pos, now.unix_sec));
-    contact.note_zone(zone, now);
+    let zone = zone.map(|zone| Forbidden::Zone(zone.name.clone()));
+    let is_outside = contact.position().is_some_and(|pos| zones.is_outside_area(pos));
+    contact.note_places(
+        zone.into_iter().chain(is_outside.then_some(Forbidden::OutsideArea)),
+        now,
+    );
 }

@@ -21,7 +21,7 @@ use uuid::Uuid;
 use super::board::Reading;
 use super::plan::Plan;
 use crate::app::App;
-use crate::error::api_error;
+use crate::kv::error::api_error;
 
 /// Time between two rounds.
 const ROUND_PAUSE: Duration = Duration::from_millis(500);
@@ -47,7 +47,7 @@ pub(crate) struct Keeper {
 
 impl Keeper {
     pub(crate) fn new(app: Arc<App>, metrics: &Metrics) -> Self {
-        let help = "Alerts that last, by kind; all gateways show the same";
+        let help = "Active alerts by kind; the same on all gateways";
         Self {
             app,
             lock: None,

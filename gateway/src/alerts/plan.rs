@@ -5,9 +5,10 @@ use std::collections::{BTreeMap, HashSet};
 use domain::alert::{Alert, AlertKind};
 use domain::drone::DroneStatus;
 use domain::keys;
+use domain::mission::{Action, Reason};
 use kv_client::Versioned;
 
-use super::contact::{Contact, Now, Visit};
+use super::contact::{Contact, Forbidden, Now};
 use super::fleet::{Fleet, Voice};
 use crate::hash::stable_hash;
 
@@ -16,11 +17,13 @@ use crate::hash::stable_hash;
 const VISIT_RAISES_SEC: f64 = 2.5;
 
 /// The kinds that gateways raise and end.
-const OBSERVED: [AlertKind; 4] = [
+const OBSERVED: [AlertKind; 6] = [
     AlertKind::FleetSilent,
     AlertKind::DroneInNoFlyZone,
     AlertKind::DroneLost,
     AlertKind::DroneStranded,
+    AlertKind::DroneOutsideArea,
+    AlertKind::MissionInterrupted,
 ];
 
 /// What must change in the KV.
@@ -96,43 +99,62 @@ impl Findings {
             reported_at: contact.reported_at,
             ..Alert::new(kind, message)
         };
-        if state.status == Some(DroneStatus::Lost) && !contact.is_excused() {
+        let is_lost = state.status == Some(DroneStatus::Lost);
+        let trouble = state.trouble.as_ref().filter(|_| !is_lost);
+        let is_out_of_reach =
+            trouble.is_some_and(|trouble| (trouble.action, trouble.reason) == (Action::Hold, Reason::LowBattery));
+        if is_lost && !contact.is_excused() {
             let cause = state.telemetry_error.as_deref().unwrap_or("it has stopped reporting");
             let alert = Alert {
                 detail: state.telemetry_error.clone(),
                 ..about(AlertKind::DroneLost, format!("{id} is lost: {cause}."))
             };
             self.present.insert(key_of(alert.kind, id, None), alert);
-        } else if state.is_stranded {
+        } else if state.is_stranded || is_out_of_reach {
             let message = format!("{id} is stranded: its battery reaches no charger.");
             let alert = about(AlertKind::DroneStranded, message);
             self.present.insert(key_of(alert.kind, id, None), alert);
         }
+        if let Some(trouble) = trouble {
+            let alert = Alert {
+                delivery_id: trouble.delivery_id.clone().or_else(|| state.current_delivery.clone()),
+                detail: Some(trouble.reason.name().to_owned()),
+                ..about(AlertKind::MissionInterrupted, format!("{id} {trouble}."))
+            };
+            // A stored alert never changes, so another decision is another alert.
+            let decision = format!("{} {}", trouble.action.name(), trouble.reason.name());
+            self.present.insert(key_of(alert.kind, id, Some(&decision)), alert);
+        }
         for visit in &contact.visits {
-            let key = key_of(AlertKind::DroneInNoFlyZone, id, visit.zone_name.as_deref());
+            let (kind, zone_name) = match &visit.place {
+                Forbidden::Zone(name) => (AlertKind::DroneInNoFlyZone, name.as_deref()),
+                Forbidden::OutsideArea => (AlertKind::DroneOutsideArea, None),
+            };
+            let key = key_of(kind, id, zone_name);
             if now.steady_sec - visit.at_sec > VISIT_RAISES_SEC {
                 self.lingering.insert(key);
                 continue;
             }
             let alert = Alert {
                 position: Some(visit.pos),
-                no_fly_zone: visit.zone_name.clone(),
-                ..about(AlertKind::DroneInNoFlyZone, inside(id, visit))
+                no_fly_zone: zone_name.map(str::to_owned),
+                ..about(kind, whereabouts(id, &visit.place))
             };
             self.present.insert(key, alert);
         }
     }
 }
 
-fn inside(id: &str, visit: &Visit) -> String {
-    match &visit.zone_name {
-        Some(name) => format!("{id} is inside the no-fly zone \"{name}\"."),
-        None => format!("{id} is inside a no-fly zone."),
+fn whereabouts(id: &str, place: &Forbidden) -> String {
+    match place {
+        Forbidden::Zone(Some(name)) => format!("{id} is inside the no-fly zone \"{name}\"."),
+        Forbidden::Zone(None) => format!("{id} is inside a no-fly zone."),
+        Forbidden::OutsideArea => format!("{id} is outside the city's area."),
     }
 }
 
-/// Ids and names are hashed, because they may be too long for a key.
-fn key_of(kind: AlertKind, drone_id: &str, zone_name: Option<&str>) -> String {
-    let subject = format!("{drone_id}\n{}", zone_name.unwrap_or_default());
+/// `case` tells apart one drone's alerts of one kind. Ids and names are hashed, because they may be too long for a key.
+fn key_of(kind: AlertKind, drone_id: &str, case: Option<&str>) -> String {
+    let subject = format!("{drone_id}\n{}", case.unwrap_or_default());
     keys::open_alert(kind.name(), &stable_hash(subject.as_bytes()))
 }

@@ -16,8 +16,8 @@ use tokio::time::timeout;
 use super::board::ALERTS_MAX;
 use super::conditions::{kv_unavailable, no_dispatcher, no_quorum};
 use crate::app::App;
-use crate::error::api_error;
-use crate::retry::{ANSWER_WITHIN, Budget};
+use crate::kv::error::api_error;
+use crate::kv::retry::{ANSWER_WITHIN, Budget};
 
 /// Alerts of each kind in a list, unless the request has a `limit`.
 const LIMIT_DEFAULT: usize = 20;

@@ -3,6 +3,7 @@
 use domain::alert::{Alert, AlertKind};
 use domain::geo::Point;
 use domain::no_fly::{NoFly, NoFlyZone};
+use domain::zones::ZonesConfig;
 use kv_client::{Version, Versioned};
 use serde_json::{Value, json};
 
@@ -255,4 +256,40 @@ fn only_the_exact_zone_counts_and_only_while_it_applies() {
     let message = &watched.stored[0].value.message;
     assert_eq!(message, "inside is inside the no-fly zone \"Stadium\".");
     assert_eq!(watched.pass(15.0).len(), 2);
+}
+
+#[test]
+fn a_drone_outside_has_one_alert_if_it_must_stay_in_the_area() {
+    let mut watched = Watched::new();
+    watched.write("a", &at(41.7, 12.5));
+    assert!(watched.pass(1.0).is_empty());
+    watched.zones = ZonesConfig::rome(2, 2).unwrap().with_stay_in_area(true).no_fly;
+    for lat in [41.799, 41.801, 41.799, 41.801] {
+        watched.write("a", &at(lat, 12.5));
+        assert_eq!(watched.pass(3.0), ["+drone_outside_area"]);
+    }
+    assert_eq!(watched.pass(3.0)[1..], ["-drone_outside_area"]);
+}
+
+#[test]
+fn each_decision_is_one_alert_and_a_battery_that_reaches_nothing_is_critical() {
+    let mut watched = Watched::new();
+    let mut decide = |status: &str, action: &str, reason: &str| {
+        watched.log.clear();
+        watched.write(
+            "a",
+            &json!({"status": status, "trouble": {"action": action, "reason": reason}}),
+        );
+        watched.pass(1.0).join(" ")
+    };
+    assert_eq!(decide("busy", "hold", "no_fly_zone"), "+mission_interrupted");
+    assert_eq!(decide("busy", "hold", "no_fly_zone"), "");
+    assert_eq!(
+        decide("busy", "hold", "low_battery"),
+        "-mission_interrupted +drone_stranded +mission_interrupted"
+    );
+    assert_eq!(
+        decide("lost", "hold", "low_battery"),
+        "-drone_stranded -mission_interrupted +drone_lost"
+    );
 }

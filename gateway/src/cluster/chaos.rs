@@ -12,11 +12,11 @@ use service::auth::{Principal, Right};
 use service::http::ApiError;
 use service::http::route::{Input, Route, get, post};
 
-use super::{Shared, json_answer};
+use super::{ClusterView, Shared, json_answer};
 
 /// Requests that inject a failure must have this header, so that nobody sends one by accident. `service::door` keeps
 /// out pages of other sites.
-const HEADER: &str = "x-chaos";
+pub(super) const HEADER: &str = "x-chaos";
 /// Tells a page whether to offer buttons. It cannot ask for its roles while all gateways are stopped.
 const ALLOWED_HEADER: &str = "X-Chaos-Allowed";
 /// The names of services and actions.
@@ -123,7 +123,7 @@ pub(super) fn routes() -> [Route<Shared>; 2] {
 }
 
 async fn list(State(Shared { view, .. }): State<Shared>, principal: Principal) -> Result<Response, ApiError> {
-    let url = view.chaos_url.as_ref().ok_or_else(off)?;
+    let url = control_url(&view)?;
     let answer = view.foreign.get(&format!("{url}/chaos")).await;
     let answer = answer.map_err(ApiError::unavailable)?;
     let allowed = HeaderValue::from(u16::from(principal.may(Right::Operate)));
@@ -135,10 +135,8 @@ async fn act(
     Injection { service, action }: Injection,
     headers: HeaderMap,
 ) -> Result<Response, ApiError> {
-    let url = view.chaos_url.as_ref().ok_or_else(off)?;
-    if !headers.contains_key(HEADER) {
-        return Err(ApiError::malformed("the header X-Chaos is missing: any value will do"));
-    }
+    let url = control_url(&view)?;
+    require_header(&headers)?;
     let is_name =
         |text: &str| !text.is_empty() && text.bytes().all(|b| b.is_ascii_alphanumeric() || b"_-".contains(&b));
     if !is_name(&service) || !is_name(&action) {
@@ -152,6 +150,18 @@ async fn act(
         .map_err(ApiError::unavailable)
 }
 
+/// The control port's URL, or 404 if fault injection is off.
+pub(super) fn control_url(view: &ClusterView) -> Result<&str, ApiError> {
+    view.chaos_url.as_deref().ok_or_else(off)
+}
+
+pub(super) fn require_header(headers: &HeaderMap) -> Result<(), ApiError> {
+    if !headers.contains_key(HEADER) {
+        return Err(ApiError::malformed("the header X-Chaos is missing: any value will do"));
+    }
+    Ok(())
+}
+
 fn off() -> ApiError {
-    ApiError::not_found("Not Found")
+    ApiError::not_found("fault injection is off; start dronedispatch with CHAOS=1")
 }

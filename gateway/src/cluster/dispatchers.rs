@@ -12,8 +12,8 @@ use service::http::ApiError;
 
 use super::STATUS_INTERVAL;
 use crate::clock::Clock;
-use crate::coalesce::Coalesced;
-use crate::error::api_error;
+use crate::kv::coalesce::Coalesced;
+use crate::kv::error::api_error;
 
 /// A dispatcher is silent after this many seconds without a renewal: as long as `dispatcher_alive` lasts.
 const SILENT_AFTER_SEC: f64 = 3.0;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use axum::body::Bytes;
-use http::StatusCode;
+use http::{Method, StatusCode};
 use http_client::{Client, Credentials, Error, Options, Request};
 
 /// Longest wait for an answer, its body included.
@@ -58,13 +58,27 @@ impl Fetcher {
         self.send(url, self.0.post(url)).await
     }
 
+    /// Like [`Self::get`], with any method and an optional body.
+    pub(super) async fn request(
+        &self,
+        method: Method,
+        url: &str,
+        body: Option<serde_json::Value>,
+    ) -> Result<Answer, String> {
+        let mut request = self.0.request(method, url);
+        if let Some(body) = body {
+            request = request.json(&body);
+        }
+        self.send(url, request).await
+    }
+
     async fn send(&self, url: &str, request: Request<'_>) -> Result<Answer, String> {
         let from = host_of(url);
         let failed = |error: Error| {
             let what = match error {
                 Error::Timeout => "did not answer in time",
                 Error::Connect(_) => "cannot be reached",
-                _ => "broke off",
+                _ => "closed the connection",
             };
             format!("{from} {what}")
         };

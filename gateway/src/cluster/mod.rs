@@ -7,6 +7,7 @@
 
 mod chaos;
 mod dispatchers;
+mod experiment_keys;
 mod fetch;
 mod lb;
 mod rabbit;
@@ -33,11 +34,12 @@ use tokio::sync::Semaphore;
 
 use self::fetch::{Answer, Fetcher};
 use crate::clock::Clock;
-use crate::coalesce::Coalesced;
 use crate::config::Config;
+use crate::kv::coalesce::Coalesced;
 
 pub use chaos::{ChaosService, ChaosServices, ChaosTask, TaskState};
 pub(crate) use dispatchers::{DispatcherList, Dispatchers};
+pub(crate) use experiment_keys::CHAOS_BODY_MAX_BYTES;
 
 /// Least time between two reads of the cluster's state. Requests in between get the last result.
 const STATUS_INTERVAL: Duration = Duration::from_millis(400);
@@ -149,9 +151,15 @@ impl ClusterView {
         Err(trouble)
     }
 
+    /// The URL of a kvfront that responds, for a request that must not be sent twice.
+    async fn live_kvfront(&self) -> Result<&str, String> {
+        self.ask_kvfront("/health").await?;
+        Ok(&self.kv_urls[self.kv_preferred.load(Ordering::Relaxed)])
+    }
+
     async fn kv_status(&self) -> Result<Box<RawValue>, String> {
         let body = self.ask_kvfront("/cluster").await?.success()?;
-        serde_json::from_slice(&body).map_err(|error| format!("kvfront's answer is no JSON: {error}"))
+        serde_json::from_slice(&body).map_err(|error| format!("kvfront's response is not JSON: {error}"))
     }
 
     async fn lb_figures(&self) -> Option<Result<lb::Figures, String>> {
@@ -204,13 +212,16 @@ pub(crate) fn routes(view: ClusterView, clock: Clock) -> Routes {
             .errors(&[404]),
         get(&format!("{KEYS_PATH}{{*key}}"), Right::View, journey)
             .doc("explainKey", "Show what each node of the KV stores for a key")
-            .description("Values are included only for deliveries, drones and zones.")
+            .description("Values are included only for deliveries, drones, zones and the keys of guided experiments.")
             .path::<Key>()
             .example("key", "drone:drone-1")
             .response::<KvResponse>(200, "kvfront's response to `GET /explain/{key}`")
             .errors(&[404, 422]),
     ];
-    let routes = Routes::new().group(TAG.0, routes).group(TAG.0, chaos::routes());
+    let routes = Routes::new()
+        .group(TAG.0, routes)
+        .group(TAG.0, chaos::routes())
+        .group(TAG.0, [experiment_keys::route()]);
     routes.with_state(Shared { view, clock })
 }
 
@@ -219,6 +230,7 @@ pub(crate) fn only_switches(view: ClusterView, clock: Clock) -> Routes {
     let view = Arc::new(view);
     Routes::new()
         .group(TAG.0, chaos::routes())
+        .group(TAG.0, [experiment_keys::route()])
         .with_state(Shared { view, clock })
 }
 
@@ -246,9 +258,9 @@ async fn ring(State(Shared { view, .. }): State<Shared>) -> Result<Response, Api
 }
 
 async fn journey(State(Shared { view, .. }): State<Shared>, uri: Uri) -> Result<Response, ApiError> {
-    let path = explain_path(uri.path())?;
+    let path = explain_path(uri.path(), view.chaos_url.is_some())?;
     let Ok(_turn) = view.journeys.try_acquire() else {
-        let detail = format!("{JOURNEYS_MAX} journeys of keys are being looked at, the most at once");
+        let detail = format!("too many concurrent key lookups; the limit is {JOURNEYS_MAX}");
         return Err(ApiError::unavailable(detail).retry_after_sec(1));
     };
     let answer = view.ask_kvfront(&path).await;
@@ -259,7 +271,7 @@ async fn journey(State(Shared { view, .. }): State<Shared>, uri: Uri) -> Result<
 
 /// kvfront's path for the key in `path`. The key is encoded as one segment, whatever it contains. A key
 /// copied as it came could lead to kvfront's other paths, for example with `..`.
-fn explain_path(path: &str) -> Result<String, ApiError> {
+fn explain_path(path: &str, has_experiments: bool) -> Result<String, ApiError> {
     let key = kv_api::decode_key(path.strip_prefix(KEYS_PATH).unwrap_or_default()).map_err(|error| {
         let refused = if error.is_malformed() {
             ApiError::malformed(error.to_string())
@@ -270,7 +282,8 @@ fn explain_path(path: &str) -> Result<String, ApiError> {
     })?;
     // This route is public, so it shows only values that the API shows anyway. Other keys belong to the KV's own users.
     let is_public = key == keys::ZONES_CONFIG || keys::delivery_id(&key).or(keys::drone_id(&key)).is_some();
-    let query = if is_public { "?values=true" } else { "" };
+    let is_experiment = has_experiments && key.starts_with(experiment_keys::PREFIX);
+    let query = if is_public || is_experiment { "?values=true" } else { "" };
     // A colon is safe in a path, and most keys here contain one.
     Ok(format!(
         "/explain/{}{query}",
@@ -291,7 +304,7 @@ mod tests {
 
     /// The path that kvfront finally gets: URL parsers resolve `..`, percent-encoded or not.
     fn asked(raw: &str) -> Result<String, u16> {
-        let path = explain_path(&format!("{KEYS_PATH}{raw}")).map_err(|error| error.status.as_u16())?;
+        let path = explain_path(&format!("{KEYS_PATH}{raw}"), false).map_err(|error| error.status.as_u16())?;
         Ok(Url::parse(&format!("http://kvfront:9000{path}"))
             .unwrap()
             .path()
@@ -322,12 +335,18 @@ mod tests {
 
     #[test]
     fn only_public_records_come_with_their_values() {
-        let has_values = |raw: &str| explain_path(&format!("{KEYS_PATH}{raw}")).unwrap().contains('?');
+        let has_values = |raw: &str| explain_path(&format!("{KEYS_PATH}{raw}"), false).unwrap().contains('?');
         assert!(["delivery:1", "drone%3A1", "zones_config"].into_iter().all(has_values));
         assert!(
-            !["idem:1", "mine", "mine%3Fvalues=true", "zones_config2"]
-                .into_iter()
-                .any(has_values)
+            ![
+                "idem:1",
+                "mine",
+                "mine%3Fvalues=true",
+                "zones_config2",
+                "chaos:learn:seat"
+            ]
+            .into_iter()
+            .any(has_values)
         );
     }
 

@@ -6,10 +6,10 @@ use domain::control::requests::{EndRequest, Ending, Note};
 use domain::delivery::{Delivery, TransitionError};
 use service::http::{ApiError, Json, Path, Warnings, detached};
 
+use crate::api::handler::{Id, Record, Shared, record};
 use crate::app::App;
-use crate::close::close;
-use crate::error::conflict;
-use crate::handler::{Id, Record, Shared, record};
+use crate::kv::error::conflict;
+use crate::orders::close::close;
 
 pub(super) async fn end_delivery(
     State(app): Shared,

@@ -15,8 +15,8 @@ use domain::control::requests::{OutOfServiceRequest, RecallRequest};
 use service::auth::Right;
 use service::http::route::{Route, delete, get, post, put};
 
+use crate::api::handler::EXAMPLE_ID;
 use crate::app::App;
-use crate::handler::EXAMPLE_ID;
 
 /// The routes below `/deliveries`.
 pub(crate) fn delivery_routes() -> [Route<Arc<App>>; 1] {

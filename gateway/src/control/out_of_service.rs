@@ -13,9 +13,9 @@ use service::http::{ApiError, Json, Path, Warnings, detached};
 
 use super::body;
 use super::records::{self, Stored};
+use crate::api::handler::{Id, Record, Shared, record};
 use crate::app::App;
-use crate::handler::{Id, Record, Shared, record};
-use crate::listing::{self, ZonedDrone};
+use crate::orders::listing::{self, ZonedDrone};
 
 /// The field of a drone's record.
 const MARK: &str = "out_of_service";

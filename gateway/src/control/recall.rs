@@ -8,6 +8,7 @@ use domain::control::REASON_DRONE_RECALLED;
 use domain::control::requests::{ChargerChoice, Ending, NOTE_MAX_CHARS, Note, ParcelChoice, RecallRequest};
 use domain::delivery::Delivery;
 use domain::drone::{Drone, DroneStatus};
+use domain::energy::FULL_PCT;
 use domain::geo::Point;
 use domain::keys;
 use domain::zones::ZonesConfig;
@@ -15,9 +16,9 @@ use http::StatusCode;
 use service::http::{ApiError, Path, Warnings, detached};
 
 use super::{body, end, records};
+use crate::api::handler::{Id, Record, Shared, record};
 use crate::app::App;
-use crate::handler::{Id, Record, Shared, record};
-use crate::listing::{self, ZonedDrone};
+use crate::orders::listing::{self, ZonedDrone};
 
 pub(super) async fn recall_drone(
     State(app): Shared,
@@ -48,11 +49,21 @@ async fn recall(app: &App, id: &str, request: &RecallRequest, warnings: &Warning
     let (start, returned) = match (parcel_of(app, &drone).await?, request.parcel) {
         (None, _) => (drone, None),
         (Some(order), None) => return Err(parcel_undecided(id, &order)),
+        // It charges before it delivers, so its present battery says nothing about the way back.
+        (Some(order), Some(ParcelChoice::Deliver)) if drone.keeps_parcel() => {
+            (drone.moved(order.destination, FULL_PCT, false), None)
+        }
         (Some(order), Some(ParcelChoice::Deliver)) => (after_delivery(app, &drone, &order, &zones), None),
         (Some(order), Some(ParcelChoice::Return)) => (drone, Some(order.id)),
     };
     let charger = reachable(app, &start, chosen, &zones)?;
-    let turn = |drone: Drone| drone.sent_home(charger).unwrap_or(drone);
+    let delivers_first = returned.is_none();
+    let turn = |drone: Drone| {
+        if delivers_first && drone.keeps_parcel() {
+            return drone;
+        }
+        drone.sent_home(charger).unwrap_or(drone)
+    };
     let recalled = |drone: &Drone| check_reporting(drone).map(|()| turn(drone.recalled(chosen, app.now())));
     let drone = if let Some(order) = returned {
         return_parcel(app, id, &order, request.reason.as_ref(), &recalled, warnings).await?;
@@ -92,7 +103,7 @@ async fn return_parcel(
     match end::end(app, order_id, Ending::Failed, REASON_DRONE_RECALLED, &note).await {
         Ok(_) => Ok(()),
         Err(error) if error.status == StatusCode::CONFLICT => {
-            warnings.add(format!("{}; the drone is out of service all the same", error.detail));
+            warnings.add(format!("{}; the drone is out of service anyway", error.detail));
             Ok(())
         }
         // The drone's record has changed, so the response must not say that nothing has.
@@ -120,7 +131,7 @@ fn check_reporting(drone: &Drone) -> Result<(), ApiError> {
 
 /// The order whose parcel the drone has on board.
 async fn parcel_of(app: &App, drone: &Drone) -> Result<Option<Delivery>, ApiError> {
-    let Some(key) = drone.current_delivery.as_deref().map(keys::delivery) else {
+    let Some(key) = drone.order_id().map(keys::delivery) else {
         return Ok(None);
     };
     let order = listing::read(|| app.kv.get::<Delivery>(&key)).await?;

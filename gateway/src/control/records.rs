@@ -8,9 +8,9 @@ use serde_json::{Map, Value};
 use service::http::ApiError;
 
 use crate::app::App;
-use crate::error::api_error;
-use crate::listing::{ZonedDrone, no_drone};
-use crate::retry::Budget;
+use crate::kv::error::api_error;
+use crate::kv::retry::Budget;
+use crate::orders::listing::{ZonedDrone, no_drone};
 
 /// A drone's record as it is stored. It may have values that [`Drone`] rejects.
 pub(super) type Stored = Map<String, Value>;
@@ -39,7 +39,7 @@ where
 /// 404, 409 if the record is not valid, 503.
 pub(super) async fn read(app: &App, id: &str) -> Result<Drone, ApiError> {
     let key = keys::drone(id);
-    let found = crate::listing::read(|| app.kv.get::<Stored>(&key)).await?;
+    let found = crate::orders::listing::read(|| app.kv.get::<Stored>(&key)).await?;
     parse(id, &found.ok_or_else(no_drone)?.value)
 }
 
@@ -50,7 +50,7 @@ pub(super) async fn read(app: &App, id: &str) -> Result<Drone, ApiError> {
 pub(super) async fn update(app: &App, id: &str, change: &Change<'_, Drone>) -> Result<ZonedDrone, ApiError> {
     update_stored(app, id, &|stored| match value_of(&change(&parse(id, stored)?)?)? {
         Value::Object(next) => Ok(next),
-        _ => Err(ApiError::internal("a drone's record is no JSON object")),
+        _ => Err(ApiError::internal("a drone's record is not a JSON object")),
     })
     .await
 }

@@ -17,7 +17,7 @@ use super::mirror::{ClusterState, DRONES_MAX, OTHERS_MAX, Record};
 use crate::alerts::{Board, Observer};
 use crate::clock::Clock;
 use crate::history::Copier;
-use crate::quorum::has_quorum;
+use crate::kv::quorum::has_quorum;
 use crate::stats::Stats;
 use crate::zones::{Zones, with_zone};
 
@@ -183,7 +183,7 @@ async fn follow<L, F>(
             }
         };
         if let WatchEvent::Gap { reason } = &event {
-            tracing::info!(prefix, reason, "reading everything again");
+            tracing::info!(prefix, reason, "reloading all records");
             loaded = false;
         }
         // The records are read after the feed has begun, so no change is missed in between.

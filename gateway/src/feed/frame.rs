@@ -4,6 +4,7 @@ use bytes::Bytes;
 use kv_api::RawValue;
 use serde::{Deserialize, Serialize};
 use service::auth::belongs_to;
+use text::event_stream::Event;
 
 use super::mirror::{Changes, Mirror};
 
@@ -77,8 +78,8 @@ struct Orders<'a> {
 pub(super) fn of_tenant(frame: &[u8], tenant: &str) -> Bytes {
     let mut out = Vec::new();
     for text in String::from_utf8_lossy(frame).split_terminator("\n\n") {
-        let field = |name: &str| text.lines().find_map(|line| line.strip_prefix(name));
-        let (Some(kind), Some(data), Some(id)) = (field("event: "), field("data: "), field("id: ")) else {
+        let fields = Event::parse(text);
+        let (Some(kind), Some(data), Some(id)) = (fields.kind, fields.data, fields.id) else {
             return SIGN_OF_LIFE;
         };
         let orders = matches!(kind, "snapshot" | "deliveries").then(|| serde_json::from_str(data).ok());

@@ -134,18 +134,13 @@ impl Samples {
         self.0 = self.0.split_off(&(since, 0));
         let mut sorted: Vec<u32> = self.0.values().copied().collect();
         sorted.sort_unstable();
-        let seconds = |ms: &u32| f64::from(*ms) / 1_000.0;
-        // Nearest rank: the smallest value that is not below this share of the samples.
-        let rank = |percent: usize| {
-            let number = (sorted.len() * percent).div_ceil(100);
-            sorted.get(number.saturating_sub(1)).map(seconds)
-        };
+        let seconds = |percent| percentile::of_sorted(&sorted, percent).map(|ms| f64::from(ms) / 1_000.0);
         Percentiles {
             count: sorted.len(),
-            p50_sec: rank(50),
-            p95_sec: rank(95),
-            p99_sec: rank(99),
-            max_sec: sorted.last().map(seconds),
+            p50_sec: seconds(50),
+            p95_sec: seconds(95),
+            p99_sec: seconds(99),
+            max_sec: seconds(100),
         }
     }
 }

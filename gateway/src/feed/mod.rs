@@ -221,11 +221,11 @@ impl FeedMetrics {
         let counter = |name, help| metrics.register(name, help, Counter::default());
         Self {
             viewers: metrics.register("event_viewers", "Clients of GET /events", Gauge::default()),
-            refused: counter("event_viewers_refused", "Clients of GET /events that were one too many"),
+            refused: counter("event_viewers_refused", "Clients of GET /events rejected by the limit"),
             snapshots: counter("event_snapshots", "Snapshots sent to clients of GET /events"),
             overtaken: counter(
                 "event_viewers_overtaken",
-                "Clients of GET /events that were too slow, or told anew, and got a snapshot in place of what they missed",
+                "Clients of GET /events that fell behind or were reset, and got a snapshot instead of the missed events",
             ),
         }
     }

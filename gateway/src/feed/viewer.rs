@@ -67,7 +67,7 @@ impl Viewer {
         let mut head = feed.head.subscribe();
         if !feed.enter() {
             let max = feed.viewers_max;
-            let detail = format!("{max} clients are looking at events already; no more are served");
+            let detail = format!("too many event streams; the limit is {max} clients");
             return Err(ApiError::unavailable(detail).retry_after_sec(RETRY_AFTER_SEC));
         }
         head.borrow_and_update();

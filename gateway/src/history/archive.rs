@@ -21,7 +21,7 @@ use uuid::Uuid;
 use super::record::Record;
 use super::settings::{HistoryArgs, KEEP_HOURS_MIN};
 use crate::clock::{Clock, id_at};
-use crate::retry::RETRY_FOR;
+use crate::kv::retry::RETRY_FOR;
 
 /// The schema of our own bookkeeping.
 const SCHEMA: &str = "dronedispatch_archive";

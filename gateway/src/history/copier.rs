@@ -13,7 +13,7 @@ use service::{Heartbeat, Shutdown};
 use super::archive::Archive;
 use super::record::{PAGE, Record};
 use crate::clock::{Clock, id_at};
-use crate::idempotency::REMEMBER_FOR;
+use crate::orders::idempotency::REMEMBER_FOR;
 
 const COPY_EVERY: Duration = Duration::from_secs(1);
 /// Records are also read again at this interval, so that catching up after a gap never reads more than two days of records.
@@ -80,7 +80,7 @@ impl Copier {
                 Ok(()) => beat.ok(),
                 Err(error) => {
                     if !is_failing {
-                        tracing::warn!("ended orders are not archived for now: {error:#}");
+                        tracing::warn!("cannot archive finished orders: {error:#}");
                     }
                     beat.failed(format_args!("{error:#}"));
                     self.note_gap();

@@ -8,16 +8,24 @@ pub(super) const KEEP_HOURS_MIN: f64 = 26.0;
 /// Where ended orders go.
 #[derive(Debug, Clone, clap::Args)]
 pub struct HistoryArgs {
-    /// A PostgreSQL database that gets a row for each ended order, postgres://user:password@host/database?sslmode=require
-    #[arg(long, env = "ARCHIVE_URL", value_name = "URL", hide_env_values = true)]
+    /// PostgreSQL database that archives finished orders; postgres://user:password@host/database?sslmode=require
+    #[arg(
+        long,
+        env = "ARCHIVE_URL",
+        value_name = "URL",
+        hide_env_values = true,
+        help_heading = "Order history"
+    )]
     pub archive_url: Option<String>,
 
-    /// PEM file with more certificate authorities to trust, for that database
-    #[arg(long, env = "CA_FILE", value_name = "FILE")]
+    /// PEM file with additional trusted CAs, for ARCHIVE_URL
+    #[arg(long, env = "CA_FILE", value_name = "FILE", help_heading = "Order history")]
     pub ca_file: Option<PathBuf>,
 
-    /// Hours after its end at which an order is removed from the KV, at least 26; by default never. Without ARCHIVE_URL only its count stays
-    #[arg(long, env = "KEEP_DELIVERED_HOURS", value_parser = keep_hours, value_name = "HOURS")]
+    /// Hours to keep a finished order in the KV, at least 26; forever by default. Without ARCHIVE_URL, removed orders
+    /// remain only in the totals
+    #[arg(long, env = "KEEP_DELIVERED_HOURS", value_parser = keep_hours, value_name = "HOURS",
+        help_heading = "Order history")]
     pub keep_delivered_hours: Option<f64>,
 }
 

@@ -3,7 +3,7 @@
 use pulldown_cmark::{Event, Options, Parser, Tag, TagEnd};
 use serde_json::Value;
 
-use crate::page::escaped;
+use crate::dashboard::page::escaped;
 
 /// A string without its quotes, or the JSON of any other value.
 pub(super) fn text(value: &Value) -> String {

@@ -20,11 +20,12 @@ mod tests {
     use service::http::openapi::{About, Document};
     use service::settings;
 
+    use crate::Config;
+    use crate::api::routes;
     use crate::clock::system_clock;
     use crate::cluster::{self, ClusterView};
-    use crate::error::ErrorFields;
-    use crate::page::Pages;
-    use crate::{Config, routes};
+    use crate::dashboard::page::Pages;
+    use crate::kv::error::ErrorFields;
 
     /// Error statuses that the load balancer may return instead of the gateway, besides those of every server. A test
     /// in `lb` checks that the document has them.

@@ -11,7 +11,7 @@ use service::http::openapi::fields;
 use super::example::Places;
 use super::html::{code, items, markdown, row, table, text};
 use super::schema::{kind, notes, referenced, rows};
-use crate::page::{Page, escaped};
+use crate::dashboard::page::{Page, escaped};
 
 /// The gateway's own document.
 pub(crate) const DOCUMENT: &str = include_str!("../../../docs/openapi.json");

@@ -4,7 +4,7 @@ use serde_json::Value;
 use service::http::openapi::fields;
 
 use super::html::{code, items, markdown, row, text};
-use crate::page::escaped;
+use crate::dashboard::page::escaped;
 
 /// The keywords that are shown after a type, and their labels.
 const CONSTRAINTS: [(&str, &str); 14] = [

@@ -1,6 +1,6 @@
 //! Index keys, which find orders by their `reference` or by their `not_before`.
 //!
-//! - An order's index keys are written before its record, in the same batch ([`crate::submit`]). So an accepted order has them.
+//! - An order's index keys are written before its record, in the same batch ([`crate::orders::submit`]). So an accepted order has them.
 //! - They are deleted with the record ([`crate::history`]).
 //! - A key only says where to look. The record decides, so a key without one, or a collision of hashes, does no harm.
 //!

@@ -136,7 +136,7 @@ impl Search<'_> {
                         .extend(rows.into_iter().map(|(id, record)| (id, Some(record))));
                 }
                 Err(error) => {
-                    tracing::warn!("a search leaves out the archive: {error:#}");
+                    tracing::warn!("search skips the archive: {error:#}");
                     gaps.push(Gap::Archive);
                 }
             }

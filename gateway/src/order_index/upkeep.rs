@@ -19,7 +19,7 @@ use service::{Heartbeat, Shutdown};
 use super::entry::{Indexed, puts};
 use super::progress::{Orders, PAGE, Progress};
 use crate::clock::{Clock, id_at};
-use crate::idempotency::REMEMBER_FOR;
+use crate::orders::idempotency::REMEMBER_FOR;
 
 /// Mean pause between two turns. It varies by ±50 % so that gateways do not read the same page at the same time.
 const TURN_EVERY: Duration = Duration::from_secs(4);

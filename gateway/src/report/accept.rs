@@ -6,6 +6,7 @@ use domain::chargers;
 use domain::delivery::Delivery;
 use domain::drone::{Drone, DroneStatus};
 use domain::keys;
+use domain::mission::{Decision, Goal, Rule};
 use domain::parcel::Confirmation;
 use domain::zones::ZonesConfig;
 use kv_api::RawValue;
@@ -20,12 +21,11 @@ use service::metrics::prometheus_client::metrics::counter::Counter;
 use super::body::{Report, invalid};
 use super::confirmation::{Accepted, Rejection, judge};
 use super::fleet::Fleet;
-use super::goal::Goal;
 use super::record::{check_id, merge};
 use crate::clock::Clock;
 use crate::config::Config;
-use crate::error::api_error;
-use crate::retry::Budget;
+use crate::kv::error::api_error;
+use crate::kv::retry::Budget;
 use crate::zones::Zones;
 
 /// What became of a confirmation.
@@ -58,6 +58,7 @@ pub(crate) struct Reports {
     zones: Arc<Zones>,
     clock: Clock,
     fleet: Fleet,
+    rule: Rule,
     arrive_eps_km: f64,
     charger_slots: u32,
     accepted: Counter,
@@ -67,7 +68,7 @@ pub(crate) struct Reports {
 /// A report that is in the KV.
 struct Stored {
     drone: Drone,
-    order: Option<Delivery>,
+    decision: Decision,
     verdict: Option<Result<Accepted, Rejection>>,
 }
 
@@ -98,6 +99,7 @@ impl Reports {
             kv,
             zones,
             clock,
+            rule: Rule::new(config.energy(), config.arrive_eps_km),
             arrive_eps_km: config.arrive_eps_km,
             charger_slots: config.charger_slots,
             accepted: counter("reports_accepted", "Reports of drones that were stored"),
@@ -135,25 +137,26 @@ impl Reports {
             }
         };
         let stored = Budget::start().run(attempt).await;
-        let Stored { drone, order, verdict } = stored.map_err(|failure| api_error(&failure.error))??;
+        let Stored {
+            drone,
+            decision,
+            verdict,
+        } = stored.map_err(|failure| api_error(&failure.error))??;
         if drone.status == DroneStatus::Idle && !drone.at_charge && !zones.bounds.contains(drone.pos) {
             warnings.add("pos is outside the served area; the drone gets only orders that its battery reaches");
         }
         let confirmation = verdict.zip(report.confirmation());
         let confirmation = confirmation.map(|(verdict, sent)| outcome(verdict, &sent, warnings));
         let (status, may_charge) = (drone.status, self.may_charge(&drone, &zones));
-        let arrive_eps_km = self.arrive_eps_km;
-        // The first route among many zones takes too long for a thread that serves other requests.
-        let goal = tokio::task::spawn_blocking(move || Goal::of(&drone, order.as_ref(), &zones, arrive_eps_km)).await;
         Ok(ReportResponse {
             status,
-            goal: goal.map_err(|error| ApiError::internal(format!("the route was not computed: {error}")))?,
+            goal: routing(move || Goal::of(&drone, &decision, &zones)).await?,
             may_charge,
             confirmation,
         })
     }
 
-    async fn store(&self, id: &str, report: &Report, zones: &ZonesConfig) -> Result<Stored, Failure> {
+    async fn store(&self, id: &str, report: &Report, zones: &Arc<ZonesConfig>) -> Result<Stored, Failure> {
         let key = keys::drone(id);
         let found = self.kv.get::<Box<RawValue>>(&key).await?;
         if found.is_none() {
@@ -165,14 +168,20 @@ impl Reports {
             .and_then(|found| serde_json::from_str(found.value.get()).ok());
         let fields: Map<String, Value> = fields.unwrap_or_default();
         let now = (self.clock)();
-        let drone = merge(id, &fields, report, zones, now)
+        let mut drone = merge(id, &fields, report, zones, now)
             .map_err(|error| ApiError::internal(format!("the record of drone {id:?} cannot be repaired: {error}")))?;
-        let mut drone = drone.placed(self.fleet.place(&drone, zones, self.charger_slots, now).await?);
-        let order = self.order(drone.current_delivery.as_deref()).await?;
+        let order = self.order(drone.order_id()).await?;
         let verdict = match report.confirmation() {
             Some(confirmation) => Some(self.confirm(&mut drone, confirmation).await?),
             None => None,
         };
+        let (rule, city) = (self.rule, Arc::clone(zones));
+        let (drone, decision) = routing(move || {
+            let decision = rule.decide(&drone, order.as_ref(), &city, now);
+            (decision.apply(&drone).unwrap_or(drone), decision)
+        })
+        .await?;
+        let drone = drone.placed(self.fleet.place(&drone, zones, self.charger_slots, now).await?);
         let version = found.as_ref().map(|found| &found.version);
         if !self.kv.cas_version(&key, version, &drone, None).await?.is_done() {
             let detail = format!("drone {id:?} keeps changing while its report is being stored");
@@ -181,7 +190,11 @@ impl Reports {
         if found.is_none() {
             tracing::info!(drone = id, class = drone.kind.name(), "a drone has registered");
         }
-        Ok(Stored { drone, order, verdict })
+        Ok(Stored {
+            drone,
+            decision,
+            verdict,
+        })
     }
 
     /// Judges the confirmation, and puts a new one into the record.
@@ -191,10 +204,14 @@ impl Reports {
         confirmation: Confirmation,
     ) -> Result<Result<Accepted, Rejection>, KvError> {
         let named = self.order(Some(&confirmation.delivery_id)).await?;
-        let verdict = judge(&confirmation, drone, named.as_ref(), self.arrive_eps_km);
         // Even a rejected confirmation shows that the drone does not want to be judged by its position.
         drone.confirms = true;
+        // A handover counts even if the drone was told to charge while it took place.
+        let resumed = drone.order_id().and_then(|id| drone.resume(id).ok());
+        let carrier = resumed.unwrap_or_else(|| drone.clone());
+        let verdict = judge(&confirmation, &carrier, named.as_ref(), self.arrive_eps_km);
         if verdict == Ok(Accepted::New) {
+            *drone = carrier;
             drone.confirmed = Some(confirmation);
         }
         Ok(verdict)
@@ -214,6 +231,12 @@ impl Reports {
         let has_slot = || drone.charge_queue == Some(0) || chargers::slots_of(drone, zones, self.charger_slots) == 0;
         drone.at_charge && drone.status != DroneStatus::Busy && has_slot()
     }
+}
+
+/// Runs `work` on another thread. The first route among many zones takes too long for one that serves other requests.
+async fn routing<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, ApiError> {
+    let done = tokio::task::spawn_blocking(work).await;
+    done.map_err(|error| ApiError::internal(format!("the route was not computed: {error}")))
 }
 
 fn outcome(verdict: Result<Accepted, Rejection>, sent: &Confirmation, warnings: &Warnings) -> ConfirmationOutcome {

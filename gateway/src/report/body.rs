@@ -9,9 +9,9 @@ use serde::Deserialize;
 use serde_json::{Map, Value};
 use service::http::{ApiError, Warnings};
 
-use crate::order_body::read_json;
+use crate::orders::order_body::read_json;
 
-const FIELDS: [&str; 6] = ["pos", "battery", "type", "confirms", "loaded", "unloaded"];
+const FIELDS: [&str; 7] = ["pos", "battery", "landed", "type", "confirms", "loaded", "unloaded"];
 
 /// Longest delivery id in a confirmation, bytes; ours have 36.
 const DELIVERY_ID_MAX_BYTES: usize = 200;
@@ -30,6 +30,8 @@ pub(super) struct Report {
     /// Its battery in percent.
     #[schemars(range(min = 0, max = 100), example = 80)]
     pub(super) battery: f64,
+    /// Whether it is on the ground. Absent means that it is so only at a charger, or while `inactive`.
+    pub(super) landed: Option<bool>,
     /// Its weight class. Absent keeps the stored one, and a new drone is `light`.
     #[schemars(rename = "type")]
     pub(super) kind: Option<DroneType>,
@@ -65,6 +67,7 @@ impl Report {
         let report = Self {
             pos: telemetry::position(fields)?,
             battery: telemetry::battery(fields)?,
+            landed: optional(fields, "landed", "true or false", Value::as_bool)?,
             kind: optional(fields, "type", "\"light\", \"medium\" or \"heavy\"", kind)?,
             confirms: optional(fields, "confirms", "true or false", Value::as_bool)?,
             loaded: optional(fields, "loaded", EXPECT_DELIVERY, delivery_id)?,

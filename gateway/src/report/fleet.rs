@@ -11,8 +11,8 @@ use domain::zones::ZonesConfig;
 use kv_client::Kv;
 use service::http::ApiError;
 
-use crate::coalesce::Coalesced;
-use crate::error::api_error;
+use crate::kv::coalesce::Coalesced;
+use crate::kv::error::api_error;
 
 /// No report registers a drone in a fleet of this size. Simultaneous first reports may exceed it by their number.
 const DRONES_MAX: usize = 5_000;

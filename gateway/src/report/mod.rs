@@ -1,19 +1,19 @@
 //! Real drones: `POST /drones/{id}/report`, and `DELETE /drones/{id}`.
 //!
 //! Promises:
-//! - A report changes only the drone's own fields, by compare-and-swap. It is safe to repeat.
+//! - A report changes only the drone's record, by compare-and-swap. It is safe to repeat.
+//! - Each report is judged by [`domain::mission`], so its goal is safe even without a dispatcher.
 //! - An invalid report stores nothing, so it counts as silence.
 //! - A rejected confirmation does not reject its report: the drone would otherwise be lost with its parcel.
 //! - The gateway never writes the delivery. The dispatcher advances it from the drone's record.
 //!
 //! Where to look: `body`: what is valid; `accept`: the reads and the write; `record`: the next record; `confirmation`: "loaded" and
-//! "unloaded"; `fleet`: its size, and the queues at chargers; `goal`: the response; `remove`: deletion.
+//! "unloaded"; `fleet`: its size, and the queues at chargers; `remove`: deletion.
 
 mod accept;
 mod body;
 mod confirmation;
 mod fleet;
-mod goal;
 mod record;
 mod remove;
 
@@ -31,7 +31,7 @@ use service::http::{ApiError, Json, Path, Routes, Warnings, body_text, packed};
 use self::accept::ReportResponse;
 pub(crate) use self::accept::Reports;
 use self::body::Report;
-use crate::handler::Id;
+use crate::api::handler::Id;
 
 /// The routes for real drones.
 pub(crate) fn routes() -> Routes<Arc<Reports>> {

@@ -45,7 +45,7 @@ pub(super) fn merge(
         next_report_at: Some(now + NEXT_REPORT_SEC),
         self_reporting: true,
         confirms: report.confirms.unwrap_or(before.confirms),
-        ..before
+        ..before.with_landed(report.landed)
     })
 }
 

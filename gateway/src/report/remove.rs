@@ -6,9 +6,9 @@ use kv_client::{Kv, KvError};
 use serde_json::Value;
 use service::http::ApiError;
 
-use crate::error::api_error;
-use crate::listing::no_drone;
-use crate::retry::Budget;
+use crate::kv::error::api_error;
+use crate::kv::retry::Budget;
+use crate::orders::listing::no_drone;
 
 /// # Errors
 /// 404, 409 while it has an order, 503.
@@ -26,7 +26,9 @@ async fn attempt(kv: &Kv, id: &str) -> Result<Result<(), ApiError>, KvError> {
         return Ok(Err(no_drone()));
     };
     let record: Value = serde_json::from_str(found.value.get()).unwrap_or_default();
-    if let Some(order) = record["current_delivery"].as_str()
+    if let Some(order) = record["current_delivery"]
+        .as_str()
+        .or(record["trouble"]["delivery_id"].as_str())
         && kv_api::check_key(&keys::open(order)).is_ok()
         && kv.get::<Box<RawValue>>(&keys::open(order)).await?.is_some()
     {

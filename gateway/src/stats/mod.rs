@@ -24,8 +24,8 @@ use service::http::ApiError;
 use service::{Heartbeat, Shutdown};
 
 use crate::clock::Clock;
-use crate::coalesce::Coalesced;
-use crate::error::api_error;
+use crate::kv::coalesce::Coalesced;
+use crate::kv::error::api_error;
 use tally::Tally;
 
 /// Refreshes start at least this far apart.

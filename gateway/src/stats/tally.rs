@@ -26,7 +26,7 @@ use serde_json::Value;
 use super::parts::{PART_MAX, Parts};
 use super::{Changes, Counts, StatusField};
 use crate::clock::id_at;
-use crate::listing::get_all;
+use crate::orders::listing::get_all;
 
 /// Key of the saved parts. (`stats:deliveries` has an older format with a single part, and is left alone.)
 const CHECKPOINT: &str = "stats:deliveries:parts";
@@ -101,7 +101,7 @@ impl Tally {
         self.recount_next(kv, now_sec).await?;
         self.settle(now_sec);
         if let Err(error) = self.save(kv).await {
-            tracing::debug!(%error, "{CHECKPOINT} is written at the next refresh");
+            tracing::debug!(%error, "{CHECKPOINT} will be written at the next refresh");
         }
         Ok(())
     }

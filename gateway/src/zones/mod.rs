@@ -19,9 +19,9 @@ use service::http::ApiError;
 use tokio::sync::{Mutex, Notify, OnceCell, Semaphore, watch};
 use tokio::time::timeout;
 
-use crate::asset::Asset;
+use crate::api::asset::Asset;
 use crate::clock::Clock;
-use crate::error::api_error;
+use crate::kv::error::api_error;
 
 mod loops;
 mod notes;

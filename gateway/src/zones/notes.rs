@@ -11,6 +11,14 @@ pub(super) fn log(city: &ZonesConfig, configured: &ZonesConfig) {
     } else {
         log_grid(city, configured);
     }
+    let (closed, chargers) = (city.closed_charge_points().count(), city.charge_points().len());
+    if closed > 0 {
+        tracing::warn!(
+            closed,
+            chargers,
+            "chargers are closed while a no-fly zone over them applies, or by stay_in_area"
+        );
+    }
 }
 
 /// Whether `city` has anything that no setting can describe. Its owner must not be advised to delete it.
@@ -18,6 +26,8 @@ fn is_own(city: &ZonesConfig, configured: &ZonesConfig) -> bool {
     let is_plain = |zone: &NoFlyZone| zone.name.is_none() && zone.holes.is_empty() && zone.valid.is_empty();
     city.name.is_some()
         || city.bounds != configured.bounds
+        || city.stays_in_area()
+        || city.ceiling_m().is_some()
         || !city.area.is_empty()
         || !city.chargers.is_empty()
         || !city.no_fly.zones().iter().all(is_plain)
@@ -43,7 +53,7 @@ fn log_own(city: &ZonesConfig, configured: &ZonesConfig) {
         );
     }
     if let Err(error) = city.no_fly.check_exchanged(&city.bounds) {
-        tracing::warn!(%error, "a no-fly zone in {ZONES_CONFIG} keeps nobody out");
+        tracing::warn!(%error, "a no-fly zone in {ZONES_CONFIG} has no effect");
     }
 }
 
@@ -52,18 +62,18 @@ fn log_grid(zones: &ZonesConfig, configured: &ZonesConfig) {
         tracing::warn!(
             stored_rows = zones.rows,
             stored_cols = zones.cols,
-            "{ZONES_CONFIG} in the KV differs from GRID_ROWS and GRID_COLS and is used; delete the key to build it anew"
+            "{ZONES_CONFIG} in the KV differs from GRID_ROWS and GRID_COLS and is used; delete the key to rebuild it"
         );
     }
     if zones.no_fly != configured.no_fly {
         tracing::warn!(
             stored = zones.no_fly.zones().len(),
             configured = configured.no_fly.zones().len(),
-            "{ZONES_CONFIG} in the KV has other no-fly zones than NO_FLY_ZONES and is used; delete the key to build it anew"
+            "{ZONES_CONFIG} in the KV has other no-fly zones than NO_FLY_ZONES and is used; delete the key to rebuild it"
         );
     }
     if let Err(error) = zones.no_fly.check_area(&zones.bounds) {
-        tracing::warn!(%error, "a no-fly zone in {ZONES_CONFIG} keeps nobody out; delete the key to build it anew");
+        tracing::warn!(%error, "a no-fly zone in {ZONES_CONFIG} has no effect; delete the key to rebuild it");
     }
 }
 

@@ -11,8 +11,8 @@ use service::http::ApiError;
 use tokio::time::Instant;
 
 use super::Zones;
-use crate::asset::names_tag;
-use crate::error::api_error;
+use crate::api::asset::names_tag;
+use crate::kv::error::api_error;
 
 /// How often the city is made again because another writer was faster.
 const ATTEMPTS_MAX: u32 = 16;

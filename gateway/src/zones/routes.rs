@@ -23,11 +23,11 @@ use tokio::time::timeout;
 
 use super::replace::{Change, blocking};
 use super::{Current, UPLOADS_MAX, Zones};
+use crate::api::asset::Asset;
+use crate::api::body::BodyLimit;
+use crate::api::handler::Shared;
 use crate::app::App;
-use crate::asset::Asset;
-use crate::body::BodyLimit;
-use crate::error::api_error;
-use crate::handler::Shared;
+use crate::kv::error::api_error;
 
 const CITY_BODY: BodyLimit = BodyLimit {
     what: "a city",
@@ -82,7 +82,8 @@ pub(crate) fn routes() -> [Route<Arc<App>>; 4] {
         put("/zones", Right::Admin, set)
             .doc("setZones", "Set the city")
             .description(
-                "What the documents do not have, such as the area, is kept. The body may be compressed with gzip.",
+                "What the documents do not have, such as the area, is kept. With the document `{\"add\": true}` their zones are added \
+                 to the present ones, and `{\"remove\": [NAME]}` removes single zones. The body may be compressed with gzip.",
             )
             .header::<String>("If-Match", IF_MATCH_DOC)
             .request::<CityDocuments>()
@@ -158,7 +159,11 @@ async fn set(
         is_reset: false,
         headers,
     };
-    detached(async move { upload(&app.zones, &change, body, options).await.map(Json) }).await
+    let report = detached(async move { upload(&app.zones, &change, body, options).await }).await?;
+    for note in report.notes.iter().filter(|note| note.kind.is_warning()) {
+        warnings.add(format!("{}; see notes", note.message));
+    }
+    Ok(Json(report))
 }
 
 async fn upload(zones: &Zones, change: &Change, body: Body, options: Options) -> Result<Report, ApiError> {

@@ -150,6 +150,37 @@ async fn a_partial_update_keeps_one_that_overtakes_it() {
 }
 
 #[tokio::test]
+async fn adding_and_removing_keep_a_zone_that_overtakes_them() {
+    let world = World::start().await;
+    set_bern(&world, 20).await;
+    let over_the_charger = json!([circle(7.42, 46.95, 0.004, 12), {"add": true, "zone_name": "Fire"}]);
+    for (edit, rival, expected) in [
+        (over_the_charger, "A", ["no_fly", "A", "Fire"]),
+        (json!({"remove": ["no_fly"]}), "B", ["A", "Fire", "B"]),
+    ] {
+        let mut other = world.kv.value("zones_config").unwrap();
+        let zone = json!({"name": rival, "vertices": other["no_fly"][0]["vertices"]});
+        other["no_fly"].as_array_mut().unwrap().push(zone);
+        world.kv.before_next(Call::Cas, move |store| {
+            store.set("zones_config", &other);
+        });
+        let (status, report) = send(put(&world, "", &edit)).await;
+        assert_eq!(
+            (status, &report["notes"][0]["kind"]),
+            (200, &json!("charger_closed")),
+            "{report}"
+        );
+        assert!(report["warnings"][0].is_string(), "{report}");
+        let city = world.get("/zones").await.1;
+        let zones = city["no_fly"].as_array().unwrap().iter();
+        assert_eq!(
+            zones.map(|zone| zone["name"].as_str().unwrap()).collect::<Vec<_>>(),
+            expected
+        );
+    }
+}
+
+#[tokio::test]
 async fn an_unusable_value_is_left_alone_and_reported_also_after_a_restart() {
     let world = World::start().await;
     set_bern(&world, 8_000).await;

@@ -134,6 +134,9 @@ async fn nothing_can_be_broken_unless_the_demo_says_so() {
     assert_eq!(get_json(&format!("{plain}/chaos")).await.0, 404);
     let stop = |base: &str| client.post(format!("{base}/chaos/kvstore_b/stop"));
     assert_eq!(stop(&plain).header("X-Chaos", "1").send().await.unwrap().status(), 404);
+    let put = client.post(format!("{plain}/chaos/kv")).header("X-Chaos", "1");
+    let put = put.body(json!({ "op": "put", "key": "seat" }).to_string());
+    assert_eq!(put.send().await.unwrap().status(), 404);
 
     let act = |Path((service, action)): Path<(String, String)>| async move { axum::Json(json!([service, action])) };
     let control = Router::new()

@@ -32,6 +32,7 @@ async fn an_order_for_later_says_so_and_can_be_cancelled() {
     assert!(world.kv.value(&format!("index:due:004000000000:{id}")).is_some());
     for (order, status) in [
         (order_with("not_before", 4_000_000_000_u64), 200),
+        (order_with("not_before", "2096-10-02T09:06:40+02:00"), 200),
         (order_with("not_before", 5e9), 422),
         (an_order(), 422),
     ] {

@@ -93,6 +93,7 @@ async fn an_invalid_report_names_its_field_and_stores_nothing() {
         (r#""pos":{"lat":41.9}"#, "pos.lon", "missing"),
         (r#""pos":{"lat":12.5,"lon":41.9}"#, "pos", "exchanged"),
         (r#""type":"rocket""#, "type", "rocket"),
+        (r#""landed":1"#, "landed", "got 1"),
         (r#""loaded":true"#, "loaded", "got true"),
         (r#""loaded":"x","unloaded":"x""#, "unloaded", "only one"),
         (r#""loaded":"x","confirms":false"#, "confirms", "got false"),
@@ -248,6 +249,8 @@ async fn waypoints_avoid_the_zones_in_force_and_an_unreachable_goal_holds() {
 
     let (_, city) = goal_with(json!({"vertices": cover})).await;
     let inside = Point::new(ORIGIN.lat + 0.003, ORIGIN.lon);
+    let landed = report(&world, "idle", inside, json!({"landed": true})).await;
+    assert_eq!(landed["goal"]["waypoints"], json!([]));
     for (id, action) in [("a", "hold"), ("idle", "stay")] {
         let goal = &report(&world, id, inside, json!({})).await["goal"];
         let [exit]: [Point; 1] = serde_json::from_value(goal["waypoints"].clone()).unwrap();
@@ -309,4 +312,27 @@ async fn a_full_fleet_takes_a_new_drone_after_one_without_an_order_is_deleted() 
     assert_eq!((deleted.status().as_u16(), world.kv.value(KEY)), (204, None));
     assert_eq!(world.delete("/drones/a").await.0, 404);
     report(&world, "new", BETWEEN, json!({})).await;
+}
+
+#[tokio::test]
+async fn a_low_drone_charges_with_its_parcel_and_resumes_without_a_dispatcher() {
+    let world = World::start().await;
+    report(&world, "a", ORIGIN, json!({})).await;
+    let id = assign(&world).await;
+    edit_order(&world, &id, |order| order.at_origin(3.0).unwrap());
+    let at = async |pos: Point, battery: u8| {
+        let (_, response) = post(&world, "a", json!({"pos": pos, "battery": battery}).to_string()).await;
+        assert_eq!(response["goal"]["delivery_id"], id);
+        json!([
+            response["goal"]["action"],
+            response["goal"]["pos"],
+            response["may_charge"]
+        ])
+    };
+    assert_eq!(at(ORIGIN, 15).await, json!(["charge", charger(), false]));
+    assert_eq!(at(charger(), 6).await, json!(["charge", charger(), true]));
+    assert_eq!(world.delete("/drones/a").await.0, 409);
+    let recall = world.client.post(world.url("/drones/a/recall")).send().await.unwrap();
+    assert_eq!(recall.status(), 409, "the operator must decide about the parcel");
+    assert_eq!(at(charger(), 90).await, json!(["deliver", DESTINATION, false]));
 }

@@ -1,15 +1,15 @@
 //! `/health`, `/cluster` and `/ring`: what people and dashboards look at.
 
 use axum::extract::State;
-use register::lists::List;
-use register::ring::Layout;
+use register::paxos::quorum::List;
+use register::reconfiguration::Layout;
 use schemars::JsonSchema;
 use serde::Serialize;
 use service::http::{ApiError, Json};
 
+use super::cluster_report::{Cluster, EngineName, Member, Node, OwnEngine, Phase, RingSize};
 use super::ring_change;
 use super::state::Api;
-use crate::cluster_report::{Cluster, EngineName, Member, Node, OwnEngine, Phase, RingSize};
 use crate::engine::Engine;
 use crate::ring::{PARTITIONS, VNODES_PER_NODE, quorum_of};
 
@@ -68,16 +68,16 @@ pub(super) async fn health(State(api): State<Api>) -> Json<Health> {
 }
 
 pub(super) async fn cluster(State(api): State<Api>) -> Json<Cluster> {
-    let (front, upkeep) = match &api.ops.engine {
-        Engine::Nodes { fronts, upkeep, .. } => (fronts.current(), upkeep),
+    let (front, workers) = match &api.ops.engine {
+        Engine::Nodes { fronts, workers, .. } => (fronts.current(), workers),
         Engine::Etcd(etcd) => return Json(etcd.report()),
     };
-    let change = ring_change::status(&front, upkeep.progress(&front));
+    let change = ring_change::status(&front, workers.progress(&front));
     let next_list = front.ring.document().next_ring().map(Layout::list_len);
-    let upkeep = upkeep.of(&front);
+    let reports = workers.of(&front);
     let (ring, home_partitions) = (&front.ring, front.ring.home_partitions());
-    let (members, hints) = (upkeep.members.snapshot(), upkeep.hints.snapshot());
-    let refills = upkeep.refills.snapshot();
+    let (members, hints) = (reports.members.snapshot(), reports.hints.snapshot());
+    let refills = reports.refills.snapshot();
     let nodes: Vec<_> = ring
         .backends()
         .iter()
@@ -100,6 +100,7 @@ pub(super) async fn cluster(State(api): State<Api>) -> Json<Cluster> {
                 commit: status.commit,
                 floor: status.floor.map(|f| f.to_string()),
                 hints_waiting: hints[node],
+                disk: front.transport.disk(node),
                 queued,
                 home_partitions: home_partitions[node],
             }
@@ -122,9 +123,10 @@ pub(super) async fn cluster(State(api): State<Api>) -> Json<Cluster> {
         nodes: nodes.into_iter().map(Member::Node).collect(),
         alarms: None,
         own: Some(OwnEngine {
+            cluster_id: front.transport.own_cluster().id().map(|id| id.to_string()),
             epoch: format!("{:016x}", ring.epoch().0),
-            collection: upkeep.collection.snapshot(),
-            repair: upkeep.repair.snapshot(),
+            collection: reports.collection.snapshot(),
+            repair: reports.repair.snapshot(),
             ring: RingSize {
                 partitions: PARTITIONS,
                 vnodes_per_node: VNODES_PER_NODE,

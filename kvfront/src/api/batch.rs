@@ -18,7 +18,7 @@ use service::http::ApiError;
 use super::request_headers::RequestHeaders;
 use super::rights::{self, Action};
 use super::state::Api;
-use crate::answers::{Found, OpAnswer, OpError};
+use crate::model::answers::{Found, OpAnswer, OpError};
 use crate::ops::{Attempt, Ops};
 
 /// Bytes of the largest batch body.
@@ -195,7 +195,7 @@ fn write_result<T: Serialize>(out: &mut Vec<u8>, status: u16, body: T) {
     let start = out.len();
     if let Err(error) = serde_json::to_writer(&mut *out, &WithStatus { body, status }) {
         out.truncate(start);
-        write_error(out, OpError::Internal(format!("the answer cannot be written: {error}")));
+        write_error(out, OpError::Internal(format!("cannot encode the response: {error}")));
     }
 }
 

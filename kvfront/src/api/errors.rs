@@ -3,8 +3,8 @@
 use kv_api::{ApiRuleError, QuorumFailure};
 use service::http::ApiError;
 
-use crate::answers::OpError;
-use crate::front::NotStarted;
+use crate::coordinator::NotStarted;
+use crate::model::answers::OpError;
 
 /// Seconds after which a 503 suggests to try again.
 pub(super) const RETRY_AFTER_SEC: u64 = 1;

@@ -5,21 +5,21 @@
 use axum::extract::State;
 use futures_util::future::join_all;
 use kv_api::{RawValue, RingPhase, Version};
-use register::hashing::partition_of;
-use register::lists;
 use register::message::{List, PageRecord};
+use register::partition::partition_of;
+use register::paxos::quorum;
 use register::{Ballot, Key};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use service::auth::Principal;
 use service::http::{ApiError, Json, Query};
 
+use super::cluster_report::NodeState;
 use super::errors::{not_started, rule_error};
 use super::kv::PathKey;
 use super::rights::{self, Action};
 use super::state::Api;
-use crate::cluster_report::NodeState;
-use crate::front::Front;
+use crate::coordinator::Front;
 use crate::ring::quorum_of;
 
 #[derive(Debug, Deserialize, JsonSchema)]
@@ -96,7 +96,7 @@ enum Role {
 }
 
 impl Role {
-    fn of(node: usize, list: lists::List<'_, usize>) -> Option<Self> {
+    fn of(node: usize, list: quorum::List<'_, usize>) -> Option<Self> {
         let rank = list.nodes.iter().position(|&listed| listed == node)?;
         Some(if rank < list.homes { Self::Home } else { Self::Spare })
     }

@@ -7,7 +7,7 @@ use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use kv_api::{CasAnswer, CasRequest, ConsistencyQuery, DeleteQuery, ExportPage, PutBody, ScanQuery, write_open_item};
 use kv_http::{Call, CheckedJson, Checks, NoBody, etag, precondition_failed};
-use register::proposer::Consistency;
+use register::paxos::proposer::Consistency;
 use service::auth::{Principal, Right};
 use service::http::route::{Input, Route};
 use service::http::{ApiError, Json, Query};
@@ -16,8 +16,8 @@ use super::errors::rule_error;
 use super::request_headers::RequestHeaders;
 use super::rights::{self, Action};
 use super::state::Api;
-use crate::answers::{Found, OpError};
-use crate::key_space::KeySpace;
+use crate::model::answers::{Found, OpError};
+use crate::model::key_space::KeySpace;
 use crate::scan::{self, ScanRange};
 
 /// Bytes of an item besides its key and value.

@@ -12,8 +12,8 @@ use super::errors::rule_error;
 use super::kv::{PathKey, SCAN_OPERATIONS, limit_of, range_of};
 use super::rights::{self, Action};
 use super::state::Api;
-use crate::key_space::KeySpace;
 use crate::locks::status;
+use crate::model::key_space::KeySpace;
 use crate::scan::ScanRange;
 
 /// The routes that change a lock are `/lock/VERB/{key}`.

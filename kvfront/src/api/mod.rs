@@ -4,6 +4,7 @@
 
 mod admin;
 mod batch;
+pub(crate) mod cluster_report;
 mod counter;
 mod errors;
 mod explain;

@@ -13,9 +13,9 @@ use service::http::{ApiError, Json, Query};
 use super::kv::{SCAN_OPERATIONS, range_of};
 use super::rights::{self, Action};
 use super::state::Api;
-use crate::answers::OpError;
-use crate::prefix::{self, Interrupted};
+use crate::model::answers::OpError;
 use crate::scan::ScanRange;
+use crate::scan::prefix::{self, Interrupted};
 
 /// Headers by which a sender means to limit a delete, or to make its retry do nothing. [`Checks`] has the conditional ones.
 const UNSUPPORTED_HEADERS: [&str; 6] = [

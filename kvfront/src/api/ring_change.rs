@@ -8,15 +8,14 @@ use axum::http::{HeaderMap, StatusCode, Uri, header};
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use kv_api::{ChangeEnd, RingBody, RingNode, RingStatus};
 use kv_http::NoBody;
-use register::ring::{Obstacle, Stage};
+use register::reconfiguration::{Obstacle, Stage};
 use service::http::{ApiError, Json, Warnings, detached};
 use tokio::time::timeout;
 
 use super::errors::{RETRY_AFTER_SEC, not_started};
 use super::state::Api;
-use crate::change::{Progress, Rejection, request, role};
-use crate::front::Front;
-use crate::fronts::Fronts;
+use crate::coordinator::{Front, Fronts};
+use crate::rebalance::{Progress, Rejection, request, role};
 use crate::ring::{Backend, quorum_of};
 
 /// How long the response waits for the first answer of a new node, so that it does not show the node as down.
@@ -114,7 +113,7 @@ impl From<Rejection> for ApiError {
 }
 
 async fn current_status(api: &Api) -> Result<RingStatus, ApiError> {
-    let (fronts, upkeep) = api.nodes()?;
+    let (fronts, workers) = api.nodes()?;
     let front = fronts.current();
     if needs_left_nodes(&front) {
         let tell = |node| front.transport.tell_ring(node);
@@ -122,7 +121,7 @@ async fn current_status(api: &Api) -> Result<RingStatus, ApiError> {
         let until_stored = async { while needs_left_nodes(&front) && told.next().await.is_some() {} };
         let _ = timeout(STORE_TIMEOUT, until_stored).await;
     }
-    Ok(status(&front, upkeep.progress(&front)))
+    Ok(status(&front, workers.progress(&front)))
 }
 
 /// Until the members have stored a settled document, only the nodes that have left may know that it was chosen.
@@ -142,14 +141,17 @@ pub(super) fn status(front: &Front, progress: Progress) -> RingStatus {
         let seat = next.and_then(|next| next.member(&backend.name)).map(|own| &own.seat);
         let mut holders = document.ring.nodes.iter();
         let replaced = holders.find(|holder| holder.name != backend.name && Some(&holder.seat) == seat);
+        let (health, _) = front.transport.status(node);
         RingNode {
             name: backend.name.to_string(),
             url: backend.url.to_string(),
             role: role(ring, node),
             replaces: replaced.map(|holder| holder.name.to_string()),
-            up: !front.transport.is_suspected(node),
-            standing: front.transport.status(node).0.standing.map(Into::into),
+            up: !health.suspected,
+            error: health.error.filter(|_| health.suspected),
+            standing: health.standing.map(Into::into),
             records: front.transport.ring_report(node).map(|report| report.reply.records),
+            disk: front.transport.disk(node),
             share: share(&homes, node),
             next_share: next_homes.as_deref().map(|homes| share(homes, node)),
         }

@@ -21,7 +21,6 @@ use super::batch::{self, BATCH_BODY_MAX_BYTES};
 use super::state::Api;
 use super::{admin, counter, explain, kv, lock, lock_status, overload, prefix, ring_change, watch};
 use crate::locks::MAX_LOCK_WAITERS;
-use crate::watch::MAX_WATCHERS;
 
 const DOCUMENT: &str = include_str!("../../../docs/kv-openapi.json");
 
@@ -101,10 +100,8 @@ fn one_key(path: &str) -> [Route<Api>; 3] {
 }
 
 fn keys() -> [Route<Api>; 4] {
-    let events = format!(
-        "Server-Sent Events: `change` (`WatchChange`), `position` (a heartbeat) and `gap` (`WatchGap`). \
-         More than {MAX_WATCHERS} watchers at a time get 503."
-    );
+    let events = "Server-Sent Events: `change` (`WatchChange`), `position` (a heartbeat) and `gap` (`WatchGap`). \
+        More than `MAX_WATCHERS` watchers at a time get 503.";
     [
         get("/kv", Right::Kv, kv::scan)
             .doc("scanKeys", "List keys and values in byte order")
@@ -118,7 +115,7 @@ fn keys() -> [Route<Api>; 4] {
             .returns(200, "Swapped; or rejected, with `ok` false and the current value"),
         get("/watch", Right::Kv, watch::watch)
             .doc("watchKeys", "Stream changes")
-            .description(&events)
+            .description(events)
             .header::<String>("Last-Event-ID", "The same as `after`")
             .content(200, "text/event-stream", "An endless stream of events")
             .component::<WatchChange>()
@@ -250,18 +247,18 @@ mod tests {
 
     use api_common::ErrorBody;
     use kv_api::{DeletePrefixFailure, PreconditionFailure, QuorumFailure};
-    use register::proposer::Consistency;
+    use register::paxos::proposer::Consistency;
     use service::Shutdown;
     use service::http::openapi::testing::check;
     use service::http::openapi::{About, Document};
 
     use super::*;
+    use crate::background::Workers;
+    use crate::background::hinted_handoff::tests::front_of;
     use crate::engine::Engine;
     use crate::locks::Waiters;
     use crate::ops::Ops;
     use crate::transport::tests::empty_node;
-    use crate::upkeep::Upkeep;
-    use crate::upkeep::hints::tests::front_of;
     use crate::watch::Hub;
 
     #[derive(schemars::JsonSchema)]
@@ -294,11 +291,15 @@ mod tests {
             errors: &[],
         };
         let front = front_of(&[empty_node().await, empty_node().await], 2).await;
-        let fronts = crate::fronts::Fronts::new(Arc::clone(&front), false);
+        let fronts = crate::coordinator::Fronts::new(Arc::clone(&front), false);
         let ops = Arc::new(Ops {
             engine: Engine::Nodes {
-                hub: Hub::start(Arc::clone(&fronts), &Tasks::new(Shutdown::new())),
-                upkeep: Arc::new(Upkeep::new(&front.ring)),
+                hub: Hub::start(
+                    Arc::clone(&fronts),
+                    crate::watch::WatcherLimit::Setting(1),
+                    &Tasks::new(Shutdown::new()),
+                ),
+                workers: Arc::new(Workers::new(&front.ring)),
                 fronts,
             },
             default_consistency: Consistency::Quorum,

@@ -5,13 +5,12 @@ use std::sync::Arc;
 use service::http::{ApiError, detached};
 
 use super::errors;
-use crate::answers::OpError;
+use crate::background::Workers;
+use crate::coordinator::{Front, Fronts};
 use crate::engine::Engine;
-use crate::front::Front;
-use crate::fronts::Fronts;
 use crate::locks::Waiters;
+use crate::model::answers::OpError;
 use crate::ops::Ops;
-use crate::upkeep::Upkeep;
 
 /// What the handlers share.
 #[derive(Debug, Clone)]
@@ -27,9 +26,9 @@ impl Api {
     }
 
     /// Likewise, for those that outlast a ring document.
-    pub(super) fn nodes(&self) -> Result<(&Arc<Fronts>, &Upkeep), ApiError> {
+    pub(super) fn nodes(&self) -> Result<(&Arc<Fronts>, &Workers), ApiError> {
         match &self.ops.engine {
-            Engine::Nodes { fronts, upkeep, .. } => Ok((fronts, upkeep)),
+            Engine::Nodes { fronts, workers, .. } => Ok((fronts, workers)),
             Engine::Etcd(_) => Err(ApiError::not_found(
                 "this kvfront runs on etcd, which has no ring: every member holds every key",
             )),

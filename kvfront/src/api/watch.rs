@@ -4,7 +4,8 @@ use std::str::FromStr;
 
 use axum::extract::State;
 use axum::http::HeaderMap;
-use axum::response::Response;
+use axum::http::header::CONNECTION;
+use axum::response::{IntoResponse, Response};
 use kv_api::WatchQuery;
 use kv_http::{Call, Checks, NoBody};
 use service::auth::Principal;
@@ -14,8 +15,8 @@ use super::errors::not_started;
 use super::rights::{self, Action};
 use super::state::Api;
 use crate::engine::Engine;
-use crate::key_space::KeySpace;
-use crate::watch::{MAX_WATCHERS, ParsePositionError};
+use crate::model::key_space::KeySpace;
+use crate::watch::{ParsePositionError, WatcherLimit};
 
 /// What clients of event streams send when they come back.
 const LAST_EVENT_ID: &str = "last-event-id";
@@ -70,19 +71,30 @@ async fn stream(
         Engine::Nodes { hub, .. } => {
             let position = position(field, after)?;
             hub.ready().await.map_err(|e| not_started(&e))?;
-            hub.watch(space.key(&query.prefix), position).map(event_stream)
+            let (client, events) = match hub.clients.admit() {
+                Ok(ends) => ends,
+                Err(limit) => return Ok(too_many(limit)),
+            };
+            hub.watch(client, space.key(&query.prefix), position);
+            events
         }
-        Engine::Etcd(etcd) => etcd
-            .watch(space, query.prefix, position(field, after)?)
-            .await?
-            .map(event_stream),
+        Engine::Etcd(etcd) => {
+            let position = position(field, after)?;
+            let (client, events) = match etcd.watchers.admit() {
+                Ok(ends) => ends,
+                Err(limit) => return Ok(too_many(limit)),
+            };
+            etcd.watch(client, space, &query.prefix, position).await?;
+            events
+        }
     };
-    events.ok_or_else(|| {
-        ApiError::unavailable(format!(
-            "{MAX_WATCHERS} clients are watching already; no more are served"
-        ))
-        .retry_after_sec(RETRY_AFTER_SEC)
-    })
+    Ok(event_stream(events))
+}
+
+/// Closes the connection too. Rejected clients that kept theirs would use up the files that are left for other requests.
+fn too_many(limit: WatcherLimit) -> Response {
+    let error = ApiError::unavailable(limit.to_string()).retry_after_sec(RETRY_AFTER_SEC);
+    ([(CONNECTION, "close")], error).into_response()
 }
 
 fn position<P: FromStr<Err = ParsePositionError>>(

@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use register::State;
-use register::change::LockHolder;
+use register::command::LockHolder;
 use tokio::sync::{OwnedMutexGuard, watch};
 use tokio::time::{Instant, sleep_until};
 
@@ -133,7 +133,7 @@ impl Line {
 
 #[cfg(test)]
 mod tests {
-    use register::change::{Command, apply};
+    use register::command::{Command, apply};
     use register::{Ballot, RequestId};
 
     use super::*;

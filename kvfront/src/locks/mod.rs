@@ -1,4 +1,7 @@
-//! Locks beyond single commands, on either engine.
+//! Locks: waiting for one, and seeing who holds it, on either engine.
+//!
+//! A lock is a lease: it expires unless it is renewed, so a crashed holder cannot block the others forever. Acquiring, renewing and releasing
+//! are single commands (`libs/kv/register/src/command/lock.rs`). This module adds what takes more than one.
 //!
 //! - `status`: who holds a lock, and the list of those that are held.
 //! - `waiters`: the acquisitions that wait in this kvfront, and their one subscription to changes of locks.

@@ -2,11 +2,11 @@
 
 use kv_api::{LockPage, LockStatus, ScanAnswer};
 use register::Key;
-use register::change::Command;
+use register::command::Command;
 
-use crate::answers::OpError;
 use crate::engine::Engine;
-use crate::front::KeyCommand;
+use crate::model::answers::OpError;
+use crate::model::command::KeyCommand;
 use crate::scan::{PARALLEL_READS, ScanRange};
 
 /// A linearizable read of a lock's holder.

@@ -7,18 +7,18 @@ use std::time::Duration;
 
 use kv_api::{AnswerError, LockAnswer};
 use register::HlcTime;
-use register::change::{Answer, Command};
-use register::proposer::Retry;
+use register::command::{Answer, Command};
+use register::paxos::proposer::Retry;
 use tokio::sync::{OwnedMutexGuard, oneshot};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::line::Step;
 use super::status::inspection;
-use super::waiters::Place;
-use crate::answers::OpError;
+use super::waiters::{Place, Waiters};
 use crate::clocks::Clocks;
 use crate::engine::Engine;
-use crate::front::{KeyCommand, retry_of};
+use crate::model::answers::OpError;
+use crate::model::command::{KeyCommand, retry_of};
 
 /// The pause after a failed step.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
@@ -34,9 +34,9 @@ type Client = oneshot::Sender<Result<LockAnswer, OpError>>;
 /// A checked request to acquire a lock, and how long it may wait.
 #[derive(Debug)]
 pub(crate) struct Acquisition {
-    pub(super) command: KeyCommand,
+    command: KeyCommand,
     /// As the client sent it.
-    pub(super) retry: Retry,
+    retry: Retry,
     arrived: Instant,
     deadline: Instant,
 }
@@ -59,8 +59,25 @@ impl Acquisition {
     }
 }
 
+impl Waiters {
+    /// Takes the lock as soon as it is free, or returns the rejection when the time is up. Dropping the future ends the wait.
+    pub(crate) async fn acquire(self: &Arc<Self>, acquisition: Acquisition) -> Result<LockAnswer, OpError> {
+        let (client, response) = oneshot::channel();
+        // In a task, so that a client that hangs up cancels no attempt.
+        match self.enter(acquisition.command.key.clone(), acquisition.retry.request()) {
+            Some(place) => tokio::spawn(Waiter::new(place, acquisition).serve(client)),
+            None => {
+                let waiters = Arc::clone(self);
+                tokio::spawn(async move { drop(client.send(waiters.without_waiting(acquisition.command).await)) })
+            }
+        };
+        let ended = || OpError::Unknown("the wait has ended without a result".to_owned());
+        response.await.map_err(|_| ended())?
+    }
+}
+
 /// See the [module](self).
-pub(super) struct Waiter {
+struct Waiter {
     place: Place,
     turn: Option<OwnedMutexGuard<()>>,
     acquisition: Acquisition,
@@ -74,7 +91,7 @@ pub(super) struct Waiter {
 }
 
 impl Waiter {
-    pub(super) fn new(place: Place, acquisition: Acquisition) -> Self {
+    fn new(place: Place, acquisition: Acquisition) -> Self {
         let is_in_doubt = acquisition.retry.may_be_repetition();
         Self {
             without_effect_until: (!is_in_doubt).then(|| place.waiters.ops.engine.clocks().tick()),
@@ -88,7 +105,7 @@ impl Waiter {
     }
 
     /// Waits, and responds.
-    pub(super) async fn serve(mut self, mut client: Client) {
+    async fn serve(mut self, mut client: Client) {
         let result = self.wait(&mut client).await;
         self.turn = None;
         let is_granted = result.as_ref().is_ok_and(|answer| answer.ok);
@@ -107,8 +124,8 @@ impl Waiter {
         loop {
             let step = tokio::select! {
                 biased;
-                () = client.closed() => return Err(self.interrupted("the client has hung up")),
-                () = stop.stopped() => return Err(self.interrupted("this kvfront is stopping; try another one, or again shortly")),
+                () = client.closed() => return Err(self.interrupted("the client disconnected")),
+                () = stop.stopped() => return Err(self.interrupted("this kvfront is stopping; try another one, or retry shortly")),
                 () = sleep_until(deadline) => if is_free || self.may_hold() { Step::Acquire } else { Step::Inspect },
                 step = self.next_step() => step,
             };
@@ -229,7 +246,7 @@ impl Waiter {
         match error {
             _ if may_pass && Instant::now() + RETRY_PAUSE < self.acquisition.deadline => Ok(()),
             OpError::Unavailable { .. } | OpError::NotStarted(_) if self.may_hold() => Err(OpError::Unknown(
-                "the store cannot be asked whether an earlier attempt took the lock".to_owned(),
+                "cannot check whether an earlier attempt took the lock".to_owned(),
             )),
             error => Err(error),
         }
@@ -258,7 +275,7 @@ impl Waiter {
             match self.engine().run(release.clone()).await {
                 Ok(_) => return,
                 Err(error) => {
-                    tracing::warn!(%error, lock = ?release.key.name(), "cannot release a lock that no client has got")
+                    tracing::warn!(%error, lock = ?release.key.name(), "cannot release a lock whose token reached no client")
                 }
             }
             sleep(RETRY_PAUSE).await;

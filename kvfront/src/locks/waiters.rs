@@ -10,12 +10,12 @@ use prometheus_client::metrics::gauge::Gauge;
 use register::{HlcTime, Key, RequestId, State};
 use service::Shutdown;
 use service::metrics::Metrics;
-use tokio::sync::{oneshot, watch};
+use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
 use super::line::Line;
-use super::waiter::{Acquisition, Waiter};
-use crate::answers::OpError;
+use crate::model::answers::OpError;
+use crate::model::command::KeyCommand;
 use crate::ops::Ops;
 use crate::watch::Listener;
 
@@ -81,25 +81,10 @@ impl Waiters {
         })
     }
 
-    /// Takes the lock as soon as it is free, or returns the rejection when the time is up. Dropping the future ends the wait.
-    pub(crate) async fn acquire(self: &Arc<Self>, acquisition: Acquisition) -> Result<LockAnswer, OpError> {
-        let (client, response) = oneshot::channel();
-        // In a task, so that a client that hangs up cancels no attempt.
-        match self.enter(&acquisition) {
-            Some(place) => tokio::spawn(Waiter::new(place, acquisition).serve(client)),
-            None => {
-                let waiters = Arc::clone(self);
-                tokio::spawn(async move { drop(client.send(waiters.without_waiting(acquisition).await)) })
-            }
-        };
-        let ended = || OpError::Unknown("the wait has ended without a result".to_owned());
-        response.await.map_err(|_| ended())?
-    }
-
     /// A lock that is free needs no place.
-    async fn without_waiting(&self, acquisition: Acquisition) -> Result<LockAnswer, OpError> {
+    pub(super) async fn without_waiting(&self, command: KeyCommand) -> Result<LockAnswer, OpError> {
         let _slot = self.ops.engine.admit(1).await?;
-        let answer = self.ops.engine.run(acquisition.command).await?.for_lock()?;
+        let answer = self.ops.engine.run(command).await?.for_lock()?;
         if answer.ok {
             return Ok(answer);
         }
@@ -110,8 +95,8 @@ impl Waiters {
         )))
     }
 
-    fn enter(self: &Arc<Self>, acquisition: &Acquisition) -> Option<Place> {
-        let (key, request) = (acquisition.command.key.clone(), acquisition.retry.request());
+    /// `None` if too many are waiting.
+    pub(super) fn enter(self: &Arc<Self>, key: Key, request: RequestId) -> Option<Place> {
         let mut lines = self.lines();
         if lines.waiters >= self.max {
             return None;

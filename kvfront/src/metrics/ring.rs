@@ -1,7 +1,7 @@
 //! The gauges of the ring and of its change.
 
 use prometheus_client::metrics::gauge::Gauge;
-use register::ring::{Document, Stage};
+use register::reconfiguration::{Document, Stage};
 use service::metrics::Metrics;
 
 /// See the [module](self).
@@ -24,17 +24,17 @@ impl RingMetrics {
             changing: metrics.register("ring_changing", "1 while the ring changes", Gauge::default()),
             may_be_missing: metrics.register(
                 "ring_may_be_missing",
-                "Nodes of the settled ring that may be away while every key has a quorum",
+                "Nodes of the settled ring that may be down while every key has a quorum",
                 Gauge::default(),
             ),
             keys_copied: metrics.register(
                 "ring_keys_copied",
-                "Keys that the present change has brought to their new homes",
+                "Keys that the current ring change has copied to their new nodes",
                 Gauge::default(),
             ),
             keys_left: metrics.register(
                 "ring_keys_left",
-                "Keys that the present change has yet to copy, as estimated",
+                "Estimated keys that the current ring change has yet to copy",
                 Gauge::default(),
             ),
             tidying: metrics.register(

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use register::ring::Member;
+use register::reconfiguration::Member;
 
 /// More nodes than this are a mistake in `BACKENDS`.
 pub const NODES_MAX: usize = 256;
@@ -76,8 +76,16 @@ impl Backend {
     pub fn of(member: &Member) -> Self {
         Self {
             name: Arc::clone(&member.name),
-            url: Arc::clone(&member.url),
-            authority: member.url.trim_start_matches("http://").into(),
+            ..Self::at(&member.url)
+        }
+    }
+
+    /// Whichever node has this URL of a ring document.
+    pub(crate) fn at(url: &Arc<str>) -> Self {
+        Self {
+            name: Arc::clone(url),
+            url: Arc::clone(url),
+            authority: url.trim_start_matches("http://").into(),
         }
     }
 
@@ -117,7 +125,7 @@ impl Backend {
         };
         if let Some(name) = name.filter(|name| !is_name(name)) {
             return Err(bad(format!(
-                "{name:?} is no name (1 to {NAME_MAX_CHARS} letters, digits, `_`, `.` and `-`)"
+                "{name:?} is not a valid name (1 to {NAME_MAX_CHARS} letters, digits, `_`, `.` and `-`)"
             )));
         }
         let authority = authority_of(url).map_err(bad)?;
@@ -189,7 +197,7 @@ fn authority_of(url: &str) -> Result<String, String> {
     let port = match after_host.strip_prefix(':') {
         Some(port) => port
             .parse::<u16>()
-            .map_err(|_| format!("the port {port:?} is no number up to 65535"))?,
+            .map_err(|_| format!("the port {port:?} is not a number up to 65535"))?,
         None => 80,
     };
     Ok(format!("{}:{port}", authority.host().to_ascii_lowercase()))

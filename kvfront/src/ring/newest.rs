@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
-use register::ring::{Document, Layout, Stage};
+use register::reconfiguration::{Document, Layout, Stage};
 use tokio::sync::watch;
 
 use super::overrides::Overrides;
@@ -174,7 +174,7 @@ impl Settings {
         let overrides = self.overrides.under(&document);
         let ring = Ring::of(document, &overrides)?;
         let (number, phase, nodes) = (ring.document().number, ring.stage(), ring.backends().len());
-        tracing::info!(number, ?phase, nodes, "following a ring document");
+        tracing::info!(number, ?phase, nodes, "switched to a new ring document");
         if phase == Stage::Settled && self.gives_advice {
             self.compare_with(&ring);
         }

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use register::ring::Document;
+use register::reconfiguration::Document;
 
 use super::backend::Backend;
 

@@ -4,8 +4,9 @@
 
 use std::time::Duration;
 
-use register::message::RingReply;
-use register::ring::Document;
+use register::Epoch;
+use register::identity::Card;
+use register::reconfiguration::Document;
 
 use super::backend::Backend;
 
@@ -21,11 +22,11 @@ pub(crate) enum Heard {
     Silent,
     /// It is not waited for any more.
     Absent,
-    Reply(Box<RingReply>),
+    Reply(Box<Card>),
 }
 
 impl Heard {
-    fn reply(&self) -> Option<&RingReply> {
+    pub(crate) fn reply(&self) -> Option<&Card> {
         match self {
             Self::Reply(reply) => Some(reply),
             _ => None,
@@ -34,22 +35,59 @@ impl Heard {
 }
 
 /// The newest document of the cluster that more nodes belong to than to all others together, whatever the awaited nodes will answer.
-/// `heard` is in the order of `seeds`. Nodes that belong to no cluster do not count.
-pub(crate) fn elect<'a>(seeds: &[Backend], heard: &'a [Heard]) -> Option<&'a Document> {
+/// `heard` is in the order of `seeds`. Nodes that belong to no cluster do not count. `settings` is the epoch of document 1,
+/// if the settings describe one. The result includes the node that has the document.
+pub(crate) fn elect<'a>(
+    seeds: &[Backend],
+    settings: Option<Epoch>,
+    heard: &'a [Heard],
+) -> Option<(&'a Card, &'a Document)> {
     let replies = || heard.iter().filter_map(Heard::reply);
     let under_first = replies().filter(|reply| reply.document.is_none() && reply.status.epoch.is_some());
     let may_be_leftovers = 2 * under_first.count() <= seeds.len();
-    let is_elected = |document: &&Document| {
-        let vote = |(seed, heard)| vote(document, seed, heard, may_be_leftovers);
+    let is_elected = |(holder, document): &(&Card, &Document)| {
+        let vote = |(seed, heard)| vote(holder, document, seed, heard, may_be_leftovers);
         let (ayes, noes): (Vec<_>, Vec<_>) = seeds.iter().zip(heard).filter_map(vote).partition(|aye| *aye);
-        ayes.len() > noes.len()
+        let has_member = replies().any(|card| !card.status.is_unused() && card.is_related_to(holder));
+        ayes.len() > noes.len() && (has_member || are_former_settings(holder, document, settings, seeds, heard))
     };
-    let documents = replies().filter_map(|reply| reply.document.as_ref());
-    documents.filter(is_elected).max_by_key(|document| document.number)
+    let documents = replies().filter_map(|card| Some((card, card.document.as_ref()?)));
+    documents
+        .filter(is_elected)
+        .max_by_key(|(card, document)| (document.number, !card.has_left()))
+}
+
+/// Only removed nodes lead to this document. They may be part of a new cluster now, so the other entries must fit the old one too.
+fn are_former_settings(
+    holder: &Card,
+    document: &Document,
+    settings: Option<Epoch>,
+    seeds: &[Backend],
+    heard: &[Heard],
+) -> bool {
+    let listed = || document.members().into_iter().chain(&document.left);
+    let fits = |seed: &Backend, heard: &Heard| {
+        let stored_name = heard
+            .reply()
+            .filter(|card| card.is_related_to(holder))
+            .and_then(Card::name);
+        match (stored_name, listed().find(|node| node.name == seed.name)) {
+            (Some(name), _) => *name == seed.name,
+            (None, Some(node)) => node.url == seed.url,
+            // A document lists only the nodes that its last change removed.
+            (None, None) => settings == Some(document.origin),
+        }
+    };
+    let misfits: Vec<_> = seeds
+        .iter()
+        .zip(heard)
+        .filter(|(seed, heard)| !fits(seed, heard))
+        .collect();
+    2 * misfits.len() < seeds.len() && misfits.iter().all(|(_, heard)| matches!(heard, Heard::Absent))
 }
 
 /// Whether a node counts for the document's cluster or against it. `None` if it does not count.
-fn vote(document: &Document, seed: &Backend, heard: &Heard, may_be_leftovers: bool) -> Option<bool> {
+fn vote(holder: &Card, document: &Document, seed: &Backend, heard: &Heard, may_be_leftovers: bool) -> Option<bool> {
     let reply = match heard {
         Heard::Pending => return Some(false),
         // By URL, because clusters with the same settings have the same names.
@@ -60,6 +98,9 @@ fn vote(document: &Document, seed: &Backend, heard: &Heard, may_be_leftovers: bo
         Heard::Absent => return None,
         Heard::Reply(reply) => reply,
     };
+    if reply.status.epoch.is_some() && reply.is_separated_from(holder) {
+        return Some(false);
+    }
     if let Some(own) = &reply.document {
         return Some(own.cluster == document.cluster);
     }

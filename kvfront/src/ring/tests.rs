@@ -4,11 +4,11 @@ use std::collections::HashSet;
 
 use proptest::prelude::{Just, ProptestConfig, Strategy, prop_assert, prop_assert_eq, proptest};
 
-use register::hashing::partition_of;
+use register::identity::Card;
 use register::membership::NodeStatus;
-use register::message::RingReply;
-use register::ring::{Document, Layout, Member, Phase};
-use register::{Epoch, HlcTime, Key};
+use register::partition::partition_of;
+use register::reconfiguration::{Document, Layout, Member, Phase};
+use register::{Epoch, Key};
 
 use super::seeds::{Heard, elect};
 use super::{Backend, NewestRing, PARTITIONS, Ring, RingError, stable_hash};
@@ -263,17 +263,14 @@ fn an_override_gives_way_to_a_url_that_a_change_sets() {
 
 #[test]
 fn the_seeds_elect_the_cluster_that_most_of_them_belong_to() {
-    let reply = |epoch, document: Option<&Document>| RingReply {
-        clock: HlcTime::ZERO,
-        rejected: None,
+    let reply = |epoch: Option<Epoch>, document: Option<&Document>| Card {
         status: NodeStatus {
             epoch,
+            generation: epoch.map_or(0, |_| 1),
             ..NodeStatus::default()
         },
         document: document.cloned(),
-        records: 0,
-        stale_partitions: 0,
-        has_proposal: false,
+        ..Card::default()
     };
     let with = |document: &Document| reply(Some(document.epoch), Some(document));
     let mut second = copying(add_d);
@@ -291,7 +288,7 @@ fn the_seeds_elect_the_cluster_that_most_of_them_belong_to() {
         ..second.clone()
     };
     let seeds = Backend::parse_list("a=http://a:1,b=http://b:1,x=http://x:1").unwrap();
-    let elect = |heard: [Heard; 3]| elect(&seeds, &heard).cloned();
+    let elect = |heard: [Heard; 3]| elect(&seeds, None, &heard).map(|(_, document)| document.clone());
     let of = |reply| Heard::Reply(Box::new(reply));
     let with = |document: &Document| of(with(document));
     let under_first = |incarnation| {

@@ -5,15 +5,14 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use register::Ballot;
-use register::hashing::PARTITIONS;
-use register::ring::Stage;
+use register::partition::PARTITIONS;
+use register::reconfiguration::Stage;
 use register::scan::{self, Partitions};
 use tokio::time::{Instant, timeout_at};
 
-use crate::answers::OpError;
-use crate::front::Front;
-use crate::fronts::Fronts;
-use crate::key_space::KeySpace;
+use crate::coordinator::{Front, Fronts};
+use crate::model::answers::OpError;
+use crate::model::key_space::KeySpace;
 use crate::ring::Ring;
 use crate::transport::{ScanPage, why_not_voting};
 
@@ -161,7 +160,7 @@ fn why_away(front: &Front, node: usize) -> Option<&'static str> {
         return Some("it is joining the ring");
     }
     if front.transport.is_suspected(node) {
-        return Some("suspected to be away");
+        return Some("suspected to be down");
     }
     front.transport.status(node).0.standing.and_then(why_not_voting)
 }

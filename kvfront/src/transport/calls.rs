@@ -154,7 +154,7 @@ impl Transport {
         let place = &self.nodes[node];
         let (places, timeouts) = match &list {
             List::Keys { .. } => (&place.calls, Timeouts::SHORT),
-            List::Hints { .. } => (&place.upkeep_calls, Timeouts::SHORT),
+            List::Hints { .. } => (&place.background_calls, Timeouts::SHORT),
             // The node may have to visit all its records for these.
             List::Ended { .. } | List::Leaves { .. } => (&place.long_calls, Timeouts::long(LONG_CALL_TIMEOUT)),
         };
@@ -230,7 +230,7 @@ impl Transport {
         let place = &self.nodes[node];
         let answer: NodeEnvelopeReply = place
             .call(
-                &place.upkeep_calls,
+                &place.background_calls,
                 envelope.epoch,
                 "node",
                 "/internal/node",
@@ -263,7 +263,7 @@ impl Transport {
         };
         let place = &self.nodes[node];
         let answer = place.call(
-            &place.upkeep_calls,
+            &place.background_calls,
             request.epoch,
             "hashes",
             "/internal/hashes",
@@ -289,7 +289,7 @@ impl Node {
         let wait_ms = timeouts.lost_after.as_millis();
         let deadline = Instant::now() + timeouts.lost_after;
         let Ok(turn) = timeout_at(deadline, places.acquire()).await else {
-            let reason = format!("too many calls wait for this node: no turn within {wait_ms} ms");
+            let reason = format!("too many requests are queued for this node: no free slot within {wait_ms} ms");
             self.noted_refusal(name, &reason);
             return Err(PostError::unsent(reason));
         };

@@ -73,8 +73,12 @@ impl ChangesClient {
         let body = postcard::to_stdvec(&request).map_err(|e| format!("cannot be encoded: {e}"))?;
         let authority = &transport.nodes[node].backend.authority;
         let exchange = async {
-            let connection = connected(&mut self.slot, authority, &transport.nodes[node].credentials).await?;
-            connection.post(authority, CHANGES_PATH, Bytes::from(body)).await
+            let addressee = transport.nodes[node].addressee().await?;
+            let connection = connected(&mut self.slot, authority, &transport.nodes[node].own.credentials).await?;
+            let response = connection
+                .post(authority, addressee.as_ref(), CHANGES_PATH, Bytes::from(body))
+                .await;
+            response.map(|response| (response.status(), response.into_body()))
         };
         let (status, body) = timeout(range.wait + ANSWER_TIMEOUT, exchange)
             .await
@@ -89,7 +93,8 @@ impl ChangesClient {
             let detail: String = String::from_utf8_lossy(&body).chars().take(200).collect();
             return Err(format!("the node answered {status}: {detail}"));
         }
-        let reply: ChangesReply = postcard::from_bytes(&body).map_err(|e| format!("the answer cannot be read: {e}"))?;
+        let reply: ChangesReply =
+            postcard::from_bytes(&body).map_err(|e| format!("cannot decode the response: {e}"))?;
         transport.clocks.observe(reply.clock).map_err(|e| e.to_string())?;
         Ok(reply)
     }

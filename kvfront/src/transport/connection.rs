@@ -1,19 +1,20 @@
 //! One HTTP/1.1 connection to a node, owned by one task, and nothing sent twice.
 //!
 //! A pooling client may quietly send a request again on another connection. Here that would be wrong: whether a change was *sent*
-//! decides whether it may be started over (`register::proposer`). So the connection is ours, and each failure says whether the request
-//! can have reached the node.
+//! decides whether it may be started over (`register::paxos::proposer`). So the connection is ours, and each failure says whether the
+//! request can have reached the node.
 
 use std::fmt;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::FutureExt;
-use http::{HeaderValue, Method, Request, StatusCode, header};
+use http::{HeaderValue, Method, Request, Response, header};
 use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
 use http_client::{Credentials, with_causes};
 use hyper::client::conn::http1::{SendRequest, handshake};
 use hyper_util::rt::TokioIo;
+use register::identity::IDENTITY_HEADER;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
@@ -126,18 +127,25 @@ impl Connection {
     pub(super) async fn post(
         &mut self,
         authority: &str,
+        addressee: Option<&HeaderValue>,
         path: &str,
         body: Bytes,
-    ) -> Result<(StatusCode, Bytes), PostError> {
+    ) -> Result<Response<Bytes>, PostError> {
         let mut request = Request::builder()
             .method(Method::POST)
             .uri(path)
             .header(header::HOST, authority)
             .header(header::CONTENT_TYPE, "application/octet-stream")
             .body(Full::new(body))
-            .map_err(|e| PostError::unsent(format!("no valid request: {e}")))?;
+            .map_err(|e| PostError::unsent(format!("invalid request: {e}")))?;
         if let Some(key) = &self.authorization {
             request.headers_mut().insert(header::AUTHORIZATION, key.clone());
+        }
+        if let Some(addressee) = addressee {
+            request.headers_mut().insert(
+                const { header::HeaderName::from_static(IDENTITY_HEADER) },
+                addressee.clone(),
+            );
         }
         self.sender
             .ready()
@@ -151,15 +159,15 @@ impl Connection {
                 ..PostError::sent(with_causes(e.error()))
             }
         })?;
-        let status = response.status();
-        let body = Limited::new(response.into_body(), MAX_REPLY_BYTES)
+        let (head, body) = response.into_parts();
+        let body = Limited::new(body, MAX_REPLY_BYTES)
             .collect()
             .await
             .map_err(|e| PostError {
                 too_large: e.is::<LengthLimitError>(),
-                ..PostError::sent(format!("the answer broke off: {e}"))
+                ..PostError::sent(format!("incomplete response: {e}"))
             })?;
-        Ok((status, body.to_bytes()))
+        Ok(Response::from_parts(head, body.to_bytes()))
     }
 }
 
@@ -179,7 +187,7 @@ pub(super) async fn connected<'a>(
 /// An answer that cannot be read.
 #[expect(clippy::needless_pass_by_value, reason = "the shape `map_err` takes")]
 pub(super) fn unreadable(error: postcard::Error) -> PostError {
-    PostError::sent(format!("the answer cannot be read: {error}"))
+    PostError::sent(format!("cannot decode the response: {error}"))
 }
 
 pub(super) fn encode<T: serde::Serialize>(message: &T) -> Result<Bytes, PostError> {

@@ -1,4 +1,6 @@
-//! What is known of a node's health: suspected after failures or silence, back on its first good answer.
+//! Failure detection: a node is suspected after failures or silence, and trusted again on its first good response.
+//!
+//! A slow node cannot be told from a dead one, so a suspicion may be wrong. That costs time but never correctness, which rests on quorums.
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -227,7 +229,7 @@ pub(crate) fn why_not_voting(standing: Standing) -> Option<&'static str> {
     match standing {
         Standing::Voting => None,
         Standing::Blank => Some("the cluster is being set up: this node is new and not admitted yet"),
-        Standing::Returned => Some("the cluster is being set up: this node has started again and is being compared"),
+        Standing::Returned => Some("the cluster is being set up: this node has restarted and is being verified"),
         Standing::Filling { .. } => Some("its disk was lost, and it is being filled from the others"),
     }
 }
@@ -241,7 +243,7 @@ pub(super) fn clock_refusal_ms(detail: &str) -> Option<i64> {
 
 #[cfg(test)]
 mod tests {
-    use register::ballot::SkewError;
+    use register::paxos::ballot::SkewError;
 
     use super::*;
 

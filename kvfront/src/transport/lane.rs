@@ -4,13 +4,16 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use bytes::Bytes;
 use register::{Envelope, EnvelopeReply, Epoch, Key, Request};
 use service::Shutdown;
 
 use super::connection::{Connection, PostError, encode_sized, unreadable};
+use super::findings::Clearance;
 use super::health::SelfReport;
 use super::node::{MessageKind, Node, Timeouts};
 use super::queue::{ENVELOPE_MAX_REQUESTS, LaneRole, Pending, Ticket};
+use super::refusal::is_ring_refusal;
 
 /// How often a suspected node is asked whether it is back.
 const PROBE_SUSPECTED_EVERY: Duration = Duration::from_millis(250);
@@ -59,7 +62,7 @@ impl Node {
                 Ok(reply)
             } else {
                 Err(PostError::sent(format!(
-                    "the node gave {} answers to {expected} questions",
+                    "the node sent {} replies to {expected} requests",
                     reply.replies.len()
                 )))
             }
@@ -90,18 +93,51 @@ impl Node {
         requests: Vec<(Key, Request)>,
         bytes: usize,
     ) -> Result<EnvelopeReply, PostError> {
+        let body = self.encode_envelope(epoch, requests, bytes)?;
+        let body = self.post(slot, epoch, EXCHANGE_PATH, body, Timeouts::SHORT).await?;
+        self.read_reply(&body)
+    }
+
+    /// Decodes a reply, and merges the node's clock into ours.
+    fn read_reply(&self, body: &[u8]) -> Result<EnvelopeReply, PostError> {
+        let reply: EnvelopeReply = postcard::from_bytes(body).map_err(unreadable)?;
+        self.observe(reply.clock)?;
+        Ok(reply)
+    }
+
+    fn encode_envelope(&self, epoch: Epoch, requests: Vec<(Key, Request)>, bytes: usize) -> Result<Bytes, PostError> {
         let envelope = Envelope {
             clock: self.clocks.tick(),
             sender: self.clocks.incarnation(),
             epoch,
             requests,
         };
-        let body = encode_sized(&envelope, bytes)?;
-        drop(envelope);
-        let body = self.post(slot, epoch, EXCHANGE_PATH, body, Timeouts::SHORT).await?;
-        let reply: EnvelopeReply = postcard::from_bytes(&body).map_err(unreadable)?;
-        self.observe(reply.clock)?;
-        Ok(reply)
+        encode_sized(&envelope, bytes)
+    }
+
+    /// Sends an empty envelope. A node that is not identified does not count as up if it responds, but it can be identified then.
+    async fn probe(&self, slot: &mut Option<Connection>) {
+        let epoch = self.newest.get().epoch();
+        if !matches!(*self.clearance.borrow(), Clearance::Unreached(_)) {
+            drop(self.ask(slot, epoch, Vec::new(), 0).await);
+        } else if let Err(error) = self.reach(slot, epoch).await {
+            *slot = None;
+            self.failed("exchange", &error.reason);
+        } else {
+            self.own.doubt.notify_one();
+        }
+    }
+
+    async fn reach(&self, slot: &mut Option<Connection>, epoch: Epoch) -> Result<(), PostError> {
+        let body = self.encode_envelope(epoch, Vec::new(), 0)?;
+        let response = self
+            .post_connected(slot, None, EXCHANGE_PATH, body, Timeouts::SHORT)
+            .await?;
+        if is_ring_refusal(response.status(), response.body()) {
+            return Ok(());
+        }
+        self.check_status(response.status(), response.body())?;
+        self.read_reply(response.body()).map(drop)
     }
 
     fn grow_batches(&self) {
@@ -144,7 +180,7 @@ pub(super) async fn run_probe(node: Arc<Node>, stop: Shutdown) {
         if in_doubt || node.health.silent_for(PROBE_QUIET_AFTER) {
             tokio::select! {
                 () = stop.stopped() => return,
-                _ = node.ask(&mut slot, node.newest.get().epoch(), Vec::new(), 0) => {}
+                () = node.probe(&mut slot) => {}
             }
         }
         let pause = if !node.health.is_learnt() {

@@ -13,22 +13,27 @@
 //!   `changes` for a node's feed and `expired` for its expired keys.
 //! - `queue`: the messages that wait for a node. `connection`: one HTTP connection. `health`: whether a node is suspected.
 //! - `pool`: the tasks of each node. `ring_call`: ring documents. `refusal`: what a node says when it does nothing.
-//! - `identity`: which of two URLs leads to the node of a name.
+//! - `clearance`: whether a node may be sent anything. `own_cluster`: whether the stored URLs lead to this cluster. `two_urls`: which of
+//!   two URLs leads to the node of a name. `findings`: what these keep for each node.
 
 mod calls;
 pub(crate) mod changes;
+mod clearance;
 mod connection;
+mod disk;
 pub(crate) mod expired;
+mod findings;
 mod health;
-mod identity;
 mod lane;
 mod node;
+mod own_cluster;
 mod pool;
 mod queue;
 mod refusal;
 mod ring_call;
 #[cfg(test)]
 pub(crate) mod tests;
+mod two_urls;
 mod vetting;
 
 use std::sync::{Arc, OnceLock};
@@ -36,7 +41,7 @@ use std::time::Duration;
 
 use http_client::Credentials;
 use register::message::RingReply;
-use register::ring::Adoption;
+use register::reconfiguration::Adoption;
 use register::{Epoch, Key, Request};
 use service::Shutdown;
 use tokio::sync::watch;
@@ -49,6 +54,7 @@ pub use self::connection::REQUEST_TIMEOUT;
 pub use self::health::NodeStatus;
 pub(crate) use self::health::why_not_voting;
 pub(crate) use self::node::SUSPECT_AFTER;
+pub(crate) use self::own_cluster::{Foreign, OwnCluster};
 pub use self::queue::Mailbox;
 pub(crate) use self::queue::Ticket;
 pub(crate) use self::ring_call::RingCaller;
@@ -93,10 +99,14 @@ impl Transport {
         metrics: &Arc<FrontMetrics>,
         credentials: &Credentials,
     ) -> Arc<Self> {
+        Self::start_for(OwnCluster::new(Vec::new(), credentials, clocks), newest, metrics)
+    }
+
+    /// Like [`Self::start_with`], but a node is used only once a background worker has identified it.
+    pub(crate) fn start_for(own: Arc<OwnCluster>, newest: Arc<NewestRing>, metrics: &Arc<FrontMetrics>) -> Arc<Self> {
         let pool = Pool {
             newest,
-            credentials: credentials.clone(),
-            clocks,
+            own,
             metrics: Arc::clone(metrics),
             news: watch::Sender::default(),
             tracker: TaskTracker::new(),
@@ -114,7 +124,7 @@ impl Transport {
         Arc::new(Self {
             nodes: ring.backends().iter().map(node_of).collect(),
             ring,
-            clocks: Arc::clone(&pool.clocks),
+            clocks: Arc::clone(&pool.own.clocks),
             pool,
             next: OnceLock::new(),
         })
@@ -130,6 +140,10 @@ impl Transport {
     #[must_use]
     pub fn newest(&self) -> &NewestRing {
         &self.pool.newest
+    }
+
+    pub(crate) fn own_cluster(&self) -> &OwnCluster {
+        &self.pool.own
     }
 
     /// True once this kvfront knows a newer ring. That is so before a message fails because the node has one.
@@ -185,8 +199,7 @@ impl Transport {
     /// # Errors
     /// There was no usable answer within [`REQUEST_TIMEOUT`].
     pub async fn probe(&self, backend: &Backend, adoption: Option<Adoption>) -> Result<RingReply, RingCallError> {
-        let caller = RingCaller::new(backend.clone(), self.pool.credentials.clone(), Arc::clone(&self.clocks));
-        caller.call(self.ring.epoch(), adoption).await
+        self.pool.own.probe(backend, self.ring.epoch(), adoption).await
     }
 
     /// A node's last answer to a ring call, under whichever document. `None` before the first, and after a 404.
@@ -303,7 +316,7 @@ impl Transport {
         self.pool.stop.stop();
         self.pool.tracker.close();
         if timeout(STOP_TIMEOUT, self.pool.tracker.wait()).await.is_err() {
-            tracing::warn!("connections to the nodes did not end in time");
+            tracing::warn!("timed out closing the connections to the nodes");
         }
     }
 }

@@ -5,18 +5,18 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::StatusCode;
-use http_client::Credentials;
+use http::{HeaderValue, Response, StatusCode};
 use register::message::RingReply;
 use register::{Epoch, Request};
 use tokio::sync::{Semaphore, watch};
 use tokio::time::timeout;
 
 use super::connection::{Connection, PostError, REQUEST_TIMEOUT, connected};
+use super::findings::{Clearance, Confirmed, KnownDisk};
 use super::health::{Health, News, SelfReport, clock_refusal_ms};
-use super::identity::Confirmed;
+use super::own_cluster::OwnCluster;
 use super::queue::{ENVELOPE_MAX_REQUESTS, LaneRole, Queue, lock};
-use super::refusal::{REFUSED_CLOCK, Refusal, is_ring_refusal};
+use super::refusal::{REFUSED_CLOCK, REFUSED_IDENTITY, Refusal, is_ring_refusal};
 use super::ring_call::{RingCallError, RingCaller};
 use crate::clocks::Clocks;
 use crate::metrics::FrontMetrics;
@@ -26,8 +26,8 @@ use crate::ring::{Backend, NewestRing, Ring};
 pub(crate) const SUSPECT_AFTER: Duration = Duration::from_millis(250);
 /// Pages of keys under way from one node at a time; more wait.
 pub(super) const CALLS_PER_NODE: usize = 4;
-/// Other short calls, all of them upkeep's: they do not wait behind the scans of clients.
-const UPKEEP_CALLS_PER_NODE: usize = 4;
+/// Other short calls, all from background workers: they do not wait behind the scans of clients.
+const BACKGROUND_CALLS_PER_NODE: usize = 4;
 /// Long calls under way to one node at a time.
 const LONG_CALLS_PER_NODE: usize = 2;
 
@@ -93,7 +93,8 @@ impl MessageKind {
 #[derive(Debug)]
 pub(super) struct Node {
     pub(super) backend: Backend,
-    pub(super) credentials: Credentials,
+    pub(super) own: Arc<OwnCluster>,
+    pub(super) clearance: watch::Sender<Clearance>,
     reads: Queue,
     changes: Queue,
     pub(super) health: Health,
@@ -107,8 +108,9 @@ pub(super) struct Node {
     pub(super) batch_max: AtomicUsize,
     /// Its last poll for expired keys has not failed.
     pub(super) reports_expiry: AtomicBool,
+    pub(super) disk: KnownDisk,
     pub(super) calls: Semaphore,
-    pub(super) upkeep_calls: Semaphore,
+    pub(super) background_calls: Semaphore,
     pub(super) long_calls: Semaphore,
     pub(super) idle_connections: Mutex<Vec<Connection>>,
 }
@@ -116,28 +118,33 @@ pub(super) struct Node {
 impl Node {
     pub(super) fn new(
         backend: Backend,
-        credentials: Credentials,
+        own: Arc<OwnCluster>,
         newest: Arc<NewestRing>,
-        clocks: Arc<Clocks>,
         metrics: Arc<FrontMetrics>,
         news: watch::Sender<()>,
     ) -> Self {
         Self {
-            ring_calls: RingCaller::new(backend.clone(), credentials.clone(), Arc::clone(&clocks)),
+            ring_calls: own.caller(&backend),
             backend,
-            credentials,
+            clearance: watch::Sender::new(if own.identifies_nodes() {
+                Clearance::Pending
+            } else {
+                Clearance::Granted(None)
+            }),
             reads: Queue::default(),
             changes: Queue::default(),
             health: Health::new(),
-            clocks,
+            clocks: Arc::clone(&own.clocks),
+            own,
             metrics,
             newest,
             confirmed: Mutex::default(),
             news,
             batch_max: AtomicUsize::new(ENVELOPE_MAX_REQUESTS),
             reports_expiry: AtomicBool::new(true),
+            disk: KnownDisk::default(),
             calls: Semaphore::new(CALLS_PER_NODE),
-            upkeep_calls: Semaphore::new(UPKEEP_CALLS_PER_NODE),
+            background_calls: Semaphore::new(BACKGROUND_CALLS_PER_NODE),
             long_calls: Semaphore::new(LONG_CALLS_PER_NODE),
             idle_connections: Mutex::default(),
         }
@@ -165,10 +172,14 @@ impl Node {
         body: Bytes,
         timeouts: Timeouts,
     ) -> Result<Bytes, PostError> {
-        self.check_identity().await?;
+        let addressee = self.addressee().await?;
+        self.check_name().await?;
         let mut repeats = 0;
         loop {
-            let (status, answer) = self.post_connected(slot, path, body.clone(), timeouts).await?;
+            let response = self
+                .post_connected(slot, addressee.as_ref(), path, body.clone(), timeouts)
+                .await?;
+            let (status, answer) = (response.status(), response.into_body());
             if repeats == RING_REPEATS_MAX || !is_ring_refusal(status, &answer) {
                 return self.check_status(status, &answer).map(|()| answer);
             }
@@ -194,19 +205,20 @@ impl Node {
             (Some(rejection), _) => rejection,
             (None, Ok(reply)) if reply.status.epoch == Some(epoch) => return Ok(()),
             (None, Err(error)) if ring.document().number > 1 => {
-                format!("the node has another ring document, and could not be told ours: {error}")
+                format!("the node has another ring document, and updating it failed: {error}")
             }
-            (None, _) => format!("the node refuses us: {detail}"),
+            (None, _) => format!("the node rejects this kvfront: {detail}"),
         };
         Err(PostError::refused(reason))
     }
 
     /// Asks the node for its document, and takes that if it is newer. With `tell`, the node gets that of `ring` first.
     pub(super) async fn ask_ring(&self, ring: &Ring, tell: bool) -> Result<RingReply, RingCallError> {
+        let addressee = self.addressee().await?;
         let adoption = tell.then(|| ring.adoption_for(&self.backend.name)).flatten();
         let confirmed = if tell { self.confirm_name(ring).await? } else { None };
         let before = self.ring_calls.rejection();
-        let reply = self.ring_calls.call(ring.epoch(), adoption).await?;
+        let reply = self.ring_calls.call(addressee.as_ref(), ring.epoch(), adoption).await?;
         if confirmed.is_some() && reply.rejected.is_none() {
             *lock(&self.confirmed) = confirmed;
         }
@@ -225,18 +237,19 @@ impl Node {
 
     /// Posts over the connection in `slot`, opening one when there is none. A kept-alive connection that turns out to be closed before
     /// anything was written is replaced once: that is not sending twice.
-    async fn post_connected(
+    pub(super) async fn post_connected(
         &self,
         slot: &mut Option<Connection>,
+        addressee: Option<&HeaderValue>,
         path: &str,
         body: Bytes,
         timeouts: Timeouts,
-    ) -> Result<(StatusCode, Bytes), PostError> {
+    ) -> Result<Response<Bytes>, PostError> {
         let kept_alive = slot.is_some();
-        match self.post_once(slot, path, body.clone(), timeouts).await {
+        match self.post_once(slot, addressee, path, body.clone(), timeouts).await {
             Err(error) if kept_alive && !error.delivered => {
                 *slot = None;
-                self.post_once(slot, path, body, timeouts).await
+                self.post_once(slot, addressee, path, body, timeouts).await
             }
             result => result,
         }
@@ -245,23 +258,24 @@ impl Node {
     async fn post_once(
         &self,
         slot: &mut Option<Connection>,
+        addressee: Option<&HeaderValue>,
         path: &str,
         body: Bytes,
         timeouts: Timeouts,
-    ) -> Result<(StatusCode, Bytes), PostError> {
+    ) -> Result<Response<Bytes>, PostError> {
         if slot.is_none()
             && let Some(reason) = self.health.why_down()
         {
             return Err(PostError::unsent(reason));
         }
-        let connection = match connected(slot, &self.backend.authority, &self.credentials).await {
+        let connection = match connected(slot, &self.backend.authority, &self.own.credentials).await {
             Ok(connection) => connection,
             Err(error) => {
                 self.health.pause_connecting();
                 return Err(error);
             }
         };
-        let mut post = std::pin::pin!(connection.post(&self.backend.authority, path, body));
+        let mut post = std::pin::pin!(connection.post(&self.backend.authority, addressee, path, body));
         if let Ok(result) = timeout(timeouts.suspect_after, &mut post).await {
             return result;
         }
@@ -279,25 +293,31 @@ impl Node {
     }
 
     /// Turns any status but 200 into an error with the node's explanation.
-    fn check_status(&self, status: StatusCode, body: &[u8]) -> Result<(), PostError> {
+    pub(super) fn check_status(&self, status: StatusCode, body: &[u8]) -> Result<(), PostError> {
         if status == StatusCode::OK {
             return Ok(());
         }
         let Refusal { detail, refused } = Refusal::of(body);
         Err(match status {
+            StatusCode::CONFLICT if refused.as_deref() == Some(REFUSED_IDENTITY) => {
+                self.own.doubt.notify_one();
+                PostError::refused(detail)
+            }
             // The node refused the whole message because of our clock or our ring, before it handled any request. It counts as never sent.
             StatusCode::CONFLICT => {
                 if refused.as_deref() == Some(REFUSED_CLOCK) {
                     self.clock_refused(clock_refusal_ms(&detail).map(|ours_ahead_ms| -ours_ahead_ms));
                 }
-                PostError::refused(format!("the node refuses us: {detail}"))
+                PostError::refused(format!("the node rejects this kvfront: {detail}"))
             }
             StatusCode::BAD_REQUEST
             | StatusCode::UNAUTHORIZED
             | StatusCode::FORBIDDEN
             | StatusCode::PAYLOAD_TOO_LARGE
             | StatusCode::NOT_FOUND
-            | StatusCode::METHOD_NOT_ALLOWED => PostError::refused(format!("the node refused with {status}: {detail}")),
+            | StatusCode::METHOD_NOT_ALLOWED => {
+                PostError::refused(format!("the node rejected the request with {status}: {detail}"))
+            }
             // A node that is stopping also refuses the whole message.
             StatusCode::SERVICE_UNAVAILABLE if refused.is_some() => {
                 PostError::unsent(format!("the node answered {status}: {detail}"))
@@ -343,7 +363,7 @@ impl Node {
     /// Notes a refusal that says nothing about the node's health.
     pub(super) fn noted_refusal(&self, call: &'static str, reason: &str) {
         self.metrics.node_error(&self.backend.name, call);
-        tracing::debug!(node = %self.backend, call, reason, "the node refuses");
+        tracing::debug!(node = %self.backend, call, reason, "the node rejected a request");
     }
 
     /// Notes a failure in health and metrics.

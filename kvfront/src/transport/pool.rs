@@ -4,14 +4,13 @@ use std::ops::Deref;
 use std::sync::Arc;
 
 use futures_util::FutureExt;
-use http_client::Credentials;
 use service::Shutdown;
 use tokio::sync::watch;
 use tokio_util::task::TaskTracker;
 
 use super::lane;
 use super::node::{MessageKind, Node};
-use crate::clocks::Clocks;
+use super::own_cluster::OwnCluster;
 use crate::metrics::FrontMetrics;
 use crate::ring::{Backend, NewestRing};
 
@@ -19,8 +18,7 @@ use crate::ring::{Backend, NewestRing};
 #[derive(Debug)]
 pub(super) struct Pool {
     pub(super) newest: Arc<NewestRing>,
-    pub(super) credentials: Credentials,
-    pub(super) clocks: Arc<Clocks>,
+    pub(super) own: Arc<OwnCluster>,
     pub(super) metrics: Arc<FrontMetrics>,
     pub(super) news: watch::Sender<()>,
     pub(super) tracker: TaskTracker,
@@ -31,9 +29,8 @@ impl Pool {
     pub(super) fn start(&self, backend: &Backend) -> Arc<StartedNode> {
         let node = Arc::new(Node::new(
             backend.clone(),
-            self.credentials.clone(),
+            Arc::clone(&self.own),
             Arc::clone(&self.newest),
-            Arc::clone(&self.clocks),
             Arc::clone(&self.metrics),
             self.news.clone(),
         ));

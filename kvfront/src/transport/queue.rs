@@ -5,7 +5,7 @@
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use register::proposer::Event;
+use register::paxos::proposer::Event;
 use register::{Epoch, Key, Reply, Request};
 use tokio::sync::Notify;
 use tokio::time::Instant;
@@ -226,9 +226,7 @@ impl Queue {
             (inner.waiting.len(), std::mem::take(&mut inner.is_idle))
         };
         for pending in turned_away {
-            pending
-                .ticket
-                .fail(false, "too much is waiting for this node".to_owned());
+            pending.ticket.fail(false, "the queue for this node is full".to_owned());
         }
         if was_idle {
             // The main lane takes all there is, so the extra one has nothing to do.
@@ -262,7 +260,7 @@ impl Queue {
             for pending in late {
                 pending
                     .ticket
-                    .fail(false, "waited too long to be sent to this node".to_owned());
+                    .fail(false, "timed out in the queue for this node".to_owned());
             }
             if batch.is_empty() {
                 woken.notified().await;

@@ -4,6 +4,8 @@ use http::StatusCode;
 
 /// [`Refusal::refused`] when it is the clock.
 pub(super) const REFUSED_CLOCK: &str = "clock";
+/// [`Refusal::refused`] when the request was meant for another node.
+pub(super) const REFUSED_IDENTITY: &str = "identity";
 /// [`Refusal::refused`] when the node has another ring document.
 const REFUSED_RING: &str = "ring";
 

@@ -1,15 +1,19 @@
-//! `POST /internal/ring`: asks a node for its ring document, or tells it a newer one.
+//! `POST /internal/ring`: asks a node for its ring document, or tells it a newer one. The response also says who the node is.
 //!
 //! A failure says nothing about the node's health: a node of an older release does not know the call.
 
+use std::str::FromStr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
-use http::StatusCode;
+use bytes::Bytes;
+use http::{HeaderMap, HeaderValue, StatusCode};
 use http_client::Credentials;
 use register::Epoch;
+use register::identity::{Assignment, Card, IDENTITY_HEADER, PROCESS_HEADER, ProcessId};
 use register::message::{RingReply, RingRequest};
-use register::ring::{Adoption, AdoptionError};
+use register::reconfiguration::{Adoption, AdoptionError};
+use serde::de::DeserializeOwned;
 use tokio::time::{Instant, timeout};
 
 use super::connection::{Connection, PostError, REQUEST_TIMEOUT, connected, encode};
@@ -19,12 +23,13 @@ use crate::clocks::Clocks;
 use crate::ring::Backend;
 
 const RING_PATH: &str = "/internal/ring";
+const IDENTITY_PATH: &str = "/internal/identity";
 
 /// Why there is no [`RingReply`].
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RingCallError {
     /// It answered 404.
-    #[error("it does not know ring documents; expected a kvstore of this release")]
+    #[error("it does not support ring documents; expected a kvstore of this release")]
     Unsupported,
     /// It answered, but not as a kvstore that takes the call. The text quotes nothing of the body, which may be any server's.
     #[error("{0}")]
@@ -76,19 +81,32 @@ impl RingCaller {
         }
     }
 
+    /// Asks who is there. This changes nothing, so it may go to any node.
+    pub(crate) async fn card(&self) -> Result<Card, RingCallError> {
+        // Under no epoch, so that the reply has the document.
+        let (reply, headers) = self.exchange(None, Epoch::default(), None).await?;
+        Ok(Card {
+            identity: parse_header(&headers, IDENTITY_HEADER)?,
+            process: parse_header(&headers, PROCESS_HEADER)?.map(ProcessId),
+            status: reply.status,
+            document: reply.document,
+        })
+    }
+
+    /// Whether the node has that identity afterwards.
+    pub(super) async fn assign(&self, assignment: &Assignment) -> Result<bool, RingCallError> {
+        Ok(self.post(None, IDENTITY_PATH, encode(assignment)?).await?.0)
+    }
+
     /// One call under `epoch`, within [`REQUEST_TIMEOUT`]. It is harmless to repeat.
-    pub(crate) async fn call(&self, epoch: Epoch, adoption: Option<Adoption>) -> Result<RingReply, RingCallError> {
+    pub(super) async fn call(
+        &self,
+        addressee: Option<&HeaderValue>,
+        epoch: Epoch,
+        adoption: Option<Adoption>,
+    ) -> Result<RingReply, RingCallError> {
         let (asked_at, tells) = (Instant::now(), adoption.is_some());
-        let request = RingRequest {
-            clock: self.clocks.tick(),
-            sender: self.clocks.incarnation(),
-            epoch,
-            adoption,
-        };
-        let late = || RingCallError::Failed(format!("no answer within {} ms", REQUEST_TIMEOUT.as_millis()));
-        let result = timeout(REQUEST_TIMEOUT, self.post(&request))
-            .await
-            .map_err(|_| late())?;
+        let result = self.exchange(addressee, epoch, adoption).await.map(|(reply, _)| reply);
         match &result {
             Ok(reply) => {
                 let mut last = lock(&self.last);
@@ -107,24 +125,48 @@ impl RingCaller {
         result
     }
 
-    async fn post(&self, request: &RingRequest) -> Result<RingReply, RingCallError> {
+    async fn exchange(
+        &self,
+        addressee: Option<&HeaderValue>,
+        epoch: Epoch,
+        adoption: Option<Adoption>,
+    ) -> Result<(RingReply, HeaderMap), RingCallError> {
+        let request = RingRequest {
+            clock: self.clocks.tick(),
+            sender: self.clocks.incarnation(),
+            epoch,
+            adoption,
+        };
+        let (reply, headers) = self.post::<RingReply>(addressee, RING_PATH, encode(&request)?).await?;
+        let observed = self.clocks.observe(reply.clock);
+        observed.map_err(|skew| RingCallError::Refused(skew.to_string()))?;
+        Ok((reply, headers))
+    }
+
+    async fn post<R: DeserializeOwned>(
+        &self,
+        addressee: Option<&HeaderValue>,
+        path: &str,
+        body: Bytes,
+    ) -> Result<(R, HeaderMap), RingCallError> {
         let (authority, mut slot) = (&self.backend.authority, lock(&self.idle).take());
-        let connection = connected(&mut slot, authority, &self.credentials).await?;
-        let (status, body) = connection.post(authority, RING_PATH, encode(request)?).await?;
-        let reply: RingReply = match status {
-            StatusCode::OK => postcard::from_bytes(&body)
-                .map_err(|_| RingCallError::Refused("its answer is not that of a kvstore".to_owned()))?,
+        let response = timeout(REQUEST_TIMEOUT, async {
+            let connection = connected(&mut slot, authority, &self.credentials).await?;
+            connection.post(authority, addressee, path, body).await
+        });
+        let late = || RingCallError::Failed(format!("no answer within {} ms", REQUEST_TIMEOUT.as_millis()));
+        let (head, body) = response.await.map_err(|_| late())??.into_parts();
+        let reply = match head.status {
+            StatusCode::OK => postcard::from_bytes(&body).map_err(|_| no_kvstore())?,
             StatusCode::NOT_FOUND => return Err(RingCallError::Unsupported),
             StatusCode::CONFLICT if Refusal::of(&body).refused.as_deref() == Some(REFUSED_CLOCK) => {
                 let reason = "its clock is too far behind this kvfront's (MAX_CLOCK_SKEW_MS)";
                 return Err(RingCallError::Refused(reason.to_owned()));
             }
-            _ => return Err(RingCallError::Refused(format!("it answered {status}"))),
+            status => return Err(RingCallError::Refused(format!("it answered {status}"))),
         };
         *lock(&self.idle) = slot;
-        let observed = self.clocks.observe(reply.clock);
-        observed.map_err(|skew| RingCallError::Refused(skew.to_string()))?;
-        Ok(reply)
+        Ok((reply, head.headers))
     }
 
     pub(super) fn last(&self) -> Option<RingReport> {
@@ -139,4 +181,16 @@ impl RingCaller {
         let rejection = lock(&self.rejection);
         Some(format!("the node rejects the ring document: {}", rejection.as_ref()?))
     }
+}
+
+fn parse_header<T: FromStr>(headers: &HeaderMap, name: &str) -> Result<Option<T>, RingCallError> {
+    let parse = |value: &HeaderValue| value.to_str().ok()?.parse().ok();
+    headers
+        .get(name)
+        .map(|value| parse(value).ok_or_else(no_kvstore))
+        .transpose()
+}
+
+fn no_kvstore() -> RingCallError {
+    RingCallError::Refused("the response is not from a kvstore".to_owned())
 }

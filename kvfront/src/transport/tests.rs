@@ -9,7 +9,7 @@ use futures_util::FutureExt;
 use futures_util::future::join_all;
 use register::membership::{NodeRequest, NodeStatus};
 use register::message::{Held, List, NodeEnvelopeReply, PageReply};
-use register::proposer::{Event, Limits};
+use register::paxos::proposer::{Event, Limits};
 use register::{Ballot, Envelope, EnvelopeReply, HlcTime, Key, Reply, Request, State};
 use service::clock::system_clock;
 use service::metrics::Metrics;
@@ -351,7 +351,7 @@ async fn calls_that_wait_for_each_other_are_no_sign_against_their_node() {
         transport.ask_node(0, NodeRequest::Status).await
     };
     let (pages, question) = tokio::join!(pages, question);
-    question.expect("upkeep does not wait for the scans of clients");
+    question.expect("background work does not wait for the scans of clients");
     let refused: Vec<_> = pages.iter().filter_map(|page| page.as_ref().err()).collect();
     assert!(
         (in_time..2 * in_time).contains(&refused.len()),
@@ -359,7 +359,7 @@ async fn calls_that_wait_for_each_other_are_no_sign_against_their_node() {
         refused.len(),
         pages.len()
     );
-    let waited = |error: &&&CallError| error.reason.contains("too many calls wait");
+    let waited = |error: &&&CallError| error.reason.contains("too many requests are queued");
     assert!(refused.iter().any(|error| waited(&error)), "{refused:?}");
     assert!(!transport.is_suspected(0), "{refused:?}");
     transport.stop().await;
@@ -388,12 +388,12 @@ fn push(queue: &Queue, pending: Pending) {
 }
 
 fn tombstone() -> State {
-    let put = register::change::Command::Put {
+    let put = register::command::Command::Put {
         value: "1".into(),
         ttl_ms: None,
         fence: None,
     };
-    let state = register::change::blind_state(&put, Ballot::ZERO, register::RequestId(1));
+    let state = register::command::blind_state(&put, Ballot::ZERO, register::RequestId(1));
     State {
         value: None,
         ..state.expect("a put is blind")

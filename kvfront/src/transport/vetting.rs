@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use http_client::Credentials;
 
+use super::findings::Clearance;
 use super::{RingCallError, RingCaller, Transport};
 use crate::ring::Backend;
 
@@ -13,15 +14,15 @@ impl Transport {
     /// # Errors
     /// It did not answer.
     pub(crate) async fn lacks_protection(&self, backend: &Backend) -> Result<bool, RingCallError> {
-        if self.pool.credentials.authorization.is_none() {
+        if self.pool.own.credentials.authorization.is_none() {
             return Ok(false);
         }
         let keyless = Credentials {
             authorization: None,
-            tls: self.pool.credentials.tls.clone(),
+            tls: self.pool.own.credentials.tls.clone(),
         };
         let caller = RingCaller::new(backend.clone(), keyless, Arc::clone(&self.clocks));
-        match caller.call(self.ring.epoch(), None).await {
+        match caller.card().await {
             Ok(_) => Ok(true),
             Err(RingCallError::Refused(_)) => Ok(false),
             Err(error) => Err(error),
@@ -30,11 +31,12 @@ impl Transport {
 
     /// Whether nodes are reached over TLS.
     pub(crate) fn uses_tls(&self) -> bool {
-        self.pool.credentials.tls.is_mutual()
+        self.pool.own.credentials.tls.is_mutual()
     }
 
-    /// Whether the node rejected the last document that it was told, as one of another cluster does.
+    /// Whether the URL leads to another node, or the node rejected the last document that it was told.
     pub(crate) fn has_rejected(&self, node: usize) -> bool {
-        self.nodes[node].ring_calls.rejection().is_some()
+        let node = &self.nodes[node];
+        node.ring_calls.rejection().is_some() || matches!(*node.clearance.borrow(), Clearance::Denied(_))
     }
 }

@@ -16,12 +16,14 @@ pub(super) struct LastDelivery {
 }
 
 /// The last delivery of the keys that changed last: two generations, of which the older one is forgotten when the younger is full.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct Delivered {
     young: HashMap<Key, LastDelivery>,
     old: HashMap<Key, LastDelivery>,
     /// Of keys that are not remembered, nothing newer than this was delivered.
     forgotten_up_to: HlcTime,
+    /// Deliveries up to this may precede a gap, in which other watchers delivered newer versions.
+    gap_after: HlcTime,
 }
 
 impl Delivered {
@@ -40,6 +42,37 @@ impl Delivered {
     /// Whether a version of a key that is not remembered may have been delivered before.
     pub(super) fn may_be_old(&self, version: Ballot) -> bool {
         version.time <= self.forgotten_up_to
+    }
+
+    /// Records a gap. Nothing newer than `newest` was delivered before it.
+    pub(super) fn note_gap(&mut self, newest: HlcTime) {
+        self.gap_after = newest;
+    }
+
+    /// Whether [`Self::absorb`] would leave [`Self::may_be_old`] of both unchanged for versions after `finished`.
+    pub(super) fn can_absorb(&self, other: &Self, finished: HlcTime) -> bool {
+        self.combined_bound(other) <= finished.max(self.forgotten_up_to.min(other.forgotten_up_to))
+    }
+
+    /// Adds the deliveries of `other`, and forgets those of both that precede a gap.
+    pub(super) fn absorb(&mut self, other: &Self) {
+        self.forgotten_up_to = self.combined_bound(other);
+        let gap_after = std::mem::take(&mut self.gap_after);
+        if gap_after > HlcTime::ZERO {
+            self.young.retain(|_, last| last.version.time > gap_after);
+            self.old.retain(|_, last| last.version.time > gap_after);
+        }
+        for (key, theirs) in other.old.iter().chain(&other.young) {
+            if theirs.version.time > other.gap_after && self.last(key).is_none_or(|ours| ours.version < theirs.version)
+            {
+                self.note(key, *theirs);
+            }
+        }
+    }
+
+    fn combined_bound(&self, other: &Self) -> HlcTime {
+        let bound = |of: &Self| of.forgotten_up_to.max(of.gap_after);
+        bound(self).max(bound(other))
     }
 
     pub(super) fn note(&mut self, key: &Key, last: LastDelivery) {

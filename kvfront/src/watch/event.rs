@@ -3,10 +3,10 @@
 use std::fmt::{Display, Write};
 
 use kv_api::{LockChange, RawValue, Version, WatchChange, WatchGap};
-use register::change::LockHolder;
+use register::command::LockHolder;
 use register::{Ballot, Key, State};
 
-use crate::key_space::last_change;
+use crate::model::key_space::last_change;
 
 /// The version by which watchers tell states apart. A renewal keeps a lock's own version, and is a change nevertheless.
 pub(super) fn version_of(key: &Key, state: &State) -> Ballot {
@@ -18,7 +18,7 @@ pub(super) fn version_of(key: &Key, state: &State) -> Ballot {
 }
 
 /// Adds a change to the text. The kind of key decides the form, so that no stream can carry a lock's token.
-pub(super) fn change(out: &mut String, key: &Key, state: &State, conflated: bool, position: &impl Display) {
+pub(crate) fn change(out: &mut String, key: &Key, state: &State, conflated: bool, position: &impl Display) {
     if !key.is_data() {
         let body = LockChange::new(
             key.name(),
@@ -29,7 +29,11 @@ pub(super) fn change(out: &mut String, key: &Key, state: &State, conflated: bool
         return event(out, "change", &body, position);
     }
     // Line breaks would end the event's line; in JSON they only stand between tokens.
-    let text = state.value.as_deref().unwrap_or("null").replace(['\n', '\r'], " ");
+    let mut text = state.value.as_deref().unwrap_or("null").to_owned();
+    // Few values have any, and searching for one character is much faster than replacing.
+    if text.contains('\n') || text.contains('\r') {
+        text = text.replace(['\n', '\r'], " ");
+    }
     let body = WatchChange {
         key: key.name().to_owned(),
         // Only JSON is ever stored.
@@ -42,7 +46,7 @@ pub(super) fn change(out: &mut String, key: &Key, state: &State, conflated: bool
 }
 
 /// Adds a notice that continuity is lost.
-pub(super) fn gap(out: &mut String, reason: &str, position: &impl Display) {
+pub(crate) fn gap(out: &mut String, reason: &str, position: &impl Display) {
     let body = WatchGap {
         reason: reason.to_owned(),
     };
@@ -50,7 +54,7 @@ pub(super) fn gap(out: &mut String, reason: &str, position: &impl Display) {
 }
 
 /// Adds a sign of life that says where the watcher stands.
-pub(super) fn position(out: &mut String, position: &impl Display) {
+pub(crate) fn position(out: &mut String, position: &impl Display) {
     event(out, "position", &serde_json::Map::new(), position);
 }
 

@@ -1,19 +1,23 @@
 //! The nodes' feeds as all watchers of this kvfront share them.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use register::Key;
 use service::Shutdown;
-use tokio::sync::watch;
+use tokio::sync::{Notify, Semaphore, watch};
 use tokio::time::{Instant, timeout};
 
+use super::backlog::Backlog;
 use super::position::{Cursor, Position, RingMark};
 use super::ring_view::RingView;
 use super::tail::Tail;
-use crate::front::Front;
+use crate::coordinator::Front;
 
 /// How long a new watcher waits to hear of all nodes.
 const FIRST_WORD_TIMEOUT: Duration = Duration::from_millis(500);
+/// Keys that all watchers together settle at a time.
+const MAX_SETTLES: usize = 128;
 
 /// The nodes that a new watcher waits to hear of.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -29,18 +33,41 @@ pub(super) struct Feeds {
     pub(super) front: Arc<Front>,
     pub(super) ring: RingView,
     pub(super) tails: Vec<Tail>,
+    pub(super) backlogs: Vec<Backlog>,
+    pub(super) settles: Semaphore,
+    /// The feeds under the next document. A watcher passes through each, because only their tails have the last changes of leaving nodes.
+    pub(super) next: OnceLock<Arc<Self>>,
     /// Changes whenever a tail has grown.
-    pub(super) moved: watch::Sender<()>,
+    moved: watch::Sender<()>,
     /// Zero of [`Self::ms_of`].
     pub(super) started: Instant,
     /// Ends all watchers.
     pub(super) stop: Shutdown,
 }
 
+/// While it exists, `wake` is notified of the changes of a prefix, and of the next feeds.
+pub(super) struct Subscription {
+    pub(super) feeds: Arc<Feeds>,
+    /// What the watched keys begin with, their space included.
+    pub(super) prefix: Key,
+    pub(super) wake: Arc<Notify>,
+}
+
+impl Drop for Subscription {
+    fn drop(&mut self) {
+        for tail in &self.feeds.tails {
+            tail.unsubscribe(&self.prefix, &self.wake);
+        }
+    }
+}
+
 impl Feeds {
     pub(super) fn new(front: Arc<Front>) -> Self {
         Self {
             tails: (0..front.transport.len()).map(|_| Tail::default()).collect(),
+            backlogs: (0..front.transport.len()).map(Backlog::new).collect(),
+            settles: Semaphore::new(MAX_SETTLES),
+            next: OnceLock::new(),
             ring: RingView::of(front.ring.document()),
             front,
             moved: watch::Sender::new(()),
@@ -49,19 +76,38 @@ impl Feeds {
         }
     }
 
-    /// The feeds under a later document, with the same clock and stop.
-    pub(super) fn successor(&self, front: Arc<Front>) -> Self {
-        Self {
-            started: self.started,
-            stop: self.stop.clone(),
-            ..Self::new(front)
+    /// Creates the feeds under a later document, with the same clock and stop, and sends the watchers there.
+    pub(super) fn hand_over(&self, front: Arc<Front>) -> Arc<Self> {
+        let next = self.next.get_or_init(|| {
+            Arc::new(Self {
+                started: self.started,
+                stop: self.stop.clone(),
+                ..Self::new(front)
+            })
+        });
+        self.tails.iter().for_each(Tail::wake_all);
+        Arc::clone(next)
+    }
+
+    pub(super) fn subscribe(self: &Arc<Self>, prefix: &Key, wake: &Arc<Notify>) -> Subscription {
+        for tail in &self.tails {
+            tail.subscribe(prefix, wake);
+        }
+        Subscription {
+            feeds: Arc::clone(self),
+            prefix: prefix.clone(),
+            wake: Arc::clone(wake),
         }
     }
 
-    /// Follows all nodes until the stop.
-    pub(super) async fn follow(&self, stop: &Shutdown) {
+    /// Follows all nodes until the stop. The tails begin where the `previous` ones end, so that watchers need no request to move on.
+    pub(super) async fn follow(&self, previous: Option<Arc<Self>>, stop: &Shutdown) {
+        let start_of = move |node: usize| {
+            let previous = previous.as_ref()?;
+            previous.tails[previous.ring.node(self.ring.nodes[node].name_hash)?].end()
+        };
         let tails = self.tails.iter().enumerate();
-        let follow = tails.map(|(node, tail)| tail.run(&self.front, node, &self.moved, stop));
+        let follow = tails.map(move |(node, tail)| tail.run(&self.front, node, start_of(node), &self.moved, stop));
         futures_util::future::join_all(follow).await;
     }
 

@@ -14,23 +14,25 @@
 //! - A position points to just before the oldest acceptance that is still needed. It lists at least a few of the newest deliveries beyond
 //!   that point; the others may be delivered again after a resume. A version older than an earlier delivery is never delivered: among the
 //!   versions from before the resume, only the newest is delivered, and only after settling.
-//! - [`crossing`] says what becomes of all this when the ring changes.
+//! - [`crossing`] says what becomes of all this when the ring changes, and [`combining`] when two mergers become one.
 
 mod choosing;
+mod combining;
 mod crossing;
 #[cfg(test)]
 mod crossing_tests;
 mod feed;
+mod former_ring;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque};
 use std::sync::Arc;
 
-use register::hashing::stable_hash;
+use register::hash::stable_hash;
 use register::message::{AcceptedChange, Held};
 use register::{Ballot, HlcTime, Key};
 
-use self::crossing::Crossing;
 use self::feed::FeedProgress;
+use self::former_ring::Crossing;
 use super::delivered::{Delivered, LastDelivery};
 use super::event::version_of;
 use super::open_key::{Acceptance, OpenKey, SeenVersion, Settle};
@@ -65,7 +67,7 @@ pub(super) struct Delivery {
 }
 
 /// A recent delivery that a position may have to list.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct RecentDelivery {
     /// Hash of the key.
     key: u64,
@@ -86,7 +88,7 @@ impl RecentDelivery {
 }
 
 /// See the [module](self).
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Merger {
     ring: RingView,
     crossing: Option<Crossing>,
@@ -195,6 +197,7 @@ impl Merger {
             commit: None,
             by_feed: false,
         };
+        self.feeds[node].answered_ms = Some(now_ms);
         self.take(now_ms, acceptance, change, preference);
     }
 
@@ -307,6 +310,7 @@ impl Merger {
             feed.needed.clear();
         }
         self.crossing = None;
+        self.delivered.note_gap(self.newest);
         self.idle.clear();
         self.idle_of.clear();
         self.unsure.clear();
@@ -321,6 +325,21 @@ impl Merger {
     /// Whether the undelivered versions exceed the limits in number or bytes.
     pub(super) fn is_overfull(&self) -> bool {
         self.open_versions > MAX_OPEN || self.open_bytes > MAX_OPEN_BYTES
+    }
+
+    /// Whether a delivery waits for the feeds to advance, even without a change of a watched key.
+    pub(super) fn is_holding(&self) -> bool {
+        !self.held.is_empty()
+    }
+
+    /// Frees what only undelivered versions need, if there are none. Most of thousands of mergers are idle.
+    pub(super) fn shrink(&mut self) {
+        if self.open.is_empty() {
+            (self.open, self.ready, self.held, self.wakes) = Default::default();
+            for feed in &mut self.feeds {
+                feed.needed.clear();
+            }
+        }
     }
 
     /// When to call [`Self::due`] again at the latest, in milliseconds.

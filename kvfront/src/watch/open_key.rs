@@ -23,7 +23,7 @@ pub(super) struct Acceptance {
 }
 
 /// A version that was shown, and the nodes that showed it.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct SeenVersion {
     pub(super) change: Arc<AcceptedChange>,
     pub(super) acceptances: Vec<Acceptance>,
@@ -47,7 +47,7 @@ pub(super) enum Settle {
 }
 
 /// A key of which something is not delivered yet.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct OpenKey {
     pub(super) preference: Arc<Preference>,
     /// Up to this ballot, another list may have been the key's.

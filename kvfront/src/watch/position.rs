@@ -13,7 +13,7 @@ const FORMAT: &str = "1-";
 pub(crate) const MAX_TEXT_BYTES: usize = 32 << 10;
 
 /// A position in one node's feed: every change up to it was reported.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(crate) struct Cursor {
     /// The incarnation that `commit` counts in.
     pub(crate) incarnation: u64,
@@ -23,7 +23,7 @@ pub(crate) struct Cursor {
 
 /// Where a watcher stands: everything that was chosen and shown by the nodes up to these cursors has been delivered, or is older than
 /// something that has.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(crate) struct Position {
     /// Nothing newer than this has been delivered.
     pub(crate) newest: HlcTime,
@@ -41,7 +41,7 @@ pub(crate) struct Position {
 }
 
 /// The ring in whose feeds a position stands.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(crate) struct RingMark {
     /// The number of a document of that ring.
     pub(crate) number: u64,
@@ -53,7 +53,7 @@ pub(crate) struct RingMark {
 
 /// A text that is no position.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("this is no position: the `id` of an event of this watch is expected")]
+#[error("invalid position: the `id` of an event of this watch is expected")]
 pub(crate) struct ParsePositionError;
 
 impl fmt::Display for Position {

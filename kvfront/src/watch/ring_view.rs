@@ -1,8 +1,8 @@
 //! What a watcher needs of a ring document.
 
 use register::Ballot;
-use register::hashing::stable_hash;
-use register::ring::{Document, Member, Stage};
+use register::hash::stable_hash;
+use register::reconfiguration::{Document, Member, Stage};
 
 use super::position::Cursor;
 

@@ -1,20 +1,17 @@
-//! Where a watcher's events go, on either engine: into a client's stream, or to a listener inside this kvfront.
+//! Where a watcher's events go: to clients that are at the same position, or to a listener inside this kvfront.
 
-use std::fmt::Display;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use futures_util::stream::{self, Stream};
 use register::{Key, State};
-use tokio::sync::mpsc;
 
+use super::client::Client;
 use super::event;
+use super::position::Position;
 use crate::metrics::FrontMetrics;
 
-/// Pieces of a stream that wait for their reader; each holds at most [`PIECE_BYTES`] and one event.
-const PIECES: usize = 2;
-/// Bytes of events after which a piece is sent; one event may be longer.
-const PIECE_BYTES: usize = 64 << 10;
+/// Bytes of events after which a chunk is sent; one event may be longer.
+const CHUNK_BYTES: usize = 64 << 10;
 
 /// Takes changes inside this kvfront. It occupies no watcher's slot, and must not block.
 pub(crate) trait Listener: Send + Sync {
@@ -26,105 +23,119 @@ pub(crate) trait Listener: Send + Sync {
     fn missed(&self);
 }
 
-/// See the [module](self).
-pub(crate) enum Sink {
-    Client(ClientStream),
-    Listener(Arc<dyn Listener>),
+/// Takes a watcher's events, each with the position after it.
+pub(super) trait Sink {
+    fn change(&mut self, key: &Key, state: &State, conflated: bool, position: &Position);
+    /// Continuity is lost. `cause` is for the metrics, `reason` for the client.
+    fn gap(&mut self, cause: &'static str, reason: &str, position: &Position);
+    /// Whether the events so far should be sent before more are added.
+    fn is_full(&self) -> bool;
 }
 
-/// The writing end of a stream of Server-Sent Events.
-pub(crate) struct ClientStream {
-    pieces: mpsc::Sender<Bytes>,
+impl Sink for Arc<dyn Listener> {
+    fn change(&mut self, key: &Key, state: &State, _: bool, _: &Position) {
+        self.changed(key, state);
+    }
+
+    fn gap(&mut self, _: &'static str, _: &str, _: &Position) {
+        self.missed();
+    }
+
+    fn is_full(&self) -> bool {
+        false
+    }
+}
+
+/// Clients that receive the same events.
+pub(super) struct Broadcast {
+    clients: Vec<Client>,
     /// Events not sent yet.
     text: String,
-    /// A piece waits for a slow reader.
-    waits: bool,
+    /// False if no client's queue is full, which saves checking each.
+    may_have_slow: bool,
     metrics: Arc<FrontMetrics>,
 }
 
-impl Sink {
-    /// A sink for a client, and the body of its response.
-    pub(crate) fn client(metrics: Arc<FrontMetrics>) -> (Self, impl Stream<Item = Bytes> + Send + use<>) {
-        let (pieces, mut reader) = mpsc::channel(PIECES);
-        let stream = ClientStream {
-            pieces,
+/// Which clients of a [`Broadcast`] have a full queue.
+pub(super) enum Slow {
+    None,
+    /// These, which were removed from it.
+    Some(Broadcast),
+    All,
+}
+
+impl Broadcast {
+    pub(super) fn new(clients: Vec<Client>, metrics: Arc<FrontMetrics>) -> Self {
+        Self {
+            clients,
             text: String::new(),
-            waits: false,
+            may_have_slow: true,
             metrics,
-        };
-        (Self::Client(stream), stream::poll_fn(move |cx| reader.poll_recv(cx)))
-    }
-
-    /// Adds a change.
-    pub(crate) fn change(&mut self, key: &Key, state: &State, conflated: bool, position: &impl Display) {
-        match self {
-            Self::Client(stream) => {
-                event::change(&mut stream.text, key, state, conflated, position);
-                stream.metrics.watch_event("change");
-            }
-            Self::Listener(listener) => listener.changed(key, state),
         }
     }
 
-    /// Adds a notice that continuity is lost. `cause` is for the metrics, `reason` for the reader.
-    pub(crate) fn gap(&mut self, cause: &'static str, reason: &str, position: &impl Display) {
-        match self {
-            Self::Client(stream) => {
-                event::gap(&mut stream.text, reason, position);
-                stream.metrics.watch_event("gap");
-                stream.metrics.watch_gap(cause);
-            }
-            Self::Listener(listener) => listener.missed(),
+    /// Whether any client is still connected. It drops only the last ones that are not; [`Self::send`] drops all.
+    pub(super) fn has_clients(&mut self) -> bool {
+        while self.clients.pop_if(|client| client.is_closed()).is_some() {}
+        !self.clients.is_empty()
+    }
+
+    pub(super) fn take_slow(&mut self) -> Slow {
+        if !self.may_have_slow {
+            return Slow::None;
+        }
+        let slow: Vec<_> = self.clients.extract_if(.., |client| client.is_full()).collect();
+        if !self.has_clients() {
+            self.clients = slow;
+            return Slow::All;
+        }
+        self.may_have_slow = false;
+        if slow.is_empty() {
+            return Slow::None;
+        }
+        Slow::Some(Self::new(slow, Arc::clone(&self.metrics)))
+    }
+
+    /// Takes over the clients of `other`. Neither may have unsent events.
+    pub(super) fn append(&mut self, other: &mut Self) {
+        self.clients.append(&mut other.clients);
+        self.may_have_slow |= other.may_have_slow;
+    }
+
+    /// Adds a heartbeat.
+    pub(super) fn position(&mut self, position: &Position) {
+        event::position(&mut self.text, position);
+        self.metrics.watch_events("position", self.clients.len());
+    }
+
+    pub(super) fn has_events(&self) -> bool {
+        !self.text.is_empty()
+    }
+
+    /// Queues the events so far for every client.
+    pub(super) async fn send(&mut self) {
+        let chunk = Bytes::from(std::mem::take(&mut self.text));
+        self.clients.retain(|client| !client.is_closed());
+        self.may_have_slow = false;
+        for client in &self.clients {
+            client.push(chunk.clone()).await;
+            self.may_have_slow |= client.is_full();
         }
     }
+}
 
-    /// Adds a sign of life.
-    pub(crate) fn position(&mut self, position: &impl Display) {
-        if let Self::Client(stream) = self {
-            event::position(&mut stream.text, position);
-            stream.metrics.watch_event("position");
-        }
+impl Sink for Broadcast {
+    fn change(&mut self, key: &Key, state: &State, conflated: bool, position: &Position) {
+        event::change(&mut self.text, key, state, conflated, position);
+        self.metrics.watch_events("change", self.clients.len());
     }
 
-    /// Whether events wait for [`Self::send`].
-    pub(crate) fn has_events(&self) -> bool {
-        matches!(self, Self::Client(stream) if !stream.text.is_empty())
+    fn gap(&mut self, cause: &'static str, reason: &str, position: &Position) {
+        event::gap(&mut self.text, reason, position);
+        self.metrics.watch_gaps(cause, self.clients.len());
     }
 
-    /// Whether they should be sent before more are added.
-    pub(crate) fn is_full(&self) -> bool {
-        matches!(self, Self::Client(stream) if stream.text.len() >= PIECE_BYTES)
-    }
-
-    /// Sends the events so far; waits while the reader is slow. False when it has gone.
-    pub(crate) async fn send(&mut self) -> bool {
-        let Self::Client(stream) = self else { return true };
-        stream.waits = stream.pieces.capacity() == 0;
-        if stream.waits {
-            stream.metrics.watch_waits();
-        }
-        let piece = Bytes::from(std::mem::take(&mut stream.text));
-        let sent = stream.pieces.send(piece).await.is_ok();
-        stream.waits &= !sent;
-        sent
-    }
-
-    /// Whether the last [`Self::send`] waited for a reader that never took the piece.
-    pub(crate) fn is_stuck(&self) -> bool {
-        matches!(self, Self::Client(stream) if stream.waits)
-    }
-
-    /// Ends when the reader has gone. A listener never goes: its watcher is dropped instead.
-    pub(crate) fn closed(&self) -> impl Future<Output = ()> + Send + use<> {
-        let pieces = match self {
-            Self::Client(stream) => Some(stream.pieces.clone()),
-            Self::Listener(_) => None,
-        };
-        async move {
-            match pieces {
-                Some(pieces) => pieces.closed().await,
-                None => std::future::pending().await,
-            }
-        }
+    fn is_full(&self) -> bool {
+        self.text.len() >= CHUNK_BYTES
     }
 }

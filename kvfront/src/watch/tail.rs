@@ -1,27 +1,33 @@
 //! One node's feed as all watchers of this kvfront share it: the last changes, in memory.
+//!
+//! They are indexed by watched prefix, so a watcher is neither woken by the changes of other keys nor has to read past them.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use register::Standing;
 use register::message::{AcceptedChange, ChangesReply};
+use register::{Key, Standing};
 use service::Shutdown;
-use tokio::sync::watch;
+use service::clock::backoff::Backoff;
+use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
 use super::position::Cursor;
-use crate::front::Front;
+use super::{PrefixMap, locked};
+use crate::coordinator::Front;
 use crate::transport::changes::{ChangesClient, FeedRange};
 
 /// Most changes kept per node.
 const MAX_CHANGES: usize = 16_384;
 /// Most bytes of states kept per node.
-const MAX_BYTES: usize = 16 << 20;
+pub(super) const MAX_BYTES: usize = 16 << 20;
 /// How long a change is kept. Watchers take it within milliseconds, and one that comes later asks the node, which keeps more.
-const KEPT_FOR: Duration = Duration::from_secs(5);
+pub(super) const KEPT_FOR: Duration = Duration::from_secs(5);
 /// Most changes asked for at once.
 pub(super) const RANGE_LIMIT: u32 = 1_024;
+/// Most changes that a watcher takes at once. It holds them for as long as its clients do not read.
+const MAX_BATCH: usize = 256;
 /// An answer with fewer bytes of states was not ended early for its size.
 const WHOLE_MAX_BYTES: usize = 1 << 20;
 /// How long a node waits for a change before it answers with none. It is short, so that watchers soon learn that nothing was committed.
@@ -33,18 +39,45 @@ const PAUSE_AFTER_FAILURE: Duration = Duration::from_millis(200);
 /// Pause after an empty answer that came too soon: the node is stopping.
 const PAUSE_AFTER_NOTHING: Duration = Duration::from_millis(50);
 
+/// The next changes of a prefix in one node's feed, maybe none.
+#[derive(Debug)]
+pub(super) struct Batch {
+    pub(super) changes: Vec<Arc<AcceptedChange>>,
+    /// The cursor after them.
+    pub(super) cursor: Cursor,
+    /// This and the earlier batches contain all that the node committed before this time.
+    pub(super) as_of: Option<Instant>,
+    pub(super) has_more: bool,
+}
+
+impl Batch {
+    /// The first matches among `changes`, which are complete up to `end` and `as_of`.
+    pub(super) fn of<'a>(
+        changes: impl Iterator<Item = &'a Arc<AcceptedChange>>,
+        prefix: &Key,
+        end: Cursor,
+        as_of: Option<Instant>,
+    ) -> Self {
+        let mut matches = changes.filter(|change| change.key.as_text().starts_with(prefix.as_text()));
+        let changes: Vec<_> = matches.by_ref().take(MAX_BATCH).cloned().collect();
+        let has_more = matches.next().is_some();
+        let commit = changes
+            .last()
+            .filter(|_| has_more)
+            .map_or(end.commit, |last| last.commit);
+        Self {
+            changes,
+            cursor: Cursor { commit, ..end },
+            as_of: as_of.filter(|_| !has_more),
+            has_more,
+        }
+    }
+}
+
 /// What a tail has after a watcher's cursor.
 #[derive(Debug)]
 pub(super) enum TailRead {
-    /// Changes, maybe none, and the cursor behind them.
-    Changes {
-        changes: Vec<Arc<AcceptedChange>>,
-        cursor: Cursor,
-        /// Without `more`: everything the node committed before this time is told, here or before.
-        as_of: Option<Instant>,
-        /// There are more.
-        more: bool,
-    },
+    Changes(Batch),
     /// Not kept here: the node itself has to be asked.
     NotKept,
     /// The node has another incarnation, so its commit numbers cannot be compared with the cursor.
@@ -56,7 +89,39 @@ pub(super) enum TailRead {
 /// See the [module](self).
 #[derive(Debug, Default)]
 pub(super) struct Tail {
-    log: Mutex<Option<Log>>,
+    state: Mutex<State>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    log: Option<Log>,
+    watched: PrefixMap<Watched>,
+}
+
+/// The part of the log that concerns one prefix.
+#[derive(Debug, Default)]
+struct Watched {
+    /// Every change of the prefix after this commit is in `changes`. For a quiet prefix, that reaches further back than the log.
+    after: u64,
+    changes: VecDeque<Arc<AcceptedChange>>,
+    subscribers: Vec<Arc<Notify>>,
+}
+
+impl Watched {
+    fn wake(&self) {
+        for subscriber in &self.subscribers {
+            subscriber.notify_one();
+        }
+    }
+
+    fn drop_up_to(&mut self, commit: u64) {
+        self.after = self.after.max(commit);
+        self.changes
+            .drain(..self.changes.partition_point(|change| change.commit <= commit));
+        if self.changes.is_empty() {
+            self.changes.shrink_to_fit();
+        }
+    }
 }
 
 #[derive(Debug)]
@@ -79,22 +144,55 @@ struct Kept {
 
 impl Log {
     /// Drops the oldest changes while there are too many, or they are too old.
-    fn trim(&mut self, now: Instant) {
+    fn trim(&mut self, now: Instant, watched: &mut PrefixMap<Watched>) {
         while let Some(Kept { change, since }) = self.changes.front()
             && (self.changes.len() > MAX_CHANGES || self.bytes > MAX_BYTES || now - *since > KEPT_FOR)
         {
             self.bytes -= change.state.size_bytes();
             self.after = change.commit;
+            watched.for_each_match(change.key.as_text(), |_, watched| watched.drop_up_to(change.commit));
             self.changes.pop_front();
         }
     }
 }
 
 impl Tail {
-    /// What comes after `cursor`, at most `max` changes.
-    pub(super) fn after(&self, cursor: Option<Cursor>, max: usize) -> TailRead {
-        let log = self.lock();
-        let Some(log) = log.as_ref() else {
+    /// Notifies `wake` of each change of a prefix, and when the log starts anew.
+    pub(super) fn subscribe(&self, prefix: &Key, wake: &Arc<Notify>) {
+        let State { log, watched } = &mut *locked(&self.state);
+        let watched = watched.get_or_insert_with(prefix.as_text(), || Watched {
+            after: log.as_ref().map_or(0, |log| log.commit),
+            ..Watched::default()
+        });
+        watched.subscribers.push(Arc::clone(wake));
+    }
+
+    /// Undoes one [`Self::subscribe`].
+    pub(super) fn unsubscribe(&self, prefix: &Key, wake: &Arc<Notify>) {
+        let watched = &mut locked(&self.state).watched;
+        if let Some(Watched { subscribers, .. }) = watched.get_mut(prefix.as_text())
+            && let Some(index) = subscribers.iter().position(|other| Arc::ptr_eq(other, wake))
+        {
+            subscribers.swap_remove(index);
+            if subscribers.is_empty() {
+                watched.remove(prefix.as_text());
+            }
+        }
+    }
+
+    pub(super) fn wake_all(&self) {
+        for (_, watched) in locked(&self.state).watched.iter_mut() {
+            watched.wake();
+        }
+    }
+
+    /// The changes of a prefix after `cursor`.
+    pub(super) fn after(&self, prefix: &Key, cursor: Option<Cursor>) -> TailRead {
+        let State {
+            log: Some(log),
+            watched,
+        } = &mut *locked(&self.state)
+        else {
             return TailRead::Unknown;
         };
         let end = Cursor {
@@ -104,46 +202,48 @@ impl Tail {
         let Some(cursor) = cursor.filter(|cursor| cursor.incarnation == log.incarnation) else {
             return TailRead::OtherIncarnation(end);
         };
-        if cursor.commit < log.after || cursor.commit > log.commit {
+        if let Some(Watched { after, changes, .. }) = watched.get_mut(prefix.as_text())
+            && (*after..=log.commit).contains(&cursor.commit)
+        {
+            let first = changes.partition_point(|change| change.commit <= cursor.commit);
+            return TailRead::Changes(Batch::of(changes.range(first..), prefix, end, log.as_of));
+        }
+        if !(log.after..=log.commit).contains(&cursor.commit) {
             return TailRead::NotKept;
         }
         let first = log.changes.partition_point(|kept| kept.change.commit <= cursor.commit);
-        let wanted = log.changes.range(first..).take(max);
-        let changes: Vec<_> = wanted.map(|kept| Arc::clone(&kept.change)).collect();
-        let more = first + changes.len() < log.changes.len();
-        let commit = match changes.last() {
-            Some(last) if more => last.commit,
-            _ => log.commit,
-        };
-        TailRead::Changes {
-            changes,
-            cursor: Cursor { commit, ..end },
-            as_of: log.as_of,
-            more,
-        }
+        let changes = log.changes.range(first..).map(|kept| &kept.change);
+        TailRead::Changes(Batch::of(changes, prefix, end, log.as_of))
     }
 
     /// The end of what is known.
     pub(super) fn end(&self) -> Option<Cursor> {
-        self.lock().as_ref().map(|log| Cursor {
+        locked(&self.state).log.as_ref().map(|log| Cursor {
             incarnation: log.incarnation,
             commit: log.commit,
         })
     }
 
-    /// Follows the node's feed until the stop, and then forgets it.
-    pub(super) async fn run(&self, front: &Front, node: usize, moved: &watch::Sender<()>, stop: &Shutdown) {
+    /// Follows the node's feed from `start`, or from now on, until the stop. Then it forgets the feed.
+    pub(super) async fn run(
+        &self,
+        front: &Front,
+        node: usize,
+        start: Option<Cursor>,
+        moved: &watch::Sender<()>,
+        stop: &Shutdown,
+    ) {
         let mut client = ChangesClient::default();
         let work = async {
-            let mut next_pause = FIRST_PAUSE;
+            let mut backoff = Backoff::new(FIRST_PAUSE, PAUSE_AFTER_FAILURE);
             loop {
                 let asked = Instant::now();
-                let range = self.next_range(front, node);
+                let range = self.next_range(front, node, start);
                 let pause = match client.ask(&front.transport, node, range).await {
                     Ok(reply) if reply.standing != Standing::Voting => PAUSE_AFTER_FAILURE,
                     Ok(reply) => {
                         let came_early = reply.changes.is_empty() && !reply.lost && asked.elapsed() < range.wait / 2;
-                        self.append(reply, asked);
+                        self.append(reply, start, asked);
                         moved.send_replace(());
                         if came_early {
                             PAUSE_AFTER_NOTHING
@@ -152,10 +252,8 @@ impl Tail {
                         }
                     }
                     Err(reason) => {
-                        tracing::debug!(node, reason, "no changes from a node");
-                        let pause = next_pause;
-                        next_pause = (pause * 2).min(PAUSE_AFTER_FAILURE);
-                        pause
+                        tracing::debug!(node, reason, "cannot fetch changes from a node");
+                        backoff.next_delay()
                     }
                 };
                 if !pause.is_zero() {
@@ -167,13 +265,13 @@ impl Tail {
             () = stop.stopped() => {}
             () = work => {}
         }
-        *self.lock() = None;
+        locked(&self.state).log = None;
     }
 
-    fn next_range(&self, front: &Front, node: usize) -> FeedRange {
+    fn next_range(&self, front: &Front, node: usize, start: Option<Cursor>) -> FeedRange {
         let status = front.transport.status(node).0;
         // If the node's position is unknown, ask with an impossible commit number. The node then answers with its position.
-        let Cursor { incarnation, commit } = self.end().unwrap_or(Cursor {
+        let Cursor { incarnation, commit } = self.end().or(start).unwrap_or(Cursor {
             incarnation: status.incarnation.unwrap_or_default(),
             commit: status.commit.unwrap_or(u64::MAX),
         });
@@ -181,7 +279,7 @@ impl Tail {
             incarnation,
             after_commit: commit,
             limit: RANGE_LIMIT,
-            wait: if self.lock().is_some() {
+            wait: if self.end().is_some() {
                 POLL_WAIT
             } else {
                 Duration::ZERO
@@ -189,39 +287,43 @@ impl Tail {
         }
     }
 
-    fn append(&self, reply: ChangesReply, asked: Instant) {
-        let mut slot = self.lock();
-        let fresh = Log {
-            incarnation: reply.incarnation,
-            after: reply.commit,
-            commit: reply.commit,
-            as_of: is_whole(&reply).then_some(asked),
-            changes: VecDeque::new(),
-            bytes: 0,
-        };
-        let log = match slot.as_mut() {
-            Some(log) if !reply.lost => log,
-            // Changes in the first answer are from before this tail began. A watcher that needs them asks the node.
-            _ => return *slot = Some(fresh),
-        };
+    fn append(&self, reply: ChangesReply, start: Option<Cursor>, asked: Instant) {
+        let State { log, watched } = &mut *locked(&self.state);
+        log.take_if(|_| reply.lost);
+        let log = log.get_or_insert_with(|| {
+            // Without a start, the first answer's changes are from before this tail began. A watcher that needs them asks the node.
+            let after = start.filter(|_| !reply.lost).map_or(reply.commit, |start| start.commit);
+            for (_, watched) in watched.iter_mut() {
+                (watched.after, watched.changes) = (after, VecDeque::new());
+                watched.wake();
+            }
+            Log {
+                incarnation: reply.incarnation,
+                after,
+                commit: after,
+                as_of: None,
+                changes: VecDeque::new(),
+                bytes: 0,
+            }
+        });
         if is_whole(&reply) {
             log.as_of = Some(asked);
         }
-        log.commit = reply.commit;
         let now = Instant::now();
-        for change in reply.changes {
-            log.bytes += change.state.size_bytes();
-            log.changes.push_back(Kept {
-                change: Arc::new(change),
-                since: now,
+        for change in reply.changes.into_iter().filter(|change| change.commit > log.commit) {
+            let change = Arc::new(change);
+            watched.for_each_match(change.key.as_text(), |_, watched| {
+                // Once for each answer.
+                if watched.changes.back().is_none_or(|last| last.commit <= log.commit) {
+                    watched.wake();
+                }
+                watched.changes.push_back(Arc::clone(&change));
             });
+            log.bytes += change.state.size_bytes();
+            log.changes.push_back(Kept { change, since: now });
         }
-        log.trim(now);
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Option<Log>> {
-        // The log is consistent after every change.
-        self.log.lock().unwrap_or_else(PoisonError::into_inner)
+        log.commit = reply.commit;
+        log.trim(now, watched);
     }
 }
 
@@ -229,4 +331,76 @@ impl Tail {
 pub(super) fn is_whole(reply: &ChangesReply) -> bool {
     let bytes: usize = reply.changes.iter().map(|change| change.state.size_bytes()).sum();
     reply.changes.len() < usize::try_from(RANGE_LIMIT).unwrap_or_default() && bytes < WHOLE_MAX_BYTES
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt;
+    use register::{Ballot, HlcTime, Lineage};
+
+    use super::*;
+
+    fn cursor(commit: u64) -> Cursor {
+        Cursor { incarnation: 1, commit }
+    }
+
+    fn append(tail: &Tail, keys: &[&str], lost: bool) {
+        let after = tail.end().map_or(0, |end| end.commit);
+        let change = |(key, commit): (&&str, u64)| AcceptedChange {
+            commit,
+            key: Key::data(key),
+            accepted: Ballot::ZERO,
+            state: register::State {
+                value: None,
+                version: Ballot::ZERO,
+                fence: 0,
+                expires_at_ms: None,
+                lineage: Lineage::default(),
+            },
+        };
+        let reply = ChangesReply {
+            clock: HlcTime::ZERO,
+            incarnation: 1,
+            standing: Standing::Voting,
+            commit: after + keys.len() as u64,
+            lost,
+            changes: keys.iter().zip(after + 1..).map(change).collect(),
+        };
+        tail.append(reply, Some(cursor(0)), Instant::now());
+    }
+
+    /// The commits of a prefix, if the tail has all.
+    fn commits(tail: &Tail, prefix: &str, after: u64) -> Option<Vec<u64>> {
+        match tail.after(&Key::data(prefix), Some(cursor(after))) {
+            TailRead::Changes(batch) => Some(batch.changes.iter().map(|change| change.commit).collect()),
+            _ => None,
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn other_keys_neither_wake_a_subscriber_nor_outdate_its_cursor() {
+        let (tail, wake) = (Tail::default(), Arc::new(Notify::new()));
+        let is_woken = || wake.notified().now_or_never().is_some();
+        append(&tail, &["a1", "b"], false);
+        tail.subscribe(&Key::data("a"), &wake);
+        assert_eq!(commits(&tail, "a", 0), Some(vec![1]));
+
+        append(&tail, &["b", "b"], false);
+        assert!(!is_woken());
+        tokio::time::advance(KEPT_FOR * 2).await;
+        append(&tail, &["a2", "b"], false);
+        assert!(is_woken());
+        assert_eq!(commits(&tail, "a", 2), Some(vec![5]));
+        assert_eq!(commits(&tail, "b", 2), None);
+
+        tokio::time::advance(KEPT_FOR * 2).await;
+        append(&tail, &[], false);
+        assert_eq!((commits(&tail, "a", 4), commits(&tail, "a", 5)), (None, Some(vec![])));
+
+        append(&tail, &["b"], true);
+        assert!(is_woken(), "a hole concerns everybody");
+        assert_eq!(commits(&tail, "a", 6), None);
+        tail.unsubscribe(&Key::data("a"), &wake);
+        assert!(locked(&tail.state).watched.is_empty());
+    }
 }

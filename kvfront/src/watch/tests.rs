@@ -9,10 +9,10 @@ use std::sync::Arc;
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom, SliceRandom};
 use rand::{RngExt, SeedableRng};
-use register::acceptor::{Change, decide, held};
-use register::ballot::Clock;
-use register::change::{self, Command};
+use register::command::{self, Command};
 use register::message::{AcceptedChange, Held, Request};
+use register::paxos::acceptor::{Change, decide, held};
+use register::paxos::ballot::Clock;
 use register::{Ballot, HlcTime, Key, Record, Reply, RequestId, State};
 
 use super::merger::{HOLE_REST_MS, Merger};
@@ -35,7 +35,7 @@ fn ring() -> RingView {
         nodes: (0..NODES as u64).map(node).collect(),
         quorum: 2,
         number: 1,
-        stage: register::ring::Stage::Settled,
+        stage: register::reconfiguration::Stage::Settled,
         formed_from: 0,
         formed_at: 1,
         bar: Ballot::ZERO,
@@ -216,12 +216,12 @@ impl World {
         };
         match self.dice.random_range(0..10) {
             0..4 => {
-                let state = change::blind_state(&command, ballot, request).unwrap();
+                let state = command::blind_state(&command, ballot, request).unwrap();
                 self.send(&key, ballot, &state, true);
             }
             4..8 => {
                 if let Some((_, state)) = self.prepare(&key, ballot)
-                    && let Some(next) = change::apply(&command, state.as_ref(), ballot, request).next
+                    && let Some(next) = command::apply(&command, state.as_ref(), ballot, request).next
                 {
                     self.send(&key, ballot, &next, false);
                 }
@@ -310,6 +310,8 @@ struct Watch {
     gaps: usize,
     /// The index in `got` of the first delivery after the last gap. A resume never uses an earlier id.
     first_id: usize,
+    /// When the merger started.
+    started_ms: u64,
 }
 
 impl Watch {
@@ -335,6 +337,7 @@ impl Watch {
             holes: BTreeSet::new(),
             gaps: 0,
             first_id: 0,
+            started_ms: 0,
         }
     }
 
@@ -428,6 +431,7 @@ impl Watch {
                 id: self.merger.position().to_string(),
             });
         }
+        self.merger.shrink();
     }
 
     /// Simulates a disconnect: the client drops the last few events unread and resumes with the id of the one before.
@@ -439,6 +443,7 @@ impl Watch {
             _ => self.start.clone(),
         };
         self.merger = Merger::new(ring(), &position);
+        self.started_ms = world.now_ms;
         self.holes.clear();
     }
 }
@@ -454,42 +459,56 @@ struct Plan {
     one_at_a_time: bool,
 }
 
-fn run(seed: u64, plan: Plan) -> (World, Watch) {
-    let (mut world, mut watch) = (World::new(seed), Watch::new());
-    for _ in 0..300 {
-        world.now_ms += world.dice.random_range(0..20);
-        match world.dice.random_range(0..3) {
-            0 => world.operate(),
-            _ => world.deliver_one(),
-        }
-        for node in 0..NODES {
-            if world.dice.random_bool(plan.taking) {
-                let most = world.dice.random_range(1..8);
-                watch.take_from(&world, node, most);
-            }
-        }
-        if world.dice.random_bool(plan.losing) && (!plan.one_at_a_time || watch.is_whole(&world)) {
-            let node = world.dice.random_range(0..NODES);
-            world.nodes[node].begins_after = world.nodes[node].commit;
-        }
-        if let Some(node) = watch.holes.first().copied().filter(|_| world.dice.random_bool(0.2)) {
-            watch.fill(&world, node);
-        }
-        watch.go_on(&mut world);
-        if world.dice.random_bool(plan.resuming) {
-            watch.resume(&mut world);
+fn tick(world: &mut World) {
+    world.now_ms += world.dice.random_range(0..20);
+    match world.dice.random_range(0..3) {
+        0 => world.operate(),
+        _ => world.deliver_one(),
+    }
+}
+
+fn step(world: &mut World, watch: &mut Watch, plan: Plan) {
+    for node in 0..NODES {
+        if world.dice.random_bool(plan.taking) {
+            let most = world.dice.random_range(1..8);
+            watch.take_from(world, node, most);
         }
     }
-    // Everything arrives, and everything is settled.
+    if world.dice.random_bool(plan.losing) && (!plan.one_at_a_time || watch.is_whole(world)) {
+        let node = world.dice.random_range(0..NODES);
+        world.nodes[node].begins_after = world.nodes[node].commit;
+    }
+    if let Some(node) = watch.holes.first().copied().filter(|_| world.dice.random_bool(0.2)) {
+        watch.fill(world, node);
+    }
+    watch.go_on(world);
+    if world.dice.random_bool(plan.resuming) {
+        watch.resume(world);
+    }
+}
+
+/// Everything arrives, and everything is settled.
+fn finish(world: &mut World, watches: &mut [Watch]) {
     world.messages.clear();
     for _ in 0..60 {
         world.now_ms += HOLE_REST_MS / 20;
-        for node in 0..NODES {
-            watch.take_from(&world, node, usize::MAX);
-            watch.fill(&world, node);
+        for watch in &mut *watches {
+            for node in 0..NODES {
+                watch.take_from(world, node, usize::MAX);
+                watch.fill(world, node);
+            }
+            watch.go_on(world);
         }
-        watch.go_on(&mut world);
     }
+}
+
+fn run(seed: u64, plan: Plan) -> (World, Watch) {
+    let (mut world, mut watch) = (World::new(seed), Watch::new());
+    for _ in 0..300 {
+        tick(&mut world);
+        step(&mut world, &mut watch, plan);
+    }
+    finish(&mut world, std::slice::from_mut(&mut watch));
     (world, watch)
 }
 
@@ -640,4 +659,39 @@ fn what_cannot_be_made_up_for_is_a_gap_and_nothing_goes_backwards() {
         gaps += watch.gaps;
     }
     assert!(gaps > 0, "the schedules are too tame");
+}
+
+#[test]
+fn a_merger_that_absorbs_another_serves_the_clients_of_both() {
+    let mut absorbed = 0;
+    for seed in 0..300 {
+        let plan = Plan {
+            taking: if seed % 2 == 0 { 0.2 } else { 0.8 },
+            resuming: if seed % 3 == 0 { 0.0 } else { 0.05 },
+            losing: if seed % 5 == 0 { 0.005 } else { 0.0 },
+            one_at_a_time: false,
+        };
+        let (mut world, mut watches) = (World::new(seed), [Watch::new(), Watch::new()]);
+        for _ in 0..300 {
+            tick(&mut world);
+            watches.reverse();
+            let [kept, other] = &mut watches;
+            step(&mut world, kept, plan);
+            step(&mut world, other, plan);
+            let (started_ms, finished) = (
+                kept.started_ms.max(other.started_ms),
+                HlcTime::from_unix_ms(world.now_ms),
+            );
+            if kept.merger.absorb(&other.merger, started_ms, finished) {
+                // They part again at once, as when one client stops reading.
+                other.merger = kept.merger.clone();
+                absorbed += 1;
+            }
+        }
+        finish(&mut world, &mut watches);
+        for watch in &watches {
+            judge(seed, &world, watch, plan.resuming > 0.0 || plan.losing > 0.0);
+        }
+    }
+    assert!(absorbed > 3_000, "{absorbed}");
 }

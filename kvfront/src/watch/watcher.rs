@@ -1,32 +1,34 @@
-//! One stream: takes from the tails, merges, and sends at the pace of its reader.
+//! One sequence of events: takes from the tails and merges, one step at a time, so that its owner sets the pace.
 
 use std::sync::Arc;
+use std::task::{Context, Poll};
 use std::time::Duration;
 
-use futures_util::future::BoxFuture;
-use futures_util::stream::{FuturesUnordered, StreamExt};
-use register::message::{AcceptedChange, ChangesReply, Held, List, PageReply};
-use register::proposer::Outcome;
-use register::{HlcTime, Key, Standing};
-use tokio::sync::watch;
-use tokio::task::yield_now;
+use register::message::{AcceptedChange, Held, PageReply};
+use register::paxos::proposer::Outcome;
+use register::{HlcTime, Key};
+use tokio::task::{JoinError, JoinSet, yield_now};
 use tokio::time::{Instant, sleep_until};
 
-use super::feeds::Feeds;
+use super::HEARTBEAT_EVERY;
+use super::backlog::Fetched;
+use super::feeds::{Feeds, Subscription};
 use super::merger::Merger;
 use super::position::{Cursor, Position};
-use super::sink::Sink;
-use super::tail::{RANGE_LIMIT, TailRead, is_whole};
-use crate::front::{Front, KeyCommand};
-use crate::transport::changes::{ChangesClient, FeedRange};
+use super::sink::{Listener, Sink};
+use super::tail::{Batch, TailRead};
+use crate::coordinator::Front;
+use crate::model::command::KeyCommand;
 
-/// Something is sent at least this often, so that both sides know that the other is there, and where to resume.
-pub(crate) const HEARTBEAT_EVERY: Duration = Duration::from_secs(10);
 /// Keys that one watcher settles at a time.
 const MAX_SETTLES: usize = 8;
-/// Records asked for at once when a hole is filled.
-const PAGE_RECORDS: u32 = 512;
-/// The pause before a node is asked again after a request failed or brought nothing new.
+/// How often the tails are read while a delivery waits for them to advance. Only changes of watched keys wake a watcher.
+const HOLDING_POLL: Duration = Duration::from_millis(50);
+/// The same while a feed has a hole, or an earlier ring is left to read. All watchers are in that state at once.
+const RECOVERY_POLL: Duration = Duration::from_secs(1);
+/// A write is taken to have reached a feed this long after it got its version, in milliseconds.
+const WRITE_MS: u64 = 2_000;
+/// The pause before a node is asked again after a request brought nothing new.
 const ASK_AGAIN_AFTER: Duration = Duration::from_millis(300);
 /// How long a watcher waits to hear of the nodes that have the last changes of an earlier ring.
 const OLD_FEEDS_TIMEOUT: Duration = Duration::from_secs(5);
@@ -53,9 +55,9 @@ impl Gap {
     fn reason(self) -> &'static str {
         match self {
             Self::Forgotten => "too many nodes no longer have the changes after this position",
-            Self::Undecided => "more changes are undecided than can be kept",
+            Self::Undecided => "too many undecided changes to buffer",
             Self::RingChanged => {
-                "the ring has changed, and too few of its former nodes can tell the changes after this position"
+                "the ring has changed, and too few of its former nodes can supply the changes after this position"
             }
         }
     }
@@ -66,15 +68,15 @@ enum JobResult {
     /// A stretch of a node's feed from before what its tail keeps.
     Fetched {
         node: usize,
-        asked: Instant,
-        reply: Result<ChangesReply, String>,
+        hole: u64,
+        fetched: Option<Fetched>,
     },
     /// A page of what a node holds.
     Listed {
         node: usize,
         /// Which hole it is for.
         hole: u64,
-        page: Result<PageReply, String>,
+        page: PageReply,
     },
     /// A key was read, and these nodes said what they hold of it.
     Settled {
@@ -97,161 +99,187 @@ struct Source {
 
 /// See the [module](self).
 pub(super) struct Watcher {
-    feeds: Arc<Feeds>,
-    /// The feeds under the newest ring document.
-    newest: watch::Receiver<Arc<Feeds>>,
-    /// When it began to take from `feeds`.
+    subscription: Subscription,
+    /// When it began to take from these feeds.
     entered: Instant,
-    /// What the watched keys begin with, their space included.
-    prefix: Key,
     merger: Merger,
     sources: Vec<Source>,
-    jobs: FuturesUnordered<BoxFuture<'static, JobResult>>,
+    /// Tasks of their own, because they hold turns that other watchers wait for, even while this one's clients do not read.
+    jobs: JoinSet<JobResult>,
     settling: usize,
     /// When a node with a new incarnation is listed to fill a hole, records accepted before this time are ignored.
     since: HlcTime,
-    moved: watch::Receiver<()>,
-    sink: Sink,
-    last_sent: Instant,
+    /// Reported before the next delivery.
+    gap: Option<(Gap, Box<Position>)>,
+    /// The last step filled its sink. Nothing more is taken in until the rest is delivered.
+    is_draining: bool,
 }
 
 impl Watcher {
-    pub(super) fn new(mut newest: watch::Receiver<Arc<Feeds>>, prefix: Key, position: &Position, sink: Sink) -> Self {
-        let feeds = Arc::clone(&newest.borrow_and_update());
-        let nodes = feeds.tails.len();
+    pub(super) fn new(subscription: Subscription, position: &Position) -> Self {
+        let merger = Merger::new(subscription.feeds.ring.clone(), position);
+        Self::with(subscription, merger, position.newest)
+    }
+
+    fn with(subscription: Subscription, merger: Merger, since: HlcTime) -> Self {
         Self {
-            newest,
+            sources: subscription.feeds.tails.iter().map(|_| Source::default()).collect(),
+            subscription,
             entered: Instant::now(),
-            prefix,
-            merger: Merger::new(feeds.ring.clone(), position),
-            sources: (0..nodes).map(|_| Source::default()).collect(),
-            jobs: FuturesUnordered::new(),
+            merger,
+            jobs: JoinSet::new(),
             settling: 0,
-            since: position.newest,
-            moved: feeds.moved.subscribe(),
-            sink,
-            last_sent: Instant::now(),
-            feeds,
+            since,
+            gap: None,
+            is_draining: false,
         }
     }
 
-    /// Sends events until the reader or the service has gone.
-    pub(super) async fn run(mut self) {
-        let stop = self.feeds.stop.clone();
-        let closed = self.sink.closed();
-        tokio::select! {
-            () = stop.stopped() => return,
-            () = closed => {}
-            () = self.go_on() => {}
-        }
-        if self.sink.is_stuck() {
-            self.feeds.front.metrics.watcher_dropped();
-        }
+    /// A copy that continues from the same event, at its own pace.
+    pub(super) fn fork(&self) -> Self {
+        let Subscription { feeds, prefix, wake } = &self.subscription;
+        let mut fork = Self {
+            gap: self.gap.clone(),
+            is_draining: self.is_draining,
+            ..Self::with(feeds.subscribe(prefix, wake), self.merger.clone(), self.since)
+        };
+        fork.restart_jobs();
+        fork
     }
 
-    async fn go_on(&mut self) {
-        if !self.send_position().await {
-            return;
+    /// Continues for the clients of `other` too, if both owe the same events. Both must be [up to date](Self::is_up_to_date).
+    pub(super) fn absorb(&mut self, other: &Self) -> bool {
+        let feeds = &self.subscription.feeds;
+        let started_ms = feeds.ms_of(self.entered.max(other.entered));
+        let finished = HlcTime::from_unix_ms(feeds.front.clocks.now_unix_ms().saturating_sub(WRITE_MS));
+        let is_absorbed = Arc::ptr_eq(feeds, other.feeds()) && self.merger.absorb(&other.merger, started_ms, finished);
+        if is_absorbed {
+            self.since = self.since.max(other.since);
         }
+        is_absorbed
+    }
+
+    /// After a step that left nothing to do: whether the tails alone serve this watcher.
+    pub(super) fn is_up_to_date(&self) -> bool {
+        self.merger.is_continuous() && self.sources.iter().all(|source| !source.fetching)
+    }
+
+    /// The position after the last event.
+    pub(super) fn position(&self) -> Position {
+        self.merger.position()
+    }
+
+    /// Reports to a listener until the service stops.
+    pub(super) async fn run(mut self, mut listener: Arc<dyn Listener>) {
+        let (stop, wake) = (self.feeds().stop.clone(), Arc::clone(&self.subscription.wake));
         loop {
-            self.moved.mark_unchanged();
-            let mut more = false;
-            for node in 0..self.sources.len() {
-                more |= self.take_from(node);
-            }
-            // Only after the old tails are empty: those of leaving nodes are all that is left of their feeds.
-            if !more && !Arc::ptr_eq(&self.feeds, &self.newest.borrow()) {
-                self.move_on();
-                more = true;
-            }
-            if self.merger.is_overfull() {
-                self.gap(Gap::Undecided);
-            }
-            let is_readable =
-                |node: usize| self.entered.elapsed() < OLD_FEEDS_TIMEOUT || self.feeds.tails[node].end().is_some();
-            if self.merger.is_cut_off(is_readable) {
-                self.gap(Gap::RingChanged);
-            }
-            self.begin_settling();
-            if !self.deliver().await {
-                return;
-            }
-            if self.last_sent.elapsed() >= HEARTBEAT_EVERY && !self.send_position().await {
-                return;
-            }
-            if more {
-                yield_now().await;
-            } else {
-                self.wait().await;
+            let has_more = self.step(&mut listener);
+            let until = self.next_deadline();
+            tokio::select! {
+                () = stop.stopped() => return,
+                () = yield_now(), if has_more => {}
+                () = std::future::poll_fn(|cx| self.poll_job(cx)) => {}
+                () = wake.notified() => {}
+                () = sleep_until(until) => {}
             }
         }
     }
 
-    /// Goes on under the newest ring document. The jobs of the old one end, because the nodes reject them.
-    fn move_on(&mut self) {
-        self.feeds = Arc::clone(&self.newest.borrow_and_update());
-        (self.moved, self.entered) = (self.feeds.moved.subscribe(), Instant::now());
-        (self.jobs, self.settling) = (FuturesUnordered::new(), 0);
-        self.sources = self.feeds.tails.iter().map(|_| Source::default()).collect();
-        let (now_ms, ring) = (self.now_ms(), &self.feeds.front.ring);
+    /// Delivers what can be delivered now, until the sink is full. True if there is more to do at once. Otherwise the next step is due
+    /// when the subscription wakes, after [`Self::poll_job`], or at [`Self::next_deadline`].
+    pub(super) fn step(&mut self, sink: &mut impl Sink) -> bool {
+        let has_more = std::mem::take(&mut self.is_draining) || self.take_input();
+        if let Some((gap, position)) = self.gap.take() {
+            sink.gap(gap.cause(), gap.reason(), &position);
+        }
+        // Deliver first. A step that comes late would otherwise settle keys that the feeds have just proven, and add to the overload.
+        self.deliver(sink);
+        if !sink.is_full() {
+            self.begin_settling();
+            self.deliver(sink);
+        }
+        self.merger.shrink();
+        self.is_draining = sink.is_full();
+        has_more || self.is_draining
+    }
+
+    fn deliver(&mut self, sink: &mut impl Sink) {
+        while !sink.is_full()
+            && let Some(delivery) = self.merger.next(self.now_ms())
+        {
+            let AcceptedChange { key, state, .. } = &*delivery.change;
+            sink.change(key, state, delivery.conflated, &self.merger.position());
+        }
+    }
+
+    /// Takes in the result of a job once one ends.
+    pub(super) fn poll_job(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        let Poll::Ready(Some(result)) = self.jobs.poll_join_next(cx) else {
+            return Poll::Pending;
+        };
+        self.done(result);
+        Poll::Ready(())
+    }
+
+    pub(super) fn next_deadline(&self) -> Instant {
+        let pause = if self.merger.is_holding() {
+            HOLDING_POLL
+        } else if self.merger.is_continuous() {
+            HEARTBEAT_EVERY
+        } else {
+            RECOVERY_POLL
+        };
+        let due = self.merger.next_wake_ms().filter(|_| self.settling < MAX_SETTLES);
+        let due = due.map(|at_ms| self.feeds().started + Duration::from_millis(at_ms));
+        let retries = self.sources.iter().filter_map(|source| source.not_before);
+        retries.chain(due).fold(Instant::now() + pause, Instant::min)
+    }
+
+    /// Takes in what jobs and tails have; true when there is more.
+    fn take_input(&mut self) -> bool {
+        for _ in 0..self.jobs.len() {
+            let Some(result) = self.jobs.try_join_next() else { break };
+            self.done(result);
+        }
+        // Read first: once there are next feeds, these tails no longer grow.
+        let next = self.feeds().next.get().cloned();
+        let mut more = false;
+        for node in 0..self.sources.len() {
+            more |= self.take_from(node);
+        }
+        // Only after the old tails are empty: those of leaving nodes are all that is left of their feeds.
+        if !more && let Some(next) = next {
+            self.subscription = next.subscribe(&self.subscription.prefix, &self.subscription.wake);
+            self.entered = Instant::now();
+            self.restart_jobs();
+            more = true;
+        }
+        if self.merger.is_overfull() {
+            self.gap(Gap::Undecided);
+        }
+        let is_readable =
+            |node: usize| self.entered.elapsed() < OLD_FEEDS_TIMEOUT || self.feeds().tails[node].end().is_some();
+        if self.merger.is_cut_off(is_readable) {
+            self.gap(Gap::RingChanged);
+        }
+        more
+    }
+
+    /// Begins all jobs again, under the ring document of the current feeds. The nodes reject those of an older one.
+    fn restart_jobs(&mut self) {
+        (self.jobs, self.settling) = (JoinSet::new(), 0);
+        self.sources = self.feeds().tails.iter().map(|_| Source::default()).collect();
+        let (now_ms, ring) = (self.now_ms(), &self.subscription.feeds.front.ring);
         let preference_of = |key: &Key| Arc::clone(ring.preference(key));
-        self.merger.move_to(now_ms, self.feeds.ring.clone(), preference_of);
+        self.merger.move_to(now_ms, self.feeds().ring.clone(), preference_of);
         if self.merger.has_too_many_holes() {
             return self.gap(Gap::Forgotten);
         }
         for node in 0..self.sources.len() {
             if self.merger.has_open_hole(node) {
-                self.list(node, None, Duration::ZERO);
+                self.list(node, None);
             }
         }
-    }
-
-    /// Waits for whatever comes first.
-    async fn wait(&mut self) {
-        let wake = self.merger.next_wake_ms().filter(|_| self.settling < MAX_SETTLES);
-        let wake = wake.map(|at_ms| self.feeds.started + Duration::from_millis(at_ms));
-        let asked_again = self.sources.iter().filter_map(|source| source.not_before).min();
-        let until = [wake, asked_again].into_iter().flatten().min();
-        let until = until.map_or(self.last_sent + HEARTBEAT_EVERY, |at| {
-            at.min(self.last_sent + HEARTBEAT_EVERY)
-        });
-        let done = tokio::select! {
-            Some(done) = self.jobs.next() => Some(done),
-            _ = self.moved.changed() => None,
-            Ok(()) = self.newest.changed() => None,
-            () = sleep_until(until) => None,
-        };
-        if let Some(done) = done {
-            self.done(done);
-        }
-    }
-
-    /// Delivers what can be delivered now; false when the reader has gone.
-    async fn deliver(&mut self) -> bool {
-        while let Some(delivery) = self.merger.next(self.now_ms()) {
-            let AcceptedChange { key, state, .. } = &*delivery.change;
-            self.sink
-                .change(key, state, delivery.conflated, &self.merger.position());
-            if self.sink.is_full() {
-                if !self.send().await {
-                    return false;
-                }
-                // Otherwise a burst, such as a mass expiry, keeps clients' requests from this thread until all of it is sent.
-                yield_now().await;
-            }
-        }
-        !self.sink.has_events() || self.send().await
-    }
-
-    /// Sends a sign of life.
-    async fn send_position(&mut self) -> bool {
-        self.sink.position(&self.merger.position());
-        self.send().await
-    }
-
-    async fn send(&mut self) -> bool {
-        self.last_sent = Instant::now();
-        self.sink.send().await
     }
 
     /// Takes in what a node's tail has; true when there is more.
@@ -265,21 +293,12 @@ impl Watcher {
             }
             self.sources[node].not_before = None;
         }
-        let limit = usize::try_from(RANGE_LIMIT).unwrap_or(usize::MAX);
-        match self.feeds.tails[node].after(self.merger.cursor(node), limit) {
-            TailRead::Changes {
-                changes,
-                cursor,
-                as_of,
-                more,
-            } => {
-                self.take_in(node, &changes, cursor, as_of.filter(|_| !more));
-                more
+        match self.feeds().tails[node].after(&self.subscription.prefix, self.merger.cursor(node)) {
+            TailRead::Changes(batch) => {
+                self.take_in(node, &batch);
+                batch.has_more
             }
-            TailRead::NotKept => {
-                self.fetch(node);
-                false
-            }
+            TailRead::NotKept => self.fetch(node),
             TailRead::OtherIncarnation(cursor) => {
                 self.lost(node, cursor);
                 false
@@ -288,72 +307,65 @@ impl Watcher {
         }
     }
 
-    fn take_in(&mut self, node: usize, changes: &[Arc<AcceptedChange>], cursor: Cursor, as_of: Option<Instant>) {
-        let now_ms = self.now_ms();
-        for change in changes {
-            if self.is_watched(&change.key) {
-                let preference = self.feeds.front.ring.preference(&change.key);
-                self.merger.show(now_ms, node, change, preference);
-            }
+    fn take_in(&mut self, node: usize, batch: &Batch) {
+        let (now_ms, feeds) = (self.now_ms(), &self.subscription.feeds);
+        for change in &batch.changes {
+            self.merger
+                .show(now_ms, node, change, feeds.front.ring.preference(&change.key));
         }
-        let as_of_ms = as_of.map(|as_of| self.feeds.ms_of(as_of));
-        self.merger.reached(node, cursor, as_of_ms);
+        self.merger
+            .reached(node, batch.cursor, batch.as_of.map(|as_of| feeds.ms_of(as_of)));
     }
 
-    /// Asks the node itself for what its tail does not keep.
-    fn fetch(&mut self, node: usize) {
-        let Some(cursor) = self.merger.cursor(node) else { return };
+    /// Gets from the node what its tail does not keep; true if that was cached, so that there may be more at once.
+    fn fetch(&mut self, node: usize) -> bool {
+        let Some(cursor) = self.merger.cursor(node) else {
+            return false;
+        };
+        let (feeds, prefix) = (Arc::clone(self.feeds()), self.subscription.prefix.clone());
+        if let Some(fetched) = feeds.backlogs[node].cached(&prefix, cursor) {
+            self.fetched(node, fetched);
+            return true;
+        }
         self.sources[node].fetching = true;
-        let front = Arc::clone(&self.feeds.front);
-        self.jobs.push(Box::pin(async move {
-            let asked = Instant::now();
-            let range = FeedRange {
-                incarnation: cursor.incarnation,
-                after_commit: cursor.commit,
-                limit: RANGE_LIMIT,
-                wait: Duration::ZERO,
-            };
-            let reply = ChangesClient::default().ask(&front.transport, node, range).await;
-            JobResult::Fetched { node, asked, reply }
-        }));
+        let hole = self.sources[node].hole;
+        self.jobs.spawn(async move {
+            let fetched = feeds.backlogs[node].fetch(&feeds.front, &prefix, cursor).await;
+            JobResult::Fetched { node, hole, fetched }
+        });
+        false
     }
 
-    fn done(&mut self, done: JobResult) {
-        match done {
-            JobResult::Fetched { node, asked, reply } => {
+    fn done(&mut self, result: Result<JobResult, JoinError>) {
+        match result {
+            Ok(JobResult::Fetched { node, hole, fetched }) => {
                 self.sources[node].fetching = false;
-                self.fetched(node, asked, reply);
+                // A node that failed is asked again. Later it either serves its feed or reports that changes are lost.
+                if let Some(fetched) = fetched.filter(|_| hole == self.sources[node].hole) {
+                    self.fetched(node, fetched);
+                }
             }
-            JobResult::Listed { node, hole, page } if hole == self.sources[node].hole => self.listed(node, page),
-            JobResult::Listed { .. } => {}
-            JobResult::Settled { key, begun_ms, answers } => {
+            Ok(JobResult::Listed { node, hole, page }) if hole == self.sources[node].hole => self.listed(node, &page),
+            Ok(JobResult::Listed { .. }) => {}
+            Ok(JobResult::Settled { key, begun_ms, answers }) => {
                 self.settling -= 1;
                 self.merger.settled(self.now_ms(), begun_ms, &key, answers.as_deref());
             }
+            // It is not known which job was lost.
+            Err(_) => self.restart_jobs(),
         }
     }
 
-    fn fetched(&mut self, node: usize, asked: Instant, reply: Result<ChangesReply, String>) {
-        let before = self.merger.cursor(node);
-        match reply {
-            Ok(reply) if reply.standing == Standing::Voting => {
-                let cursor = Cursor {
-                    incarnation: reply.incarnation,
-                    commit: reply.commit,
-                };
-                if reply.lost {
-                    return self.lost(node, cursor);
-                }
-                let as_of = is_whole(&reply).then_some(asked);
-                let changes: Vec<_> = reply.changes.into_iter().map(Arc::new).collect();
-                self.take_in(node, &changes, cursor, as_of);
-                if before == Some(cursor) {
+    fn fetched(&mut self, node: usize, fetched: Fetched) {
+        match fetched {
+            Fetched::Lost(cursor) => self.lost(node, cursor),
+            Fetched::Changes(batch) => {
+                if self.merger.cursor(node) == Some(batch.cursor) {
                     // This watcher is ahead of the tail. Wait for the tail to catch up.
                     self.sources[node].not_before = Some(Instant::now() + ASK_AGAIN_AFTER);
                 }
+                self.take_in(node, &batch);
             }
-            // The node is away or does not vote. Later it either serves its feed again or reports that changes are lost.
-            _ => self.sources[node].not_before = Some(Instant::now() + ASK_AGAIN_AFTER),
         }
     }
 
@@ -361,58 +373,31 @@ impl Watcher {
     /// unless too many have lost it.
     fn lost(&mut self, node: usize, cursor: Cursor) {
         // Our clock has merged the clock in the node's answer, and none of the node's ballots is ahead of that. So this bounds the hole.
-        let until = self.feeds.front.clocks.tick();
+        let until = self.feeds().front.clocks.tick();
         self.merger.lost(node, cursor, until);
         self.sources[node].hole += 1;
         if self.merger.has_too_many_holes() {
             self.gap(Gap::Forgotten);
         } else if self.merger.has_open_hole(node) {
-            tracing::debug!(node, "a node's feed has a hole for a watcher; listing what it holds");
-            self.list(node, None, Duration::ZERO);
+            tracing::debug!(
+                node,
+                "a watcher missed part of a node's feed; listing the node's keys instead"
+            );
+            self.list(node, None);
         }
     }
 
     /// Fills a hole by listing the node's records. Otherwise this hole and one in another feed could together hide a change.
-    fn list(&mut self, node: usize, after: Option<String>, pause: Duration) {
-        let front = Arc::clone(&self.feeds.front);
-        let prefix = self.prefix.as_text().to_owned();
+    fn list(&mut self, node: usize, after: Option<String>) {
+        let (feeds, prefix) = (Arc::clone(self.feeds()), self.subscription.prefix.clone());
         let hole = self.sources[node].hole;
-        self.jobs.push(Box::pin(async move {
-            tokio::time::sleep(pause).await;
-            let list = List::Keys {
-                prefix,
-                after: after.clone(),
-                reverse: false,
-            };
-            let page = front.transport.page(node, list, PAGE_RECORDS).await;
-            let page = page.map_err(|e| e.reason).and_then(|page| match page.standing {
-                Standing::Voting => Ok(page),
-                _ => Err("the node does not vote".to_owned()),
-            });
-            match page {
-                Ok(page) => JobResult::Listed {
-                    node,
-                    hole,
-                    page: Ok(page),
-                },
-                // The retry continues from the same key.
-                Err(_) => JobResult::Listed {
-                    node,
-                    hole,
-                    page: Err(after.unwrap_or_default()),
-                },
-            }
-        }));
+        self.jobs.spawn(async move {
+            let page = feeds.backlogs[node].list(&feeds.front, &prefix, after).await;
+            JobResult::Listed { node, hole, page }
+        });
     }
 
-    fn listed(&mut self, node: usize, page: Result<PageReply, String>) {
-        let page = match page {
-            Ok(page) => page,
-            Err(after) => {
-                let after = (!after.is_empty()).then_some(after);
-                return self.list(node, after, ASK_AGAIN_AFTER);
-            }
-        };
+    fn listed(&mut self, node: usize, page: &PageReply) {
         let now_ms = self.now_ms();
         let before_hole = self.merger.before_hole(node);
         for record in &page.records {
@@ -428,12 +413,12 @@ impl Watcher {
                     accepted: record.held.accepted,
                     state: state.clone(),
                 };
-                let preference = self.feeds.front.ring.preference(&record.key);
+                let preference = self.subscription.feeds.front.ring.preference(&record.key);
                 self.merger.holds(now_ms, node, &Arc::new(change), preference);
             }
         }
         match page.records.last() {
-            Some(last) if !page.end => self.list(node, Some(last.key.as_text().to_owned()), Duration::ZERO),
+            Some(last) if !page.end => self.list(node, Some(last.key.as_text().to_owned())),
             _ => self.merger.hole_filled(node, now_ms),
         }
     }
@@ -443,35 +428,36 @@ impl Watcher {
         let room = MAX_SETTLES - self.settling;
         for (key, _) in self.merger.due(now_ms, room) {
             self.settling += 1;
-            let front = Arc::clone(&self.feeds.front);
-            self.jobs.push(Box::pin(async move {
-                let answers = settle(&front, &key).await;
+            let feeds = Arc::clone(self.feeds());
+            self.jobs.spawn(async move {
+                let _turn = feeds.settles.acquire().await;
+                let answers = Box::pin(settle(&feeds.front, &key)).await;
                 JobResult::Settled {
                     key,
                     begun_ms: now_ms,
                     answers,
                 }
-            }));
+            });
         }
     }
 
     /// Tells that continuity is lost, and goes on from now.
     fn gap(&mut self, gap: Gap) {
-        self.since = self.feeds.front.clocks.tick();
-        let cursors: Vec<Option<Cursor>> = (0..self.sources.len()).map(|node| self.feeds.end(node)).collect();
+        self.since = self.feeds().front.clocks.tick();
+        let cursors: Vec<Option<Cursor>> = (0..self.sources.len()).map(|node| self.feeds().end(node)).collect();
         for source in &mut self.sources {
             source.hole += 1;
         }
         self.merger.break_off(&cursors);
-        self.sink.gap(gap.cause(), gap.reason(), &self.merger.position());
+        self.gap = Some((gap, Box::new(self.merger.position())));
     }
 
-    fn is_watched(&self, key: &Key) -> bool {
-        key.as_text().starts_with(self.prefix.as_text())
+    fn feeds(&self) -> &Arc<Feeds> {
+        &self.subscription.feeds
     }
 
     fn now_ms(&self) -> u64 {
-        self.feeds.ms_of(Instant::now())
+        self.feeds().ms_of(Instant::now())
     }
 }
 

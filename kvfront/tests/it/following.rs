@@ -5,15 +5,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use kvfront::clocks::Clocks;
-use kvfront::front::{Front, KeyCommand};
-use kvfront::fronts::Fronts;
+use kvfront::coordinator::{Front, Fronts};
 use kvfront::metrics::FrontMetrics;
+use kvfront::model::command::KeyCommand;
 use kvfront::ring::{Backend, Ring};
 use kvfront::transport::{RingCallError, Transport};
-use register::change::{Answer, apply};
+use register::command::{Answer, apply};
 use register::membership::Seen;
-use register::proposer::{Limits, Outcome};
-use register::ring::{Document, Layout, Member};
+use register::paxos::proposer::{Limits, Outcome};
+use register::reconfiguration::{Document, Layout, Member};
 use register::{Ballot, Key, Reply, Request, RequestId};
 use serde_json::{Value, json};
 use service::Shutdown;
@@ -216,7 +216,7 @@ async fn nodes_of_an_older_release_serve_and_get_no_key_of_the_ring() {
         ..first.clone()
     };
     let error = fronts.propose(&second).await.unwrap_err().to_string();
-    assert!(error.contains("knows ring documents"), "{error}");
+    assert!(error.contains("supports ring documents"), "{error}");
     assert!(!nodes.iter().any(|node| node.was_asked_about(&first.successor_key())));
 }
 

@@ -92,7 +92,7 @@ async fn another_ring_is_refused_and_told() {
         let (status, ready) = other.get("/ready").await;
         let (kv_status, answer) = other.get("/kv/k").await;
         assert_eq!((status, kv_status), (503, 503));
-        let told = |text: String| text.contains("the node refuses us") && text.contains("ring");
+        let told = |text: String| text.contains("the node rejects this kvfront") && text.contains("ring");
         let (_, report) = other.get("/cluster").await;
         told(ready.to_string()) && told(answer.to_string()) && told(report.to_string())
     })

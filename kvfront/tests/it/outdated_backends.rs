@@ -130,7 +130,9 @@ async fn one_node_of_a_cluster_with_the_same_settings_is_not_followed() {
     }
     let client = front_on([own.url(0), own.url(1), other.url(2)]).await;
     until("it has asked the stranger", async || {
-        client.get("/ring/change").await.1["nodes"][2]["records"].is_u64()
+        client.get("/cluster").await.1["nodes"][2]["error"]
+            .to_string()
+            .contains("waiting for a majority")
     })
     .await;
     for store in &mut own.stores[..2] {

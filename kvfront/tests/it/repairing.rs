@@ -118,3 +118,35 @@ async fn copies_on_nodes_outside_of_the_list_go_unless_nobody_else_has_them() {
     .await;
     assert!(cluster.copies(&lone).await[1].is_some(), "it may be all that is left");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn reads_repair_stale_homes_and_count_each_once() {
+    let mut cluster = Cluster::start().await;
+    let keys = (0..).map(|n| format!("k{n}"));
+    let keys: Vec<_> = keys.filter(|key| cluster.list_of(key)[2] == 2).take(10).collect();
+    // Without the spare, both homes take each write, and neither hinted handoff nor anti-entropy touches these keys.
+    cluster.stores[2].stop().await;
+    for key in &keys {
+        cluster.client.put(key, json!(1)).await;
+    }
+    cluster.stores[0].stop().await;
+    cluster.stores[0]
+        .edit("DELETE FROM keys WHERE key LIKE 'dk%'; UPDATE node SET records = (SELECT count(*) FROM keys)");
+    cluster.stores[0].start_again().await;
+    until("both homes vote", async || {
+        cluster.client.get("/kv/absent").await.0 == 404
+    })
+    .await;
+    let before = metric(&cluster.client, "read_repairs_total").await;
+    for key in &keys {
+        // Inspecting repairs nothing.
+        for _ in 0..2 {
+            assert_ne!(cluster.client.get(&format!("/explain/{key}")).await.1["copies"], 2);
+        }
+        for _ in 0..2 {
+            assert_eq!(cluster.client.value(key).await, Some(json!(1)));
+        }
+        assert_eq!(cluster.stores[0].own(key).await, Some(json!(1)));
+    }
+    assert_eq!(metric(&cluster.client, "read_repairs_total").await - before, 10);
+}

@@ -56,7 +56,7 @@ async fn a_request_that_cannot_work_is_rejected_with_its_reason_and_changes_noth
         (twice, 409, "a and b are the same node"),
         (moved, 409, "is not the node that has this name"),
         (with(&stranger(StatusCode::NOT_FOUND).await), 409, "not of a kvfront"),
-        (with(&stranger(StatusCode::OK).await), 409, "not that of a kvstore"),
+        (with(&stranger(StatusCode::OK).await), 409, "not from a kvstore"),
         (with(&stranger(StatusCode::CONFLICT).await), 409, "answered 409"),
     ] {
         let answer = put_ring(&nodes.client, &body).await;
@@ -68,11 +68,11 @@ async fn a_request_that_cannot_work_is_rejected_with_its_reason_and_changes_noth
     let conditional = nodes.client.http.delete(format!("{}/ring/change", nodes.client.base));
     let conditional = nodes.client.send(conditional.body(r#"{"if_number":1}"#)).await;
     assert_rejected(&conditional, 422, "if_number");
-    assert_rejected(&nodes.client.delete("/ring/change").await, 409, "no change");
+    assert_rejected(&nodes.client.delete("/ring/change").await, 409, "no ring change");
 
     nodes.stores[2].stop().await;
     let client = &nodes.client;
-    assert_rejected(&put_ring(client, &json!({"rf": 3})).await, 409, "kv2 is away");
+    assert_rejected(&put_ring(client, &json!({"rf": 3})).await, 409, "kv2 is down");
     let pair = json!({"nodes": ["kv0", "kv2"]});
     assert_rejected(&put_ring(client, &pair).await, 409, "no quorum without kv2");
     nodes.stores[1].stop().await;

@@ -12,7 +12,7 @@ use register::membership::{NodeRequest, NodeStatus};
 use register::message::{
     List, NodeEnvelope, NodeEnvelopeReply, PageRecord, PageReply, PageRequest, RingReply, RingRequest,
 };
-use register::ring::{Adoption, Document};
+use register::reconfiguration::{Adoption, Document};
 use register::{Envelope, EnvelopeReply, Epoch, HlcTime, Key, Reply, Request};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -108,7 +108,8 @@ impl Store {
 
     fn serve(&mut self, listener: TcpListener) {
         let file = self.file.to_str().unwrap();
-        let args = ["kvstore", "--db-file", file]
+        // A node that outlives its temporary folder would create the reserve again, and leave it behind.
+        let args = ["kvstore", "--db-file", file, "--disk-reserve-bytes", "0"]
             .into_iter()
             .chain(self.flags.iter().copied());
         let config: kvstore::Config = service::settings::try_parse_from(args).unwrap();
@@ -463,9 +464,13 @@ impl Cluster {
 
     /// A further kvfront, once it is ready.
     pub(crate) async fn another_front(&self) -> Client {
+        self.another_front_with(&[]).await
+    }
+
+    pub(crate) async fn another_front_with(&self, flags: &[&str]) -> Client {
         let client = match &self.etcd {
-            Some(etcd) => Client::on(&etcd.backends(), &[]).await,
-            None => Client::start(&self.addrs(), &[]).await,
+            Some(etcd) => Client::on(&etcd.backends(), flags).await,
+            None => Client::start(&self.addrs(), flags).await,
         };
         client.until_ready().await;
         client

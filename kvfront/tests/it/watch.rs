@@ -7,8 +7,8 @@ use tokio::time::timeout;
 
 use crate::support::{Client, Cluster, DEADLINE, eventually, metric, until};
 
-/// Watchers that a kvfront serves at a time.
-const WATCHERS_MAX: u64 = 64;
+/// `MAX_WATCHERS` in the test of that limit.
+const WATCHERS_MAX: u64 = 5;
 
 /// An event as it came.
 #[derive(Debug, Clone)]
@@ -267,10 +267,14 @@ async fn a_reader_that_is_slower_than_the_nodes_remember_gets_a_gap() {
     let client = &cluster.client;
     let (mut events, mut last) = Events::from_now(client, "").await;
     let (never_read, _) = Events::from_now(client, "").await;
-    // Nodes remember 32 MiB; sockets take some.
-    let large = "x".repeat(1_000_000);
-    for n in 0..64 {
-        client.put("large", json!(format!("{n}{large}"))).await;
+    // Nodes remember 32 MiB; sockets take some. All servers share this runtime, so while it encodes large values, puts may time out.
+    let large = "x".repeat(250_000);
+    for n in 0..256 {
+        let body = format!(r#"{{"value":"{n}{large}"}}"#);
+        until("it is written", async || {
+            client.put_raw("/kv/large", body.clone()).await.0 == 200
+        })
+        .await;
     }
     let (mut changes, mut cut_off) = (0, 0);
     let gap = loop {
@@ -288,10 +292,10 @@ async fn a_reader_that_is_slower_than_the_nodes_remember_gets_a_gap() {
         }
         last = event;
     };
-    assert!(changes < 64, "{changes}");
+    assert!(changes < 256, "{changes}");
     // The nodes' memory has its limit, and so has that of kvfront for what is undecided: which of them is met first is a matter of timing.
     let reason = gap.data["reason"].as_str().unwrap();
-    let limits = ["no longer", "more changes are undecided"];
+    let limits = ["no longer", "too many undecided changes"];
     assert!(limits.iter().any(|limit| reason.contains(limit)), "{gap:?}");
     client.put("after", json!("the gap")).await;
     // There may be more gaps on the way; resuming after the last one misses nothing.
@@ -329,7 +333,9 @@ async fn a_reader_that_is_slower_than_the_nodes_remember_gets_a_gap() {
 }
 
 async fn watchers_and_what_they_are_told_are_counted(cluster: Cluster) {
-    let client = &cluster.client;
+    let client = &cluster
+        .another_front_with(&["--max-watchers", &WATCHERS_MAX.to_string()])
+        .await;
     assert_eq!(metric(client, "watchers ").await, 0);
     let (mut events, _) = Events::from_now(client, "prefix=w:").await;
     for n in 0..3 {
@@ -347,7 +353,9 @@ async fn watchers_and_what_they_are_told_are_counted(cluster: Cluster) {
     for _ in 0..WATCHERS_MAX {
         open.push(Events::open(client, "").await);
     }
-    assert_eq!(client.get("/watch").await.0, 503);
+    let (status, error) = client.get("/watch").await;
+    assert_eq!(status, 503);
+    assert!(error["detail"].as_str().unwrap().contains("MAX_WATCHERS"), "{error}");
     assert_eq!(metric(client, "watchers_refused_total").await, 1);
     assert_eq!(metric(client, "watchers ").await, WATCHERS_MAX);
 }

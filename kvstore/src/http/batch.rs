@@ -14,8 +14,9 @@ use serde_json::Value;
 use service::http::{ApiError, Json, detached};
 use tokio::task::JoinSet;
 
+use super::errors::broken_rule;
+use super::ops;
 use super::routes::{NodeChecks, UNNAMED};
-use super::{broken_rule, ops};
 use crate::node::Node;
 
 /// Like [`kv_api::BatchAnswer`], with typed results, so that values keep their text.
@@ -72,7 +73,7 @@ pub(super) async fn batch(
 ) -> Result<Json<Results>, ApiError> {
     let count = body.ops.len();
     if count > kv_api::MAX_BATCH_OPS {
-        let detail = format!("ops: {count} operations; at most {} are taken", kv_api::MAX_BATCH_OPS);
+        let detail = format!("ops: {count} operations; at most {} are allowed", kv_api::MAX_BATCH_OPS);
         return Err(ApiError::too_large(detail));
     }
     checks.batch(&body)?;

@@ -1,9 +1,7 @@
 //! The HTTP interface of a node: the `/internal` calls for coordinators, the KV API for everybody else.
-//!
-//! Domain errors are mapped to HTTP answers here and nowhere else. If an operation certainly did not happen, the answer is 409 or 503. If
-//! it may have happened, the answer is 503 with `"outcome":"unknown"`.
 
 mod batch;
+mod errors;
 mod internal;
 mod ops;
 mod routes;
@@ -17,13 +15,12 @@ use axum::extract::{DefaultBodyLimit, State};
 use axum::http::Method;
 use service::Tasks;
 use service::auth::Right;
-use service::http::{ApiError, Routes, Server, ShortCut, ShortCuts, health};
+use service::http::{Routes, Server, ShortCut, ShortCuts, health};
 use service::metrics::Metrics;
 
 use crate::node::Node;
-use crate::storage::StoreError;
 
-pub use internal::{
+pub use internal::limits::{
     MAX_CHANGES, MAX_CHANGES_WAIT, MAX_ENVELOPE_BYTES, MAX_ENVELOPE_REQUESTS, MAX_PAGE_RECORDS, MAX_PEER_NAME_BYTES,
     MAX_QUESTION_BYTES, MAX_REPLY_BYTES,
 };
@@ -55,6 +52,8 @@ pub fn all_routes(node: Arc<Node>, tasks: Tasks, metrics: Metrics) -> ShortCuts 
         .post("/internal/scan", Right::Replicate, internal::scan)
         .post("/internal/node", Right::Replicate, internal::node)
         .post("/internal/ring", Right::Replicate, internal::ring)
+        .post("/internal/identity", Right::Replicate, internal::assign)
+        .post("/internal/disk", Right::Replicate, status::disk)
         .post("/internal/hashes", Right::Replicate, internal::hashes)
         .post("/internal/changes", Right::Replicate, internal::changes)
         .post("/internal/expired", Right::Replicate, internal::expired)
@@ -88,27 +87,4 @@ fn key_routes(path: &str) -> Routes<Arc<Node>> {
         .get(path, Right::Admin, routes::get)
         .put(path, Right::Admin, routes::put)
         .delete(path, Right::Admin, routes::delete)
-}
-
-/// A request that breaks a rule of the API: 400 if it cannot be parsed, 422 if it can but is not allowed.
-fn broken_rule(rule: &kv_api::ApiRuleError) -> ApiError {
-    if rule.is_malformed() {
-        ApiError::malformed(rule.to_string())
-    } else {
-        ApiError::invalid(rule.to_string())
-    }
-}
-
-/// The answer to a call that the store did not serve.
-fn not_served(error: &StoreError) -> ApiError {
-    match error {
-        StoreError::Closed | StoreError::Failed { .. } => ApiError::unavailable(error.to_string()),
-        StoreError::Unknown { .. } => ApiError::outcome_unknown(error.to_string()),
-        StoreError::Skew(skew) => ApiError::conflict(skew.to_string()),
-        StoreError::Ring(ring) => ApiError::conflict(ring.to_string()).with("refused", "ring"),
-        StoreError::Corrupt { .. } => {
-            tracing::error!(%error, "corruption");
-            ApiError::internal(error.to_string())
-        }
-    }
 }

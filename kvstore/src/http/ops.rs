@@ -11,13 +11,13 @@ use kv_api::{
     ScanQuery, StoredEnvelope, Version,
 };
 use kv_http::{VERSION_AND_PRECONDITION, precondition_failed};
-use register::change::{Answer, Command, ExactJson, Expect, Precondition};
+use register::command::{Answer, Command, ExactJson, Expect, Precondition};
 use register::message::{List, Reply, Request};
 use register::{Ballot, HlcTime, Key, Lineage, RequestId, State};
 use service::http::ApiError;
 use siphasher::sip::SipHasher13;
 
-use super::{broken_rule, not_served};
+use super::errors::{broken_rule, not_served};
 use crate::node::Node;
 use crate::storage::{MAX_PAGE_BYTES, StoreError};
 
@@ -151,7 +151,7 @@ async fn put_replica(
     let time = HlcTime::from_unix_sec(envelope.ts);
     if time == HlcTime::ZERO {
         let detail = format!(
-            "value._ts: {} is no time; Unix seconds above 0 are expected",
+            "value._ts: {} is not a valid time; Unix seconds above 0 are expected",
             envelope.ts
         );
         return Err(ApiError::invalid(detail));
@@ -202,7 +202,7 @@ async fn put_replica(
                 });
             }
             Err(ApiError::conflict(
-                "a coordinator is changing this key and was promised that nothing older is taken; send it again later",
+                "a coordinator is changing this key with a higher ballot; retry later",
             ))
         }
         Reply::Failed { reason } => Err(ApiError::unavailable(reason)),
@@ -354,7 +354,7 @@ fn check_value(node: &Node, value: &RawValue) -> Result<(), ApiError> {
     let (bytes, limit) = (value.get().len(), node.max_value_bytes());
     if bytes > limit {
         return Err(ApiError::too_large(format!(
-            "value: it has {bytes} bytes of JSON; at most {limit} are taken (MAX_VALUE_BYTES)"
+            "value: it has {bytes} bytes of JSON; at most {limit} are allowed (MAX_VALUE_BYTES)"
         )));
     }
     Ok(())

@@ -11,7 +11,8 @@ use kv_api::{
 use kv_http::{Call, CheckedJson, Checks, NoBody, QueryOrBody};
 use service::http::{ApiError, Json, Query};
 
-use super::{broken_rule, ops};
+use super::errors::broken_rule;
+use super::ops;
 use crate::node::Node;
 
 type Answer<T> = Result<Json<T>, ApiError>;

@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use axum::extract::State;
 use axum::http::StatusCode;
+use kv_api::DiskStatus;
 use register::Standing;
-use register::ring::Stage;
+use register::reconfiguration::Stage;
 use serde::Serialize;
 use service::Tasks;
 use service::http::Json;
@@ -31,8 +32,10 @@ pub(super) fn ready_and_voting(node: &Node, tasks: &Tasks) -> (StatusCode, Json<
 
 #[derive(Serialize)]
 pub(super) struct Status {
-    /// A node learns its name with its first ring document.
+    /// A node learns its name and its cluster from its first kvfront.
     name: Option<Arc<str>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    cluster_id: Option<String>,
     document: u64,
     phase: ShownPhase,
     standing: ShownStanding,
@@ -40,6 +43,7 @@ pub(super) struct Status {
     records: u64,
     sweeping: bool,
     stale_partitions: u32,
+    disk: Option<DiskStatus>,
 }
 
 #[derive(Serialize)]
@@ -63,8 +67,10 @@ enum ShownStanding {
 /// `GET /status`. It does not wait for the writer, so it also answers while the disk hangs.
 pub(super) async fn status(State(node): State<Arc<Node>>) -> Json<Status> {
     let (store, placement) = (node.store(), node.store().placement());
+    let (identity, in_ring) = (store.identity(), placement.place().map(|place| Arc::clone(&place.name)));
     Json(Status {
-        name: placement.place().map(|place| Arc::clone(&place.name)),
+        cluster_id: identity.as_ref().map(|own| own.cluster.to_string()),
+        name: in_ring.or(identity.and_then(|own| own.name)),
         document: placement.number(),
         phase: match placement.rules().stage {
             Stage::Settled => ShownPhase::Settled,
@@ -81,5 +87,11 @@ pub(super) async fn status(State(node): State<Arc<Node>>) -> Json<Status> {
         records: store.records(),
         sweeping: placement.stale_partitions() > 0,
         stale_partitions: placement.stale_partitions(),
+        disk: store.disk(),
     })
+}
+
+/// `POST /internal/disk`: the same `disk`, for coordinators.
+pub(super) async fn disk(State(node): State<Arc<Node>>) -> Json<Option<DiskStatus>> {
+    Json(node.store().disk())
 }

@@ -1,4 +1,4 @@
-//! Taking a ring document. [`ring::adopt`] decides on durable state, and the result is durable before it is answered.
+//! Taking a ring document. [`reconfiguration::adopt`] decides on durable state, and the result is durable before it is answered.
 //!
 //! The writer does this between two batches. So every change is decided wholly under one document, and all changes under earlier documents
 //! are visible before the new one is.
@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use register::Key;
-use register::ring::{self, Adopted, Adoption};
+use register::reconfiguration::{self, Adopted, Adoption};
 use register::scan::Partitions;
 
 use super::error::StoreError;
@@ -22,7 +22,8 @@ impl Writer {
     /// Takes the document if there is one and it is newer, and tells the state afterwards.
     pub(super) fn decide_ring(&mut self, adoption: Option<&Adoption>) -> Result<RingState, StoreError> {
         let before = self.node.status(&self.peers);
-        let decision = adoption.map(|adoption| ring::adopt(&before, self.placement.place(), adoption, rand::random()));
+        let decision =
+            adoption.map(|adoption| reconfiguration::adopt(&before, self.placement.place(), adoption, rand::random()));
         let mut rejected = None;
         match decision {
             None | Some(Ok(None)) => {}

@@ -3,15 +3,17 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use register::change::{self, Answer, Command};
+use register::command::{self, Answer, Command};
 use register::message::{Reply, Request};
-use register::{Ballot, Key, RequestId, Standing, acceptor};
+use register::paxos::acceptor;
+use register::{Ballot, Key, RequestId, Standing};
 
 use super::error::StoreError;
 use super::job::Origin;
 use super::node_row::NodeRow;
 use super::placement::{Placement, STALE};
 use super::rows::{self, KeyChange, KeyRow, Stored};
+use super::space::Budget;
 use super::view::View;
 
 use crate::clock::NodeClock;
@@ -37,16 +39,18 @@ pub(crate) struct Batch<'a> {
     accepted: Vec<(Key, Arc<Stored>)>,
     view: &'a View,
     placement: &'a Placement,
+    budget: Option<Budget>,
 }
 
 impl<'a> Batch<'a> {
-    pub(crate) fn new(node: NodeRow, view: &'a View, placement: &'a Placement) -> Self {
+    pub(crate) fn new(node: NodeRow, view: &'a View, placement: &'a Placement, budget: Option<Budget>) -> Self {
         Self {
             node,
             keys: HashMap::new(),
             accepted: Vec::new(),
             view,
             placement,
+            budget,
         }
     }
 
@@ -74,10 +78,17 @@ impl<'a> Batch<'a> {
         let decision = self.placement.rules().decide(standing, record, floor, request);
         match decision.change {
             acceptor::Change::Nothing => {}
-            acceptor::Change::Put(record) => {
+            acceptor::Change::Put(new) => {
+                if let Some(budget) = &mut self.budget
+                    && let Err(full) = budget.spend(key, request, record, &new)
+                {
+                    return Reply::Failed {
+                        reason: full.to_string(),
+                    };
+                }
                 self.node.commit += 1;
                 let before = accepted(slot.now.as_deref());
-                let stored = Arc::new(Stored::new(record, self.node.commit));
+                let stored = Arc::new(Stored::new(new, self.node.commit));
                 slot.is_copy = matches!(request, Request::Copy { .. });
                 if stored.record.accepted != before && !slot.is_copy && !key.is_ring() {
                     self.accepted.push((key.clone(), Arc::clone(&stored)));
@@ -111,7 +122,7 @@ impl<'a> Batch<'a> {
         for _ in 0..MAX_LOCAL_TRIES {
             let slot = slot(&mut self.keys, self.view, key).map_err(|reason| StoreError::Failed { reason })?;
             let state = slot.now.as_ref().and_then(|stored| stored.record.state.as_ref());
-            let applied = change::apply(command, state, ballot, request);
+            let applied = command::apply(command, state, ballot, request);
             let Some(state) = applied.next else {
                 return Ok(applied.answer);
             };

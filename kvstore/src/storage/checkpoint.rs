@@ -20,8 +20,10 @@ use std::time::Instant;
 use prometheus_client::metrics::histogram::Histogram;
 use rusqlite::Connection;
 
+use super::error::is_sqlite_out_of_space;
 use super::health::Health;
 use super::open::{self, OpenError};
+use super::space::Space;
 
 /// Length of the log, in frames (pages of 4 KiB), from which a checkpoint is worthwhile.
 const FRAMES: u32 = 1_000;
@@ -29,6 +31,9 @@ const FRAMES: u32 = 1_000;
 const LITTLE_FRAMES: u32 = 200;
 /// Most rounds of the thread for one checkpoint. If the writer is faster than the thread, the writer copies the rest, however much that is.
 const ROUNDS: u32 = 4;
+/// While disk space is tight: the length from which the writer makes a checkpoint, and the size that the log's file is cut to.
+const TIGHT_FRAMES: u32 = 64;
+const TIGHT_FILE_BYTES: i64 = 512 * 1024;
 
 /// The writer's side.
 #[derive(Debug)]
@@ -41,6 +46,8 @@ pub(crate) struct Checkpoints {
     seen: u32,
     /// The round that the thread was asked for.
     round: Option<Round>,
+    /// While space is tight: the usual limit on the size of the log's file.
+    usual_file_bytes: Option<i64>,
     thread: Option<Thread>,
     work: Work,
 }
@@ -111,6 +118,7 @@ impl Checkpoints {
             due_at: FRAMES,
             seen: 0,
             round: None,
+            usual_file_bytes: None,
             thread: Some(Thread { ask, busy, handle }),
             work,
         })
@@ -122,7 +130,7 @@ impl Checkpoints {
     }
 
     /// Keeps the log short. The writer calls this between two batches.
-    pub(crate) fn look(&mut self, writer: &Connection) {
+    fn look(&mut self, writer: &Connection) {
         let frames = self.frames.load(Ordering::Relaxed);
         if frames < self.seen {
             // The log has started again.
@@ -142,6 +150,35 @@ impl Checkpoints {
                 self.due_at = frames.saturating_add(FRAMES);
             }
         }
+    }
+
+    /// Like [`Self::look`], but while space is tight the writer makes early checkpoints itself, if necessary out of the reserve.
+    pub(crate) fn look_within(&mut self, writer: &Connection, space: &mut Space) {
+        if let Err(error) = self.limit_file(writer, space.is_tight()) {
+            tracing::warn!(%error, "cannot limit the size of the write-ahead log");
+        }
+        if !space.is_tight() {
+            return self.look(writer);
+        }
+        if self.frames.load(Ordering::Relaxed) >= TIGHT_FRAMES && !self.is_busy() {
+            while self.work.checkpoint(writer) == Attempt::OutOfSpace && space.release() {}
+            // The next commit reports the true length. No checkpoint is due before that.
+            self.frames.store(0, Ordering::Relaxed);
+            self.round = None;
+        }
+    }
+
+    fn limit_file(&mut self, writer: &Connection, is_tight: bool) -> rusqlite::Result<()> {
+        const LIMIT: &str = "journal_size_limit";
+        if is_tight && self.usual_file_bytes.is_none() {
+            self.usual_file_bytes = Some(writer.pragma_query_value(None, LIMIT, |row| row.get(0))?);
+            writer.pragma_update(None, LIMIT, TIGHT_FILE_BYTES)?;
+            // The file is cut only after a checkpoint, so one is due now.
+            self.frames.fetch_max(TIGHT_FRAMES, Ordering::Relaxed);
+        } else if let Some(usual) = self.usual_file_bytes.take_if(|_| !is_tight) {
+            writer.pragma_update(None, LIMIT, usual)?;
+        }
+        Ok(())
     }
 
     /// Ends the thread. A checkpoint under way is finished first.
@@ -170,11 +207,18 @@ impl Checkpoints {
     }
 }
 
+/// Whether a checkpoint should be repeated with more space.
+#[derive(PartialEq, Eq)]
+enum Attempt {
+    Ended,
+    OutOfSpace,
+}
+
 impl Work {
     /// Copies as much as readers permit into the database file, without waiting for anybody.
-    fn checkpoint(&self, connection: &Connection) {
+    fn checkpoint(&self, connection: &Connection) -> Attempt {
         if self.has_failed.load(Ordering::Acquire) {
-            return;
+            return Attempt::Ended;
         }
         let started = Instant::now();
         let done = connection.query_row("PRAGMA wal_checkpoint(PASSIVE)", [], |_| Ok(()));
@@ -185,8 +229,10 @@ impl Work {
                 self.has_failed.store(true, Ordering::Release);
                 self.health.failed(&format!("cannot sync the database: {error}"));
             }
-            Err(error) => tracing::warn!(%error, "a checkpoint failed; the write-ahead log keeps what it has"),
+            Err(error) if is_sqlite_out_of_space(&error) => return Attempt::OutOfSpace,
+            Err(error) => tracing::warn!(%error, "checkpoint failed; the data stays in the write-ahead log"),
         }
+        Attempt::Ended
     }
 }
 

@@ -1,9 +1,23 @@
 //! Errors of requests that the store did not serve.
 
-use std::fmt;
+use std::{fmt, io};
 
-use register::ballot::SkewError;
+use register::paxos::ballot::SkewError;
 use register::{Ballot, Epoch};
+use rusqlite::ffi;
+
+/// Whether the file system or the user's quota is full.
+pub(super) fn is_io_out_of_space(error: &io::Error) -> bool {
+    matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
+}
+
+/// Whether SQLite could not extend a file. It has a code of its own for the index of its log.
+pub(super) fn is_sqlite_out_of_space(error: &rusqlite::Error) -> bool {
+    matches!(
+        error.sqlite_extended_error_code(),
+        Some(ffi::SQLITE_FULL | ffi::SQLITE_IOERR_SHMSIZE)
+    )
+}
 
 /// A request that was not served.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -55,8 +69,8 @@ impl fmt::Display for RingError {
             None => write!(
                 f,
                 "another ring: BACKENDS or RF of the sender (epoch {sender:016x}) are not those this node was set up with (epoch \
-                 {own:016x}); give every kvfront the same BACKENDS and RF, or, if all of them were changed on purpose, start every kvstore \
-                 once with ADOPT_RING=1"
+                 {own:016x}); give every kvfront the former BACKENDS and RF, and change them with `dronedispatch ring`; ADOPT_RING=1 \
+                 only renames nodes, and moves no keys"
             ),
             Some(number) => write!(
                 f,

@@ -23,7 +23,7 @@ struct Inner {
 impl Inner {
     fn fail(&mut self, reason: &str) {
         if self.failure.is_none() {
-            tracing::error!(reason, "writes fail; reads go on");
+            tracing::error!(reason, "writes are failing; reads are still served");
         }
         self.failure = Some(reason.to_owned());
     }
@@ -37,7 +37,7 @@ pub enum Trouble {
     #[error("{0}")]
     Failing(String),
     /// A commit has been under way for this long. There is nothing to do but wait.
-    #[error("a commit has been under way for {0:?}")]
+    #[error("a commit has been running for {0:?}")]
     Hanging(Duration),
 }
 

@@ -1,9 +1,10 @@
 //! The writer's jobs and their answers.
 
-use register::change::{Answer, Command};
+use register::command::{Answer, Command};
+use register::identity::Assignment;
 use register::membership::{NodeRequest, NodeStatus};
 use register::message::{Reply, Request};
-use register::ring::Adoption;
+use register::reconfiguration::Adoption;
 use register::{Epoch, Key, RequestId};
 use tokio::sync::oneshot;
 
@@ -46,6 +47,11 @@ pub(crate) enum Job {
         adoption: Option<Box<Adoption>>,
         answer: oneshot::Sender<Result<RingState, StoreError>>,
     },
+    /// Store the node's identity, and tell whether the assignment fits.
+    Identity {
+        assignment: Assignment,
+        answer: oneshot::Sender<Result<bool, StoreError>>,
+    },
     /// Do one step of the sweep, and tell whether partitions are still stale.
     Sweep {
         answer: oneshot::Sender<Result<bool, StoreError>>,
@@ -54,6 +60,8 @@ pub(crate) enum Job {
     Probe {
         answer: oneshot::Sender<Result<(), StoreError>>,
     },
+    /// Measure the disk, and reclaim garbage if space is tight.
+    CheckSpace,
     /// Take no further jobs, finish the queue, and end.
     Stop,
     /// Run SQL statements; for tests.
@@ -73,16 +81,16 @@ impl Job {
     /// Answers that nothing was done, because nothing can be written.
     pub(super) fn refuse(self) {
         let error = || StoreError::Failed {
-            reason: "the disk has failed, and what is on it could not be read again yet".to_owned(),
+            reason: "the disk has failed, and its data has not been reloaded yet".to_owned(),
         };
         match self {
             Self::Decide { answer, .. } => drop(answer.send(Err(error()))),
             Self::Change { answer, .. } => drop(answer.send(Err(error()))),
             Self::Node { answer, .. } => drop(answer.send(Err(error()))),
             Self::Ring { answer, .. } => drop(answer.send(Err(error()))),
-            Self::Sweep { answer } => drop(answer.send(Err(error()))),
+            Self::Identity { answer, .. } | Self::Sweep { answer } => drop(answer.send(Err(error()))),
             Self::Probe { answer } => drop(answer.send(Err(error()))),
-            Self::Stop => {}
+            Self::CheckSpace | Self::Stop => {}
             #[cfg(test)]
             Self::Sql { answer, .. } | Self::Panic { answer } => drop(answer.send(Err(error()))),
         }
@@ -92,6 +100,7 @@ impl Job {
     pub(super) fn weight(&self) -> usize {
         match self {
             Self::Decide { requests, .. } => requests.len(),
+            Self::CheckSpace => 0,
             _ => 1,
         }
     }
@@ -101,13 +110,15 @@ impl Job {
 pub(super) enum CommitError {
     /// Nothing was changed, for certain.
     Nothing(String),
+    /// The same, because the disk is full.
+    NoSpace(String),
     /// The changes may turn up after a crash.
     Unknown(String),
 }
 
 impl CommitError {
     pub(super) fn reason(&self) -> &str {
-        let (Self::Nothing(reason) | Self::Unknown(reason)) = self;
+        let (Self::Nothing(reason) | Self::NoSpace(reason) | Self::Unknown(reason)) = self;
         reason
     }
 }
@@ -115,7 +126,7 @@ impl CommitError {
 impl From<CommitError> for StoreError {
     fn from(error: CommitError) -> Self {
         match error {
-            CommitError::Nothing(reason) => Self::Failed { reason },
+            CommitError::Nothing(reason) | CommitError::NoSpace(reason) => Self::Failed { reason },
             CommitError::Unknown(reason) => Self::Unknown { reason },
         }
     }
@@ -140,7 +151,7 @@ impl PendingReply {
     /// Answers after a failed commit.
     pub(super) fn fail(self, error: &CommitError) {
         match (self, error) {
-            (Self::Decide(replies, answer), CommitError::Nothing(reason)) => {
+            (Self::Decide(replies, answer), CommitError::Nothing(reason) | CommitError::NoSpace(reason)) => {
                 let failed = replies
                     .iter()
                     .map(|_| Reply::Failed { reason: reason.clone() })
@@ -150,7 +161,7 @@ impl PendingReply {
             (Self::Decide(_, answer), CommitError::Unknown(reason)) => {
                 drop(answer.send(Err(StoreError::Unknown { reason: reason.clone() })));
             }
-            (Self::Change(_, answer), CommitError::Nothing(reason)) => {
+            (Self::Change(_, answer), CommitError::Nothing(reason) | CommitError::NoSpace(reason)) => {
                 drop(answer.send(Err(StoreError::Failed { reason: reason.clone() })));
             }
             (Self::Change(_, answer), CommitError::Unknown(reason)) => {

@@ -1,5 +1,6 @@
 //! The storage's metrics.
 
+use kv_api::{DiskState, DiskStatus};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::Histogram;
@@ -36,6 +37,9 @@ pub struct StoreMetrics {
     stale_partitions: Gauge,
     heap_bytes: Gauge,
     heap_live_bytes: Gauge,
+    disk_state: Gauge,
+    disk_free_bytes: Gauge,
+    disk_reserve_bytes: Gauge,
 }
 
 impl StoreMetrics {
@@ -58,20 +62,29 @@ impl StoreMetrics {
                 "checkpoint_seconds",
                 "Seconds of a checkpoint, which commits do not wait for",
             ),
-            cache_hits: counter("cache_hits", "Reads answered from memory, also that there is nothing"),
-            cache_misses: counter("cache_misses", "Reads of records that the cache did not have"),
+            cache_hits: counter("cache_hits", "Reads served from memory, including those of absent keys"),
+            cache_misses: counter("cache_misses", "Reads that missed the cache"),
             cache_items: gauge("cache_items", "Records in the cache"),
             cache_bytes: gauge("cache_bytes", "Bytes in the cache"),
             records: gauge("records", "Records held, tombstones and promises included"),
             hints: gauge("hints", "Records held for another node"),
-            voting: gauge("voting", "1 while the node counts for all its keys, else 0"),
+            voting: gauge("voting", "1 while the node votes for all its keys, else 0"),
             ring_document: gauge("ring_document", "Number of the node's ring document"),
             stale_partitions: gauge(
                 "stale_partitions",
                 "Partitions whose records the node is dropping after a change of the ring",
             ),
             heap_bytes: gauge("heap_bytes", "Bytes of the segments that records are kept in"),
-            heap_live_bytes: gauge("heap_live_bytes", "Bytes of the records in them that count"),
+            heap_live_bytes: gauge("heap_live_bytes", "Bytes of live records in the segments"),
+            disk_state: gauge(
+                "disk_state",
+                "0 with enough disk space, 1 while it is low, 2 while growth is rejected",
+            ),
+            disk_free_bytes: gauge("disk_free_bytes", "Free bytes of the file system, without the reserve"),
+            disk_reserve_bytes: gauge(
+                "disk_reserve_bytes",
+                "Bytes that are left of the reserve for a full disk",
+            ),
         }
     }
 
@@ -83,6 +96,16 @@ impl StoreMetrics {
     pub(crate) fn show_heap(&self, bytes: u64, live_bytes: u64) {
         self.heap_bytes.set(saturating(bytes));
         self.heap_live_bytes.set(saturating(live_bytes));
+    }
+
+    pub(crate) fn show_disk(&self, disk: &DiskStatus) {
+        self.disk_state.set(match disk.state {
+            DiskState::Ok => 0,
+            DiskState::Low => 1,
+            DiskState::Full => 2,
+        });
+        self.disk_free_bytes.set(saturating(disk.free_bytes));
+        self.disk_reserve_bytes.set(saturating(disk.reserve_bytes));
     }
 
     pub(crate) fn show_standing(&self, standing: Standing) {

@@ -19,7 +19,9 @@
 //! - `log`: the commit log, where every commit goes first. `heap`: the files that hold the records from then on. `checkpoint`: keeps
 //!   SQLite's own log short.
 //! - `view`: the committed state that readers see. `cache`: the LRU cache. `reader`: reads that may wait for the disk. `pages`: lists.
+//! - `identity`: the node's name and cluster.
 //! - `placement`: the node's ring document. `adoption`: taking a newer one. `sweep`: dropping the records of stale partitions.
+//! - `space`, `reserve`: what a full disk still accepts. `reclaim`: freeing space there. `overtaken`: keeps lists from starving.
 //! - `tree`: the hash tree. `feed`: recent changes. `expiry`: the values that have expired.
 
 mod adoption;
@@ -31,20 +33,25 @@ mod expiry;
 mod feed;
 mod health;
 mod heap;
+mod identity;
 mod job;
 mod log;
 mod metrics;
 mod node_job;
 mod node_row;
 mod open;
+mod overtaken;
 mod pages;
 mod placement;
 mod reader;
 mod reading;
+mod reclaim;
 mod recovery;
+mod reserve;
 mod rows;
 mod schema;
 mod shared;
+mod space;
 mod sweep;
 mod sweep_state;
 #[cfg(test)]
@@ -59,13 +66,15 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use register::change::{Answer, Command};
+use kv_api::DiskStatus;
+use register::command::{Answer, Command};
+use register::identity::{Assignment, Identity};
 use register::membership::{NodeRequest, NodeStatus};
 use register::message::{Reply, Request};
-use register::ring::Adoption;
+use register::reconfiguration::Adoption;
 use register::{Epoch, Key, RequestId};
 use service::clock::WallClock;
-use tokio::sync::{Notify, mpsc, oneshot};
+use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tokio::time::timeout;
 
 pub use cache::CacheLimits;
@@ -73,11 +82,13 @@ pub use error::{RingError, StoreError};
 pub use expiry::ExpiredQuery;
 pub use feed::FeedPage;
 pub use health::Trouble;
+pub use identity::StoppedNode;
 pub use metrics::StoreMetrics;
 pub use node_job::MAX_PEERS;
-pub use open::OpenError;
+pub use open::{OpenError, is_database};
 pub use pages::{MAX_PAGE_BYTES, Page, ScanPage};
 pub use placement::{Placement, RingState};
+pub use register::identity::ClusterId;
 pub use rows::Stored;
 pub use view::Progress;
 
@@ -91,7 +102,8 @@ use job::{Job, Origin};
 use log::Unapplied;
 use open::Loaded;
 use reader::Readers;
-use shared::Shared;
+use shared::{Shared, SharedIdentity};
+use space::Space;
 use tree::SharedTree;
 use view::View;
 use writer::Writer;
@@ -134,6 +146,7 @@ impl std::fmt::Debug for StoreOptions {
 #[derive(Debug, Clone)]
 pub struct Store {
     jobs: mpsc::Sender<Job>,
+    identity: SharedIdentity,
     view: Arc<View>,
     tree: Arc<SharedTree>,
     feed: Arc<Feed>,
@@ -142,6 +155,7 @@ pub struct Store {
     clock: NodeClock,
     metrics: StoreMetrics,
     health: Arc<Health>,
+    disk: watch::Receiver<Option<DiskStatus>>,
     has_stale: Arc<Notify>,
     writer: Arc<Mutex<Option<JoinHandle<()>>>>,
 }
@@ -153,10 +167,29 @@ impl Store {
     /// # Errors
     /// [`OpenError`], which names the file and what to do.
     pub fn open(path: &Path, options: StoreOptions) -> Result<Self, OpenError> {
+        Self::open_with_reserve(path, options, 0)
+    }
+
+    /// Like [`Self::open`], and sets up to `reserve_bytes` of the disk aside, to keep serving when it is full.
+    ///
+    /// # Errors
+    /// Like [`Self::open`].
+    pub fn open_with_reserve(path: &Path, options: StoreOptions, reserve_bytes: u64) -> Result<Self, OpenError> {
         let fingerprints = Fingerprints::default();
-        let mut opened = open::open(path, &fingerprints, options.new_incarnation, options.adopt_ring)?;
+        let mut space = Space::new(path, reserve_bytes, options.metrics.clone());
+        let mut opened = loop {
+            match open::open(path, &fingerprints, options.new_incarnation, options.adopt_ring) {
+                Err(error) if error.is_out_of_space() && space.release() => {}
+                result => break result?,
+            }
+        };
+        space.refresh();
+        let disk = space.subscribe();
         let readers = open::open_readers(path).map_err(|source| OpenError::of_sqlite(path, source))?;
         let readers = Readers::new(readers);
+        let identity = identity::read(&opened.writer)
+            .map(SharedIdentity::new)
+            .map_err(|source| OpenError::of_sqlite(path, source))?;
         let Loaded {
             found,
             node,
@@ -196,6 +229,7 @@ impl Store {
         let checkpoints = Checkpoints::start(path, &mut opened.writer, checkpoint_seconds, Arc::clone(&health))?;
         let shared = Box::new(Shared {
             path: path.to_owned(),
+            identity: identity.clone(),
             readers: readers.clone(),
             view: Arc::clone(&view),
             tree: Arc::clone(&tree),
@@ -205,6 +239,7 @@ impl Store {
             metrics: options.metrics.clone(),
             health: Arc::clone(&health),
             has_stale: Arc::clone(&has_stale),
+            space,
             _lock: opened.lock,
         });
         shared.announce(&node, &placement);
@@ -217,6 +252,7 @@ impl Store {
         let writer = Arc::new(Mutex::new(Some(thread)));
         Ok(Self {
             jobs,
+            identity,
             view,
             tree,
             feed,
@@ -225,6 +261,7 @@ impl Store {
             clock,
             metrics: options.metrics,
             health,
+            disk,
             has_stale,
             writer,
         })
@@ -258,6 +295,18 @@ impl Store {
     #[must_use]
     pub fn trouble(&self) -> Option<Trouble> {
         self.health.trouble()
+    }
+
+    /// The space on the disk as of the last batch. `None` if the file system reports no size.
+    #[must_use]
+    pub fn disk(&self) -> Option<DiskStatus> {
+        *self.disk.borrow()
+    }
+
+    /// Makes the writer measure the disk, and reclaim garbage if space is tight. Does not wait for it.
+    pub(crate) fn check_space(&self) {
+        // A writer with a full queue measures the disk before each batch anyway.
+        let _ = self.jobs.try_send(Job::CheckSpace);
     }
 
     /// Decides a coordinator's requests in order, according to the node's standing, and answers once the changes are durable. `Read` is
@@ -321,6 +370,20 @@ impl Store {
         self.ask(|answer| Job::Ring { adoption, answer }).await
     }
 
+    /// The node's cluster and name, once it has them.
+    #[must_use]
+    pub fn identity(&self) -> Option<Identity> {
+        self.identity.get()
+    }
+
+    /// Stores an identity durably. False if the assignment does not fit the node.
+    ///
+    /// # Errors
+    /// It could not be stored. Repeating it is harmless.
+    pub async fn assign(&self, assignment: Assignment) -> Result<bool, StoreError> {
+        self.ask(|answer| Job::Identity { assignment, answer }).await
+    }
+
     /// Checks that a sender belongs to this node's ring.
     ///
     /// # Errors
@@ -379,17 +442,17 @@ impl Store {
             Ok(Ok(place)) => place.send(job(answer)),
             Ok(Err(_)) => return Err(StoreError::Closed),
             Err(_) => {
-                let reason = format!("the disk does not keep up: no place in the queue for {QUEUE_TIMEOUT:?}");
+                let reason = format!("the disk is overloaded: the write queue was full for {QUEUE_TIMEOUT:?}");
                 return Err(StoreError::Failed { reason });
             }
         }
         match timeout(ANSWER_TIMEOUT, receiver).await {
             Ok(Ok(result)) => result,
             Ok(Err(_)) => Err(StoreError::Unknown {
-                reason: "the storage writer gave up on it".to_owned(),
+                reason: "the storage writer dropped the request".to_owned(),
             }),
             Err(_) => Err(StoreError::Unknown {
-                reason: format!("no answer from the disk for {ANSWER_TIMEOUT:?}"),
+                reason: format!("no response from the disk for {ANSWER_TIMEOUT:?}"),
             }),
         }
     }

@@ -2,8 +2,8 @@
 //!
 //! They take no commit number. Coordinators remember commit numbers, so a request that reports what is remembered must not change them.
 
-use register::hashing::HashTree;
 use register::membership::{self, DropRecords, NodeRequest, NodeStatus};
+use register::repair::merkle::MerkleTree;
 use register::{Ballot, Epoch, Key, Standing};
 
 use super::error::StoreError;
@@ -25,7 +25,7 @@ struct Dropped {
     records: u64,
     hints: u64,
     /// The hash tree without these records.
-    tree: Option<HashTree>,
+    tree: Option<MerkleTree>,
 }
 
 impl Writer {
@@ -73,8 +73,8 @@ impl Writer {
         self.begin().map_err(|error| not_written(error.into()))?;
         let (dropped, moves) = self.transact(|writer| {
             let dropped = writer.drop_records(drop)?;
-            node.records = node.records.saturating_sub(dropped.records);
-            node.hints = node.hints.saturating_sub(dropped.hints);
+            node.records = writer.node.records.saturating_sub(dropped.records);
+            node.hints = writer.node.hints.saturating_sub(dropped.hints);
             if after.peers != writer.peers {
                 node_row::write_peers(&writer.connection, &after.peers)?;
             }
@@ -161,7 +161,7 @@ impl Writer {
 /// Rejects a status that remembers too many nodes.
 pub(super) fn check_peers(status: &NodeStatus) -> Result<(), StoreError> {
     if status.peers.len() > MAX_PEERS {
-        let reason = format!("peers: {} to remember; at most {MAX_PEERS} are", status.peers.len());
+        let reason = format!("peers: got {}; at most {MAX_PEERS} can be stored", status.peers.len());
         return Err(StoreError::Failed { reason });
     }
     Ok(())

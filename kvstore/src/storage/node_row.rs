@@ -203,7 +203,7 @@ fn standing_from_sql(row: &Row<'_>, standing: usize, above: usize) -> rusqlite::
         other => Err(unreadable(
             standing,
             Type::Integer,
-            format!("{other} is no standing of a node"),
+            format!("{other} is not a valid node standing"),
         )),
     }
 }

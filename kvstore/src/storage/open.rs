@@ -25,6 +25,7 @@ use super::node_row::{self, NodeRow};
 use super::placement::Placement;
 use super::reader::THREADS;
 use super::schema::{self, APPLICATION_ID, OLDEST_VERSION, SCHEMA_VERSION};
+use super::space;
 
 pub use error::OpenError;
 
@@ -91,6 +92,7 @@ pub(crate) fn open(
         check_integrity(&connection, path, sqlite)?;
     }
     prepare_writer(&connection).map_err(sqlite)?;
+    space::prepare_start(path);
     if content == Content::OldSchema {
         schema::migrate(&mut connection).map_err(sqlite)?;
     }
@@ -237,6 +239,17 @@ fn claim(path: &Path) -> Result<File, OpenError> {
         source,
     })?;
     locked.ok_or_else(|| OpenError::InUse { path: path.to_owned() })
+}
+
+/// Whether this file is a kvstore's database.
+///
+/// # Errors
+/// It cannot be read.
+pub fn is_database(path: &Path) -> Result<bool, OpenError> {
+    match look_at_header(path) {
+        Err(OpenError::Foreign { .. }) => Ok(false),
+        header => Ok(header? == Header::Ours),
+    }
 }
 
 /// What the first bytes of a file reveal.

@@ -7,8 +7,9 @@ use std::collections::HashSet;
 use std::ops::{Bound, ControlFlow, Range};
 use std::sync::Arc;
 
-use register::hashing::{self, partition_of_text};
 use register::message::{List, PageRecord};
+use register::partition::partition_of_text;
+use register::repair::merkle::leaf_of_text;
 use register::scan::{BallotBytes, Partitions, ScanRange, ScanRecord, ScanValue};
 use register::{Ballot, Key, Standing, State};
 use rusqlite::{Connection, Params, params};
@@ -343,7 +344,7 @@ impl<'a> ListedRecord<'a> {
         }
     }
 
-    /// The digest of the record, see [`register::hashing::copy_digest`].
+    /// The digest of the record, see [`register::state::copy_digest`].
     fn digest(&self) -> Result<u64, HeapError> {
         match self {
             Self::UnappliedRecord(_, stored) => Ok(stored.digest),
@@ -561,7 +562,7 @@ fn page_record(key: Key, stored: &Stored) -> PageRecord {
         key,
         commit: stored.commit,
         // The node's floor matters only for keys without a record.
-        held: register::acceptor::held(Some(&stored.record), Ballot::ZERO),
+        held: register::paxos::acceptor::held(Some(&stored.record), Ballot::ZERO),
         hint_for: stored.record.hint_for.clone(),
     }
 }
@@ -625,7 +626,7 @@ impl Walk {
                     records.push(record);
                 }
                 // One unreadable key must not stop the maintenance of all others.
-                Err(error) => tracing::warn!(%error, "a damaged record is left out of a list"),
+                Err(error) => tracing::warn!(%error, "skipping a damaged record in a listing"),
             }
             Ok(ControlFlow::Continue(()))
         };
@@ -658,7 +659,7 @@ impl Walk {
             }
             Self::Leaves { leaves, after } => {
                 next.key.clone_into(after);
-                leaves.contains(&hashing::leaf_of_text(next.key))
+                leaves.contains(&leaf_of_text(next.key))
             }
         }
     }

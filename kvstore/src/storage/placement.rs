@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use register::hashing::partition_of_text;
 use register::membership::NodeStatus;
 use register::message::Reply;
-use register::ring::{AdoptionError, Place, RingRules};
+use register::partition::partition_of_text;
+use register::reconfiguration::{AdoptionError, Place, RingRules};
 use register::scan::Partitions;
 use register::{Epoch, Key};
 use rusqlite::Connection;

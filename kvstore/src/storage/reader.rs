@@ -214,8 +214,10 @@ fn read_snapshot<T>(
     view: &View,
     read: impl Fn(&RecordSnapshot<'_>) -> Result<T, HeapError>,
 ) -> Result<T, HeapError> {
+    let mut overtaken = None;
     for again in 0..SNAPSHOT_TRIES {
         if again > 0 {
+            overtaken.get_or_insert_with(|| view.overtaken_lists.add());
             // This runs on a blocking thread.
             std::thread::sleep(SNAPSHOT_PAUSE);
         }

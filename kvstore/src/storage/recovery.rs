@@ -44,7 +44,7 @@ pub(crate) enum Files {
 impl Files {
     /// Reopens the files if they are closed or have to be reopened. They stay closed if that fails.
     pub(crate) fn recovered(self) -> Self {
-        let shared = match self {
+        let mut shared = match self {
             Self::Open(writer) if !writer.is_lost() => return Self::Open(writer),
             Self::Open(writer) => writer.close(),
             Self::Closed(shared) => shared,
@@ -52,11 +52,15 @@ impl Files {
         shared.health.reset();
         match open_again(&shared) {
             Ok(opened) => {
-                tracing::info!("the database was opened again, with everything that was answered");
+                tracing::info!("database reopened with all acknowledged writes");
                 Self::Open(Box::new(shared.take_up(opened)))
             }
             Err(error) => {
                 shared.health.failed(&error.to_string());
+                if error.is_out_of_space() {
+                    // For the next attempt.
+                    shared.space.release();
+                }
                 Self::Closed(shared)
             }
         }

@@ -2,8 +2,9 @@
 
 use std::fs::File;
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, PoisonError, RwLock};
 
+use register::identity::Identity;
 use tokio::sync::Notify;
 
 use super::expiry::Expiries;
@@ -13,6 +14,7 @@ use super::metrics::StoreMetrics;
 use super::node_row::NodeRow;
 use super::placement::Placement;
 use super::reader::Readers;
+use super::space::Space;
 use super::tree::SharedTree;
 use super::view::View;
 use crate::clock::NodeClock;
@@ -21,6 +23,7 @@ use crate::clock::NodeClock;
 pub(crate) struct Shared {
     /// The database file.
     pub(crate) path: PathBuf,
+    pub(crate) identity: SharedIdentity,
     pub(crate) readers: Readers,
     pub(crate) view: Arc<View>,
     pub(crate) tree: Arc<SharedTree>,
@@ -32,6 +35,7 @@ pub(crate) struct Shared {
     pub(crate) health: Arc<Health>,
     /// Starts the sweep.
     pub(crate) has_stale: Arc<Notify>,
+    pub(crate) space: Space,
     /// Keeps other processes out for as long as this one may write.
     pub(crate) _lock: File,
 }
@@ -46,5 +50,24 @@ impl Shared {
         if placement.stale().is_some() {
             self.has_stale.notify_one();
         }
+    }
+}
+
+/// The durable identity, for readers. Clones share it.
+#[derive(Debug, Clone)]
+pub(crate) struct SharedIdentity(Arc<RwLock<Option<Identity>>>);
+
+impl SharedIdentity {
+    pub(super) fn new(identity: Option<Identity>) -> Self {
+        Self(Arc::new(RwLock::new(identity)))
+    }
+
+    pub(super) fn get(&self) -> Option<Identity> {
+        // A single assignment cannot be left half done.
+        self.0.read().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    pub(super) fn set(&self, identity: Identity) {
+        *self.0.write().unwrap_or_else(PoisonError::into_inner) = Some(identity);
     }
 }

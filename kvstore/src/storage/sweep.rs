@@ -9,7 +9,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use register::ring::Place;
+use register::reconfiguration::Place;
 use register::scan::Partitions;
 use service::Shutdown;
 
@@ -137,9 +137,9 @@ impl Writer {
         Ok(())
     }
 
-    /// Compacts a portion. It needs room for copies, so on a full disk the sweep ends without it, and later writes clean the heap.
+    /// Compacts a portion. It needs room for copies, so where space is tight the sweep leaves that to [`super::reclaim`].
     fn compact(&mut self, last: u64) -> Step {
-        if self.heap.is_cleaned_through(last) {
+        if self.heap.is_cleaned_through(last) || self.shared.space.is_tight() {
             return Step::End;
         }
         self.heap.compact_next(COMPACTED_AT_ONCE, last);

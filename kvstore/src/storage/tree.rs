@@ -2,16 +2,16 @@
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use register::hashing::{HashTree, LEAVES_PER_PARTITION};
+use register::repair::merkle::{LEAVES_PER_PARTITION, MerkleTree};
 use register::scan::Partitions;
 use register::{Ballot, Key};
 
 /// The tree. Its mutex is held for memory operations only.
 #[derive(Debug)]
-pub(crate) struct SharedTree(Mutex<HashTree>);
+pub(crate) struct SharedTree(Mutex<MerkleTree>);
 
 impl SharedTree {
-    pub(crate) fn new(tree: HashTree) -> Self {
+    pub(crate) fn new(tree: MerkleTree) -> Self {
         Self(Mutex::new(tree))
     }
 
@@ -24,7 +24,7 @@ impl SharedTree {
     }
 
     /// Replaces the tree.
-    pub(crate) fn replace(&self, tree: HashTree) {
+    pub(crate) fn replace(&self, tree: MerkleTree) {
         *self.lock() = tree;
     }
 
@@ -34,7 +34,7 @@ impl SharedTree {
     }
 
     /// A copy of the tree (half a megabyte).
-    pub(crate) fn copy(&self) -> HashTree {
+    pub(crate) fn copy(&self) -> MerkleTree {
         self.lock().clone()
     }
 
@@ -62,7 +62,7 @@ impl SharedTree {
             .collect()
     }
 
-    fn lock(&self) -> MutexGuard<'_, HashTree> {
+    fn lock(&self) -> MutexGuard<'_, MerkleTree> {
         // The sums are updated in place. If the writer panics in the middle, it rebuilds them.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }

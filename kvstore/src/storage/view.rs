@@ -25,6 +25,7 @@ use super::heap::{
 };
 use super::log::{Unapplied, UnappliedRecord};
 use super::node_row::NodeRow;
+use super::overtaken::OvertakenLists;
 use super::placement::Placement;
 use super::rows::Stored;
 
@@ -85,6 +86,7 @@ pub struct Progress {
 pub(crate) struct View {
     fingerprints: Fingerprints,
     inner: Mutex<Inner>,
+    pub(crate) overtaken_lists: OvertakenLists,
 }
 
 #[derive(Debug)]
@@ -114,6 +116,7 @@ impl View {
         Self {
             fingerprints,
             inner: Mutex::new(inner),
+            overtaken_lists: OvertakenLists::default(),
         }
     }
 
@@ -266,6 +269,10 @@ impl View {
 }
 
 impl LiveRecords for View {
+    fn live_bytes_in(&self, segment: u64) -> u64 {
+        self.lock().heap.live_bytes_in(segment)
+    }
+
     fn live_bytes(&self) -> u64 {
         self.lock().heap.live_bytes()
     }

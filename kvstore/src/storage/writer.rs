@@ -5,7 +5,8 @@
 //! `Failed` and the database, cache and numbers are as before.
 //!
 //! The changes go into the commit log. The same transaction moves a share of the older changes from the log into the heap ([`super::log`],
-//! [`super::heap`]). A commit that is too large for the log goes directly into the heap, after everything that the log holds.
+//! [`super::heap`]). A commit that is too large for the log goes directly into the heap, after everything that the log holds. So does
+//! every commit while [space](super::space) is tight.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -17,7 +18,7 @@ use rusqlite::{Connection, ErrorCode};
 
 use super::batch::{Batch, Changes, is_hint};
 use super::checkpoint::Checkpoints;
-use super::error::StoreError;
+use super::error::{StoreError, is_sqlite_out_of_space};
 use super::heap::{Heap, HeapChanges, HeapError, LiveRecords};
 use super::job::{CommitError, Job, Origin, PendingReply};
 use super::log::{CommitLog, Unapplied, UnappliedRecord};
@@ -71,17 +72,33 @@ impl Writer {
         }
     }
 
-    /// Processes a batch, then keeps SQLite's log short.
+    /// Processes a batch, then keeps SQLite's log short and reclaims space.
     pub(super) fn work(&mut self, batch: &mut Vec<Job>, weight: usize) {
-        let work = catch_unwind(AssertUnwindSafe(|| self.process(batch, weight)));
+        let work = catch_unwind(AssertUnwindSafe(|| {
+            let checks_space = batch.iter().any(|job| matches!(job, Job::CheckSpace));
+            self.shared.space.refresh();
+            self.heap.limit_segments(self.shared.space.max_segment_bytes());
+            self.process(batch, weight);
+            self.keep_log_short();
+            if self.shared.space.is_tight() {
+                self.shared.space.refresh();
+                if checks_space || self.shared.space.is_critical() {
+                    self.reclaim();
+                }
+            }
+        }));
         if work.is_err() {
-            tracing::error!("the storage writer panicked; its batch is answered as unknown");
+            tracing::error!("the storage writer panicked; the outcome of its batch is unknown");
             self.lost_track = true;
         }
         // After a panic this drops the remaining answers, which reports "unknown" to the clients that wait.
         batch.clear();
+    }
+
+    /// Makes a checkpoint if one is due. No transaction is open.
+    pub(super) fn keep_log_short(&mut self) {
         if !self.is_lost() {
-            self.checkpoints.look(&self.connection);
+            self.checkpoints.look_within(&self.connection, &mut self.shared.space);
         }
     }
 
@@ -103,15 +120,17 @@ impl Writer {
         if !self.is_lost()
             && let Err(error) = self.complete_heap()
         {
-            tracing::debug!(error = error.reason(), "the commit log was not emptied at the end");
+            tracing::debug!(error = error.reason(), "cannot empty the commit log at shutdown");
         }
         if self.is_lost() {
             return;
         }
         self.shared.readers.disconnect();
         if let Err(error) = open::close_for_good(self.connection) {
-            tracing::debug!(%error, "no checkpoint at the end");
+            tracing::debug!(%error, "checkpoint failed at shutdown");
         }
+        // The next start may need the space of the files that SQLite has just deleted.
+        self.shared.space.refresh();
     }
 
     /// Requests about the node itself are decided on durable state. So a batch is committed before such a request, and a new one begins
@@ -131,7 +150,12 @@ impl Writer {
                     self.process_keys(&mut of_keys, weight);
                     drop(answer.send(self.decide_ring(adoption.as_deref())));
                 }
+                Job::Identity { assignment, answer } => {
+                    self.process_keys(&mut of_keys, weight);
+                    drop(answer.send(self.decide_identity(assignment)));
+                }
                 Job::Sweep { answer } => sweeps.push(answer),
+                Job::CheckSpace => {}
                 #[cfg(test)]
                 Job::Sql { sql, answer } => {
                     self.process_keys(&mut of_keys, weight);
@@ -156,7 +180,12 @@ impl Writer {
             return;
         }
         let began = self.begin();
-        let mut batch = Batch::new(self.node, &self.shared.view, &self.placement);
+        let mut batch = Batch::new(
+            self.node,
+            &self.shared.view,
+            &self.placement,
+            self.shared.space.budget(),
+        );
         let mut waiting = Vec::with_capacity(jobs.len());
         let mut probes = Vec::new();
         for job in jobs.drain(..) {
@@ -234,8 +263,12 @@ impl Writer {
             node.hints = node.hints - u64::from(slot.was_hint) + u64::from(is_hint(slot.now.as_deref()));
             node.clock = node.clock.max(newest(slot.now.as_deref()));
         }
-        let fits = self.log.encode(&node, &slots);
-        match fits.map_err(|error| CommitError::Nothing(format!("cannot take up a commit: {error}")))? {
+        let fits = if self.shared.space.is_tight() {
+            Ok(None)
+        } else {
+            self.log.encode(&node, &slots)
+        };
+        match fits.map_err(|error| CommitError::Nothing(format!("cannot apply a commit: {error}")))? {
             Some(log_slots) => self.commit_to_log(node, &slots, log_slots)?,
             None => self.commit_to_heap(node, &slots)?,
         }
@@ -306,8 +339,12 @@ impl Writer {
         &mut self,
         mut node: NodeRow,
         slots: &[(Key, KeyChange)],
-        also: impl FnOnce(&mut Self) -> Result<(), HeapError>,
+        mut also: impl FnMut(&mut Self) -> Result<(), HeapError>,
     ) -> Result<(), CommitError> {
+        if self.shared.space.is_tight() {
+            self.heap.skip_cleaning();
+            self.shared.view.overtaken_lists.wait();
+        }
         node.heap_is_complete(self.log.next());
         let ((), moves) = self.transact(|writer| {
             writer.heap.clean(writer.shared.view.as_ref())?;
@@ -341,8 +378,22 @@ impl Writer {
     }
 
     /// Runs `write` on the database and the heap, then commits, or undoes both. The transaction is open. Fails at once if the files have to
-    /// be reopened.
+    /// be reopened. If the disk is full, it releases space from the reserve and runs `write` again in a new transaction.
     pub(super) fn transact<T>(
+        &mut self,
+        mut write: impl FnMut(&mut Self) -> Result<T, HeapError>,
+    ) -> Result<(T, HeapChanges), CommitError> {
+        loop {
+            match self.transact_once(&mut write) {
+                Err(CommitError::NoSpace(_)) if !self.is_lost() && self.shared.space.release() => {
+                    self.begin().map_err(|error| not_written(error.into()))?;
+                }
+                result => return result,
+            }
+        }
+    }
+
+    fn transact_once<T>(
         &mut self,
         write: impl FnOnce(&mut Self) -> Result<T, HeapError>,
     ) -> Result<(T, HeapChanges), CommitError> {
@@ -356,7 +407,10 @@ impl Writer {
         match committed {
             Ok(done) => Ok((done, self.heap.keep())),
             Err(error) => {
-                self.heap.take_back(matches!(error, CommitError::Nothing(_)));
+                if matches!(error, CommitError::NoSpace(_)) {
+                    self.heap.truncate_uncommitted();
+                }
+                self.heap.take_back(!matches!(error, CommitError::Unknown(_)));
                 self.lost_track |= self.heap.is_doubtful();
                 self.roll_back();
                 Err(error)
@@ -423,16 +477,16 @@ impl Writer {
         self.lost_track |= sqlite::is_failed_sync(&error);
         self.roll_back();
         let reason = format!("cannot commit to the database: {error}");
-        if matches!(
-            error.sqlite_error_code(),
-            Some(ErrorCode::DiskFull | ErrorCode::DatabaseBusy)
-        ) {
-            // The frame that makes the commit valid is written last, and it was not written.
-            return Err(CommitError::Nothing(reason));
+        // In these two cases the frame that makes the commit valid, which is written last, was not written.
+        match error.sqlite_error_code() {
+            Some(ErrorCode::DiskFull) => return Err(CommitError::NoSpace(reason)),
+            Some(ErrorCode::DatabaseBusy) => return Err(CommitError::Nothing(reason)),
+            _ => {}
         }
         // The frames may be on disk although their fsync failed, and after a crash the commit would take effect. Another commit overwrites
         // them and rules that out.
         match self.fence() {
+            Ok(()) if is_sqlite_out_of_space(&error) => Err(CommitError::NoSpace(reason)),
             Ok(()) => Err(CommitError::Nothing(reason)),
             Err(_) => Err(CommitError::Unknown(reason)),
         }
@@ -441,7 +495,11 @@ impl Writer {
     /// Makes sure that no earlier failed commit can still take effect, see [`open::fence`].
     fn fence(&mut self) -> Result<(), CommitError> {
         self.roll_back();
-        open::fence(&self.connection).map_err(|error| {
+        let mut fenced = open::fence(&self.connection);
+        while fenced.as_ref().is_err_and(is_sqlite_out_of_space) && self.shared.space.release() {
+            fenced = open::fence(&self.connection);
+        }
+        fenced.map_err(|error| {
             self.lost_track |= sqlite::is_failed_sync(&error);
             CommitError::Unknown(format!("cannot commit to the database: {error}"))
         })
@@ -451,7 +509,12 @@ impl Writer {
 /// Maps an error that happened before the COMMIT.
 #[expect(clippy::needless_pass_by_value, reason = "the shape `map_err` takes")]
 pub(super) fn not_written(error: HeapError) -> CommitError {
-    CommitError::Nothing(format!("cannot write the database: {error}"))
+    let reason = format!("cannot write the database: {error}");
+    if error.is_out_of_space() {
+        CommitError::NoSpace(reason)
+    } else {
+        CommitError::Nothing(reason)
+    }
 }
 
 /// The latest time in a record's ballots.

@@ -6,40 +6,56 @@ use service::settings::{non_negative, percent, positive};
 /// Who is skipped for how long, and how many requests may be sent a second time.
 #[derive(Debug, Clone, Args)]
 pub struct FaultArgs {
-    /// How many requests may be sent a second time, after their gateway broke off, percent of all
-    #[arg(long, env = "LB_RETRY_BUDGET_PCT", default_value = "20", value_parser = percent, value_name = "PCT")]
+    /// Retry budget for requests whose gateway connection broke, percent of all requests
+    #[arg(long, env = "LB_RETRY_BUDGET_PCT", default_value = "20", value_parser = percent, value_name = "PCT",
+        help_heading = "Retries")]
     pub lb_retry_budget_pct: f64,
 
-    /// How many may be in any case, a second
-    #[arg(long, env = "LB_RETRY_MIN_PER_SEC", default_value = "10", value_parser = non_negative, value_name = "PER_SEC")]
+    /// Retries per second that are allowed regardless of the budget
+    #[arg(long, env = "LB_RETRY_MIN_PER_SEC", default_value = "10", value_parser = non_negative, value_name = "PER_SEC",
+        help_heading = "Retries")]
     pub lb_retry_min_per_sec: f64,
 
-    /// Errors in a row (500, 502, 503, 504, or broken off) after which a gateway is skipped for a while, when others have none; 0 = never
-    #[arg(long, env = "LB_EJECT_ERRORS", default_value = "5", value_name = "N")]
+    /// Consecutive errors (500, 502, 503, 504 or a broken connection) after which a gateway is temporarily ejected, if
+    /// others are healthy; 0 = never
+    #[arg(
+        long,
+        env = "LB_EJECT_ERRORS",
+        default_value = "5",
+        value_name = "N",
+        help_heading = "Health checks"
+    )]
     pub lb_eject_errors: u32,
 
-    /// How long a gateway that comes back takes to get its whole share again, seconds; 0 = at once
-    #[arg(long, env = "LB_SLOW_START_SEC", default_value = "10", value_parser = non_negative, value_name = "SEC")]
+    /// Time over which a recovered gateway ramps up to its full share of requests, seconds; 0 = immediately
+    #[arg(long, env = "LB_SLOW_START_SEC", default_value = "10", value_parser = non_negative, value_name = "SEC",
+        help_heading = "Health checks")]
     pub lb_slow_start_sec: f64,
 
-    /// What gateways are asked for to see whether they are well; any answer below 500 is good
-    #[arg(long, env = "LB_HEALTH_PATH", default_value = "/health", value_parser = path, value_name = "PATH")]
+    /// Path for health checks of gateways; any status below 500 passes
+    #[arg(long, env = "LB_HEALTH_PATH", default_value = "/health", value_parser = path, value_name = "PATH",
+        help_heading = "Health checks")]
     pub lb_health_path: String,
 
-    /// How often they are asked, seconds; 0 = never
-    #[arg(long, env = "LB_HEALTH_INTERVAL_SEC", default_value = "2", value_parser = non_negative, value_name = "SEC")]
+    /// Interval between health checks, seconds; 0 disables them
+    #[arg(long, env = "LB_HEALTH_INTERVAL_SEC", default_value = "2", value_parser = non_negative, value_name = "SEC",
+        help_heading = "Health checks")]
     pub lb_health_interval_sec: f64,
 
-    /// How long the answer may take, milliseconds
-    #[arg(long, env = "LB_HEALTH_TIMEOUT_MS", default_value = "1000", value_parser = positive, value_name = "MS")]
+    /// Timeout of a health check, milliseconds
+    #[arg(long, env = "LB_HEALTH_TIMEOUT_MS", default_value = "1000", value_parser = positive, value_name = "MS",
+        help_heading = "Health checks")]
     pub lb_health_timeout_ms: f64,
 
-    /// Good answers in a row after which a gateway that was left out is back
-    #[arg(long, env = "LB_HEALTH_RISE", default_value = "2", value_parser = times, value_name = "N")]
+    /// Consecutive passed health checks after which a gateway returns to rotation
+    #[arg(long, env = "LB_HEALTH_RISE", default_value = "2", value_parser = times, value_name = "N",
+        help_heading = "Health checks")]
     pub lb_health_rise: u32,
 
-    /// Failures in a row after which a gateway is left out, as long as half of them remain
-    #[arg(long, env = "LB_HEALTH_FALL", default_value = "3", value_parser = times, value_name = "N")]
+    /// Consecutive failed health checks after which a gateway leaves rotation, provided that half of the gateways
+    /// remain
+    #[arg(long, env = "LB_HEALTH_FALL", default_value = "3", value_parser = times, value_name = "N",
+        help_heading = "Health checks")]
     pub lb_health_fall: u32,
 }
 

@@ -12,44 +12,54 @@ pub(super) const GRACE_MAX_SEC: f64 = 8.0;
 /// How long connections, requests and answers may take.
 #[derive(Debug, Clone, Args)]
 pub struct TimeoutArgs {
-    /// How long connecting to a gateway may take, milliseconds, before another is tried
-    #[arg(long, env = "LB_CONNECT_TIMEOUT_MS", default_value = "1000", value_parser = positive, value_name = "MS")]
+    /// Timeout for connecting to a gateway before another is tried, milliseconds
+    #[arg(long, env = "LB_CONNECT_TIMEOUT_MS", default_value = "1000", value_parser = positive, value_name = "MS",
+        help_heading = "Timeouts")]
     pub lb_connect_timeout_ms: f64,
 
-    /// How long a gateway may take to begin its answer once it has the request, seconds; then 504
-    #[arg(long, env = "LB_RESPONSE_TIMEOUT_SEC", default_value = "30", value_parser = positive, value_name = "SEC")]
+    /// Timeout from sending a request to the start of the gateway's response, seconds; the client then gets 504
+    #[arg(long, env = "LB_RESPONSE_TIMEOUT_SEC", default_value = "30", value_parser = positive, value_name = "SEC",
+        help_heading = "Timeouts")]
     pub lb_response_timeout_sec: f64,
 
-    /// Longest pause within an answer, seconds; above the 10 s between heartbeats of event streams
-    #[arg(long, env = "LB_RESPONSE_IDLE_SEC", default_value = "120", value_parser = positive, value_name = "SEC")]
+    /// Idle timeout within a response, seconds; keep it above the 10 s heartbeat interval of event streams
+    #[arg(long, env = "LB_RESPONSE_IDLE_SEC", default_value = "120", value_parser = positive, value_name = "SEC",
+        help_heading = "Timeouts")]
     pub lb_response_idle_sec: f64,
 
-    /// From the first byte of a request to the end of its head, seconds; then 408
-    #[arg(long, env = "LB_REQUEST_HEAD_SEC", default_value = "20", value_parser = positive, value_name = "SEC")]
+    /// Timeout from the first byte of a request to the end of its headers, seconds; the client then gets 408
+    #[arg(long, env = "LB_REQUEST_HEAD_SEC", default_value = "20", value_parser = positive, value_name = "SEC",
+        help_heading = "Timeouts")]
     pub lb_request_head_sec: f64,
 
-    /// Longest pause within a request's body, seconds; then 408
-    #[arg(long, env = "LB_REQUEST_IDLE_SEC", default_value = "20", value_parser = positive, value_name = "SEC")]
+    /// Idle timeout within a request body, seconds; the client then gets 408
+    #[arg(long, env = "LB_REQUEST_IDLE_SEC", default_value = "20", value_parser = positive, value_name = "SEC",
+        help_heading = "Timeouts")]
     pub lb_request_idle_sec: f64,
 
-    /// How long a client's connection may wait for its next request, seconds
-    #[arg(long, env = "LB_KEEP_ALIVE_SEC", default_value = "75", value_parser = positive, value_name = "SEC")]
+    /// Keep-alive timeout of idle client connections, seconds
+    #[arg(long, env = "LB_KEEP_ALIVE_SEC", default_value = "75", value_parser = positive, value_name = "SEC",
+        help_heading = "Timeouts")]
     pub lb_keep_alive_sec: f64,
 
-    /// How long a client or a gateway may take nothing of what is ready for it, seconds
-    #[arg(long, env = "LB_WRITE_TIMEOUT_SEC", default_value = "30", value_parser = positive, value_name = "SEC")]
+    /// Timeout for a blocked write to a client or gateway, seconds
+    #[arg(long, env = "LB_WRITE_TIMEOUT_SEC", default_value = "30", value_parser = positive, value_name = "SEC",
+        help_heading = "Timeouts")]
     pub lb_write_timeout_sec: f64,
 
-    /// How long nothing may come through a tunnel (an upgraded connection), seconds
-    #[arg(long, env = "LB_TUNNEL_IDLE_SEC", default_value = "3600", value_parser = positive, value_name = "SEC")]
+    /// Idle timeout of a tunnel (an upgraded connection), seconds
+    #[arg(long, env = "LB_TUNNEL_IDLE_SEC", default_value = "3600", value_parser = positive, value_name = "SEC",
+        help_heading = "Timeouts")]
     pub lb_tunnel_idle_sec: f64,
 
-    /// How long an idle connection to a gateway is kept, seconds; below the 75 s after which a gateway closes it
-    #[arg(long, env = "LB_UPSTREAM_IDLE_SEC", default_value = "50", value_parser = positive, value_name = "SEC")]
+    /// Keep-alive timeout of idle gateway connections, seconds; keep it below the gateway's own 75 s
+    #[arg(long, env = "LB_UPSTREAM_IDLE_SEC", default_value = "50", value_parser = positive, value_name = "SEC",
+        help_heading = "Timeouts")]
     pub lb_upstream_idle_sec: f64,
 
-    /// After the stop signal, how long answers that are under way may take, seconds (at most 8)
-    #[arg(long, env = "LB_GRACE_SEC", default_value = "2", value_parser = non_negative, value_name = "SEC")]
+    /// Grace period for responses in flight at shutdown, seconds (at most 8)
+    #[arg(long, env = "LB_GRACE_SEC", default_value = "2", value_parser = non_negative, value_name = "SEC",
+        help_heading = "Timeouts")]
     pub lb_grace_sec: f64,
 }
 

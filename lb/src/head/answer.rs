@@ -41,10 +41,10 @@ pub(crate) fn read(
     let length = match parsed {
         Ok(Status::Complete(length)) => length,
         Ok(Status::Partial) => return Ok(None),
-        Err(_) => return Err("its head is malformed"),
+        Err(_) => return Err("malformed response headers"),
     };
     if !lines_end_with_crlf(&input[..length]) {
-        return Err("a line of its head does not end with CRLF");
+        return Err("a response header line does not end with CRLF");
     }
     let status = head.code.unwrap_or(0);
     let options = Options::of(head.headers);

@@ -41,7 +41,7 @@ impl Lengths {
             return Err("Transfer-Encoding is given twice");
         }
         if !value.eq_ignore_ascii_case(b"chunked") {
-            return Err("no Transfer-Encoding other than chunked is taken");
+            return Err("only Transfer-Encoding: chunked is supported");
         }
         self.chunked = true;
         Ok(())

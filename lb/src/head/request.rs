@@ -180,7 +180,7 @@ fn refused(error: httparse::Error) -> ProxyError {
         httparse::Error::HeaderName => ProxyError::Malformed("a header's name, or a folded line"),
         httparse::Error::HeaderValue => ProxyError::Malformed("a header's value"),
         httparse::Error::NewLine => ProxyError::Malformed("the end of a line"),
-        httparse::Error::Version => ProxyError::Malformed("the version; HTTP/1.1 and HTTP/1.0 are spoken here"),
+        httparse::Error::Version => ProxyError::Malformed("the version; HTTP/1.1 and HTTP/1.0 are supported"),
         _ => ProxyError::Malformed("the request line"),
     }
 }

@@ -141,7 +141,7 @@ async fn only_what_may_arrive_twice_is_repeated_and_only_once() {
     assert_eq!(without_key.status(), 502);
     let body: serde_json::Value = serde_json::from_str(&without_key.text().await.unwrap()).unwrap();
     assert_eq!(body["outcome"], "unknown");
-    assert!(body["detail"].as_str().unwrap().contains("broke off"), "{body}");
+    assert!(body["detail"].as_str().unwrap().contains("the exchange with"), "{body}");
     assert_eq!(requests.swap(0, Ordering::SeqCst), 1, "never sent again");
     let with_key = lb.post("/deliveries", Some("k"), "{}").await;
     assert_eq!(with_key.status(), 502);

@@ -181,7 +181,8 @@ async fn a_service_takes_a_restore_only_when_started_for_it() {
     let said = restore(&["--workflow-url", &old.url()]).await.expect_err("it has data");
     assert!(said.contains("has data; expected an empty one"), "{said}");
     assert_eq!(new_kv.get("a").await, None);
-    restore(&["--parts", "kv"]).await.expect("the KV alone");
+    let said = restore(&["--parts", "kv"]).await.expect("the KV alone");
+    assert!(said.contains("; without workflow"), "{said}");
     assert_eq!(new_kv.get("a").await, Some(json!(1)));
     let said = restore(&[]).await.expect_err("the KV has data");
     assert!(said.contains("the rest with `--parts workflow`"), "{said}");

@@ -3,7 +3,9 @@
 mod changing_ring;
 mod city;
 mod drill;
+mod in_use;
 mod mistakes;
+mod rescue;
 
 use std::time::Duration;
 

@@ -25,7 +25,8 @@ async fn items<T: DeserializeOwned>(up: &Up, path: &str) -> Vec<T> {
 }
 
 async fn city(up: &Up, words: &[&str]) -> Result<String, String> {
-    dronedispatch(&[&["city"], words, &["--url", &up.lb]].concat()).await
+    let printed = dronedispatch(&[&["city"], words, &["--url", &up.lb]].concat()).await?;
+    Ok(printed.replace(&format!("using the API at {:?}\n", up.lb), ""))
 }
 
 async fn shown(up: &Up) -> ZonesConfig {
@@ -93,6 +94,32 @@ async fn commands_change_the_city_and_a_restart_respects_that() {
     let error = city(&up, &["set", ZONES, &bad]).await.expect_err("it is rejected");
     assert!(error.contains("bad.geojson: lat 7.4, lon 46.95"), "{error}");
     assert_eq!(shown(&up).await, first);
+
+    city(&up, &["add", ZONES, "--name", "Fair"])
+        .await
+        .expect("they are added");
+    assert_eq!(shown(&up).await.no_fly.zones().len(), 2);
+    city(&up, &["remove", "Fair"]).await.expect("they are removed");
+    assert_eq!(shown(&up).await, first);
+    let flags = [
+        "check",
+        "--area",
+        TOWN,
+        "--chargers",
+        TOWN,
+        "--zones",
+        ZONES,
+        "--ceiling-m",
+        "120",
+        "--stay-in-area",
+    ];
+    let report = city(&up, &flags).await.expect("the files are good");
+    assert!(
+        ["120 m above", "stay in the area", "reachable"]
+            .iter()
+            .all(|line| report.contains(line)),
+        "{report}"
+    );
 
     city(&up, &["set", ZONES, "--except", "T2", "--name", "Città & Co"])
         .await

@@ -66,13 +66,17 @@ impl Place {
     }
 
     /// Starts the program on a free port. Another process may have taken the old port, so the port may change.
-    fn start(&mut self, program: &str) -> SocketAddr {
+    fn start(&mut self, program: &str, further: &[(&str, &str)]) -> SocketAddr {
         self.kill();
         let settings: Vec<_> = self.settings.iter().map(|(k, v)| (k.as_str(), v.as_str())).collect();
-        let process = block_in_place(|| Process::server(program, &settings));
+        let process = block_in_place(|| Process::server(program, &[&settings, further].concat()));
         let addr = process.addr.expect("a server has an address");
         self.process = Some(process);
         addr
+    }
+
+    fn start_store(&mut self, programs: &Path) -> SocketAddr {
+        self.start(START_KVSTORE, &[("KVSTORE_PROGRAM", &text(&programs.join("kvstore")))])
     }
 
     fn kill(&mut self) {
@@ -101,6 +105,8 @@ impl Place {
 /// The cluster. Dropping it ends all its programs.
 #[derive(Debug)]
 pub(crate) struct Cluster {
+    /// The folder from which programs are started.
+    pub(crate) programs: PathBuf,
     stores: Vec<Place>,
     fronts: Vec<Place>,
     /// By front, then by store.
@@ -121,11 +127,16 @@ impl Cluster {
 
     /// Like [`Self::start`], with more settings for the kvfronts.
     pub(crate) async fn start_with(front_settings: &[(&str, &str)]) -> Self {
+        Self::start_from(built_programs(), front_settings).await
+    }
+
+    /// Like [`Self::start_with`], with the programs in this folder.
+    pub(crate) async fn start_from(programs: PathBuf, front_settings: &[(&str, &str)]) -> Self {
         let dir = tempfile::tempdir().expect("a temporary folder");
         let mut stores: Vec<_> = (0..STORES)
             .map(|n| Place::new(dir.path(), &format!("store{n}"), store_settings(dir.path(), n)))
             .collect();
-        let addrs: Vec<_> = stores.iter_mut().map(|store| store.start(START_KVSTORE)).collect();
+        let addrs: Vec<_> = stores.iter_mut().map(|store| store.start_store(&programs)).collect();
         let wires = lay_wires(&addrs).await;
         let fronts = (0..FRONTS)
             .map(|n| {
@@ -135,6 +146,7 @@ impl Cluster {
             })
             .collect();
         let mut cluster = Self {
+            programs,
             stores,
             fronts,
             wires,
@@ -156,7 +168,7 @@ impl Cluster {
     pub(crate) async fn start_spare_stores(&mut self, stores: usize) {
         for n in self.stores.len()..stores {
             let mut store = Place::new(self.dir.path(), &name(n), store_settings(self.dir.path(), n));
-            let addr = store.start(START_KVSTORE);
+            let addr = store.start_store(&self.programs);
             self.stores.push(store);
             for wires in &mut self.wires {
                 wires.push(Proxy::start(addr).await);
@@ -174,7 +186,29 @@ impl Cluster {
     }
 
     pub(crate) fn start_store(&mut self, n: usize) {
-        let addr = self.stores[n].start(START_KVSTORE);
+        let addr = self.stores[n].start_store(&self.programs);
+        self.redirect(n, addr);
+    }
+
+    pub(crate) fn store_addr(&self, n: usize) -> SocketAddr {
+        self.stores[n]
+            .process
+            .as_ref()
+            .and_then(|process| process.addr)
+            .expect("it runs")
+    }
+
+    /// Starts a further kvfront, whose `BACKENDS` gives each store the URL of the next one.
+    pub(crate) fn start_mistaken_front(&self, stores: &BTreeSet<usize>) -> Process {
+        let pairs = stores.iter().zip(stores.iter().cycle().skip(1));
+        let entries: Vec<_> = pairs
+            .map(|(&own, &next)| format!("{}={}", name(own), self.store_url(next)))
+            .collect();
+        block_in_place(|| Process::server("kvfront", &[("BACKENDS", &entries.join(",")), ("LOG", "off")]))
+    }
+
+    /// Makes the URLs of a store lead to this address.
+    pub(crate) fn redirect(&self, n: usize, addr: SocketAddr) {
         for wires in &self.wires {
             wires[n].lead_to(addr);
         }
@@ -193,7 +227,7 @@ impl Cluster {
     }
 
     pub(crate) fn start_front(&mut self, n: usize) {
-        let addr = self.fronts[n].start("kvfront");
+        let addr = self.fronts[n].start(&text(&self.programs.join("kvfront")), &[]);
         self.front_urls.write().expect("nobody panics with it")[n] = format!("http://{addr}");
     }
 
@@ -381,6 +415,10 @@ impl Cluster {
     }
 }
 
+pub(crate) fn built_programs() -> PathBuf {
+    program("kvstore").with_file_name("")
+}
+
 /// The proxies, by front and store.
 async fn lay_wires(stores: &[SocketAddr]) -> Vec<Vec<Proxy>> {
     let mut wires = Vec::new();
@@ -408,7 +446,6 @@ fn store_settings(dir: &Path, n: usize) -> Vec<(String, String)> {
     vec![
         ("DB_FILE".to_owned(), text(&database(dir, n))),
         ("PID_FILE".to_owned(), text(&pid_file(dir, n))),
-        ("KVSTORE_PROGRAM".to_owned(), text(&program("kvstore"))),
     ]
 }
 

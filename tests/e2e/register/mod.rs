@@ -8,6 +8,7 @@
 //! - `record`: the history of one key. `retired`: keys that are no longer used. `judge`: checks a history.
 //! - `kills`, `partitions`, `disks`, `clocks`, `deletes`: one fault after the other. `soak`: all faults at random, for any length of time.
 //!   `rings`: its changes of the ring. `syncs`: a disk that fails to sync. `on_etcd`: the same clients with the other engine.
+//!   `upgrade`: programs of two releases.
 //!
 //! The seed determines the faults and the operations, but not the timing of the processes. After a violation, its history, a timeline and a
 //! drawing are in `target/tmp/`, and the test prints their paths.
@@ -33,6 +34,7 @@ mod shared;
 mod soak;
 mod sweeper;
 mod syncs;
+mod upgrade;
 mod wire;
 
 use std::time::Duration;
@@ -92,7 +94,10 @@ struct Scene {
 
 impl Scene {
     async fn start(run: &str, seed: u64) -> Self {
-        let cluster = Cluster::start().await;
+        Self::on(Cluster::start().await, run, seed).await
+    }
+
+    async fn on(cluster: Cluster, run: &str, seed: u64) -> Self {
         let load = Load::start(&cluster.front_urls, run, seed);
         wait_until(ANSWERED_WITHIN, "each client is answered", async || load.all_answered()).await;
         load.go_on(QUIET).await;

@@ -1,5 +1,6 @@
 //! All faults at random, one at a time, while the ring changes again and again, for any length of time: `scripts/soak`.
 
+use std::any::Any;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::time::{Duration, Instant};
@@ -8,7 +9,7 @@ use rand::rngs::StdRng;
 use rand::seq::IteratorRandom;
 use rand::{RngExt, SeedableRng};
 
-use super::cluster::FRONTS;
+use super::cluster::{Cluster, FRONTS, STORES};
 use super::proxy::Wire;
 use super::rings::{ALL_STORES, Change, Ring};
 use super::syncs::{self, FailingSyncs};
@@ -45,9 +46,18 @@ enum Fault {
     Failing,
     FrontKilled,
     FrontPaused,
+    /// A further kvfront has the URLs swapped.
+    Swapped,
+    /// Its URL leads to another node of the ring.
+    Doubled,
+    /// Its URL leads to a node of a second cluster.
+    Foreign,
 }
 
-const FAULTS: [Fault; 8] = [
+const FAULTS: [Fault; 11] = [
+    Fault::Swapped,
+    Fault::Doubled,
+    Fault::Foreign,
     Fault::FrontKilled,
     Fault::FrontPaused,
     Fault::Killed,
@@ -70,6 +80,9 @@ impl fmt::Display for Fault {
             Self::Failing => "kvstore failing",
             Self::FrontKilled => "kvfront killed",
             Self::FrontPaused => "kvfront paused",
+            Self::Swapped => "URLs swapped",
+            Self::Doubled => "URL doubled",
+            Self::Foreign => "URL foreign",
         })
     }
 }
@@ -140,6 +153,9 @@ pub(crate) async fn run() {
         &FAULTS[..FAULTS.len() - 1]
     };
     let mut rng = StdRng::seed_from_u64(seed);
+    let mut second = Cluster::start().await;
+    second.whole().await;
+    (0..FRONTS).for_each(|front| second.kill_front(front));
     let mut scene = Scene::start("soak", seed).await;
     let mut tallies: BTreeMap<Fault, Tally> = BTreeMap::new();
     scene.cluster.start_spare_stores(ALL_STORES).await;
@@ -158,13 +174,13 @@ pub(crate) async fn run() {
         let node = victims.into_iter().choose(&mut rng).expect("a ring has nodes");
         let fronts: Vec<usize> = (0..FRONTS).filter(|n| !fault.is_of_a_front() || *n != node).collect();
         let lasting = Duration::from_millis(rng.random_range(FAULT_MS));
-        let errors = strike(&mut scene, fault, node, &mut rng).await;
+        let guard = strike(&mut scene, &second, &ring, fault, node, &mut rng).await;
         let abandons = change.is_some() && rng.random_ratio(1, 4);
         if abandons {
             Change::abandon(&scene.cluster, fronts[0]).await;
         }
         scene.load.go_on(lasting).await;
-        drop(errors);
+        drop(guard);
         relieve(&mut scene, fault, node, &mut rng);
         let recovery = scene.cluster.whole().await;
         let (gap, allowed) = (
@@ -203,6 +219,15 @@ pub(crate) async fn run() {
         "changes of the ring: {} completed, {} abandoned; their faults by phase: {:?}",
         changes.completed, changes.abandoned, changes.faults
     ));
+    (0..FRONTS).for_each(|front| second.start_front(front));
+    second.whole().await;
+    for store in 0..STORES {
+        assert_eq!(
+            second.node_view(0, store).await["commit"],
+            0,
+            "nothing was written to the second cluster"
+        );
+    }
     judge_gaps(&tallies);
 }
 
@@ -228,8 +253,26 @@ fn judge_gaps(tallies: &BTreeMap<Fault, Tally>) {
 }
 
 /// Begins a fault. Returns the guard that ends it, if it has one.
-async fn strike(scene: &mut Scene, fault: Fault, node: usize, rng: &mut StdRng) -> Option<FailingSyncs> {
+async fn strike(
+    scene: &mut Scene,
+    second: &Cluster,
+    ring: &Ring,
+    fault: Fault,
+    node: usize,
+    rng: &mut StdRng,
+) -> Option<Box<dyn Any>> {
     match fault {
+        Fault::Swapped => return Some(Box::new(scene.cluster.start_mistaken_front(&ring.stores))),
+        Fault::Doubled => {
+            let other = ring
+                .stores
+                .iter()
+                .filter(|other| **other != node)
+                .choose(rng)
+                .expect("a ring has several nodes");
+            scene.cluster.redirect(node, scene.cluster.store_addr(*other));
+        }
+        Fault::Foreign => scene.cluster.redirect(node, second.store_addr(node % STORES)),
         Fault::Killed => scene.cluster.kill_store(node),
         Fault::Paused => scene.cluster.pause_store(node),
         Fault::FrontKilled => scene.cluster.kill_front(node),
@@ -239,7 +282,7 @@ async fn strike(scene: &mut Scene, fault: Fault, node: usize, rng: &mut StdRng) 
         Fault::Replaced => scene.cluster.lose_disk(node).await,
         Fault::Failing => {
             let every = rng.random_range(FAILS_EVERY);
-            return Some(FailingSyncs::begin(&scene.cluster, node, every));
+            return Some(Box::new(FailingSyncs::begin(&scene.cluster, node, every)));
         }
     }
     None
@@ -252,8 +295,9 @@ fn relieve(scene: &mut Scene, fault: Fault, node: usize, rng: &mut StdRng) {
         Fault::FrontKilled => scene.cluster.start_front(node),
         Fault::FrontPaused => scene.cluster.resume_front(node),
         Fault::Isolated | Fault::NotHeard => scene.cluster.wire_store(node, Wire::WHOLE),
+        Fault::Doubled | Fault::Foreign => scene.cluster.redirect(node, scene.cluster.store_addr(node)),
         // These faults end by themselves, or the next process continues with what is there.
         Fault::Failing if rng.random() => scene.cluster.start_store(node),
-        Fault::Failing => {}
+        Fault::Failing | Fault::Swapped => {}
     }
 }

@@ -1,4 +1,4 @@
-//! One HTTP call, and what its answer means according to docs/api.md.
+//! One HTTP call, and what its answer means according to docs/reference/api.md.
 //!
 //! The test does not use the client library, because it checks what kvfront sends.
 

@@ -4,6 +4,7 @@
 //! their `Idempotency-Key`s. These keys are valid for a day, so the programs run with a clock that shows the time at which the archive was
 //! made.
 
+mod changed_ring;
 mod services;
 
 use std::path::Path;
@@ -17,8 +18,8 @@ use tempfile::TempDir;
 use crate::process::{Process, dronedispatch, wait_until};
 use crate::system::{body, client, ok, send, turn};
 
-/// The archive for each released schema. The number is `PRAGMA user_version`.
-const ARCHIVES: [&str; 1] = [concat!(env!("CARGO_MANIFEST_DIR"), "/e2e/released/format-4.tar.gz")];
+/// The number is `PRAGMA user_version`.
+pub(crate) const FORMAT_4: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/e2e/released/format-4.tar.gz");
 /// Time between the last order in an archive and its opening, in milliseconds.
 const LATER_MS: i64 = 10 * 60 * 1_000;
 /// How long the programs may take until they serve.
@@ -28,23 +29,21 @@ const READY_WITHIN: Duration = Duration::from_secs(20);
 #[ignore = "long: a change of the ring"]
 async fn released_data_folders_open_whole_and_grow() {
     let _turn = turn().await;
-    for archive in ARCHIVES {
-        let (dir, manifest) = unpack(archive);
-        let mut programs = Programs::start(dir.path(), &manifest).await;
-        programs.compare_values(&manifest).await;
-        programs.compare_fences(&manifest).await;
-        programs.compare_orders(&manifest).await;
+    let (dir, manifest) = unpack(FORMAT_4);
+    let mut programs = Programs::start(dir.path(), &manifest).await;
+    programs.compare_values(&manifest).await;
+    programs.compare_fences(&manifest).await;
+    programs.compare_orders(&manifest).await;
 
-        let _newcomers = grow(dir.path(), &[], async |words| {
-            dronedispatch(&[words, &["--url", &programs.front.url()]].concat()).await
-        })
-        .await;
-        // The newcomers have to stand in for it.
-        programs.stores[0].kill();
-        programs.compare_values(&manifest).await;
-        programs.compare_fences(&manifest).await;
-        programs.compare_orders(&manifest).await;
-    }
+    let _newcomers = grow(dir.path(), &[], async |words| {
+        dronedispatch(&[words, &["--url", &programs.front.url()]].concat()).await
+    })
+    .await;
+    // The newcomers have to stand in for it.
+    programs.stores[0].kill();
+    programs.compare_values(&manifest).await;
+    programs.compare_fences(&manifest).await;
+    programs.compare_orders(&manifest).await;
 }
 
 /// Adds two nodes to the ring of the archive in `dir`, with these further settings. `run` runs a command against it.
@@ -65,7 +64,7 @@ async fn grow(
 }
 
 /// The files of an archive, and its manifest.
-fn unpack(archive: &str) -> (TempDir, Value) {
+pub(crate) fn unpack(archive: &str) -> (TempDir, Value) {
     let dir = tempfile::tempdir().expect("a temporary folder");
     let unpacked = Command::new("tar")
         .arg("-xzf")

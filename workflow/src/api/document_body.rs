@@ -25,7 +25,7 @@ impl<S: Send + Sync> FromRequest<S> for DocumentBody {
         let content_type = content_type.unwrap_or_default().to_ascii_lowercase();
         let bytes = Bytes::from_request(request, &()).await.map_err(|rejection| {
             if rejection.status() == StatusCode::PAYLOAD_TOO_LARGE {
-                return ApiError::too_large("the request body is larger than this server takes");
+                return ApiError::too_large("the request body is larger than this server accepts");
             }
             ApiError::new(rejection.status(), rejection.body_text())
         })?;
@@ -61,7 +61,7 @@ impl DocumentBody {
         })?;
         if !located.json.is_object() {
             return Err(ApiError::invalid(
-                "the request body is no object; a JSON or YAML object is expected",
+                "the request body is not an object; a JSON or YAML object is expected",
             ));
         }
         Ok(located)

@@ -12,7 +12,7 @@ use workflow_api::workflows::LIMIT_MAX;
 
 use super::app::{AppState, JsonResult, Owner};
 use super::paging::{Cursor, page_size};
-use crate::model::statistics::{self, WINDOW, percentile, sample_size, seconds};
+use crate::model::statistics::{self, WINDOW, sample_size, seconds};
 use crate::store::statistics::{durations_ms, open_definitions, open_runs, outcomes};
 
 /// A page of slow workflows ends after this many definitions, or after this many that have slow workflows. Each of those
@@ -67,7 +67,7 @@ fn slow_page(
         if number == EXAMINED_MAX || queries == SLOW_DEFINITIONS_MAX {
             return Ok((items, Some(start)));
         }
-        let usual_ms = percentile(&mut open.recent_ms.0, 0.95);
+        let usual_ms = percentile::select(&mut open.recent_ms.0, 95);
         let Some(usual_ms) = usual_ms.filter(|ms| open.first_start.as_millis() < now_ms - ms) else {
             continue;
         };

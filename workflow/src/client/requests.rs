@@ -174,7 +174,7 @@ fn add_headers(headers: &mut HeaderMap, service: &Endpoint, key: &str) -> Result
         let token = HeaderValue::try_from(format!("Bearer {}", token(name)?.trim()));
         headers.insert(
             AUTHORIZATION,
-            token.map_err(|_| AttemptResult::unavailable(format!("{name} is no token")))?,
+            token.map_err(|_| AttemptResult::unavailable(format!("{name} is not a valid token")))?,
         );
     }
     Ok(())

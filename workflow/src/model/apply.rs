@@ -149,7 +149,7 @@ impl Machine<'_> {
             CallResult::Unclear(error) if work.compensate.is_some() => {
                 let state = &mut self.state.steps[job.step];
                 (state.seeks_outcome, state.error) = (true, Some(error.clone()));
-                state.needs = Some(format!("nobody knows whether it was done: {error}"));
+                state.needs = Some(format!("its outcome is unknown: {error}"));
             }
             CallResult::Rejected(error) | CallResult::Failed(error) | CallResult::Unclear(error) => {
                 self.fail(job.step, &error)

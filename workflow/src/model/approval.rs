@@ -1,6 +1,7 @@
 //! What a human task asks.
 
 use expr::{Template, Values};
+use text::shorten;
 use workflow_api::approvals::HumanTask;
 use workflow_api::document::QUESTION_MAX;
 use workflow_document::definition::{Definition, Kind};
@@ -15,7 +16,7 @@ impl Machine<'_> {
         let Some(question) = question else { return Ok(()) };
         let mut text = self.evaluate(step, "question", || question.render_text(values, str::to_owned))?;
         if text.chars().nth(QUESTION_MAX).is_some() {
-            text = text.chars().take(QUESTION_MAX - 1).chain(['…']).collect();
+            text = shorten::to_chars(&text, QUESTION_MAX - 1);
             self.warn(step, format!("question: shortened to {QUESTION_MAX} characters"));
         }
         self.state.steps[step].question = Some(text);

@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use clock::Timestamp;
+use clock::backoff;
 use expr::Json;
 use workflow_api::WorkflowStatus;
 use workflow_document::definition::{DELAY_DEFAULT, Definition, Kind, MAX_DELAY_DEFAULT, Until};
@@ -161,7 +162,7 @@ pub(crate) fn decide(
             return Decision::end(plan, CallResult::Rejected(error.clone()));
         }
         AttemptResult::Expired if unclear_since.is_some() => "there was no clear answer in time",
-        AttemptResult::Expired => "the service was away for too long",
+        AttemptResult::Expired => "the service was unavailable for too long",
         AttemptResult::Accepted => "the service did not call back",
         AttemptResult::MaybeRejected(error)
         | AttemptResult::Conflict(error)
@@ -315,6 +316,5 @@ fn pause(failures: i64, is_fixed: bool, seeks_outcome: bool) -> Duration {
     if is_fixed && !seeks_outcome {
         return DELAY_DEFAULT;
     }
-    let doubled = 1_u32 << failures.clamp(0, 16);
-    DELAY_DEFAULT.saturating_mul(doubled).min(most)
+    backoff::delay(DELAY_DEFAULT, most, u32::try_from(failures.max(0)).unwrap_or(u32::MAX))
 }

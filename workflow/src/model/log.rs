@@ -1,5 +1,6 @@
 //! How events appear in the log of a workflow.
 
+use text::shorten;
 use workflow_api::workflows::LogEvent;
 
 use super::children::messages::{Action, ChildEvent, Standing};
@@ -10,8 +11,7 @@ const DETAILS_MAX: usize = 1_000;
 
 /// Shortens a text, and replaces NUL, which a service may send and PostgreSQL does not store.
 pub(crate) fn storable(text: &str) -> String {
-    let shortened: String = text.chars().take(DETAILS_MAX).collect();
-    shortened.replace('\0', "\u{fffd}")
+    shorten::prefix(text, DETAILS_MAX).replace('\0', "\u{fffd}")
 }
 
 /// One line of the log.

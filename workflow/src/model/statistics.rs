@@ -21,17 +21,6 @@ pub(crate) struct Outcomes {
     others: usize,
 }
 
-/// The value below which `share` of the values lie. It reorders them.
-pub(crate) fn percentile(values: &mut [i64], share: f64) -> Option<i64> {
-    #[expect(
-        clippy::cast_possible_truncation,
-        clippy::cast_sign_loss,
-        reason = "a share of a length"
-    )]
-    let rank = (values.len() as f64 * share).ceil() as usize;
-    (!values.is_empty()).then(|| *values.select_nth_unstable(rank.max(1) - 1).1)
-}
-
 pub(crate) fn seconds(ms: i64) -> f64 {
     ms as f64 / 1_000.0
 }
@@ -62,8 +51,8 @@ pub(crate) fn performance(mut outcomes: Vec<Outcomes>, mut took_ms: BTreeMap<Def
             ended,
             per_minute: ended as f64 / (WINDOW.as_secs() / 60) as f64,
             success_rate: outcomes.completed as f64 / ended as f64,
-            median_sec: percentile(&mut took_ms, 0.5).map(seconds),
-            p95_sec: percentile(&mut took_ms, 0.95).map(seconds),
+            median_sec: percentile::select(&mut took_ms, 50).map(seconds),
+            p95_sec: percentile::select(&mut took_ms, 95).map(seconds),
         }
     });
     Performance {
@@ -75,16 +64,6 @@ pub(crate) fn performance(mut outcomes: Vec<Outcomes>, mut took_ms: BTreeMap<Def
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn percentiles_are_values_that_occur() {
-        let mut values: Vec<i64> = (1..=100).rev().collect();
-        assert_eq!(
-            (percentile(&mut values, 0.95), percentile(&mut values, 0.5)),
-            (Some(95), Some(50))
-        );
-        assert_eq!((percentile(&mut [7], 0.5), percentile(&mut [], 0.5)), (Some(7), None));
-    }
 
     #[test]
     fn only_frequent_definitions_are_sampled() {

@@ -24,11 +24,30 @@ from .errors import (
     Unauthorized,
     Unavailable,
     WaitTimeout,
+    WrongServer,
 )
-from .kv import KV, Change, Entry, Gap, Holder, Lock, LockChange, Registration, Watch
+from .kv import (
+    KV,
+    AsyncKV,
+    AsyncLock,
+    AsyncRegistration,
+    AsyncWatch,
+    Change,
+    Entry,
+    Gap,
+    Holder,
+    Lock,
+    LockChange,
+    Registration,
+    Watch,
+)
 
 __all__ = [
     "KV",
+    "AsyncKV",
+    "AsyncLock",
+    "AsyncRegistration",
+    "AsyncWatch",
     "BadResponse",
     "BatchFailed",
     "Change",
@@ -61,5 +80,6 @@ __all__ = [
     "Watch",
     "Webhooks",
     "Workflows",
+    "WrongServer",
     "verify_webhook",
 ]

@@ -4,17 +4,20 @@ from collections.abc import Sequence
 from typing import ClassVar, Self
 
 from . import _settings
+from ._runtime import Runtime
 from ._servers import Servers
 from ._settings import File
+from ._threads import Threads
 from ._transport import Transport
 
 # A page of a scan or a batch may hold many values of 1 MiB.
 MAX_RESPONSE_BYTES = 64 << 20
 
 
-class Client:
-    """Connections to one service. Threads can share a client."""
+class BaseClient:
+    """The settings and the transport for one service."""
 
+    _RUNTIME: ClassVar[type[Runtime]]
     # The variables that name the servers, and the default server's port above `PORT_BASE`: those of lb.
     _URL_VARIABLES: ClassVar[Sequence[str]] = ("LB_URL",)
     _PORT_OFFSET: ClassVar[int] = 80
@@ -59,7 +62,8 @@ class Client:
         if attempt_timeout is None:
             attempt_timeout = self._ATTEMPT_TIMEOUT_SEC
         self._transport = Transport(
-            Servers(addresses, tls),
+            self._RUNTIME(tls),
+            Servers(addresses),
             _settings.api_key(key),
             _settings.seconds("timeout", self._TIMEOUT_SEC if timeout is None else timeout),
             _settings.seconds("attempt_timeout", attempt_timeout),
@@ -69,15 +73,21 @@ class Client:
     def _check_addresses(self, addresses: Sequence[_settings.Address]) -> None:
         """Lets a client reject addresses that would silently do the wrong thing."""
 
+    def __repr__(self) -> str:
+        return f"{type(self).__name__}({','.join(map(str, self._transport.servers.addresses))!r})"
+
+
+class Client(BaseClient):
+    """Connections to one service. Threads can share a client."""
+
+    _RUNTIME = Threads
+
     def close(self) -> None:
         """Closes the idle connections."""
-        self._transport.servers.close()
+        self._transport.runtime.close()
 
     def __enter__(self) -> Self:
         return self
 
     def __exit__(self, *_: object) -> None:
         self.close()
-
-    def __repr__(self) -> str:
-        return f"{type(self).__name__}({','.join(map(str, self._transport.servers.addresses))!r})"

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from typing import Self
 
 from ._sse import Event, EventStream
+from ._threads import complete, iterate
 from ._transport import Transport, pauses
 from .errors import BadResponse, Unavailable
 from .models.gateway import Delivery
@@ -52,7 +53,7 @@ class OrderEvents:
         backoff = pauses()
         while True:
             with contextlib.suppress(Unavailable):
-                for event in self._stream:
+                for event in iterate(self._stream):
                     backoff = pauses()
                     self._position = event.id or self._position
                     if event.event in ("snapshot", "deliveries"):
@@ -84,7 +85,7 @@ class OrderEvents:
         self.close()
 
     def _open(self) -> EventStream:
-        return self._transport.stream("/events", silence=SILENCE_SEC, query={"after": self._position})
+        return complete(self._transport.stream("/events", silence=SILENCE_SEC, query={"after": self._position}))
 
 
 def _order_event(event: Event) -> OrderEvent:

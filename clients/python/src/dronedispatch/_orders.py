@@ -22,8 +22,8 @@ class Orders(Service):
         weight: float,
         *,
         priority: Priority | int | None = None,
-        deadline: float | datetime | None = None,
-        not_before: float | datetime | None = None,
+        deadline: float | str | datetime | None = None,
+        not_before: float | str | datetime | None = None,
         reference: str | int | None = None,
         idempotency_key: str | None = None,
     ) -> Delivery:
@@ -34,7 +34,7 @@ class Orders(Service):
             destination: Likewise.
             weight: Kilograms.
             priority: How urgent it is.
-            deadline: When it should arrive, as Unix seconds or a datetime with a time zone.
+            deadline: When it should arrive, as Unix seconds, or as a datetime or ISO 8601 string with a time zone.
             not_before: No drone is assigned before this time.
             reference: Your own order number, by which `list` finds it.
             idempotency_key: For a day, the same key returns the same order. The default is random, which covers the
@@ -112,5 +112,5 @@ def _point(name: str, point: object) -> object:
     raise TypeError(f"{name}: got {point!r}; expected (lat, lon) or a dict with lat and lon")
 
 
-def _unix_time(name: str, moment: float | datetime | None) -> float | None:
+def _unix_time(name: str, moment: float | str | datetime | None) -> float | str | None:
     return with_zone(name, moment).timestamp() if isinstance(moment, datetime) else moment

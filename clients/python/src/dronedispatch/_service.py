@@ -11,6 +11,7 @@ from typing import Any
 from ._client import Client
 from ._response import Response
 from ._settings import seconds
+from ._threads import complete
 from ._transport import Effect, Query, pauses
 from .errors import NotFound, OutcomeUnknown, Unavailable, WaitTimeout
 
@@ -56,12 +57,14 @@ class Service(Client):
         effect = Effect.IDEMPOTENT if idempotent else Effect.WRITE
         if method in ("GET", "HEAD", "OPTIONS"):
             effect = Effect.READ
-        response = self._transport.request(method, path, query=query, json=json, headers=headers, effect=effect)
+        response = complete(
+            self._transport.request(method, path, query=query, json=json, headers=headers, effect=effect)
+        )
         is_json = response.headers.get("Content-Type", "").startswith("application/json")
         return response.json() if is_json else response.data or None
 
     def _get(self, path: str, query: Query | None = None, timeout: float | None = None) -> Any:
-        return json_object(self._transport.request("GET", path, query=query, timeout=timeout))
+        return json_object(complete(self._transport.request("GET", path, query=query, timeout=timeout)))
 
     def _get_record(self, path: str, id_field: str) -> Any:
         """One record, where a word in the place of its id, such as `list`, would name another route."""
@@ -71,7 +74,7 @@ class Service(Client):
         return record
 
     def _change(self, method: str, path: str, json: object = None, effect: Effect = Effect.WRITE) -> Any:
-        return json_object(self._transport.request(method, path, json=json, effect=effect))
+        return json_object(complete(self._transport.request(method, path, json=json, effect=effect)))
 
     def _post_once(self, path: str, json: object, idempotency_key: str | None) -> Any:
         """A POST that takes effect once, however often it is sent."""
@@ -79,7 +82,9 @@ class Service(Client):
         # The HTTP library writes headers as Latin-1, and the servers read UTF-8.
         headers = {"Idempotency-Key": key.encode().decode("latin-1")}
         try:
-            response = self._transport.request("POST", path, json=json, headers=headers, effect=Effect.IDEMPOTENT)
+            response = complete(
+                self._transport.request("POST", path, json=json, headers=headers, effect=Effect.IDEMPOTENT)
+            )
             return json_object(response)
         except OutcomeUnknown as error:
             raise with_key(error, "idempotency_key", key) from None

@@ -1,18 +1,14 @@
 """Server-Sent Events: the parser, and one open stream."""
 
-import contextlib
 import json
 import re
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import Any, Self
 
-from urllib3 import BaseHTTPResponse
-from urllib3.exceptions import HTTPError
-
+from ._runtime import Incoming, NetworkError
 from .errors import BadResponse, Unavailable
 
-CHUNK_BYTES = 64 * 1024
 _LINE_END = re.compile(rb"\r\n|\n|\r")
 
 
@@ -31,43 +27,51 @@ class Event:
             raise BadResponse(f"the data of a {self.event!r} event is not JSON: {error}") from None
 
 
-def parse(chunks: Iterable[bytes], max_event_bytes: int) -> Iterator[Event]:
-    """The complete events in `chunks`. Comments are skipped, and an event that is cut off is dropped.
+class Parser:
+    """Finds the complete events in a stream's bytes. Comments are skipped.
 
     A frame with only an id, which advances the position, is a `message` without data.
     """
-    line, size, after_return = bytearray(), 0, False
-    name, last_id, has_id = "", None, False
-    data: list[str] = []
-    for chunk in chunks:
+
+    def __init__(self, max_event_bytes: int) -> None:
+        self._max_bytes = max_event_bytes
+        self._line = bytearray()
+        self._after_return = False
+        self._last_id: str | None = None
+        self._begin_event()
+
+    def _begin_event(self) -> None:
+        self._name, self._size, self._has_id = "", 0, False
+        self._data: list[str] = []
+
+    def feed(self, chunk: bytes) -> Iterator[Event]:
+        """The events that `chunk` completes. All must be consumed before the next call."""
         # A CRLF can be split between two chunks.
-        *ended, rest = _LINE_END.split(chunk.removeprefix(b"\n") if after_return else chunk)
-        after_return = chunk.endswith(b"\r")
+        *ended, rest = _LINE_END.split(chunk.removeprefix(b"\n") if self._after_return else chunk)
+        self._after_return = chunk.endswith(b"\r")
         for piece in ended:
-            text = (line + piece).decode(errors="replace")
-            size += len(piece) + 1
-            _check_size(size, max_event_bytes)
-            line.clear()
+            self._count(len(piece) + 1)
+            text = (self._line + piece).decode(errors="replace")
+            self._line.clear()
             field, _, value = text.partition(":")
             value = value.removeprefix(" ")
             if not text:
-                if data or name or has_id:
-                    yield Event(name or "message", "\n".join(data), last_id)
-                name, data, size, has_id = "", [], 0, False
+                if self._data or self._name or self._has_id:
+                    yield Event(self._name or "message", "\n".join(self._data), self._last_id)
+                self._begin_event()
             elif field == "event":
-                name = value
+                self._name = value
             elif field == "data":
-                data.append(value)
+                self._data.append(value)
             elif field == "id":
-                last_id, has_id = value, True
-        line += rest
-        size += len(rest)
-        _check_size(size, max_event_bytes)
+                self._last_id, self._has_id = value, True
+        self._count(len(rest))
+        self._line += rest
 
-
-def _check_size(size: int, limit: int) -> None:
-    if size > limit:
-        raise BadResponse(f"an event is larger than max_response_bytes ({limit})")
+    def _count(self, size: int) -> None:
+        self._size += size
+        if self._size > self._max_bytes:
+            raise BadResponse(f"an event is larger than max_response_bytes ({self._max_bytes})")
 
 
 class EventStream:
@@ -77,29 +81,38 @@ class EventStream:
     breaks or stays silent.
     """
 
-    def __init__(self, response: BaseHTTPResponse, what: str, max_bytes: int, on_failure: Callable[[], None]) -> None:
+    def __init__(
+        self, response: Incoming, what: str, silence: float, max_bytes: int, on_failure: Callable[[], None]
+    ) -> None:
         self._response = response
         self._what = what
         self._on_failure = on_failure
         self._is_closed = False
         self._is_reading = False
-        self._events = parse(iter(lambda: response.read1(CHUNK_BYTES), b""), max_bytes)
+        self._silence = silence
+        self._parser = Parser(max_bytes)
+        self._events: Iterator[Event] = iter(())
 
-    def __iter__(self) -> Self:
+    def __aiter__(self) -> Self:
         return self
 
-    def __next__(self) -> Event:
+    async def __anext__(self) -> Event:
         self._is_reading = True
         try:
             if self._is_closed:
-                raise StopIteration
-            return next(self._events)
-        except (HTTPError, OSError) as error:
+                raise StopAsyncIteration
+            while (event := next(self._events, None)) is None:
+                if not (chunk := await self._response.read(self._silence)):
+                    raise StopAsyncIteration
+                self._events = self._parser.feed(chunk)
+            return event
+        except NetworkError as error:
             if self._is_closed:
-                raise StopIteration from None
+                raise StopAsyncIteration from None
             self._is_closed = True
             self._on_failure()
-            raise Unavailable(f"{self._what}: the stream broke or fell silent ({type(error).__name__})") from None
+            cause = type(error.__cause__).__name__
+            raise Unavailable(f"{self._what}: the stream broke or fell silent ({cause})") from None
         except BaseException:
             self._is_closed = True
             raise
@@ -111,14 +124,6 @@ class EventStream:
     def close(self) -> None:
         """Ends the stream. Another thread may call it to wake up the reader."""
         self._is_closed = True
-        # These errors mean that the connection has ended already.
-        with contextlib.suppress(OSError, ValueError, RuntimeError):
-            self._response.shutdown()
+        self._response.interrupt()
         if not self._is_reading:
             self._response.close()
-
-    def __enter__(self) -> Self:
-        return self
-
-    def __exit__(self, *_: object) -> None:
-        self.close()

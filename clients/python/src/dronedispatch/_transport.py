@@ -1,26 +1,28 @@
 """Requests to one of several servers: failover, and the rules for what may be sent again."""
 
+import contextlib
 import enum
 import json as jsonlib
+import logging
 import math
+import os
 import random
 import ssl
 import time
-from collections.abc import Callable, Collection, Iterator, Mapping
+from collections.abc import Awaitable, Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass
+from http import HTTPStatus
 from http.client import IncompleteRead
 from typing import Any, TypeVar
 from urllib.parse import quote, urlencode
 
-from urllib3 import BaseHTTPResponse, Timeout
-from urllib3.exceptions import HTTPError
-
 from ._request_id import RequestIds
 from ._response import Response, printable, warn
-from ._servers import NotConnected, Servers
+from ._runtime import Flag, Incoming, NetworkError, NotConnected, Outgoing, Runtime
+from ._servers import Servers
 from ._settings import Address
-from ._sse import CHUNK_BYTES, EventStream
-from .errors import BadResponse, Error, OutcomeUnknown, TlsError, Unavailable
+from ._sse import EventStream
+from .errors import BadResponse, Error, OutcomeUnknown, TlsError, Unavailable, WrongServer
 
 # The longest time to connect while another server could be tried instead.
 CONNECT_TIMEOUT_SEC = 2.0
@@ -31,9 +33,20 @@ MAX_PAUSE_SEC = 1.0
 MIN_ATTEMPT_SEC = 0.1
 # kvfront treats a first attempt at an increment as a possible retry once its id is 2 s old. The rest is for clock skew.
 FIRST_INCREMENT_SEC = 2.9
+# How kvfront ends its `detail` if a key's history no longer covers a `Request-Id`. The history only moves on, so every
+# further retry would get the same response. No field tells this from a missing quorum, which is worth retrying.
+ID_FORGOTTEN = (
+    "what the key remembers does not reach back to it",
+    "the key no longer remembers whether an earlier attempt took effect",
+    "the key remembers an earlier attempt, but not the value that it returned",
+)
+# The statuses of a server or proxy that may recover.
+_BUSY = (429, 502, 503, 504)
 
 Query = Mapping[str, str | int | float | bool | None]
 T = TypeVar("T")
+
+log = logging.getLogger("dronedispatch")
 
 
 class Effect(enum.Enum):
@@ -109,10 +122,13 @@ class _Call:
     unknown_attempts: int = 0
     max_unknown_attempts: float = math.inf
     id_made_at: float = 0.0
+    needs_kvfront: bool = False
+    abandoned: Flag | None = None
 
     def may_repeat_after(self, failure: _Failure) -> bool:
         if not failure.may_have_effect:
-            return True
+            # After an unknown outcome, only a retry tells the caller what it has to undo.
+            return self.unknown is not None or not (self.abandoned and self.abandoned.is_set())
         if self.unknown_attempts >= self.max_unknown_attempts:
             return False
         if failure.is_pending and self.effect is Effect.COUNTED:
@@ -121,11 +137,18 @@ class _Call:
 
 
 class Transport:
-    """Sends requests. Threads can share it."""
+    """Sends requests through its `runtime`."""
 
     def __init__(
-        self, servers: Servers, key: str | None, timeout: float, attempt_timeout: float, max_response_bytes: int
+        self,
+        runtime: Runtime,
+        servers: Servers,
+        key: str | None,
+        timeout: float,
+        attempt_timeout: float,
+        max_response_bytes: int,
     ) -> None:
+        self.runtime = runtime
         self.servers = servers
         self.timeout = timeout
         self.attempt_timeout = attempt_timeout
@@ -133,7 +156,7 @@ class Transport:
         self._max_bytes = max_response_bytes
         self._ids = RequestIds()
 
-    def request(
+    async def request(
         self,
         method: str,
         path: str,
@@ -148,31 +171,38 @@ class Transport:
         attempt_timeout: float | None = None,
         max_unknown_attempts: float = math.inf,
         what: str | None = None,
+        needs_kvfront: bool = False,
+        queued: bool = True,
+        abandoned: Flag | None = None,
     ) -> Response:
         """Returns a response whose status is 2xx or in `accept`, and raises an `Error` otherwise.
 
         `path` is already percent-encoded; entries of `query` that are None are left out. `effect` defaults to `READ`
         for GET and to `WRITE` otherwise. `timeout` covers all attempts. `what` names the request in errors, for a
-        path that contains a secret.
+        path that contains a secret. A request that is not `queued` neither waits for others nor delays them. Once
+        `abandoned` is set, a request that has changed nothing is not retried.
         """
         effect = effect or (Effect.READ if method == "GET" else Effect.WRITE)
         call = _Call(method, _target(path, query), what or f"{method} {path}", effect, dict(headers or {}), body)
         call.max_unknown_attempts = max_unknown_attempts
+        call.needs_kvfront, call.abandoned = needs_kvfront, abandoned
         if json is not None:
             call.body = encode_json(json)
             call.headers.setdefault("Content-Type", "application/json")
 
-        def attempt(address: Address, limit: float) -> Response:
-            response = self._exchange(call, address, limit)
+        async def attempt(address: Address, limit: float) -> Response:
+            response = await self._exchange(call, address, limit)
             if self._adopts_clock(call, response):
-                response = self._exchange(call, address, limit)
+                response = await self._exchange(call, address, limit)
             if 200 <= response.status < 300 or response.status in accept:
                 return response
             raise _failure(response)
 
-        return self._with_failover(call, attempt, timeout or self.timeout, attempt_timeout or self.attempt_timeout)
+        timeout = timeout or self.timeout
+        async with self.runtime.turn(call.what, timeout) if queued else contextlib.nullcontext():
+            return await self._with_failover(call, attempt, timeout, attempt_timeout or self.attempt_timeout)
 
-    def stream(
+    async def stream(
         self,
         path: str,
         *,
@@ -180,27 +210,27 @@ class Transport:
         query: Query | None = None,
         headers: Mapping[str, str] | None = None,
         timeout: float | None = None,
+        needs_kvfront: bool = False,
     ) -> EventStream:
         """Opens a stream of Server-Sent Events, which counts as broken after `silence` seconds without a byte."""
         all_headers = {"Accept": "text/event-stream", **(headers or {})}
-        call = _Call("GET", _target(path, query), f"GET {path}", Effect.READ, all_headers)
+        call = _Call("GET", _target(path, query), f"GET {path}", Effect.READ, all_headers, needs_kvfront=needs_kvfront)
 
-        def attempt(address: Address, limit: float) -> EventStream:
+        async def attempt(address: Address, limit: float) -> EventStream:
             deadline = time.monotonic() + limit
-            raw = self._send(call, address, limit)
+            raw = await self._send(call, address, limit)
             if raw.status != 200:
-                raise _failure(self._read(call, address, raw, deadline))
+                raise _failure(await self._read(call, address, raw, deadline))
             if not raw.headers.get("Content-Type", "").startswith("text/event-stream"):
                 raw.close()
                 raise BadResponse(f"{call.what}: the response is not an event stream; is this the right URL?")
-            _set_read_timeout(raw, silence)
             _issue_warnings(call, raw)
-            return EventStream(raw, call.what, self._max_bytes, lambda: self.servers.note_failure(address))
+            return EventStream(raw, call.what, silence, self._max_bytes, lambda: self.servers.note_failure(address))
 
-        return self._with_failover(call, attempt, timeout or self.timeout, self.attempt_timeout)
+        return await self._with_failover(call, attempt, timeout or self.timeout, self.attempt_timeout)
 
-    def _with_failover(
-        self, call: _Call, attempt: Callable[[Address, float], T], timeout: float, attempt_timeout: float
+    async def _with_failover(
+        self, call: _Call, attempt: Callable[[Address, float], Awaitable[T]], timeout: float, attempt_timeout: float
     ) -> T:
         deadline = time.monotonic() + timeout
         failures: dict[Address, Error] = {}
@@ -213,7 +243,10 @@ class Transport:
                 if (failures and left < MIN_ATTEMPT_SEC) or (has_response and self.servers.was_silent(address)):
                     break
                 try:
-                    return attempt(address, min(attempt_timeout, max(left, MIN_ATTEMPT_SEC)))
+                    attempt_ends = time.monotonic() + min(attempt_timeout, left)
+                    if call.needs_kvfront and not self.servers.is_identified(address):
+                        await self._reject_kvstore(call, address, attempt_ends)
+                    return await attempt(address, _time_until(attempt_ends))
                 except _Failure as failure:
                     failures[address] = error = failure.error
                     if failure.may_have_effect and call.effect is not Effect.READ:
@@ -222,7 +255,7 @@ class Transport:
                         call.unknown = OutcomeUnknown(message, failure.body or earlier)
                         call.unknown_attempts += 1
                     has_response |= failure.body is not None and not failure.is_pending
-                    can_recover = isinstance(error, Unavailable | TlsError)
+                    can_recover = isinstance(error, Unavailable | TlsError | WrongServer)
                     if can_recover:
                         self.servers.note_failure(address, is_silent=failure.is_pending)
                     is_final = not can_recover or not call.may_repeat_after(failure)
@@ -231,15 +264,42 @@ class Transport:
                     raise call.unknown or error
             outages = [error for error in failures.values() if isinstance(error, Unavailable)]
             if not outages:
-                raise call.unknown or TlsError("; ".join(map(str, failures.values())))
+                wrong = next((error for error in failures.values() if isinstance(error, WrongServer)), None)
+                raise call.unknown or wrong or TlsError("; ".join(map(str, failures.values())))
             retry_after = min(error.retry_after or 0 for error in outages)
             pause = max(next(backoff), retry_after)
             if time.monotonic() + pause + MIN_ATTEMPT_SEC > deadline:
                 message = "; ".join(dict.fromkeys(map(str, failures.values())))
                 raise call.unknown or Unavailable(message, retry_after or None)
-            time.sleep(pause)
+            await self.runtime.sleep(pause)
 
-    def _exchange(self, call: _Call, address: Address, limit: float) -> Response:
+    async def _reject_kvstore(self, call: _Call, address: Address, deadline: float) -> None:
+        """A kvstore has kvfront's routes for locks, but decides from its own copy alone.
+
+        The request's own response would show that too late, when it has overwritten the real holder's record.
+        """
+
+        async def bare_status(path: str) -> object:
+            probe = _Call("GET", path, call.what, Effect.READ, {})
+            try:
+                response = await self._exchange(probe, address, min(_time_until(deadline), self.attempt_timeout))
+                body = response.error_body()
+                if response.status in _BUSY and body.keys() != {"status"}:
+                    raise _failure(response)
+            except _Failure as failure:
+                failure.may_have_effect = False
+                raise
+            return body["status"] if body.keys() == {"status"} and response.status in (200, 503) else None
+
+        # kvfront's health has more fields. A proxy may report its own, so a route that only a kvstore has decides.
+        if await bare_status("/health") == "ok" and await bare_status("/ready/voting") not in (None, "ok"):
+            message = f"urls: got {address}, which is a kvstore; expected a kvfront for locks, elections and counters"
+            if len(self.servers.addresses) > 1:
+                log.warning("%s", message)
+            raise _Failure(WrongServer(message, HTTPStatus.MISDIRECTED_REQUEST, {"field": "urls"}))
+        self.servers.note_identified(address)
+
+    async def _exchange(self, call: _Call, address: Address, limit: float) -> Response:
         if call.effect.has_id:
             if call.unknown is None:
                 # Nothing has happened yet, and the store can vouch for a fresh id longer than for an old one.
@@ -248,8 +308,8 @@ class Transport:
             else:
                 call.headers["Request-Attempt"] = str(int(call.headers["Request-Attempt"]) + 1)
         deadline = time.monotonic() + limit
-        raw = self._send(call, address, limit)
-        response = self._read(call, address, raw, deadline)
+        raw = await self._send(call, address, limit)
+        response = await self._read(call, address, raw, deadline)
         if response.status < 300:
             _issue_warnings(call, raw)
         return response
@@ -264,44 +324,30 @@ class Transport:
             and self._ids.follow(response.headers.get("Date"))
         )
 
-    def _send(self, call: _Call, address: Address, limit: float) -> BaseHTTPResponse:
+    async def _send(self, call: _Call, address: Address, limit: float) -> Incoming:
         key = address.key or self._key
         connect = min(limit, CONNECT_TIMEOUT_SEC) if len(self.servers.addresses) > 1 else limit
+        headers = call.headers | ({"Authorization": f"Bearer {key}"} if key else {})
+        request = Outgoing(address, call.method, address.path + call.target, headers, call.body, limit, connect)
         try:
-            return self.servers.pool(address).urlopen(
-                call.method,
-                address.path + call.target,
-                body=call.body,
-                headers=call.headers | ({"Authorization": f"Bearer {key}"} if key else {}),
-                # urllib3 applies the connect timeout to sending too.
-                timeout=Timeout(total=limit, connect=limit if len(call.body or b"") > CHUNK_BYTES else connect),
-                retries=False,
-                redirect=False,
-                preload_content=False,
-            )
-        except (NotConnected, HTTPError, OSError) as error:
+            return await self.runtime.send(request)
+        except NetworkError as error:
             raise _broken(call, address, error) from None
 
-    def _read(self, call: _Call, address: Address, raw: BaseHTTPResponse, deadline: float) -> Response:
+    async def _read(self, call: _Call, address: Address, raw: Incoming, deadline: float) -> Response:
         data = bytearray()
         try:
-            while True:
-                _set_read_timeout(raw, max(deadline - time.monotonic(), MIN_ATTEMPT_SEC))
-                if not (chunk := raw.read1(CHUNK_BYTES)):
-                    break
+            while chunk := await raw.read(_time_until(deadline)):
                 data += chunk
                 if len(data) > self._max_bytes:
                     message = f"{call.what}: the response is larger than max_response_bytes ({self._max_bytes})"
                     raise _Failure(BadResponse(message), may_have_effect=True)
-                if time.monotonic() > deadline and not raw.closed:
-                    raise TimeoutError("timed out")
-        except BaseException as error:
-            raw.close()
-            if isinstance(error, HTTPError | OSError):
-                raise _broken(call, address, error) from None
-            raise
+                if time.monotonic() > deadline and not raw.is_complete:
+                    raise NetworkError from TimeoutError()
+        except NetworkError as error:
+            raise _broken(call, address, error) from None
         finally:
-            raw.release_conn()
+            raw.close()
         return Response(call.what, call.effect is not Effect.READ, raw.status, raw.headers, bytes(data))
 
 
@@ -314,12 +360,11 @@ def _target(path: str, query: Query | None) -> str:
     return f"{path}?{urlencode(pairs, quote_via=quote)}" if pairs else path
 
 
-def _set_read_timeout(raw: BaseHTTPResponse, timeout: float) -> None:
-    if sock := getattr(raw.connection, "sock", None):
-        sock.settimeout(timeout)
+def _time_until(deadline: float) -> float:
+    return max(deadline - time.monotonic(), MIN_ATTEMPT_SEC)
 
 
-def _issue_warnings(call: _Call, raw: BaseHTTPResponse) -> None:
+def _issue_warnings(call: _Call, raw: Incoming) -> None:
     for text in raw.headers.getlist("X-Warning"):
         warn(f"{call.what}: {text}")
 
@@ -329,7 +374,7 @@ def _failure(response: Response) -> _Failure:
     body = response.error_body()
     if response.status < 500 and response.status != 429:
         return _Failure(response.rejection())
-    if response.status not in (429, 502, 503, 504):
+    if response.status not in _BUSY or str(body.get("detail")).endswith(ID_FORGOTTEN):
         return _Failure(BadResponse(response.describe()), True, body)
     # Only this system's own 503 promises that nothing changed; a proxy may send one after forwarding the request.
     is_final = response.status == 429 or (response.status == 503 and "detail" in body)
@@ -340,10 +385,9 @@ def _failure(response: Response) -> _Failure:
 def _broken(call: _Call, address: Address, error: BaseException) -> _Failure:
     """The meaning of a failed connection. Only the innermost error is quoted, because urllib3's own contain the URL."""
     was_sent = not isinstance(error, NotConnected)
-    while inner := error.__cause__ or next((arg for arg in error.args if isinstance(arg, BaseException)), None):
+    while inner := next((each for each in (error.__cause__, *error.args) if isinstance(each, Exception)), None):
         error = inner
-    reason = printable(str(error)) if isinstance(error, OSError) else type(error).__name__
-    message = f"{call.what} at {address}: {reason}"
+    message = f"{call.what} at {address}: {_reason(error)}"
     if isinstance(error, ssl.SSLError) and not isinstance(error, ssl.SSLEOFError | ssl.SSLZeroReturnError):
         # With TLS 1.3, the server's verdict on the client's certificate arrives after the request has left.
         is_handshake = not was_sent or any(word in str(error) for word in ("CERTIFICATE", "UNKNOWN_CA"))
@@ -351,3 +395,12 @@ def _broken(call: _Call, address: Address, error: BaseException) -> _Failure:
             return _Failure(TlsError(message))
     has_ended = isinstance(error, ConnectionError | IncompleteRead | ssl.SSLEOFError | ssl.SSLZeroReturnError)
     return _Failure(Unavailable(message), was_sent, is_pending=not has_ended)
+
+
+def _reason(error: BaseException) -> str:
+    # asyncio's errors have no text for a timeout, and the same one for every failure to connect.
+    if isinstance(error, TimeoutError):
+        return "timed out"
+    if isinstance(error, ConnectionError) and error.errno:
+        return f"[Errno {error.errno}] {os.strerror(error.errno)}"
+    return (printable(str(error)) if isinstance(error, OSError) else "") or type(error).__name__

@@ -6,6 +6,7 @@ from typing import Any, Literal, cast
 
 from ._response import warn
 from ._service import WAIT_SEC, Service, given, json_object, with_key
+from ._threads import complete
 from ._transport import Effect, encode_json, segment
 from .errors import OutcomeUnknown
 from .models.workflow import (
@@ -193,7 +194,7 @@ class Workflows(Service):
             raise TypeError(f"document: got {document!r}; expected a dict, or YAML or JSON text")
         # Text is sent as it is, so that errors name its lines. The server recognizes YAML by itself.
         body = document.encode() if isinstance(document, str) else encode_json(dict(document))
-        return json_object(self._transport.request("POST", path, body=body, effect=effect))
+        return json_object(complete(self._transport.request("POST", path, body=body, effect=effect)))
 
 
 def _with_warnings(path: str, body: Any) -> Any:

@@ -72,6 +72,10 @@ class Conflict(Rejected):
     """409 or 412: the request conflicts with the current state."""
 
 
+class WrongServer(Rejected):
+    """The URL is that of a kvstore, but locks, elections and counters need a kvfront. The request was not sent."""
+
+
 class FenceRejected(Error):
     """The write changed nothing, because `key` has seen `fence_seen`, the higher fence of a later lock holder."""
 

@@ -366,7 +366,7 @@ fn of_more_than_are_looked_at_the_urgent_take_part() {
     });
 }
 
-/// The cost of a pair in minutes by the formula in docs/dispatch.md, from the records alone. `None` if the pair is not allowed.
+/// The cost of a pair in minutes by the formula in docs/fleet/dispatch.md, from the records alone. `None` if the pair is not allowed.
 fn documented_cost(case: &Case, order: &Delivery, drone: &Drone, onward_km: f64) -> Option<f64> {
     let (rules, zones) = (pooling(), zones());
     let km_per_min = 2.0 * drone.kind.cruise_scale();
@@ -424,7 +424,7 @@ fn documented_cost(case: &Case, order: &Delivery, drone: &Drone, onward_km: f64)
     Some(cost + settings.onward * (onward_km / km_per_min).min(settings.onward_max_min))
 }
 
-/// How much a minute until pick-up counts at time 0, as docs/dispatch.md has it.
+/// How much a minute until pick-up counts at time 0, as docs/fleet/dispatch.md has it.
 fn documented_weight(order: &Delivery) -> f64 {
     let wished = match order.priority {
         Some(Priority::Low) => 0.5,

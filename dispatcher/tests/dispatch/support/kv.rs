@@ -85,14 +85,29 @@ impl MemoryKv {
         self.lock().keys(prefix).cloned().collect()
     }
 
-    pub(super) fn delivery(&self, id: &str) -> Option<Arc<Delivery>> {
+    pub(crate) fn delivery(&self, id: &str) -> Option<Arc<Delivery>> {
         self.lock().deliveries.get(&keys::delivery(id)).cloned()
     }
 
-    pub(super) fn open_deliveries(&self) -> Vec<Arc<Delivery>> {
+    pub(crate) fn open_deliveries(&self) -> Vec<Arc<Delivery>> {
         let inner = self.lock();
         let open = inner.deliveries.values().filter(|record| record.status.is_open());
         open.cloned().collect()
+    }
+
+    pub(crate) fn drone(&self, id: &str) -> Drone {
+        self.lock().drones[&keys::drone(id)].clone()
+    }
+
+    /// As [`Self::set`], without parsing the record again.
+    pub(crate) fn set_drone(&self, drone: Drone) {
+        let (key, mut inner) = (keys::drone(&drone.id), self.lock());
+        inner.write_entry(&key, serde_json::to_value(&drone).unwrap());
+        inner.drones.insert(key, drone);
+    }
+
+    pub(crate) fn delete(&self, key: &str) {
+        self.lock().remove(key);
     }
 
     pub(super) fn drones(&self) -> Vec<Drone> {
@@ -138,10 +153,8 @@ impl Inner {
     }
 
     fn write(&mut self, key: &str, value: Value) -> u64 {
-        check_transition(key, self.entries.get(key).map(|(value, _)| value), &value);
-        self.counter += 1;
-        *self.writes.entry(key.to_owned()).or_default() += 1;
-        self.remove(key);
+        self.deliveries.remove(key);
+        self.drones.remove(key);
         if key.starts_with(keys::DELIVERY_PREFIX)
             && let Ok(record) = Delivery::deserialize(&value)
         {
@@ -154,6 +167,13 @@ impl Inner {
         {
             self.drones.insert(key.to_owned(), drone);
         }
+        self.write_entry(key, value)
+    }
+
+    fn write_entry(&mut self, key: &str, value: Value) -> u64 {
+        check_transition(key, self.entries.get(key).map(|(value, _)| value), &value);
+        self.counter += 1;
+        *self.writes.entry(key.to_owned()).or_default() += 1;
         self.entries.insert(key.to_owned(), (value, self.counter));
         self.counter
     }

@@ -44,6 +44,8 @@ pub(crate) struct World {
     pub(crate) zones: ZonesConfig,
     pub(crate) policy: Policy,
     pub(crate) rules: Rules,
+    /// `REPOSITION`, from the next restart on.
+    pub(crate) repositions: bool,
     /// Kilometres a drone flies per step.
     pub(crate) km_per_step: f64,
     /// An order that the test itself has given to two drones.
@@ -88,6 +90,7 @@ impl World {
             zones,
             policy,
             rules,
+            repositions: false,
             km_per_step: 1.0,
             given_to_two: None,
             by_class: false,
@@ -114,7 +117,7 @@ impl World {
 
     /// Another dispatcher, which reaches the KV through `store`.
     pub(crate) fn engine_over(&self, store: Arc<dyn Store>) -> Engine {
-        engine(store, &self.clock, self.policy, &self.rules, &self.outbox)
+        engine(store, &self.clock, self.policy, &self.rules, &self.outbox).repositioning(self.repositions)
     }
 
     /// The dispatcher is killed and started again: it has forgotten everything.

@@ -26,7 +26,7 @@ use super::cache::{Cache, Key};
 use super::failure::Failure;
 use super::message::{ATTEMPT_TIMEOUT, Message, done};
 use super::server::Transport;
-use crate::model::configuration::Configuration;
+use crate::model::destinations::configuration::Configuration;
 use crate::store::receiver_table::{LIMIT_STATEMENTS, ReceiverTable};
 
 /// Most connections that are kept. Each receiver has one, on which its messages are pipelined.

@@ -8,8 +8,8 @@ use rskafka::client::{Credentials, SaslConfig};
 
 use crate::channels::failure::bad_endpoint;
 use crate::channels::server::{Server, Transport};
-use crate::model::configuration::Configuration;
-use crate::model::placement::{TOPIC_MAX, is_topic};
+use crate::model::destinations::configuration::Configuration;
+use crate::model::destinations::placement::{TOPIC_MAX, is_topic};
 
 /// Kafka's usual port.
 const PORT: u16 = 9092;

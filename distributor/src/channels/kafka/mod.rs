@@ -26,7 +26,7 @@ use super::cache::{Cache, Key};
 use super::failure::Failure;
 use super::message::{ATTEMPT_TIMEOUT, Message, done};
 use super::server::Transport;
-use crate::model::configuration::Configuration;
+use crate::model::destinations::configuration::Configuration;
 
 /// Most topics and partitions whose connections are kept.
 const TOPICS_MAX: usize = 64;

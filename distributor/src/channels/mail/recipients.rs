@@ -24,7 +24,7 @@ pub(super) fn parse(endpoint: &str) -> error::Result<Vec<Address>> {
     let mut addresses: Vec<Address> = Vec::new();
     for text in endpoint.split([',', ';']).map(|text| text.trim_matches(' ')) {
         let address = text.parse();
-        let address = address.map_err(|error| bad_endpoint(format!("{text:?} is no e-mail address: {error}")))?;
+        let address = address.map_err(|error| bad_endpoint(format!("{text:?} is not an e-mail address: {error}")))?;
         if !addresses
             .iter()
             .any(|known| known.to_string().eq_ignore_ascii_case(text))

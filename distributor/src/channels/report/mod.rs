@@ -14,10 +14,10 @@ use distributor_api::subscription::Format;
 use self::outline::Outline;
 use super::message::{Message, Presented};
 use super::readable;
-use crate::model::local_time::local;
-use crate::model::presentation::{Layout, Source};
-use crate::model::report_file::File;
-use crate::model::spreadsheet::CSV_TYPE;
+use crate::model::messages::presentation::{Layout, Source};
+use crate::model::reports::local_time::local;
+use crate::model::reports::report_file::File;
+use crate::model::reports::spreadsheet::CSV_TYPE;
 
 impl Message {
     fn dated(&self) -> Option<&Presented> {

@@ -8,10 +8,10 @@ use super::blocks::{Cell, Section};
 use super::sections;
 use crate::channels::message::{Message, Presented, data_of};
 use crate::channels::readable::{lines, one_line};
-use crate::model::local_time::{PeriodName, local};
-use crate::model::presentation::Source;
-use crate::model::report::Period;
-use crate::model::report_file::Description;
+use crate::model::messages::presentation::Source;
+use crate::model::reports::local_time::{PeriodName, local};
+use crate::model::reports::report::Period;
+use crate::model::reports::report_file::Description;
 
 #[derive(Debug, Default)]
 pub(super) struct Outline {

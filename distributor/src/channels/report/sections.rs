@@ -7,11 +7,11 @@ use slo::Verdict;
 
 use super::blocks::{Cell, Section, Tone};
 use crate::channels::message::{Message, data_of};
-use crate::model::local_time::local;
-use crate::model::report::{
+use crate::model::reports::local_time::local;
+use crate::model::reports::report::{
     Audit, AuditLine, Missed, Objective, OrderAtRisk, OrderCounts, Percentiles, Performance, Risks, Step, Steps,
 };
-use crate::model::report_file::Description;
+use crate::model::reports::report_file::Description;
 
 /// None if the message does not have the form of this kind.
 pub(super) fn of_report(message: &Message, kind: ReportType, zone: &TimeZone) -> Option<Vec<Section>> {

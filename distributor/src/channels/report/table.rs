@@ -8,10 +8,10 @@ use jiff::tz::TimeZone;
 
 use crate::channels::message::{Message, data_of};
 use crate::channels::readable::{flatten, lines};
-use crate::model::local_time::with_offset;
-use crate::model::presentation::Source;
-use crate::model::report::{Audit, AuditLine, Missed};
-use crate::model::spreadsheet::Spreadsheet;
+use crate::model::messages::presentation::Source;
+use crate::model::reports::local_time::with_offset;
+use crate::model::reports::report::{Audit, AuditLine, Missed};
+use crate::model::reports::spreadsheet::Spreadsheet;
 
 /// Most cells. Rows that share no field would make a table of rows times rows.
 const CELLS_MAX: usize = 1_000_000;

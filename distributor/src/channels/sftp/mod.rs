@@ -20,7 +20,7 @@ use self::keys::{HostKeys, private_key};
 use super::failure::{Failure, bad_endpoint};
 use super::message::{ATTEMPT_TIMEOUT, Message, done};
 use super::report;
-use crate::model::configuration::Configuration;
+use crate::model::destinations::configuration::Configuration;
 
 /// The port of SSH.
 const PORT: u16 = 22;
@@ -106,7 +106,7 @@ async fn connect(http: &Outbound, target: &Target) -> Result<(Handle<HostKeys>, 
         | russh::Error::NoCommonAlgo {
             kind: AlgorithmKind::Key,
             ..
-        } => Failure::Outage("the server has another key than host_key".to_owned()),
+        } => Failure::Outage("the server's key does not match host_key".to_owned()),
         error => broken(&error),
     })?;
     let login = match &target.login {

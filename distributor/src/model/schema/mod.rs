@@ -135,13 +135,13 @@ mod tests {
             ),
             (json!({ "$dynamicRef": "#a" }), "schema.$dynamicRef", "$ref"),
             (json!({ "not": { "$id": "urn:a" } }), "schema.not.$id", "top"),
-            (json!({ "$ref": "#" }), "schema", "circle"),
+            (json!({ "$ref": "#" }), "schema", "cycle"),
             (
                 json!({ "items": { "anyOf": [{ "$ref": "#/items" }] } }),
                 "schema.items",
-                "circle",
+                "cycle",
             ),
-            (chain(1_000, |next| next), "schema", "circle"),
+            (chain(1_000, |next| next), "schema", "cycle"),
             (chain(40, |next| json!({ "allOf": [next, next] })), "schema", "too many"),
             (json!({ "pattern": "(?=a)b" }), "schema.pattern", "look-around"),
             (

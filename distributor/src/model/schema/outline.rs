@@ -153,12 +153,12 @@ impl<'a> Reader<'a> {
         }
         let doubt = match value.as_str() {
             Some(format) if keyword == "format" && !(self.is_format)(format) => {
-                format!("{} is no known format", quoted(value))
+                format!("{} is not a known format", quoted(value))
             }
             _ if self.keywords.contains(&keyword) || keyword.starts_with("x-") => return Ok(()),
             _ => match nearest(keyword, &self.keywords) {
-                Some(meant) => format!("it is no keyword of JSON Schema; did you mean {meant:?}?"),
-                None => "it is no keyword of JSON Schema".to_owned(),
+                Some(meant) => format!("it is not a JSON Schema keyword; did you mean {meant:?}?"),
+                None => "it is not a JSON Schema keyword".to_owned(),
             },
         };
         if self.outline.warnings.len() < WARNINGS_MAX {

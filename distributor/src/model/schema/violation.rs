@@ -4,6 +4,7 @@ use error::Error;
 use jsonschema::ValidationError;
 use jsonschema::error::ValidationErrorKind::{AnyOf, OneOfNotValid};
 use serde_json::Value;
+use text::shorten;
 
 /// Most characters of a value, and of an explanation, in an error.
 const QUOTED_MAX: usize = 100;
@@ -36,7 +37,10 @@ pub(super) fn describe(root: &Value, error: &ValidationError<'_>) -> (String, St
             issues.push(issue);
         }
     }
-    (field_path(root, pointer), shortened(issues.join(", and "), ISSUE_MAX))
+    (
+        field_path(root, pointer),
+        shorten::to_chars(&issues.join(", and "), ISSUE_MAX),
+    )
 }
 
 /// The error itself or, for `anyOf` and `oneOf`, the first cause of each alternative.
@@ -78,12 +82,5 @@ pub(super) fn field_path(root: &Value, pointer: &str) -> String {
 
 /// The start of a value's JSON.
 pub(super) fn quoted(value: &Value) -> String {
-    shortened(value.to_string(), QUOTED_MAX)
-}
-
-fn shortened(mut text: String, max_chars: usize) -> String {
-    if let Some((end, _)) = text.char_indices().nth(max_chars) {
-        text.replace_range(end.., "…");
-    }
-    text
+    shorten::to_chars(&value.to_string(), QUOTED_MAX)
 }

@@ -104,7 +104,7 @@ pub(super) fn check_references(outline: &Outline) -> Result<()> {
             Err(TooMuch::Depth) => (
                 format!("schema{}", subschema.pointer.replace('/', ".")),
                 format!(
-                    "its references form a circle, or a chain of more than {DEPTH_MAX}, without reaching a property or item"
+                    "its references form a cycle, or a chain of more than {DEPTH_MAX}, without reaching a property or item"
                 ),
             ),
         };

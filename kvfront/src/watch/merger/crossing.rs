@@ -17,53 +17,8 @@ use super::super::position::{Cursor, RingMark};
 use super::super::ring_view::RingView;
 use super::Merger;
 use super::feed::FeedProgress;
+use super::former_ring::Crossing;
 use crate::ring::Preference;
-
-/// What is left to do about a ring that another has replaced. Nodes are the hashes of their names.
-#[derive(Debug)]
-pub(super) struct Crossing {
-    /// The last document of that ring that the watcher knew.
-    number: u64,
-    /// Its members, except those with a hole in their feed. Listing cannot fill that: they drop what is no longer theirs.
-    members: Vec<u64>,
-    /// So many of them share a node with every quorum.
-    cover: usize,
-    /// Those whose feeds have shown all that they accepted before the joint phase.
-    read: HashSet<u64>,
-}
-
-impl Crossing {
-    /// Of a position, if the ring has changed since. One without a mark is from the first ring, and does not say how many feeds suffice.
-    pub(super) fn resumed(ring: &RingView, mark: Option<RingMark>, cursors: &[(u64, Cursor)]) -> Option<Self> {
-        let mark = mark.unwrap_or(RingMark {
-            number: 1,
-            members: cursors.len(),
-            cover: cursors.len().max(1),
-        });
-        (mark.number < ring.formed_at).then(|| Self {
-            number: mark.number,
-            members: cursors.iter().take(mark.members).map(|(name, _)| *name).collect(),
-            cover: mark.cover,
-            read: HashSet::new(),
-        })
-    }
-
-    pub(super) fn note_read(&mut self, name_hash: u64) {
-        if self.members.contains(&name_hash) {
-            self.read.insert(name_hash);
-        }
-    }
-
-    pub(super) fn note_hole(&mut self, name_hash: u64) {
-        if !self.read.contains(&name_hash) {
-            self.members.retain(|member| *member != name_hash);
-        }
-    }
-
-    fn is_read(&self) -> bool {
-        self.read.len() >= self.cover
-    }
-}
 
 impl Merger {
     /// Goes on under a later document. Settles that were running are due again.

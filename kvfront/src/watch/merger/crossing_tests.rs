@@ -3,10 +3,10 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use register::change::{Command, blind_state};
-use register::lists::List;
+use register::command::{Command, blind_state};
 use register::message::{AcceptedChange, Held};
-use register::ring::Stage;
+use register::paxos::quorum::List;
+use register::reconfiguration::Stage;
 use register::{Ballot, HlcTime, Key, Lists, RequestId};
 
 use super::super::position::{Cursor, Position};

@@ -2,16 +2,17 @@
 
 use std::time::Duration;
 
-use axum::extract::State;
 use axum::response::Response;
 use register::expiry::{ExpiredReply, ExpiredRequest};
 use service::http::ApiError;
 
-use super::wire::{encode, read};
-use super::{Body, MAX_CHANGES_WAIT, SharedNode, page_limit, refused, take};
+use super::admission::{refused, take};
+use super::identity::Addressed;
+use super::limits::{MAX_CHANGES_WAIT, page_limit};
+use super::wire::{Body, encode, read};
 use crate::storage::ExpiredQuery;
 
-pub(in crate::http) async fn expired(State(node): SharedNode, body: Body) -> Result<Response, ApiError> {
+pub(in crate::http) async fn expired(Addressed(node): Addressed, body: Body) -> Result<Response, ApiError> {
     let request: ExpiredRequest = read(body)?;
     take(&node, request.sender, request.epoch, request.clock, request.clock).await?;
     // The request may have waited for a paused node. With its old time it would hold up the callers behind it.

@@ -1,72 +1,52 @@
 //! The `/internal` calls for coordinators. Requests and answers are encoded with postcard.
 //!
-//! A message from another ring is refused with 409 before anything else in it is read. Then the node merges the sender's clock and every
+//! A message for another node or from another ring is refused with 409 first. Then the node merges the sender's clock and every
 //! ballot in the message into its own clock. If one of them is too far ahead, the whole message is refused with 409: a ballot far in the
 //! future would otherwise lock its key until that time.
 //!
 //! The node may take another ring document at any moment. So the ring is compared again where a message is decided, or after a list was
 //! read. Only `/internal/ring` is answered under any ring.
 //!
-//! The field `refused` gives the reason: `ring` or `clock`, or `stopping` with status 503. An answer with this field means that nothing in
+//! The field `refused` gives the reason: `identity`, `ring` or `clock`, or `stopping` with status 503. An answer with this field means that nothing in
 //! the message was done.
 
+mod admission;
 mod expired;
+mod identity;
+pub(super) mod limits;
 mod ring;
 mod wire;
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use axum::body::Bytes;
-use axum::extract::State;
-use axum::extract::rejection::BytesRejection;
 use axum::response::Response;
-use register::hashing::{LEAVES, PARTITIONS};
 use register::membership::NodeRequest;
 use register::message::{
     ChangesReply, ChangesRequest, HashReply, HashRequest, List, NodeEnvelope, NodeEnvelopeReply, PageReply, PageRequest,
 };
+use register::partition::PARTITIONS;
+use register::repair::merkle::LEAVES;
 use register::scan::{ScanHead, ScanRequest};
-use register::{Ballot, Envelope, EnvelopeReply, Epoch, HlcTime, Reply};
+use register::{Envelope, EnvelopeReply, HlcTime, Reply};
 use service::http::ApiError;
 
-use super::not_served;
+use super::errors::not_served;
 use crate::node::Node;
-use crate::storage::{MAX_PEERS, StoreError};
+use crate::storage::MAX_PEERS;
+use admission::{check_not_far_ahead, compare_ring, not_taken, refused, take};
 pub(super) use expired::expired;
+use identity::Addressed;
+pub(super) use identity::assign;
+use limits::{MAX_CHANGES, MAX_CHANGES_WAIT, MAX_ENVELOPE_REQUESTS, MAX_PEER_NAME_BYTES, MAX_REPLY_BYTES, page_limit};
 pub(super) use ring::ring;
-use wire::{check_key, encode, encode_before, read};
-
-/// Largest message, in bytes.
-pub const MAX_ENVELOPE_BYTES: usize = 16 * 1024 * 1024;
-/// Largest message of the other calls, in bytes. It has room for every leaf of the hash tree, or every remembered node.
-pub const MAX_QUESTION_BYTES: usize = 1024 * 1024;
-/// Most requests in one message.
-pub const MAX_ENVELOPE_REQUESTS: usize = 4_096;
-/// Most records in one page.
-pub const MAX_PAGE_RECORDS: usize = 4_096;
-/// Most changes in one answer.
-pub const MAX_CHANGES: usize = 4_096;
-/// Longest wait for a change or an expiry.
-pub const MAX_CHANGES_WAIT: Duration = Duration::from_secs(10);
-/// Longest name of a node, in bytes.
-pub const MAX_PEER_NAME_BYTES: usize = 1_024;
-/// Bytes of states in one answer. States beyond that are replaced by [`Reply::Failed`]. That is safe: the protocol tolerates a promise that
-/// the coordinator does not count.
-pub const MAX_REPLY_BYTES: usize = 64 * 1024 * 1024;
-/// How far beyond the sender's clock a floor may lie, in multiples of the skew bound. A floor has to be above every ballot that may have
-/// been drawn, so it lies a little in the future, but never far.
-const MAX_FLOOR_SKEWS: u64 = 4;
-
-type Body = Result<Bytes, BytesRejection>;
-type SharedNode = State<Arc<Node>>;
+use wire::{Body, check_key, encode, encode_before, read};
 
 /// `POST /internal/exchange`
-pub(super) async fn exchange(State(node): SharedNode, body: Body) -> Result<Response, ApiError> {
+pub(super) async fn exchange(Addressed(node): Addressed, body: Body) -> Result<Response, ApiError> {
     let envelope: Envelope = read(body)?;
     let count = envelope.requests.len();
     if count > MAX_ENVELOPE_REQUESTS {
-        let detail = format!("requests: {count} in one message; at most {MAX_ENVELOPE_REQUESTS} are taken");
+        let detail = format!("requests: {count} in one message; at most {MAX_ENVELOPE_REQUESTS} are allowed");
         return Err(ApiError::too_large(detail));
     }
     for (key, _) in &envelope.requests {
@@ -131,7 +111,7 @@ pub(super) async fn exchange(State(node): SharedNode, body: Body) -> Result<Resp
 }
 
 /// `POST /internal/page`
-pub(super) async fn page(State(node): SharedNode, body: Body) -> Result<Response, ApiError> {
+pub(super) async fn page(Addressed(node): Addressed, body: Body) -> Result<Response, ApiError> {
     let request: PageRequest = read(body)?;
     if let List::Leaves { leaves, .. } = &request.list {
         let known = |leaf: &u32| usize::try_from(*leaf).is_ok_and(|leaf| leaf < LEAVES);
@@ -155,13 +135,8 @@ pub(super) async fn page(State(node): SharedNode, body: Body) -> Result<Response
     })
 }
 
-/// The number of records in a page that was requested with this limit.
-fn page_limit(asked: u32) -> usize {
-    usize::try_from(asked).unwrap_or(usize::MAX).clamp(1, MAX_PAGE_RECORDS)
-}
-
 /// `POST /internal/scan`
-pub(super) async fn scan(State(node): SharedNode, body: Body) -> Result<Response, ApiError> {
+pub(super) async fn scan(Addressed(node): Addressed, body: Body) -> Result<Response, ApiError> {
     let request: ScanRequest = read(body)?;
     take(&node, request.sender, request.epoch, request.clock, request.clock).await?;
     let store = node.store();
@@ -180,7 +155,7 @@ pub(super) async fn scan(State(node): SharedNode, body: Body) -> Result<Response
 }
 
 /// `POST /internal/node`
-pub(super) async fn node(State(node): SharedNode, body: Body) -> Result<Response, ApiError> {
+pub(super) async fn node(Addressed(node): Addressed, body: Body) -> Result<Response, ApiError> {
     let NodeEnvelope {
         clock,
         sender,
@@ -202,7 +177,7 @@ pub(super) async fn node(State(node): SharedNode, body: Body) -> Result<Response
 }
 
 /// `POST /internal/hashes`
-pub(super) async fn hashes(State(node): SharedNode, body: Body) -> Result<Response, ApiError> {
+pub(super) async fn hashes(Addressed(node): Addressed, body: Body) -> Result<Response, ApiError> {
     let request: HashRequest = read(body)?;
     if let Some(partitions) = &request.partitions
         && (partitions.len() > PARTITIONS || partitions.iter().any(|partition| usize::from(*partition) >= PARTITIONS))
@@ -222,7 +197,7 @@ pub(super) async fn hashes(State(node): SharedNode, body: Body) -> Result<Respon
 }
 
 /// `POST /internal/changes`
-pub(super) async fn changes(State(node): SharedNode, body: Body) -> Result<Response, ApiError> {
+pub(super) async fn changes(Addressed(node): Addressed, body: Body) -> Result<Response, ApiError> {
     let request: ChangesRequest = read(body)?;
     take(&node, request.sender, request.epoch, request.clock, request.clock).await?;
     let limit = usize::try_from(request.limit)
@@ -246,46 +221,6 @@ pub(super) async fn changes(State(node): SharedNode, body: Body) -> Result<Respo
     })
 }
 
-/// Admits a message. It refuses the message, with nothing changed, if the sender belongs to another ring, or if its clock or a ballot in
-/// the message (`latest` is the highest) is too far ahead. Otherwise it merges the clocks.
-async fn take(node: &Node, sender: u64, epoch: Epoch, clock: HlcTime, latest: HlcTime) -> Result<(), ApiError> {
-    node.record_clock(sender, clock);
-    compare_ring(node, epoch)?;
-    observe(node, latest)?;
-    node.store()
-        .take_ring(epoch)
-        .await
-        .map_err(|error| refused(node, &error))
-}
-
-fn compare_ring(node: &Node, sender: Epoch) -> Result<(), ApiError> {
-    node.store()
-        .compare_ring(sender)
-        .map_err(|error| refused(node, &error.into()))
-}
-
-fn observe(node: &Node, latest: HlcTime) -> Result<(), ApiError> {
-    node.observe(latest)
-        .map_err(|error| ApiError::conflict(error.to_string()).with("refused", "clock"))
-}
-
-/// The answer to a message whose changes the store did not decide.
-fn not_taken(node: &Node, error: &StoreError) -> ApiError {
-    match error {
-        // The request never reached the writer.
-        StoreError::Closed => not_served(error).with("refused", "stopping"),
-        _ => refused(node, error),
-    }
-}
-
-/// The answer to a refused message. Also counts the refusal.
-fn refused(node: &Node, error: &StoreError) -> ApiError {
-    if matches!(error, StoreError::Ring(_)) {
-        node.count_ring_refusal();
-    }
-    not_served(error)
-}
-
 /// Refuses requests that no coordinator would send: too many names, names that are too long, and a floor far in the future, which would
 /// block all writes.
 fn check_node_request(node: &Node, clock: HlcTime, request: &NodeRequest) -> Result<(), ApiError> {
@@ -307,18 +242,6 @@ fn check_node_request(node: &Node, clock: HlcTime, request: &NodeRequest) -> Res
     check_not_far_ahead(node, clock, "floor", *floor)
 }
 
-/// Refuses a ballot that would block all writes for long.
-fn check_not_far_ahead(node: &Node, clock: HlcTime, field: &str, ballot: Ballot) -> Result<(), ApiError> {
-    let max_ms = MAX_FLOOR_SKEWS * node.store().clock().max_skew_ms();
-    let ahead_ms = ballot.time.unix_ms().saturating_sub(clock.unix_ms());
-    if ahead_ms > max_ms {
-        let detail =
-            format!("{field}: {ahead_ms} ms ahead of the sender's own clock; at most {max_ms} ms are accepted");
-        return Err(ApiError::conflict(detail).with("refused", "clock"));
-    }
-    Ok(())
-}
-
 /// Replaces states by [`Reply::Failed`] once an answer has grown to [`MAX_REPLY_BYTES`].
 fn bound(replies: impl Iterator<Item = Reply>) -> impl Iterator<Item = Reply> {
     let mut bytes = 0;
@@ -329,7 +252,7 @@ fn bound(replies: impl Iterator<Item = Reply>) -> impl Iterator<Item = Reply> {
         let size = held.state.as_ref().map_or(0, register::State::size_bytes);
         if bytes + size > MAX_REPLY_BYTES {
             return Reply::Failed {
-                reason: format!("the answer would be larger than {MAX_REPLY_BYTES} bytes; ask for less at once"),
+                reason: format!("the response would be larger than {MAX_REPLY_BYTES} bytes; ask for less at once"),
             };
         }
         bytes += size;

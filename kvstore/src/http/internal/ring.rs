@@ -1,19 +1,20 @@
 //! `POST /internal/ring`: asks the node for its ring document, or tells it a newer one.
 
-use axum::extract::State;
 use axum::response::Response;
 use register::HlcTime;
 use register::message::{RingReply, RingRequest};
-use register::ring::Adoption;
+use register::reconfiguration::Adoption;
 use service::http::ApiError;
 
-use super::wire::{encode, read};
-use super::{Body, MAX_PEER_NAME_BYTES, SharedNode, check_not_far_ahead, not_taken, observe};
+use super::admission::{check_not_far_ahead, not_taken, observe};
+use super::identity::{Addressed, introduce};
+use super::limits::MAX_PEER_NAME_BYTES;
+use super::wire::{Body, encode, read};
 use crate::node::Node;
 use crate::storage::MAX_PEERS;
 
 /// The only message that is taken under any ring. Asking does not make the node join the sender's.
-pub(in crate::http) async fn ring(State(node): SharedNode, body: Body) -> Result<Response, ApiError> {
+pub(in crate::http) async fn ring(Addressed(node): Addressed, body: Body) -> Result<Response, ApiError> {
     let request: RingRequest = read(body)?;
     node.record_clock(request.sender, request.clock);
     if let Some(adoption) = &request.adoption {
@@ -24,7 +25,7 @@ pub(in crate::http) async fn ring(State(node): SharedNode, body: Body) -> Result
     let state = store.ring(request.adoption).await;
     let state = state.map_err(|error| not_taken(&node, &error))?;
     let document = state.placement.place().map(|place| &place.document);
-    encode(&RingReply {
+    let response = encode(&RingReply {
         clock: store.clock().read(),
         rejected: state.rejected,
         status: state.status,
@@ -32,7 +33,8 @@ pub(in crate::http) async fn ring(State(node): SharedNode, body: Body) -> Result
         records: state.records,
         stale_partitions: state.placement.stale_partitions(),
         has_proposal: state.has_proposal,
-    })
+    })?;
+    introduce(&node, response)
 }
 
 /// Refuses documents that no coordinator would send: too many nodes, names that are too long, and ballots far in the future.

@@ -9,10 +9,12 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use service::http::ApiError;
 
-use super::MAX_ENVELOPE_BYTES;
+use super::limits::MAX_ENVELOPE_BYTES;
 
 /// Longest text form of a key: the namespace's letter and the name.
 const MAX_KEY_TEXT_BYTES: usize = 1 + kv_api::MAX_KEY_BYTES;
+
+pub(super) type Body = Result<Bytes, BytesRejection>;
 
 /// Capacity that is enough for a short message.
 const HEAD_BYTES: usize = 128;
@@ -33,7 +35,7 @@ fn read_body(body: Result<Bytes, BytesRejection>) -> Result<Bytes, ApiError> {
 
 fn decode<T: DeserializeOwned>(body: &[u8]) -> Result<T, ApiError> {
     let malformed =
-        |error: &dyn std::fmt::Display| ApiError::malformed(format!("the body is no postcard message: {error}"));
+        |error: &dyn std::fmt::Display| ApiError::malformed(format!("the body is not a postcard message: {error}"));
     let (message, rest) = postcard::take_from_bytes(body).map_err(|error| malformed(&error))?;
     if rest.is_empty() {
         Ok(message)
@@ -50,7 +52,7 @@ pub(super) fn encode<T: Serialize>(message: &T) -> Result<Response, ApiError> {
 pub(super) fn encode_before<T: Serialize>(message: &T, rest: &[u8]) -> Result<Response, ApiError> {
     let room = Vec::with_capacity(HEAD_BYTES + rest.len());
     let mut bytes = postcard::to_extend(message, room).map_err(|error| {
-        ApiError::internal(format!("the answer cannot be encoded: {error}")).with("outcome", "unknown")
+        ApiError::internal(format!("the response cannot be encoded: {error}")).with("outcome", "unknown")
     })?;
     bytes.extend_from_slice(rest);
     Ok(([(CONTENT_TYPE, "application/octet-stream")], bytes).into_response())

@@ -1,8 +1,9 @@
 //! Coordinators' requests about the node, its hash tree, its lists and its feed; messages from other rings and with wrong clocks.
 
-use register::hashing::{HashTree, LEAVES, LEAVES_PER_PARTITION, PARTITIONS, leaf_of, partition_of};
 use register::membership::Peer;
 use register::message::{ChangesReply, ChangesRequest, HashReply, HashRequest};
+use register::partition::{PARTITIONS, partition_of};
+use register::repair::merkle::{LEAVES, LEAVES_PER_PARTITION, MerkleTree, leaf_of};
 
 use register::scan::{Partitions, ScanRange, ScanRequest};
 
@@ -248,7 +249,7 @@ async fn hashes_tell_where_replicas_differ() {
     let (a, b) = (Key::data("a"), Key::data("b"));
     let requests = vec![(a.clone(), accept(ballot(1), "1")), (b.clone(), accept(ballot(2), "2"))];
     bench.exchange(&envelope(requests)).await;
-    let mut tree = HashTree::default();
+    let mut tree = MerkleTree::default();
     tree.change(&a, Ballot::ZERO, ballot(1));
     tree.change(&b, Ballot::ZERO, ballot(2));
     let roots: HashReply = bench.internal("/internal/hashes", &hash_request(None)).await;

@@ -10,9 +10,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use axum::http::StatusCode;
-use register::ballot::Ballot;
 use register::membership::NodeRequest;
 use register::message::{List, NodeEnvelope, NodeEnvelopeReply, PageReply, PageRequest};
+use register::paxos::ballot::Ballot;
 use register::{Envelope, EnvelopeReply, Epoch, HlcTime, Key, Reply, Request, RequestId, Standing, State};
 use serde::Serialize;
 use serde::de::DeserializeOwned;

@@ -2,7 +2,7 @@
 
 use register::membership::Peer;
 use register::message::{ChangesRequest, HashRequest, RingReply, RingRequest};
-use register::ring::{Adoption, AdoptionError, Stage};
+use register::reconfiguration::{Adoption, AdoptionError, Stage};
 use register::scan::{Partitions, ScanRange, ScanRequest};
 
 use super::*;
@@ -69,7 +69,10 @@ async fn the_document_is_told_to_those_who_have_another() {
         "{rejected:?}"
     );
     let expected = json!({"name": NAME, "document": 2, "phase": "copying", "standing": "voting", "records": 0, "sweeping": false, "stale_partitions": 0});
-    assert_eq!(bench.get("/status").await.1, expected);
+    let mut status = bench.get("/status").await.1;
+    let disk = status.as_object_mut().unwrap().remove("disk").unwrap();
+    assert!(disk["reserve_bytes"].as_u64() > Some(0), "{disk}");
+    assert_eq!(status, expected);
     assert!(bench.metrics().await.contains("kvstore_ring_document 2"));
 }
 

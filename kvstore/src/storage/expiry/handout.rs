@@ -10,7 +10,7 @@ use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
 
 use register::Key;
-use register::hashing::partition_of_text;
+use register::partition::partition_of_text;
 use register::scan::Partitions;
 
 use super::index::{ExpiryIndex, Position};

@@ -11,10 +11,16 @@ use super::{Compaction, Heap, MIN_PART_BYTES};
 /// Bytes read at a time. The buffer grows for a longer entry.
 const CLEAN_BYTES: usize = if cfg!(test) { 256 } else { 64 * 1024 };
 
+/// Less garbage is not worth the two commits of an evacuation.
+const MIN_GARBAGE_BYTES: u64 = if cfg!(test) { 64 } else { 16 * 1024 };
+
 /// What cleaning needs to know about the committed records. The index belongs to the readers, not to the heap.
 pub(crate) trait LiveRecords {
     /// Bytes of the records in the heap.
     fn live_bytes(&self) -> u64;
+
+    /// The same in one segment.
+    fn live_bytes_in(&self, segment: u64) -> u64;
 
     /// The current index entries of keys.
     fn held(&self, keys: impl Iterator<Item = Fingerprint>) -> Vec<Option<IndexEntry>>;
@@ -74,14 +80,65 @@ impl Heap {
                     self.cleaning.1 += taken;
                     done += taken;
                 }
-                Err(error) => {
-                    // The part's other records are intact. Reading a damaged record fails, and so does the next start.
-                    tracing::error!(%error, "a file cannot be cleaned and stays; give this node an empty disk soon");
-                    self.parts[at].is_damaged = true;
-                }
+                Err(error) => self.note_damage(at, &error),
             }
         }
         Ok(())
+    }
+
+    /// Makes the next call of [`Self::clean`] copy nothing for the writes so far.
+    pub(crate) fn skip_cleaning(&mut self) {
+        self.to_clean = 0;
+    }
+
+    /// Whether the next mark deletes a file.
+    pub(crate) fn has_emptied(&self) -> bool {
+        !self.emptied.is_empty()
+    }
+
+    /// The segment with the largest share of garbage. Its live bytes are at most `room`, and at most `copied_per_freed` times its garbage.
+    pub(crate) fn most_wasteful(&self, live: &impl LiveRecords, copied_per_freed: u64, room: u64) -> Option<u64> {
+        let candidates = self.parts.iter().filter(|part| !part.is_damaged).filter_map(|part| {
+            let number = part.segment.number();
+            let copied = live.live_bytes_in(number);
+            let freed = part.bytes.saturating_sub(copied);
+            // Only the last segment can still grow, so a small one elsewhere does not wait for more garbage.
+            let is_enough = freed >= MIN_GARBAGE_BYTES || freed >= copied && number != self.last_segment();
+            let is_worth_it = is_enough && copied <= room.min(freed * copied_per_freed);
+            is_worth_it.then(|| (1_000 * copied / part.bytes.max(1), number))
+        });
+        candidates.min().map(|(_, number)| number)
+    }
+
+    /// Copies all live records of one segment, so that the mark after this transaction deletes it. Like [`Self::clean`], call it before
+    /// inserting records.
+    pub(crate) fn evacuate(&mut self, number: u64, live: &impl LiveRecords) -> Result<(), HeapError> {
+        let Some(at) = self.parts.iter().position(|part| part.segment.number() == number) else {
+            return Ok(());
+        };
+        // Copies that cleaning has made in this transaction are not in the index yet, and would be lost with the segment.
+        if self.parts[at].written > self.parts[at].bytes || !self.buffer.is_empty() {
+            return Ok(());
+        }
+        if number == self.last_segment() {
+            self.begin_part()?;
+        }
+        let part = &self.parts[at];
+        let mut bytes = vec![0; usize::try_from(part.bytes).unwrap_or(usize::MAX)];
+        match read(&part.segment, 0, &mut bytes, true) {
+            Ok(entries) => {
+                self.copy_live(live, &entries)?;
+                self.evacuated = Some(at);
+            }
+            Err(error) => self.note_damage(at, &error),
+        }
+        Ok(())
+    }
+
+    /// The part's other records are intact. Reading a damaged record fails, and so does the next start.
+    fn note_damage(&mut self, at: usize, error: &HeapError) {
+        tracing::error!(%error, "cannot compact a file; give this node an empty disk soon");
+        self.parts[at].is_damaged = true;
     }
 
     /// Copies the entries that are still the current record of their key.

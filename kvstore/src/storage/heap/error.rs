@@ -4,6 +4,8 @@ use std::path::PathBuf;
 
 use register::Key;
 
+use crate::storage::error::{is_io_out_of_space, is_sqlite_out_of_space};
+
 /// An error of the heap, or of the database beside it.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum HeapError {
@@ -20,9 +22,20 @@ pub(crate) enum HeapError {
     #[error("{key:?} has no record")]
     Missing { key: String },
     /// The data being read has moved on to a newer state; start the read again.
-    #[error("the records changed whenever they were looked at; ask again")]
+    #[error("the records kept changing during the read; retry")]
     MovedOn,
     /// An error of SQLite.
     #[error(transparent)]
     Sqlite(#[from] rusqlite::Error),
+}
+
+impl HeapError {
+    /// Whether more disk space would help.
+    pub(crate) fn is_out_of_space(&self) -> bool {
+        match self {
+            Self::Io { source, .. } => is_io_out_of_space(source),
+            Self::Sqlite(source) => is_sqlite_out_of_space(source),
+            _ => false,
+        }
+    }
 }

@@ -37,7 +37,7 @@ pub(crate) struct Place(u64);
 const LENGTH_BITS: u32 = 20;
 /// Offsets up to 256 MiB, in the same units.
 const OFFSET_BITS: u32 = 24;
-/// The remaining bits hold the lower part of the segment's number. There are never so many live segments that two share it.
+/// The remaining bits hold the lower part of the segment's number. No two live segments share it.
 const SEGMENT_BITS: u32 = u64::BITS - OFFSET_BITS - LENGTH_BITS;
 
 /// Bytes of the longest entry.
@@ -71,7 +71,7 @@ impl Place {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct IndexEntry {
     pub(crate) place: Place,
-    /// The record's digest, see [`register::hashing::copy_digest`].
+    /// The record's digest, see [`register::state::copy_digest`].
     pub(crate) digest: u64,
 }
 
@@ -120,6 +120,8 @@ pub(crate) struct Index {
     /// Shared with readers of lists. It is copied if it changes while they use it.
     segments: Arc<Segments>,
     live_bytes: u64,
+    /// The same by the lower part of the segments' numbers.
+    live_bytes_in: HashMap<u64, u64, BuildHasherDefault<IdentityHasher>>,
 }
 
 impl Default for Index {
@@ -128,6 +130,7 @@ impl Default for Index {
             shards: vec![Shard::default(); SHARDS],
             segments: Arc::default(),
             live_bytes: 0,
+            live_bytes_in: HashMap::default(),
         }
     }
 }
@@ -154,6 +157,11 @@ impl Index {
         self.live_bytes
     }
 
+    /// Bytes of the live records in one segment.
+    pub(crate) fn live_bytes_in(&self, segment: u64) -> u64 {
+        self.live_bytes_in.get(&low_half(segment)).copied().unwrap_or_default()
+    }
+
     /// Applies the changes of a transaction.
     pub(crate) fn apply(&mut self, moves: &HeapChanges) {
         for segment in &moves.begun {
@@ -163,6 +171,7 @@ impl Index {
             self.set(*key, *held);
         }
         for segment in &moves.emptied {
+            self.live_bytes_in.remove(&low_half(segment.number()));
             Arc::make_mut(&mut self.segments).0.remove(&low_half(segment.number()));
         }
     }
@@ -177,6 +186,7 @@ impl Index {
         let before = match held {
             Some(held) => {
                 self.live_bytes += held.place.bytes();
+                *self.live_bytes_in.entry(held.place.segment()).or_default() += held.place.bytes();
                 shard.insert(key, held)
             }
             None => {
@@ -187,7 +197,12 @@ impl Index {
                 shard.remove(&key)
             }
         };
-        self.live_bytes -= before.map_or(0, |before| before.place.bytes());
+        if let Some(IndexEntry { place, .. }) = before {
+            self.live_bytes -= place.bytes();
+            self.live_bytes_in
+                .entry(place.segment())
+                .and_modify(|bytes| *bytes -= place.bytes());
+        }
     }
 
     /// While the heap is being opened: notes that this key has a record.
@@ -212,7 +227,8 @@ fn shard(key: Fingerprint) -> usize {
     (key.second_hash() % SHARDS as u64) as usize
 }
 
-fn low_half(segment: u64) -> u64 {
+/// The part of a segment's number that a [`Place`] holds.
+pub(super) fn low_half(segment: u64) -> u64 {
     segment & ((1 << SEGMENT_BITS) - 1)
 }
 

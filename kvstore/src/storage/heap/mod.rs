@@ -12,7 +12,8 @@
 //! - **Nothing visible is overwritten.** Only the bytes of a transaction that failed are.
 //! - **Cleaning**: when more than half of the bytes are garbage, the live records of the oldest segment are appended again, in small
 //!   portions. The next mark then deletes the file. If changes are spread evenly, four out of five records there have been replaced by
-//!   then. After a mass deletion the same is done on request for all segments (*compaction*).
+//!   then. After a mass deletion the same is done on request for all segments (*compaction*). On a nearly full disk it is done
+//!   for single segments, out of order (*evacuation*).
 
 mod clean;
 mod error;
@@ -31,8 +32,9 @@ use std::sync::Arc;
 use register::Key;
 use rusqlite::Connection;
 
+use super::reserve::Reserve;
 use super::rows::Stored;
-use index::{MAX_ENTRY_BYTES, Place};
+use index::{MAX_ENTRY_BYTES, Place, low_half};
 use segment::{Entry, Segment};
 
 pub(crate) use clean::LiveRecords;
@@ -107,6 +109,8 @@ pub(crate) struct Heap {
     buffer: Vec<u8>,
     /// Size from which a new part is begun.
     part_bytes: u64,
+    /// A lower limit while disk space is tight.
+    max_part_bytes: Option<u64>,
     /// Cleaning progress as of the last committed transaction; `cleaning` includes the open one. All parts before it that still exist are
     /// damaged.
     cleaned: Cleaned,
@@ -115,6 +119,8 @@ pub(crate) struct Heap {
     to_clean: u64,
     /// The compaction that the next transaction does.
     compaction: Option<Compaction>,
+    /// The index of the part whose live records the open transaction has copied.
+    evacuated: Option<usize>,
     /// Parts without a live record that the database still lists.
     emptied: Vec<Arc<Segment>>,
     /// The open transaction contains a mark.
@@ -168,10 +174,16 @@ impl Heap {
         self.moves.held.push((key, Some(IndexEntry { place, digest })));
     }
 
+    /// Limits the size of the segments that are written from now on, or lifts the limit.
+    pub(crate) fn limit_segments(&mut self, max_bytes: Option<u64>) {
+        self.max_part_bytes = max_bytes;
+    }
+
     /// Makes sure that the next entry can be appended to the last part.
     fn make_room(&mut self) -> Result<(), HeapError> {
         let part = &self.parts[self.parts.len() - 1];
-        let is_full = part.written + self.buffer.len() as u64 >= self.part_bytes;
+        let is_full =
+            part.written + self.buffer.len() as u64 >= self.part_bytes.min(self.max_part_bytes.unwrap_or(u64::MAX));
         if is_full || self.is_sealed {
             self.flush()?;
             self.begin_part()?;
@@ -182,7 +194,15 @@ impl Heap {
     }
 
     fn begin_part(&mut self) -> Result<(), HeapError> {
-        let number = self.parts[self.parts.len() - 1].segment.number() + 1;
+        let mut number = self.last_segment() + 1;
+        // Evacuation lets an old segment outlive any number of newer ones.
+        while self
+            .parts
+            .iter()
+            .any(|part| low_half(part.segment.number()) == low_half(number))
+        {
+            number += 1;
+        }
         let segment = Segment::create(&self.database, number)?;
         self.moves.begun.push(Arc::clone(&segment));
         self.parts.push_back(Part::new(segment, 0, None));
@@ -196,7 +216,14 @@ impl Heap {
         let last = self.parts.len() - 1;
         let part = &mut self.parts[last];
         if !self.buffer.is_empty() {
-            part.segment.write(part.written, &self.buffer)?;
+            // Repeating only this write leaves another program little time to take what is released.
+            let mut reserve = None;
+            while let Err(error) = part.segment.write(part.written, &self.buffer) {
+                let reserve = reserve.get_or_insert_with(|| Reserve::beside(&self.database));
+                if !(error.is_out_of_space() && reserve.release()) {
+                    return Err(error);
+                }
+            }
             part.written += self.buffer.len() as u64;
             self.buffer.clear();
         }
@@ -246,7 +273,13 @@ impl Heap {
             }
         }
         let mut moves = std::mem::take(&mut self.moves);
-        let (done, offset) = self.cleaning;
+        let (done, mut offset) = self.cleaning;
+        // A part that cleaning has passed is removed below in any case.
+        let evacuated = self.evacuated.take().filter(|at| *at >= done);
+        if evacuated == Some(done) {
+            offset = 0;
+        }
+        let evacuated = evacuated.and_then(|at| self.parts.remove(at));
         for at in (0..done)
             .rev()
             .filter(|at| !self.parts[*at].is_damaged)
@@ -256,14 +289,27 @@ impl Heap {
         }
         self.cleaned = (done - moves.emptied.len(), offset);
         self.cleaning = self.cleaned;
+        moves.emptied.extend(evacuated.map(|part| part.segment));
         self.emptied.extend(moves.emptied.iter().cloned());
         moves
+    }
+
+    /// Frees the space of a transaction that was certainly not committed. Call it before [`Self::take_back`].
+    pub(crate) fn truncate_uncommitted(&self) {
+        let last = self.parts.len() - 1;
+        for (at, part) in self.parts.iter().enumerate() {
+            // A failed write may have stored a part of the buffer.
+            if part.written > part.bytes || at == last && !self.buffer.is_empty() {
+                part.segment.truncate(part.bytes);
+            }
+        }
     }
 
     /// Call this if the transaction was not committed, or if its outcome is unknown (`is_certain` is false).
     pub(crate) fn take_back(&mut self, is_certain: bool) {
         self.buffer.clear();
         self.compaction = None;
+        self.evacuated = None;
         self.moves.held.clear();
         for part in &mut self.parts {
             part.written = part.bytes;

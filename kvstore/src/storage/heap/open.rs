@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
-use register::hashing::HashTree;
+use register::repair::merkle::MerkleTree;
 use register::{Ballot, Key};
 use rusqlite::Connection;
 
@@ -23,7 +23,7 @@ pub(crate) struct Opened {
     pub(crate) heap: Heap,
     pub(crate) index: Index,
     /// Built from the records found.
-    pub(crate) tree: HashTree,
+    pub(crate) tree: MerkleTree,
 }
 
 impl Heap {
@@ -47,7 +47,7 @@ impl Heap {
             index.add_segment(&part.segment);
         }
         let records = expect_all(connection, fingerprints, &mut index)?;
-        let (mut tree, mut buffer) = (HashTree::default(), Vec::new());
+        let (mut tree, mut buffer) = (MerkleTree::default(), Vec::new());
         for part in parts.iter().rev() {
             read_part(part, &mut buffer, |entry, place| {
                 let key = fingerprints.of(entry.key);
@@ -70,12 +70,14 @@ impl Heap {
             database: path.to_owned(),
             fingerprints: fingerprints.clone(),
             part_bytes: part_bytes(&parts),
+            max_part_bytes: None,
             parts,
             buffer: Vec::new(),
             cleaned: (0, 0),
             cleaning: (0, 0),
             to_clean: 0,
             compaction: None,
+            evacuated: None,
             emptied: Vec::new(),
             is_marked: false,
             has_new_files: false,

@@ -8,8 +8,8 @@ use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use register::hashing::copy_digest;
 use register::scan::BallotBytes;
+use register::state::copy_digest;
 use register::{Key, Lineage, Record, State};
 use serde::{Deserialize, Serialize};
 
@@ -110,7 +110,7 @@ impl Entry<'_> {
     }
 
     fn lineage(&self) -> Result<Lineage, String> {
-        Lineage::from_bytes(self.lineage).ok_or_else(|| format!("{} bytes are no lineage", self.lineage.len()))
+        Lineage::from_bytes(self.lineage).ok_or_else(|| format!("invalid lineage of {} bytes", self.lineage.len()))
     }
 
     /// Appends the entry to `to`. Returns the number of bytes it took.
@@ -219,6 +219,13 @@ impl Segment {
     /// Makes everything written durable.
     pub(super) fn sync(&self) -> Result<(), HeapError> {
         self.file.sync_data().map_err(|source| self.failed(source))
+    }
+
+    /// Frees the space after the first `bytes`, which no reader may know.
+    pub(super) fn truncate(&self, bytes: u64) {
+        if let Err(error) = self.file.set_len(bytes) {
+            tracing::warn!(path = ?self.path, %error, "the space of a failed write could not be freed");
+        }
     }
 
     /// Deletes the file. Readers that have it open can continue.
@@ -344,7 +351,7 @@ impl Window {
         while (self.length as u64) < kept.bytes {
             let to = &mut self.bytes[self.length..wanted];
             match segment.file.read_at(to, kept.offset + self.length as u64) {
-                Ok(0) => return Err(segment.damaged(kept.offset, "the file ends before")),
+                Ok(0) => return Err(segment.damaged(kept.offset, "unexpected end of file")),
                 Ok(more) => self.length += more,
                 Err(error) if error.kind() == std::io::ErrorKind::Interrupted => {}
                 Err(error) => return Err(segment.failed(error)),

@@ -107,6 +107,23 @@ impl Bench {
                 }
             }
         }
+        self.end(marks, is_kept);
+    }
+
+    fn evacuate(&mut self, segment: u64, cleans: bool, is_kept: bool) {
+        self.connection.execute_batch("BEGIN").unwrap();
+        if cleans {
+            self.heap.clean(&self.view).unwrap();
+        }
+        self.heap.evacuate(segment, &self.view).unwrap();
+        if !is_kept {
+            self.heap.flush().unwrap();
+            self.heap.truncate_uncommitted();
+        }
+        self.end(true, is_kept);
+    }
+
+    fn end(&mut self, marks: bool, is_kept: bool) {
         if marks {
             self.heap.mark(&self.connection).unwrap();
         }
@@ -148,6 +165,11 @@ enum Step {
     },
     /// Looks a record up, but reads it only at the end of the test.
     LookUp(u64),
+    Evacuate {
+        part: prop::sample::Index,
+        cleans: bool,
+        is_kept: bool,
+    },
     Reopen,
 }
 
@@ -157,6 +179,8 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
         12 => (keys, prop::bool::weighted(0.3), prop::bool::weighted(0.8), prop::bool::weighted(0.6))
             .prop_map(|(keys, marks, is_kept, cleans)| Step::Commit { keys, marks, is_kept, cleans }),
         3 => (0_u64..8).prop_map(Step::LookUp),
+        3 => (any::<prop::sample::Index>(), any::<bool>(), prop::bool::weighted(0.8))
+            .prop_map(|(part, cleans, is_kept)| Step::Evacuate { part, cleans, is_kept }),
         1 => Just(Step::Reopen),
     ];
     proptest::collection::vec(step, 1..120)
@@ -186,11 +210,18 @@ proptest! {
                         slow_readers.push((number, kept, model[&number].clone()));
                     }
                 }
+                Step::Evacuate { part, cleans, is_kept } => {
+                    let parts = &bench.heap.parts;
+                    let segment = parts[part.index(parts.len())].segment.number();
+                    bench.evacuate(segment, cleans, is_kept);
+                }
                 Step::Reopen => {
                     bench.commit(&BTreeMap::new(), true, true);
                     bench = bench.reopen();
                 }
             }
+            let by_segment = bench.heap.parts.iter().map(|part| bench.view.live_bytes_in(part.segment.number()));
+            prop_assert_eq!(by_segment.sum::<u64>(), bench.view.live_bytes());
             for number in 0..8 {
                 prop_assert_eq!(bench.read(number), model.get(&number).cloned().flatten());
             }
@@ -225,6 +256,29 @@ fn garbage_is_cleaned_away_and_its_files_with_it() {
     };
     assert_eq!(bench.view.live_bytes(), (0..100).map(kept).sum::<u64>());
     assert_eq!(bench.read(95), Some(stored(89)), "it has moved, unchanged");
+}
+
+#[test]
+fn evacuation_takes_only_segments_with_garbage_whose_records_fit() {
+    let mut bench = Bench::new();
+    bench.commit(&(0..100).map(|number| (number, Some(stored(89)))).collect(), true, true);
+    assert_eq!(bench.heap.most_wasteful(&bench.view, 32, u64::MAX), None);
+    bench.commit(&[(50, None)].into(), true, true);
+    assert_eq!(bench.heap.most_wasteful(&bench.view, 32, 0), None, "no room");
+    assert_eq!(bench.heap.most_wasteful(&bench.view, 1, u64::MAX), None, "too costly");
+    let segment = bench.heap.most_wasteful(&bench.view, 32, u64::MAX).unwrap();
+    bench.evacuate(segment, false, true);
+    bench.commit(&BTreeMap::new(), true, true);
+    assert_eq!(bench.heap.bytes(), bench.view.live_bytes());
+    assert!(!Segment::path_of(&bench.heap.database, segment).exists());
+}
+
+#[test]
+fn segments_end_at_their_limit() {
+    let mut bench = Bench::new();
+    bench.heap.limit_segments(Some(1));
+    bench.commit(&(0..5).map(|number| (number, Some(stored(1)))).collect(), true, true);
+    assert_eq!(bench.files(), 5);
 }
 
 /// Even if several times the heap's size is written before the next cleaning.

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use rusqlite::ErrorCode;
 
+use crate::storage::error::{is_io_out_of_space, is_sqlite_out_of_space};
 use crate::storage::heap::HeapError;
 use crate::storage::schema::{OLDEST_VERSION, SCHEMA_VERSION};
 
@@ -99,7 +100,7 @@ pub enum OpenError {
     },
     /// The database cannot be reopened after a failed sync.
     #[error(
-        "DB_FILE {path:?}: the disk has failed to write, and another program has the database open; close it, so that this one can begin anew"
+        "DB_FILE {path:?}: the disk has failed to write, and another program has the database open; close it, so that this one can reopen it"
     )]
     HeldOpen {
         /// The database file.
@@ -116,6 +117,11 @@ pub enum OpenError {
 }
 
 impl OpenError {
+    /// Whether more disk space would help.
+    pub(crate) fn is_out_of_space(&self) -> bool {
+        matches!(self, Self::Io { source, .. } if is_io_out_of_space(source))
+    }
+
     /// Maps an SQLite error to what it means for the database.
     pub(crate) fn of_sqlite(path: &Path, source: rusqlite::Error) -> Self {
         let path = path.to_owned();
@@ -124,6 +130,12 @@ impl OpenError {
                 path,
                 detail: source.to_string(),
             },
+            // SQLite's own message may say no more than "disk I/O error".
+            _ if is_sqlite_out_of_space(&source) => {
+                let advice = format!("the disk is full ({source}); free a few megabytes and start again");
+                let source = std::io::Error::new(ErrorKind::StorageFull, advice);
+                Self::Io { path, source }
+            }
             _ => Self::Sqlite { path, source },
         }
     }

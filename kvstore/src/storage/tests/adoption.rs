@@ -1,6 +1,6 @@
 //! Taking ring documents, and what they change for requests.
 
-use register::ring::AdoptionError;
+use register::reconfiguration::AdoptionError;
 
 use super::*;
 
@@ -79,7 +79,7 @@ async fn a_document_that_cannot_be_stored_is_not_taken() {
 async fn the_rings_own_keys_belong_to_one_document() {
     let bench = Bench::new();
     let store = bench.open().await;
-    let first = register::ring::Document::first(layout(&["a"]), EPOCH);
+    let first = register::reconfiguration::Document::first(layout(&["a"]), EPOCH);
     let has_proposal = async || store.ring(None).await.unwrap().has_proposal;
     one(&store, &first.driver_key(), accept(1, "1")).await;
     one(&store, &first.successor_key(), Request::Prepare { ballot: ballot(1) }).await;

@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 
-use register::hashing::leaf_of;
+use register::repair::merkle::leaf_of;
 
 use super::super::expiry::index::{NEXT_SQL, WALK_SQL};
 use super::super::feed::MAX_WAITING;

@@ -2,8 +2,8 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use register::hashing::HashTree;
 use register::membership::Peer;
+use register::repair::merkle::MerkleTree;
 
 use super::*;
 
@@ -234,7 +234,7 @@ async fn records_are_dropped_as_the_rules_say() {
         assert_eq!(held(&store, &gone).await.accepted, Ballot::ZERO);
     }
     assert_eq!(held(&store, &new).await.accepted, ballot(15));
-    let mut tree = HashTree::default();
+    let mut tree = MerkleTree::default();
     tree.change(&new, Ballot::ZERO, ballot(15));
     assert_eq!(store.hashes(None), tree.roots());
 }

@@ -19,8 +19,9 @@ use std::time::Instant;
 
 use proptest::prelude::*;
 use register::message::{Held, List, PageReply};
-use register::ring::Stage;
-use register::{Ballot, HlcTime, Standing, State, acceptor};
+use register::paxos::acceptor;
+use register::reconfiguration::Stage;
+use register::{Ballot, HlcTime, Standing, State};
 use service::metrics::Metrics;
 use tempfile::TempDir;
 

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use register::hashing::{HashTree, leaf_of};
 use register::membership::{self, DropRecords, Peer};
-use register::ring::{self, Place, RingRules};
+use register::reconfiguration::{self, Place, RingRules};
+use register::repair::merkle::{MerkleTree, leaf_of};
 use register::scan::Partitions;
 
 use super::*;
@@ -159,8 +159,8 @@ impl Model {
     }
 
     /// Takes a document. `fresh` is the new incarnation, if the node needs one.
-    fn adopt(&mut self, told: &Adoption, fresh: u64) -> Result<(), ring::AdoptionError> {
-        let adopted = ring::adopt(&self.status, self.place.as_ref(), told, fresh)?.unwrap();
+    fn adopt(&mut self, told: &Adoption, fresh: u64) -> Result<(), reconfiguration::AdoptionError> {
+        let adopted = reconfiguration::adopt(&self.status, self.place.as_ref(), told, fresh)?.unwrap();
         self.records
             .retain(|key, _| *key != RING_KEY && !adopted.place.is_stale(&name(*key)));
         self.take_status(adopted.status);
@@ -288,7 +288,7 @@ impl Model {
             (status.commit, status.floor, status.standing)
         );
 
-        let mut tree = HashTree::default();
+        let mut tree = MerkleTree::default();
         for (key, (record, _)) in &self.records {
             tree.change(&name(*key), Ballot::ZERO, record.accepted);
         }

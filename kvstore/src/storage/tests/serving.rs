@@ -1,7 +1,8 @@
 //! Local changes, the clock, pages, and damaged rows.
 
-use register::hashing::{self, partition_of_text};
+use register::partition::partition_of_text;
 use register::scan::{Partitions, ScanRange, ScanRecord};
+use register::state::digest_of;
 
 use super::*;
 
@@ -334,10 +335,7 @@ async fn a_digest_is_told_as_the_acceptor_tells_it() {
             .zip(&digests)
         {
             let Reply::Holds(held) = held else { panic!("{held:?}") };
-            let expected = held
-                .state
-                .as_ref()
-                .map(|state| hashing::digest_of(held.accepted, state));
+            let expected = held.state.as_ref().map(|state| digest_of(held.accepted, state));
             match digest {
                 Reply::Digest(digest) => assert_eq!(Some(*digest), expected),
                 other => assert_eq!((other, expected), (&Reply::Holds(held.clone()), None)),

@@ -1,6 +1,7 @@
 //! Stale partitions, and their sweep.
 
-use register::hashing::{HashTree, partition_of};
+use register::partition::partition_of;
+use register::repair::merkle::MerkleTree;
 use register::scan::{Partitions, ScanRange};
 
 use super::*;
@@ -31,7 +32,7 @@ async fn assert_shows_only(store: &Store, kept: &[Key], taken: &[Key]) {
     };
     let page = store.scan(range, kept.len().max(1)).await.unwrap();
     assert_eq!((page.count as usize, page.end), (kept.len(), true));
-    let mut tree = HashTree::default();
+    let mut tree = MerkleTree::default();
     for key in kept {
         tree.change(key, Ballot::ZERO, ballot(1));
     }

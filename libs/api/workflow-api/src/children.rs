@@ -4,8 +4,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::ids::{StepId, WorkflowId};
+use crate::page::{LIMIT_DEFAULT, LIMIT_MAX};
 use crate::status::{StatusFilter, WorkflowStatus};
-use crate::workflows::{LIMIT_DEFAULT, LIMIT_MAX};
 
 /// The step that started an item or a child workflow.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -46,7 +46,7 @@ pub fn field_names<T: DeserializeOwned>() -> &'static [&'static str] {
     api_common::field_names::<T>().unwrap_or_default()
 }
 
-/// A workflow document; docs/workflows.md explains it. Besides this form, the server accepts the document inside
+/// A workflow document; docs/workflows/workflows.md explains it. Besides this form, the server accepts the document inside
 /// `{"workflow": …}`, and `name` in place of `id`.
 #[derive(Debug, Deserialize, JsonSchema)]
 #[schemars(rename = "Definition")]

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::approvals::HumanTask;
 use crate::ids::{DefinitionId, EventId, LINE_PATTERN, StepId, WorkflowId};
-use crate::privacy::SearchKey;
+use crate::search_key::SearchKey;
 use crate::status::WorkflowStatus;
 
 /// The names of the events with which workflows end begin with this.

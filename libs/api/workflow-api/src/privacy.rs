@@ -1,26 +1,18 @@
 //! The deletion of one workflow, and the export and erasure of what is stored about a person.
 
-use api_common::checks::KEY_MAX;
 use clock::Timestamp;
 use expr::Json;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::attempts::Attempt;
-use crate::ids::{EventId, LINE_PATTERN, StepId, WorkflowId};
+use crate::ids::{EventId, StepId, WorkflowId};
+pub use crate::search_key::SearchKey;
 use crate::workflows::Details;
 
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct DeletedWorkflow {
     pub deleted: WorkflowId,
-}
-
-#[derive(Debug, JsonSchema)]
-#[serde(untagged)]
-#[schemars(inline)]
-pub enum SearchKey {
-    Text(#[schemars(length(min = 1, max = KEY_MAX), pattern(LINE_PATTERN))] String),
-    Number(f64),
 }
 
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]

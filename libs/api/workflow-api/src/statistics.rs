@@ -5,7 +5,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::ids::{DefinitionId, WorkflowId};
-use crate::workflows::LIMIT_MAX;
+use crate::page::LIMIT_MAX;
 
 #[derive(Debug, Deserialize, JsonSchema)]
 pub struct SlowQuery {

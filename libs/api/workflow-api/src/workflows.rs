@@ -8,16 +8,14 @@ use expr::Json;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::attempts::RetryProgress;
 use crate::children::{ItemCounts, Parent};
 use crate::document::Document;
 use crate::ids::{DefinitionId, LINE_PATTERN, NAME_PATTERN, StepId, WorkflowId};
-use crate::privacy::SearchKey;
+pub use crate::page::{LIMIT_DEFAULT, LIMIT_MAX};
+use crate::retry::RetryProgress;
+use crate::search_key::SearchKey;
 use crate::status::{StatusFilter, StepStatus, WorkflowStatus};
 
-/// The largest and the default page size.
-pub const LIMIT_MAX: usize = 1_000;
-pub const LIMIT_DEFAULT: usize = 100;
 /// Longest reason for a cancellation, in characters.
 pub const REASON_MAX: usize = 1_000;
 

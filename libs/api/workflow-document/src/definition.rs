@@ -5,12 +5,13 @@ use std::time::Duration;
 
 use api_common::Finding;
 use clock::Timestamp;
+use error::Result;
 use expr::{Condition, Json, Template};
 use workflow_api::document::{MissedTicks, Overlap, Role};
 use workflow_api::{DefinitionId, DefinitionStatus, ServiceName, StepId};
 
-use crate::inputs::Inputs;
-use crate::wording::finding;
+use crate::inputs::{Inputs, Prepared};
+use crate::wording::{finding, rejection};
 
 /// The first and the longest pause between attempts, unless a document has its own.
 pub const DELAY_DEFAULT: Duration = Duration::from_secs(1);
@@ -282,5 +283,21 @@ impl Definition {
     /// The index of the step with this id.
     pub fn step(&self, id: &str) -> Option<usize> {
         self.steps.iter().position(|step| step.id.as_str() == id)
+    }
+
+    /// Checks the input of a start, and fills in the defaults. Requests, triggers, schedules and parents all call it.
+    ///
+    /// # Errors
+    /// The input does not match the declared `inputs`. The message names all mistakes.
+    pub fn prepare_input(&self, input: Json) -> Result<Prepared> {
+        let checked = self.inputs.check(input);
+        if let Some(field) = checked.errors.first().map(|first| first.field.clone()) {
+            let messages: Vec<&str> = checked.errors.iter().map(|error| error.message.as_str()).collect();
+            return Err(rejection(&field, &messages.join(". "), checked.errors));
+        }
+        Ok(Prepared {
+            input: checked.input,
+            warnings: checked.warnings.into_iter().map(|warning| warning.message).collect(),
+        })
     }
 }

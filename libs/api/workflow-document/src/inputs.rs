@@ -7,9 +7,8 @@ use error::Result;
 use expr::{Json, Path};
 use workflow_api::inputs::InputType;
 
-use crate::definition::Definition;
 use crate::size::{INPUT_MAX, check_size};
-use crate::wording::{finding, quoted, rejection, shortened, suggestion};
+use crate::wording::{finding, quoted, shortened, suggestion};
 
 /// The fields of the input that a trigger gives.
 pub(crate) const OF_EVENT: &[&str] = &["id", "event", "key", "data"];
@@ -58,24 +57,6 @@ pub(crate) struct Checked {
     /// The length of the defaults that were filled in.
     added_bytes: usize,
     comparisons: usize,
-}
-
-impl Definition {
-    /// Checks the input of a start, and fills in the defaults. Requests, triggers, schedules and parents all call it.
-    ///
-    /// # Errors
-    /// The input does not match the declared `inputs`. The message names all mistakes.
-    pub fn prepare_input(&self, input: Json) -> Result<Prepared> {
-        let checked = self.inputs.check(input);
-        if let Some(field) = checked.errors.first().map(|first| first.field.clone()) {
-            let messages: Vec<&str> = checked.errors.iter().map(|error| error.message.as_str()).collect();
-            return Err(rejection(&field, &messages.join(". "), checked.errors));
-        }
-        Ok(Prepared {
-            input: checked.input,
-            warnings: checked.warnings.into_iter().map(|warning| warning.message).collect(),
-        })
-    }
 }
 
 impl Inputs {

@@ -2,6 +2,7 @@
 
 use api_common::{Finding, Mistakes, nearest};
 use error::Error;
+use text::shorten;
 
 /// Most characters of a name or value that a message quotes.
 const QUOTED_MAX: usize = 100;
@@ -14,11 +15,8 @@ pub(crate) fn quoted(text: &str) -> String {
 /// The beginning of a user's text. Control characters are escaped, because messages reach terminals.
 pub(crate) fn shortened(text: &str) -> String {
     let mut shown = String::new();
-    for (number, letter) in text.chars().enumerate() {
-        if number == QUOTED_MAX {
-            shown.push('…');
-            break;
-        } else if letter.is_control() {
+    for letter in shorten::to_chars(text, QUOTED_MAX).chars() {
+        if letter.is_control() {
             shown.extend(letter.escape_debug());
         } else {
             shown.push(letter);

@@ -157,7 +157,9 @@ impl Authenticator {
             });
         }
         if id.starts_with(LINK) && !is_login {
-            return Err(unauthorized("the token of a log-in link counts only for POST /session"));
+            return Err(unauthorized(
+                "the token of a log-in link is valid only for POST /session",
+            ));
         }
         self.stored()?.check(id, &token::sha256(credential)).await
     }

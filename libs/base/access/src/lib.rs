@@ -1,4 +1,4 @@
-//! Authentication and authorisation under `SECURE=1`. Every server builds one [`Access`] from its settings; see docs/security.md.
+//! Authentication and authorisation under `SECURE=1`. Every server builds one [`Access`] from its settings; see docs/operations/security.md.
 //!
 //! A request goes down this list:
 //!

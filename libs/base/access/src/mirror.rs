@@ -144,7 +144,7 @@ impl Mirror {
             let count = found.foreign.len();
             if count > 0 && count != copy.foreign.len() {
                 tracing::warn!(
-                    "{count} stored API keys were made with another SECRET and do not count; \
+                    "{count} stored API keys were made with another SECRET and are invalid; \
                      after a restore, start with the SECRET of the saved installation"
                 );
             }

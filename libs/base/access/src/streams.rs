@@ -16,7 +16,7 @@ use crate::authenticator::Authenticator;
 /// How often the credential of an open stream is checked again.
 const RECHECK_EVERY: Duration = Duration::from_millis(500);
 
-/// Streams of one key at one server: a quarter of kvfront's watchers. Staff and our services have no such limit.
+/// Streams of one key at one server. Staff and our services have no such limit.
 const STREAMS_PER_KEY: usize = 16;
 
 /// Counts a streaming response against its key, and ends it with the credential. Other responses are returned unchanged.

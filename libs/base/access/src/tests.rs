@@ -343,7 +343,7 @@ async fn settings_name_the_claims_of_roles_and_tenant() {
         ("roles", Some("org"), entra.clone(), r#"["operator"] of default"#),
         ("scp", Some("org"), entra, "no `org`, which JWT_TENANT_CLAIM names"),
         ("", Some("org"), json!({"org": ["a", "b"]}), "`org` has 2 entries"),
-        ("", Some("org"), json!({"org": {"a": 1}}), "`org` is no text"),
+        ("", Some("org"), json!({"org": {"a": 1}}), "`org` is not a string"),
     ] {
         let got = identify(roles, tenant, claims).await;
         assert!(got.contains(expected), "{roles} {tenant:?}: {got}");

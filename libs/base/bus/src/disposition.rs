@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use service::clock::backoff;
+
 use crate::limits::{BROADCAST_MAX_DELIVERIES, MAX_DELIVERIES, RETRY_DELAY_MAX, RETRY_DELAY_MIN};
 use crate::{DEAD_SUFFIX, Fanout, Topic};
 
@@ -57,8 +59,7 @@ impl QueueKind {
 
 /// The pause before a message returns that failed at delivery number `deliveries`.
 pub(crate) fn retry_delay(deliveries: u32) -> Duration {
-    let doublings = deliveries.saturating_sub(1).min(16);
-    RETRY_DELAY_MIN.saturating_mul(1 << doublings).min(RETRY_DELAY_MAX)
+    backoff::delay(RETRY_DELAY_MIN, RETRY_DELAY_MAX, deliveries.saturating_sub(1))
 }
 
 #[cfg(test)]

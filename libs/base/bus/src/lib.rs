@@ -28,7 +28,6 @@ use std::fmt;
 use async_trait::async_trait;
 use bytes::Bytes;
 
-mod backoff;
 mod disposition;
 mod in_process;
 pub mod limits;

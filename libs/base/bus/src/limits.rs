@@ -94,7 +94,7 @@ pub(crate) fn name_error(topic: &Topic) -> Option<String> {
     }
     if name.starts_with("amq.") {
         return Some(format!(
-            "the topic name {name:?} starts with \"amq.\", which brokers keep for themselves"
+            "the topic name {name:?} starts with \"amq.\", which is reserved by the broker"
         ));
     }
     None

@@ -11,31 +11,38 @@ const GUEST: &str = "guest";
 /// How the broker stores work and dead-letter queues.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, ValueEnum)]
 pub enum QueueType {
-    /// On one node
+    /// Stored on one node
     #[default]
     Classic,
-    /// On all nodes of a cluster; their names end with `.q`
+    /// Replicated to all nodes of a cluster; queue names end with `.q`
     Quorum,
 }
 
 /// User and password stand apart from the broker's URL, where `/`, `?`, `#` and `@` would have to be encoded.
 #[derive(Clone, Default, Args)]
 pub struct BrokerArgs {
-    /// RabbitMQ's user, unless the URL names one
-    #[arg(long, env = "RABBIT_USER", value_name = "NAME")]
+    /// RabbitMQ user, unless the URL has one
+    #[arg(long, env = "RABBIT_USER", value_name = "NAME", help_heading = "Message bus")]
     pub rabbit_user: Option<String>,
 
-    /// RabbitMQ's password as it is, unless the URL has one
-    #[arg(long, env = "RABBIT_PASS", value_name = "PASSWORD", hide_env_values = true)]
+    /// RabbitMQ password (not percent-encoded), unless the URL has one
+    #[arg(
+        long,
+        env = "RABBIT_PASS",
+        value_name = "PASSWORD",
+        hide_env_values = true,
+        help_heading = "Message bus"
+    )]
     pub rabbit_pass: Option<String>,
 
-    /// The type of RabbitMQ's queues, the same for all programs
+    /// RabbitMQ queue type; must be the same for all programs
     #[arg(
         long,
         env = "RABBIT_QUEUES",
         default_value = "classic",
         value_enum,
-        value_name = "TYPE"
+        value_name = "TYPE",
+        help_heading = "Message bus"
     )]
     pub rabbit_queues: QueueType,
 }

@@ -14,9 +14,9 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// Longest wait for a broker to answer. A cold start takes about 7 s on two idle cores, and tests may run next to
-/// compilers.
-const START_DEADLINE: Duration = Duration::from_secs(90);
+/// Longest wait for a broker to answer. A cold start takes about 7 s on two idle cores, but more than 90 s beside other
+/// tests and their servers.
+const START_DEADLINE: Duration = Duration::from_mins(4);
 
 /// Longest wait for a broker to end.
 const STOP_DEADLINE: Duration = Duration::from_secs(20);

@@ -1,8 +1,9 @@
-//! The wall clock and its timestamps.
+//! The wall clock, its timestamps, and the [`backoff`] between retries.
 //!
 //! Code whose behaviour depends on the time takes a [`Clock`], so that tests can pass their own. [`since_epoch`] is the
 //! system's time, which tests cannot change.
 
+pub mod backoff;
 pub mod millis;
 mod timestamp;
 mod wall;

@@ -63,7 +63,12 @@ fn read_or_create(path: &Path) -> io::Result<Vault> {
         }
         text => text?,
     };
-    let unusable = || io::Error::new(ErrorKind::InvalidData, "it is no key: 32 bytes in base64 are expected");
+    let unusable = || {
+        io::Error::new(
+            ErrorKind::InvalidData,
+            "it is not a key: 32 bytes in base64 are expected",
+        )
+    };
     Vault::new(text.trim()).ok_or_else(unusable)
 }
 

@@ -4,7 +4,7 @@
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum DbError {
     /// A constraint was violated, such as a unique key. Retries have not helped.
-    #[error("another transaction was in the way: {0}")]
+    #[error("conflict with another transaction: {0}")]
     Conflict(String),
     /// The database cannot be used now: it cannot be reached, is busy or read-only, or its disk is full. Nothing was changed.
     #[error("the database cannot be used: {0}")]
@@ -13,7 +13,7 @@ pub enum DbError {
     #[error("the database did not confirm the change: {0}")]
     OutcomeUnknown(String),
     /// The database refused a statement, or its answer was not understood.
-    #[error("unexpected answer of the database: {0}")]
+    #[error("unexpected database response: {0}")]
     Unexpected(String),
 }
 

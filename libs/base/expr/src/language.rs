@@ -4,8 +4,7 @@ use std::panic::{self, AssertUnwindSafe};
 use std::sync::LazyLock;
 
 use minijinja::{Environment, Error, Expression, UndefinedBehavior, Value};
-
-use crate::outcome::shorten;
+use text::shorten;
 
 /// minijinja's own limit for one expression. With it, `*`, `replace`, `indent` and others check the size of a result before they
 /// allocate it. One fuel pays for 64 bytes.
@@ -66,7 +65,7 @@ pub(crate) fn exists(kind: &str, name: &str) -> bool {
 /// The message of an error without its location, which is always line 1.
 pub(crate) fn describe(error: &Error) -> String {
     match error.detail() {
-        Some(detail) => format!("{}: {}", error.kind(), shorten(detail, DETAIL_MAX)),
+        Some(detail) => format!("{}: {}", error.kind(), shorten::to_chars(detail, DETAIL_MAX)),
         None => error.kind().to_string(),
     }
 }

@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use text::shorten;
+
 /// Most characters of a user's text that a message quotes.
 const QUOTED_MAX: usize = 40;
 
@@ -43,15 +45,7 @@ impl From<&NoExpression> for NoValue {
     }
 }
 
-/// The first `length` characters of `text`, with an ellipsis if it has more.
-pub(crate) fn shorten(text: &str, length: usize) -> String {
-    match text.char_indices().nth(length) {
-        Some((end, _)) => format!("{}…", &text[..end]),
-        None => text.to_owned(),
-    }
-}
-
 /// The beginning of a user's text, in quotes and on one line.
 pub(crate) fn quote(text: &str) -> String {
-    format!("{:?}", shorten(text, QUOTED_MAX))
+    format!("{:?}", shorten::to_chars(text, QUOTED_MAX))
 }

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use text::shorten;
+
 use crate::evaluate::Evaluator;
 use crate::json::NESTING_MAX;
-use crate::outcome::shorten;
 use crate::syntax::Node;
 use crate::{Evaluated, Json, NoExpression, NoValue, Path, Values};
 
@@ -101,7 +102,7 @@ impl Template {
             Part::Fixed(Json::String(text)) => Ok(text.clone()),
             Part::Value(node) => insert(evaluator, node),
             Part::Text(pieces) => join(pieces, evaluator, insert),
-            _ => Err(NoValue("it is no text".to_owned())),
+            _ => Err(NoValue("it is not a string".to_owned())),
         })
     }
 
@@ -151,7 +152,12 @@ impl Part {
     }
 
     fn of_text(text: &str) -> Result<Self, NoExpression> {
-        let unclosed = || NoExpression(format!("{:?} has a ${{ without its }}", shorten(text, SHOWN_MAX)));
+        let unclosed = || {
+            NoExpression(format!(
+                "{:?} has a ${{ without its }}",
+                shorten::to_chars(text, SHOWN_MAX)
+            ))
+        };
         let (mut pieces, mut rest) = (Vec::new(), text);
         while let Some((plain, begun)) = rest.split_once("${") {
             let end = expression_end(begun).ok_or_else(unclosed)?;

@@ -6,7 +6,7 @@ use std::io;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// The URL, a header or the body cannot be used. Nothing was sent.
-    #[error("no valid request: {0}")]
+    #[error("invalid request: {0}")]
     Invalid(String),
     /// The address policy does not allow the URL. Nothing was sent. Only [`crate::Client::with_policy`] has one.
     #[error("{0}")]

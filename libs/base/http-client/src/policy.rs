@@ -139,7 +139,7 @@ impl Rules {
             other => return Err(unusable(&format!("the scheme is {other:?}"))),
         };
         if !url.username().is_empty() || url.password().is_some() {
-            return Err(unusable("it has a user name or password, which belong into a header"));
+            return Err(unusable("it has a user name or password, which belong in a header"));
         }
         let host = url.host().ok_or_else(|| unusable("it has no host"))?;
         let server = format!("{host}:{}", url.port_or_known_default().unwrap_or_default());

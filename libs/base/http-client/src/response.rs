@@ -45,7 +45,7 @@ impl Response {
     pub fn success(self) -> Result<Self, Error> {
         match self.status() {
             status if status.is_success() => Ok(self),
-            status => Err(Error::Broken(format!("the answer is {status}"))),
+            status => Err(Error::Broken(format!("the response has status {status}"))),
         }
     }
 
@@ -95,7 +95,7 @@ impl Response {
         let body = self.beginning(BODY_MAX_BYTES + 1).await?;
         if body.len() > BODY_MAX_BYTES {
             return Err(Error::Broken(format!(
-                "the answer has more than {BODY_MAX_BYTES} bytes"
+                "the response has more than {BODY_MAX_BYTES} bytes"
             )));
         }
         Ok(body)
@@ -107,6 +107,6 @@ impl Response {
     /// Like [`Self::bytes`], or it cannot be parsed as a `T`.
     pub async fn json<T: DeserializeOwned>(self) -> Result<T, Error> {
         let body = self.bytes().await?;
-        serde_json::from_slice(&body).map_err(|error| Error::Broken(format!("the answer cannot be read: {error}")))
+        serde_json::from_slice(&body).map_err(|error| Error::Broken(format!("the response cannot be read: {error}")))
     }
 }

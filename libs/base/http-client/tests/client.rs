@@ -131,7 +131,7 @@ async fn time_and_size_are_limited() {
     let endless = format!("HTTP/1.1 200 OK\r\n\r\n{}", "x".repeat((64 << 20) + 1));
     let endless = serve_raw(endless.leak(), plain).await;
     let error = text(&client, format!("http://{endless}/")).await.unwrap_err();
-    assert_eq!(error.to_string(), "the answer has more than 67108864 bytes");
+    assert_eq!(error.to_string(), "the response has more than 67108864 bytes");
 }
 
 #[tokio::test]

@@ -19,7 +19,7 @@ impl Figures {
     /// Registers the metrics.
     #[must_use]
     pub fn new(metrics: &Metrics) -> Self {
-        let late = "For how long the job has been due that is due longest";
+        let late = "How long the oldest due job has been waiting";
         Self {
             late_sec: metrics.register("jobs_late_seconds", late, Gauge::default()),
             used: metrics.register("database_used_ratio", "Share of KEEP_MAX_GB in use", Gauge::default()),

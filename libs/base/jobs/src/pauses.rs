@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use clock::backoff;
 use db::{DbError, Transaction, params, select};
 use rand::RngExt;
 use serde::Deserialize;
@@ -35,9 +36,8 @@ pub enum LaneHealth {
 
 /// The backoff of a job that follows `last_ms`, before jitter.
 pub(crate) fn next_of_job(last_ms: i64) -> i64 {
-    last_ms
-        .saturating_mul(2)
-        .clamp(millis(PAUSE_MIN), millis(JOB_PAUSE_MAX))
+    let last = Duration::from_millis(u64::try_from(last_ms).unwrap_or(0));
+    millis(backoff::delay(last, JOB_PAUSE_MAX, 1).max(PAUSE_MIN))
 }
 
 /// Pauses a lane that is down, and opens it once it is up.
@@ -56,8 +56,8 @@ pub(crate) fn update_lane(tx: &mut dyn Transaction, job: &Job, health: LaneHealt
         LaneHealth::Up | LaneHealth::Unknown => Ok(()),
         LaneHealth::Down { retry_after } => {
             let earlier = state.map_or(0, |state| state.outages);
-            let doubled = millis(PAUSE_MIN).saturating_mul(1 << earlier.clamp(0, 16));
-            let pause = jitter(doubled.min(millis(LANE_PAUSE_MAX))).max(asked(retry_after));
+            let doubled = backoff::delay(PAUSE_MIN, LANE_PAUSE_MAX, u32::try_from(earlier).unwrap_or(u32::MAX));
+            let pause = jitter(millis(doubled)).max(asked(retry_after));
             tx.send(
                 "INSERT INTO lanes (lane, failures, paused_until) VALUES ($1, $2, $3)
                  ON CONFLICT (lane) DO UPDATE SET failures = excluded.failures, paused_until = excluded.paused_until",

@@ -30,7 +30,7 @@ const PERMANENT_ERRORS_MAX: u32 = 3;
 const TRANSIENT_ERRORS_MAX: Duration = Duration::from_mins(5);
 
 // Users see these reasons, so they hold nothing from the database or the log.
-const CRASHED: &str = "it crashed the service repeatedly and was given up";
+const CRASHED: &str = "it crashed the service repeatedly and was abandoned";
 const PANICKED: &str = "the program failed; its log says more";
 const NOT_RECORDED: &str = "its result could not be stored; the service's log says why";
 
@@ -193,7 +193,7 @@ impl<H: Handler> Run<'_, H> {
         });
         let recorded = self.turn.run(transaction).await?;
         if let Ending::Abandon(reason) | Ending::MarkDead(reason) = **ending {
-            tracing::error!(job = self.job.id, kind = self.job.kind, reason, "a job was given up");
+            tracing::error!(job = self.job.id, kind = self.job.kind, reason, "job abandoned");
         }
         if let Ending::Record(_) | Ending::Abandon(_) = **ending {
             self.handler.recorded(self.job);

@@ -100,7 +100,7 @@ impl Crew {
             if seen.0 != beat {
                 *seen = (beat, now);
             } else if now.duration_since(seen.1) >= SILENCE_MAX {
-                tracing::warn!(worker = name, "a worker is silent; its jobs run again");
+                tracing::warn!(worker = name, "a worker is unresponsive; requeuing its jobs");
                 self.db.write(move |tx| bury(tx, &name, Some(beat))).await?;
             }
         }

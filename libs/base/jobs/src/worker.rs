@@ -111,7 +111,7 @@ impl<H: Handler> Worker<H> {
                     pause
                 }
                 Err(error) => {
-                    tracing::warn!(%error, "cannot look for jobs");
+                    tracing::warn!(%error, "cannot poll for jobs");
                     beat.failed(error);
                     DATABASE_PAUSE
                 }
@@ -138,7 +138,7 @@ impl<H: Handler> Worker<H> {
             running.abort_all();
         }
         if let Err(error) = crew.leave().await {
-            tracing::warn!(%error, "jobs under way run again once this worker counts as gone");
+            tracing::warn!(%error, "running jobs will be requeued once this worker times out");
         }
     }
 

@@ -148,7 +148,7 @@ fn filter(text: &str) -> Result<EnvFilter, SettingError> {
             .split(',')
             .find(|part| !part.contains('=') && part.parse::<LevelFilter>().is_err())
     {
-        return Err(refused(format!("{word:?} is no level")));
+        return Err(refused(format!("{word:?} is not a log level")));
     }
     let mut filter = EnvFilter::try_new(text).map_err(|error| refused(error.to_string()))?;
     for library in SILENCED.into_iter().filter(|library| !text.contains(library)) {

@@ -161,7 +161,7 @@ impl Outbound {
         // One byte more, so that a body that just fits is read to its end and its connection can be used again.
         let body = response.beginning(request.reply_max_bytes.saturating_add(1)).await;
         let mut body = body.map_err(|error| match error {
-            Error::Broken(why) => SendError::NoAnswer(format!("the answer broke off: {why}")),
+            Error::Broken(why) => SendError::NoAnswer(format!("the response was interrupted: {why}")),
             error => failed(error),
         })?;
         body.truncate(request.reply_max_bytes);

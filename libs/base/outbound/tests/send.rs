@@ -117,7 +117,7 @@ async fn failures_say_whether_the_request_may_have_arrived() {
             "http",
             b"HTTP/1.1 200 OK\r\ncontent-length: 9\r\n\r\nhalf",
             unanswered,
-            "the answer broke off: error reading a body from connection",
+            "the response was interrupted: error reading a body from connection",
         ),
         ("https", b"", unsent, "tls handshake eof"),
         (
@@ -149,7 +149,7 @@ async fn failures_say_whether_the_request_may_have_arrived() {
     let too_long = send(&client, Method::GET, &(url + &"x".repeat(70_000))).await;
     assert_eq!(
         too_long,
-        Err(SendError::Unusable("no valid request: uri too long".to_owned()))
+        Err(SendError::Unusable("invalid request: uri too long".to_owned()))
     );
 }
 

@@ -38,13 +38,15 @@ const PREFLIGHT_KEPT_SEC: &str = "600";
 /// Settings of the door, for every program that serves.
 #[derive(Debug, Clone, Default, Args)]
 pub struct DoorArgs {
-    /// Public names by which this is reached, and origins whose pages may use it, separated by commas: `fleet.example`,
-    /// `https://app.example`. Pages of this machine may in any case
-    #[arg(long, env = "HOSTS", value_delimiter = ',', value_parser = Known::parse, value_name = "NAME[,ORIGIN]")]
+    /// Comma-separated public host names of this server, and origins allowed to call it: `fleet.example`,
+    /// `https://app.example`. Pages served from localhost are always allowed
+    #[arg(long, env = "HOSTS", value_delimiter = ',', value_parser = Known::parse, value_name = "NAME[,ORIGIN]",
+        help_heading = "Security")]
     pub hosts: Vec<Known>,
 
-    /// In a container: the address and port of its host that lead here (compose sets it)
-    #[arg(long, env = "PUBLISHED", value_parser = Published::parse, value_name = "ADDRESS:PORT")]
+    /// Host address and port at which this container is published (set by Compose)
+    #[arg(long, env = "PUBLISHED", value_parser = Published::parse, value_name = "ADDRESS:PORT",
+        help_heading = "Security")]
     pub published: Option<Published>,
 
     /// Keys and certificates.
@@ -58,7 +60,7 @@ impl DoorArgs {
         let ip = self.published.as_ref().map_or(ip, |published| published.ip);
         if self.security.secure.is_none() && !ip.to_canonical().is_loopback() {
             tracing::warn!(
-                "other machines can reach this server, and it asks for no key: SECURE=1 closes it (docs/security.md), SECURE=0 ends this warning"
+                "other machines can reach this server without a key: SECURE=1 requires one (docs/operations/security.md), SECURE=0 silences this warning"
             );
         }
     }
@@ -180,12 +182,12 @@ pub enum Reader {
 pub enum Refusal {
     /// A page of another origin wants to change something.
     #[error(
-        "a page of another site ({0}) may change nothing here; if it is yours, name its origin in HOSTS, or serve it from this machine (http://localhost)"
+        "a page of another site ({0}) is not allowed to make changes; if it is yours, name its origin in HOSTS, or serve it from this machine (http://localhost)"
     )]
     Page(String),
     /// A public name leads to this machine's own port.
     #[error(
-        "{0:?} is no known name of this server: if it is yours, add it to HOSTS; on this machine localhost will do"
+        "{0:?} is not a known name of this server: if it is yours, add it to HOSTS; on this machine, use localhost"
     )]
     Name(String),
 }

@@ -158,7 +158,7 @@ pub fn make_private_folder(path: &Path) -> io::Result<()> {
 pub fn raise_limit() -> Option<u64> {
     // The highest value is the hard limit. On macOS that is infinite, but only `kern.maxfilesperproc` is granted.
     if let Err(error) = increase_nofile_limit(u64::MAX) {
-        tracing::warn!(%error, "cannot raise the number of files that may be open");
+        tracing::warn!(%error, "cannot raise the open file limit");
     }
     let allowed = Resource::NOFILE.get_soft().ok()?;
     (allowed != INFINITY).then_some(allowed)

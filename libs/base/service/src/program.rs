@@ -130,7 +130,7 @@ where
             () = shutdown.stopped() => {}
         }
         tokio::time::timeout(EXIT_TIMEOUT, running).await.unwrap_or_else(|_| {
-            tracing::warn!("did not stop within {EXIT_TIMEOUT:?}; ending anyway");
+            tracing::warn!("did not stop within {EXIT_TIMEOUT:?}; exiting anyway");
             Ok(())
         })
     });

@@ -6,7 +6,9 @@
 //! - An error is one line that names the variable, the flag, the value, and what is allowed.
 //! - A variable that is set but empty counts as not set. Compose passes an empty variable if its user left it out.
 //! - Secret settings are declared with `hide_env_values = true`, see [`crate::secrets`].
+//! - `-h` is a short overview and `--help` is complete, see [`help`].
 
+pub mod help;
 pub mod secrets;
 pub mod wrap;
 
@@ -17,6 +19,7 @@ use clap::builder::Resettable;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Args, Command, Parser, ValueEnum};
 
+use crate::help::CommandGroup;
 use crate::secrets::{SecretErrors, for_help, from_files, hide_passwords};
 
 /// A setting that cannot be used. Its text names the variable, the value and what was expected.
@@ -27,7 +30,7 @@ pub struct SettingError(String);
 impl SettingError {
     /// An error about the setting `name` (its environment variable).
     pub fn new(name: &str, got: impl std::fmt::Display, takes: impl std::fmt::Display) -> Self {
-        Self::of(&format!("{name}: got {got}; it takes {takes}"))
+        Self::of(&format!("{name}: got {got}; expected {takes}"))
     }
 
     /// An error about the setting `name`, whose value was refused because of `why`.
@@ -60,7 +63,7 @@ impl From<tls::FileError> for SettingError {
 /// How log lines look.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum LogFormat {
-    /// For people.
+    /// Human-readable text.
     Text,
     /// One JSON object per line.
     Json,
@@ -69,20 +72,38 @@ pub enum LogFormat {
 /// Settings that every program has.
 #[derive(Debug, Clone, Args)]
 pub struct CommonArgs {
-    /// What is logged: a level (error, warn, info, debug, trace) or a filter such as `info,kvfront=debug`
-    #[arg(long, env = "LOG", default_value = "info", value_name = "FILTER")]
+    /// Log level (error, warn, info, debug, trace), or a filter such as `info,kvfront=debug`
+    #[arg(
+        long,
+        env = "LOG",
+        default_value = "info",
+        value_name = "FILTER",
+        help_heading = "Logging and runtime"
+    )]
     pub log: String,
 
-    /// How log lines look
-    #[arg(long, env = "LOG_FORMAT", default_value = "text", value_enum, value_name = "FORMAT")]
+    /// Log format
+    #[arg(
+        long,
+        env = "LOG_FORMAT",
+        default_value = "text",
+        value_enum,
+        value_name = "FORMAT",
+        help_heading = "Logging and runtime"
+    )]
     pub log_format: LogFormat,
 
-    /// Threads that serve requests; by default as many as suit the program on this machine
-    #[arg(long, env = "WORKER_THREADS", value_name = "THREADS")]
+    /// Threads that serve requests; the default depends on the program and the number of CPUs
+    #[arg(
+        long,
+        env = "WORKER_THREADS",
+        value_name = "THREADS",
+        help_heading = "Logging and runtime"
+    )]
     pub worker_threads: Option<NonZeroUsize>,
 
-    /// Ask the program already running on this address whether it is ready, and exit with 0 or 1 (for container health checks)
-    #[arg(long)]
+    /// Check whether the program running on this address is ready, and exit with 0 or 1 (for container health checks)
+    #[arg(long, help_heading = "Logging and runtime")]
     pub check_health: bool,
 }
 
@@ -90,7 +111,13 @@ pub struct CommonArgs {
 /// help and exits.
 #[must_use]
 pub fn parse<C: Parser>() -> C {
-    match parse_from(std::env::args_os()) {
+    parse_with_groups(&[])
+}
+
+/// Like [`parse`], for a program whose help lists its subcommands in groups.
+#[must_use]
+pub fn parse_with_groups<C: Parser>(groups: &[CommandGroup]) -> C {
+    match parse_from(std::env::args_os(), groups) {
         Ok(config) => config,
         Err(ParseFailure::Help(error)) => error.exit(),
         Err(ParseFailure::Bad(error)) => exit_with(&error.to_string()),
@@ -104,7 +131,7 @@ pub fn parse<C: Parser>() -> C {
 pub fn try_parse_from<C: Parser>(
     args: impl IntoIterator<Item = impl Into<OsString> + Clone>,
 ) -> Result<C, SettingError> {
-    parse_from(args).map_err(|unparsed| match unparsed {
+    parse_from(args, &[]).map_err(|unparsed| match unparsed {
         ParseFailure::Bad(error) => error,
         ParseFailure::Help(error) => SettingError::of(&error.to_string()),
     })
@@ -129,7 +156,10 @@ pub fn is_set(variable: impl AsRef<OsStr>) -> bool {
     std::env::var_os(variable).is_some_and(|value| !value.is_empty())
 }
 
-fn parse_from<C: Parser>(args: impl IntoIterator<Item = impl Into<OsString> + Clone>) -> Result<C, ParseFailure> {
+fn parse_from<C: Parser>(
+    args: impl IntoIterator<Item = impl Into<OsString> + Clone>,
+    groups: &[CommandGroup],
+) -> Result<C, ParseFailure> {
     let args: Vec<OsString> = args.into_iter().map(Into::into).collect();
     let mut secret_errors = SecretErrors::default();
     let mut command = without_empty_variables(from_files(C::command(), &mut secret_errors));
@@ -143,7 +173,8 @@ fn parse_from<C: Parser>(args: impl IntoIterator<Item = impl Into<OsString> + Cl
     parsed.map_err(|error| match error.kind() {
         // Parses again with the complete command, so that the help names every variable, including empty ones.
         ErrorKind::DisplayHelp | ErrorKind::DisplayVersion | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {
-            ParseFailure::Help(for_help(C::command()).try_get_matches_from(args).err().unwrap_or(error))
+            let complete = help::lay_out(for_help(C::command()), groups);
+            ParseFailure::Help(complete.try_get_matches_from(args).err().unwrap_or(error))
         }
         _ => ParseFailure::Bad(SettingError::of(&explain(&error, &C::command(), &args))),
     })
@@ -204,10 +235,7 @@ fn explain(error: &clap::Error, command: &Command, args: &[OsString]) -> String 
         || format!("--{long}"),
         |env| format!("{} (--{long})", env.to_string_lossy()),
     );
-    let about = arg
-        .get_help()
-        .map(|help| format!("; it takes: {help}"))
-        .unwrap_or_default();
+    let about = arg.get_help().map(|help| format!("; help: {help}")).unwrap_or_default();
     match error.kind() {
         ErrorKind::MissingRequiredArgument => return format!("{name} must be set{about}"),
         ErrorKind::ArgumentConflict => {
@@ -256,7 +284,7 @@ fn in_one_line(message: &str, similar: Option<String>) -> String {
     if parts.len() == 1 {
         parts.extend(similar.map(|name| format!("'{name}' is similar")));
     }
-    format!("{} (--help lists what there is)", parts.join("; "))
+    format!("{} (see --help)", parts.join("; "))
 }
 
 /// The command or flag that was probably meant. clap finds none for short names with two letters swapped.
@@ -459,7 +487,7 @@ mod tests {
             (vec!["test", "--ulr", "1"], "' found; '--url' is similar"),
             (
                 vec!["test", "--key", "http://u:secret@h"],
-                "got a value that cannot be used; it takes: What opens",
+                "got a value that cannot be used; help: What opens",
             ),
             (vec!["test", "http://u:secret@h"], "http://u:***@h"),
         ] {
@@ -558,7 +586,7 @@ mod tests {
     #[test]
     fn errors_can_do_without_flags() {
         let error = SettingError::new("GRID_ROWS (--grid-rows) or GRID_COLS (--grid-cols)", 0, "1 (or more)");
-        let expected = "GRID_ROWS or GRID_COLS: got 0; it takes 1 (or more)";
+        let expected = "GRID_ROWS or GRID_COLS: got 0; expected 1 (or more)";
         assert_eq!(error.without_flags().to_string(), expected);
     }
 

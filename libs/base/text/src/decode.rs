@@ -5,7 +5,8 @@ use std::io::{self, BufRead, BufReader, Read};
 
 use flate2::bufread::MultiGzDecoder;
 
-use crate::error::TextError;
+use crate::error::{TextError, shown};
+use crate::lines::Lines;
 use crate::utf16::Utf16;
 
 /// This many bytes are enough to detect the encoding. The longest signature has eight.
@@ -188,9 +189,24 @@ pub fn decode(bytes: &[u8], max_bytes: usize) -> Result<Cow<'_, str>, TextError>
     match plain(bytes, max_bytes)? {
         Cow::Borrowed(text) => std::str::from_utf8(text)
             .map(Cow::Borrowed)
-            .map_err(|error| TextError::not_utf8(text, error.valid_up_to())),
+            .map_err(|error| not_utf8(text, error.valid_up_to())),
         Cow::Owned(text) => String::from_utf8(text)
             .map(Cow::Owned)
-            .map_err(|error| TextError::not_utf8(error.as_bytes(), error.utf8_error().valid_up_to())),
+            .map_err(|error| not_utf8(error.as_bytes(), error.utf8_error().valid_up_to())),
+    }
+}
+
+/// The error for the first line of `bytes` that is not UTF-8.
+fn not_utf8(bytes: &[u8], valid_up_to: usize) -> TextError {
+    let before = &bytes[..valid_up_to];
+    let begin = memchr::memrchr2(b'\n', b'\r', before).map_or(0, |end| end + 1);
+    let rest = &bytes[begin..];
+    let line = &rest[..memchr::memchr2(b'\n', b'\r', rest).unwrap_or(rest.len())];
+    let mut lines = Lines::new(before, usize::MAX);
+    // Reading from memory cannot fail.
+    while matches!(lines.next_line(), Ok(Some(_))) {}
+    TextError::NotUtf8 {
+        line: lines.number() + u64::from(begin == valid_up_to),
+        found: shown(line),
     }
 }

@@ -25,8 +25,12 @@ pub fn duration_ms(text: &str) -> Result<f64, NoDuration> {
     if text.len() > TEXT_MAX {
         return Err(NoDuration::Malformed);
     }
+    parse(text)
+}
+
+pub(crate) fn parse(text: &str) -> Result<f64, NoDuration> {
     // jiff reads neither a bare number nor a fraction of a day.
-    if let Some(ms) = crate::time::duration_ms(text) {
+    if let Some(ms) = with_one_unit(text) {
         return Ok(ms);
     }
     let span: Span = text.trim().parse().map_err(|_| NoDuration::Malformed)?;
@@ -35,6 +39,21 @@ pub fn duration_ms(text: &str) -> Result<f64, NoDuration> {
     }
     let total = span.total((Unit::Millisecond, SpanRelativeTo::days_are_24_hours()));
     total.map_err(|_| NoDuration::Malformed)
+}
+
+/// Reads `500ms`, `300s`, `5m`, `24h`, `30d` or a number of seconds, as milliseconds.
+fn with_one_unit(text: &str) -> Option<f64> {
+    let text = text.trim();
+    let digits = text.trim_end_matches(|letter: char| letter.is_ascii_alphabetic());
+    let unit_ms = match &text[digits.len()..] {
+        "ms" => 1.0,
+        "" | "s" => 1e3,
+        "m" | "min" => 60e3,
+        "h" => 3_600e3,
+        "d" => 86_400e3,
+        _ => return None,
+    };
+    Some(digits.trim().parse::<f64>().ok()? * unit_ms)
 }
 
 #[cfg(test)]
@@ -64,6 +83,7 @@ mod tests {
         ] {
             for text in texts {
                 assert_eq!(duration_ms(text), Ok(seconds * 1e3), "{text}");
+                assert_eq!(crate::time::duration_ms(text), Some(seconds * 1e3), "{text}");
             }
         }
         for text in ["P1M", "P1Y", "P1M2DT3H", "2 months", "1y"] {

@@ -40,23 +40,6 @@ pub enum TextError {
     },
 }
 
-impl TextError {
-    /// The error for the first line of `bytes` that is not UTF-8.
-    pub(crate) fn not_utf8(bytes: &[u8], valid_up_to: usize) -> Self {
-        let before = &bytes[..valid_up_to];
-        let begin = memchr::memrchr2(b'\n', b'\r', before).map_or(0, |end| end + 1);
-        let rest = &bytes[begin..];
-        let line = &rest[..memchr::memchr2(b'\n', b'\r', rest).unwrap_or(rest.len())];
-        let mut lines = crate::Lines::new(before, usize::MAX);
-        // Reading from memory cannot fail.
-        while matches!(lines.next_line(), Ok(Some(_))) {}
-        Self::NotUtf8 {
-            line: lines.number() + u64::from(begin == valid_up_to),
-            found: shown(line),
-        }
-    }
-}
-
 /// The beginning of a line, for messages.
 pub(crate) fn shown(line: &[u8]) -> String {
     let text = String::from_utf8_lossy(&line[..line.len().min(4 * SHOWN_MAX)]);

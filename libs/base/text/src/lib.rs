@@ -10,6 +10,7 @@
 //! - [`read_all`]: a whole file. [`plain`], [`decode`]: bytes in memory (request bodies). Plain UTF-8 is borrowed, not
 //!   copied.
 //! - [`time`]: dates, and the times in logs. [`duration`]: lengths of time.
+//! - [`event_stream`]: Server-Sent Events. [`shorten`]: long texts in messages.
 //!
 //! Data that is not text is refused with a [`TextError`], which says what it is and how to save it instead. Bytes of an
 //! old Windows code page pass through [`reader`] and [`plain`] unchanged: the file does not say which code page it
@@ -18,8 +19,10 @@
 mod decode;
 pub mod duration;
 mod error;
+pub mod event_stream;
 mod hex;
 mod lines;
+pub mod shorten;
 pub mod time;
 mod utf16;
 

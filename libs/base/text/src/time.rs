@@ -115,20 +115,10 @@ pub fn civil(days: u64) -> (u64, u64, u64) {
     )
 }
 
-/// Reads `500ms`, `300s`, `5m`, `24h`, `30d` or a number of seconds, as milliseconds. The caller checks the range.
+/// [`crate::duration::duration_ms`] for a text of any length, without the reason of a failure.
 #[must_use]
 pub fn duration_ms(text: &str) -> Option<f64> {
-    let text = text.trim();
-    let digits = text.trim_end_matches(|letter: char| letter.is_ascii_alphabetic());
-    let unit_ms = match &text[digits.len()..] {
-        "ms" => 1.0,
-        "" | "s" => 1e3,
-        "m" | "min" => 60e3,
-        "h" => 3_600e3,
-        "d" => 86_400e3,
-        _ => return None,
-    };
-    Some(digits.trim().parse::<f64>().ok()? * unit_ms)
+    crate::duration::parse(text).ok()
 }
 
 #[cfg(test)]

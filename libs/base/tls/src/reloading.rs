@@ -85,7 +85,7 @@ impl<T: Reloadable> Reloading<T> {
         let is_held_back = objection.is_some();
         if let Some(Ok(new)) = state.candidate.take_if(|_| !is_held_back) {
             state.value = Arc::new(new);
-            tracing::info!("certificates were read again");
+            tracing::info!("certificates reloaded");
         }
         let error = objection.or_else(|| state.value.validity()?.date_error(now));
         match error.as_ref().filter(|_| error != state.error) {

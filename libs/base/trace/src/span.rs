@@ -1,11 +1,11 @@
 //! Spans: pieces of work with a beginning and an end.
 
 use std::borrow::Cow;
+use std::fmt;
 use std::sync::Arc;
 
 use crate::context::Context;
 use crate::ids::{SpanContext, SpanId};
-use crate::tracer::Tracer;
 
 /// The kind of a span, as OpenTelemetry defines it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -82,11 +82,20 @@ pub struct SpanData {
 
 /// A span that has begun. It ends when it is dropped. A span that is not recorded costs nothing and passes on the
 /// context it was given.
-#[derive(Debug)]
 pub struct Span {
     /// The context for its children.
     context: Context,
-    recorded: Option<(Box<SpanData>, Tracer)>,
+    recorded: Option<(Box<SpanData>, Arc<dyn Sink>)>,
+}
+
+impl fmt::Debug for Span {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let recorded = self.recorded.as_ref().map(|(data, _)| data);
+        f.debug_struct("Span")
+            .field("context", &self.context)
+            .field("recorded", &recorded)
+            .finish()
+    }
 }
 
 impl Span {
@@ -99,10 +108,10 @@ impl Span {
         }
     }
 
-    pub(crate) fn recorded(context: Context, data: SpanData, tracer: Tracer) -> Self {
+    pub(crate) fn recorded(context: Context, data: SpanData, sink: Arc<dyn Sink>) -> Self {
         Self {
             context,
-            recorded: Some((Box::new(data), tracer)),
+            recorded: Some((Box::new(data), sink)),
         }
     }
 
@@ -133,7 +142,7 @@ impl Span {
     }
 
     /// Marks the span as failed, with the reason.
-    pub fn failed(&mut self, why: impl std::fmt::Display) {
+    pub fn failed(&mut self, why: impl fmt::Display) {
         if let Some((data, _)) = &mut self.recorded {
             data.error = Some(why.to_string());
         }
@@ -147,9 +156,21 @@ impl Span {
 
 impl Drop for Span {
     fn drop(&mut self) {
-        if let Some((mut data, tracer)) = self.recorded.take() {
-            data.ended_ns = tracer.now_ns().max(data.started_ns);
-            tracer.finish(*data);
+        if let Some((mut data, sink)) = self.recorded.take() {
+            data.ended_ns = now_ns().max(data.started_ns);
+            sink.take(*data);
         }
     }
+}
+
+/// Receives finished spans. It is called wherever a span ends, so it must neither wait nor fail. If it cannot take a
+/// span, it drops and counts it.
+pub trait Sink: Send + Sync {
+    /// Takes a span.
+    fn take(&self, span: SpanData);
+}
+
+/// The time for spans. All services on one machine use the system's clock, so that their spans fit together.
+pub(crate) fn now_ns() -> u64 {
+    u64::try_from(clock::since_epoch().as_nanos()).unwrap_or(u64::MAX)
 }

@@ -6,24 +6,17 @@ use std::sync::Arc;
 
 use crate::context::Context;
 use crate::ids::{SpanContext, SpanId, TraceId};
-use crate::span::{Kind, Span, SpanData};
+use crate::span::{Kind, Sink, Span, SpanData, now_ns};
 
 /// A source of uniformly distributed random numbers.
 pub type Random = Arc<dyn Fn() -> u64 + Send + Sync>;
-
-/// Receives finished spans. It is called wherever a span ends, so it must neither wait nor fail. If it cannot take a
-/// span, it drops and counts it.
-pub trait Sink: Send + Sync {
-    /// Takes a span.
-    fn take(&self, span: SpanData);
-}
 
 /// Begins the spans of one service. Clones share it.
 #[derive(Clone, Default)]
 pub struct Tracer(Option<Arc<Inner>>);
 
 struct Inner {
-    sink: Box<dyn Sink>,
+    sink: Arc<dyn Sink>,
     random: Random,
     /// The sampling limit: a trace that begins here is recorded if the lower 63 bits of its id are below this.
     sampled_below: u64,
@@ -55,7 +48,7 @@ impl Tracer {
         )]
         let sampled_below = (ratio.clamp(0.0, 1.0) * ALL as f64) as u64;
         Self(Some(Arc::new(Inner {
-            sink,
+            sink: sink.into(),
             random,
             sampled_below,
         })))
@@ -81,7 +74,7 @@ impl Tracer {
             None => Span::unrecorded(context),
             // The decision not to record is passed on. Otherwise the next service would begin its own trace.
             Some(at) if !at.sampled => Span::unrecorded(context.at(Some(at))),
-            Some(at) => self.record(&context, at, kind, name.into()),
+            Some(at) => inner.record(&context, at, kind, name.into()),
         }
     }
 
@@ -93,9 +86,11 @@ impl Tracer {
         }
         self.begin(context, kind, name)
     }
+}
 
+impl Inner {
     fn record(&self, context: &Context, at: SpanContext, kind: Kind, name: Cow<'static, str>) -> Span {
-        let started_ns = self.now_ns();
+        let started_ns = now_ns();
         let data = SpanData {
             context: at,
             parent: context.span.map(|parent| parent.span_id),
@@ -107,26 +102,9 @@ impl Tracer {
             attributes: Vec::new(),
             error: None,
         };
-        Span::recorded(context.at(Some(at)), data, self.clone())
+        Span::recorded(context.at(Some(at)), data, Arc::clone(&self.sink))
     }
 
-    /// The time for spans. All services on one machine use the system's clock, so that their spans fit together.
-    #[expect(
-        clippy::unused_self,
-        reason = "time is the tracer's business, whatever clock that is"
-    )]
-    pub(crate) fn now_ns(&self) -> u64 {
-        u64::try_from(clock::since_epoch().as_nanos()).unwrap_or(u64::MAX)
-    }
-
-    pub(crate) fn finish(&self, span: SpanData) {
-        if let Some(inner) = &self.0 {
-            inner.sink.take(span);
-        }
-    }
-}
-
-impl Inner {
     fn root(&self) -> SpanContext {
         let low = (self.random)();
         let id = u128::from((self.random)()) << 64 | u128::from(low);

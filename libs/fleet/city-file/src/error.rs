@@ -74,11 +74,14 @@ pub enum Reason {
     )]
     Exchanged(Point),
     /// The files must have an area, and have none.
-    #[error("no area found; expected a polygon with the property \"kind\": \"area\", or one around the chargers")]
+    #[error(
+        "no area found; expected a polygon with the property \"kind\": \"area\", one around the chargers, or a file given as --area"
+    )]
     NoArea,
     /// A polygon that may be the area or a zone.
     #[error(
-        "this polygon may be the area or a no-fly zone; expected the property \"kind\": \"area\" or \"kind\": \"no_fly\""
+        "this polygon may be the area or a no-fly zone; expected the property \"kind\": \"area\" or \"kind\": \"no_fly\", or its \
+         file given as --area or --zones"
     )]
     Ambiguous,
     /// A charger that belongs to another city.
@@ -95,7 +98,7 @@ pub enum Reason {
         /// That rectangle.
         area: Bounds,
     },
-    /// A zone over a charger.
+    /// A zone over a charger. It is never returned: such a zone closes the charger.
     #[error(
         "this no-fly zone covers the charger at lat {}, lon {} ({charger}), or comes within about 55 m of it; expected chargers outside \
          the zones: move the charger, or list the zone under \"except\" if you may fly there. If the polygon is the area, give it the \

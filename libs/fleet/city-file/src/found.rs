@@ -6,15 +6,24 @@ use domain::city::{Charger, Outline};
 use domain::geo::{Bounds, Point};
 use domain::no_fly::Period;
 use domain::zones::ZonesConfig;
+use serde::{Deserialize, Serialize};
 
+use crate::error::Error;
 use crate::place::Place;
 use crate::report::{NoteKind, Notes};
 
-/// What a feature is for.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Role {
+/// What a feature, or a whole file, is for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Role {
+    /// The area, or a part of it.
+    #[serde(rename = "area")]
     Area,
+    /// Chargers.
+    #[serde(rename = "chargers")]
     Charger,
+    /// No-fly zones.
+    #[serde(rename = "zones")]
     Zone,
 }
 
@@ -26,8 +35,14 @@ pub(crate) struct Surface {
     pub(crate) document: usize,
     /// `None` if the feature does not say.
     pub(crate) role: Option<Role>,
+    /// Its role follows from a word that a district may have too, such as `"type": "city"`.
+    pub(crate) is_role_vague: bool,
     /// At least one, each with at least three corners.
     pub(crate) outlines: Vec<Outline>,
+    /// For the outline of the same index, the height above the ground at which it begins, as far as that is known.
+    pub(crate) floors_m: Vec<Option<f64>>,
+    /// Thin polygons around its rings without a surface. They count for a zone, and not for the area.
+    pub(crate) slivers: Vec<Outline>,
     pub(crate) valid: Vec<Period>,
     /// What `except` may call it, besides its name.
     pub(crate) labels: Vec<String>,
@@ -47,15 +62,55 @@ impl Surface {
     }
 }
 
+/// A feature that cannot be read, but located.
+#[derive(Debug)]
+pub(crate) struct Broken {
+    /// A box around all that it may cover.
+    pub(crate) extent: Surface,
+    pub(crate) error: Error,
+    /// It has fewer than three different corners.
+    pub(crate) is_flat: bool,
+}
+
+/// A point that may become a charger.
+#[derive(Debug)]
+pub(crate) struct Station {
+    pub(crate) place: Place,
+    /// Its index in [`Found::documents`].
+    pub(crate) document: usize,
+    pub(crate) charger: Charger,
+    /// Nothing says that it is a charger.
+    pub(crate) is_assumed: bool,
+}
+
+/// The height that drones stay below.
+#[derive(Debug, Clone, Copy, PartialEq, PartialOrd)]
+pub(crate) enum Ceiling {
+    Metres(f64),
+    Unlimited,
+}
+
+/// Selects the zones with this name, or without any, that contain a place if one is given.
+#[derive(Debug)]
+pub(crate) struct Removal {
+    pub(crate) name: Option<String>,
+    pub(crate) at: Option<Point>,
+}
+
 /// What a document says of itself.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Document {
+    pub(crate) place: Place,
     /// The name of its collection, unless that only repeats the file's name or a role.
     pub(crate) title: Option<String>,
     /// What the name of its file or collection suggests.
     pub(crate) role: Option<Role>,
     /// That name leaves no doubt, as `no-fly.geojson` does. A `zones.geojson` may be a whole city.
     pub(crate) is_no_fly: bool,
+    /// That name says that it holds only the area, as `area.geojson` does and `city.geojson` does not.
+    pub(crate) is_area: bool,
+    /// What the user says that it holds.
+    pub(crate) declared: Option<Role>,
 }
 
 /// What only our own format can say.
@@ -73,6 +128,34 @@ pub(crate) struct Settings {
     pub(crate) lists_chargers: bool,
     /// There is a list of zones, even if it is empty.
     pub(crate) lists_zones: bool,
+    pub(crate) ceiling: Option<Ceiling>,
+    pub(crate) stay_in_area: Option<bool>,
+    /// The zones join those of the current city.
+    pub(crate) add: bool,
+    /// The name of the zones that are added.
+    pub(crate) zone_name: Option<String>,
+    pub(crate) remove: Vec<Removal>,
+}
+
+impl Settings {
+    /// Whether single zones are added or removed.
+    pub(crate) fn is_edit(&self) -> bool {
+        self.add || !self.remove.is_empty()
+    }
+
+    /// The ceiling of the new city.
+    pub(crate) fn ceiling_m(&self, current: &ZonesConfig) -> Option<f64> {
+        match self.ceiling {
+            Some(Ceiling::Metres(metres)) => Some(metres),
+            Some(Ceiling::Unlimited) => None,
+            None => current.ceiling_m().filter(|_| !self.replace),
+        }
+    }
+
+    /// Whether the routes of the new city stay in its area.
+    pub(crate) fn stays_in_area(&self, current: &ZonesConfig) -> bool {
+        self.stay_in_area.unwrap_or(current.stays_in_area() && !self.replace)
+    }
 }
 
 /// The content of all files.
@@ -80,7 +163,10 @@ pub(crate) struct Settings {
 pub(crate) struct Found {
     pub(crate) documents: Vec<Document>,
     pub(crate) surfaces: Vec<Surface>,
-    pub(crate) chargers: Vec<(Place, Charger)>,
+    pub(crate) broken: Vec<Broken>,
+    pub(crate) chargers: Vec<Station>,
+    /// Points among zones that have no radius.
+    pub(crate) markers: Vec<(Place, Vec<Point>)>,
     pub(crate) settings: Settings,
     /// Files with an end of validity, and that time in Unix seconds.
     pub(crate) ends: Vec<(Place, f64)>,

@@ -2,6 +2,7 @@
 //!
 //! - What cannot be represented errs on the safe side: a zone only grows, in space and in time.
 //! - Whatever is left out, assumed or widened is in the [`Report`]. An [`Error`] names file, feature and reason.
+//! - A zone that cannot be read rejects its file only if it may concern the area.
 //! - The work is bounded by [`BYTES_MAX`], [`FEATURES_MAX`] and [`CORNERS_MAX`]. There is no I/O and no clock.
 //!
 //! `parse` turns documents into the features of `found`. `build` decides what the area is, and makes the city.
@@ -11,6 +12,7 @@ mod error;
 mod found;
 mod parse;
 mod place;
+mod reach;
 mod report;
 mod shape;
 mod source;
@@ -18,7 +20,9 @@ mod source;
 use domain::zones::ZonesConfig;
 
 pub use error::{Error, Reason};
+pub use found::Role;
 pub use place::Place;
+pub use reach::Reach;
 pub use report::{Note, NoteKind, Report};
 pub use source::{Choices, Source, bundle};
 

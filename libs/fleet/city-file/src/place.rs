@@ -3,6 +3,8 @@
 use std::fmt;
 use std::sync::Arc;
 
+use text::shorten;
+
 /// Longest piece of a user's text in a message, in characters.
 const SHOWN_MAX_CHARS: usize = 80;
 
@@ -57,11 +59,6 @@ impl fmt::Display for Place {
 /// The beginning of a user's text, on one line and without control characters.
 pub(crate) fn shown(text: &str) -> String {
     let words = text.split(|c: char| c.is_whitespace() || c.is_control());
-    let words = words.filter(|word| !word.is_empty());
-    let mut chars = words.flat_map(|word| std::iter::once(' ').chain(word.chars())).skip(1);
-    let mut line: String = chars.by_ref().take(SHOWN_MAX_CHARS).collect();
-    if chars.next().is_some() {
-        line.push('…');
-    }
-    line
+    let words: Vec<_> = words.filter(|word| !word.is_empty()).take(SHOWN_MAX_CHARS).collect();
+    shorten::to_chars(&words.join(" "), SHOWN_MAX_CHARS)
 }

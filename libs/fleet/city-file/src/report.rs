@@ -82,9 +82,29 @@ pub enum NoteKind {
     FeatureIgnored,
     Misspelt,
     PropertyIgnored,
+    AllChargersClosed,
+    AreaMerged,
+    Added,
+    AlreadyPresent,
+    AboveCeiling,
+    HeightUnknown,
+    BrokenSkipped,
+    Repaired,
+    NoGeometry,
+    FarCharger,
+    RemoveUnused,
 }
 
 impl NoteKind {
+    /// Whether an operator should act on it. Such notes come first.
+    #[must_use]
+    pub fn is_warning(self) -> bool {
+        matches!(
+            self,
+            Self::AllChargersClosed | Self::ChargerClosed | Self::NoGeometry | Self::RemoveUnused
+        )
+    }
+
     fn message(self) -> &'static str {
         match self {
             Self::AreaChosen => "Taken as the area, as no polygon has the property \"kind\": \"area\"",
@@ -92,15 +112,15 @@ impl NoteKind {
             Self::Kept => "Kept from the current city, as the files have none",
             Self::Removed => "Removed from the current city, or changed",
             Self::NoChargers => "No chargers are given, so drones charge at these points of the grid",
-            Self::ChargerOutside => "Chargers outside the area, which are used all the same",
-            Self::ChargerClosed => "Chargers that cannot be used while a zone over them applies",
+            Self::ChargerOutside => "Chargers outside the area, which are still used",
+            Self::ChargerClosed => "Chargers that are closed while a zone over them applies, or by stay_in_area",
             Self::NoZoneNear => {
                 "No zone of the files is in or near the area; for another city, add a file with its area"
             }
             Self::OutsideArea => "Zones outside the area, left out",
             Self::NearArea => "Zones outside the area, kept because a route or a detour could reach them",
             Self::Expired => "Zones that have expired, left out",
-            Self::Outdated => "Files past their own end of validity, which are used all the same",
+            Self::Outdated => "Files past their own end of validity, which are still used",
             Self::NoRestriction => "Zones without a restriction, left out",
             Self::Excepted => "Zones listed under \"except\", left out",
             Self::ExceptUnused => "Entries of \"except\" that match no zone",
@@ -109,12 +129,23 @@ impl NoteKind {
                 "Conditions and authorisations are ignored, so these zones are closed; list them under \"except\" if you may fly there"
             }
             Self::TimesWidened => "Times that cannot be represented exactly, so these zones apply for longer",
-            Self::RadiusInMetres => "Circles with heights in feet, whose radius is read as metres",
+            Self::RadiusInMetres => "Circles with heights in feet, whose radius is read as metres, the larger reading",
             Self::NameShortened => "Names that were shortened",
             Self::UnknownKind => "Unknown kinds of features",
-            Self::FeatureIgnored => "Features that are no area, charger or zone, left out",
+            Self::FeatureIgnored => "Features that are not an area, charger or zone, left out",
             Self::Misspelt => "Properties that look misspelt, ignored",
             Self::PropertyIgnored => "Other properties, ignored",
+            Self::AllChargersClosed => "No charger is open while all zones apply, so no order is flown then",
+            Self::AreaMerged => "The area is the union of its polygons",
+            Self::RemoveUnused => "Zones to remove that the city does not have, or no longer",
+            Self::Added => "Zones added",
+            Self::AlreadyPresent => "Zones that the city already has",
+            Self::AboveCeiling => "Zones that begin at or above the ceiling, left out",
+            Self::HeightUnknown => "Zones whose lower limit cannot be compared with the ceiling, so they are closed",
+            Self::BrokenSkipped => "Features that cannot be read and do not affect the area, left out",
+            Self::Repaired => "Zones with an irregular geometry, read in the way that closes more",
+            Self::NoGeometry => "Features without coordinates or a radius, left out, so drones do not avoid them",
+            Self::FarCharger => "Chargers far outside the area, left out",
         }
     }
 }
@@ -138,7 +169,50 @@ impl Notes {
     }
 
     pub(crate) fn into_list(self) -> Vec<Note> {
-        self.0.into_values().collect()
+        let mut notes: Vec<Note> = self.0.into_values().collect();
+        notes.sort_by_key(|note| (!note.kind.is_warning(), note.kind == NoteKind::PropertyIgnored));
+        notes
+    }
+
+    /// Why zones were left out, on one line.
+    pub(crate) fn omissions(&self) -> String {
+        use NoteKind::{
+            AboveCeiling, BrokenSkipped, Excepted, Expired, FeatureIgnored, NoGeometry, NoRestriction, OutsideArea,
+        };
+        let kinds = [
+            OutsideArea,
+            Expired,
+            NoRestriction,
+            Excepted,
+            AboveCeiling,
+            BrokenSkipped,
+            NoGeometry,
+            FeatureIgnored,
+        ];
+        let notes = kinds.iter().filter_map(|kind| self.0.get(kind));
+        let lines = notes.map(|note| format!("{}: {}", note.message, note.items[0]));
+        lines
+            .reduce(|all, line| format!("{all}. {line}"))
+            .unwrap_or_else(|| "no zone is given".to_owned())
+    }
+}
+
+impl Note {
+    /// The zones of `old` that `new` lacks, if any. The last come first, as those were added singly and are in no file.
+    #[must_use]
+    pub fn of_lost_zones(old: &ZonesConfig, new: &ZonesConfig) -> Option<Self> {
+        let mut notes = Notes::default();
+        for zone in old
+            .no_fly
+            .zones()
+            .iter()
+            .rev()
+            .filter(|zone| !new.no_fly.zones().contains(zone))
+        {
+            let name = crate::place::shown(zone.name.as_deref().unwrap_or("(no name)"));
+            notes.add(NoteKind::Removed, format_args!("the no-fly zone \"{name}\""));
+        }
+        notes.into_list().pop()
     }
 }
 
@@ -186,7 +260,8 @@ impl fmt::Display for Report {
 
 impl fmt::Display for Note {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "{}:", self.message)?;
+        let level = if self.kind.is_warning() { "Warning: " } else { "" };
+        writeln!(f, "{level}{}:", self.message)?;
         self.items.iter().try_for_each(|item| writeln!(f, "  {item}"))?;
         match self.count.saturating_sub(self.items.len()) {
             0 => Ok(()),

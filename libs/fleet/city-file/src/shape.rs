@@ -2,6 +2,7 @@
 
 use domain::city::Outline;
 use domain::geo::{Bounds, EARTH_RADIUS_KM, Point, lon_near};
+use domain::no_fly::NoFlyZone;
 use domain::zones::ZonesConfig;
 use geo::indexed::IntervalTreeMultiPolygon;
 use geo::orient::Direction;
@@ -10,7 +11,7 @@ use geo::{
     Orient as _, Polygon, Rect,
 };
 
-const KM_PER_DEGREE: f64 = EARTH_RADIUS_KM * std::f64::consts::PI / 180.0;
+pub(crate) const KM_PER_DEGREE: f64 = EARTH_RADIUS_KM * std::f64::consts::PI / 180.0;
 
 /// About how many points are spread over a shape's rectangles to sample it.
 const SAMPLES: f64 = 10_000.0;
@@ -172,4 +173,33 @@ pub(crate) fn around(a: Rect, b: Rect) -> Rect {
         (a.min().x.min(b.min().x), a.min().y.min(b.min().y)),
         (a.max().x.max(b.max().x), a.max().y.max(b.max().y)),
     )
+}
+
+/// The rectangle around `points`, which must not be empty, with at least `km` more on each side.
+pub(crate) fn box_around(points: &[Point], km: f64) -> Outline {
+    let rect = Frame(0.0).ring(points).bounding_rect().expect("there are points");
+    let (middle, rect) = (rect.center().x, grown(rect, km));
+    // An edge takes the short way round the globe.
+    let [west, east] = [rect.min().x, rect.max().x].map(|lon| lon_near(lon.clamp(middle - 89.0, middle + 89.0), 0.0));
+    let (south, north) = (rect.min().y.max(-90.0), rect.max().y.min(90.0));
+    let corners = [(south, west), (south, east), (north, east), (north, west)];
+    Outline {
+        vertices: corners.map(|(lat, lon)| Point::new(lat, lon)).to_vec(),
+        holes: Vec::new(),
+    }
+}
+
+pub(crate) fn outline_of(zone: &NoFlyZone) -> Outline {
+    Outline {
+        vertices: zone.vertices.clone(),
+        holes: zone.holes.clone(),
+    }
+}
+
+/// The corners of some polygons, including those of their holes.
+pub(crate) fn corner_count(outlines: &[Outline]) -> usize {
+    let rings = outlines
+        .iter()
+        .flat_map(|part| part.holes.iter().chain([&part.vertices]));
+    rings.map(Vec::len).sum()
 }

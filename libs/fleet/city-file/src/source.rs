@@ -6,6 +6,7 @@ use text::TextError;
 
 use crate::BYTES_MAX;
 use crate::error::{Error, Reason};
+use crate::found::Role;
 use crate::place::Place;
 
 const TOO_LARGE: Reason = Reason::Limit {
@@ -61,6 +62,15 @@ impl Source {
             name: name.to_owned(),
             text: text.map_err(|reason| reason.at(&Place::file(name)))?.into_owned(),
         })
+    }
+
+    /// The same file, declared to hold only the area, chargers or zones, so that nothing in it is guessed.
+    ///
+    /// # Errors
+    /// If it is not JSON.
+    pub fn with_role(self, role: Role) -> Result<Self, Error> {
+        let text = format!(r#"{{"role":{},"document":{}}}"#, serde_json::json!(role), self.json()?);
+        Ok(Self { text, ..self })
     }
 
     pub(crate) fn json(&self) -> Result<&RawValue, Error> {

@@ -77,11 +77,11 @@ impl Head {
 
     /// Divides `city` for a write that replaces the version `base`.
     pub(crate) fn divide(city: &ZonesConfig, base: Option<&Version>) -> Divided {
-        let mut rest = city.clone();
+        let mut rest = city.clone().with_airspace(NoFly::default());
         let mut geometry = Geometry {
             area: std::mem::take(&mut rest.area),
             chargers: Vec::new(),
-            no_fly: std::mem::take(&mut rest.no_fly).into(),
+            no_fly: city.no_fly.zones().to_vec(),
         };
         let has_many_chargers = text_of(&city.chargers).len() > INLINE_MAX_BYTES;
         if has_many_chargers {
@@ -122,7 +122,8 @@ impl Head {
             city.area.extend(geometry.area);
             city.chargers.extend(geometry.chargers);
             let zones = city.no_fly.zones().iter().cloned().chain(geometry.no_fly);
-            city.no_fly = NoFly::new(zones.collect()).map_err(ZonesError::from)?;
+            let no_fly = NoFly::new(zones.collect()).map_err(ZonesError::from)?;
+            city = city.with_airspace(no_fly);
         }
         city.check()?;
         Ok(city)

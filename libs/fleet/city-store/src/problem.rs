@@ -3,6 +3,7 @@
 use std::fmt::Display;
 
 use domain::zones::ZonesError;
+use text::shorten;
 
 /// Longest quotation of stored data in a message, in characters.
 const QUOTED_MAX_CHARS: usize = 400;
@@ -48,11 +49,6 @@ impl Problem {
 /// Stored data goes to logs, terminals and headers, so it is shortened and has no control characters. The end is kept, because it says
 /// what was expected.
 fn quoted(text: &impl Display) -> String {
-    let chars: Vec<char> = text.to_string().chars().filter(|char| !char.is_control()).collect();
-    if chars.len() <= QUOTED_MAX_CHARS {
-        return chars.iter().collect();
-    }
-    let half = QUOTED_MAX_CHARS / 2;
-    let (start, end) = (&chars[..half], &chars[chars.len() - half..]);
-    start.iter().chain(&['…']).chain(end).collect()
+    let text = text.to_string().replace(char::is_control, "");
+    shorten::middle(&text, QUOTED_MAX_CHARS / 2, QUOTED_MAX_CHARS / 2)
 }

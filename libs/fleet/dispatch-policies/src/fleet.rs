@@ -1,6 +1,6 @@
 //! Weight classes, batteries and chargers, and the times at an order's doors.
 //!
-//! The rules are those of the product (docs/dispatch.md). A mission is the way to the pick-up, the delivery, and the way on to the nearest charge point. A
+//! The rules are those of the product (docs/fleet/dispatch.md). A mission is the way to the pick-up, the delivery, and the way on to the nearest charge point. A
 //! drone that is critical, or has too little battery for the mission, does not get the order.
 
 use crate::geometry::{Point, Ways};

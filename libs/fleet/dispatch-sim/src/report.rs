@@ -65,8 +65,7 @@ impl Times {
         let Some(&max) = minutes.last() else {
             return Self::default();
         };
-        // Nearest rank: the least value that `percent` of all do not exceed.
-        let rank = |percent: usize| minutes[(minutes.len() * percent).div_ceil(100) - 1];
+        let rank = |percent| percentile::of_sorted(&minutes, percent).unwrap_or(max);
         Self {
             mean: mean(minutes.iter().copied()),
             p50: rank(50),

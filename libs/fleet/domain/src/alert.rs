@@ -9,7 +9,7 @@ use std::fmt;
 use std::time::Duration;
 
 use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::delivery::{Delivery, DeliveryStatus, REASON_DRONE_LOST};
 use crate::geo::Point;
@@ -36,6 +36,10 @@ pub enum AlertKind {
     DroneLost,
     /// A drone's battery reaches no charger.
     DroneStranded,
+    /// A drone's position lies outside the area of a city with `stay_in_area`.
+    DroneOutsideArea,
+    /// A drone holds, charges first, returns its parcel or stays on the ground, because it cannot go on safely.
+    MissionInterrupted,
     /// An operator has taken the whole fleet out of service.
     FleetStopped,
     /// The stored city cannot be used, so the last good one applies.
@@ -46,7 +50,7 @@ pub enum AlertKind {
 
 impl AlertKind {
     /// All kinds, the gravest first.
-    pub const ALL: [Self; 10] = [
+    pub const ALL: [Self; 12] = [
         Self::KvUnavailable,
         Self::NoDispatcher,
         Self::FleetSilent,
@@ -54,6 +58,8 @@ impl AlertKind {
         Self::ParcelLost,
         Self::DroneLost,
         Self::DroneStranded,
+        Self::DroneOutsideArea,
+        Self::MissionInterrupted,
         Self::FleetStopped,
         Self::CityUnusable,
         Self::PromiseBroken,
@@ -70,11 +76,77 @@ impl AlertKind {
             Self::ParcelLost => "parcel_lost",
             Self::DroneLost => "drone_lost",
             Self::DroneStranded => "drone_stranded",
+            Self::DroneOutsideArea => "drone_outside_area",
+            Self::MissionInterrupted => "mission_interrupted",
             Self::FleetStopped => "fleet_stopped",
             Self::CityUnusable => "city_unusable",
             Self::PromiseBroken => "promise_broken",
         }
     }
+
+    /// How urgent alerts of this kind are.
+    #[must_use]
+    pub const fn severity(self) -> Severity {
+        match self {
+            Self::KvUnavailable
+            | Self::NoDispatcher
+            | Self::FleetSilent
+            | Self::DroneInNoFlyZone
+            | Self::ParcelLost
+            | Self::DroneLost
+            | Self::DroneStranded => Severity::Critical,
+            Self::DroneOutsideArea
+            | Self::MissionInterrupted
+            | Self::FleetStopped
+            | Self::CityUnusable
+            | Self::PromiseBroken => Severity::Warning,
+        }
+    }
+}
+
+/// How urgent an alert is, the gravest first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[schemars(rename = "AlertSeverity")]
+#[non_exhaustive]
+pub enum Severity {
+    /// Somebody must act now.
+    Critical,
+    /// The system copes, but somebody should look.
+    Warning,
+}
+
+impl Severity {
+    /// The name in JSON.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Critical => "critical",
+            Self::Warning => "warning",
+        }
+    }
+}
+
+// An alert's kind in JSON. The severity follows from the kind, so alerts that were stored without one have it too.
+#[derive(Serialize, JsonSchema)]
+struct KindFields {
+    /// What it is about.
+    kind: AlertKind,
+    /// How urgent it is.
+    severity: Severity,
+}
+
+fn write_kind<S: Serializer>(&kind: &AlertKind, serializer: S) -> Result<S::Ok, S::Error> {
+    let severity = kind.severity();
+    KindFields { kind, severity }.serialize(serializer)
+}
+
+fn read_kind<'de, D: Deserializer<'de>>(deserializer: D) -> Result<AlertKind, D::Error> {
+    #[derive(Deserialize)]
+    struct Stored {
+        kind: AlertKind,
+    }
+    Ok(Stored::deserialize(deserializer)?.kind)
 }
 
 /// Identifies one occurrence of an alert.
@@ -95,6 +167,8 @@ pub struct Alert {
     /// For a lost parcel the order's id, for other alerts about drones a UUID, and otherwise the kind.
     pub id: AlertId,
     /// What it is about.
+    #[serde(flatten, serialize_with = "write_kind", deserialize_with = "read_kind")]
+    #[schemars(with = "KindFields")]
     pub kind: AlertKind,
     /// What is wrong, as an English sentence.
     pub message: String,
@@ -114,7 +188,7 @@ pub struct Alert {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String")]
     pub drone_id: Option<String>,
-    /// The order whose parcel is lost.
+    /// The order whose parcel is lost, or whose mission is interrupted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String")]
     pub delivery_id: Option<String>,
@@ -134,7 +208,7 @@ pub struct Alert {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String")]
     pub no_fly_zone: Option<String>,
-    /// The cause: a drone's invalid telemetry, the operator's reason, the city's problem, or the names of objectives.
+    /// The cause: a drone's invalid telemetry or the `reason` of its `trouble`, the operator's reason, the city's problem, or the names of objectives.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String")]
     pub detail: Option<String>,
@@ -264,6 +338,15 @@ mod tests {
         for kind in AlertKind::ALL {
             assert_eq!(serde_json::to_value(kind).unwrap(), kind.name());
         }
+    }
+
+    #[test]
+    fn an_alert_that_was_stored_without_a_severity_gets_one() {
+        assert!(AlertKind::ALL.map(AlertKind::severity).is_sorted());
+        let alert: Alert = serde_json::from_str(r#"{"id":"1","kind":"drone_lost","message":"","since":1.5}"#).unwrap();
+        let written = serde_json::to_value(&alert).unwrap();
+        assert_eq!(written["severity"], "critical");
+        assert_eq!(serde_json::from_value::<Alert>(written).unwrap(), alert);
     }
 
     #[test]

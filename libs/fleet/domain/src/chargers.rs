@@ -9,6 +9,7 @@
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
+pub use crate::city::parts::MAX_CHARGER_SLOTS;
 use crate::drone::{Drone, DroneStatus, number_of};
 use crate::energy::FULL_PCT;
 use crate::geo::Point;
@@ -16,9 +17,6 @@ use crate::zones::ZonesConfig;
 
 /// Default of `CHARGER_SLOTS`; 0 means unlimited.
 pub const DEFAULT_CHARGER_SLOTS: u32 = 0;
-
-/// Most slots per charge point that can be set: more than any fleet has drones.
-pub const MAX_CHARGER_SLOTS: u32 = 10_000;
 
 /// The place of a drone at its charge point.
 #[derive(Debug, Clone, Copy, PartialEq)]

@@ -1,49 +1,13 @@
 //! A city of one's own: its area, its chargers and its no-fly zones, from which the grid of [`ZonesConfig`] follows.
 
-use geo::coordinate_position::{CoordPos, coord_pos_relative_to_ring};
-use geo::{Coord, LineString};
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+pub(crate) mod parts;
 
-use crate::chargers::MAX_CHARGER_SLOTS;
+use self::parts::MAX_CHARGER_SLOTS;
+pub use self::parts::{AREA_CORNERS_MAX, CHARGERS_MAX, Charger, CityError, NAME_MAX_CHARS, Outline};
 use crate::class::DroneType;
-use crate::geo::{AT_CHARGE_DEG, Bounds, Point, lon_near};
+use crate::geo::{Bounds, Point, lon_near};
 use crate::no_fly::NoFly;
 use crate::zones::{ZonesConfig, ZonesError};
-
-/// Most chargers of a city: the nearest one is looked for often.
-pub const CHARGERS_MAX: usize = 1_024;
-
-/// Most corners of a city's area: each order is tested against all of them.
-pub const AREA_CORNERS_MAX: usize = 100_000;
-
-/// Longest name of a city or a charger, in characters.
-pub const NAME_MAX_CHARS: usize = 200;
-
-/// A place where drones charge.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
-pub struct Charger {
-    /// Its name, for people.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(with = "String", length(max = NAME_MAX_CHARS))]
-    pub name: Option<String>,
-    /// Where it is.
-    pub pos: Point,
-    /// How many drones charge at a time; 0 means any number, and absent means `CHARGER_SLOTS`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(with = "u32", range(max = MAX_CHARGER_SLOTS))]
-    pub slots: Option<u32>,
-}
-
-/// One connected part of a city's area.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
-pub struct Outline {
-    /// Its corners in order, in either direction.
-    pub vertices: Vec<Point>,
-    /// Places inside it that are not served.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub holes: Vec<Vec<Point>>,
-}
 
 /// What a team says of its city.
 #[derive(Debug, Clone, PartialEq)]
@@ -58,70 +22,6 @@ pub struct City {
     pub chargers: Vec<Charger>,
     /// Its no-fly zones.
     pub no_fly: NoFly,
-}
-
-/// Why the name, the area or the chargers of a city cannot be used.
-#[derive(Debug, Clone, PartialEq, thiserror::Error)]
-pub enum CityError {
-    /// A name above [`NAME_MAX_CHARS`].
-    #[error("{field} has {chars} characters; expected at most {NAME_MAX_CHARS}")]
-    Name {
-        /// Its path.
-        field: String,
-        /// Its length.
-        chars: usize,
-    },
-    /// More than [`CHARGERS_MAX`] chargers.
-    #[error("chargers has {0} entries; expected at most {CHARGERS_MAX}")]
-    Chargers(usize),
-    /// More than [`AREA_CORNERS_MAX`] corners.
-    #[error("area has {0} corners; expected at most {AREA_CORNERS_MAX}")]
-    Corners(usize),
-    /// A ring that is none.
-    #[error(
-        "area[{0}] has a ring of fewer than 3 corners, or a corner that is not on the globe; expected polygons in degrees"
-    )]
-    Ring(usize),
-    /// A charger that is not on the globe, or whose latitude and longitude are exchanged.
-    #[error(
-        "chargers[{charger}].pos is lat {}, lon {}; expected the latitude as lat, in [-90, 90], and the longitude as lon, in [-180, 180]",
-        at.lat, at.lon
-    )]
-    Place {
-        /// Index of the charger.
-        charger: usize,
-        /// What was given.
-        at: Point,
-    },
-    /// Too many slots.
-    #[error("chargers[{charger}].slots is {slots}; expected 0 to {MAX_CHARGER_SLOTS}")]
-    Slots {
-        /// Index of the charger.
-        charger: usize,
-        /// What was given.
-        slots: u32,
-    },
-    /// Two chargers at one place.
-    #[error("chargers[{charger}] is at the place of chargers[{other}]; expected one charger with the slots of both")]
-    Twice {
-        /// Index of one charger.
-        charger: usize,
-        /// Index of the other one.
-        other: usize,
-    },
-    /// A no-fly zone where drones charge.
-    #[error(
-        "no_fly[{no_fly}] reaches chargers[{charger}] at lat {}, lon {}; expected it to keep {AT_CHARGE_DEG}° off on both axes",
-        at.lat, at.lon
-    )]
-    InZone {
-        /// Index of the no-fly zone.
-        no_fly: usize,
-        /// Index of the charger.
-        charger: usize,
-        /// Where that is.
-        at: Point,
-    },
 }
 
 impl City {
@@ -144,6 +44,9 @@ impl City {
             no_fly: self.no_fly,
             ..grid
         };
+        // Zones that come from another city bring its fence along.
+        let stays = city.stays_in_area();
+        let city = city.with_stay_in_area(stays);
         city.check()?;
         Ok(city)
     }
@@ -168,30 +71,6 @@ pub fn bounds_of(area: &[Outline]) -> Option<Bounds> {
         bounds.lon_max = bounds.lon_max.max(lon);
     }
     Some(bounds)
-}
-
-impl Outline {
-    fn rings(&self) -> impl Iterator<Item = &[Point]> {
-        std::iter::once(self.vertices.as_slice()).chain(self.holes.iter().map(Vec::as_slice))
-    }
-
-    /// Whether `point` is inside it, or on its edge.
-    fn contains(&self, point: Point) -> bool {
-        let Some(first) = self.vertices.first() else {
-            return false;
-        };
-        let coord = |at: &Point| Coord {
-            x: lon_near(at.lon, first.lon),
-            y: at.lat,
-        };
-        let position = |ring: &[Point]| {
-            let mut line: LineString = ring.iter().map(coord).collect();
-            line.close();
-            coord_pos_relative_to_ring(coord(&point), &line)
-        };
-        position(&self.vertices) != CoordPos::Outside
-            && self.holes.iter().all(|hole| position(hole) != CoordPos::Inside)
-    }
 }
 
 impl ZonesConfig {
@@ -222,6 +101,19 @@ impl ZonesConfig {
             return self.zones.get(index).map(|zone| zone.charge);
         }
         self.chargers.get(index).map(|charger| charger.pos)
+    }
+
+    /// The charge points that a no-fly zone reaches or that lie outside the fence, with their indices. Ask the city
+    /// [`in_force`](Self::in_force) for those that are closed at one time.
+    pub fn closed_charge_points(&self) -> impl Iterator<Item = (usize, Point)> + '_ {
+        self.charge_points()
+            .enumerate()
+            .filter(|(_, charge)| self.no_fly.closes(*charge))
+    }
+
+    /// The charge points that are not [closed](Self::closed_charge_points).
+    pub fn open_charge_points(&self) -> impl Iterator<Item = Point> + '_ {
+        self.charge_points().filter(|charge| !self.no_fly.closes(*charge))
     }
 
     /// Where drone `index` of a new fleet begins, counted from 0: at the open charge points in turn.
@@ -293,10 +185,7 @@ impl ZonesConfig {
         if let Some(other) = self.chargers[..charger].iter().position(|other| other.pos == at) {
             return Err(CityError::Twice { charger, other });
         }
-        match self.no_fly.zone_near_charge(at) {
-            Some(no_fly) => Err(CityError::InZone { no_fly, charger, at }),
-            None => Ok(()),
-        }
+        Ok(())
     }
 }
 

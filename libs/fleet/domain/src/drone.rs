@@ -4,7 +4,8 @@
 //! `status == busy` exactly when `current_delivery` is set, after every transition. The dispatcher owns `status`, `current_delivery`,
 //! `charge_at`, `top_up` and the `feas_…` fields; the simulator owns `pos`, `battery`, `at_charge`, `seen_at`, `charge_since` and
 //! `charge_queue` (whichever of them ends the charging clears the last two). An operator sets `out_of_service` and `recall`
-//! ([`crate::control`]). Each writes by CAS from what it read, and changes only its own fields.
+//! ([`crate::control`]). Each writes by CAS from what it read, and changes only its own fields. The exception is
+//! [`crate::mission`]: any program that applies that rule may change the status.
 //!
 //! ```text
 //! inactive ⇄ idle ⇄ busy     idle → charging → idle     idle, charging → retiring → inactive     charging to top up → busy
@@ -16,10 +17,11 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 pub use crate::class::DroneType;
-use crate::control::{OutOfService, Recall};
+use crate::control::marks::{OutOfService, Recall};
 use crate::energy::FULL_PCT;
 use crate::geo::Point;
-use crate::parcel::Confirmation;
+use crate::mission::trouble::{DIVERSIONS_FIELD, Trouble};
+use crate::parcel::{Confirmation, ParcelState};
 use crate::zones::ZonesConfig;
 
 /// Most delivery ids that `feas_miss_set` remembers; the oldest go first.
@@ -27,6 +29,9 @@ pub const FEAS_MISS_SET_MAX: usize = 64;
 
 /// The simulator or autopilot refreshes `seen_at` when a drone's record has not changed for this many seconds.
 pub const HEARTBEAT_SEC: f64 = 10.0;
+
+/// The field of [`Drone::wait_at`].
+pub(crate) const WAIT_AT_FIELD: &str = "wait_at";
 
 /// What a drone is doing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
@@ -159,7 +164,22 @@ pub struct Drone {
     pub next_report_at: Option<f64>,
     /// Whatever else the record holds: kept, so that merging never loses a foreign field.
     #[serde(flatten)]
+    #[schemars(with = "Option<DroneExtra>")]
     pub extra: Map<String, Value>,
+}
+
+// The fields of `Drone::extra` that the API promises.
+#[derive(JsonSchema)]
+#[expect(dead_code, reason = "describes the API")]
+struct DroneExtra {
+    /// Present while its battery or the airspace keeps it from going on.
+    trouble: Trouble,
+    /// How often a low battery has turned it to a charger with its latest parcel.
+    diversions: u32,
+    /// Whether it is on the ground; absent if its last report did not say.
+    landed: bool,
+    /// With `REPOSITION=1`: where this idle drone is flying, to wait there for orders.
+    wait_at: Point,
 }
 
 /// The fields that only the drone's simulator or autopilot writes. As long as they stay the same, the drone is silent.
@@ -374,10 +394,12 @@ impl Drone {
         if !self.is_topping_up() {
             self.need("take", "idle, or charging to top up", &[DroneStatus::Idle])?;
         }
+        let mut busy = self.with_status(DroneStatus::Busy).cleared();
+        busy.extra.remove(DIVERSIONS_FIELD);
         Ok(Self {
             current_delivery: Some(delivery_id.to_owned()),
             charge_at: None,
-            ..self.with_status(DroneStatus::Busy).cleared()
+            ..busy
         })
     }
 
@@ -505,8 +527,8 @@ impl Drone {
         })
     }
 
-    /// Any status but busy → busy with `delivery_id`, which already names this drone and has its parcel on board: a repair,
-    /// after somebody else wrote the drone's record.
+    /// Any status but busy → busy with `delivery_id`, which already names this drone and has its parcel on board:
+    /// after an interruption, or after somebody else wrote the drone's record.
     ///
     /// # Errors
     /// [`DroneError::Status`] when busy.
@@ -551,10 +573,11 @@ impl Drone {
     }
 
     pub(crate) fn with_status(&self, status: DroneStatus) -> Self {
-        let next = match status {
+        let mut next = match status {
             DroneStatus::Charging | DroneStatus::Retiring => self.clone(),
             _ => self.placed(None),
         };
+        next.extra.remove(WAIT_AT_FIELD);
         Self {
             status,
             confirmed: None,
@@ -599,10 +622,16 @@ impl Drone {
             full_after_pct,
         })
     }
+
+    /// Whether it has confirmed `state`, or a later step, for this delivery.
+    #[must_use]
+    pub fn has_confirmed(&self, delivery_id: &str, state: ParcelState) -> bool {
+        (self.confirmed.as_ref()).is_some_and(|last| last.delivery_id == delivery_id && last.state >= state)
+    }
 }
 
 #[expect(clippy::trivially_copy_pass_by_ref, reason = "as serde calls it")]
-pub(crate) const fn is_false(flag: &bool) -> bool {
+const fn is_false(flag: &bool) -> bool {
     !*flag
 }
 

@@ -10,7 +10,7 @@ use crate::zones::ZonesConfig;
 pub const FULL_PCT: f64 = 100.0;
 
 /// Kilometres added to a mission that is planned from a charge point: a drone counts as being there within
-/// [`crate::geo::AT_CHARGE_DEG`] on both axes, so it may start that much farther away. No-fly zones keep off that square.
+/// [`crate::geo::AT_CHARGE_DEG`] on both axes, so it may start that much farther away. A no-fly zone in that square closes the charger.
 pub const START_SLACK_KM: f64 = 0.08;
 
 /// What flying costs.

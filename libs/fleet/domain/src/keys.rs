@@ -1,4 +1,4 @@
-//! The name of every key, lock and queue, each written down here and nowhere else.
+//! The names of the keys, locks and queues that the fleet's programs share.
 
 use crate::geo::Point;
 

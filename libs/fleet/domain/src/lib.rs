@@ -19,6 +19,7 @@ pub mod energy;
 pub mod events;
 pub mod geo;
 pub mod keys;
+pub mod mission;
 pub mod no_fly;
 pub mod order;
 pub mod parcel;

@@ -5,9 +5,11 @@
 
 use std::fmt;
 
+use jiff::Timestamp;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use text::shorten;
 
 use crate::geo::{Bounds, Point};
 use crate::no_fly::{NoFly, NoFlyZone};
@@ -37,13 +39,15 @@ pub struct NewOrder {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "PriorityInput")]
     pub priority: Option<Priority>,
-    /// When it should arrive, in Unix seconds. It raises the urgency; an order that misses it does not fail.
+    /// When it should arrive, in Unix seconds; a request may also give an ISO 8601 time. It raises the urgency;
+    /// an order that misses it does not fail.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(range(min = *DEADLINE_RANGE_SEC.start(), max = *DEADLINE_RANGE_SEC.end()))]
+    #[schemars(with = "TimeInput")]
     pub deadline: Option<f64>,
-    /// No drone is assigned before this time, in Unix seconds. It must not be after `deadline`; a time in the past has no effect.
+    /// No drone is assigned before this time, in Unix seconds; a request may also give an ISO 8601 time. It must not be after
+    /// `deadline`; a time in the past has no effect.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(range(min = *DEADLINE_RANGE_SEC.start(), max = *DEADLINE_RANGE_SEC.end()))]
+    #[schemars(with = "TimeInput")]
     pub not_before: Option<f64>,
     /// The customer's own order number, at most [`REFERENCE_MAX_BYTES`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -52,6 +56,18 @@ pub struct NewOrder {
          Any other value is ignored with a warning."
     ))]
     pub reference: Option<String>,
+}
+
+/// What a time of an order is read from. It is always written as Unix seconds.
+#[derive(JsonSchema)]
+#[schemars(untagged, inline)]
+#[expect(dead_code, reason = "describes the API")]
+enum TimeInput {
+    /// Unix seconds.
+    Unix(#[schemars(range(min = *DEADLINE_RANGE_SEC.start(), max = *DEADLINE_RANGE_SEC.end()))] f64),
+    /// ISO 8601 with `Z` or an offset, such as `2030-05-17T14:30:00+02:00`, in the same range.
+    Iso(#[schemars(extend("format" = "date-time"))] String),
+    Null,
 }
 
 /// What is wrong with an order's body: the first field that does not fit.
@@ -90,12 +106,7 @@ impl Problem {
     }
 
     fn shorten(text: &str) -> Self {
-        if text.chars().count() > SHOWN_VALUE_MAX {
-            let head: String = text.chars().take(SHOWN_VALUE_MAX).collect();
-            Self::Got(format!("{head}…"))
-        } else {
-            Self::Got(text.to_owned())
-        }
+        Self::Got(shorten::to_chars(text, SHOWN_VALUE_MAX))
     }
 }
 
@@ -107,7 +118,8 @@ const EXPECT_BODY: &str = "an object {\"origin\", \"destination\", \"weight\"}";
 const EXPECT_PRIORITY: &str = "\"low\", \"normal\", \"high\", \"critical\" or a whole number in [0, 9]";
 const EXPECT_NOT_EXCHANGED: &str = "the latitude as lat and the longitude as lon";
 const EXPECT_OUTSIDE: &str = "a place outside the no-fly zones";
-const EXPECT_TIME: &str = "a time in Unix seconds, a number in [1e9, 1e11]";
+const EXPECT_TIME: &str = "a time in Unix seconds, a number in [1e9, 1e11], or such a time in ISO 8601 with Z or an offset, \
+    as \"2030-05-17T14:30:00+02:00\"";
 const EXPECT_BY_DEADLINE: &str = "a time that is not after the deadline";
 
 /// When an order that was accepted at `placed_at` is due, in Unix seconds. It gets no drone before, and its waiting time counts from then.
@@ -298,8 +310,19 @@ fn quoted_name(zone: Option<&NoFlyZone>) -> String {
 fn time(body: &Value, field: &'static str) -> Result<Option<f64>, OrderError> {
     match body.get(field) {
         None | Some(Value::Null) => Ok(None),
+        Some(value @ Value::String(text)) => iso_time(text).map(Some).ok_or_else(|| OrderError {
+            field,
+            problem: Problem::got(value),
+            expected: EXPECT_TIME,
+        }),
         Some(_) => number(body, field, field, EXPECT_TIME).map(Some),
     }
+}
+
+/// Unix seconds, if they are in range. The offset is required, because the sender's time zone is unknown.
+fn iso_time(text: &str) -> Option<f64> {
+    let time: Timestamp = text.parse().ok()?;
+    Some(time.as_duration().as_secs_f64()).filter(|sec| DEADLINE_RANGE_SEC.contains(sec))
 }
 
 fn reference(body: &Value) -> Option<String> {
@@ -471,6 +494,34 @@ mod tests {
         };
         assert_eq!(back.check_no_fly(&no_fly).unwrap_err().field, "origin");
         assert_eq!(order.check_no_fly(&"".parse().unwrap()), Ok(()));
+    }
+
+    #[test]
+    fn times_may_be_iso_8601() {
+        for (text, sec) in [
+            ("2027-01-15T08:00:00Z", 1.8e9),
+            ("2027-01-15T10:00+02:00", 1.8e9),
+            ("2027-01-15 02:30:00-0530", 1.8e9),
+            ("20270115T080000Z", 1.8e9),
+            ("2027-01-15t08:00:00.250z", 1_800_000_000.25),
+        ] {
+            let mut body = body();
+            (body["not_before"], body["deadline"]) = (json!(text), json!(text));
+            let order = NewOrder::parse(&body).unwrap();
+            assert_eq!((order.not_before, order.deadline), (Some(sec), Some(sec)), "{text}");
+        }
+        for text in [
+            "2027-01-15T08:00:00",
+            "2027-01-15",
+            "2027-02-30T08:00Z",
+            "1970-01-01T00:00Z",
+            "1800000000",
+            "",
+        ] {
+            let message = wrong(|b| b["not_before"] = json!(text));
+            assert!(message.starts_with(&format!("not_before: got {text:?};")), "{message}");
+            assert!(message.contains("with Z or an offset"), "{message}");
+        }
     }
 
     #[test]

@@ -3,8 +3,6 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::drone::Drone;
-
 /// A step that a drone confirms. Later steps are greater.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
@@ -33,12 +31,4 @@ pub struct Confirmation {
     pub delivery_id: String,
     /// The last step that was confirmed.
     pub state: ParcelState,
-}
-
-impl Drone {
-    /// Whether it has confirmed `state`, or a later step, for this delivery.
-    #[must_use]
-    pub fn has_confirmed(&self, delivery_id: &str, state: ParcelState) -> bool {
-        (self.confirmed.as_ref()).is_some_and(|last| last.delivery_id == delivery_id && last.state >= state)
-    }
 }

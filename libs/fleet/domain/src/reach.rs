@@ -8,6 +8,9 @@ use crate::energy::{EnergyModel, FULL_PCT};
 use crate::geo::Point;
 use crate::zones::ZonesConfig;
 
+/// Battery that a stranded drone must have to spare before it counts as free again, percent. Telemetry jitters.
+const UNSTRAND_MARGIN_PCT: f64 = 2.0;
+
 impl EnergyModel {
     /// Whether `drone` gets to `charge`, if need be without the safety margin. Within the area a simulated drone flies on with an empty
     /// battery, so there the range of a full one counts.
@@ -49,6 +52,18 @@ impl EnergyModel {
         let km = |charge: &Point| drone.pos.distance_km(*charge);
         let nearest = zones.charge_points().min_by(|a, b| km(a).total_cmp(&km(b)));
         !nearest.is_some_and(gets_to) && !zones.charge_points().any(gets_to)
+    }
+
+    /// As [`Self::strands`], but a drone that is marked as stranded stays so until it has some battery to spare.
+    #[must_use]
+    pub fn is_stranded(&self, drone: &Drone, zones: &ZonesConfig) -> bool {
+        if !drone.stranded {
+            return self.strands(drone, zones);
+        }
+        self.strands(
+            &drone.moved(drone.pos, drone.battery - UNSTRAND_MARGIN_PCT, drone.at_charge),
+            zones,
+        )
     }
 }
 

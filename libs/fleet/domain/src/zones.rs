@@ -4,14 +4,17 @@
 //! the north-west; every point inside the bounds belongs to exactly one zone (a point on an inner edge to the one south or
 //! east of it), and a point outside to none.
 
+mod document;
+
 use std::collections::BTreeMap;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::city::{CHARGERS_MAX, Charger, CityError, NAME_MAX_CHARS, Outline};
+use self::document::Document;
+use crate::city::parts::{Charger, CityError, Outline};
 use crate::geo::{AT_CHARGE_DEG, Bounds, Point};
-use crate::no_fly::{NO_FLY_MAX, NoFly, NoFlyError, NoFlyZone};
+use crate::no_fly::{NoFly, NoFlyError, NoFlyZone};
 use crate::way::Way;
 
 /// The served area: a rectangle over Rome.
@@ -50,12 +53,10 @@ pub struct Zone {
 }
 
 /// The grid of zones over the served area.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[schemars(rename = "Zones")]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(from = "Document", into = "Document")]
 pub struct ZonesConfig {
-    /// The name of the city; absent if it has none.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(with = "String", length(max = NAME_MAX_CHARS), example = &"Bern")]
+    /// The name of the city; `None` if it has none.
     pub name: Option<String>,
     /// The served area, or the rectangle around `area`.
     pub bounds: Bounds,
@@ -67,16 +68,12 @@ pub struct ZonesConfig {
     pub zones: Vec<Zone>,
     /// The `neighbors` of each zone, by its name.
     pub adjacency: BTreeMap<String, Vec<String>>,
-    /// The served area; absent if that is all of `bounds`.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    /// The served area; empty if that is all of `bounds`.
     pub area: Vec<Outline>,
-    /// Where drones charge; absent if they do at the `charge` of each zone.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = CHARGERS_MAX))]
+    /// Where drones charge; empty if they do at the `charge` of each zone.
     pub chargers: Vec<Charger>,
-    /// Areas that drones fly around; absent when there are none.
-    #[serde(default, skip_serializing_if = "NoFly::is_empty")]
-    #[schemars(with = "Vec<NoFlyZone>", length(max = NO_FLY_MAX))]
+    /// Areas that drones fly around. It also carries the city's fence and ceiling, which [`Self::with_airspace`] keeps and an assignment
+    /// does not.
     pub no_fly: NoFly,
 }
 
@@ -133,7 +130,7 @@ pub enum ZonesError {
     /// A no-fly zone outside the served area.
     #[error(transparent)]
     NoFly(#[from] NoFlyError),
-    /// A no-fly zone where drones charge.
+    /// A no-fly zone where drones charge. No check returns it: such a zone closes the charge point.
     #[error(
         "no_fly[{no_fly}] reaches the charge point of {zone} at lat {}, lon {}; expected it to keep {AT_CHARGE_DEG}° off on both axes",
         charge.lat, charge.lon
@@ -222,12 +219,50 @@ impl ZonesConfig {
     /// The same grid with these no-fly zones.
     ///
     /// # Errors
-    /// [`ZonesError::NoFly`] when one of them lies outside, [`ZonesError::Charge`] when one reaches a charge point.
+    /// [`ZonesError::NoFly`] when one of them lies outside.
     pub fn with_no_fly(self, no_fly: NoFly) -> Result<Self, ZonesError> {
         no_fly.check_area(&self.bounds)?;
-        let zones = Self { no_fly, ..self };
-        zones.check_chargers()?;
-        Ok(zones)
+        Ok(self.with_airspace(no_fly))
+    }
+
+    /// The same city with these no-fly zones, wherever they lie. It keeps its ceiling, and its fence follows the present `area`.
+    #[must_use]
+    pub fn with_airspace(self, no_fly: NoFly) -> Self {
+        let (stays, ceiling_m) = (self.stays_in_area(), self.ceiling_m());
+        Self { no_fly, ..self }
+            .with_stay_in_area(stays)
+            .with_ceiling_m(ceiling_m)
+    }
+
+    /// Whether routes keep inside the served area.
+    #[must_use]
+    pub fn stays_in_area(&self) -> bool {
+        self.no_fly.has_fence()
+    }
+
+    /// The same city with or without a fence around its present area.
+    #[must_use]
+    pub fn with_stay_in_area(self, stays: bool) -> Self {
+        let polygon = |outline: &Outline| NoFlyZone {
+            holes: outline.holes.clone(),
+            ..NoFlyZone::new(outline.vertices.clone())
+        };
+        let area = stays.then(|| self.area.iter().map(polygon).collect());
+        let no_fly = self.no_fly.with_fence(area, self.bounds);
+        Self { no_fly, ..self }
+    }
+
+    /// The greatest height of flights, in metres above ground. It applies when zones are imported, and routing ignores it.
+    #[must_use]
+    pub fn ceiling_m(&self) -> Option<f64> {
+        self.no_fly.ceiling_m()
+    }
+
+    /// The same city with this [ceiling](Self::ceiling_m).
+    #[must_use]
+    pub fn with_ceiling_m(self, ceiling_m: Option<f64>) -> Self {
+        let no_fly = self.no_fly.with_ceiling_m(ceiling_m);
+        Self { no_fly, ..self }
     }
 
     /// Checks a configuration that was read rather than built: the other functions here rely on it.
@@ -260,21 +295,10 @@ impl ZonesConfig {
             }
         }
         self.check_city()?;
-        self.check_chargers()
-    }
-
-    /// Checks that no no-fly zone reaches a charge point, so that drones can stand there and leave in any direction.
-    fn check_chargers(&self) -> Result<(), ZonesError> {
-        for zone in &self.zones {
-            if let Some(no_fly) = self.no_fly.zone_near_charge(zone.charge) {
-                return Err(ZonesError::Charge {
-                    no_fly,
-                    zone: zone.name.clone(),
-                    charge: zone.charge,
-                });
-            }
-        }
-        Ok(())
+        self.no_fly.check_fence().map_err(|error| match error.zone() {
+            Some(outline) => CityError::Ring(outline).into(),
+            None => error.into(),
+        })
     }
 
     /// The same city with only the no-fly zones that drones must avoid at `now`, Unix seconds: see [`NoFly::in_force`].

@@ -3,18 +3,10 @@
 use std::fmt;
 
 use crate::bounds::{ANY, Bounds, MAX_MESSAGES};
-use crate::documents;
 use crate::ring_change::RingChange;
+use crate::succession;
 use crate::verb::Verb;
 
-/// Nodes on the key's preference list.
-pub const NODES: usize = 3;
-/// Most nodes on all lists of a changing ring together.
-pub const MAX_NODES: usize = 5;
-/// Number of homes. They come first; the last node is the spare.
-pub const HOMES: usize = 2;
-/// The rank of the spare.
-pub const SPARE: usize = 2;
 /// Most coordinators in a configuration.
 pub const MAX_COORDINATORS: usize = 4;
 /// Most operations and chores together in a configuration.
@@ -68,7 +60,7 @@ pub enum Chore {
     Collect,
     /// The key is copied to its future homes.
     Copy,
-    /// The look has found that the key differs, and an operation brings it to both quorums.
+    /// The verification has found that the key differs, and an operation brings it to both quorums.
     Carry,
 }
 
@@ -270,7 +262,7 @@ impl Configuration {
             }
         }
         self.ring.validate()?;
-        documents::placements(&self.ring.steps)?;
+        succession::placements(&self.ring.steps)?;
         let of_operations = self
             .operations
             .iter()

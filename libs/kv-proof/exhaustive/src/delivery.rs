@@ -1,9 +1,9 @@
 //! The delivery of messages: to nodes, and to the processes that wait for answers. Also drops messages that no longer matter.
 
-use crate::configuration::MAX_NODES;
 use crate::engine::{Engine, Input};
 use crate::message::{Body, NOBODY};
 use crate::process::Process;
+use crate::topology::MAX_NODES;
 use crate::transitions::{Changes, StepResult, spend};
 use crate::world::{Successors, Transition, World, WrongTransition};
 

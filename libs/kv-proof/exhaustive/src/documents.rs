@@ -5,17 +5,15 @@
 
 use std::sync::Arc;
 
-use register::hashing::partition_of;
-use register::lists::List;
-use register::membership::Seen;
-use register::proposer::Members;
-use register::ring::{Adoption, Document, Layout, Look, Member, Phase};
+use register::partition::partition_of;
+use register::paxos::proposer::Members;
+use register::paxos::quorum::List;
+use register::reconfiguration::{Adoption, Document, Layout, Member, Phase};
 use register::scan::Partitions;
 use register::{Epoch, Key, Lists};
 
-use crate::configuration::{HOMES, MAX_NODES, NODES};
-use crate::node::Node;
-use crate::ring_change::{FIRST_LIST, RingStep};
+use crate::ring_change::FIRST_LIST;
+use crate::topology::{HOMES, MAX_NODES, NODES};
 
 /// The epoch of document 1.
 pub(crate) const ORIGIN: Epoch = Epoch(1);
@@ -85,7 +83,7 @@ const fn list(nodes: &[usize]) -> List<'_, usize> {
     List { nodes, homes: HOMES }
 }
 
-fn layout(list: [usize; NODES]) -> Layout {
+pub(crate) fn layout(list: [usize; NODES]) -> Layout {
     let member = |node: usize| {
         let rank = list.iter().position(|listed| *listed == node);
         Member {
@@ -109,39 +107,6 @@ fn list_in(layout: &Layout) -> Vec<usize> {
 
 pub(crate) fn first() -> Document {
     Document::first(layout(FIRST_LIST), ORIGIN)
-}
-
-/// The document after this step. None if the step does not fit the phase, or changes nothing.
-pub(crate) fn successor(document: &Document, step: RingStep, look: &Look) -> Option<Document> {
-    match step {
-        RingStep::Begin(list) => {
-            let seen = |node| Seen {
-                name: name(node),
-                status: Some(Node::default().status(node)),
-            };
-            let seen: Vec<Seen> = (0..MAX_NODES).map(seen).collect();
-            document.begin_change(layout(list), &seen, 0).ok()
-        }
-        RingStep::Join => document.join(),
-        RingStep::CopyAgain => document.copy_again(),
-        RingStep::Complete => document.complete(look),
-        RingStep::Abandon => document.abandon(),
-    }
-}
-
-/// The placement under each document, from document 1 on. It does not depend on what a look finds.
-///
-/// # Errors
-/// A step does not fit the document before it.
-pub(crate) fn placements(steps: &[RingStep]) -> Result<Vec<Placement>, String> {
-    let mut document = first();
-    let mut placements = vec![Placement::under(&document)];
-    for step in steps {
-        let next = successor(&document, *step, &Look::default());
-        document = next.ok_or_else(|| format!("{step:?} cannot follow document {}", document.number))?;
-        placements.push(Placement::under(&document));
-    }
-    Ok(placements)
 }
 
 /// The document as it is told to this node.

@@ -8,25 +8,20 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use register::Ballot;
-use register::proposer::Coordinator;
-use register::ring::Document;
+use register::paxos::proposer::Coordinator;
+use register::reconfiguration::Document;
 
 use crate::configuration::Configuration;
-use crate::documents::{self, Placement};
+use crate::documents::Placement;
 use crate::fingerprint::{Fingerprint, Interner, Map};
 use crate::history::{ClientAnswer, History};
 use crate::message::{Body, Message, NOBODY};
 use crate::mistake::Mistake;
-use crate::mover::Mover;
+use crate::mover::state::Mover;
 use crate::node::Node;
-use crate::process::{self, Process, Timer};
+use crate::process::{self, ENDED, NOT_BEGUN, Process, Timer};
+use crate::succession;
 
-/// The number of [`Process::NotBegun`].
-pub(crate) const NOT_BEGUN: u32 = 0;
-/// The number of [`Process::Ended`].
-pub(crate) const ENDED: u32 = 1;
-/// Takes the place of a coordinator's number when no process needs that coordinator any more.
-pub(crate) const RETIRED: u32 = u32::MAX;
 /// The first coordinator's clock, Unix milliseconds.
 pub(crate) const EPOCH_MS: u64 = 1_700_000_000_000;
 
@@ -120,7 +115,7 @@ impl<'a> Engine<'a> {
         let mut engine = Self {
             plan,
             mistake,
-            placements: documents::placements(&plan.ring.steps).expect("the steps were validated"),
+            placements: succession::placements(&plan.ring.steps).expect("the steps were validated"),
             messages: Interner::new(),
             nodes: Interner::new(),
             processes: Interner::new(),

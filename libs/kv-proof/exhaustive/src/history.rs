@@ -3,8 +3,8 @@
 use std::fmt;
 
 use linearizability::{Entry, NEVER, Op, check};
-use register::change::Answer;
-use register::proposer::Outcome;
+use register::command::Answer;
+use register::paxos::proposer::Outcome;
 
 use crate::configuration::{Configuration, FIRST_VALUE, MAX_PROCESSES, Start};
 use crate::verb::Verb;

@@ -9,7 +9,7 @@
 //! # What is real
 //! The acceptor's `decide`, the proposer's `Operation` with its `Coordinator` (clock, ballots, reservations), `HandOver` and `Collect` are
 //! the code of `libs/kv/register`, compiled with its deliberate mistakes. So are the ring's `Document`, `adopt`, `RingRules`, `CopyKey` and
-//! `Look`. Modelled here is only that a node rejects requests under an older document, and that documents are written once.
+//! `Verification`. Modelled here is only that a node rejects requests under an older document, and that documents are written once.
 //!
 //! # What may happen
 //! - A message in flight may arrive at any moment, in any order, or never. This covers loss, delay, partitions and crashed nodes: a node
@@ -22,8 +22,8 @@
 //!
 //! # A ring that changes
 //! A [`RingChange`] moves the key to other lists, out of five nodes. Every request is sent under one document.
-//! - A document is written as early as the protocol allows: at once, or for [`RingStep::Complete`] when the key has passed the look. That
-//!   misses nothing, because nobody has to learn of it.
+//! - A document is written as early as the protocol allows: at once, or for [`RingStep::Complete`] when the key has passed the
+//!   verification. That misses nothing, because nobody has to learn of it.
 //! - A node may take any written document at any moment, and takes it at the latest with a request under it. With
 //!   [`RingChange::lazy_nodes`] it takes it only then. That leaves out early rejections, which differ from lost requests only in that the
 //!   sender learns of them. A test compares the histories.
@@ -86,16 +86,18 @@ mod search;
 mod start;
 mod step;
 mod story;
+mod succession;
+mod topology;
 mod transitions;
 mod verb;
 mod world;
 
 pub use bounds::{ANY, Bounds, MAX_MESSAGES};
 pub use configuration::{
-    Chore, Configuration, FIRST_VALUE, HOMES, JUMP_MS, MAX_COORDINATORS, MAX_NODES, MAX_PROCESSES, NODES, Planned,
-    PlannedChore, SPARE, Start,
+    Chore, Configuration, FIRST_VALUE, JUMP_MS, MAX_COORDINATORS, MAX_PROCESSES, Planned, PlannedChore, Start,
 };
 pub use mistake::Mistake;
 pub use ring_change::{FIRST_LIST, RingChange, RingStep};
 pub use search::{Counterexample, Report, explore, explore_with};
+pub use topology::{HOMES, MAX_NODES, NODES, SPARE};
 pub use verb::{TTL_MS, Verb};

@@ -1,27 +1,20 @@
 //! The mover, who writes the ring documents, and the transitions by which nodes and operations learn of them.
 
+pub(crate) mod state;
+
 use std::sync::Arc;
 
 use register::Ballot;
-use register::ring::{Document, Look};
+use register::reconfiguration::Document;
 
-use crate::configuration::MAX_NODES;
-use crate::documents;
-use crate::engine::{ENDED, Engine, Input};
-use crate::process::Process;
+use crate::engine::{Engine, Input};
+use crate::process::{ENDED, Process};
 use crate::ring_change::RingStep;
 use crate::transitions::{Changes, StepResult, small};
 use crate::world::{Successors, Transition, World, WrongTransition};
+use crate::{documents, succession};
 
-/// The documents written so far, and what the look under the last one has seen.
-#[derive(Debug, Clone, Default)]
-pub(crate) struct Mover {
-    /// By their numbers in the engine, from document 1 on.
-    written: Vec<u32>,
-    look: Look,
-    /// The accepted ballot that each node has shown last.
-    shown: [Option<Ballot>; MAX_NODES],
-}
+use self::state::Mover;
 
 impl Engine<'_> {
     /// The mover at the start.
@@ -43,30 +36,32 @@ impl Engine<'_> {
         self.documents.thing(mover.written[number - 1])
     }
 
-    /// Writes every document that may be written by now. `has_passed` says that the key has passed the look under the newest one.
+    /// Writes every document that may be written by now. `has_passed` says that the key has passed the verification under the newest one.
     fn write_documents(&mut self, mut mover: Mover, mut has_passed: bool) -> u32 {
         while let Some(step) = self.plan.ring.steps.get(mover.written.len() - 1) {
             if *step == RingStep::Complete && !std::mem::take(&mut has_passed) {
                 break;
             }
-            let next = documents::successor(self.document(&mover, mover.written.len()), *step, &mover.look);
+            let next = succession::successor(self.document(&mover, mover.written.len()), *step, &mover.verification);
             let next = next.expect("the steps were validated");
             mover.written.push(self.documents.number(Arc::new(next)));
-            (mover.look, mover.shown) = Default::default();
+            (mover.verification, mover.shown) = Default::default();
         }
         self.movers.number(mover)
     }
 
-    /// Whether the mover waits for the key to pass the look. Nothing else holds it up.
+    /// Whether the mover waits for the key to pass the verification. Nothing else holds it up.
     pub(crate) fn is_looking(&self, mover: u32) -> bool {
         usize::from(self.newest(mover)) <= self.plan.ring.steps.len()
     }
 
-    /// Whether the look under this document has heard enough nodes, and still has not found the key alike on them.
+    /// Whether the verification under this document has heard enough nodes, and still has not found the key alike on them.
     pub(crate) fn has_to_carry(&self, mover: u32, document: u8) -> bool {
         let placement = self.placement(document);
-        let look = &self.movers.thing(mover).look;
-        self.is_looking(mover) && self.newest(mover) == document && look.covers(&placement.lists, &placement.nodes)
+        let verification = &self.movers.thing(mover).verification;
+        self.is_looking(mover)
+            && self.newest(mover) == document
+            && verification.covers(&placement.lists, &placement.nodes)
     }
 
     /// The mover after an operation under this document has brought the key to both quorums.
@@ -92,12 +87,12 @@ impl Engine<'_> {
         let accepted = form.accepted().map_or(Ballot::ZERO, |(ballot, _)| ballot);
         if after.shown[index].replace(accepted).is_none() {
             after
-                .look
+                .verification
                 .hear(index, form.clock.unwrap_or_default(), &form.status(index));
         }
         let placement = self.placement(self.newest(mover));
         let is_alike = after
-            .look
+            .verification
             .is_alike(&placement.lists, &placement.nodes, |index| after.shown[index]);
         let after = self.write_documents(after, is_alike);
         self.after_looking.insert((mover, index, node), after);

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use register::acceptor::{Change, Decision};
 use register::membership::NodeStatus;
-use register::ring::{Document, Place, RingRules, adopt};
+use register::paxos::acceptor::{Change, Decision};
+use register::reconfiguration::{Document, Place, RingRules, adopt};
 use register::scan::Partitions;
 use register::{Ballot, HlcTime, Record, Reply, Request, Standing};
 
@@ -15,8 +15,8 @@ use crate::documents::{self, ORIGIN, key};
 pub(crate) struct Node {
     pub(crate) record: Option<Record>,
     pub(crate) floor: Ballot,
-    /// The lowest reading that its clock can have: the newest one in a request that changed the node. None if no look will ask for it,
-    /// because it would tell worlds apart for nothing.
+    /// The lowest reading that its clock can have: the newest one in a request that changed the node. None if no verification will ask for
+    /// it, because it would tell worlds apart for nothing.
     pub(crate) clock: Option<HlcTime>,
     /// A node that has to be refilled stays blank.
     standing: Standing,
@@ -175,16 +175,22 @@ impl Node {
 
 #[cfg(test)]
 mod tests {
-    use register::ring::Look;
+    use register::reconfiguration::Verification;
 
     use super::*;
     use crate::ring_change::RingStep;
+    use crate::succession;
 
     #[test]
     fn a_document_or_a_bar_that_falls_is_noticed() {
-        let copying = documents::successor(&documents::first(), RingStep::Begin([1, 2, 3]), &Look::default()).unwrap();
+        let copying = succession::successor(
+            &documents::first(),
+            RingStep::Begin([1, 2, 3]),
+            &Verification::default(),
+        )
+        .unwrap();
         let joint = copying.join().unwrap();
-        let settled = joint.complete(&Look::default()).unwrap();
+        let settled = joint.complete(&Verification::default()).unwrap();
         let unbarred = Document {
             number: 5,
             bar: Ballot::ZERO,

@@ -1,17 +1,24 @@
 //! Processes: the real state machine of an operation or a chore, with its timers.
 
-use register::change::Command;
-use register::collect::{Collect, may_be_collected};
-use register::errand::{self, Ended, Errand};
-use register::handover::HandOver;
-use register::proposer::memory::MemoryLimits;
-use register::proposer::{Action, Consistency, Coordinator, Event, Limits, Operation, Outcome, Retry};
-use register::ring::CopyKey;
+use register::command::Command;
+use register::paxos::proposer::memory::MemoryLimits;
+use register::paxos::proposer::{Action, Consistency, Coordinator, Event, Limits, Operation, Outcome, Retry};
+use register::reconfiguration::CopyKey;
+use register::repair::hinted_handoff::Handoff;
+use register::repair::maintenance::{self, Ended, Maintenance};
+use register::repair::tombstone_gc::{CollectTombstone, may_be_collected};
 use register::{Ballot, Reply, Request, RequestId, State};
 
-use crate::configuration::{HOMES, NODES, SPARE};
 use crate::documents::{Placement, key};
 use crate::fingerprint::Fingerprint;
+use crate::topology::{HOMES, NODES, SPARE};
+
+/// The number of [`Process::NotBegun`].
+pub(crate) const NOT_BEGUN: u32 = 0;
+/// The number of [`Process::Ended`].
+pub(crate) const ENDED: u32 = 1;
+/// Takes the place of a coordinator's number when no process needs that coordinator any more.
+pub(crate) const RETIRED: u32 = u32::MAX;
 
 /// The lengths only serve to tell an operation's timers apart. Nothing ever waits for them.
 const LIMITS: Limits = Limits {
@@ -82,8 +89,8 @@ pub(crate) struct Running {
 #[derive(Debug, Clone)]
 enum Machine {
     Operation(Box<Operation>),
-    HandOver(HandOver),
-    Collect(Collect),
+    HandOver(Handoff),
+    Collect(CollectTombstone),
     Copy(CopyKey),
 }
 
@@ -124,11 +131,11 @@ impl ProcessOutput {
         self.sends.is_empty() && self.outcome.is_none() && self.chore_over.is_none() && !self.armed
     }
 
-    fn note_chore(&mut self, actions: Vec<errand::Action>) {
+    fn note_chore(&mut self, actions: Vec<maintenance::Action>) {
         for action in actions {
             match action {
-                errand::Action::Send { round, rank, request } => self.sends.push((round, rank, request)),
-                errand::Action::End(ended) => self.chore_over = Some(ended == Ended::Settle),
+                maintenance::Action::Send { round, rank, request } => self.sends.push((round, rank, request)),
+                maintenance::Action::End(ended) => self.chore_over = Some(ended == Ended::Settle),
             }
         }
     }
@@ -160,13 +167,13 @@ impl Running {
 
     /// Hands over the record of the spare of the settled ring.
     pub(crate) fn hand_over(ballot: Ballot, state: State, at: &Placement) -> Self {
-        let machine = Machine::HandOver(HandOver::new(ballot, state, HOMES, SPARE, NODES));
+        let machine = Machine::HandOver(Handoff::new(ballot, state, HOMES, SPARE, NODES));
         Self::new(machine, 1, at.document, &at.settled)
     }
 
     /// Collects a tombstone from the settled ring, if this state is one that may be collected.
     pub(crate) fn collect(ballot: Ballot, state: State, at: &Placement) -> Option<Self> {
-        let machine = may_be_collected(&key(), ballot, &state).then(|| Collect::new(ballot, state, NODES))?;
+        let machine = may_be_collected(&key(), ballot, &state).then(|| CollectTombstone::new(ballot, state, NODES))?;
         Some(Self::new(Machine::Collect(machine), 1, at.document, &at.settled))
     }
 

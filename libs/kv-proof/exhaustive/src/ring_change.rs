@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::configuration::{MAX_NODES, NODES};
+use crate::topology::{MAX_NODES, NODES};
 
 /// The key's list under document 1, homes first.
 pub const FIRST_LIST: [usize; NODES] = [0, 1, 2];
@@ -16,7 +16,7 @@ pub enum RingStep {
     Join,
     /// From the joint phase back to copying.
     CopyAgain,
-    /// The next ring alone, once the key has passed the look.
+    /// The next ring alone, once the key has passed the verification.
     Complete,
     /// The old ring alone.
     Abandon,
@@ -36,7 +36,7 @@ pub struct RingChange {
     pub high_floors: bool,
     /// A node takes a document only when a message under that document reaches it. Otherwise it may also take one at any other moment.
     pub lazy_nodes: bool,
-    /// The look begins only when every chore under an earlier document has ended.
+    /// The verification begins only when every chore under an earlier document has ended.
     pub looks_after_chores: bool,
 }
 

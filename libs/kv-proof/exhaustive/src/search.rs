@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use register::teeth::{Tooth, bite_with};
+use register::mutants::{Mutant, inject};
 
 use crate::configuration::Configuration;
 use crate::engine::Engine;
@@ -52,13 +52,13 @@ pub struct Report {
     pub complete: bool,
 }
 
-/// Explores all executions of `plan` with up to `most_states` worlds. `tooth` puts a deliberate mistake into the protocol.
+/// Explores all executions of `plan` with up to `most_states` worlds. `mutant` puts a deliberate mistake into the protocol.
 ///
 /// # Panics
 /// If the parts of the plan do not fit together; see [`Configuration::validate`].
 #[must_use]
-pub fn explore(plan: &Configuration, tooth: Option<Tooth>, most_states: u64) -> Report {
-    explore_with(plan, tooth.map(Mistake::Tooth), most_states)
+pub fn explore(plan: &Configuration, mutant: Option<Mutant>, most_states: u64) -> Report {
+    explore_with(plan, mutant.map(Mistake::Tooth), most_states)
 }
 
 /// Like [`explore`], for any kind of mistake.
@@ -70,12 +70,12 @@ pub fn explore_with(plan: &Configuration, mistake: Option<Mistake>, most_states:
     if let Err(error) = plan.validate() {
         panic!("{plan}: {error}");
     }
-    bite_with(match mistake {
-        Some(Mistake::Tooth(tooth)) => Some(tooth),
+    inject(match mistake {
+        Some(Mistake::Tooth(mutant)) => Some(mutant),
         _ => None,
     });
     let report = Search::new(plan, mistake).run(most_states);
-    bite_with(None);
+    inject(None);
     report
 }
 

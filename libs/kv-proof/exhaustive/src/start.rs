@@ -1,18 +1,19 @@
 //! The first world. Values that exist at the start were written by the real state machines too.
 
-use register::maintenance::{self, Ended, Maintenance};
-use register::proposer::{Action, memory::MemoryLimits};
-use register::proposer::{Consistency, Coordinator, Event, Operation, Outcome, Retry};
-use register::ring::CopyKey;
+use register::paxos::proposer::memory::MemoryLimits;
+use register::paxos::proposer::{Action, Consistency, Coordinator, Event, Operation, Outcome, Retry};
+use register::reconfiguration::CopyKey;
+use register::repair::maintenance::{self, Ended, Maintenance};
 use register::{Ballot, HlcTime, RequestId};
 
-use crate::configuration::{FIRST_VALUE, MAX_NODES, Start};
+use crate::configuration::{FIRST_VALUE, Start};
 use crate::documents::{self, Placement, key};
 use crate::engine::{EPOCH_MS, Engine};
 use crate::history::History;
 use crate::node::Node;
 use crate::process;
 use crate::ring_change::RingStep;
+use crate::topology::MAX_NODES;
 use crate::verb::Verb;
 use crate::world::World;
 
@@ -64,7 +65,7 @@ fn enter(engine: &mut Engine<'_>, world: &mut World, document: u8) {
     }
     assert!(
         engine.newest(world.mover) >= document,
-        "the key does not pass the look before document {document}"
+        "the key does not pass the verification before document {document}"
     );
     for node in awake {
         world.nodes[node] = engine
@@ -148,7 +149,7 @@ fn written(tombstone: bool, without: usize) -> [Node; MAX_NODES] {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::configuration::NODES;
+    use crate::topology::NODES;
 
     #[test]
     fn the_two_that_answered_hold_it() {

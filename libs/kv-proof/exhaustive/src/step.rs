@@ -1,16 +1,16 @@
 //! Computes one step of a process by running its state machine.
 
-use register::change::Command;
-use register::proposer::Outcome;
-use register::ring::Look;
+use register::command::Command;
+use register::paxos::proposer::Outcome;
+use register::reconfiguration::Verification;
 use register::{Request, RequestId};
 
 use crate::configuration::{Chore, JUMP_MS};
-use crate::engine::{ENDED, EPOCH_MS, Engine, Input, Step, StepInput};
+use crate::engine::{EPOCH_MS, Engine, Input, Step, StepInput};
 use crate::history;
 use crate::message::{Body, Message};
 use crate::mistake::Mistake;
-use crate::process::{Process, ProcessEvent, ProcessOutput, Running};
+use crate::process::{ENDED, Process, ProcessEvent, ProcessOutput, Running};
 
 /// The first request id of the operations of chores. The ids of client operations start at 1.
 const SETTLING: u64 = 100;
@@ -33,7 +33,11 @@ impl Engine<'_> {
             .is_some_and(|planned| planned.chore == Chore::Carry);
         // The get that carries the key comes first, and the settling second.
         let is_get = carries && running.life == 1;
-        let is_not_carried = is_get && output.outcome.as_ref().is_some_and(|get| !Look::is_carried_by(get));
+        let is_not_carried = is_get
+            && output
+                .outcome
+                .as_ref()
+                .is_some_and(|get| !Verification::is_carried_by(get));
         let is_corrupt = matches!(output.outcome, Some(Outcome::Corrupt { .. }));
         if output.chore_over == Some(true) || is_not_carried && !is_corrupt {
             running = Running::settle(request_of_chore(cause.place), self.placement(running.document));

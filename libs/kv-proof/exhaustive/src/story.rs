@@ -5,9 +5,9 @@ use std::fmt::Write;
 use register::message::Held;
 use register::{Ballot, Reply, State, words};
 
-use crate::engine::{ENDED, EPOCH_MS, Engine, Input, StepInput};
+use crate::engine::{EPOCH_MS, Engine, Input, StepInput};
 use crate::message::{Body, Message, NOBODY};
-use crate::process::Timer;
+use crate::process::{ENDED, Timer};
 use crate::world::{Successors, Transition, World};
 
 const REJECTED: &str = "rejected, for the node has a newer document";

@@ -1,9 +1,10 @@
 //! The transitions from a world: calls, chores, timers and clocks. Those of messages and of the ring have modules of their own.
 
 use crate::bounds::ANY;
-use crate::configuration::{Chore, NODES, SPARE};
-use crate::engine::{ENDED, Engine, Input, NOT_BEGUN, RETIRED, StepInput};
-use crate::process::{Process, Timer};
+use crate::configuration::Chore;
+use crate::engine::{Engine, Input, StepInput};
+use crate::process::{ENDED, NOT_BEGUN, Process, RETIRED, Timer};
+use crate::topology::{NODES, SPARE};
 use crate::verb::Verb;
 use crate::world::{Successors, Transition, World, WrongTransition};
 

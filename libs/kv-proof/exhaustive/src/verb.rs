@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use register::change::{Command, Expect};
+use register::command::{Command, Expect};
 
 /// Time to live of [`Verb::PutEnding`], in milliseconds.
 pub const TTL_MS: u64 = 100;

@@ -1,10 +1,10 @@
 //! A world as an array of numbers, and the kinds of transition.
 
 use crate::bounds::MAX_MESSAGES;
-use crate::configuration::{Configuration, MAX_COORDINATORS, MAX_NODES, MAX_PROCESSES};
-use crate::engine::{ENDED, NOT_BEGUN, RETIRED};
+use crate::configuration::{Configuration, MAX_COORDINATORS, MAX_PROCESSES};
 use crate::fingerprint::Fingerprint;
-use crate::process::Timer;
+use crate::process::{ENDED, NOT_BEGUN, RETIRED, Timer};
+use crate::topology::MAX_NODES;
 
 /// A transition. Its numbers refer to messages, nodes and timers of the world before it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -2,16 +2,16 @@
 
 use std::rc::Rc;
 
-use register::collect::{Collect, may_be_collected};
-use register::handover::HandOver;
-use register::ring::RingRules;
+use register::reconfiguration::RingRules;
+use register::repair::hinted_handoff::Handoff;
+use register::repair::tombstone_gc::{CollectTombstone, may_be_collected};
 use register::{Ballot, HlcTime, Reply, Request, Standing};
 
 use crate::event::SimEvent;
-use crate::front::small_key;
+use crate::ids::{small, small_key};
 use crate::task::Task;
 use crate::time::US_PER_MS;
-use crate::world::{World, small};
+use crate::world::World;
 
 /// A promise without an accepted value is dropped at this age, in milliseconds. No operation waits that long.
 const LONE_PROMISE_MS: u64 = 10_000;
@@ -103,10 +103,10 @@ impl World<'_> {
             let collect = rank < homes && may_be_collected(&self.placements[key].key, record.accepted, state);
             let (ballot, state) = (record.accepted, state.clone());
             if collect && is_allowed(&rules, &Request::Collect { ballot }) && (self.calm || self.rng.per_mille(500)) {
-                let task = Task::Collect(Collect::new(ballot, state, list));
+                let task = Task::Collect(CollectTombstone::new(ballot, state, list));
                 self.begin_soon(front, small_key(key), task);
             } else if rank >= homes && is_allowed(&rules, &Request::Forget { ballot }) {
-                let task = Task::HandOver(HandOver::new(ballot, state, homes, rank, list));
+                let task = Task::HandOver(Handoff::new(ballot, state, homes, rank, list));
                 self.begin_soon(front, small_key(key), task);
             }
         }

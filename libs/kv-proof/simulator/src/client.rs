@@ -1,83 +1,29 @@
 //! Clients: their calls, and the entries of these calls in the history.
 
+pub(crate) mod state;
+
 use std::sync::Arc;
 
 use linearizability::{Entry, Holder, NEVER, Op};
-use register::change::{Answer, Command, Expect};
-use register::proposer::turns::{Began, Change};
-use register::proposer::{Consistency, Operation, Outcome, Retry};
-use register::{Ballot, RequestId};
+use register::Ballot;
+use register::command::{Answer, Command, Expect};
+use register::paxos::proposer::turns::{Began, Change};
+use register::paxos::proposer::{Operation, Outcome};
 
+use self::state::{Call, LastSeen};
 use crate::event::SimEvent;
-use crate::front::Owner;
+use crate::front::state::Owner;
+use crate::ids::small;
 use crate::mix::NextCall;
 use crate::slab::Id;
-use crate::time::{CLOCKS_APART_US, MAX_SKEW_MS, US_PER_MS};
-use crate::world::{Trouble, World, small};
+use crate::time::{CLOCKS_APART_US, US_PER_MS};
+use crate::world::{Trouble, World};
 
 /// A client whose coordinator has not started yet tries again within this time, in microseconds.
 const ASK_AGAIN_US: u64 = 300 * US_PER_MS;
 
 /// Retries of a client after its first attempt.
 const ATTEMPTS_MAX: u32 = 3;
-
-/// What a client remembers of a key.
-#[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct LastSeen {
-    /// The last value it read or wrote, or the token of the lock it acquired.
-    pub(crate) value: Option<u32>,
-    pub(crate) version: Option<Ballot>,
-}
-
-/// A simulated client. It has one call or one batch under way at a time.
-#[derive(Debug)]
-pub(crate) struct Client {
-    left: u32,
-    /// Number of calls that it waits for.
-    waiting: u32,
-    /// What it remembers of each key.
-    pub(crate) seen: Vec<LastSeen>,
-}
-
-impl Client {
-    pub(crate) fn new(keys: usize, calls: u32) -> Self {
-        Self {
-            left: calls,
-            waiting: 0,
-            seen: vec![LastSeen::default(); keys],
-        }
-    }
-}
-
-/// A call under way.
-#[derive(Debug)]
-pub(crate) struct Call {
-    client: u8,
-    key: u16,
-    /// The place of its entry in the history.
-    entry: u32,
-    command: Command,
-    consistency: Consistency,
-    request: u32,
-    /// Whether the client retries it if the outcome is unknown.
-    retried: bool,
-    /// Number of attempts with unknown outcome.
-    attempts: u32,
-    first_attempt_ms: u64,
-    /// Number of operations that follow on the same key in the same batch.
-    then: u32,
-}
-
-impl Call {
-    fn retry(&self) -> Retry {
-        let request = RequestId(u64::from(self.request));
-        match (self.retried, self.attempts) {
-            (false, _) => Retry::Never(request),
-            (true, 0) => Retry::First(request),
-            (true, _) => Retry::repeated(request, self.first_attempt_ms, MAX_SKEW_MS),
-        }
-    }
-}
 
 impl World<'_> {
     /// A client starts its next call or batch.
@@ -114,7 +60,7 @@ impl World<'_> {
             fence,
             ends_after_ms,
         } = self.choose(key, number, seen);
-        let (client_no, key_no) = (u32::from(small(client)), u32::from(crate::front::small_key(key)));
+        let (client_no, key_no) = (u32::from(small(client)), u32::from(crate::ids::small_key(key)));
         let now = self.now_us;
         let mut entry = Entry::new(client_no, key_no, now, NEVER, op);
         entry.fence = fence;
@@ -134,13 +80,13 @@ impl World<'_> {
         }
         let call = Call {
             client: small(client),
-            key: crate::front::small_key(key),
+            key: crate::ids::small_key(key),
             entry: u32::try_from(place).unwrap_or(u32::MAX),
             command,
             consistency,
             request: number,
             // A coordinator whose clock is hours behind may use a ballot from before the client's first attempt, and a retry does not
-            // search that far back. So retries are not combined with such clocks (`docs/kv-guarantees.md`).
+            // search that far back. So retries are not combined with such clocks (`docs/kv/kv-guarantees.md`).
             retried: is_change && !self.plan.nemeses.has('h') && self.rng.per_mille(self.kind.work.retry_per_mille),
             attempts: 0,
             first_attempt_ms: self.wall_ms(0),
@@ -384,26 +330,4 @@ pub(crate) fn holder(owner: Option<&str>, fence: u64) -> Holder {
 /// Whether the command has a precondition that this version does not meet.
 fn is_refusable(command: &Command, version: Option<Ballot>) -> bool {
     matches!(command, Command::WriteIf { expect: Expect::Versions(expected), .. } if !expected.holds(version))
-}
-
-/// The version of each value. A value is written only once, so it has only one.
-#[derive(Debug, Default)]
-pub(crate) struct Versions(Vec<Ballot>);
-
-impl Versions {
-    /// Records the version of a value.
-    ///
-    /// # Errors
-    /// The version recorded before, if it is a different one.
-    fn agree(&mut self, number: u32, version: Ballot) -> Result<(), Ballot> {
-        let place = number as usize;
-        if self.0.len() <= place {
-            self.0.resize(place + 1, Ballot::ZERO);
-        }
-        let known = &mut self.0[place];
-        if known.is_zero() {
-            *known = version;
-        }
-        if *known == version { Ok(()) } else { Err(*known) }
-    }
 }

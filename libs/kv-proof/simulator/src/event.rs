@@ -3,16 +3,10 @@
 use register::membership::{NodeRequest, NodeStatus};
 use register::{Ballot, HlcTime, Reply, Request};
 
+use crate::ids::Address;
 use crate::nemesis::{Heal, Nemesis};
 use crate::ring::{AtFront, AtNode, DocumentId, Under};
 use crate::slab::Id;
-
-/// The receiver of an answer.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Address {
-    pub(crate) front: u8,
-    pub(crate) machine: Id,
-}
 
 /// A request on its way to a node.
 #[derive(Debug)]

@@ -3,11 +3,12 @@
 use register::membership::Standing;
 
 use crate::event::SimEvent;
+use crate::ids::small;
 use crate::nemesis::{Heal, Nemesis};
 use crate::node::Disk;
 use crate::ring::DocumentId;
 use crate::time::{MAX_OFFSET_MS, US_PER_MS};
-use crate::world::{World, small};
+use crate::world::World;
 
 /// An hour, in milliseconds.
 const HOUR_MS: i64 = 3_600_000;

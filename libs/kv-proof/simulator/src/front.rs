@@ -1,145 +1,26 @@
 //! A coordinator, modelled on kvfront: it runs operations and background tasks as state machines, and sends their messages.
 
+pub(crate) mod state;
+
 use std::rc::Rc;
 
-use register::ballot::Clock;
-use register::errand::{self, Ended, Errand};
-use register::membership::NodeStatus;
-use register::proposer::memory::MemoryLimits;
-use register::proposer::turns::{Began, Change, Turns};
-use register::proposer::{Action, Coordinator, Event, Limits, Members, Operation, Outcome};
+use register::paxos::proposer::turns::{Began, Change};
+use register::paxos::proposer::{Action, Coordinator, Event, Members, Operation, Outcome};
+use register::repair::maintenance::{self, Ended, Maintenance};
 use register::{HlcTime, Reply, Request, RequestId};
 
-use crate::event::{Address, Message, SimEvent};
-use crate::kinds::Kind;
-use crate::membership::Filling;
-use crate::ring::{DocumentId, Following, Step};
+use self::state::{Machine, Owner, Running};
+use crate::event::{Message, SimEvent};
+use crate::ids::{Address, small, small_key};
+use crate::mutants::ShellMutant;
+use crate::ring::{DocumentId, Following};
 use crate::slab::Id;
 use crate::task::Task;
-use crate::teeth::ShellTooth;
-use crate::time::{MAX_SKEW_MS, US_PER_MS};
-use crate::world::{Trouble, World, small};
+use crate::time::US_PER_MS;
+use crate::world::{Trouble, World};
 
 /// A background task that takes longer is left to the next pass. Simulated microseconds.
 const TASK_TIMEOUT_US: u64 = 5_000 * US_PER_MS;
-
-/// The common incarnation of all coordinators in worlds with `ballots_meet`. No node has it.
-const SHARED_INCARNATION: u64 = u64::MAX;
-
-/// One simulated coordinator.
-#[derive(Debug)]
-pub(crate) struct Front {
-    pub(crate) coordinator: Coordinator,
-    limits: Limits,
-    /// Error of its wall clock.
-    pub(crate) offset_ms: i64,
-    pub(crate) paused: bool,
-    /// Number of its starts.
-    pub(crate) start: u32,
-    /// Whether it knows the clocks of enough nodes to draw ballots.
-    serving: bool,
-    /// The nodes whose clocks it knows, one bit each.
-    learnt: u32,
-    /// The nodes that its requests do not reach, one bit each.
-    pub(crate) requests_cut: u32,
-    /// The nodes whose answers do not reach it, one bit each.
-    pub(crate) answers_cut: u32,
-    /// Number of its passes that requested the status of all nodes.
-    pub(crate) pass: u32,
-    /// The statuses received in the current pass.
-    pub(crate) seen: Vec<Option<NodeStatus>>,
-    /// The next pass is scheduled already.
-    pub(crate) asks_again: bool,
-    /// Another pass must follow the scheduled one, because something has happened since it was scheduled.
-    pub(crate) and_again: bool,
-    /// Number of background tasks that hold back the next pass over all keys; see `background`.
-    pub(crate) tasks: u32,
-    /// The node that it is refilling.
-    pub(crate) filling: Option<Filling>,
-    /// What it knows of the ring.
-    pub(crate) following: Following,
-    /// Events that arrived while it was paused.
-    pub(crate) deferred: Vec<SimEvent>,
-    /// Calls that wait for their turn.
-    turns: Turns<Id>,
-}
-
-impl Front {
-    pub(crate) fn new(coordinator: Coordinator, offset_ms: i64) -> Self {
-        Self {
-            limits: coordinator.limits,
-            coordinator,
-            offset_ms,
-            paused: false,
-            start: 0,
-            // Nothing has been written when the world begins, so any clock is good enough.
-            serving: true,
-            learnt: 0,
-            requests_cut: 0,
-            answers_cut: 0,
-            pass: 0,
-            seen: Vec::new(),
-            asks_again: false,
-            and_again: false,
-            tasks: 0,
-            filling: None,
-            following: Following::default(),
-            deferred: Vec::new(),
-            turns: Turns::default(),
-        }
-    }
-
-    pub(crate) fn clock(&mut self) -> &mut Clock {
-        &mut self.coordinator.clock
-    }
-}
-
-impl Kind {
-    /// A coordinator that has just started.
-    pub(crate) fn coordinator(&self, incarnation: u64, limits: Limits, seed: u64) -> Coordinator {
-        let (incarnation, memory) = if self.ballots_meet {
-            (SHARED_INCARNATION, MemoryLimits::NONE)
-        } else {
-            (incarnation, MemoryLimits::default())
-        };
-        Coordinator::new(incarnation, MAX_SKEW_MS, limits, seed).with_memory(memory)
-    }
-}
-
-/// A state machine that a coordinator runs.
-#[derive(Debug)]
-pub(crate) struct Machine {
-    pub(crate) front: u8,
-    key: u16,
-    /// The ring document that its requests are sent under.
-    document: DocumentId,
-    /// The document whose lists its ranks refer to.
-    ranked_by: DocumentId,
-    running: Running,
-}
-
-/// Who waits for the outcome of an operation.
-#[derive(Debug)]
-pub(crate) enum Owner {
-    /// A client's call, with its turn.
-    Call(Id, Option<Began>),
-    /// Nobody: it is background work.
-    Background,
-    /// The driver of a ring change.
-    Driver(Step),
-}
-
-#[expect(
-    clippy::large_enum_variant,
-    reason = "most are operations, and a box for each would cost more than the room"
-)]
-#[derive(Debug)]
-enum Running {
-    /// An operation.
-    Operation(Operation, Owner),
-    /// A background task.
-    Task(Task),
-}
 
 impl World<'_> {
     pub(crate) fn members(&mut self, front: usize, key: usize) -> Members {
@@ -378,7 +259,7 @@ impl World<'_> {
         self.ring_counts.moved += 1;
         self.ring_counts.overslept += u64::from(machine.document.0 <= view.document.formed_from);
         machine.document = view.id();
-        if self.wrong == Some(ShellTooth::OperationCrossesRings) {
+        if self.wrong == Some(ShellMutant::OperationCrossesRings) {
             return;
         }
         machine.ranked_by = view.id();
@@ -405,11 +286,11 @@ impl World<'_> {
         let to = Address { front, machine: id };
         for action in actions {
             let ended = match action {
-                errand::Action::Send { round, rank, request } => {
+                maintenance::Action::Send { round, rank, request } => {
                     self.send_to_rank(to, key, documents, round, rank, request);
                     continue;
                 }
-                errand::Action::End(ended) => ended,
+                maintenance::Action::End(ended) => ended,
             };
             if ended == Ended::Settle {
                 self.settle(usize::from(front), key);
@@ -460,7 +341,7 @@ impl World<'_> {
         let seed = self.rng.next();
         let front = &mut self.fronts[index];
         let incarnation = match self.wrong {
-            Some(ShellTooth::IncarnationReused) => front.coordinator.clock.incarnation(),
+            Some(ShellMutant::IncarnationReused) => front.coordinator.clock.incarnation(),
             _ => fresh,
         };
         front.coordinator = self.kind.coordinator(incarnation, front.limits, seed);
@@ -523,10 +404,4 @@ impl World<'_> {
         let missing = (view.settled.0 & !self.fronts[index].learnt).count_ones();
         self.fronts[index].serving = missing as usize <= view.document.ring.may_be_missing();
     }
-}
-
-/// A key's index. Worlds have a few hundred keys at most.
-#[expect(clippy::cast_possible_truncation, reason = "see there")]
-pub(crate) fn small_key(key: usize) -> u16 {
-    key as u16
 }

@@ -1,81 +1,16 @@
 //! The kinds of worlds.
 
-use register::proposer::Limits;
+use register::paxos::proposer::Limits;
 
-use crate::ring::{self, Changes};
+use crate::kind::Kind;
+use crate::ring;
 use crate::rng::Rng;
 use crate::tilt::{Burden, Sort, Tilt};
 use crate::work::Work;
 
-/// A kind of world: its size, the calls of its clients, and the possible faults.
-#[derive(Debug, Clone, Copy)]
-pub struct Kind {
-    /// Its name on the command line.
-    pub name: &'static str,
-    /// Its purpose.
-    pub about: &'static str,
-    /// Number of homes of each key in the first ring.
-    pub homes: u8,
-    /// Number of nodes.
-    pub nodes: u8,
-    /// Fewest and most keys.
-    pub keys: (u16, u16),
-    /// Fewest and most coordinators.
-    pub fronts: (u8, u8),
-    /// Fewest and most clients.
-    pub clients: (u8, u8),
-    /// Fewest and most steps per client.
-    pub calls: (u32, u32),
-    /// The calls of the clients.
-    pub work: Work,
-    /// Nemeses that are always active, as letters.
-    pub always: &'static str,
-    /// Nemeses from which each world draws one or two, as letters.
-    pub nemeses: &'static str,
-    /// The nodes start with empty disks and have not been admitted.
-    pub first_start: bool,
-    /// Makes ballots collide: all coordinators share one incarnation. If clocks have coarse steps too, two coordinators may draw the same
-    /// ballot, and each node promises it to only one of them. This is safe for changes with a prepare phase. It is not safe for blind
-    /// writes and for reserved ballots, because a node that has already promised that ballot treats the reservation as granted. So such
-    /// worlds have neither: `work` has no puts and plain deletes, and the coordinators remember nothing.
-    pub ballots_meet: bool,
-    /// Changes of one key take turns at each coordinator, as in kvfront. Without turns they run concurrently, which tests the protocol
-    /// harder.
-    pub turns: bool,
-    /// How the ring changes; none if it never does.
-    pub changes: Option<Changes>,
-    /// Settings that are fixed instead of drawn at random.
-    pub tilt: Tilt,
-}
-
 impl Kind {
-    /// Two homes and a spare, a few keys, and every fault.
-    pub(crate) const DEFAULT: Self = Self {
-        name: "default",
-        about: "what users do, on a few keys, with any one or two nemeses",
-        homes: 2,
-        nodes: 3,
-        keys: (2, 6),
-        fronts: (2, 3),
-        clients: (3, 6),
-        calls: (10, 40),
-        work: Work {
-            batch_per_mille: 100,
-            retry_per_mille: 300,
-            lock_per_mille: 250,
-            ..Work::PLAIN
-        },
-        always: "",
-        nemeses: "ludcpiwbfkhsra",
-        first_start: false,
-        ballots_meet: false,
-        turns: false,
-        changes: None,
-        tilt: Tilt::NONE,
-    };
-
     /// The kinds whose ring never changes.
-    const FIXED: &'static [Self] = &[
+    pub(crate) const FIXED: &'static [Self] = &[
         Self::DEFAULT,
         Self {
             name: "plain",
@@ -134,7 +69,7 @@ impl Kind {
         },
         Self {
             name: "ttl",
-            about: "values that end by themselves",
+            about: "values that expire",
             keys: (1, 3),
             calls: (3, 10),
             work: Work {
@@ -165,7 +100,7 @@ impl Kind {
         },
         Self {
             name: "locks",
-            about: "locks that do not end by themselves",
+            about: "locks that never expire",
             keys: (1, 2),
             calls: (3, 8),
             work: Work {
@@ -178,7 +113,7 @@ impl Kind {
         },
         Self {
             name: "ending-locks",
-            about: "locks that end by themselves",
+            about: "locks that expire",
             keys: (1, 2),
             calls: (3, 8),
             work: Work {
@@ -192,7 +127,7 @@ impl Kind {
         },
         Self {
             name: "one",
-            about: "one answer is enough: only rest is judged",
+            about: "consistency one: only the final convergence is checked",
             keys: (1, 3),
             calls: (3, 10),
             work: Work {
@@ -220,7 +155,7 @@ impl Kind {
         },
         Self {
             name: "deletes",
-            about: "keys are made and deleted all the time, and what is left of them is collected under way",
+            about: "keys are created and deleted constantly, while their tombstones are collected",
             keys: (1, 2),
             calls: (4, 12),
             work: Work {
@@ -272,7 +207,7 @@ impl Kind {
         },
         Self {
             name: "collecting",
-            about: "little but deletes, and coordinators that collect them at once",
+            about: "mostly deletes, and coordinators that collect them at once",
             keys: (1, 1),
             clients: (2, 3),
             calls: (4, 10),
@@ -326,7 +261,7 @@ impl Kind {
         },
         Self {
             name: "disks",
-            about: "disks are lost or go back in time, and are filled again",
+            about: "disks are lost or rolled back, and are refilled",
             keys: (1, 4),
             always: "ud",
             nemeses: "wbwbwbrsclk",
@@ -355,7 +290,7 @@ impl Kind {
         },
         Self {
             name: "together",
-            about: "many clients write few keys blindly, which have their turns together, and swap them in between",
+            about: "many clients write few keys blindly, in shared turns, and swap them in between",
             keys: (1, 2),
             clients: (4, 8),
             calls: (5, 14),
@@ -376,7 +311,7 @@ impl Kind {
         },
         Self {
             name: "meeting",
-            about: "coordinators that share an incarnation and a coarse clock, so that their ballots meet; every change is prepared",
+            about: "coordinators that share an incarnation and a coarse clock, so that their ballots collide; every change is prepared",
             keys: (1, 2),
             calls: (4, 12),
             work: Work {
@@ -513,7 +448,7 @@ impl Kind {
         },
         Self {
             name: "swapped",
-            about: "keys that hardly anybody has heard of, whose changes travel for longer than a node takes to lose its disk and be filled",
+            about: "rarely written keys, whose changes travel for longer than a node takes to lose its disk and be filled",
             homes: 3,
             keys: (3, 8),
             clients: (3, 6),
@@ -698,7 +633,7 @@ impl Kind {
         },
         Self {
             name: "inspections",
-            about: "locks that end by themselves are inspected all the time",
+            about: "locks that expire are inspected all the time",
             keys: (1, 2),
             calls: (4, 12),
             work: Work {

@@ -7,76 +7,77 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use clap::Parser;
 use simulator::{
-    Catalogued, Counts, Effort, Kind, LETTERS, Limits, Nemeses, Runner, Spec, Sweep, TABLE_HEAD, TEETH, Wrong,
+    Catalogued, Counts, Effort, Kind, LETTERS, Limits, MUTANTS, Nemeses, Runner, Spec, Sweep, TABLE_HEAD, Wrong,
 };
 use simulator::{explain, measure, repin, write_svg};
 
-/// Simulated clusters of registers: nodes, coordinators and clients in one thread per world, everything by chance from one seed; faults of
-/// every kind, and a checker that says whether a single register could have given these answers.
+/// Simulate KV clusters under random faults, and check that their histories are linearizable
+///
+/// A world is one cluster of nodes, coordinators and clients. It runs in one thread, and the same seed always gives the same run.
 #[derive(Debug, Parser)]
 #[command(name = "simulate-kv")]
 struct Options {
-    /// Seeds of each kind; 1,000 where nothing else ends the run.
-    #[arg(long)]
-    seeds: Option<u64>,
-    /// The first seed; by default one drawn from the clock.
-    #[arg(long)]
-    seed: Option<u64>,
-    /// One kind of world only; by default all in turn (see --list).
-    #[arg(long, value_parser = kind)]
-    kind: Option<&'static Kind>,
-    /// Only the kinds of worlds whose ring changes.
-    #[arg(long, conflicts_with = "kind")]
-    ring_changes: bool,
-    /// What goes wrong, as letters (see --list), instead of what each seed would draw.
-    #[arg(long, value_parser = Nemeses::parse)]
-    nemesis: Option<Nemeses>,
-    /// Worlds run at a time; by default as many as there are cores.
-    #[arg(long)]
-    jobs: Option<usize>,
-    /// Ends after so many seconds.
-    #[arg(long)]
-    sec: Option<u64>,
-    /// Ends after so many operations.
-    #[arg(long)]
-    operations: Option<u64>,
-    /// Goes on after failures, and counts them.
-    #[arg(long)]
-    keep_going: bool,
-    /// Makes this mistake on purpose (see --list).
-    #[arg(long, value_parser = Wrong::named)]
-    tooth: Option<Wrong>,
-    /// Measures how soon each tooth (or the one of --tooth) is found: --seeds times, from fresh seeds, within --operations each.
-    #[arg(long)]
-    teeth: bool,
-    /// Writes libs/kv-proof/simulator/pins.txt anew (from the repository's root): after a change of the protocol, other worlds show the teeth.
-    #[arg(long)]
-    repin: bool,
-    /// Of each world at most so many clients.
-    #[arg(long, default_value_t = u32::MAX, hide_default_value = true)]
-    clients: u32,
-    /// Of each client at most so many steps.
-    #[arg(long, default_value_t = u32::MAX, hide_default_value = true)]
-    calls: u32,
-    /// Of each world at most so many faults.
-    #[arg(long, default_value_t = u32::MAX, hide_default_value = true)]
-    faults: u32,
-    /// Runs the one world of --kind and --seed, and tells every event.
-    #[arg(long)]
-    trace: bool,
-    /// Where drawings of wrong histories go.
-    #[arg(long, default_value_os_t = std::env::temp_dir())]
-    out: PathBuf,
-    /// Lists kinds, nemeses and teeth.
+    /// List the kinds of worlds, the faults (nemeses) and the mutants.
     #[arg(long)]
     list: bool,
+    /// Number of worlds to run in parallel; by default one per core.
+    #[arg(long)]
+    jobs: Option<usize>,
+    /// Directory for diagrams of failed histories.
+    #[arg(long, default_value_os_t = std::env::temp_dir())]
+    out: PathBuf,
+    /// First seed; by default derived from the clock.
+    #[arg(long, help_heading = "Worlds")]
+    seed: Option<u64>,
+    /// Run only this kind of world (see --list).
+    #[arg(long, value_parser = kind, help_heading = "Worlds")]
+    kind: Option<&'static Kind>,
+    /// Run only the kinds whose ring changes.
+    #[arg(long, conflicts_with = "kind", help_heading = "Worlds")]
+    ring_changes: bool,
+    /// Faults to inject, as letters (see --list); by default chosen by the seed.
+    #[arg(long, value_parser = Nemeses::parse, help_heading = "Worlds")]
+    nemesis: Option<Nemeses>,
+    /// Number of seeds per kind; by default 1,000, or unlimited with --sec or --operations.
+    #[arg(long, help_heading = "When to stop")]
+    seeds: Option<u64>,
+    /// Stop after this many seconds.
+    #[arg(long, help_heading = "When to stop")]
+    sec: Option<u64>,
+    /// Stop after this many operations.
+    #[arg(long, help_heading = "When to stop")]
+    operations: Option<u64>,
+    /// Continue after failures, and count them.
+    #[arg(long, help_heading = "When to stop")]
+    keep_going: bool,
+    /// Inject this deliberate bug (see --list).
+    #[arg(long, alias = "tooth", value_parser = Wrong::named, help_heading = "Mutation testing")]
+    mutant: Option<Wrong>,
+    /// Measure how quickly each mutant (or only --mutant) is detected, in --seeds searches of up to --operations each.
+    #[arg(long, alias = "teeth", help_heading = "Mutation testing")]
+    mutants: bool,
+    /// Update libs/kv-proof/simulator/pins.txt after a protocol change; run it from the repository root.
+    #[arg(long, help_heading = "Mutation testing")]
+    repin: bool,
+    /// Print every event.
+    #[arg(long, help_heading = "Replay (with --kind and --seed)")]
+    trace: bool,
+    /// Maximum number of clients.
+    #[arg(long, default_value_t = u32::MAX, hide_default_value = true, help_heading = "Replay (with --kind and --seed)")]
+    clients: u32,
+    /// Maximum number of steps per client.
+    #[arg(long, default_value_t = u32::MAX, hide_default_value = true, help_heading = "Replay (with --kind and --seed)")]
+    calls: u32,
+    /// Maximum number of faults.
+    #[arg(long, default_value_t = u32::MAX, hide_default_value = true, help_heading = "Replay (with --kind and --seed)")]
+    faults: u32,
 }
 
 /// Seeds of each kind.
 const DEFAULT_SEEDS: u64 = 1_000;
 
 fn kind(name: &str) -> Result<&'static Kind, String> {
-    Kind::named(name).ok_or_else(|| format!("{name:?} names no kind of world"))
+    Kind::named(name).ok_or_else(|| format!("unknown kind of world {name:?}; see --list"))
 }
 
 fn main() -> ExitCode {
@@ -98,7 +99,7 @@ fn main() -> ExitCode {
                 seed,
                 nemeses: options.nemesis,
                 limits,
-                wrong: options.tooth,
+                wrong: options.mutant,
                 traced: options.trace,
             },
         );
@@ -108,8 +109,8 @@ fn main() -> ExitCode {
     if options.repin {
         return write_pins(&options, cores);
     }
-    if options.teeth {
-        return measure_teeth(&options, seed, cores);
+    if options.mutants {
+        return measure_mutants(&options, seed, cores);
     }
     let is_ended_otherwise = options.sec.is_some() || options.operations.is_some();
     let default_seeds = if is_ended_otherwise { u64::MAX } else { DEFAULT_SEEDS };
@@ -122,7 +123,7 @@ fn main() -> ExitCode {
         failures: if options.keep_going { usize::MAX } else { 1 },
         jobs: options.jobs.unwrap_or(cores).max(1),
         nemeses: options.nemesis,
-        wrong: options.tooth,
+        wrong: options.mutant,
         ..Sweep::new(kinds, seed)
     };
     // A panic counts as a failure of its world and is reported with it.
@@ -154,7 +155,7 @@ fn run_one(options: &Options, spec: &Spec) -> ExitCode {
     say(runner.trace());
     match result {
         Ok(counts) => {
-            say(&format!("nothing wrong: {counts:?}"));
+            say(&format!("passed: {counts:?}"));
             ExitCode::SUCCESS
         }
         Err(failed) => {
@@ -183,7 +184,7 @@ fn summary(counts: &Counts, took: Duration, jobs: usize) -> String {
         (completed, abandoned) => format!("{completed} ring changes completed and {abandoned} abandoned, "),
     };
     format!(
-        "{} worlds, {} operations ({:.1} % unknown, {:.1} % not possible), {changes}{} faults in {:.1} s: {:.0} operations/s, {:.0} per core",
+        "{} worlds, {} operations ({:.1} % unknown, {:.1} % unavailable), {changes}{} faults in {:.1} s: {:.0} operations/s, {:.0} per core",
         counts.worlds,
         counts.operations,
         percent(counts.unknown),
@@ -195,23 +196,23 @@ fn summary(counts: &Counts, took: Duration, jobs: usize) -> String {
     )
 }
 
-/// Rounds and operations for measuring teeth, if the options do not say otherwise.
-const TEETH_ROUNDS: u64 = 5;
-const TEETH_OPERATIONS: u64 = 50_000_000;
+/// Rounds and operations for measuring mutants, if the options do not say otherwise.
+const MEASURE_ROUNDS: u64 = 5;
+const MEASURE_OPERATIONS: u64 = 50_000_000;
 
-fn measure_teeth(options: &Options, seed: u64, cores: usize) -> ExitCode {
+fn measure_mutants(options: &Options, seed: u64, cores: usize) -> ExitCode {
     std::panic::set_hook(Box::new(|_| {}));
     let effort = Effort {
-        rounds: options.seeds.unwrap_or(TEETH_ROUNDS),
-        operations: options.operations.unwrap_or(TEETH_OPERATIONS),
+        rounds: options.seeds.unwrap_or(MEASURE_ROUNDS),
+        operations: options.operations.unwrap_or(MEASURE_OPERATIONS),
         seed,
         jobs: options.jobs.unwrap_or(cores).max(1),
     };
     say(&format!("seed {seed}\n\n{TABLE_HEAD}"));
     let mut all_found = true;
-    let wanted = |tooth: &&Catalogued| options.tooth.is_none_or(|wrong| wrong == tooth.wrong);
-    for tooth in TEETH.iter().filter(wanted) {
-        let measured = measure(tooth, &effort);
+    let wanted = |mutant: &&Catalogued| options.mutant.is_none_or(|wrong| wrong == mutant.wrong);
+    for mutant in MUTANTS.iter().filter(wanted) {
+        let measured = measure(mutant, &effort);
         all_found &= measured.found.iter().all(Option::is_some);
         say(&measured.row());
     }
@@ -222,7 +223,7 @@ fn measure_teeth(options: &Options, seed: u64, cores: usize) -> ExitCode {
     }
 }
 
-/// Operations to run while searching for a world that reveals a tooth, if the options do not say otherwise.
+/// Operations to run while searching for a world that reveals a mutant, if the options do not say otherwise.
 const REPIN_OPERATIONS: u64 = 2_000_000;
 const PINS_FILE: &str = "libs/kv-proof/simulator/pins.txt";
 
@@ -258,13 +259,13 @@ fn list() -> String {
         .into_iter()
         .map(|kind| format!("  {:<14}{}", kind.name, kind.about));
     let letters = LETTERS.iter().map(|(letter, about)| format!("  {letter}  {about}"));
-    let teeth = Wrong::all().map(|wrong| format!("  {wrong}"));
+    let mutants = Wrong::all().map(|wrong| format!("  {wrong}"));
     let lines = ["kinds of worlds:".to_owned()]
         .into_iter()
         .chain(kinds)
         .chain(["nemeses:".to_owned()])
         .chain(letters)
-        .chain(["teeth:".to_owned()])
-        .chain(teeth);
+        .chain(["mutants:".to_owned()])
+        .chain(mutants);
     lines.collect::<Vec<_>>().join("\n")
 }

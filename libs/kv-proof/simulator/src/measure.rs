@@ -2,13 +2,13 @@
 
 use std::fmt::Write;
 
-use crate::catalog::{TEETH, pinned};
-use crate::kinds::Kind;
+use crate::catalog::{MUTANTS, pinned};
+use crate::kind::Kind;
+use crate::mutants::{Catalogued, Wrong};
 use crate::run::{Runner, Spec};
 use crate::sweep::Sweep;
-use crate::teeth::{Catalogued, Wrong};
 
-/// How often and how long to search for each tooth.
+/// How often and how long to search for each mutant.
 #[derive(Debug, Clone, Copy)]
 pub struct Effort {
     /// Number of searches, each with fresh seeds.
@@ -21,12 +21,12 @@ pub struct Effort {
     pub jobs: usize,
 }
 
-/// The results for one tooth.
+/// The results for one mutant.
 #[derive(Debug, Clone)]
 pub struct Measured {
-    /// The tooth.
+    /// The mutant.
     pub wrong: Wrong,
-    /// For each search: the world that revealed the tooth, and the effort until then; none if the search gave up.
+    /// For each search: the world that revealed the mutant, and the effort until then; none if the search gave up.
     pub found: Vec<Option<Found>>,
 }
 
@@ -46,15 +46,15 @@ pub struct Found {
 /// Distance between the first seeds of two searches.
 const ROUND_SEEDS: u64 = 1_000_000_000;
 
-/// Searches for one tooth in worlds of the kinds that reveal it.
+/// Searches for one mutant in worlds of the kinds that reveal it.
 #[must_use]
-pub fn measure(tooth: &Catalogued, effort: &Effort) -> Measured {
+pub fn measure(mutant: &Catalogued, effort: &Effort) -> Measured {
     let round = |number: u64| {
         let sweep = Sweep {
             operations: effort.operations,
             jobs: effort.jobs,
-            wrong: Some(tooth.wrong),
-            ..Sweep::new(tooth.kinds(), effort.seed.wrapping_add(number * ROUND_SEEDS))
+            wrong: Some(mutant.wrong),
+            ..Sweep::new(mutant.kinds(), effort.seed.wrapping_add(number * ROUND_SEEDS))
         };
         let swept = sweep.run();
         swept.failures.first().map(|(spec, _)| Found {
@@ -65,13 +65,13 @@ pub fn measure(tooth: &Catalogued, effort: &Effort) -> Measured {
         })
     };
     Measured {
-        wrong: tooth.wrong,
+        wrong: mutant.wrong,
         found: (0..effort.rounds).map(round).collect(),
     }
 }
 
 impl Measured {
-    /// A row of the table: the tooth, how often it was found, the average worlds and operations per detection, the most operations for a
+    /// A row of the table: the mutant, how often it was found, the average worlds and operations per detection, the most operations for a
     /// detection, and the first world that revealed it.
     #[must_use]
     pub fn row(&self) -> String {
@@ -94,7 +94,7 @@ impl Measured {
 }
 
 /// The head of the table of [`Measured::row`]s.
-pub const TABLE_HEAD: &str = "| tooth | found | worlds per detection | operations per detection | at most | the first: kind and seed |\n\
+pub const TABLE_HEAD: &str = "| mutant | found | worlds per detection | operations per detection | at most | the first: kind and seed |\n\
                               |---|---|---|---|---|---|";
 
 /// `1,234,567`.
@@ -110,40 +110,40 @@ fn grouped(number: u64) -> String {
     text
 }
 
-/// Checks and replaces the pinned worlds. A world that still reveals its tooth, and passes without it, is kept. For the other teeth, a new
-/// world is searched within `operations` operations. Run this after a change of the protocol, because that changes every world. Returns the
-/// text of `pins.txt`, and the teeth without a world.
+/// Checks and replaces the pinned worlds. A world that still reveals its mutant, and passes without it, is kept. For the other mutants, a
+/// new world is searched within `operations` operations. Run this after a change of the protocol, because that changes every world. Returns
+/// the text of `pins.txt`, and the mutants without a world.
 #[must_use]
 pub fn repin(operations: u64, jobs: usize) -> (String, Vec<Wrong>) {
     let mut text = String::from(
-        "# The worlds that show each tooth in CI: its name, the kind of world, the seed. Written by `scripts/simulate-kv --repin`.\n",
+        "# The worlds that show each mutant in CI: its name, the kind of world, the seed. Written by `scripts/simulate-kv --repin`.\n",
     );
     let mut missing = Vec::new();
-    for tooth in TEETH {
-        let kept = pinned(tooth.wrong).filter(|(kind, seed)| shows(tooth.wrong, kind, *seed));
-        let found = kept.or_else(|| look_for(tooth, operations, jobs));
+    for mutant in MUTANTS {
+        let kept = pinned(mutant.wrong).filter(|(kind, seed)| shows(mutant.wrong, kind, *seed));
+        let found = kept.or_else(|| look_for(mutant, operations, jobs));
         match found {
             // Writing to a string cannot fail.
-            Some((kind, seed)) => _ = writeln!(text, "{} {} {seed}", tooth.wrong, kind.name),
-            None => missing.push(tooth.wrong),
+            Some((kind, seed)) => _ = writeln!(text, "{} {} {seed}", mutant.wrong, kind.name),
+            None => missing.push(mutant.wrong),
         }
     }
     (text, missing)
 }
 
-fn look_for(tooth: &Catalogued, operations: u64, jobs: usize) -> Option<(&'static Kind, u64)> {
+fn look_for(mutant: &Catalogued, operations: u64, jobs: usize) -> Option<(&'static Kind, u64)> {
     let sweep = Sweep {
         operations,
         jobs,
-        wrong: Some(tooth.wrong),
-        ..Sweep::new(tooth.kinds(), PIN_SEED)
+        wrong: Some(mutant.wrong),
+        ..Sweep::new(mutant.kinds(), PIN_SEED)
     };
     let swept = sweep.run();
     let worlds = swept.failures.iter().map(|(spec, _)| (spec.kind, spec.seed));
-    worlds.into_iter().find(|(kind, seed)| shows(tooth.wrong, kind, *seed))
+    worlds.into_iter().find(|(kind, seed)| shows(mutant.wrong, kind, *seed))
 }
 
-/// Whether a world fails with a tooth, and passes without it.
+/// Whether a world fails with a mutant, and passes without it.
 fn shows(wrong: Wrong, kind: &'static Kind, seed: u64) -> bool {
     let mut runner = Runner::new();
     let mut fails = |wrong| runner.run(&Spec::new(kind, seed, wrong)).is_err();

@@ -4,16 +4,17 @@
 use std::rc::Rc;
 
 use register::membership::{NodeRequest, NodeStatus, Peer, Seen, decide, plan};
-use register::refill::Refill;
-use register::ring::Stage;
+use register::reconfiguration::Stage;
+use register::repair::refill::Refill;
 use register::{Ballot, HlcTime, Standing};
 
 use crate::event::SimEvent;
-use crate::front::small_key;
+use crate::front::state::Filling;
+use crate::ids::{small, small_key};
 use crate::ring::{DocumentId, NodeSet, Under, View};
 use crate::task::Task;
 use crate::time::{MAX_SKEW_MS, US_PER_MS};
-use crate::world::{World, small};
+use crate::world::World;
 
 /// How long a coordinator collects the answers of the nodes before it evaluates them, in microseconds.
 const LISTEN_US: u64 = 100 * US_PER_MS;
@@ -21,22 +22,6 @@ const LISTEN_US: u64 = 100 * US_PER_MS;
 const LISTEN_BRIEFLY_US: u64 = 6 * US_PER_MS;
 /// After a node's start, each coordinator requests its status within this time, in microseconds.
 const LOOK_WITHIN_US: u64 = 200 * US_PER_MS;
-
-/// The refilling of a node.
-#[derive(Debug)]
-pub(crate) struct Filling {
-    /// Identifies this refilling in its tasks, so that tasks of an earlier one are ignored.
-    number: u32,
-    node: usize,
-    incarnation: u64,
-    above: Ballot,
-    /// The nodes that have raised their floors, one bit each.
-    raised: u32,
-    /// Number of keys under way; none if they have not been listed yet.
-    under_way: Option<usize>,
-    /// One of the keys failed, so all have to be processed again.
-    again: bool,
-}
 
 impl World<'_> {
     /// At the start, either all nodes vote and know each other, or no node knows any other.

@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use linearizability::Op;
 use register::Ballot;
-use register::change::{Command, ExactJson, Expect, Precondition, VersionSet};
-use register::proposer::Consistency;
+use register::command::{Command, ExactJson, Expect, Precondition, VersionSet};
+use register::paxos::proposer::Consistency;
 
-use crate::client::LastSeen;
+use crate::client::state::LastSeen;
 use crate::time::US_PER_MS;
 use crate::work::LONG_TTL_MS;
 use crate::world::World;

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::kinds::Kind;
+use crate::kind::Kind;
 
 /// A kind of fault, named by a letter.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -29,7 +29,7 @@ pub const LETTERS: [(char, &str); 14] = [
     ('h', "one machine's clock jumps by up to an hour, ahead or back"),
     (
         's',
-        "a coordinator is paused: its timers fire late, and its answers come from the past",
+        "a coordinator is paused: its timers fire late, and its responses are stale",
     ),
     ('r', "a coordinator dies, and its successor knows nothing"),
     ('a', "all nodes crash at once"),
@@ -48,7 +48,7 @@ impl Nemeses {
         let mut set = Self::default();
         for letter in letters.chars() {
             let known = LETTERS.iter().position(|(known, _)| *known == letter);
-            let place = known.ok_or_else(|| format!("{letter:?} names no nemesis"))?;
+            let place = known.ok_or_else(|| format!("unknown nemesis {letter:?}; see --list"))?;
             set.0 |= 1 << place;
         }
         Ok(set)

@@ -3,9 +3,10 @@
 use register::Reply;
 
 use crate::event::{Message, SimEvent};
-use crate::teeth::ShellTooth;
+use crate::ids::small;
+use crate::mutants::ShellMutant;
 use crate::time::US_PER_MS;
-use crate::world::{Trouble, World, small};
+use crate::world::{Trouble, World};
 
 /// A node that is down refuses a connection within this time, in microseconds.
 const REFUSED_WITHIN_US: u64 = 2_000;
@@ -46,7 +47,7 @@ impl World<'_> {
     fn maybe_notice(&mut self, message: &Message) {
         if !message.copy && self.rng.per_mille(300) {
             let after = self.rng.range(1, TRANSPORT_TIMEOUT_MS) * US_PER_MS;
-            self.tell_failure(message, after, self.wrong == Some(ShellTooth::DeliveryDenied));
+            self.tell_failure(message, after, self.wrong == Some(ShellMutant::DeliveryDenied));
         }
     }
 
@@ -88,7 +89,7 @@ impl World<'_> {
             let reply = self.nodes[index].read(key, &message.request, self.wrong);
             return self.reply(&message, reply);
         }
-        if self.wrong == Some(ShellTooth::AckBeforeFsync) {
+        if self.wrong == Some(ShellMutant::AckBeforeFsync) {
             let reply = self.nodes[index].change_in_memory(key, &message.request);
             self.reply(&message, reply);
             return self.commit_later(index);

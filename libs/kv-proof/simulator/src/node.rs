@@ -4,15 +4,15 @@
 //! answers. A crash before that loses the queue. No client has got an answer to these requests, so a crash never has to undo anything,
 //! unless a deliberate mistake is active.
 
-use register::acceptor::{Change, Decision, decide, decide_as};
-use register::ballot::{Clock, SkewError};
 use register::membership::{DropRecords, NodeStatus};
-use register::ring::{Place, RingRules};
+use register::paxos::acceptor::{Change, Decision, decide, decide_as};
+use register::paxos::ballot::{Clock, SkewError};
+use register::reconfiguration::{Place, RingRules};
 use register::{Ballot, HlcTime, Record, Reply, Request, Standing};
 
 use crate::event::{Message, SimEvent};
+use crate::mutants::ShellMutant;
 use crate::ring::DocumentId;
-use crate::teeth::ShellTooth;
 use crate::time::MAX_SKEW_MS;
 
 /// The contents of a node's disk.
@@ -135,9 +135,9 @@ impl Node {
     }
 
     /// Answers a read from durable state.
-    pub(crate) fn read(&self, key: usize, request: &Request, wrong: Option<ShellTooth>) -> Reply {
+    pub(crate) fn read(&self, key: usize, request: &Request, wrong: Option<ShellMutant>) -> Reply {
         let status = &self.disk.status;
-        if wrong != Some(ShellTooth::ReadsUncommitted) {
+        if wrong != Some(ShellMutant::ReadsUncommitted) {
             return self.disk.decide(key, request).reply;
         }
         let (mut record, mut floor) = (self.disk.records[key].clone(), status.floor);
@@ -178,7 +178,7 @@ impl Node {
     }
 
     /// Loses everything that is not on disk.
-    pub(crate) fn crash(&mut self, wrong: Option<ShellTooth>) {
+    pub(crate) fn crash(&mut self, wrong: Option<ShellMutant>) {
         self.up = false;
         self.paused = false;
         self.waiting.clear();
@@ -190,7 +190,7 @@ impl Node {
             self.disk.status.floor = floor;
         }
         match wrong {
-            Some(ShellTooth::PromiseNotPersisted) => {
+            Some(ShellMutant::PromiseNotPersisted) => {
                 for place in &mut self.disk.records {
                     if let Some(record) = place {
                         record.promised = record.accepted;
@@ -200,7 +200,7 @@ impl Node {
                     }
                 }
             }
-            Some(ShellTooth::FloorNotPersisted) => self.disk.status.floor = Ballot::ZERO,
+            Some(ShellMutant::FloorNotPersisted) => self.disk.status.floor = Ballot::ZERO,
             _ => {}
         }
     }

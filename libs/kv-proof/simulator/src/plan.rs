@@ -1,8 +1,8 @@
 //! The parameters of a world. They are drawn from its seed before it starts.
 
-use register::proposer::Limits;
+use register::paxos::proposer::Limits;
 
-use crate::kinds::Kind;
+use crate::kind::Kind;
 use crate::nemesis::Nemeses;
 use crate::rng::Rng;
 use crate::tilt::Tilt;

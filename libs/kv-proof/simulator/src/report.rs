@@ -66,7 +66,7 @@ pub fn command(spec: &Spec) -> String {
         option("nemesis", &nemeses);
     }
     if let Some(wrong) = spec.wrong {
-        option("tooth", &wrong);
+        option("mutant", &wrong);
     }
     let limits = [
         ("clients", spec.limits.clients),

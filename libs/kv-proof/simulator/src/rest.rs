@@ -1,14 +1,15 @@
 //! The end of a world: there are no more faults, and all records have to reach their final places.
 
 use linearizability::{Entry, Op};
-use register::change::LockHolder;
-use register::ring::Stage;
+use register::command::LockHolder;
+use register::reconfiguration::Stage;
 use register::{Ballot, State};
 
 use crate::client::holder;
+use crate::ids::small;
 use crate::time::US_PER_MS;
 use crate::work::LONG_TTL_MS;
-use crate::world::{Trouble, World, small};
+use crate::world::{Trouble, World};
 
 /// Rounds of background work after which everything must be in place.
 const ROUNDS: u32 = 12;
@@ -128,8 +129,9 @@ impl World<'_> {
         let dead = homes
             .iter()
             .any(|home| record(*home).is_some_and(|record| record.state.is_none()));
-        let collectable = held(homes[0])
-            .is_some_and(|(accepted, state)| register::collect::may_be_collected(&place.key, accepted, state));
+        let collectable = held(homes[0]).is_some_and(|(accepted, state)| {
+            register::repair::tombstone_gc::may_be_collected(&place.key, accepted, state)
+        });
         if dead || collectable {
             return Some(format!("key {key} is gone, but not from everywhere:{}", all()));
         }

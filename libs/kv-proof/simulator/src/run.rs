@@ -5,12 +5,12 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use linearizability::{Checker, Entry, NEVER, Op, Violation, one_holder};
 
-use crate::kinds::Kind;
+use crate::kind::Kind;
+use crate::mutants::Wrong;
 use crate::nemesis::Nemeses;
 use crate::plan::Plan;
 use crate::ring::RingCounts;
 use crate::rng::Rng;
-use crate::teeth::Wrong;
 use crate::time::{CLOCKS_APART_US, US_PER_MS};
 use crate::work::LONG_TTL_MS;
 use crate::world::{Arena, Limits, Trouble, World};
@@ -180,7 +180,7 @@ fn run_world(spec: &Spec, arena: &mut Arena, counts: &mut Counts) -> Option<Trou
     let plan = Plan::draw(spec.kind, spec.nemeses, &mut rng);
     let mut world = World::new(spec.kind, spec.seed, plan, rng, spec.limits, arena);
     world.traced = spec.traced;
-    world.bite(spec.wrong);
+    world.inject(spec.wrong);
     world.run();
     *counts = Counts {
         worlds: 1,

@@ -4,10 +4,10 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use crate::kinds::Kind;
+use crate::kind::Kind;
+use crate::mutants::Wrong;
 use crate::nemesis::Nemeses;
 use crate::run::{Counts, Failure, Runner, Spec};
-use crate::teeth::Wrong;
 use crate::world::Limits;
 
 /// Which worlds to run. The kinds take turns, with seeds from `seed` on, until one of the limits is reached.

@@ -1,18 +1,18 @@
 //! The background tasks of coordinators. Each concerns one key.
 
-use register::collect::Collect;
-use register::errand::{Action, Ended, Errand};
-use register::handover::HandOver;
-use register::proposer::Event;
-use register::refill::Refill;
-use register::ring::CopyKey;
+use register::paxos::proposer::Event;
+use register::reconfiguration::CopyKey;
+use register::repair::hinted_handoff::Handoff;
+use register::repair::maintenance::{Action, Ended, Maintenance};
+use register::repair::refill::Refill;
+use register::repair::tombstone_gc::CollectTombstone;
 use register::{Ballot, Reply, Request};
 
 /// A background task.
 #[derive(Debug)]
 pub(crate) enum Task {
-    HandOver(HandOver),
-    Collect(Collect),
+    HandOver(Handoff),
+    Collect(CollectTombstone),
     /// Brings a key to its homes in the next ring.
     Copy(CopyKey),
     /// Sends a chosen state to one node of the next list.
@@ -39,7 +39,7 @@ impl Task {
     }
 }
 
-impl Errand for Task {
+impl Maintenance for Task {
     fn handle(&mut self, event: Event) -> Vec<Action> {
         match self {
             Self::HandOver(machine) => machine.handle(event),

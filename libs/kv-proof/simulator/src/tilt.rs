@@ -4,7 +4,7 @@
 //! random numbers only for the settings it has. So worlds of kinds without a tilt do not change.
 
 use register::Request;
-use register::proposer::Limits;
+use register::paxos::proposer::Limits;
 
 use crate::rng::Rng;
 use crate::time::US_PER_MS;

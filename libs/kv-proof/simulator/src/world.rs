@@ -11,35 +11,26 @@ use std::sync::Arc;
 
 use linearizability::Entry;
 use register::Key;
-use register::teeth::bite_with;
+use register::mutants::inject;
 
-use crate::client::{Call, Client, Versions};
+use crate::client::state::{Call, Client, Versions};
 use crate::event::SimEvent;
-use crate::front::{Front, Machine};
-use crate::kinds::Kind;
+use crate::front::state::{Front, Machine};
+use crate::ids::small;
+use crate::kind::Kind;
+use crate::mutants::{ShellMutant, Wrong};
 use crate::node::Node;
 use crate::plan::Plan;
 use crate::queue::Queue;
-use crate::ring::{RingCounts, View};
+use crate::ring::{KeyPlacement, RingCounts, View};
 use crate::rng::Rng;
 use crate::slab::Slab;
-use crate::teeth::{ShellTooth, Wrong};
 use crate::time::{US_PER_MS, wall_ms};
 
 /// A world whose clients are not done by this time is brought to rest anyway. Simulated microseconds.
 const END_US: u64 = 180_000_000;
 /// Most events of one world: far more than any needs.
 const STEPS_MAX: u64 = 3_000_000;
-
-/// A key and its place on the circle.
-#[derive(Debug)]
-pub(crate) struct KeyPlacement {
-    /// The seats of nodes, in the order in which a walk from there meets them.
-    pub(crate) seats: Vec<u8>,
-    pub(crate) is_lock: bool,
-    /// The key.
-    pub(crate) key: Key,
-}
 
 /// A failure other than a wrong history.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -100,7 +91,7 @@ pub(crate) struct World<'a> {
     pub(crate) kind: &'a Kind,
     pub(crate) plan: Plan,
     pub(crate) limits: Limits,
-    pub(crate) wrong: Option<ShellTooth>,
+    pub(crate) wrong: Option<ShellMutant>,
     /// Set at the end: no more faults, and no more clients.
     pub(crate) calm: bool,
     pub(crate) rng: Rng,
@@ -165,15 +156,15 @@ impl<'a> World<'a> {
     }
 
     /// Activates a deliberate mistake.
-    pub(crate) fn bite(&mut self, wrong: Option<Wrong>) {
+    pub(crate) fn inject(&mut self, wrong: Option<Wrong>) {
         let (protocol, shell) = match wrong {
-            Some(Wrong::Protocol(tooth)) => (Some(tooth), None),
-            Some(Wrong::Shell(tooth)) => (None, Some(tooth)),
+            Some(Wrong::Protocol(mutant)) => (Some(mutant), None),
+            Some(Wrong::Shell(mutant)) => (None, Some(mutant)),
             None => (None, None),
         };
-        bite_with(protocol);
+        inject(protocol);
         self.wrong = shell;
-        if shell == Some(ShellTooth::SweepByOwnClock) {
+        if shell == Some(ShellMutant::SweepByOwnClock) {
             for node in 0..self.nodes.len() {
                 self.after(US_PER_MS, SimEvent::SweepByOwnClock { node: small(node) });
             }
@@ -200,7 +191,7 @@ impl<'a> World<'a> {
             }
             seats.truncate(usize::from(needed));
             let is_lock = self.kind.work.is_lock(key, keys);
-            let name = self.arena.text(u32::from(crate::front::small_key(key)));
+            let name = self.arena.text(u32::from(crate::ids::small_key(key)));
             let key = if is_lock { Key::lock(&name) } else { Key::data(&name) };
             self.placements.push(KeyPlacement { seats, is_lock, key });
         }
@@ -288,7 +279,7 @@ impl<'a> World<'a> {
             }
         }
         self.come_to_rest();
-        bite_with(None);
+        inject(None);
     }
 
     /// Runs all remaining events, but only for this many microseconds.
@@ -410,10 +401,4 @@ impl<'a> World<'a> {
         }
         Some(what)
     }
-}
-
-/// An index of a node, coordinator, client or key as a small number. There are never more than 200 of any.
-#[expect(clippy::cast_possible_truncation, reason = "few of everything, see there")]
-pub(crate) fn small(index: usize) -> u8 {
-    index as u8
 }

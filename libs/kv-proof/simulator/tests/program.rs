@@ -19,3 +19,12 @@ fn a_reader_that_stops_early_is_no_error() {
         output.status
     );
 }
+
+#[test]
+fn the_released_flags_are_still_accepted() {
+    let output = Command::new(env!("CARGO_BIN_EXE_simulate-kv"))
+        .args(["--teeth", "--tooth", "SmallQuorum", "--list"])
+        .output()
+        .expect("the program starts");
+    assert!(output.status.success(), "{output:?}");
+}

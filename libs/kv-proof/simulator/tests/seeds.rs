@@ -1,12 +1,12 @@
-//! The worlds that CI runs: seeds that once failed, seeds that reveal the teeth, and as many fresh seeds as there is time for.
+//! The worlds that CI runs: seeds that once failed, seeds that reveal the mutants, and as many fresh seeds as there is time for.
 
 use std::time::Duration;
 
-use simulator::{Counts, Failure, Kind, Runner, Spec, Sweep, TEETH, Wrong, command, explain, pinned};
+use simulator::{Counts, Failure, Kind, MUTANTS, Runner, Spec, Sweep, Wrong, command, explain, pinned};
 
 /// Worlds that once failed, each with its mistake. Three older mistakes have no seed here: `a write-back asked a node that held the state
 /// already`, and two with fences. The kinds `plain` and `fences` reveal them.
-const REGRESSIONS: [(&str, u64, &str); 9] = [
+const REGRESSIONS: [(&str, u64, &str); 10] = [
     (
         "fences",
         59,
@@ -44,13 +44,18 @@ const REGRESSIONS: [(&str, u64, &str); 9] = [
         7_010_722,
         "while joint, the new nodes took a swap at a reserved ballot that lay below a promise of the old ones",
     ),
+    (
+        "ring-rf",
+        798_606_165_000_000_390,
+        "two nodes slept through a change to fewer copies, and the new ring could refill only one",
+    ),
 ];
 
 /// Time for fresh seeds in seconds, on all cores together. `SIMULATE_SEC` overrides it.
 const DEFAULT_SEC: u64 = 8;
 /// The first fresh seed. It is fixed, so every test run uses the same worlds.
 const FRESH_SEED: u64 = 42_000_000;
-/// Operations within which the frequent teeth must be found from fresh seeds.
+/// Operations within which the frequent mutants must be found from fresh seeds.
 const OFTEN_OPERATIONS: u64 = 400_000;
 
 fn spec(kind: &str, seed: u64, wrong: Option<Wrong>) -> Spec {
@@ -79,16 +84,16 @@ fn what_once_failed_stays_mended() {
 }
 
 #[test]
-fn each_tooth_is_seen_in_its_pinned_world_and_only_with_it() {
+fn each_mutant_is_seen_in_its_pinned_world_and_only_with_it() {
     let mut runner = Runner::new();
-    for tooth in TEETH {
-        let (kind, seed) = pinned(tooth.wrong).unwrap_or_else(|| panic!("{} has no pinned world", tooth.wrong));
+    for mutant in MUTANTS {
+        let (kind, seed) = pinned(mutant.wrong).unwrap_or_else(|| panic!("{} has no pinned world", mutant.wrong));
         assert_clean(&mut runner, &Spec::new(kind, seed, None));
-        let bitten = Spec::new(kind, seed, Some(tooth.wrong));
+        let mutated = Spec::new(kind, seed, Some(mutant.wrong));
         assert!(
-            runner.run(&bitten).is_err(),
+            runner.run(&mutated).is_err(),
             "not seen: {}\nIf the protocol was changed, `scripts/simulate-kv --repin` finds other worlds.",
-            command(&bitten)
+            command(&mutated)
         );
     }
 }
@@ -96,32 +101,32 @@ fn each_tooth_is_seen_in_its_pinned_world_and_only_with_it() {
 #[test]
 fn every_mistake_is_in_the_catalogue() {
     for wrong in Wrong::all() {
-        let count = TEETH.iter().filter(|tooth| tooth.wrong == wrong).count();
+        let count = MUTANTS.iter().filter(|mutant| mutant.wrong == wrong).count();
         assert_eq!(count, 1, "{wrong}");
     }
-    for tooth in TEETH {
+    for mutant in MUTANTS {
         assert_eq!(
-            tooth.kinds().len(),
-            tooth.shown_by.len(),
+            mutant.kinds().len(),
+            mutant.shown_by.len(),
             "{}: a kind is unknown",
-            tooth.wrong
+            mutant.wrong
         );
     }
 }
 
 #[test]
 fn common_mistakes_are_found_from_fresh_seeds() {
-    for tooth in TEETH.iter().filter(|tooth| tooth.often) {
+    for mutant in MUTANTS.iter().filter(|mutant| mutant.often) {
         let sweep = Sweep {
             operations: OFTEN_OPERATIONS,
-            wrong: Some(tooth.wrong),
-            ..Sweep::new(tooth.kinds(), FRESH_SEED)
+            wrong: Some(mutant.wrong),
+            ..Sweep::new(mutant.kinds(), FRESH_SEED)
         };
         let swept = sweep.run();
         assert!(
             !swept.failures.is_empty(),
             "{}: not found in {} operations",
-            tooth.wrong,
+            mutant.wrong,
             swept.counts.operations
         );
     }
@@ -212,10 +217,10 @@ fn rings_change_in_every_way_that_is_counted() {
 fn a_failure_is_explained_and_shrunk() {
     let wrong = Wrong::named("SmallQuorum").unwrap();
     let (kind, seed) = pinned(wrong).unwrap();
-    let bitten = Spec::new(kind, seed, Some(wrong));
-    let (failure, _) = *Runner::new().run(&bitten).unwrap_err();
-    let report = explain(&bitten, &failure);
-    assert!(report.text.contains(&command(&bitten)), "{}", report.text);
+    let mutated = Spec::new(kind, seed, Some(wrong));
+    let (failure, _) = *Runner::new().run(&mutated).unwrap_err();
+    let report = explain(&mutated, &failure);
+    assert!(report.text.contains(&command(&mutated)), "{}", report.text);
     if matches!(failure, Failure::History(_)) {
         assert!(report.text.contains("shortest history"), "{}", report.text);
         assert!(report.svg.is_some_and(|svg| svg.starts_with("<svg")));

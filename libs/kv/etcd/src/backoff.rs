@@ -4,33 +4,23 @@ use std::time::Duration;
 
 /// Pauses that double up to a limit. Each is drawn from the upper half of its range, so that clients that failed together retry apart.
 #[derive(Debug, Clone)]
-pub struct Backoff {
-    first: Duration,
-    longest: Duration,
-    next: Duration,
-}
+pub struct Backoff(clock::backoff::Backoff);
 
 impl Backoff {
     /// The first pause is at most `first`, and none is longer than `longest`.
     #[must_use]
     pub fn new(first: Duration, longest: Duration) -> Self {
-        Self {
-            first,
-            longest,
-            next: first,
-        }
+        Self(clock::backoff::Backoff::new(first, longest))
     }
 
     /// The pause after one more failure.
     pub fn next_pause(&mut self) -> Duration {
-        let pause = self.next.mul_f64(rand::random_range(0.5..1.0));
-        self.next = self.next.saturating_mul(2).min(self.longest);
-        pause
+        self.0.next_delay().mul_f64(rand::random_range(0.5..1.0))
     }
 
     /// Starts again with the first pause.
     pub fn reset(&mut self) {
-        self.next = self.first;
+        self.0.reset();
     }
 }
 

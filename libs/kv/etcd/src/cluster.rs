@@ -84,7 +84,7 @@ impl Cluster {
                     }
                     Err(error) => {
                         if health.error.is_none() {
-                            tracing::warn!(member = health.url, %error, "a member of etcd does not answer");
+                            tracing::warn!(member = health.url, %error, "an etcd member is not responding");
                         }
                         health.error = Some(error);
                     }
@@ -108,7 +108,7 @@ impl Cluster {
                     None if health.is_measured => {}
                     None => tracing::warn!(
                         member = health.url,
-                        "no answer from its /metrics: its quota and clock are not known"
+                        "no response from its /metrics: its quota and clock are unknown"
                     ),
                 }
                 health.is_measured = true;

@@ -1,7 +1,7 @@
 //! The register's answers in the API's terms. kvfront and kvstore both answer with these.
 
 use register::Ballot;
-use register::change::Answer;
+use register::command::Answer;
 use serde_json::value::RawValue;
 
 use crate::bodies::{CasAnswer, PutAnswer};

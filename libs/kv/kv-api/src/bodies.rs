@@ -27,7 +27,7 @@ impl Version {
     ///
     /// # Errors
     /// If the text is not a valid version.
-    pub fn ballot(&self) -> Result<Ballot, register::ballot::ParseBallotError> {
+    pub fn ballot(&self) -> Result<Ballot, register::paxos::ballot::ParseBallotError> {
         self.0.parse()
     }
 }

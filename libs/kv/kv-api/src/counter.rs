@@ -1,6 +1,6 @@
 //! The body and the response of `POST /kv/incr`.
 
-use register::change::Answer;
+use register::command::Answer;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 

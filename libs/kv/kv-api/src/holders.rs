@@ -1,7 +1,7 @@
 //! The holder of a lock in the API's terms. The register's [`LockHolder`] has no token, so none can get out here.
 
 use register::Ballot;
-use register::change::{Answer, LockHolder};
+use register::command::{Answer, LockHolder};
 
 use crate::answers::{AnswerError, seconds};
 use crate::lock::{LockChange, LockStatus};

@@ -4,7 +4,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use register::RequestId;
-use register::hashing::stable_hash;
+use register::hash::stable_hash;
 
 /// Header that names a change: a UUID of version 7, the same in every attempt at it.
 pub const REQUEST_ID_HEADER: &str = "Request-Id";

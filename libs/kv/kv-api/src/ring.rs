@@ -7,6 +7,8 @@ use serde::de::value::MapAccessDeserializer;
 use serde::de::{Error, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 
+use crate::disk::DiskStatus;
+
 /// Most nodes of a ring that `PUT /ring` accepts.
 pub const MAX_RING_NODES: usize = 64;
 
@@ -138,11 +140,18 @@ pub struct RingNode {
     pub replaces: Option<String>,
     /// Whether it responds.
     pub up: bool,
+    /// Why it is not up.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "String")]
+    pub error: Option<String>,
     /// Whether it votes, as it last said; null if it has not told.
     #[serde(default)]
     pub standing: Option<NodeStanding>,
     /// Records on its disk, with deleted keys and locks; null if it has not told.
     pub records: Option<u64>,
+    /// The space on its disk; null if it has not told.
+    #[serde(default)]
+    pub disk: Option<DiskStatus>,
     /// The part of all copies that the settled ring gives it, from 0 to 1. The shares of all nodes add up to 1.
     pub share: f64,
     /// The same in the next ring; null while settled.
@@ -248,12 +257,12 @@ impl From<register::Standing> for NodeStanding {
     }
 }
 
-impl From<register::ring::Stage> for RingPhase {
-    fn from(stage: register::ring::Stage) -> Self {
+impl From<register::reconfiguration::Stage> for RingPhase {
+    fn from(stage: register::reconfiguration::Stage) -> Self {
         match stage {
-            register::ring::Stage::Settled => Self::Settled,
-            register::ring::Stage::Copying => Self::Copying,
-            register::ring::Stage::Joint => Self::Joint,
+            register::reconfiguration::Stage::Settled => Self::Settled,
+            register::reconfiguration::Stage::Copying => Self::Copying,
+            register::reconfiguration::Stage::Joint => Self::Joint,
         }
     }
 }

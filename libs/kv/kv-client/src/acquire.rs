@@ -5,7 +5,7 @@ use std::time::Duration;
 use kv_api::{LockAnswer, MAX_LOCK_WAIT_SEC, RequestName, check_key, check_name, encode_key};
 
 use crate::lock::{checked_ttl_sec, release};
-use crate::{Kv, KvError, LockGuard};
+use crate::{Acquired, Held, Kv, KvError, LockGuard};
 
 /// The arguments of [`Kv::acquire`].
 #[derive(Debug, Clone, Copy)]
@@ -43,6 +43,26 @@ pub struct Holder {
 }
 
 impl Kv {
+    /// Requests the lock `name` for `ttl`. `owner` is information for people who inspect the lock; if it is not empty, the lock can only be
+    /// released with its token. After [`KvError::Unknown`] the lock may be held without anybody knowing its token, until `ttl` is over.
+    ///
+    /// # Errors
+    /// See [`KvError`]. It is no error if somebody else holds the lock; [`Self::acquire`] can wait for it, and says who it is.
+    pub async fn lock(&self, name: &str, owner: &str, ttl: Duration) -> Result<Acquired, KvError> {
+        let request = LockRequest {
+            name,
+            owner,
+            ttl,
+            wait: Duration::ZERO,
+        };
+        Ok(match self.acquire(request).await? {
+            Acquisition::Granted(guard) => Acquired::Yes(guard),
+            Acquisition::Held(holder) => Acquired::No(Held {
+                expires_in: holder.expires_in,
+            }),
+        })
+    }
+
     /// Requests a lock. [`Acquisition::Held`] can come before `wait` is over, after a retry or from a kvfront that cannot wait, so a caller
     /// that tries again must pace itself.
     ///

@@ -6,9 +6,8 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use crate::client::{Put, Swap, Versioned};
 use crate::transport::{Effect, failure};
-use crate::{Incr, KvError, Put as PutOutcome};
+use crate::{Incr, KvError, Put, Swap, Versioned};
 
 /// The result of one operation of a batch.
 #[derive(Debug, Clone)]
@@ -44,7 +43,7 @@ impl OpResult {
     pub fn is_done(&self) -> bool {
         match self {
             Self::Got(_) | Self::Deleted => true,
-            Self::Put(outcome) => matches!(outcome, PutOutcome::Done(_)),
+            Self::Put(outcome) => matches!(outcome, Put::Done(_)),
             Self::Cas(outcome) => matches!(outcome, Swap::Done(_)),
             Self::Incr(outcome) => matches!(outcome, Incr::Done { .. }),
             Self::Lock(answer) => answer.ok,
@@ -105,7 +104,15 @@ pub(crate) fn effect(ops: &[BatchOp]) -> Effect {
     if ops.iter().all(|op| matches!(op, BatchOp::Get { .. })) {
         Effect::Read
     } else {
-        Effect::NamedBatch
+        let coordinates = |op| {
+            matches!(
+                op,
+                &BatchOp::Lock { .. } | &BatchOp::Unlock { .. } | &BatchOp::Incr { .. }
+            )
+        };
+        Effect::NamedBatch {
+            needs_kvfront: ops.iter().any(coordinates),
+        }
     }
 }
 

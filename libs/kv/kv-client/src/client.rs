@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use http_client::{Credentials, Method};
 use kv_api::{
-    BatchOp, CasAnswer, CasRequest, ExportPage, Item, MAX_BATCH_OPS, MAX_SCAN_LIMIT, NamedBatchBody, NamedOp, OkAnswer,
-    PutAnswer, PutBody, RawValue, RequestName, ScanAnswer, Version, check_key, encode_key,
+    BatchOp, CasAnswer, CasRequest, ExportPage, Item, MAX_BATCH_OPS, MAX_SCAN_LIMIT, NamedOp, OkAnswer, PutAnswer,
+    PutBody, RawValue, RequestName, ScanAnswer, Version, check_key, encode_key,
 };
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -15,10 +15,26 @@ use serde_json::value::to_raw_value;
 
 use crate::batch::{OpResult, effect, got, typed};
 use crate::transport::{Effect, NONE, Transport, named, no_such_call};
-use crate::{KeyRange, KvError, Options, op};
+use crate::{KeyRange, KvError, Options, Put, Swap, Versioned, op};
 
 /// Smallest page size for a range. A range rarely has more keys than expected, and one request should be enough for them.
 const RANGE_PAGE_MIN: usize = 16;
+
+/// Like [`kv_api::NamedBatchBody`], with the expiry that a [`BatchOp::Cas`] cannot hold.
+#[derive(Serialize)]
+struct SentBatch {
+    ops: Vec<SentOp>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    ordered: bool,
+}
+
+#[derive(Serialize)]
+struct SentOp {
+    #[serde(flatten)]
+    named: NamedOp,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    ttl_sec: Option<f64>,
+}
 
 /// Like [`kv_api::BatchAnswer`], but each result is still text. It is parsed later, once, as the type that belongs to its operation.
 #[derive(serde::Deserialize)]
@@ -30,29 +46,6 @@ struct Results {
 #[derive(Debug, Clone)]
 pub struct Kv {
     pub(crate) transport: Arc<Transport>,
-}
-
-/// A value with its version, which is needed to change it.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Versioned<T> {
-    /// The value.
-    pub value: T,
-    /// Its version. Every change of the value changes it.
-    pub version: Version,
-    /// Its key.
-    pub key: String,
-}
-
-/// The outcome of a put.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Put {
-    /// Written.
-    Done(Version),
-    /// Refused: the key has seen a higher fence.
-    FenceTooLow {
-        /// The highest fence seen.
-        seen: u64,
-    },
 }
 
 /// Options of a put or a compare-and-swap.
@@ -81,25 +74,6 @@ pub enum Expected<'a> {
     Version(&'a Version),
     /// An equal value: numbers by their exact value, objects in any order. `null` also stands for no value.
     Value(&'a RawValue),
-}
-
-/// The outcome of a compare-and-swap.
-#[derive(Debug, Clone)]
-pub enum Swap {
-    /// Swapped.
-    Done(Version),
-    /// Not swapped: the key does not have the expected version.
-    Refused {
-        /// The current value; `None` (or the JSON text `null`) if the key is absent.
-        current: Option<Box<RawValue>>,
-        /// The current version; `None` if the key is absent.
-        version: Option<Version>,
-    },
-    /// Refused: the key has seen a higher fence.
-    FenceTooLow {
-        /// The highest fence seen.
-        seen: u64,
-    },
 }
 
 /// A value that is not of the requested type. It does not affect the rest of its page.
@@ -187,7 +161,7 @@ impl Kv {
         keys: impl IntoIterator<Item = impl Into<String>>,
     ) -> Result<Vec<Result<Option<Versioned<T>>, KvError>>, KvError> {
         let ops = keys.into_iter().map(op::get).collect();
-        let results = self.send_batch(ops, false).await?;
+        let results = self.send_batch(ops, &[], false).await?;
         Ok(results.iter().map(|(op, result)| got(op, result)).collect())
     }
 
@@ -306,12 +280,34 @@ impl Kv {
     /// # Errors
     /// If the request as a whole failed. [`KvError::Unknown`] then applies to every operation.
     pub async fn batch(&self, ops: Vec<BatchOp>, ordered: bool) -> Result<Vec<OpResult>, KvError> {
-        let results = self.send_batch(ops, ordered).await?;
+        let results = self.send_batch(ops, &[], ordered).await?;
         Ok(results.iter().map(|(op, result)| typed(op, result)).collect())
     }
 
-    /// Each operation with its result as text.
-    async fn send_batch(&self, ops: Vec<BatchOp>, ordered: bool) -> Result<Vec<(BatchOp, Box<RawValue>)>, KvError> {
+    /// Like an unordered [`Self::batch`], in which each `cas` can give its new value a time to live.
+    ///
+    /// # Errors
+    /// As for [`Self::batch`]. [`KvError::Invalid`] for a time to live beside another operation.
+    pub async fn batch_with_ttls(&self, ops: Vec<(BatchOp, Option<Duration>)>) -> Result<Vec<OpResult>, KvError> {
+        let is_cas = |op: &BatchOp| matches!(op, BatchOp::Cas { .. });
+        if let Some((op, _)) = ops.iter().find(|(op, ttl)| ttl.is_some() && !is_cas(op)) {
+            let key = op.target().0;
+            return Err(KvError::invalid(format!(
+                "ops: {key:?} has a time to live; expected one only beside a cas"
+            )));
+        }
+        let (ops, ttls): (_, Vec<_>) = ops.into_iter().unzip();
+        let results = self.send_batch(ops, &ttls, false).await?;
+        Ok(results.iter().map(|(op, result)| typed(op, result)).collect())
+    }
+
+    /// Each operation with its result as text. `ttls` is empty, or has an entry for each.
+    async fn send_batch(
+        &self,
+        ops: Vec<BatchOp>,
+        ttls: &[Option<Duration>],
+        ordered: bool,
+    ) -> Result<Vec<(BatchOp, Box<RawValue>)>, KvError> {
         if ops.is_empty() {
             return Ok(Vec::new());
         }
@@ -329,8 +325,13 @@ impl Kv {
             request_id: self.name_of(&op).map(|name| name.to_string()),
             op,
         };
-        let body = NamedBatchBody {
-            ops: ops.into_iter().map(named).collect(),
+        let mut ttls = ttls.iter().copied();
+        let sent = |op| SentOp {
+            named: named(op),
+            ttl_sec: ttls.next().flatten().as_ref().map(Duration::as_secs_f64),
+        };
+        let body = SentBatch {
+            ops: ops.into_iter().map(sent).collect(),
             ordered,
         };
         let front = self.transport.fronts.current();
@@ -346,7 +347,7 @@ impl Kv {
                 format_args!("{got} results for {asked} operations"),
             ));
         }
-        let results: Vec<_> = body.ops.into_iter().map(|named| named.op).zip(results).collect();
+        let results: Vec<_> = body.ops.into_iter().map(|sent| sent.named.op).zip(results).collect();
         // A batch is answered with 200 even by a kvfront that reaches no node.
         let mut outcomes = results.iter().map(|(op, result)| typed(op, result));
         if matches!(outcomes.next(), Some(OpResult::Failed(error)) if error.is_outage())
@@ -495,57 +496,6 @@ impl<T: DeserializeOwned> Versioned<T> {
     }
 }
 
-impl Put {
-    pub(crate) fn of(what: &str, answer: PutAnswer) -> Result<Self, KvError> {
-        match (answer.ok, answer.version, answer.fence_seen) {
-            (true, Some(version), _) => Ok(Self::Done(version)),
-            (false, _, Some(seen)) => Ok(Self::FenceTooLow { seen }),
-            (true, None, _) => Err(KvError::decode(what, "ok, but without a version")),
-            (false, ..) => Err(KvError::decode(what, "not ok, but without a fence that says why")),
-        }
-    }
-}
-
-impl Swap {
-    pub(crate) fn of(what: &str, answer: CasAnswer) -> Result<Self, KvError> {
-        match (answer.ok, answer.version, answer.fence_seen) {
-            (true, Some(version), _) => Ok(Self::Done(version)),
-            (true, None, _) => Err(KvError::decode(what, "ok, but without a version")),
-            (false, _, Some(seen)) => Ok(Self::FenceTooLow { seen }),
-            (false, version, None) => Ok(Self::Refused {
-                current: answer.current,
-                version,
-            }),
-        }
-    }
-
-    /// True if the value was swapped.
-    #[must_use]
-    pub fn is_done(&self) -> bool {
-        matches!(self, Self::Done(_))
-    }
-
-    /// The current value after a refusal, parsed; `None` if the key is absent or if nothing was refused.
-    ///
-    /// # Errors
-    /// [`KvError::Decode`] if the value is no `T`.
-    pub fn found<T: DeserializeOwned>(&self, key: &str) -> Result<Option<Versioned<T>>, KvError> {
-        let Self::Refused {
-            current: Some(current),
-            version: Some(version),
-        } = self
-        else {
-            return Ok(None);
-        };
-        let value = serde_json::from_str(current.get()).map_err(|error| KvError::decode(key, error))?;
-        Ok(Some(Versioned {
-            value,
-            version: version.clone(),
-            key: key.to_owned(),
-        }))
-    }
-}
-
 fn item_of<T: DeserializeOwned>(item: Item) -> Result<Versioned<T>, BadItem> {
     let Item { key, value, version } = item;
     let Some(version) = version else {
@@ -577,5 +527,13 @@ fn path_of(key: &str) -> Result<String, KvError> {
 }
 
 pub(crate) fn raw<T: Serialize + ?Sized>(key: &str, value: &T) -> Result<Box<RawValue>, KvError> {
-    to_raw_value(value).map_err(|error| KvError::invalid(format!("value for {key:?} is no JSON: {error}")))
+    to_raw_value(value).map_err(|error| KvError::invalid(format!("value for {key:?} is not JSON: {error}")))
+}
+
+/// Checks a `KV_URL` without connecting.
+///
+/// # Errors
+/// [`KvError::Invalid`], which says what is wrong with it.
+pub fn check_url(url: &str) -> Result<(), KvError> {
+    Kv::new(url, Options::default()).map(drop)
 }

@@ -1,26 +1,10 @@
 //! Counters: keys that hold an integer.
 
 use http_client::Method;
-use kv_api::{IncrAnswer, IncrRequest, Version, check_key};
+use kv_api::{IncrRequest, check_key};
 
-use crate::{Kv, KvError, PutOptions};
-
-/// The outcome of an increment.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Incr {
-    /// The amount was added.
-    Done {
-        /// The sum.
-        value: i64,
-        /// Its version.
-        version: Version,
-    },
-    /// Rejected: the key has seen a higher fence.
-    FenceTooLow {
-        /// The highest fence seen.
-        seen: u64,
-    },
-}
+use crate::transport::INCR_ROUTE;
+use crate::{Incr, Kv, KvError, PutOptions};
 
 impl Kv {
     /// Atomically adds `by` to the integer in `key`; an absent key counts as 0. The time to live applies only if this creates the key.
@@ -36,18 +20,7 @@ impl Kv {
             ttl_sec: options.ttl_sec()?,
             fence: options.fence,
         };
-        let answer = self.write(Method::POST, "/kv/incr", Some(&body)).await?;
+        let answer = self.write(Method::POST, INCR_ROUTE, Some(&body)).await?;
         Incr::of(&format!("incr {key:?}"), answer)
-    }
-}
-
-impl Incr {
-    pub(crate) fn of(what: &str, answer: IncrAnswer) -> Result<Self, KvError> {
-        match (answer.ok, answer.value.zip(answer.version), answer.fence_seen) {
-            (true, Some((value, version)), _) => Ok(Self::Done { value, version }),
-            (true, None, _) => Err(KvError::decode(what, "ok, but without value and version")),
-            (false, _, Some(seen)) => Ok(Self::FenceTooLow { seen }),
-            (false, _, None) => Err(KvError::decode(what, "not ok, but without a fence that says why")),
-        }
     }
 }

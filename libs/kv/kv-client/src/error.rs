@@ -37,7 +37,7 @@ pub enum KvError {
         detail: String,
     },
     /// An answer arrived, but it does not match the API or the requested type. A write that ends with this error was carried out.
-    #[error("KV answer cannot be read: {detail}")]
+    #[error("KV response cannot be read: {detail}")]
     Decode {
         /// Which call or key, and where the answer differs.
         detail: String,

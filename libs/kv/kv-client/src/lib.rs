@@ -5,8 +5,10 @@
 //!   [`KvError::Rejected`], [`KvError::Invalid`]), or it is unknown ([`KvError::Unknown`]).
 //! - By default a write is sent once. Only if no connection to a kvfront could be made, so that nothing was sent, the next kvfront of the
 //!   list is tried. With [`Options::write_retries`] writes carry a name and are retried, and still take effect only once. Reads (get, scan,
-//!   health) are retried a few times. All retries use backoff and jitter.
+//!   health) are retried a few times. Retries use backoff and jitter, except the first one after a kvfront has died.
 //! - Later calls avoid a kvfront that falls silent or answers 503.
+//! - Locks, elections and counters fail with [`KvError::Invalid`] at a kvstore's URL. The first lock at each URL takes one more request
+//!   for that, with its own timeout.
 //! - Every call ends within a bounded time: [`Options::request_timeout`], or about twice that with retries. Waiting for a
 //!   lock and working through a prefix add their own time.
 //! - One unreadable record never hides the others: scans report errors per item.
@@ -27,7 +29,9 @@ mod lock;
 mod lock_status;
 pub mod op;
 mod options;
+mod outcome;
 mod prefix;
+mod probe;
 mod range;
 mod registration;
 #[cfg(any(test, feature = "testing"))]
@@ -45,23 +49,16 @@ pub const RESTORE_UNFINISHED: &str = "restore:unfinished";
 
 pub use acquire::{Acquisition, Holder, LockRequest};
 pub use batch::OpResult;
-pub use client::{BadItem, Expected, Kv, Page, Put, PutOptions, Swap, Versioned, key_of};
-pub use counter::Incr;
+pub use client::{BadItem, Expected, Kv, Page, PutOptions, check_url, key_of};
 pub use error::KvError;
 pub use http_client::{Credentials, bearer};
 pub use kv_api::{BatchOp, LockChange, LockPage, LockStatus, RawValue, Version};
 pub use leader::{Leader, LeaderEvent, LeaderWatch};
 pub use lock::{Acquired, Held, LockGuard};
 pub use options::Options;
+pub use outcome::{Incr, Put, Swap, Versioned};
 pub use prefix::{InterruptedDelete, Progress};
+pub use probe::{Probe, probe};
 pub use range::KeyRange;
 pub use registration::{Refreshed, Registration};
 pub use watch::{Change, Watch, WatchEvent};
-
-/// Checks a `KV_URL` without connecting.
-///
-/// # Errors
-/// [`KvError::Invalid`], which says what is wrong with it.
-pub fn check_url(url: &str) -> Result<(), KvError> {
-    Kv::new(url, Options::default()).map(drop)
-}

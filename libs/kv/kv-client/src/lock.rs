@@ -6,7 +6,7 @@ use http_client::Method;
 use kv_api::{LockAnswer, OkAnswer, Token, encode_key, ttl_ms};
 
 use crate::transport::NONE;
-use crate::{Acquisition, Kv, KvError, LockRequest};
+use crate::{Kv, KvError};
 
 /// The outcome of a call of [`Kv::lock`].
 #[derive(Debug)]
@@ -49,28 +49,6 @@ pub struct LockGuard {
     /// When the lock expires unless it is renewed. Counted from before the request was sent, so it is never later than the real end.
     pub expires: Instant,
     released: bool,
-}
-
-impl Kv {
-    /// Requests the lock `name` for `ttl`. `owner` is information for people who inspect the lock; if it is not empty, the lock can only be
-    /// released with its token. After [`KvError::Unknown`] the lock may be held without anybody knowing its token, until `ttl` is over.
-    ///
-    /// # Errors
-    /// See [`KvError`]. It is no error if somebody else holds the lock; [`Self::acquire`] can wait for it, and says who it is.
-    pub async fn lock(&self, name: &str, owner: &str, ttl: Duration) -> Result<Acquired, KvError> {
-        let request = LockRequest {
-            name,
-            owner,
-            ttl,
-            wait: Duration::ZERO,
-        };
-        Ok(match self.acquire(request).await? {
-            Acquisition::Granted(guard) => Acquired::Yes(guard),
-            Acquisition::Held(holder) => Acquired::No(Held {
-                expires_in: holder.expires_in,
-            }),
-        })
-    }
 }
 
 impl LockGuard {
@@ -144,7 +122,7 @@ impl Drop for LockGuard {
         let (kv, name, token) = (self.kv.clone(), std::mem::take(&mut self.name), self.token.clone());
         runtime.spawn(async move {
             if let Err(error) = release(&kv, &name, &token).await {
-                tracing::warn!(lock = name, %error, "a dropped lock was not released; it ends by its time to live");
+                tracing::warn!(lock = name, %error, "a dropped lock was not released; it will expire");
             }
         });
     }

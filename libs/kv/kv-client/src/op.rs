@@ -77,5 +77,5 @@ pub fn delete_version(key: impl Into<String>, version: &Version) -> BatchOp {
 
 fn raw<T: Serialize + ?Sized>(key: &str, value: &T) -> Result<Box<RawValue>, KvError> {
     serde_json::value::to_raw_value(value)
-        .map_err(|error| KvError::invalid(format!("value for {key:?} is no JSON: {error}")))
+        .map_err(|error| KvError::invalid(format!("value for {key:?} is not JSON: {error}")))
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use clock::backoff::Backoff;
 use http_client::{Client, Credentials, Error, Method, Response, StatusCode, Url};
 use kv_api::{ErrorBody, KEY_NOT_FOUND, REQUEST_ATTEMPT_HEADER, REQUEST_ID_HEADER, RequestName};
 use serde::Serialize;
@@ -12,7 +13,7 @@ use serde::de::DeserializeOwned;
 use trace::{Context, Kind, Span};
 
 use crate::fronts::Fronts;
-use crate::{KvError, Options, RESTORE_UNFINISHED};
+use crate::{KvError, Options, Probe, RESTORE_UNFINISHED, probe};
 
 mod slow;
 
@@ -23,6 +24,10 @@ const STREAM_SILENCE: Duration = Duration::from_secs(25);
 const MAX_DETAIL_CHARS: usize = 500;
 
 type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
+
+/// How the paths of locks and elections begin.
+const LOCK_ROUTES: &str = "/lock";
+pub(crate) const INCR_ROUTE: &str = "/kv/incr";
 
 /// No body.
 pub(crate) const NONE: Option<&()> = None;
@@ -35,7 +40,10 @@ pub(crate) enum Effect {
     /// May change something. It is sent at most once, unless it has a name.
     Write,
     /// A batch that may change something. Each operation has its own name.
-    NamedBatch,
+    NamedBatch {
+        /// It has a lock or a counter.
+        needs_kvfront: bool,
+    },
 }
 
 /// What an attempt says about itself in its headers.
@@ -159,7 +167,7 @@ impl Transport {
         let body = body
             .map(serde_json::to_vec)
             .transpose()
-            .map_err(|error| KvError::invalid(format!("{}: the value is no JSON: {error}", named(&method, path))))?;
+            .map_err(|error| KvError::invalid(format!("{}: the value is not JSON: {error}", named(&method, path))))?;
         let answer = self.exchange(effect, &method, path, body).await?;
         if answer.status == StatusCode::NOT_FOUND {
             return Ok(None);
@@ -182,7 +190,7 @@ impl Transport {
             self.check_restore().await?;
             let name = match effect {
                 Effect::Write => self.new_name(),
-                Effect::Read | Effect::NamedBatch => None,
+                Effect::Read | Effect::NamedBatch { .. } => None,
             };
             let mut span = called(method, path);
             let attempt = Attempt::first(name, span.context().clone());
@@ -225,31 +233,44 @@ impl Transport {
         what: &str,
     ) -> Result<Answer, KvError> {
         let started = Instant::now();
-        let mut backoff = self.options.retry_backoff;
+        // The request timeout limits the delays.
+        let mut backoff = Backoff::new(self.options.retry_backoff, Duration::MAX);
         let retries = match effect {
             Effect::Read => self.options.read_retries,
-            Effect::Write | Effect::NamedBatch => self.options.write_retries,
+            Effect::Write | Effect::NamedBatch { .. } => self.options.write_retries,
         };
         let mut lost: Option<KvError> = None;
+        let mut sent = attempt.number;
         loop {
+            let sent_at = tokio::time::Instant::now();
             let error = match self.once(effect, &attempt, method, path, body.clone(), what).await {
                 Err(Failure { error, .. }) if error.is_outage() => error,
                 // The refusal does not say whether an earlier attempt with unknown outcome took effect.
                 Err(Failure { error, .. }) => return Err(lost.unwrap_or(error)),
                 Ok(answer) => return Ok(answer),
             };
-            let wait = backoff.mul_f64(rand::random_range(0.5..1.5));
-            if attempt.number > retries || started.elapsed() + wait >= self.options.request_timeout {
+            // A busy key forgets a request within milliseconds, and then nobody can tell its outcome.
+            let is_urgent = error.is_outcome_unknown() && lost.is_none() && self.fronts.has_failed_over(sent_at);
+            let delay = backoff.next_delay();
+            let wait = if is_urgent {
+                Duration::ZERO
+            } else {
+                delay.mul_f64(rand::random_range(0.5..1.5))
+            };
+            if sent > retries || started.elapsed() + wait >= self.options.request_timeout {
                 // An unknown outcome stays unknown until an attempt succeeds.
                 return Err(lost.filter(|_| !error.is_outcome_unknown()).unwrap_or(error));
             }
             tracing::debug!(%error, wait_ms = wait.as_millis(), "sending again");
-            tokio::time::sleep(wait).await;
+            if !is_urgent {
+                tokio::time::sleep(wait).await;
+            }
             if error.is_outcome_unknown() {
                 lost = Some(error);
+                // Attempts that changed nothing do not count, or kvfront could no longer report a certain failure.
+                attempt.number += 1;
             }
-            attempt.number += 1;
-            backoff *= 2;
+            sent += 1;
         }
     }
 
@@ -265,7 +286,12 @@ impl Transport {
     ) -> Result<Answer, Failure> {
         let body = body.map(bytes::Bytes::from);
         let mut unreachable = Vec::new();
+        let needs_kvfront = path.starts_with(LOCK_ROUTES) || effect == Effect::NamedBatch { needs_kvfront: true };
         for (front, base) in self.fronts.in_order() {
+            if needs_kvfront && let Probe::Silent(why) = self.reject_kvstore(front, base).await? {
+                unreachable.push(format!("{base}: {why}"));
+                continue;
+            }
             let mut request = self
                 .http
                 .request(method.clone(), format!("{base}{path}"))
@@ -278,7 +304,7 @@ impl Transport {
             if let Some(name) = attempt.name {
                 request = request.header(REQUEST_ID_HEADER, name.to_string());
             }
-            if attempt.name.is_some() || effect == Effect::NamedBatch {
+            if attempt.name.is_some() || matches!(effect, Effect::NamedBatch { .. }) {
                 request = request.header(REQUEST_ATTEMPT_HEADER, attempt.number);
             }
             if attempt.context.span.is_some() {
@@ -298,6 +324,10 @@ impl Transport {
             }
             match sent {
                 Ok(response) => {
+                    // A kvstore has no counters, so the probe can follow the request. Before it, it would delay a failover.
+                    if path == INCR_ROUTE && response.status() == StatusCode::METHOD_NOT_ALLOWED {
+                        self.reject_kvstore(front, base).await?;
+                    }
                     let answer = self.read(effect, response, sent_at, path, what).await;
                     if answer.as_ref().is_err_and(|failure| failure.error.is_outage()) {
                         self.fronts.note_refusal(front);
@@ -322,6 +352,21 @@ impl Transport {
         .into())
     }
 
+    /// Probes a server unless that has been done, and leaves it if it is a kvstore or silent.
+    async fn reject_kvstore(&self, front: usize, base: &str) -> Result<Probe, KvError> {
+        if self.fronts.is_probed(front) {
+            return Ok(Probe::Serving);
+        }
+        let probing: BoxFuture<'_, _> = Box::pin(self.fronts.waiting_for(front, probe(&self.http, base)));
+        let probed = probing.await;
+        match probed {
+            Ok(Probe::Serving) => self.fronts.note_probed(front),
+            Ok(Probe::Failing) => {}
+            Ok(Probe::Silent(_)) | Err(_) => self.fronts.note_silence(front),
+        }
+        probed
+    }
+
     /// Requests `path` from one kvfront after the other until one answers, and returns its number and its answer as a stream.
     pub(crate) async fn stream(&self, path: &str) -> Result<(usize, Response), KvError> {
         self.check_restore().await?;
@@ -339,7 +384,12 @@ impl Transport {
                     // This kvfront has too many watchers or is not ready; another one may be.
                     Err(Failure { error, .. }) if error.is_retryable() => error,
                     Err(Failure { error, .. }) => return Err(error),
-                    Ok(_) => return Err(no_such_call(&what)),
+                    Ok(_) => {
+                        if path.starts_with(LOCK_ROUTES) {
+                            self.reject_kvstore(front, base).await?;
+                        }
+                        return Err(no_such_call(&what));
+                    }
                 },
                 Err(error) => lost(Effect::Read, &what, base, &error),
             };
@@ -364,9 +414,9 @@ impl Transport {
         let status = response.status();
         let limit = self.options.max_answer_bytes;
         let body = response.beginning(limit.saturating_add(1)).await;
-        let body = body.map_err(|error| lost(effect, what, "while the answer was coming", &error))?;
+        let body = body.map_err(|error| lost(effect, what, "while reading the response", &error))?;
         if body.len() > limit {
-            return Err(KvError::decode(what, format_args!("the answer is longer than {limit} bytes")).into());
+            return Err(KvError::decode(what, format_args!("the response is longer than {limit} bytes")).into());
         }
         if status.is_success() || status == StatusCode::NOT_FOUND {
             return Ok(Answer { status, body, sent_at });
@@ -438,7 +488,7 @@ fn lost(effect: Effect, what: &str, place: &str, error: &Error) -> KvError {
     let detail = format!("{what} ({place}): {error}");
     match effect {
         Effect::Read => KvError::Unavailable { detail },
-        Effect::Write | Effect::NamedBatch => KvError::Unknown { detail },
+        Effect::Write | Effect::NamedBatch { .. } => KvError::Unknown { detail },
     }
 }
 
@@ -450,7 +500,7 @@ pub(crate) fn failure(effect: Effect, what: &str, status: StatusCode, body: &[u8
     let text: String = text.chars().take(MAX_DETAIL_CHARS).collect();
     let detail = format!("{what}: {} {text}", status.as_u16());
     match (status, effect) {
-        (StatusCode::SERVICE_UNAVAILABLE, Effect::Write | Effect::NamedBatch) if said_unknown => {
+        (StatusCode::SERVICE_UNAVAILABLE, Effect::Write | Effect::NamedBatch { .. }) if said_unknown => {
             KvError::Unknown { detail }
         }
         (StatusCode::SERVICE_UNAVAILABLE | StatusCode::TOO_MANY_REQUESTS, _) => KvError::Unavailable { detail },
@@ -460,6 +510,6 @@ pub(crate) fn failure(effect: Effect, what: &str, status: StatusCode, body: &[u8
         },
         // 500, 502, 504 and other statuses that kvfront never sends: something between client and kvfront failed.
         (_, Effect::Read) => KvError::Unavailable { detail },
-        (_, Effect::Write | Effect::NamedBatch) => KvError::Unknown { detail },
+        (_, Effect::Write | Effect::NamedBatch { .. }) => KvError::Unknown { detail },
     }
 }

@@ -3,8 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use clock::backoff::Backoff;
 use http_client::Response;
 use kv_api::{LockChange, RawValue, Version, WatchChange, WatchGap, encode_key};
+use text::event_stream::{Event, Splitter};
 use tokio::time::{Instant, sleep_until};
 
 use crate::transport::Transport;
@@ -57,7 +59,7 @@ pub struct Watch<C = Change> {
     /// The reason of a gap that is reported once the feed is open again. A read before that could miss changes.
     pending_gap: Option<String>,
     feed: Option<Feed>,
-    pause: Duration,
+    backoff: Backoff,
     /// The feed is not opened before this time.
     not_before: Option<Instant>,
 }
@@ -68,7 +70,7 @@ type Parse<C> = fn(&str) -> serde_json::Result<C>;
 #[derive(Debug)]
 struct Feed {
     response: Response,
-    lines: Lines,
+    events: Splitter,
     front: usize,
     opened_at: Instant,
 }
@@ -102,7 +104,7 @@ impl Kv {
             after: None,
             pending_gap: None,
             feed: None,
-            pause: FIRST_PAUSE,
+            backoff: Backoff::new(FIRST_PAUSE, PAUSE_MAX),
             not_before: None,
         }
     }
@@ -117,7 +119,7 @@ impl<C> Watch<C> {
     pub async fn next(&mut self) -> Result<WatchEvent<C>, KvError> {
         let event = self.try_next().await;
         match &event {
-            Ok(_) => self.pause = FIRST_PAUSE,
+            Ok(_) => self.backoff.reset(),
             Err(_) => self.broken(),
         }
         // The first event of a new feed is its position, so the gap replaces no change.
@@ -131,7 +133,7 @@ impl<C> Watch<C> {
     async fn try_next(&mut self) -> Result<WatchEvent<C>, KvError> {
         let Some(Feed {
             response,
-            lines,
+            events,
             front,
             opened_at,
         }) = &mut self.feed
@@ -139,16 +141,16 @@ impl<C> Watch<C> {
             return self.open().await;
         };
         loop {
-            if let Some(event) = lines.take() {
+            if let Some(event) = events.take() {
                 return read(&event, self.parse, &mut self.after)
                     .map_err(|error| KvError::decode(&format!("GET {}", self.route), error));
             }
             let chunk = tokio::select! {
                 chunk = response.chunk() => chunk,
-                () = self.transport.fronts.left(*front, *opened_at) => return Err(unavailable(self.route, "its kvfront does not answer")),
+                () = self.transport.fronts.left(*front, *opened_at) => return Err(unavailable(self.route, "its kvfront is not responding")),
             };
             match chunk {
-                Ok(Some(piece)) => lines.add(&piece, self.transport.max_answer_bytes())?,
+                Ok(Some(piece)) => events.push(&piece).map_err(|error| KvError::decode("watch", error))?,
                 Ok(None) => return Err(unavailable(self.route, "it ended")),
                 Err(error) => return Err(unavailable(self.route, &error.to_string())),
             }
@@ -169,7 +171,7 @@ impl<C> Watch<C> {
             Ok((front, response)) => {
                 self.feed = Some(Feed {
                     response,
-                    lines: Lines::default(),
+                    events: Splitter::new(self.transport.max_answer_bytes()),
                     front,
                     opened_at: Instant::now(),
                 });
@@ -187,8 +189,7 @@ impl<C> Watch<C> {
 
     fn broken(&mut self) {
         self.feed = None;
-        self.not_before = Some(Instant::now() + self.pause.mul_f64(rand::random_range(0.5..1.5)));
-        self.pause = (self.pause * 2).min(PAUSE_MAX);
+        self.not_before = Some(Instant::now() + self.backoff.next_delay().mul_f64(rand::random_range(0.5..1.5)));
     }
 }
 
@@ -200,96 +201,17 @@ fn unavailable(route: &str, why: &str) -> KvError {
 
 /// Parses the event in `text` and sets `after` to its id.
 fn read<C>(text: &str, parse: Parse<C>, after: &mut Option<String>) -> serde_json::Result<WatchEvent<C>> {
-    let field = |name: &str| {
-        text.lines()
-            .find_map(|line| line.strip_prefix(name))
-            .unwrap_or_default()
-    };
-    let event = match field("event: ") {
-        "change" => WatchEvent::Change(parse(field("data: "))?),
-        "gap" => WatchEvent::Gap {
-            reason: serde_json::from_str::<WatchGap>(field("data: "))?.reason,
+    let Event { id, kind, data, .. } = Event::parse(text);
+    let data = data.unwrap_or_default();
+    let event = match kind {
+        Some("change") => WatchEvent::Change(parse(data)?),
+        Some("gap") => WatchEvent::Gap {
+            reason: serde_json::from_str::<WatchGap>(data)?.reason,
         },
         _ => WatchEvent::Alive,
     };
-    let id = field("id: ");
-    if !id.is_empty() {
+    if let Some(id) = id.filter(|id| !id.is_empty()) {
         *after = Some(id.to_owned());
     }
     Ok(event)
-}
-
-/// Splits a stream of bytes into events, which are separated by empty lines.
-#[derive(Debug, Default)]
-struct Lines {
-    bytes: Vec<u8>,
-    /// End of the events that were taken.
-    taken: usize,
-    /// End of the bytes that were searched for the end of an event.
-    searched: usize,
-}
-
-impl Lines {
-    fn add(&mut self, piece: &[u8], max_bytes: usize) -> Result<(), KvError> {
-        // All complete events have been taken, so only the beginning of one event is moved.
-        self.bytes.drain(..self.taken);
-        self.searched -= self.taken;
-        self.taken = 0;
-        if self.bytes.len() + piece.len() > max_bytes {
-            return Err(KvError::decode(
-                "watch",
-                format_args!("an event is longer than {max_bytes} bytes"),
-            ));
-        }
-        self.bytes.extend_from_slice(piece);
-        Ok(())
-    }
-
-    fn take(&mut self) -> Option<String> {
-        let from = self.searched.saturating_sub(1).max(self.taken);
-        let Some(at) = self.bytes[from..].windows(2).position(|pair| pair == b"\n\n") else {
-            self.searched = self.bytes.len();
-            return None;
-        };
-        let end = from + at;
-        let event = String::from_utf8_lossy(&self.bytes[self.taken..end]).into_owned();
-        self.taken = end + 2;
-        self.searched = self.taken;
-        Some(event)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use proptest::prelude::{any, prop_assert_eq, proptest};
-
-    use super::*;
-
-    proptest! {
-        #[test]
-        fn events_are_whole_however_their_bytes_come(events in proptest::collection::vec("[a-zü{}: ]{1,30}(\n[a-z]{1,9}){0,2}", 1..8), cut in any::<[u8; 8]>()) {
-            let text = events.iter().map(|event| format!("{event}\n\n")).collect::<String>();
-            let (mut lines, mut got, mut rest) = (Lines::default(), Vec::new(), text.as_bytes());
-            for len in cut.iter().cycle() {
-                let (piece, after) = rest.split_at(rest.len().min(1 + usize::from(*len) % 40));
-                lines.add(piece, 10_000).unwrap();
-                while let Some(event) = lines.take() {
-                    got.push(event);
-                }
-                rest = after;
-                if rest.is_empty() {
-                    break;
-                }
-            }
-            prop_assert_eq!(got, events);
-        }
-    }
-
-    #[test]
-    fn an_event_without_end_is_refused() {
-        let mut lines = Lines::default();
-        lines.add(&[b'x'; 60], 100).unwrap();
-        assert!(lines.take().is_none());
-        assert!(lines.add(&[b'x'; 60], 100).is_err());
-    }
 }

@@ -6,7 +6,7 @@ use axum::extract::FromRequestParts;
 use axum::http::header::{IF_MATCH, IF_MODIFIED_SINCE, IF_NONE_MATCH, IF_UNMODIFIED_SINCE};
 use axum::http::request::Parts;
 use kv_api::{REQUEST_ID_HEADER, ReceivedBatch};
-use register::change::Precondition;
+use register::command::Precondition;
 use service::http::route::Input;
 use service::http::{ApiError, Warnings};
 

@@ -4,7 +4,7 @@ use axum::http::header::ETAG;
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use kv_api::{PreconditionFailure, Version};
 use register::Ballot;
-use register::change::VersionSet;
+use register::command::VersionSet;
 use service::http::{ApiError, Warnings};
 
 pub(crate) const MATCH: &str = "If-Match";

@@ -7,8 +7,8 @@ use std::hint::black_box;
 use std::sync::Arc;
 
 use criterion::{BenchmarkId, Criterion};
-use register::acceptor::{Change, Decision, decide};
 use register::message::Reply;
+use register::paxos::acceptor::{Change, Decision, decide};
 use register::state::LINEAGE_MAX;
 use register::{Ballot, HlcTime, Lineage, Record, Request, RequestId, State};
 

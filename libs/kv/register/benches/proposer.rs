@@ -7,10 +7,10 @@
 use std::sync::Arc;
 
 use criterion::Criterion;
-use register::acceptor::{Change, decide};
-use register::change::{Answer, Command, Expect};
-use register::proposer::memory::MemoryLimits;
-use register::proposer::{Action, Consistency, Coordinator, Event, Limits, Members, Operation, Outcome, Retry};
+use register::command::{Answer, Command, Expect};
+use register::paxos::acceptor::{Change, decide};
+use register::paxos::proposer::memory::MemoryLimits;
+use register::paxos::proposer::{Action, Consistency, Coordinator, Event, Limits, Members, Operation, Outcome, Retry};
 use register::{Ballot, Key, Record, Request, RequestId};
 
 const NODES: usize = 3;

@@ -5,8 +5,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::ballot::HlcTime;
 use crate::membership::Epoch;
+use crate::paxos::ballot::HlcTime;
 use crate::scan::Partitions;
 use crate::state::Key;
 

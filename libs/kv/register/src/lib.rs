@@ -1,52 +1,122 @@
-//! The replicated register: what keeps reads, CAS, deletes and locks of one key linearizable on any two of three nodes.
+//! The replicated register: what keeps reads, writes, CAS and locks of one key linearizable on any two of three nodes.
 //!
 //! Sans-I/O: messages go in, messages come out, time is passed in. There are no sockets, no disk, no `async` and no clock here, so the
 //! very same code runs behind HTTP and SQLite and under a seeded simulator.
 //!
-//! - [`ballot`]: hybrid logical clock readings that are LWW timestamp and Paxos ballot in one.
-//! - [`state`]: what a key holds, and what an acceptor keeps of it.
-//! - [`lists`]: the nodes of a key, and which of them are a quorum.
-//! - [`message`]: what coordinator and acceptor say to each other.
-//! - [`acceptor`]: the node's side, a pure decision per request.
-//! - [`proposer`]: the coordinator's side, one small state machine per operation.
-//! - [`maintenance`]: background jobs of coordinators. [`handover`] moves a spare's record to its homes, [`collect`] removes a tombstone
-//!   from all nodes, and [`refill`] restores one key on a node whose disk was lost.
-//! - [`membership`]: which nodes vote, and how a node rejoins after its disk was lost.
-//! - [`ring`]: how nodes join and leave while the keys are served.
-//! - [`hashing`]: where keys belong, and the hash tree that compares replicas.
-//! - [`scan`]: pages of scans. [`expiry`]: how coordinators learn of expired values.
-//! - [`teeth`]: deliberately wrong protocols, for the simulator only.
-//! - [`words`]: messages as readable text.
-//! - [`change`]: how a command turns one state into the next (CAS, locks, TTL), shared by proposer and the node-local API.
+//! | concept | file |
+//! | --- | --- |
+//! | consistent hashing | [`partition.rs`](partition), then `kvfront/src/ring/consistent_hashing.rs` |
+//! | last write wins | [`command/lww.rs`](command::lww) |
+//! | read repair | [`paxos/proposer/read_repair.rs`](paxos::proposer::read_repair) |
+//! | hinted handoff | [`repair/hinted_handoff.rs`](repair::hinted_handoff) |
+//! | compare-and-swap | [`command/cas.rs`](command::cas) |
+//! | locks, leases and fencing | [`command/lock.rs`](command::lock), [`command/fence.rs`](command::fence) |
+//! | consensus (CASPaxos) | [`paxos.rs`](paxos), [`paxos/acceptor.rs`](paxos::acceptor), [`paxos/proposer.rs`](paxos::proposer) |
+//! | quorums | [`paxos/quorum.rs`](paxos::quorum) |
+//! | hybrid logical clocks | [`paxos/ballot.rs`](paxos::ballot) |
+//! | Merkle trees, for anti-entropy | [`repair/merkle.rs`](repair::merkle) |
+//! | garbage collection of tombstones | [`repair/tombstone_gc.rs`](repair::tombstone_gc) |
+//! | recovery from a lost disk | [`membership.rs`](membership), [`repair/refill.rs`](repair::refill) |
+//! | adding and removing nodes | [`reconfiguration.rs`](reconfiguration) |
+//! | node and cluster identity | [`identity.rs`](identity) |
+//! | what is stored, and what is sent | [`state.rs`](state), [`message.rs`](message) |
+//! | mutation testing | [`mutants.rs`](mutants) |
 //!
-//! The protocol is CASPaxos (Rystsov 2018, arXiv 1802.07000) over two homes and a spare, with blind writes, hand-over and forgetting.
+//! # Three nodes
+//!
+//! Nodes 0 and 1 are the key's *homes*, and node 2 is its *spare*. A write misses one home, and the next read repairs it.
+//!
+//! ```
+//! use std::collections::VecDeque;
+//!
+//! use register::command::{Answer, Command};
+//! use register::paxos::acceptor::{Change, decide};
+//! use register::paxos::proposer::{Action, Consistency, Coordinator, Event, Limits, Members, Operation, Outcome, Retry};
+//! use register::{Ballot, Key, Lists, Record, RequestId};
+//!
+//! const NOW_MS: u64 = 1_700_000_000_000;
+//!
+//! struct Cluster {
+//!     coordinator: Coordinator,
+//!     disks: [Option<Record>; 3],
+//!     down: Option<usize>,
+//! }
+//!
+//! impl Cluster {
+//!     /// Plays the network: carries messages between proposer and acceptors until the operation ends.
+//!     fn run(&mut self, id: u64, command: Command) -> Answer {
+//!         let names = vec!["a".into(), "b".into(), "c".into()];
+//!         let members = Members { lists: Lists::one(2, 3), names, suspected: vec![false; 3] };
+//!         let retry = Retry::Never(RequestId(id));
+//!         let mut operation = Operation::new(Key::data("k"), command, retry, Consistency::Quorum, members, true);
+//!         let mut events = VecDeque::from([Event::Start]);
+//!         while let Some(event) = events.pop_front() {
+//!             for action in operation.handle(&mut self.coordinator, NOW_MS, event) {
+//!                 match action {
+//!                     Action::Send { round, rank, .. } if self.down == Some(rank) => {
+//!                         events.push_back(Event::Failed { round, rank, delivered: false, reason: "down".into() });
+//!                     }
+//!                     Action::Send { round, rank, request } => {
+//!                         let decision = decide(self.disks[rank].as_ref(), Ballot::ZERO, &request);
+//!                         if let Change::Put(record) = decision.change {
+//!                             self.disks[rank] = Some(record);
+//!                         }
+//!                         events.push_back(Event::Reply { round, rank, reply: decision.reply });
+//!                     }
+//!                     Action::Wake { .. } => {} // Nothing is slow here, so no timer fires.
+//!                     Action::Done(Outcome::Answered { answer, .. }) => return answer,
+//!                     Action::Done(failure) => panic!("{failure:?}"),
+//!                 }
+//!             }
+//!         }
+//!         panic!("no quorum")
+//!     }
+//!
+//!     fn copies(&self) -> [Option<&str>; 3] {
+//!         self.disks.each_ref().map(|disk| disk.as_ref()?.state.as_ref()?.value.as_deref())
+//!     }
+//! }
+//!
+//! let (incarnation, max_skew_ms, seed) = (1, 500, 7);
+//! let coordinator = Coordinator::new(incarnation, max_skew_ms, Limits::default(), seed);
+//! let mut cluster = Cluster { coordinator, disks: [None, None, None], down: None };
+//! let put = |json: &str| Command::Put { value: json.into(), ttl_ms: None, fence: None };
+//!
+//! // A write goes to both homes.
+//! cluster.run(1, put("1"));
+//! assert_eq!(cluster.copies(), [Some("1"), Some("1"), None]);
+//!
+//! // While a home is down, the spare takes its copy.
+//! cluster.down = Some(1);
+//! cluster.run(2, put("2"));
+//! assert_eq!(cluster.copies(), [Some("2"), Some("1"), Some("2")]);
+//!
+//! // The home is back. The last write wins, and the read repairs the stale copy.
+//! cluster.down = None;
+//! assert!(matches!(cluster.run(3, Command::Get), Answer::Value { value, .. } if &*value == "2"));
+//! assert_eq!(cluster.copies(), [Some("2"); 3]);
+//! ```
 
-pub mod acceptor;
-pub mod ballot;
-pub mod change;
-pub mod collect;
+pub mod command;
+mod compat;
 pub mod expiry;
-pub mod handover;
-pub mod hashing;
-pub mod lists;
-pub mod maintenance;
+pub mod hash;
+pub mod identity;
 pub mod membership;
 pub mod message;
-pub mod proposer;
-pub mod refill;
-pub mod ring;
+pub mod mutants;
+pub mod partition;
+pub mod paxos;
+pub mod reconfiguration;
+pub mod repair;
 pub mod scan;
 pub mod state;
-pub mod teeth;
 pub mod words;
 
-pub use ballot::{Ballot, HlcTime};
-pub use lists::Lists;
+#[doc(hidden)]
+pub use compat::*;
 pub use membership::{Epoch, Standing};
 pub use message::{Envelope, EnvelopeReply, Reply, Request};
+pub use paxos::ballot::{Ballot, HlcTime};
+pub use paxos::quorum::Lists;
 pub use state::{Key, Lineage, Record, RequestId, State};
-
-/// The former names of [`maintenance`] and its trait.
-pub mod errand {
-    pub use crate::maintenance::{Action, Ended, Maintenance as Errand};
-}

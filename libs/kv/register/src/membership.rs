@@ -9,7 +9,7 @@
 //! - they remember another incarnation, or more commits than it has: its disk was lost, or is an old copy. It is *filled*: it gets a floor
 //!   above any ballot it can have promised; the other nodes raise their floors to it, so that nothing that counted on the lost answers can
 //!   be chosen any more ([`NodeRequest::Raise`]); each key that any of them holds is committed again above that floor and given to the node
-//!   ([`crate::refill`]); then it votes again.
+//!   ([`crate::repair::refill`]); then it votes again.
 //!
 //! A node whose process ended and began again may have been given an old copy of its disk meanwhile. It has [`Standing::Returned`] until
 //! its commit number was compared, which takes one exchange. An old copy is noticed when it is older than what the others, or the
@@ -27,8 +27,8 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::ballot::Ballot;
-use crate::teeth::{Tooth, bites};
+use crate::mutants::Mutant;
+use crate::paxos::ballot::Ballot;
 
 /// Names a ring: nodes, their number of copies, how keys are spread. Coordinators and nodes of different rings refuse each other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
@@ -98,6 +98,12 @@ pub struct NodeStatus {
 }
 
 impl NodeStatus {
+    /// Whether no cluster relies on it: it was never admitted, or has left its ring, and it remembers nobody.
+    #[must_use]
+    pub fn is_unused(&self) -> bool {
+        self.generation == 0 && self.peers.is_empty()
+    }
+
     /// The status after a restart, given the stored one. A voting node becomes [`Standing::Returned`] until it is admitted again. A node
     /// that was being filled becomes [`Standing::Blank`], as if it had lost its disk again. Its disk may be an old copy from the middle of
     /// a filling, without the promises made since. That cannot be detected, because the other nodes record no commit numbers of a node that
@@ -105,7 +111,7 @@ impl NodeStatus {
     #[must_use]
     pub fn after_restart(self) -> Self {
         match self.standing {
-            Standing::Voting if !bites(Tooth::OldDiskVotes) => Self {
+            Standing::Voting if !Mutant::OldDiskVotes.is_active() => Self {
                 standing: Standing::Returned,
                 ..self
             },
@@ -247,13 +253,13 @@ pub fn decide(node: &NodeStatus, request: &NodeRequest, fresh_incarnation: u64, 
             changed(NodeStatus {
                 generation: *generation,
                 incarnation: fresh_incarnation,
-                standing: if bites(Tooth::LostDiskVotes) {
+                standing: if Mutant::LostDiskVotes.is_active() {
                     Standing::Voting
                 } else {
                     Standing::Filling { above: *above }
                 },
                 epoch: Some(epoch),
-                floor: if bites(Tooth::LostDiskVotes) {
+                floor: if Mutant::LostDiskVotes.is_active() {
                     node.floor
                 } else {
                     node.floor.max(*above)
@@ -262,7 +268,7 @@ pub fn decide(node: &NodeStatus, request: &NodeRequest, fresh_incarnation: u64, 
             })
         }
         NodeRequest::Raise { floor } => {
-            if bites(Tooth::RefillWithoutFloor) {
+            if Mutant::RefillWithoutFloor.is_active() {
                 return changed(node.clone());
             }
             NodeDecision {

@@ -1,16 +1,16 @@
 //! Pages of scans: `POST /internal/scan`.
 //!
 //! A scan needs the value of one copy of a key, and to know that the other copies equal it. So a request names the partitions whose values
-//! a node is to send. Of other keys the node sends a [digest](crate::hashing::copy_digest), for which it need not read the value.
+//! a node is to send. Of other keys the node sends a [digest](crate::state::copy_digest), for which it need not read the value.
 //!
 //! Records borrow from the message's buffer: merging a thousand of them copies nothing.
 
 use serde::de::{Error, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::ballot::{Ballot, HlcTime};
-use crate::hashing::PARTITIONS;
 use crate::membership::{Epoch, Standing};
+use crate::partition::PARTITIONS;
+use crate::paxos::ballot::{Ballot, HlcTime};
 
 /// A set of partitions, one bit for each.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]

@@ -1,5 +1,6 @@
 //! What a key holds, and what an acceptor keeps of it.
 
+mod digest;
 mod results;
 
 use std::borrow::Borrow;
@@ -9,9 +10,8 @@ use std::sync::Arc;
 use serde::de::{self, Unexpected, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use self::results::is_result;
-use crate::ballot::{Ballot, HlcTime};
-use crate::hashing::digest_of;
+pub use self::digest::{copy_digest, digest_of};
+use crate::paxos::ballot::{Ballot, HlcTime};
 
 /// How long a state remembers a change, in milliseconds before its newest one: an operation's deadline, and the skew of clocks. The last
 /// change is remembered however old it is. When a request is repeated later than this, and others have changed the key since, it can no
@@ -49,7 +49,7 @@ impl Key {
         Self(format!("{}{name}", Self::LOCK).into())
     }
 
-    /// A register of the ring itself. It belongs to one [document](crate::ring::Document), and to no partition.
+    /// A register of the ring itself. It belongs to one [document](crate::reconfiguration::Document), and to no partition.
     #[must_use]
     pub fn ring(name: &str) -> Self {
         Self(format!("{}{name}", Self::RING).into())
@@ -147,6 +147,14 @@ pub enum Descent {
     NotPart,
     /// Too long ago to tell.
     Unknown,
+}
+
+/// Marks an entry of a lineage as the [result](results) of an increment.
+const RESULT_INCARNATION: u64 = 0;
+
+/// Whether this entry of a lineage is a result, and not a change.
+fn is_result((ballot, _): &(Ballot, RequestId)) -> bool {
+    ballot.incarnation == RESULT_INCARNATION
 }
 
 impl Lineage {
@@ -405,12 +413,6 @@ impl Record {
             floor,
             hint_for: None,
         }
-    }
-
-    /// The [digest](digest_of) of what it holds; none when nothing was accepted.
-    #[must_use]
-    pub fn digest(&self) -> Option<u64> {
-        self.state.as_ref().map(|state| digest_of(self.accepted, state))
     }
 
     /// Bytes this record takes in memory, for caches that count bytes.

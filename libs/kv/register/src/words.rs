@@ -1,6 +1,6 @@
 //! Messages as readable text, for counterexamples and for traces of simulated clusters.
 
-use crate::message::Request;
+use crate::paxos::message::Request;
 use crate::{Ballot, State};
 
 /// A ballot in short: milliseconds since `epoch_ms`, the counter, and the coordinator's incarnation, such as `0.1/2`.

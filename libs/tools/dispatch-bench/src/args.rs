@@ -22,6 +22,9 @@ const DRONES: usize = 18;
 /// Speed unless it is given, km/h.
 const SPEED_KMH: f64 = 60.0;
 
+/// The default of the dispatcher's `TOP_UP_BELOW`.
+pub(crate) const TOP_UP_BELOW_PCT: u8 = 80;
+
 /// Most seeds in one run.
 const SEEDS_MAX: u64 = 1_000;
 
@@ -37,13 +40,13 @@ const SIZE_MAX: f64 = 10_000.0;
 /// Which policies are played.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum PolicyChoice {
-    /// Oldest order first, nearest idle drone
+    /// Oldest order first, nearest idle drone (POLICY=greedy)
     Greedy,
-    /// Exact least-cost matching with look-ahead and swaps
+    /// Exact least-cost matching with look-ahead and swaps (simulation only)
     Matching,
-    /// The same, and thinks of orders to come
+    /// Matching that also anticipates future orders (POLICY=optimal REPOSITION=1)
     Optimal,
-    /// Optimal without anticipation: drones without an order stay where they are
+    /// Optimal without repositioning of idle drones: the dispatcher's default
     Unmoved,
     /// Greedy, matching and optimal, on the same orders
     All,
@@ -71,77 +74,85 @@ pub enum Orders {
 
 /// Compare dispatch policies on the same orders, under a virtual clock
 ///
-/// The world: a square, all drones equally fast, orders at random between uniformly distributed points; or the orders of a file. The same settings
-/// and seed give the same orders, and the same figures, on every machine.
+/// By default, equally fast drones serve random orders between uniformly distributed points in a square. The same
+/// settings and seed give the same orders and results on every machine.
 #[derive(Debug, Clone, PartialEq, ClapArgs)]
 pub struct Args {
     /// Side of the square, km
     #[arg(long, default_value = "20", value_parser = size, value_name = "KM")]
     pub square_km: f64,
 
-    /// Speed of all drones, km/h [60; with a benchmark file as there]; with three classes that of medium ones, light ones fly 1.2 × and
-    /// heavy ones 0.8 × as fast
+    /// Drone speed, km/h [default: 60, or that of the benchmark file]. With three classes, light drones fly 1.2 times
+    /// and heavy ones 0.8 times as fast
     #[arg(long, value_parser = size, value_name = "KMH")]
     pub speed_kmh: Option<f64>,
 
-    /// Weight classes: one (any drone carries any parcel) or three (drones and parcels are light, medium or heavy; a heavier drone may
-    /// carry a lighter parcel, except under greedy)
+    /// Weight classes: one or three. With one, any drone carries any parcel. With three, drones and parcels are light,
+    /// medium or heavy, and a heavier drone may carry a lighter parcel, except under greedy
     #[arg(long, default_value = "one", value_parser = classes, value_name = "one|three")]
     pub classes: Classes,
 
-    /// Batteries: off (they never run down) or on (2 % per km; at 30 % a drone goes to one of four chargers and charges up to 95 %)
+    /// Battery simulation: on or off. When on, a drone uses 2 % per km, goes to one of four chargers at 30 %, and
+    /// charges to 95 %
     #[arg(long, default_value = "off", value_parser = battery, value_name = "on|off")]
     pub battery: Battery,
 
-    /// Drones that charge at the same time at each of the four chargers, 1 to 10000
-    #[arg(long, default_value = "4", value_parser = drones, value_name = "N")]
+    /// Slots at each of the four chargers, 1 to 10000
+    #[arg(long, default_value = "4", value_parser = drones, value_name = "N", help_heading = "Chargers")]
     pub charger_slots: usize,
 
     /// How fast drones charge, % per minute
-    #[arg(long, default_value = "28.6", value_parser = size, value_name = "PCT")]
+    #[arg(long, default_value = "28.6", value_parser = size, value_name = "PCT", help_heading = "Chargers")]
     pub charge_per_min: f64,
+
+    /// Battery level below which an idle drone charges under optimal and unmoved, percent; 0 disables top-ups
+    #[arg(long, default_value_t = TOP_UP_BELOW_PCT, value_parser = clap::value_parser!(u8).range(0..=100), value_name = "PCT",
+        help_heading = "Chargers")]
+    pub top_up_below: u8,
 
     /// What has to be flown round
     #[command(flatten)]
     pub no_fly: NoFlyArgs,
 
-    /// Arrival rate × mean direct flight × 1.25 ÷ drones: about 1 is what the fleet can just carry; above 0, at most 10. A file has its own
+    /// Load on the fleet, which saturates at about 1. It is arrival rate × mean direct flight time × 1.25 ÷ drones;
+    /// above 0, at most 10. Ignored with an order file
     #[arg(long, default_value = "0.7", value_parser = utilisation, value_name = "SHARE")]
     pub utilisation: f64,
 
-    /// Drones, 1 to 10000 [18; with a benchmark file its vehicles]
+    /// Number of drones, 1 to 10000 [default: 18, or the vehicles of the benchmark file]
     #[arg(long, value_parser = drones, value_name = "N")]
     pub drones: Option<usize>,
 
-    /// Where orders come from: a number from 1 to 1000000 (so many, Poisson), poisson, bursty (calm, peak, calm, silence, in 56 minutes), burst (all
-    /// at once), or a file: JSON lines or CSV of time, origin, destination, weight or class; or a benchmark of Li and Lim
+    /// Source of orders: a count, poisson, bursty, burst or a file. A count (1 to 1000000) has Poisson arrivals; bursty
+    /// is a 56-minute cycle of calm, peak, calm and silence; burst places all at once. A file is JSON lines or CSV with
+    /// time, origin, destination and weight or class, or a Li and Lim benchmark
     #[arg(long, default_value = "poisson", value_parser = orders, value_name = "poisson|bursty|burst|N|FILE")]
     pub orders: Orders,
 
-    /// Orders are placed for so many hours, at most 8760 [until there are 12000; a file: all of it]
+    /// Hours during which orders are placed, at most 8760 [default: 12000 orders, or the whole file]
     #[arg(long, value_parser = hours, value_name = "H")]
     pub hours: Option<f64>,
 
-    /// Decides orders and where drones are in the beginning, 0 to 2^64 - 1
+    /// Seed for orders and initial drone positions, 0 to 2^64 - 1
     #[arg(long, default_value = "1", value_name = "SEED")]
     pub seed: u64,
 
-    /// How many seeds, from --seed on: means over them, and their spread; 1 to 1000
+    /// Number of seeds to run, starting at --seed, 1 to 1000; reports mean and spread
     #[arg(long, default_value = "1", value_parser = clap::value_parser!(u64).range(1..=SEEDS_MAX), value_name = "N")]
     pub seeds: u64,
 
-    /// Which policies, separated by commas
+    /// Policies to compare, comma-separated
     #[arg(
         long,
-        default_value = "all",
+        default_value = "unmoved,all",
         value_enum,
         value_delimiter = ',',
         value_name = "POLICY,…"
     )]
     pub policy: Vec<PolicyChoice>,
 
-    /// Minutes of flight that it must save to take an order from the drone on its way to the pick-up [optimal, unmoved: 0.3, matching: 0.1]; from 0
-    /// to 10000, which is never
+    /// Flight minutes that reassigning an order before pick-up must save, from 0 to 10000 (never) [default: 0.3 for
+    /// optimal and unmoved, 0.1 for matching]
     #[arg(long, value_parser = gain, value_name = "MIN")]
     pub swap_gain_min: Option<f64>,
 
@@ -149,28 +160,28 @@ pub struct Args {
     #[arg(long)]
     pub json: bool,
 
-    /// Write everything to this file, as JSON
-    #[arg(long, value_name = "FILE")]
+    /// Write all results to this file as JSON
+    #[arg(long, value_name = "FILE", help_heading = "Output files")]
     pub report: Option<PathBuf>,
 
-    /// Write everything to this file, a line per policy and seed
-    #[arg(long, value_name = "FILE")]
+    /// Write all results to this file as CSV, one row per policy and seed
+    #[arg(long, value_name = "FILE", help_heading = "Output files")]
     pub csv: Option<PathBuf>,
 
-    /// Draw the times to deliver into this file
-    #[arg(long, value_name = "FILE")]
+    /// Plot the delivery times in this file
+    #[arg(long, value_name = "FILE", help_heading = "Output files")]
     pub svg: Option<PathBuf>,
 
-    /// Write the orders of the first seed to this file as a benchmark of Li and Lim, for other solvers, and play nothing
-    #[arg(long, value_name = "FILE")]
+    /// Export the first seed's orders to this file as a Li and Lim benchmark for other solvers, without simulating
+    #[arg(long, value_name = "FILE", help_heading = "Li and Lim benchmarks")]
     pub write_orders: Option<PathBuf>,
 
-    /// With a benchmark file and one policy: write its routes to this file, as solutions are published
-    #[arg(long, value_name = "FILE")]
+    /// With a benchmark file and one policy: write its routes to this file, in the format of published solutions
+    #[arg(long, value_name = "FILE", help_heading = "Li and Lim benchmarks")]
     pub routes: Option<PathBuf>,
 
-    /// With a benchmark file: check the solution in this file, and play nothing
-    #[arg(long, value_name = "FILE")]
+    /// With a benchmark file: check the solution in this file, without simulating
+    #[arg(long, value_name = "FILE", help_heading = "Li and Lim benchmarks")]
     pub check: Option<PathBuf>,
 }
 
@@ -320,7 +331,7 @@ fn orders(text: &str) -> Result<Orders, String> {
             .ok_or_else(|| format!("a whole number from 1 to {ORDERS_MAX} is expected")),
         _ if std::fs::metadata(text).is_ok_and(|file| !file.is_dir()) => Ok(Orders::File(PathBuf::from(text))),
         _ => Err(format!(
-            "poisson, bursty, burst, a whole number from 1 to {ORDERS_MAX}, or a file that is there is expected"
+            "poisson, bursty, burst, a whole number from 1 to {ORDERS_MAX}, or an existing file is expected"
         )),
     }
 }

@@ -120,7 +120,7 @@ fn demand(instance: &Instance) -> Demand {
     });
     Demand::even(
         (Point::new(low.0, low.1), Point::new(high.0, high.1)),
-        crate::scenario::LATTICE,
+        dispatch_sim::policy::coverage::LATTICE,
         0.0,
     )
 }

@@ -106,7 +106,7 @@ fn output(args: &Args) -> anyhow::Result<String> {
         }
     }
     if !args.json {
-        return Ok(table(&about, &summaries));
+        return Ok(table(&about, &summaries) + &report::legend(args, &summaries));
     }
     let lines = summaries.iter().map(|summary| serde_json::to_string(&summary.outcome));
     Ok(lines.collect::<Result<Vec<_>, _>>()?.join("\n") + "\n")
@@ -265,7 +265,13 @@ fn play(
         }
     };
     let settings = scenario.settings();
-    let (report, trips) = world::run_watched(policy.as_ref(), &scenario.orders, &scenario.starts, &settings, watch)
+    let top_up_below_pct = if matches!(*name, "optimal" | "unmoved") {
+        f64::from(args.top_up_below)
+    } else {
+        0.0
+    };
+    let (orders, starts) = (&scenario.orders, &scenario.starts);
+    let (report, trips) = world::run_topping_up(policy.as_ref(), orders, starts, &settings, top_up_below_pct, watch)
         .with_context(|| format!("the policy {name} failed with seed {seed}"))?;
     Ok(Box::new(Run::new(name, seed, report, &trips, bound_min)))
 }

@@ -6,7 +6,7 @@ use dispatch_sim::world::Trip;
 use dispatch_sim::{Report, Times};
 use serde::Serialize;
 
-use crate::args::{Args, Battery, Classes, Orders};
+use crate::args::{Args, Battery, Classes, Orders, TOP_UP_BELOW_PCT};
 use crate::scenario::Scenario;
 
 /// Points of the curve of delivery times that are kept, for drawing.
@@ -33,9 +33,8 @@ impl Run {
     pub(crate) fn new(policy: &'static str, seed: u64, report: Report, trips: &[Trip], lower_bound_min: f64) -> Self {
         let mut delays: Vec<f64> = trips.iter().map(|trip| trip.delivered_min - trip.placed_min).collect();
         delays.sort_unstable_by(f64::total_cmp);
-        let rank = |part: usize| (delays.len() * part).div_ceil(QUANTILES).saturating_sub(1);
         let quantiles_min = (1..=QUANTILES)
-            .filter_map(|part| delays.get(rank(part)).copied())
+            .filter_map(|part| percentile::quantile(&delays, part, QUANTILES))
             .collect();
         Self {
             policy,
@@ -226,6 +225,32 @@ pub(crate) fn about(args: &Args, scenario: &Scenario) -> String {
     text
 }
 
+/// The settings of the dispatcher that each row of the table stands for.
+pub(crate) fn legend(args: &Args, summaries: &[Summary]) -> String {
+    let mut changed = String::new();
+    if let Some(gain) = args.swap_gain_min {
+        let _ = write!(changed, " SWAP_GAIN_MIN={gain}");
+    }
+    if args.top_up_below != TOP_UP_BELOW_PCT {
+        let _ = write!(changed, " TOP_UP_BELOW={}", args.top_up_below);
+    }
+    let mut text = format!("\n{:<10}settings of the dispatcher\n", "policy");
+    for name in summaries.iter().map(|summary| summary.outcome.policy) {
+        let settings = match name {
+            "unmoved" if changed.is_empty() => "POLICY=optimal REPOSITION=0 (the default)".to_owned(),
+            "unmoved" => format!("POLICY=optimal REPOSITION=0{changed}"),
+            "optimal" => format!("POLICY=optimal REPOSITION=1{changed}"),
+            "greedy" => "POLICY=greedy".to_owned(),
+            _ => "none: simulation only".to_owned(),
+        };
+        let _ = writeln!(text, "{name:<10}{settings}");
+    }
+    if summaries.iter().all(|summary| summary.outcome.policy != "unmoved") {
+        text.push_str("For the dispatcher's default, use --policy unmoved.\n");
+    }
+    text
+}
+
 /// The summaries as a table for people, with the gap to the bound.
 #[must_use]
 pub fn table(about: &str, summaries: &[Summary]) -> String {
@@ -260,7 +285,7 @@ pub fn table(about: &str, summaries: &[Summary]) -> String {
     );
     let _ = writeln!(
         text,
-        "{:<33}{:>14}{:>14}{:>9}",
+        "{:<33}{:>14}{:>14}{:>11}",
         "", "per order", "per order", "per order"
     );
     for summary in summaries {

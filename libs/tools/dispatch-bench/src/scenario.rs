@@ -2,6 +2,7 @@
 
 use anyhow::{anyhow, bail};
 use dispatch_sim::orders::TRIES;
+use dispatch_sim::policy::coverage::LATTICE;
 use dispatch_sim::world::Settings;
 use dispatch_sim::{Charger, Classes as Ranks, Demand, Drone, Energy, Order, Pairs, Point};
 use domain::drone::DroneType;
@@ -12,9 +13,6 @@ use rand::{RngExt, SeedableRng};
 use crate::args::{Args, Battery, Classes, Orders};
 use crate::input::{FileOrder, FileOrders};
 use crate::routes::{Frame, Routes};
-
-/// Policies get the demand as a lattice with this many points per side.
-pub(crate) const LATTICE: u32 = 20;
 
 /// Chargers per side of the area: those of the product, one in each of 2 × 2 zones.
 const ZONES: u32 = 2;
@@ -123,9 +121,9 @@ impl Scenario {
             reference.orders_per_min()
         };
         let classes = (args.classes == Classes::Three).then(|| ranks(starts.len(), &weights, reference.km_per_min()));
-        let energy = (args.battery == Battery::On).then(|| energy(args, area));
-        if let Some(energy) = &energy {
-            check_chargers(energy, &routes)?;
+        let mut energy = (args.battery == Battery::On).then(|| energy(args, area));
+        if let Some(energy) = &mut energy {
+            close_chargers(energy, &routes)?;
         }
         if let Some(far) = energy
             .as_ref()
@@ -139,6 +137,8 @@ impl Scenario {
                 (FULL_PCT - MARGIN_PCT) / PER_KM_PCT
             );
         }
+        let mut demand = Demand::even(area, LATTICE, per_min);
+        demand.points.retain(|(place, _)| is_free(place));
         Ok(Self {
             utilisation: utilisation(
                 &orders,
@@ -147,7 +147,7 @@ impl Scenario {
                 reference.km_per_min(),
                 listed.is_none().then_some(args.utilisation),
             ),
-            demand: Demand::even(area, LATTICE, per_min),
+            demand,
             km_per_min: reference.km_per_min(),
             zones: Quarters(middle(area)),
             area,
@@ -213,17 +213,13 @@ fn check_places(orders: &[Order], routes: &Routes) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Refuses no-fly zones that reach a charger, as the gateway does.
-fn check_chargers(energy: &Energy, routes: &Routes) -> anyhow::Result<()> {
-    for (number, charger) in energy.chargers.iter().enumerate() {
-        if let Some(zone) = routes.zone_near_charge(charger.at) {
-            bail!(
-                "--no-fly-zones: no_fly[{zone}] reaches charger {number}, at {:.2} km east and {:.2} km north; expected zones that keep off \
-                 chargers (--battery off has none)",
-                charger.at.x,
-                charger.at.y
-            );
-        }
+/// Removes the chargers that a no-fly zone reaches, as they are closed in a city.
+fn close_chargers(energy: &mut Energy, routes: &Routes) -> anyhow::Result<()> {
+    energy
+        .chargers
+        .retain(|charger| routes.zone_near_charge(charger.at).is_none());
+    if energy.chargers.is_empty() {
+        bail!("--no-fly-zones: they close all chargers; expected at least one outside them, or --battery off");
     }
     Ok(())
 }

@@ -101,6 +101,7 @@ fn what_cannot_be_had_is_refused_by_name() {
         ("--seed", "x", "invalid digit"),
         ("--seeds", "0", "1..=1000"),
         ("--policy", "best", "greedy"),
+        ("--top-up-below", "101", "0..=100"),
         ("--charger-slots", "0", "from 1 to 10000"),
     ] {
         let error = parse(&[flag, value]).unwrap_err();
@@ -124,7 +125,7 @@ fn what_cannot_be_had_is_refused_by_name() {
 
 #[test]
 fn json_has_exactly_the_promised_fields_and_sane_figures() {
-    let args = args("--orders 400 --utilisation 0.5");
+    let args = args("--orders 400 --utilisation 0.5 --policy all");
     let mut told = Vec::new();
     let runs = super::run(&args, None, &policies(&args), |delivered| told.push(delivered)).unwrap();
     let summaries = summaries(&runs);
@@ -162,6 +163,42 @@ fn json_has_exactly_the_promised_fields_and_sane_figures() {
     assert!(names.iter().all(|name| text.contains(name)), "{text}");
     // The same seed gives the same figures.
     assert_eq!(runs, run(&args));
+}
+
+#[test]
+fn each_row_names_its_settings_and_the_default_is_first() {
+    let text = output(&args("--orders 20")).unwrap();
+    let legend = "settings of the dispatcher\n\
+        unmoved   POLICY=optimal REPOSITION=0 (the default)\n\
+        greedy    POLICY=greedy\n\
+        matching  none: simulation only\n\
+        optimal   POLICY=optimal REPOSITION=1\n";
+    assert!(text.ends_with(legend), "{text}");
+    let text = output(&args("--orders 20 --policy optimal --battery on --top-up-below 0")).unwrap();
+    assert!(
+        text.contains("REPOSITION=1 TOP_UP_BELOW=0\nFor the dispatcher's default"),
+        "{text}"
+    );
+}
+
+#[test]
+fn drones_top_up_also_where_slots_are_scarce() {
+    for chargers in ["", "--charger-slots 1 --charge-per-min 5"] {
+        let [without, with] = [0, 80].map(|pct| {
+            let flags =
+                format!("--orders 300 --utilisation 0.3 --battery on --policy unmoved --top-up-below {pct} {chargers}");
+            summaries(&run(&args(&flags))).remove(0)
+        });
+        assert!(with.charging_stays > without.charging_stays && with.least_battery_pct > 4.9);
+        assert!(with.to_deliver_min.mean < without.to_deliver_min.mean, "{chargers}");
+    }
+}
+
+#[test]
+fn repositioning_without_top_ups_parks_no_drone_nearly_empty() {
+    let flags = "--orders 300 --utilisation 0.3 --battery on --top-up-below 0 --policy unmoved,optimal";
+    let summaries = summaries(&run(&args(flags)));
+    assert!(summaries[1].to_deliver_min.mean < 0.95 * summaries[0].to_deliver_min.mean);
 }
 
 #[test]
@@ -404,11 +441,15 @@ fn no_fly_zones_that_do_not_fit_are_named() {
     );
     let charger = "41.84,12.42 41.84,12.44 41.85,12.44 41.85,12.42";
     assert!(Scenario::new(&parse(&["--no-fly-zones", charger]).unwrap(), None, 1).is_ok());
-    let text = error(&["--no-fly-zones", charger, "--battery", "on"]);
-    assert!(
-        text.contains("--no-fly-zones: no_fly[0] reaches charger 0, at 5.00 km east and 5.00 km north"),
-        "{text}"
-    );
+    let closing = parse(&["--no-fly-zones", charger, "--battery", "on", "--orders", "5"]).unwrap();
+    Scenario::new(&closing, None, 1).unwrap();
+    let text = error(&[
+        "--no-fly-zones",
+        "41.83,12.41 41.83,12.57 41.95,12.57 41.95,12.41",
+        "--battery",
+        "on",
+    ]);
+    assert!(text.contains("--no-fly-zones: they close all chargers"), "{text}");
     // Longitude first, as GeoJSON has it.
     let exchanged = ["--no-fly-zones", "12.47,41.89 12.49,41.89 12.48,41.91"];
     let text = error(&exchanged);

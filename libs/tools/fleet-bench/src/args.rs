@@ -19,18 +19,18 @@ const BUSY_SHARE: f64 = 0.9;
 /// Longest window and warm-up, seconds.
 const SECONDS_MAX: f64 = 3_600.0;
 
-/// Measure a fleet under steady orders: whether it holds its ticks, and what each program uses
+/// Benchmark a fleet under steady orders: tick lateness, and the resource usage of each program
 ///
-/// Starts three kvstores, a kvfront, a gateway, a dispatcher, drone-sim, lb and a RabbitMQ on free ports, places orders through lb, and reads the
-/// programs' metrics. See docs/benchmarks.md.
+/// Starts three kvstores, a kvfront, a gateway, a dispatcher, drone-sim, lb and a RabbitMQ on free ports, places orders
+/// through lb, and reads the programs' metrics. See docs/reference/benchmarks.md.
 #[derive(Debug, Clone, Parser, Serialize)]
 #[command(name = "fleet-bench", version)]
 pub(crate) struct Args {
-    /// Drones of the fleet
+    /// Number of drones
     #[arg(long, default_value_t = 1_000, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=5_000))]
     pub(crate) drones: u32,
 
-    /// Orders per second that become due, whatever the system does (open loop)
+    /// Orders per second, regardless of response times (open loop)
     #[arg(long, default_value_t = 20.0, value_name = "PER_SEC")]
     pub(crate) rate: f64,
 
@@ -38,11 +38,11 @@ pub(crate) struct Args {
     #[arg(long, default_value_t = 0.375, value_name = "SEC")]
     pub(crate) tick_sec: f64,
 
-    /// Seconds of flight per second of clock [default: so that these orders keep about all drones in the air]
+    /// Simulated flight seconds per real second [default: chosen to keep nearly all drones flying]
     #[arg(long, value_name = "FACTOR")]
     pub(crate) time_scale: Option<f64>,
 
-    /// Seconds of orders before the measured window: missions must have begun and ended for it to be steady
+    /// Warm-up before the measured window, seconds; a steady state needs some completed missions
     #[arg(long, default_value_t = 90.0, value_name = "SECONDS")]
     pub(crate) warm_up_sec: f64,
 
@@ -50,15 +50,15 @@ pub(crate) struct Args {
     #[arg(long, default_value_t = 60.0, value_name = "SECONDS")]
     pub(crate) seconds: f64,
 
-    /// Dispatchers at work
+    /// Number of dispatchers
     #[arg(long, default_value_t = 1, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=8))]
     pub(crate) dispatchers: u32,
 
-    /// Processes that fly the fleet, each its part
+    /// Number of drone-sim processes
     #[arg(long, default_value_t = 1, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=64))]
     pub(crate) shards: u32,
 
-    /// Folder for the databases and logs; it should lie on a real disk; removed in the end
+    /// Folder for temporary databases and logs; should be on a real disk
     #[arg(long, default_value = ".", value_name = "FOLDER")]
     pub(crate) dir: PathBuf,
 
@@ -66,7 +66,7 @@ pub(crate) struct Args {
     #[arg(long, value_name = "FOLDER")]
     pub(crate) bin_dir: Option<PathBuf>,
 
-    /// Do without RabbitMQ: its absence costs nothing but hints
+    /// Run without RabbitMQ; only notifications are lost
     #[arg(long)]
     pub(crate) no_broker: bool,
 
@@ -74,11 +74,11 @@ pub(crate) struct Args {
     #[arg(long, default_value_t = 1, value_name = "NUMBER")]
     pub(crate) seed: u64,
 
-    /// A text that is kept with the figures, such as the commit they belong to
+    /// Label stored with the results, such as a commit id
     #[arg(long, default_value = "", value_name = "TEXT")]
     pub(crate) label: String,
 
-    /// Write everything that was measured to this file
+    /// Write all results to this file
     #[arg(long, value_name = "FILE")]
     #[serde(skip)]
     pub(crate) json: Option<PathBuf>,
@@ -91,7 +91,7 @@ impl Args {
             if (least..=most).contains(&value) {
                 return Ok(());
             }
-            bail!("--{name}: got {value}; it takes {least} to {most}")
+            bail!("--{name}: got {value}; expected {least} to {most}")
         };
         if self.shards > self.drones {
             bail!(
@@ -126,7 +126,7 @@ impl Args {
             None => std::env::current_exe()?.with_file_name(name),
         };
         if !path.is_file() {
-            bail!("{} is not there: build it, or say --bin-dir", path.display());
+            bail!("{} not found: build it, or pass --bin-dir", path.display());
         }
         Ok(path)
     }

@@ -1,6 +1,6 @@
 //! The program behind `scripts/bench fleet`. It runs the whole system as separate programs, with a fleet under steady
 //! orders, and prints one table: whether ticks are on time, what each program uses, and the calls of the KV.
-//! docs/benchmarks.md explains the table.
+//! docs/reference/benchmarks.md explains the table.
 //!
 //! - `args`: settings.
 //! - `system`: the programs. `orders`: their load.
@@ -72,7 +72,7 @@ async fn measure(args: Args) -> anyhow::Result<Report> {
     let folder = tempfile::Builder::new()
         .prefix("fleet-bench-")
         .tempdir_in(&args.dir)
-        .with_context(|| format!("--dir: cannot make a folder in {}", args.dir.display()))?;
+        .with_context(|| format!("--dir: cannot create a folder in {}", args.dir.display()))?;
     // No connection is closed for being one too many, so that the benchmark does not measure connecting.
     let options = Options {
         max_idle_connections: usize::MAX,
@@ -91,7 +91,7 @@ async fn measure(args: Args) -> anyhow::Result<Report> {
         Arc::clone(&counts),
     ));
     say(&format!(
-        "{} drones are there; {} s of orders",
+        "{} drones registered; {} s of orders",
         args.drones, args.warm_up_sec
     ));
     tokio::time::sleep(Duration::from_secs_f64(args.warm_up_sec)).await;

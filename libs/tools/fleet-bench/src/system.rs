@@ -158,7 +158,11 @@ impl System {
                 return Ok(());
             }
             if Instant::now() > deadline {
-                bail!("the fleet of {} is not there after {:?}", args.drones, START_WITHIN * 2);
+                bail!(
+                    "the fleet of {} has not registered after {:?}",
+                    args.drones,
+                    START_WITHIN * 2
+                );
             }
             tokio::time::sleep(LOOK_EVERY).await;
         }
@@ -167,7 +171,7 @@ impl System {
 
 async fn started_broker() -> anyhow::Result<Broker> {
     if !Broker::installed() {
-        bail!("RabbitMQ is not installed (package rabbitmq-server); --no-broker does without");
+        bail!("RabbitMQ is not installed (package rabbitmq-server); --no-broker runs without it");
     }
     match tokio::task::spawn_blocking(Broker::start).await? {
         Ok(broker) => Ok(broker),

@@ -13,10 +13,10 @@ const MAX_KEYS: u64 = 99_999_999;
 /// Most clients. Each needs a connection, and so file descriptors on both sides.
 const MAX_CLIENTS: usize = 4_096;
 
-/// Measure the KV beside etcd and Redis: the same work against each in turn, several rounds
+/// Benchmark the KV against etcd and Redis, with the same workloads over several rounds
 ///
-/// Starts kvstores and a kvfront (the programs beside this one), three etcds and a Redis, with their data in one folder that is removed afterwards.
-/// See docs/benchmarks.md.
+/// Starts kvstores and a kvfront (from this program's folder), three etcd members and a Redis, with their data in a
+/// temporary folder. See docs/reference/benchmarks.md.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Args {
     /// Systems to measure, comma-separated
@@ -29,11 +29,11 @@ pub struct Args {
     )]
     pub targets: Vec<Target>,
 
-    /// Measure only the kvfront that runs at this URL, http://host:port; it is left with keys that begin with `bench-`
+    /// Measure only the running kvfront at this URL, http://host:port; leaves keys with the prefix `bench-` behind
     #[arg(long, conflicts_with = "targets", value_name = "URL")]
     pub url: Option<String>,
 
-    /// With --url: process numbers of the servers, comma-separated, to count their CPU time
+    /// With --url: comma-separated process ids of the servers, to measure their CPU time
     #[arg(long, requires = "url", value_delimiter = ',', value_name = "PIDS")]
     pub pids: Vec<u32>,
 
@@ -41,27 +41,28 @@ pub struct Args {
     #[arg(long, default_value_t = 3, conflicts_with = "url", value_name = "N", value_parser = clap::value_parser!(u8).range(2..=64))]
     pub nodes: u8,
 
-    /// Kinds of work, comma-separated: get, put, cas-create, cas-update, cas-hot, mix, batch, scan, lock; or all
+    /// Comma-separated workloads: get, put, cas-create, cas-update, cas-hot, mix, batch, scan, lock, or all
     #[arg(long, default_value = "all", value_name = "KINDS")]
     pub work: Works,
 
-    /// Clients at once, each with one connection; several numbers, comma-separated, are measured one after the other
+    /// Concurrent clients, each with one connection; a comma-separated list is measured in turn
     #[arg(long, value_delimiter = ',', default_value = "32", value_name = "NUMBERS")]
     pub clients: Vec<usize>,
 
-    /// Keys that are loaded first, at least 1000 for scan and 100 for batch; several numbers likewise
+    /// Number of preloaded keys; at least 1000 for scan and 100 for batch; accepts a list
     #[arg(long, value_delimiter = ',', default_value = "1000", value_name = "NUMBERS")]
     pub keys: Vec<u64>,
 
-    /// How keys are chosen among the loaded ones; several ways likewise
+    /// Key access distribution; accepts a list
     #[arg(long, value_enum, value_delimiter = ',', default_value = "even", value_name = "WAYS")]
     pub access: Vec<Access>,
 
-    /// Operations a second that become due, whatever the servers do, of all clients together (open loop); 0: each client sends the next when the last was answered (closed loop); several numbers likewise
+    /// Total operations per second (open loop); with 0, each client waits for a response before its next request
+    /// (closed loop); accepts a list
     #[arg(long, value_delimiter = ',', default_value = "0", value_name = "NUMBERS")]
     pub rate: Vec<f64>,
 
-    /// Rounds; in each, every system is measured once
+    /// Number of rounds; each measures every system once
     #[arg(long, default_value_t = 5, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_000))]
     pub rounds: u32,
 
@@ -77,7 +78,7 @@ pub struct Args {
     #[arg(long, default_value_t = 1, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=64))]
     pub threads: u16,
 
-    /// Folder for the servers' data; it should lie on a real disk
+    /// Folder for the servers' data; should be on a real disk
     #[arg(long, default_value = ".", value_name = "FOLDER")]
     pub dir: PathBuf,
 
@@ -89,15 +90,15 @@ pub struct Args {
     #[arg(long)]
     pub etcd_leader_only: bool,
 
-    /// A text that is kept with the figures, such as the commit they belong to
+    /// Label stored with the results, such as a commit id
     #[arg(long, default_value = "", value_name = "TEXT")]
     pub label: String,
 
-    /// Write everything that was measured to this file
+    /// Write all results to this file
     #[arg(long, value_name = "FILE")]
     pub json: Option<PathBuf>,
 
-    /// Draw the ratios to etcd into this file
+    /// Plot the results relative to etcd in this file
     #[arg(long, value_name = "FILE")]
     pub svg: Option<PathBuf>,
 }
@@ -112,15 +113,15 @@ impl Args {
             if (least..=3_600.0).contains(&value) {
                 return Ok(());
             }
-            bail!("--{name}: got {value}; it takes {least} to 3600 seconds")
+            bail!("--{name}: got {value}; expected {least} to 3600 seconds")
         };
         seconds("seconds", self.seconds, 0.01)?;
         seconds("warm-up-sec", self.warm_up_sec, 0.0)?;
         if let Some(rate) = self.rate.iter().find(|rate| !(0.0..=1e6).contains(*rate)) {
-            bail!("--rate: got {rate}; it takes 0 to 1000000 operations a second");
+            bail!("--rate: got {rate}; expected 0 to 1000000 operations a second");
         }
         if let Some(clients) = self.clients.iter().find(|n| !(1..=MAX_CLIENTS).contains(*n)) {
-            bail!("--clients: got {clients}; it takes 1 to {MAX_CLIENTS}");
+            bail!("--clients: got {clients}; expected 1 to {MAX_CLIENTS}");
         }
         let least = self.work.0.iter().map(|work| keys_needed(*work)).max().unwrap_or(1);
         if let Some(keys) = self.keys.iter().find(|n| !(least..=MAX_KEYS).contains(*n)) {

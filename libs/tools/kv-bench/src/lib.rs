@@ -1,5 +1,5 @@
 //! A benchmark that runs the same work against our KV cluster, etcd and Redis in one run. It reports operations a
-//! second, latencies, CPU time of the servers, and ratios to etcd with their spread. docs/benchmarks.md explains the
+//! second, latencies, CPU time of the servers, and ratios to etcd with their spread. docs/reference/benchmarks.md explains the
 //! figures.
 //!
 //! - [`Args`]: settings. [`Work`]: the kinds of work.
@@ -253,7 +253,10 @@ fn programs(args: &Args) -> anyhow::Result<PathBuf> {
         Some(folder) => folder.clone(),
         None => {
             let itself = std::env::current_exe()?;
-            itself.parent().context("this program is in no folder")?.to_owned()
+            itself
+                .parent()
+                .context("cannot determine this program's folder")?
+                .to_owned()
         }
     };
     for program in ["kvstore", "kvfront"] {
@@ -266,7 +269,7 @@ fn programs(args: &Args) -> anyhow::Result<PathBuf> {
 
 fn data_folder(dir: &Path) -> anyhow::Result<tempfile::TempDir> {
     let made = tempfile::Builder::new().prefix("kv-bench-").tempdir_in(dir);
-    made.with_context(|| format!("cannot make a folder in {} (--dir)", dir.display()))
+    made.with_context(|| format!("cannot create a folder in {} (--dir)", dir.display()))
 }
 
 fn circumstances(args: &Args) -> anyhow::Result<Circumstances> {

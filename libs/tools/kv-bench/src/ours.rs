@@ -177,7 +177,7 @@ fn parse_head(bytes: &[u8]) -> Result<Option<(u16, usize, usize)>, OpError> {
         .filter(|length| *length <= MAX_BODY_BYTES);
     match (answer.code, length) {
         (Some(status), Some(length)) => Ok(Some((status, length, head))),
-        _ => Err(OpError::wrong("an answer without a usable Content-Length")),
+        _ => Err(OpError::wrong("a response without a usable Content-Length")),
     }
 }
 

@@ -70,7 +70,7 @@ impl Process {
             self.check()?;
             if Instant::now() > deadline {
                 bail!(
-                    "{}: no word of where it listens within {START_WITHIN:?}",
+                    "{}: did not print its address within {START_WITHIN:?}",
                     self.log.display()
                 );
             }

@@ -152,7 +152,7 @@ async fn check_hot<S: Connect>(system: &S, made: u64, unsure: u64) -> anyhow::Re
     let mut client = timed(system.connect(0)).await?;
     let (number, _) = timed(client.current(HOT_KEY)).await?;
     if !(made..=made + unsure).contains(&number) {
-        bail!("{made} increments succeeded, {unsure} perhaps, the key says {number}");
+        bail!("{made} increments succeeded and {unsure} are unknown, but the key holds {number}");
     }
     Ok(())
 }

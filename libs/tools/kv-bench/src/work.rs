@@ -84,9 +84,9 @@ impl fmt::Display for Work {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, clap::ValueEnum)]
 #[serde(rename_all = "kebab-case")]
 pub enum Access {
-    /// Each as often as any other: the worst for every cache
+    /// Uniform: the worst case for caches
     Even,
-    /// The r-th most popular key in proportion to r^-0.99, and neighbours in popularity far from one another, as in YCSB
+    /// Scrambled Zipfian with exponent 0.99, as in YCSB
     Zipf,
 }
 

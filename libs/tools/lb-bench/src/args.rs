@@ -5,13 +5,14 @@ use std::path::PathBuf;
 use clap::{Parser, ValueEnum};
 use serde::Serialize;
 
-/// Measure lb beside nginx and HAProxy: the same requests through each in turn, several rounds
+/// Benchmark lb against nginx and HAProxy, with the same requests over several rounds
 ///
-/// Starts a backend (nginx with constant answers) and each proxy with one worker, pinned to processors of its own. See docs/benchmarks.md.
+/// Starts a backend (nginx with constant responses) and each proxy with one worker, pinned to its own CPUs. See
+/// docs/reference/benchmarks.md.
 #[derive(Debug, Clone, Parser, Serialize)]
 #[command(name = "lb-bench", version)]
 pub(crate) struct Args {
-    /// Ways to the backend, comma-separated
+    /// Proxies to measure, comma-separated
     #[arg(
         long,
         value_enum,
@@ -21,7 +22,7 @@ pub(crate) struct Args {
     )]
     pub(crate) targets: Vec<Route>,
 
-    /// Sizes of answers, bytes, comma-separated
+    /// Response sizes in bytes, comma-separated
     #[arg(long, value_delimiter = ',', default_value = "1024,65536", value_name = "BYTES",
           value_parser = clap::value_parser!(u32).range(1..=16_777_216))]
     pub(crate) sizes: Vec<u32>,
@@ -30,7 +31,7 @@ pub(crate) struct Args {
     #[arg(long, default_value_t = 64, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=10_000))]
     pub(crate) connections: u32,
 
-    /// Rounds; in each, every way is measured once
+    /// Number of rounds; each measures every proxy once
     #[arg(long, default_value_t = 5, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_000))]
     pub(crate) rounds: u32,
 
@@ -38,15 +39,15 @@ pub(crate) struct Args {
     #[arg(long, default_value_t = 5, value_name = "SECONDS", value_parser = clap::value_parser!(u32).range(1..=3_600))]
     pub(crate) seconds: u32,
 
-    /// Processors for the proxy, as taskset writes them
+    /// CPUs for the proxy, in taskset's list format
     #[arg(long, default_value = "0", value_name = "LIST")]
     pub(crate) proxy_cpus: String,
 
-    /// Processors for the load generator and the backend, as taskset writes them
+    /// CPUs for the load generator and the backend, in taskset's list format
     #[arg(long, default_value = "1", value_name = "LIST")]
     pub(crate) other_cpus: String,
 
-    /// Folder for logs and configurations; removed in the end
+    /// Folder for temporary logs and configuration files
     #[arg(long, default_value = ".", value_name = "FOLDER")]
     pub(crate) dir: PathBuf,
 
@@ -54,11 +55,11 @@ pub(crate) struct Args {
     #[arg(long, value_name = "FILE")]
     pub(crate) lb: Option<PathBuf>,
 
-    /// A text that is kept with the figures, such as the commit they belong to
+    /// Label stored with the results, such as a commit id
     #[arg(long, default_value = "", value_name = "TEXT")]
     pub(crate) label: String,
 
-    /// Write everything that was measured to this file
+    /// Write all results to this file
     #[arg(long, value_name = "FILE")]
     #[serde(skip)]
     pub(crate) json: Option<PathBuf>,
@@ -68,7 +69,7 @@ pub(crate) struct Args {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Route {
-    /// No proxy: what load generator and backend can do at most.
+    /// No proxy: the upper bound of load generator and backend.
     Direct,
     /// Our lb.
     Ours,

@@ -88,7 +88,7 @@ pub(crate) fn window(
     ensure!(said.requests > 0, "nothing was answered within {} s", args.seconds);
     ensure!(
         said.bytes / said.requests >= u64::from(answer_bytes),
-        "answers had {} bytes, head included; at least {answer_bytes} were expected",
+        "responses had {} bytes including headers; expected at least {answer_bytes}",
         said.bytes / said.requests
     );
     let requests = said.requests as f64;

@@ -1,5 +1,5 @@
 //! The program behind `scripts/bench lb`. It sends the same requests to a backend directly, through our lb, through
-//! nginx and through HAProxy, in turn and in several rounds, and prints one table of medians. docs/benchmarks.md
+//! nginx and through HAProxy, in turn and in several rounds, and prints one table of medians. docs/reference/benchmarks.md
 //! explains it.
 //!
 //! - `args`: settings.
@@ -37,7 +37,7 @@ fn measure(args: &Args) -> anyhow::Result<()> {
     let folder = tempfile::Builder::new()
         .prefix("lb-bench-")
         .tempdir_in(&args.dir)
-        .with_context(|| format!("--dir: cannot make a folder in {}", args.dir.display()))?;
+        .with_context(|| format!("--dir: cannot create a folder in {}", args.dir.display()))?;
     let backend = Backend::start(args, folder.path())?;
     let proxies: Vec<(Route, Option<Proxy>)> = args
         .targets

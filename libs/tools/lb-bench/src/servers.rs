@@ -224,7 +224,7 @@ fn wait_for(addr: SocketAddr, process: &mut Process) -> anyhow::Result<()> {
             bail!("it ended ({status})");
         }
         if Instant::now() > deadline {
-            bail!("nobody listens on {addr} after {START_WITHIN:?}");
+            bail!("nothing is listening on {addr} after {START_WITHIN:?}");
         }
         std::thread::sleep(LOOK_EVERY);
     }

@@ -6,16 +6,17 @@ use http_client::Method;
 use serde_json::{Value, json};
 use service::settings::at_least_one;
 
+use crate::connection::Effect;
 use crate::keys::AdminArgs;
 use crate::{ended, run, screen};
 
 /// Most entries of one answer of `GET /audit`.
 const PAGE: usize = 1_000;
 
-/// Show who has logged in, made keys, changed something or was refused; the newest entry last
+/// Show the audit log of logins, keys, changes and denied requests, newest last
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// How many of the newest entries
+    /// Number of recent entries to show
     #[arg(long, default_value = "100", value_parser = at_least_one, value_name = "N")]
     limit: usize,
 
@@ -33,7 +34,7 @@ pub fn main(args: &Args) -> ExitCode {
 }
 
 async fn show(args: &Args) -> anyhow::Result<u8> {
-    let api = args.admin.connect()?;
+    let api = args.admin.connect(Effect::Harmless).await?;
     let (mut entries, mut after) = (Vec::new(), Some(String::new()));
     while let Some(query) = after.filter(|_| entries.len() < args.limit) {
         let path = format!("/audit?limit={}{query}", PAGE.min(args.limit - entries.len()));

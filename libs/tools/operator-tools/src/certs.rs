@@ -50,23 +50,25 @@ const AUTHORITY_DAYS: u32 = 20 * 365;
 /// Certificates are backdated by this much, for machines whose clocks are behind.
 const BACKDATED: Duration = Duration::from_hours(1);
 
-/// Make a certificate authority and a certificate for each service, or renew them
+/// Create or renew a certificate authority and a certificate for each service
 ///
-/// Each service gets DIR/NAME with cert.pem (TLS_CERT), key.pem (TLS_KEY) and ca.pem (TLS_CA). Running services notice changed files.
+/// Each service gets DIR/NAME with cert.pem (TLS_CERT), key.pem (TLS_KEY) and ca.pem (TLS_CA). Running services reload
+/// changed files.
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// The folder; it is made if it is missing
+    /// Output folder; created if it is missing
     dir: PathBuf,
 
-    /// A further name or address under which a service is reached, such as kvstore_a=10.0.0.5; it is remembered. NAME alone adds a client
+    /// Additional name or address of a service, such as kvstore_a=10.0.0.5; remembered for later runs. NAME alone adds
+    /// a client
     #[arg(long, value_parser = host, value_name = "NAME[=HOST]")]
     host: Vec<(String, String)>,
 
-    /// Revoke all certificates of this service so far, and give it a new key and certificate
+    /// Revoke all existing certificates of this service, and issue a new key and certificate
     #[arg(long, value_name = "NAME")]
     revoke: Vec<String>,
 
-    /// How long the certificates are valid, 1 to 3650
+    /// Validity of the certificates in days, 1 to 3650
     #[arg(long, default_value_t = 365, value_parser = clap::value_parser!(u32).range(1..=3650), value_name = "DAYS")]
     days: u32,
 }
@@ -112,7 +114,7 @@ pub fn main(args: &Args) -> ExitCode {
 fn renew(args: &Args) -> anyhow::Result<u8> {
     make_private_folder(&args.dir)?;
     let ledger_file = args.dir.join("issued.json");
-    let _lock = lock_beside(&ledger_file)?.context("another `dronedispatch certs` works there")?;
+    let _lock = lock_beside(&ledger_file)?.context("another `dronedispatch certs` is using this folder")?;
     let mut ledger: Ledger = match read(&ledger_file)? {
         Some(text) => serde_json::from_str(&text).context("issued.json")?,
         None => {

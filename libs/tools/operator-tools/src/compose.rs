@@ -27,7 +27,7 @@ pub fn words() -> Option<&'static [&'static str]> {
 /// If neither command exists.
 pub fn command(args: &[&str]) -> anyhow::Result<Command> {
     let Some(words) = words() else {
-        bail!("neither `docker compose` nor `docker-compose` is there");
+        bail!("neither `docker compose` nor `docker-compose` is installed");
     };
     let mut command = Command::new(words[0]);
     command.args(&words[1..]).args(args);

@@ -1,28 +1,25 @@
 //! `dronedispatch key`: makes, lists, rotates and revokes API keys.
 
-use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use access::Secret;
-use anyhow::{Context as _, anyhow, bail};
+use anyhow::{Context as _, bail};
 use clap::{Args as ClapArgs, Subcommand};
-use http_client::{Credentials, Method, Url};
+use http_client::Method;
 use serde_json::{Value, json};
-use service::auth::{ClientArgs, DEFAULT_TENANT, Role, SecretArgs};
-use service::door::leads_here;
-use service::secrets::{KEY_PREFIX, secret_in};
+use service::auth::{ClientArgs, DEFAULT_TENANT, Role};
+use service::secrets::KEY_PREFIX;
 
+use crate::connection::{Connection, Effect, Lookup};
 use crate::gateway::Gateway;
-use crate::ports::{self, PortBase};
+pub use crate::secret::SECRET_FILE_NAME;
+use crate::secret::SecretSource;
 use crate::{ended, run, screen};
 
-/// The file in its data folder where `dronedispatch up --secure` keeps the secret.
-pub const SECRET_FILE_NAME: &str = "secret";
-
-/// Make, list, rotate and revoke the API keys of an installation with SECURE=1
+/// Create, list, rotate and revoke the API keys of an installation with SECURE=1
 ///
-/// It needs the installation's secret, or the API_KEY of an administrator. A new key is printed once, alone on standard output.
+/// Requires the installation's secret, or the API_KEY of an administrator. A new key is printed once, alone on standard
+/// output.
 #[derive(Debug, ClapArgs)]
 pub struct Args {
     #[command(subcommand)]
@@ -31,18 +28,18 @@ pub struct Args {
 
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// Make a key
+    /// Create a key
     Create {
-        /// Who gets it; the audit log shows this name
+        /// Name of the key's holder, shown in the audit log
         name: String,
-        /// customer, viewer, operator, drone:ID, kv:PREFIX, metrics or admin; repeat it for several
+        /// customer, viewer, operator, drone:ID, kv:PREFIX, metrics or admin; repeatable
         #[arg(long, required = true, value_name = "ROLE")]
         role: Vec<Role>,
-        /// Whose orders, webhooks and workflows it makes; `default`, the staff's tenant, if not given. Viewers, operators and admins read
-        /// the orders of all tenants
+        /// Tenant that owns the key's orders, webhooks and workflows; by default `default`, the staff's tenant.
+        /// Viewers, operators and admins read the orders of all tenants
         #[arg(long, value_name = "NAME")]
         tenant: Option<String>,
-        /// How long it counts, such as 12h or 90d; by default until it is revoked
+        /// Lifetime, such as 12h or 90d; by default valid until revoked
         #[arg(long, value_parser = seconds, value_name = "TIME")]
         expires: Option<u64>,
         #[command(flatten)]
@@ -54,13 +51,13 @@ enum Action {
     Rotate {
         /// Its id or name
         key: String,
-        /// How long the old secret still counts; 0 ends it now
+        /// How long the old secret stays valid; 0 invalidates it now
         #[arg(long, default_value = "24h", value_parser = seconds, value_name = "TIME")]
         overlap: u64,
         #[command(flatten)]
         admin: AdminArgs,
     },
-    /// End a key, its sessions and its streams, everywhere within 2 s
+    /// Revoke a key and close its sessions and streams on all servers within 2 s
     Revoke {
         /// Its id or name
         key: String,
@@ -69,67 +66,19 @@ enum Action {
     },
     /// Print a new secret for an installation
     Secret,
-    /// Print the key for Prometheus. It is derived from the secret, so it also works while the KV is away
+    /// Print the key for Prometheus. It is derived from the secret, so it also works while the KV is down
     Metrics(SecretSource),
 }
 
 #[derive(Debug, ClapArgs)]
-pub(crate) struct SecretSource {
-    #[command(flatten)]
-    secret: SecretArgs,
-
-    /// The data folder of `dronedispatch up --secure`, whose secret counts if no other is given
-    #[arg(long, env = "DATA_DIR", default_value = "./data", value_name = "FOLDER")]
-    data_dir: PathBuf,
-}
-
-impl SecretSource {
-    pub(crate) fn is_given(&self) -> bool {
-        self.secret.secret.is_some()
-    }
-
-    /// Whether a secret is given that begins with this text.
-    pub(crate) fn starts_with(&self, prefix: &str) -> bool {
-        self.secret.secret.as_ref().is_some_and(|it| it.0.starts_with(prefix))
-    }
-
-    /// Adds an administrator's key, derived from the secret, to credentials that have no key.
-    pub(crate) fn authorize(&self, urls: &str, credentials: &mut Credentials) -> anyhow::Result<()> {
-        // A secret that was only found in the data folder is used for local URLs only, so that its key never reaches another installation.
-        let is_local = |url: Url| url.password().is_none() && leads_here(url.host_str().unwrap_or_default().as_bytes());
-        if credentials.authorization.is_none()
-            && (self.is_given() || urls.split(',').all(|url| Url::parse(url).is_ok_and(is_local)))
-        {
-            credentials.authorization = Some(self.read()?.authorization(access::ADMIN, DEFAULT_TENANT));
-        }
-        Ok(())
-    }
-
-    /// Like [`Self::authorize`], but a missing secret is an error only if one was specified, because an open installation has none.
-    pub(crate) fn authorize_if_closed(&self, urls: &str, credentials: &mut Credentials) -> anyhow::Result<()> {
-        let authorized = self.authorize(urls, credentials);
-        if self.is_given() { authorized } else { Ok(()) }
-    }
-
-    fn read(&self) -> anyhow::Result<Secret> {
-        if self.is_given() {
-            return Ok(Secret::new(self.secret.required()?));
-        }
-        let path = self.data_dir.join(SECRET_FILE_NAME);
-        let text =
-            secret_in(&path, true).map_err(|why| anyhow!("no SECRET_FILE is set, and {path:?} (--data-dir): {why}"))?;
-        Ok(Secret::new(text.trim()))
-    }
-}
-
-#[derive(Debug, ClapArgs)]
+#[command(mut_arg("url", Connection::url_of(&Lookup::LB)))]
+#[command(mut_arg("url", |url| url.help("URL of lb, a gateway or a kvfront; by default the local lb")))]
 pub(crate) struct AdminArgs {
-    /// lb, a gateway or a kvfront; by default lb on this machine
-    #[arg(long, env = "LB_URL", value_name = "URL")]
-    url: Option<String>,
+    #[command(flatten)]
+    connection: Connection,
 
     #[command(flatten)]
-    port_base: PortBase,
+    client: ClientArgs,
 
     /// Print JSON
     #[arg(long)]
@@ -137,20 +86,18 @@ pub(crate) struct AdminArgs {
 
     #[command(flatten)]
     source: SecretSource,
-
-    #[command(flatten)]
-    client: ClientArgs,
 }
 
 impl AdminArgs {
     /// A client with the rights of an administrator: by `API_KEY`, else by a given secret, else by the data folder's secret.
-    pub(crate) fn connect(&self) -> anyhow::Result<Gateway> {
-        let url = self.port_base.url(self.url.as_deref(), ports::LB)?;
+    pub(crate) async fn connect(&self, effect: Effect) -> anyhow::Result<Gateway> {
+        let target = self.connection.target(&Lookup::LB)?;
+        target.confirm(effect).await?;
         let mut credentials = self.client.credentials()?;
         self.source
-            .authorize(&url, &mut credentials)
+            .authorize(&target.url, &mut credentials)
             .context("this needs the installation's secret, or the API_KEY of an administrator")?;
-        Gateway::with_credentials(&url, &credentials)
+        target.client(&credentials)
     }
 
     /// Prints the answer as JSON, or else `text`.
@@ -159,8 +106,8 @@ impl AdminArgs {
     }
 
     fn print_new(&self, made: &Value) -> anyhow::Result<u8> {
-        let key = made["key"].as_str().context("the answer has no key")?;
-        screen::complain(&format!("key {}: keep it now, it is not shown again", made["name"]));
+        let key = made["key"].as_str().context("the response has no key")?;
+        screen::complain(&format!("key {}: save it now, it is not shown again", made["name"]));
         self.print(made, key)
     }
 }
@@ -176,7 +123,11 @@ fn seconds(text: &str) -> Result<u64, String> {
 /// The command.
 #[must_use]
 pub fn main(args: &Args) -> ExitCode {
-    ended(run(|_| act(&args.action)), 1)
+    let done = run(async |shutdown| {
+        let done = shutdown.token().run_until_cancelled(act(&args.action)).await;
+        done.context("interrupted; a request that was under way may have taken effect")?
+    });
+    ended(done, 1)
 }
 
 async fn act(action: &Action) -> anyhow::Result<u8> {
@@ -193,7 +144,11 @@ async fn act(action: &Action) -> anyhow::Result<u8> {
             let shares_staff_tenant = tenant.is_none() && role.contains(&Role::Customer);
             let tenant = tenant.as_deref().unwrap_or(DEFAULT_TENANT);
             let new = json!({"name": name, "roles": role, "tenant": tenant, "expires_in_sec": expires});
-            let made = admin.connect()?.call(Method::POST, "/keys", &new).await?;
+            let made = admin
+                .connect(Effect::Harmless)
+                .await?
+                .call(Method::POST, "/keys", &new)
+                .await?;
             if shares_staff_tenant {
                 screen::complain(&format!(
                     "warning: this key is in the tenant `{DEFAULT_TENANT}`, so it can read and cancel the staff's orders. \
@@ -203,19 +158,19 @@ async fn act(action: &Action) -> anyhow::Result<u8> {
             admin.print_new(&made)
         }
         Action::List(admin) => {
-            let keys = list(&admin.connect()?).await?;
+            let keys = list(&admin.connect(Effect::Harmless).await?).await?;
             admin.print(
                 &json!(keys),
                 &screen::table(&keys, &["id", "name", "tenant", "roles", "expires_at"]),
             )
         }
         Action::Rotate { key, overlap, admin } => {
-            let api = admin.connect()?;
+            let api = admin.connect(Effect::Destructive).await?;
             let path = format!("/keys/{}/rotate?overlap_sec={overlap}", id_of(&api, key).await?);
             admin.print_new(&api.call(Method::POST, &path, &Value::Null).await?)
         }
         Action::Revoke { key, admin } => {
-            let api = admin.connect()?;
+            let api = admin.connect(Effect::Destructive).await?;
             let id = id_of(&api, key).await?;
             let revoked = api.call(Method::DELETE, &format!("/keys/{id}"), &Value::Null).await?;
             admin.print(&revoked, &format!("revoked {id} {}", revoked["name"]))

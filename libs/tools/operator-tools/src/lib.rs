@@ -10,8 +10,8 @@
 //! - [`receive`]: a receiver of webhooks. [`webhooks`]: their destinations, messages, rules and subscriptions.
 //! - [`workflow`]: checks, stores, starts and follows workflows.
 //! - [`top`]: the main figures of the dashboard in a terminal. [`alerts`]: what is wrong now.
-//! - [`ports`]: where the services listen. [`compose`]: calls Compose. [`gateway`]: reads from a gateway. [`screen`]:
-//!   output.
+//! - `connection`: which installation a tool uses. [`gateway`]: the tools' client of its API.
+//! - [`ports`]: where the services listen. [`compose`]: calls Compose. [`screen`]: output.
 
 // Shared modules have helpers that only the omitted tools call. The full build reports code that is really unused.
 #![cfg_attr(not(feature = "full"), allow(dead_code))]
@@ -25,6 +25,7 @@ pub mod backup;
 pub mod certs;
 pub mod city;
 pub mod compose;
+mod connection;
 #[cfg(feature = "full")]
 pub mod doctor;
 pub mod fleet;
@@ -42,6 +43,7 @@ pub mod ports;
 pub mod receive;
 pub mod ring;
 pub mod screen;
+mod secret;
 #[cfg(feature = "full")]
 pub mod slo;
 #[cfg(feature = "full")]

@@ -3,6 +3,7 @@
 use expr::Json;
 use serde_json::Value;
 use service::visible::visible_in_line;
+use text::shorten;
 
 use crate::screen;
 
@@ -55,10 +56,7 @@ pub(crate) fn cell(value: &Json) -> String {
         Json::Array(items) => items.iter().map(plain).collect::<Vec<_>>().join(","),
         value => plain(value),
     };
-    match text.char_indices().nth(CELL_MAX) {
-        Some((end, _)) => format!("{}…", &text[..end]),
-        None => text,
-    }
+    shorten::to_chars(&text, CELL_MAX)
 }
 
 fn plain(value: &Json) -> String {

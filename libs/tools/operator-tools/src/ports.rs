@@ -39,7 +39,7 @@ pub const KVSTORES: [Port; 3] = [
 /// Where tools look for a system that was moved.
 #[derive(Debug, Clone, Copy, ClapArgs)]
 pub struct PortBase {
-    /// The port base of the system in one process, as `up` has it
+    /// The --port-base that `dronedispatch up` was started with
     #[arg(long, env = "PORT_BASE", default_value_t = BASE, value_name = "N", value_parser = clap::value_parser!(u16).range(..=64_000), global = true)]
     pub port_base: u16,
 }
@@ -65,6 +65,13 @@ impl Port {
 }
 
 impl PortBase {
+    pub(crate) const DEFAULT: Self = Self { port_base: BASE };
+
+    /// Whether it names another installation than the default one.
+    pub(crate) const fn is_moved(self) -> bool {
+        !matches!(self.port_base, 0 | BASE)
+    }
+
     /// The given URL, or otherwise the URL of this port on this machine.
     ///
     /// # Errors

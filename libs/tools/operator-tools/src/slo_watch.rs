@@ -13,8 +13,10 @@ use slo::intervals::{Intervals, PathFilter, Row, Thresholds};
 use slo::spec::Of;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
 
+use crate::connection::{Lookup, Target};
 use crate::gateway::Gateway;
 use crate::pieces::{Source, is_ctrl_c, open};
+use crate::ports::PortBase;
 use crate::{ended, run, screen};
 
 /// Exit code when a threshold is missed.
@@ -26,17 +28,18 @@ const INTERVAL_MIN_SEC: f64 = 0.01;
 /// Longest interval or duration, seconds: ten years.
 const TIME_MAX_SEC: f64 = 315_360_000.0;
 
-/// Print requests, errors and latency percentiles of lb's access log, per interval and for the whole run
+/// Print request counts, errors and latency percentiles from lb's access log
 ///
-/// It sends no request itself, except one with --url. Understands each format of the log; event streams are left out, whose length is no latency. Refusals by the rate
-/// limit (429) are counted on their own, not as errors.
+/// Reports each interval and the whole run. It sends no requests, except one with --url. Reads all log formats, and
+/// skips event streams, whose duration is not a latency. Rate-limited requests (429) are counted separately, not as
+/// errors.
 #[derive(Debug, Clone, ClapArgs)]
 pub struct Args {
     /// The access log: a file, or - for standard input; without it `docker compose logs -f lb` is followed from now on, until Ctrl-C
     #[arg(value_name = "FILE")]
     pub input: Option<String>,
 
-    /// Further files, such as rotated ones; all count as one run
+    /// Additional files, such as rotated logs; all count as one run
     #[arg(value_name = "MORE")]
     pub more: Vec<String>,
 
@@ -48,7 +51,7 @@ pub struct Args {
     #[arg(long, default_value = "10", value_parser = number, value_name = "SEC")]
     pub interval: f64,
 
-    /// Stop after so many seconds; 0 = never. With --assert, the log must last that long
+    /// Stop after this many seconds; 0 = never. With --assert, the log must last that long
     #[arg(long, default_value = "0", value_parser = number, value_name = "SEC")]
     pub duration: f64,
 
@@ -56,11 +59,11 @@ pub struct Args {
     #[arg(long, value_parser = pattern, value_name = "REGEX")]
     pub path: Option<regex::bytes::Regex>,
 
-    /// Exit with 1 when the whole run is over a threshold or saw too little to tell
+    /// Exit with 1 if the whole run exceeds a threshold or has too few requests
     #[arg(long)]
     pub assert: bool,
 
-    /// Threshold of errors, which are answers of 500 and above, and clients that gave up before there was one (499), percent
+    /// Error threshold, percent; errors are statuses of 500 and above, and requests that the client aborted (499)
     #[arg(long, default_value = "1", value_parser = number, value_name = "N")]
     pub max_error_percent: f64,
 
@@ -72,7 +75,7 @@ pub struct Args {
     #[arg(long, default_value = "1000", value_parser = number_or_off, value_name = "N")]
     pub max_p99_ms: f64,
 
-    /// Fewer requests prove nothing
+    /// Minimum number of requests for a valid result
     #[arg(long, default_value = "1", value_parser = number, value_name = "N")]
     pub min_requests: f64,
 
@@ -84,7 +87,7 @@ pub struct Args {
     #[command(flatten)]
     pub client: ClientArgs,
 
-    /// Print JSON: a line per interval, then one of the whole run
+    /// Print JSON: one line per interval, then one for the whole run
     #[arg(long)]
     pub json: bool,
 }
@@ -227,7 +230,7 @@ async fn count(
             }
         }
         // Even if lb comes back, the requests that failed meanwhile are in no log.
-        let broke_off = early("the log broke off");
+        let broke_off = early("the log ended unexpectedly");
         if unseen.is_empty() && (has_duration || ((is_compose || args.live) && !is_ctrl_c(shutdown).await)) {
             unseen.push(broke_off);
         }
@@ -252,6 +255,7 @@ impl Args {
             min_requests: self.min_requests,
         };
         let Some(url) = &self.url else { return Ok(thresholds) };
+        Target::choose(&Lookup::LB, Some(url), PortBase::DEFAULT)?.announce();
         let gateway = Gateway::with_credentials(url, &self.client.credentials()?)?;
         let objectives = gateway.objectives().await?.objectives;
         // Only what the installation promises is asserted.

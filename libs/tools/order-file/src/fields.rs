@@ -105,8 +105,8 @@ impl<'a> Fields<'a> {
             if let Meaning::Like(field) = *meaning
                 && !found.iter().flatten().any(|other| is_same_need(field, other))
             {
-                let expected = format!("{field}{}: call it so if it is that, else leave it out", unit(field));
-                return Err(BadLine::new(line, *name, "a name that is none of ours", expected));
+                let expected = format!("{field}{}: rename it if that is meant, or else remove it", unit(field));
+                return Err(BadLine::new(line, *name, "an unknown name", expected));
             }
         }
         Ok(found)
@@ -116,7 +116,8 @@ impl<'a> Fields<'a> {
 /// The unit of a field, for messages.
 fn unit(field: Field) -> &'static str {
     match field {
-        "time" | "at_sec" | "timestamp" | "deadline" | "not_before" => " in seconds",
+        "time" | "at_sec" | "timestamp" => " in seconds",
+        "deadline" | "not_before" => " in seconds or as an ISO time",
         "weight" => " in kg",
         _ if field.ends_with(".x") || field.ends_with(".y") => " in km",
         _ if field.contains('.') => " in degrees",

@@ -17,7 +17,8 @@ impl Decimal {
     pub(crate) fn of(number: &str, is_degrees: bool) -> Option<Self> {
         let mut signs = number.match_indices(['.', ',']);
         let (at, sign) = signs.next()?;
-        if signs.next().is_some() {
+        // An ISO time has a decimal point in any country.
+        if signs.next().is_some() || number.contains([':', 'T']) {
             return None;
         }
         let whole = number[..at].trim_start_matches(['-', '+']);
@@ -37,14 +38,14 @@ impl Decimal {
         let is_number = |cell: &str| cell.replace([',', '.'], "").parse::<f64>().is_ok();
         match self {
             Self::Comma if cell.contains('.') && is_number(cell) => {
-                refuse("a decimal comma as in the rest of the file, and no sign between thousands")
+                refuse("a decimal comma as in the rest of the file, and no thousands separator")
             }
             Self::Comma => Ok(cell.replace(',', ".").parse().ok()),
             Self::Point if cell.contains(',') && is_number(cell) => {
-                refuse("a decimal point as in the rest of the file, and no sign between thousands")
+                refuse("a decimal point as in the rest of the file, and no thousands separator")
             }
             Self::Unknown if cell.contains(',') && is_number(cell) => {
-                refuse("a decimal point: the comma may be one, or part thousands")
+                refuse("a decimal point: the comma could be a decimal or a thousands separator")
             }
             Self::Point | Self::Unknown => Ok(cell.parse().ok()),
         }
@@ -65,6 +66,7 @@ mod tests {
             ("1,234", false, None),
             ("12,496", true, Some(Decimal::Comma)),
             ("1.234,5", false, None),
+            ("2027-01-15T08:00:00.000Z", false, None),
             ("12", false, None),
             ("", true, None),
         ] {

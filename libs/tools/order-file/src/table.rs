@@ -76,7 +76,7 @@ impl<'a> Rows<'a> {
                 return Err(BadLine::new(
                     line,
                     "row",
-                    "a quote without an end",
+                    "an unterminated quote",
                     "a second quote where the cell ends",
                 ));
             }

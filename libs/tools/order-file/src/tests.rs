@@ -207,7 +207,7 @@ fn nothing_is_guessed_and_nothing_lost() {
         ("0,41.9,12.5,41.8,12.4,2\n".to_owned(), "line 1, header: 0,41.9"),
         (
             cell("weight", "Weight (lb)"),
-            "line 1, Weight (lb): a name that is none of ours; expected weight in kg",
+            "line 1, Weight (lb): an unknown name; expected weight in kg",
         ),
         (cell("weight", "Weigth"), "line 1, Weigth"),
         (cell("time", "time_ms"), "line 1, time_ms"),
@@ -220,7 +220,7 @@ fn nothing_is_guessed_and_nothing_lost() {
             "line 2, columns: 8; expected 7 as in the header",
         ),
         (cell(",Pharmacy", ""), "line 3, columns: 6"),
-        (cell("Bakery", "\"Bakery"), "line 2, row: a quote without an end"),
+        (cell("Bakery", "\"Bakery"), "line 2, row: an unterminated quote"),
         (
             cell("Bakery\n61.5", "\"Ba\nkery\"\n\n61.5").replace("Pharmacy", "a,b"),
             "line 5, columns: 8",
@@ -232,7 +232,7 @@ fn nothing_is_guessed_and_nothing_lost() {
         (cell(",2.5,", ",\"1,234\","), "line 2, weight: \"1,234\""),
         (
             "time;origin_x\n0;1,234\n".to_owned(),
-            "line 2, origin.x: \"1,234\"; expected a decimal point: the comma may",
+            "line 2, origin.x: \"1,234\"; expected a decimal point: the comma could",
         ),
         (
             "time;origin_x\n0,5;1.234\n".to_owned(),

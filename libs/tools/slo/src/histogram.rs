@@ -80,8 +80,7 @@ impl Histogram {
     /// `None` if there are none.
     #[must_use]
     pub fn percentile_ms(&self, percent: u32) -> Option<f64> {
-        let rank = u128::from(self.total) * u128::from(percent);
-        let rank = rank.div_ceil(100).max(1);
+        let rank = u128::from(percentile::rank(self.total, percent.into(), 100));
         let mut seen = 0;
         for (bucket, &n) in (0..).zip(&self.counts) {
             seen += u128::from(n);

@@ -208,7 +208,7 @@ impl Intervals {
         let mut text = self.all().to_string();
         if self.others > 0 {
             text.push_str(&format!(
-                "\n{} lines were no samples (event streams, other formats)",
+                "\n{} lines were skipped (event streams, other formats)",
                 self.others
             ));
         }
@@ -328,10 +328,7 @@ mod tests {
             "12:00:10         0        0    0.00        0       0.0       0.0       0.0"
         );
         intervals.finish();
-        let total = format!(
-            "{}\n2 lines were no samples (event streams, other formats)",
-            row("total")
-        );
+        let total = format!("{}\n2 lines were skipped (event streams, other formats)", row("total"));
         assert_eq!(intervals.total(), total);
         let all = intervals.all();
         assert_eq!((all.requests, all.p95_ms, intervals.others()), (100, Some(95.0), 2));

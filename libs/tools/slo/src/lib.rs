@@ -13,6 +13,7 @@
 //! - [`report`]: the verdicts, as text and as JSON.
 //! - [`intervals`]: requests, errors and percentiles per interval.
 
+mod event;
 pub mod histogram;
 pub mod intervals;
 pub mod line;

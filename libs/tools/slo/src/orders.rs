@@ -6,9 +6,9 @@
 
 use serde::Deserialize;
 
+use crate::event::Event;
 use crate::line::Tenths;
 use crate::spec::{Objective, Until};
-use crate::tracker::Event;
 
 /// Values of `reason` for orders that were impossible to deliver.
 const IMPOSSIBLE: [&str; 3] = ["out_of_area", "out_of_range", "no_fly_zone"];
@@ -117,8 +117,8 @@ pub(crate) fn unix_ms(sec: f64) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use super::{Order, judge};
+    use crate::event::Event;
     use crate::spec::{Objective, Spec};
-    use crate::tracker::Event;
 
     const PLACED: f64 = 1_000_000.0;
 

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
+pub use crate::event::Event;
 use crate::histogram::{Histogram, Sparse};
-use crate::line::{Line, Request, Tenths, is_damaged};
+use crate::line::{Line, Request, is_damaged};
 use crate::log::{Log, Unreadable};
 use crate::orders::{Order, judge, unix_ms};
 use crate::spec::{Objective, Of, Spec};
@@ -34,17 +35,6 @@ pub struct Count {
     pub events: u64,
     /// Those that were not good.
     pub bad: u64,
-}
-
-/// An event of an objective.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Event {
-    /// Its time in Unix milliseconds. An event without a time counts in every window.
-    pub at_ms: Option<u64>,
-    /// How long it took, if that is known.
-    pub took: Option<Tenths>,
-    /// Whether it met the objective.
-    pub good: bool,
 }
 
 /// Counts everything that the objectives need.

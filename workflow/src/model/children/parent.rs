@@ -1,6 +1,7 @@
 //! The rules of a step that has children.
 
 use expr::{Json, Values};
+use text::shorten;
 use workflow_api::document::ITEMS_MAX;
 use workflow_api::{StepStatus, WorkflowId};
 use workflow_document::definition::{ChildWorkflow, ForEach, Kind};
@@ -326,10 +327,5 @@ impl Machine<'_> {
 
 /// Leaves out the middle, because a reason that has passed through many parents has its cause at the end.
 fn shortened(text: &str) -> String {
-    let starts: Vec<usize> = text.char_indices().map(|(at, _)| at).collect();
-    if starts.len() <= QUOTED_MAX {
-        return text.to_owned();
-    }
-    let (head, tail) = (starts[QUOTED_MAX / 4], starts[starts.len() - QUOTED_MAX * 3 / 4]);
-    format!("{}…{}", &text[..head], &text[tail..])
+    shorten::middle(text, QUOTED_MAX / 4, QUOTED_MAX * 3 / 4)
 }

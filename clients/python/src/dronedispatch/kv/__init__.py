@@ -1,9 +1,23 @@
 """The key-value store: values, counters, watches, locks, elections and registrations."""
 
+from ._async_client import AsyncKV
+from ._async_handles import AsyncLock, AsyncRegistration, AsyncWatch
 from ._client import KV
-from ._lock import Lock
-from ._registration import Registration
+from ._handles import Lock, Registration, Watch
 from ._types import Change, Entry, Gap, Holder, LockChange
-from ._watch import Watch
 
-__all__ = ["KV", "Change", "Entry", "Gap", "Holder", "Lock", "LockChange", "Registration", "Watch"]
+__all__ = [
+    "KV",
+    "AsyncKV",
+    "AsyncLock",
+    "AsyncRegistration",
+    "AsyncWatch",
+    "Change",
+    "Entry",
+    "Gap",
+    "Holder",
+    "Lock",
+    "LockChange",
+    "Registration",
+    "Watch",
+]

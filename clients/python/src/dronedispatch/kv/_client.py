@@ -1,33 +1,63 @@
-"""The KV's client: coordination on top of the operations on values."""
+"""The KV's synchronous client."""
 
+import functools
 import math
-from typing import Any
+from collections.abc import Awaitable, Callable, Iterator
+from typing import Any, Concatenate, ParamSpec, TypeVar
 
-from .._transport import segment
-from . import _wire
-from ._lock import Lock, acquire
-from ._registration import Registration
-from ._types import Change, Gap, Holder, LockChange, change_of, holder_of, lock_change_of
-from ._values import Values
-from ._watch import Feed, Watch, leaders, states
+from .._client import Client
+from .._threads import complete, iterate
+from ._handles import Lock, Registration, Watch
+from ._lease import DEFAULT_TTL_SEC
+from ._lock import Candidate
+from ._types import Change, Entry, Gap, Holder, LockChange
+from ._values import KvSettings, Values
+from ._watch import Changes, Leaders, LockChanges, States
 
-# How long a crashed process keeps its lock, leadership or registration.
-DEFAULT_TTL_SEC = 15.0
+P = ParamSpec("P")
+T = TypeVar("T")
 
 
-class KV(Values):
+def _blocking(method: Callable[Concatenate[Values, P], Awaitable[T]]) -> Callable[Concatenate["KV", P], T]:
+    @functools.wraps(method)
+    def call(self: "KV", /, *args: P.args, **kwargs: P.kwargs) -> T:
+        return complete(method(Values(self._transport), *args, **kwargs))
+
+    return call
+
+
+class KV(KvSettings, Client):
     """The key-value store, through one or more kvfronts. Threads can share it. All durations are in seconds.
 
     The default URLs are `KVFRONT_URL`, else `KV_URL`, else those of `dronedispatch` on this machine.
     """
+
+    get = _blocking(Values.get)
+    entry = _blocking(Values.entry)
+    put = _blocking(Values.put)
+    delete = _blocking(Values.delete)
+    cas = _blocking(Values.cas)
+    update = _blocking(Values.update)
+    incr = _blocking(Values.incr)
+    count = _blocking(Values.count)
+    delete_prefix = _blocking(Values.delete_prefix)
+    batch = _blocking(Values.batch)
+    holder = _blocking(Values.holder)
+    leader = _blocking(Values.leader)
+    locks = _blocking(Values.locks)
+
+    def scan(
+        self, prefix: str = "", *, after: str | None = None, reverse: bool = False, limit: int | None = None
+    ) -> Iterator[Entry]:
+        """The keys that start with `prefix`, in byte order. Pages are read as needed, so it is not a snapshot."""
+        return iterate(Values(self._transport).scan(prefix, after=after, reverse=reverse, limit=limit))
 
     def watch(self, prefix: str = "", *, after: str | None = None) -> Watch[Change | Gap]:
         """Every change of the keys that start with `prefix`, from this call on, or `after` an earlier `position`.
 
         After a reconnect, the last change of a key may be repeated.
         """
-        feed = Feed(self._transport, "/watch", _wire.text("prefix", prefix), after)
-        return Watch(feed, feed.events(change_of))
+        return Watch(Changes(self._transport, prefix, after))
 
     def follow(self, prefix: str) -> Watch[dict[str, Any]]:
         """All keys that start with `prefix`, with their values: at once, and again whenever they differ.
@@ -35,8 +65,7 @@ class KV(Values):
         It handles gaps itself, and is quiet when a value is written again unchanged, as by a registration's renewal.
         No key ever goes back to an older value, but short-lived values may be skipped.
         """
-        feed = Feed(self._transport, "/watch", _wire.text("prefix", prefix))
-        return Watch(feed, states(self, prefix, feed, feed.events(change_of)))
+        return Watch(States(self._transport, prefix))
 
     def lock(
         self, name: str, *, ttl: float = DEFAULT_TTL_SEC, wait: float = math.inf, owner: str | None = None
@@ -46,22 +75,11 @@ class KV(Values):
         Leaving the block raises `Lost` if the lock ended earlier. Others can see `owner`, by default `host:pid`.
         Locks are not reentrant, and waiters are not served in order.
         """
-        return acquire(self._transport, name, owner, ttl, wait)
-
-    def holder(self, name: str) -> Holder | None:
-        """Who holds the lock, or None if it is free."""
-        status = _wire.body_of(self._transport.request("GET", f"/lock/{segment('name', name)}"), "held")
-        return holder_of(status) if status["held"] else None
-
-    def locks(self, prefix: str = "") -> list[Holder]:
-        """The held locks whose names start with `prefix`, in byte order."""
-        items = _wire.items(self._transport, "/locks", {"prefix": _wire.text("prefix", prefix)})
-        return [holder_of(item) for item in items]
+        return complete(Candidate(self._transport, name, owner, ttl, wait).acquire(Lock))
 
     def watch_locks(self, prefix: str = "", *, after: str | None = None) -> Watch[LockChange | Gap]:
         """Like `watch`, for locks. A renewal is a change too."""
-        feed = Feed(self._transport, "/locks/watch", _wire.text("prefix", prefix), after)
-        return Watch(feed, feed.events(lock_change_of))
+        return Watch(LockChanges(self._transport, prefix, after))
 
     def elect(
         self, name: str, owner: str | None = None, *, ttl: float = DEFAULT_TTL_SEC, wait: float = math.inf
@@ -72,15 +90,9 @@ class KV(Values):
         """
         return self.lock(name, ttl=ttl, wait=wait, owner=owner)
 
-    def leader(self, name: str) -> Holder | None:
-        """The leader, or None if there is none."""
-        return self.holder(name)
-
     def follow_leader(self, name: str) -> Watch[Holder | None]:
         """The leader, or None: at once, and again whenever that changes. Very short terms may be skipped."""
-        segment("name", name)
-        feed = Feed(self._transport, "/locks/watch", name)
-        return Watch(feed, leaders(name, lambda: self.holder(name), feed, feed.events(lock_change_of)))
+        return Watch(Leaders(self._transport, name))
 
     def register(
         self, key: str, value: Any, *, ttl: float = DEFAULT_TTL_SEC, wait: float | None = None
@@ -90,6 +102,4 @@ class KV(Values):
         If the key exists, it waits for `wait`, by default just long enough for a crashed predecessor's registration
         to expire, and then raises `NotAcquired`.
         """
-        registration = Registration(self._transport, key, value, ttl)
-        registration._begin(wait)
-        return registration
+        return complete(Registration(self._transport, key, value, ttl)._begin(wait, self._transport.runtime.flag()))

@@ -8,12 +8,15 @@ import sys
 import threading
 import time
 import weakref
-from typing import Self
+from collections.abc import Awaitable, Callable
 
+from .._runtime import Flag
 from .._settings import seconds
 from .._transport import MIN_ATTEMPT_SEC, Transport, pauses
-from ..errors import Error, Lost, OutcomeUnknown, Unavailable
+from ..errors import Error, Lost, NotAcquired, OutcomeUnknown, Unavailable
 
+# How long a crashed process keeps its lock, leadership or registration.
+DEFAULT_TTL_SEC = 15.0
 # Two renewals can fail before a lease ends.
 RENEWALS_PER_TTL = 3
 # A shorter lease would be over before a renewal could arrive.
@@ -35,14 +38,25 @@ def deadline_after(name: str, wait: float) -> float:
     return now() + seconds(name, wait, least=0, most=math.inf)
 
 
-class Outages:
-    """Decides which failures end the wait for a lease."""
+class Wait:
+    """Decides when the wait for a lease ends."""
 
-    def __init__(self, what: str, deadline: float) -> None:
+    def __init__(self, what: str, deadline: float, abandoned: Flag) -> None:
         self._what = what
-        self._deadline = deadline
+        self.deadline = deadline
+        self.abandoned = abandoned
         self._was_reached = False
         self._unknown: OutcomeUnknown | None = None
+
+    @property
+    def is_over(self) -> bool:
+        return now() >= self.deadline or self.abandoned.is_set()
+
+    async def pause(self, seconds: float) -> None:
+        """Waits between two attempts, and raises if the caller has left."""
+        await self.abandoned.wait(max(seconds, 0))
+        if self.abandoned.is_set():
+            raise self._unknown or NotAcquired(f"the wait for {self._what} was cancelled")
 
     def note_response(self) -> None:
         self._was_reached = True
@@ -51,27 +65,31 @@ class Outages:
         """Raises at the deadline, or if the store was never reached, which suggests a wrong URL."""
         if isinstance(error, OutcomeUnknown):
             self._was_reached, self._unknown = True, error
-        if now() >= self._deadline or not self._was_reached:
+        if self.is_over or not self._was_reached:
             # `Unavailable` would claim that nothing has changed.
             raise self._unknown or error
         log.warning("still waiting for %s: %s", self._what, error)
 
 
 class Lease(abc.ABC):
-    """Something that is held until it is released, and that expires unless it is renewed."""
+    """Something that is held until it is released, and that expires unless it is renewed.
+
+    `_handles` and `_async_handles` add the methods that wait.
+    """
 
     def __init__(self, transport: Transport, what: str, ttl: float) -> None:
         self._transport = transport
         self._what = what
         self._ttl = ttl
-        # Guards the fields below, and announces the end.
-        self._state = threading.Condition()
+        self._ended = transport.runtime.flag()
+        # Guards the fields below. It is never held across an `await`.
+        self._state = threading.RLock()
         # Always counted from before a request, so it is never later than the expiry in the store.
         self._valid_until = -math.inf
         self._loss: str | None = None
         self._is_released = False
         self._last_error: Error | None = None
-        self._renewer = threading.Thread(target=self._keep_renewing, name=f"dronedispatch {what}", daemon=True)
+        self._join_renewer: Callable[[], Awaitable[object]] | None = None
         _leases.add(self)
 
     @property
@@ -91,48 +109,36 @@ class Lease(abc.ABC):
             if self._has_ended():
                 raise Lost(f"{self._what} was lost: {self._loss}" if self._loss else f"{self._what} was released")
 
-    def wait_lost(self, timeout: float | None = None) -> bool:
-        """Waits until it is lost or released. Returns False if `timeout` seconds pass first."""
-        return self._wait_until(math.inf if timeout is None else deadline_after("timeout", timeout))
+    async def _wait_lost(self, timeout: float | None) -> bool:
+        return await self._wait_until(math.inf if timeout is None else deadline_after("timeout", timeout))
 
-    def release(self) -> None:
-        """Gives it up, and raises `Lost` if it was lost before. Later calls do nothing.
-
-        If the store cannot be reached, that is logged, and it expires by itself.
-        """
+    def _stop(self) -> bool:
+        """Ends the renewals. Returns False if that was done before."""
         with self._state:
             if self._is_released:
-                return
+                return False
             # An expiry that nobody has looked at yet counts too.
             self._has_ended()
             self._is_released = True
-            self._state.notify_all()
-        self._abandon()
-        if self._loss:
+            self._ended.set()
+            return True
+
+    def _report_loss(self, error: BaseException | None) -> None:
+        """Raises `Lost` if it was lost before its release, unless that would hide the `error` of a `with` block."""
+        if self._loss and error is None:
             self.check()
-
-    def __enter__(self) -> Self:
-        self.check()
-        return self
-
-    def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
-        try:
-            self.release()
-        except Lost as lost:
-            if error is None:
-                raise
-            if not isinstance(error, Lost):
-                error.add_note(str(lost))
+        elif self._loss and error is not None and not isinstance(error, Lost):
+            error.add_note(f"{self._what} was lost: {self._loss}")
 
     def __repr__(self) -> str:
         return f"<{self._what}, {'held' if self.held else 'not held'}>"
 
     @abc.abstractmethod
-    def _renew(self) -> None:
+    async def _renew(self) -> None:
         """Extends `_valid_until`, or calls `_lose`. It is called again after an `Error`."""
 
     @abc.abstractmethod
-    def _give_up(self) -> None:
+    async def _give_up(self) -> None:
         """Removes it from the store."""
 
     @abc.abstractmethod
@@ -140,15 +146,16 @@ class Lease(abc.ABC):
         """When it is lost for lack of a renewal."""
 
     def _leave_to_parent(self) -> None:
-        """A forked child has no renewing thread, and must not release what its parent still relies on."""
-        # Another thread may have held the old condition at the fork.
-        self._state = threading.Condition()
+        """A forked child does not renew, and must not release what its parent still relies on."""
+        # Another thread may have held the old locks at the fork.
+        self._ended = self._transport.runtime.flag()
+        self._state = threading.RLock()
         self._is_released = True
         self._loss = "it belongs to the parent of this forked process"
 
-    def _abandon(self) -> None:
+    async def _abandon(self) -> None:
         try:
-            self._give_up()
+            await self._give_up()
         except Error as error:
             log.warning("%s may not be released, but expires within %g s: %s", self._what, self._ttl, error)
 
@@ -162,16 +169,15 @@ class Lease(abc.ABC):
     def _lose(self, reason: str) -> None:
         with self._state:
             self._loss = self._loss or reason
-            self._state.notify_all()
+            self._ended.set()
 
-    def _wait_until(self, deadline: float) -> bool:
+    async def _wait_until(self, deadline: float) -> bool:
         """Returns whether the lease ended first."""
-        with self._state:
-            while not self._has_ended():
-                if now() >= deadline:
-                    return False
-                self._state.wait(min(min(deadline, self._final_expiry()) - now(), MAX_SLEEP_SEC))
-            return True
+        while not self._has_ended():
+            if now() >= deadline:
+                return False
+            await self._ended.wait(min(min(deadline, self._final_expiry()) - now(), MAX_SLEEP_SEC))
+        return True
 
     def _renewal_due(self) -> float:
         return self._valid_until - self._ttl * (1 - 1 / RENEWALS_PER_TTL)
@@ -185,11 +191,14 @@ class Lease(abc.ABC):
         share = max(timeout / len(self._transport.servers.addresses), MIN_ATTEMPT_SEC)
         return timeout, min(share, self._transport.attempt_timeout)
 
-    def _keep_renewing(self) -> None:
+    def _start_renewing(self) -> None:
+        self._join_renewer = self._transport.runtime.spawn(f"dronedispatch {self._what}", self._keep_renewing())
+
+    async def _keep_renewing(self) -> None:
         due, backoff = self._renewal_due(), pauses()
-        while not self._wait_until(due):
+        while not await self._wait_until(due):
             try:
-                self._renew()
+                await self._renew()
                 due, backoff, self._last_error = self._renewal_due(), pauses(), None
             except Error as error:
                 if not self._is_released:

@@ -2,25 +2,23 @@
 
 import json
 import math
-import time
-from typing import Any
+from typing import Any, Self
 
+from .._runtime import Flag
 from .._settings import seconds
 from .._transport import Effect, Transport, pauses, segment
 from ..errors import NotAcquired, OutcomeUnknown, Rejected, Unavailable
 from . import _wire
-from ._lease import MIN_TTL_SEC, Lease, Outages, deadline_after, log, now
+from ._lease import MIN_TTL_SEC, Lease, Wait, deadline_after, log, now
 
 # The default wait exceeds the ttl by this, for clocks that differ.
 WAIT_MARGIN_SEC = 1.0
+# Most renewals in a row that take over a restored copy. A value that keeps coming back is another process's.
+TAKEOVERS_MAX = 3
 
 
-class Registration(Lease):
-    """A key that a thread renews until it is released.
-
-    If it expires during an outage, or is deleted, it is registered again; `held` is false during the outage. It is
-    lost only when another writer has taken the key, or the store rejects the API key.
-    """
+class KeyLease(Lease):
+    """A key with a ttl, which is created again if it has expired or was deleted."""
 
     def __init__(self, transport: Transport, key: str, value: Any, ttl: float) -> None:
         super().__init__(
@@ -33,43 +31,48 @@ class Registration(Lease):
         self._version: str | None = None
         # Whether a write with an unknown outcome may have made a version that this process never saw.
         self._is_in_doubt = False
+        self._takeovers = 0
 
-    def _begin(self, wait: float | None) -> None:
+    async def _begin(self, wait: float | None, abandoned: Flag) -> Self:
         deadline = deadline_after("wait", self._ttl + WAIT_MARGIN_SEC if wait is None else wait)
         try:
-            self._create(deadline)
+            await self._create(deadline, abandoned)
         except BaseException:
-            self._abandon()
+            await self._abandon()
             raise
-        self._renewer.start()
+        self._start_renewing()
+        return self
 
-    def _create(self, deadline: float) -> None:
-        outages, backoff = Outages(self._what, deadline), pauses()
+    async def _create(self, deadline: float, abandoned: Flag) -> None:
+        waiting, backoff = Wait(self._what, deadline, abandoned), pauses()
         while True:
             try:
-                if self._write():
+                if await self._write(abandoned):
                     return
-                outages.note_response()
+                waiting.note_response()
                 if now() >= deadline:
                     raise NotAcquired(f"{self.key!r} cannot be registered: the key exists, and did not expire in time")
             except (Unavailable, OutcomeUnknown) as error:
-                outages.endure(error)
-            time.sleep(max(min(next(backoff), deadline - now()), 0))
+                waiting.endure(error)
+            await waiting.pause(min(next(backoff), deadline - now()))
 
-    def _write(self) -> bool:
+    async def _write(self, abandoned: Flag) -> bool:
         """Creates or renews the key. Returns False if it is somebody else's."""
+        takeovers = self._takeovers
         while True:
             sent_at = now()
             body = {"key": self.key, "version": self._version, "new": self._value, "ttl_sec": self._ttl}
-            result = self._request("POST", "/kv/cas", json=body)
+            result = await self._request("POST", "/kv/cas", json=body, abandoned=abandoned)
             if result["ok"]:
                 self._version, self._is_in_doubt = result["version"], False
                 self._valid_until = sent_at + self._ttl
+                if self._takeovers == takeovers:
+                    self._takeovers = 0
                 return True
             if result.get("version") is None and self._version is not None:
                 log.warning("%s had expired or was deleted, and is registered again", self._what)
                 self._version, self._valid_until = None, -math.inf
-            elif not self._adopts(result):
+            elif not (self._adopts(result) or await self._takes_over(result)):
                 return False
 
     def _adopts(self, mismatch: dict[str, Any]) -> bool:
@@ -79,37 +82,58 @@ class Registration(Lease):
         self._version, self._is_in_doubt = mismatch["version"], False
         return True
 
-    def _request(self, method: str, path: str, **content: Any) -> dict[str, Any]:
+    async def _takes_over(self, mismatch: dict[str, Any]) -> bool:
+        """Takes the version of a restored copy, which has the same value and cannot outlive the last own write."""
+        if self._takeovers >= TAKEOVERS_MAX or now() >= self._valid_until or mismatch.get("current") != self._value:
+            return False
+        # Only an export shows the expiry.
+        page = await self._transport.request("GET", "/export", query={"prefix": self.key}, queued=False)
+        items = _wire.body_of(page, "items")["items"]
+        if any(item["key"] == self.key and "expires_at_ms" not in item for item in items):
+            return False
+        self._version = mismatch["version"]
+        self._takeovers += 1
+        return True
+
+    async def _request(self, method: str, path: str, **content: Any) -> dict[str, Any]:
         timeout, attempt_timeout = self._timeouts()
         try:
-            response = self._transport.request(
-                method, path, effect=Effect.GUARDED, timeout=timeout, attempt_timeout=attempt_timeout, **content
+            response = await self._transport.request(
+                method,
+                path,
+                effect=Effect.GUARDED,
+                timeout=timeout,
+                attempt_timeout=attempt_timeout,
+                queued=False,
+                **content,
             )
             return _wire.body_of(response, "ok")
-        except OutcomeUnknown:
-            self._is_in_doubt = True
+        except BaseException as error:
+            # A renewal is cancelled when its event loop shuts down, and may have arrived all the same.
+            is_cancelled_renewal = self._version is not None and not isinstance(error, Exception)
+            self._is_in_doubt |= isinstance(error, OutcomeUnknown) or is_cancelled_renewal
             raise
 
-    def _renew(self) -> None:
+    async def _renew(self) -> None:
         try:
-            if not self._write():
+            if not await self._write(self._ended):
                 self._lose("another writer has taken the key")
         except Rejected as error:
             self._lose(str(error))
 
-    def _give_up(self) -> None:
+    async def _give_up(self) -> None:
         # A renewal that is under way changes the version, or would register the key again.
-        if self._renewer.is_alive():
-            self._renewer.join()
+        if self._join_renewer:
+            await self._join_renewer()
         if self._version is None and self._is_in_doubt:
             # The write that was to create the key may have done so.
-            found = self._transport.request("GET", self._path, accept=(404,)).error_body()
+            found = (await self._transport.request("GET", self._path, accept=(404,), queued=False)).error_body()
             self._adopts({"version": found.get("version"), "current": found.get("value")})
         while self._version is not None and not self._loss:
-            result = self._request("DELETE", self._path, query={"version": self._version})
+            result = await self._request("DELETE", self._path, query={"version": self._version})
             if result["ok"] or result.get("version") is None:
                 return
-            if not self._adopts(result):
+            if not (self._adopts(result) or await self._takes_over(result)):
                 self._lose("another writer has taken the key")
 
     def _final_expiry(self) -> float:

@@ -1,51 +1,73 @@
 """Watches that outlast their connections, and views of the current state on top of them."""
 
+import abc
 import json
 import logging
-import threading
-from collections.abc import Callable, Iterator
+from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Any, Generic, Self, TypeVar
 
 from .._sse import Event, EventStream
-from .._transport import Transport, pauses
+from .._transport import Transport, pauses, segment
 from ..errors import Rejected, Unavailable
-from ._types import Change, Entry, Gap, Holder, LockChange
+from . import _wire
+from ._types import Change, Entry, Gap, Holder, LockChange, change_of, lock_change_of
 from ._values import Values
 
 T = TypeVar("T")
+R = TypeVar("R")
 
 # kvfront sends a heartbeat every 10 s.
 SILENCE_SEC = 15.0
 
+KEYS_ROUTE = "/watch"
+LOCKS_ROUTE = "/locks/watch"
+
 log = logging.getLogger("dronedispatch")
 
 
-class _Closed(Exception):
-    """The watch was closed."""
+class Feed(abc.ABC, Generic[T]):
+    """Items made of the events of a watch route. After a break it resumes at its position, on any kvfront."""
 
+    _path: str
 
-class Feed:
-    """The events of a watch route. After a break it resumes at its position, on any kvfront."""
-
-    def __init__(self, transport: Transport, path: str, prefix: str, after: str | None = None) -> None:
-        """Returns once the watch has begun, so that no later change is missed."""
+    def __init__(self, transport: Transport, prefix: str, after: str | None = None) -> None:
+        # It never passes a change or a gap that `next` has not returned.
+        self.position = after
         self._read_up_to = after
         self._transport = transport
-        self._path = path
-        self._prefix = prefix
-        self._closed = threading.Event()
+        self._prefix = _wire.text("prefix", prefix)
+        self._closed = transport.runtime.flag()
         self._stream: EventStream | None = None
-        self._first = self._open()
-        # It never passes a change or a gap that the caller has not received.
-        is_heartbeat = isinstance(self._first, Event) and self._first.event == "position"
-        self.position = self._read_up_to if is_heartbeat else after
+        self._first: Event | Gap | None = None
 
-    def _open(self) -> Event | Gap:
+    async def begin(self) -> Self:
+        """Returns once the watch has begun, so that no later change is missed."""
+        self._first = await self._open()
+        if isinstance(self._first, Event) and self._first.event == "position":
+            self.position = self._read_up_to
+        return self
+
+    async def next(self) -> T:
+        """Raises `StopAsyncIteration` once it is closed. Any error closes it."""
+        if self.is_closed:
+            raise StopAsyncIteration
+        try:
+            return await self._next_item()
+        except BaseException:
+            self.close()
+            raise
+
+    @abc.abstractmethod
+    async def _next_item(self) -> T: ...
+
+    async def _open(self) -> Event | Gap:
         """Connects, and returns the first event."""
         try:
             query = {"prefix": self._prefix, "after": self._read_up_to}
-            self._stream = self._transport.stream(self._path, query=query, silence=SILENCE_SEC)
+            self._stream = await self._transport.stream(
+                self._path, query=query, silence=SILENCE_SEC, needs_kvfront=self._path == LOCKS_ROUTE
+            )
         except Rejected as error:
             if self._read_up_to is None or error.status not in (400, 422):
                 raise
@@ -53,51 +75,51 @@ class Feed:
             # stream has begun, because the caller reads the state when it learns of the gap.
             position, self._read_up_to = self._read_up_to, None
             try:
-                self._open()
+                await self._open()
             except BaseException:
                 self._read_up_to = position
                 raise
             return Gap(error.detail)
         if self._closed.is_set():
             self._stream.close()
-        return self._read()
+        return await self._read()
 
-    def _read(self) -> Event:
-        event = next(self._stream, None) if self._stream else None
+    async def _read(self) -> Event:
+        event = await anext(self._stream, None) if self._stream else None
         if event is None:
             raise Unavailable(f"GET {self._path}: the server ended the stream")
         self._read_up_to = event.id or self._read_up_to
         return event
 
-    def events(self, decode: Callable[[Any], T]) -> Iterator[T | Gap]:
-        event = self._first
+    async def _next_change(self, decode: Callable[[Any], R]) -> R | Gap:
         while True:
+            event, self._first = self._first or await self._read_or_resume(), None
             self.position = self._read_up_to
             if isinstance(event, Gap):
-                yield event
-            elif event.event == "gap":
-                yield Gap(event.json()["reason"])
-            elif event.event == "change":
-                yield decode(event.json())
-            try:
-                event = self._read()
-            except Unavailable:
-                if self._stream:
-                    self._stream.close()
-                self._closed.wait(next(pauses()))
-                event = self.persist(self._open)
+                return event
+            if event.event == "gap":
+                return Gap(event.json()["reason"])
+            if event.event == "change":
+                return decode(event.json())
 
-    def persist(self, read: Callable[[], T]) -> T:
+    async def _read_or_resume(self) -> Event | Gap:
+        try:
+            return await self._read()
+        except Unavailable:
+            await self._closed.wait(next(pauses()))
+            return await self._persist(self._open)
+
+    async def _persist(self, read: Callable[[], Awaitable[R]]) -> R:
         """Repeats `read` through an outage, until the watch is closed."""
         backoff = pauses()
         while not self._closed.is_set():
             try:
-                return read()
+                return await read()
             except Unavailable as error:
                 if not self._closed.is_set():
                     log.warning("the watch of %r is interrupted, and will resume: %s", self._prefix, error)
-                self._closed.wait(next(backoff))
-        raise _Closed
+                await self._closed.wait(next(backoff))
+        raise StopAsyncIteration
 
     @property
     def is_closed(self) -> bool:
@@ -109,98 +131,90 @@ class Feed:
             self._stream.close()
 
 
-class Watch(Generic[T]):
-    """An endless iterator that waits through outages, which it logs. `close` ends it, also from another thread."""
+class Changes(Feed[Change | Gap]):
+    """The changes of keys."""
 
-    def __init__(self, feed: Feed, items: Iterator[T]) -> None:
-        self._feed = feed
-        self._items = items
+    _path = KEYS_ROUTE
 
-    @property
-    def position(self) -> str | None:
-        """Pass it as `after` to `watch` or `watch_locks` to continue behind the last event, in any process."""
-        return self._feed.position
-
-    def __iter__(self) -> Self:
-        return self
-
-    def __next__(self) -> T:
-        if self._feed.is_closed:
-            raise StopIteration
-        try:
-            return next(self._items)
-        except BaseException as error:
-            self.close()
-            if isinstance(error, _Closed):
-                raise StopIteration from None
-            raise
-
-    def close(self) -> None:
-        """Ends the watch, and frees its slot on the kvfront."""
-        self._feed.close()
-
-    def __enter__(self) -> Self:
-        return self
-
-    def __exit__(self, *_: object) -> None:
-        self.close()
-
-    def __del__(self) -> None:
-        # `break` in `for … in kv.watch(…)` must not keep one of the kvfront's few slots.
-        self.close()
+    async def _next_item(self) -> Change | Gap:
+        return await self._next_change(change_of)
 
 
-def states(kv: Values, prefix: str, feed: Feed, events: Iterator[Change | Gap]) -> Iterator[dict[str, Any]]:
-    """The values under `prefix`, whenever they differ. `feed` began before the scan, so its events overlap with it."""
+class LockChanges(Feed[LockChange | Gap]):
+    """The changes of locks."""
 
-    def scan() -> dict[str, tuple[str, str]]:
-        return {entry.key: stored(entry) for entry in kv.scan(prefix)}
+    _path = LOCKS_ROUTE
 
-    def stored(entry: Entry | Change) -> tuple[str, str]:
-        # As text, the value is safe from changes by the caller, and true differs from 1.
-        return entry.version, json.dumps(entry.value)
+    async def _next_item(self) -> LockChange | Gap:
+        return await self._next_change(lock_change_of)
 
-    def texts() -> dict[str, str]:
-        return {key: text for key, (_, text) in known.items()}
 
-    def state() -> dict[str, Any]:
-        return {key: json.loads(known[key][1]) for key in sorted(known)}
+class States(Feed[dict[str, Any]]):
+    """The values under a prefix, whenever they differ. The watch begins before the scan, so the two overlap."""
 
-    known = feed.persist(scan)
-    yield state()
-    for event in events:
-        if isinstance(event, Gap):
-            before, known = texts(), feed.persist(scan)
-            differs = texts() != before
-        elif event.key not in known:
-            # An absence has no version to compare with, so only a read can tell a new key from one that is long gone.
-            entry = None if event.deleted else feed.persist(partial(kv.entry, event.key))
-            if entry:
-                known[event.key] = stored(entry)
-            differs = entry is not None
-        elif event.version <= known[event.key][0]:
-            differs = False
+    _path = KEYS_ROUTE
+    # Each key's version and value. As text, the value is safe from changes by the caller, and true differs from 1.
+    _known: dict[str, tuple[str, str]] | None = None
+
+    async def _next_item(self) -> dict[str, Any]:
+        if self._known is None:
+            self._known = await self._persist(self._scan)
         else:
-            _, text = known.pop(event.key)
-            if not event.deleted:
-                known[event.key] = stored(event)
-            differs = event.deleted or known[event.key][1] != text
-        if differs:
-            yield state()
+            while not await self._apply(self._known, await self._next_change(change_of)):
+                pass
+        return {key: json.loads(text) for key, (_, text) in sorted(self._known.items())}
+
+    async def _scan(self) -> dict[str, tuple[str, str]]:
+        return {entry.key: _stored(entry) async for entry in Values(self._transport).scan(self._prefix)}
+
+    async def _apply(self, known: dict[str, tuple[str, str]], event: Change | Gap) -> bool:
+        """Returns whether the values differ afterwards."""
+        if isinstance(event, Gap):
+            self._known = await self._persist(self._scan)
+            return _texts(self._known) != _texts(known)
+        if event.key not in known:
+            # An absence has no version to compare with, so only a read can tell a new key from one that is long gone.
+            entry = None if event.deleted else await self._persist(partial(Values(self._transport).entry, event.key))
+            if entry:
+                known[event.key] = _stored(entry)
+            return entry is not None
+        if event.version <= known[event.key][0]:
+            return False
+        _, text = known.pop(event.key)
+        if not event.deleted:
+            known[event.key] = _stored(event)
+        return event.deleted or known[event.key][1] != text
 
 
-def leaders(
-    name: str, read: Callable[[], Holder | None], feed: Feed, events: Iterator[LockChange | Gap]
-) -> Iterator[Holder | None]:
+class Leaders(Feed[Holder | None]):
     """The holder of the lock `name`, whenever it is another one. Events may be old, so they only prompt a read."""
 
-    def fence(holder: Holder | None) -> int | None:
-        return holder.fence if holder else None
+    _path = LOCKS_ROUTE
 
-    leader = feed.persist(read)
-    yield leader
-    for event in events:
-        if isinstance(event, Gap) or (event.name == name and (event.fence if event.held else None) != fence(leader)):
-            before, leader = leader, feed.persist(read)
-            if fence(leader) != fence(before):
-                yield leader
+    def __init__(self, transport: Transport, name: str) -> None:
+        segment("name", name)
+        super().__init__(transport, name)
+        self._is_first = True
+        self._fence: int | None = None
+
+    async def _next_item(self) -> Holder | None:
+        while True:
+            if self._is_first or self._is_news(await self._next_change(lock_change_of)):
+                leader = await self._persist(partial(Values(self._transport).holder, self._prefix))
+                fence = leader.fence if leader else None
+                if self._is_first or fence != self._fence:
+                    self._is_first, self._fence = False, fence
+                    return leader
+
+    def _is_news(self, event: LockChange | Gap) -> bool:
+        if isinstance(event, Gap):
+            return True
+        return event.name == self._prefix and (event.fence if event.held else None) != self._fence
+
+
+def _stored(entry: Entry | Change) -> tuple[str, str]:
+    return entry.version, json.dumps(entry.value)
+
+
+def _texts(known: dict[str, tuple[str, str]]) -> dict[str, str]:
+    return {key: text for key, (_, text) in known.items()}

@@ -1,12 +1,16 @@
 """Checks of arguments and responses that the KV's operations share."""
 
-from collections.abc import Iterator
-from typing import Any
+import math
+from collections import deque
+from collections.abc import AsyncIterator, Awaitable, Callable
+from typing import Any, TypeVar
 
 from .._response import Response
 from .._settings import seconds
 from .._transport import Query, Transport, encode_json
 from ..errors import FenceRejected
+
+T = TypeVar("T")
 
 # The store's limits.
 MAX_TTL_SEC = 315_360_000
@@ -60,21 +64,36 @@ def write_result(response: Response, key: str) -> dict[str, Any]:
     return body
 
 
-def slow_page(transport: Transport, method: str, path: str, query: Query, *fields: str) -> dict[str, Any]:
+async def slow_page(transport: Transport, method: str, path: str, query: Query, *fields: str) -> dict[str, Any]:
     """One step of a count or a delete by prefix."""
     timeout, attempt_timeout = transport.timeout + PAGE_WORK_SEC, transport.attempt_timeout + PAGE_WORK_SEC
-    response = transport.request(method, path, query=query, timeout=timeout, attempt_timeout=attempt_timeout)
+    response = await transport.request(method, path, query=query, timeout=timeout, attempt_timeout=attempt_timeout)
     return body_of(response, "next", *fields)
 
 
-def items(transport: Transport, path: str, query: Query, limit: int | None = None) -> Iterator[dict[str, Any]]:
+class Items(AsyncIterator[T]):
     """The items of all pages, or the first `limit`. Even a short page may have a successor."""
-    while limit is None or limit > 0:
-        size = min(limit or MAX_PAGE_ITEMS, MAX_PAGE_ITEMS)
-        body = body_of(transport.request("GET", path, query={**query, "limit": size}), "items", "next")
-        yield from body["items"]
-        if body["next"] is None:
-            return
-        query = {**query, "after": body["next"]}
-        if limit is not None:
-            limit -= len(body["items"])
+
+    def __init__(
+        self,
+        read_page: Callable[[Query], Awaitable[Response]],
+        query: Query,
+        decode: Callable[[Any], T],
+        limit: int | None = None,
+    ) -> None:
+        self._read_page = read_page
+        self._query: Query | None = query
+        self._decode = decode
+        self._left = math.inf if limit is None else limit
+        self._page: deque[Any] = deque()
+
+    async def __anext__(self) -> T:
+        while not self._page:
+            if self._query is None or self._left <= 0:
+                raise StopAsyncIteration
+            response = await self._read_page({**self._query, "limit": min(self._left, MAX_PAGE_ITEMS)})
+            body = body_of(response, "items", "next")
+            self._page.extend(body["items"])
+            self._left -= len(self._page)
+            self._query = None if body["next"] is None else {**self._query, "after": body["next"]}
+        return self._decode(self._page.popleft())

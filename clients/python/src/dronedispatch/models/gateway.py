@@ -23,6 +23,8 @@ AlertKind: TypeAlias = Literal[
     "parcel_lost",
     "drone_lost",
     "drone_stranded",
+    "drone_outside_area",
+    "mission_interrupted",
     "fleet_stopped",
     "city_unusable",
     "promise_broken",
@@ -37,9 +39,20 @@ What an alert is about, the gravest first. Later releases may add kinds.
 - `parcel_lost`: A drone was lost with a parcel on board. It lasts until somebody acknowledges it.
 - `drone_lost`: A drone has the status `lost`.
 - `drone_stranded`: A drone's battery reaches no charger.
+- `drone_outside_area`: A drone's position lies outside the area of a city with `stay_in_area`.
+- `mission_interrupted`: A drone holds, charges first, returns its parcel or stays on the ground, because it cannot go on safely.
 - `fleet_stopped`: An operator has taken the whole fleet out of service.
 - `city_unusable`: The stored city cannot be used, so the last good one applies.
 - `promise_broken`: A service level objective for orders is not met.
+"""
+
+
+AlertSeverity: TypeAlias = Literal["critical", "warning"]
+"""
+How urgent an alert is, the gravest first.
+
+- `critical`: Somebody must act now.
+- `warning`: The system copes, but somebody should look.
 """
 
 
@@ -185,6 +198,17 @@ CityNoteKind: TypeAlias = Literal[
     "feature_ignored",
     "misspelt",
     "property_ignored",
+    "all_chargers_closed",
+    "area_merged",
+    "added",
+    "already_present",
+    "above_ceiling",
+    "height_unknown",
+    "broken_skipped",
+    "repaired",
+    "no_geometry",
+    "far_charger",
+    "remove_unused",
 ]
 """What a note is about. Later versions may add kinds."""
 
@@ -371,12 +395,14 @@ class Health(TypedDict):
     status: Literal["ok"]
 
 
-HoldReason: TypeAlias = Literal["no_fly_zone", "no_route"]
+HoldReason: TypeAlias = Literal["no_fly_zone", "no_route", "low_battery", "out_of_range"]
 """
 Why a drone must not fly to its goal.
 
-- `no_fly_zone`: The goal lies in a no-fly zone that is in force.
-- `no_route`: No-fly zones enclose the drone or its goal.
+- `no_fly_zone`: The drone, its goal or its order's destination lies in a no-fly zone that is in force.
+- `no_route`: No-fly zones enclose the drone or its goal, or lengthen the route beyond its range for a while.
+- `low_battery`: Its battery is too low. With `hold` it reaches no charger, and should land.
+- `out_of_range`: No full battery takes the parcel to its destination.
 """
 
 
@@ -498,7 +524,7 @@ class PlaybackFrame(TypedDict):
     """When it was recorded, Unix seconds."""
     deliveries: Counts
     drones: list[dict[str, Any]]
-    """Each drone with `id`, `type`, `status`, `battery`, `pos`, `zone`, `current_delivery`, `at_charge`, `charge_at`, `charge_queue`, `out_of_service`, `recall`, if its record has them."""
+    """Each drone with `id`, `type`, `status`, `battery`, `pos`, `zone`, `current_delivery`, `at_charge`, `charge_at`, `charge_queue`, `out_of_service`, `recall`, `trouble`, `stranded`, `wait_at`, if its record has them."""
     every_sec: float
     """The time until the next frame is due."""
 
@@ -586,6 +612,8 @@ class Report(TypedDict):
     """Its battery in percent."""
     confirms: NotRequired[bool | None]
     """Whether it confirms loading and unloading. Absent keeps the stored value, and any confirmation sets it."""
+    landed: NotRequired[bool | None]
+    """Whether it is on the ground. Absent means that it is so only at a charger, or while `inactive`."""
     loaded: NotRequired[str | None]
     """Confirms that the parcel of this delivery is on board."""
     pos: Point
@@ -632,6 +660,17 @@ class Times(TypedDict):
     p99_sec: float | None
 
 
+TroubleAction: TypeAlias = Literal["hold", "charge_first", "return_parcel", "stay_on_ground"]
+"""
+What a drone does instead of going on.
+
+- `hold`: It stays in place, after leaving any no-fly zone.
+- `charge_first`: It flies to a charger. With a parcel on board it resumes from there.
+- `return_parcel`: It brings its parcel to a charger, where the order fails.
+- `stay_on_ground`: It must not take off.
+"""
+
+
 Weekday: TypeAlias = Literal["mon", "tue", "wed", "thu", "fri", "sat", "sun"]
 """A day of the week."""
 
@@ -672,9 +711,9 @@ class Alert(TypedDict):
     acknowledged: NotRequired[Acknowledgement]
     """Who acknowledged it, and when."""
     delivery_id: NotRequired[str]
-    """The order whose parcel is lost."""
+    """The order whose parcel is lost, or whose mission is interrupted."""
     detail: NotRequired[str]
-    """The cause: a drone's invalid telemetry, the operator's reason, the city's problem, or the names of objectives."""
+    """The cause: a drone's invalid telemetry or the `reason` of its `trouble`, the operator's reason, the city's problem, or the names of objectives."""
     drone_id: NotRequired[str]
     """The drone concerned."""
     ended_at: NotRequired[float]
@@ -693,6 +732,8 @@ class Alert(TypedDict):
     """That order's `reference`."""
     reported_at: NotRequired[float]
     """When the drone, or any drone of a silent fleet, had last reported, Unix seconds."""
+    severity: AlertSeverity
+    """How urgent it is."""
     since: NotRequired[float]
     """When it began, Unix seconds; absent if that is not recorded."""
 
@@ -806,72 +847,6 @@ class Confirmation(TypedDict):
     """The last step that was confirmed."""
 
 
-class Drone(TypedDict):
-    """A drone's record as it is stored, and its zone."""
-
-    at_charge: NotRequired[bool]
-    """Whether it stands at a charge point."""
-    battery: NotRequired[float]
-    """Battery in percent."""
-    charge_at: NotRequired[Point]
-    """The charge point a charging drone must go to, if that is not the nearest one."""
-    charge_queue: NotRequired[int]
-    """At the charge point: 0 while it has a slot (or is full and needs none), else its place in the queue, from 1."""
-    charge_since: NotRequired[float]
-    """When it came to the charge point at which it charges or waits for a slot, Unix seconds."""
-    confirmed: NotRequired[Confirmation]
-    """Its last confirmation, until its status changes."""
-    confirms: NotRequired[bool]
-    """Whether it confirms loading and unloading. Its position alone then completes neither."""
-    current_delivery: NotRequired[str | None]
-    """The delivery it flies; set exactly while busy."""
-    feas_miss: NotRequired[int]
-    """How many distinct orders it had too little battery for since it last charged or flew."""
-    feas_miss_set: NotRequired[list[str]]
-    """The ids of the most recent of those orders, newest last."""
-    freeze_until: NotRequired[float]
-    """While this (Unix seconds) is in the future the simulator leaves the drone alone."""
-    id: str
-    """`drone-1` … `drone-N`."""
-    next_report_at: NotRequired[float]
-    """The time by which the writer of `seen_at` will report again, for this or another drone, on the same clock. It lets a silent fleet be noticed sooner."""
-    out_of_service: NotRequired[OutOfService]
-    """Present while it is out of service: it gets no order, and autoscaling leaves it alone."""
-    pos: NotRequired[Point]
-    """Where it is."""
-    recall: NotRequired[Recall]
-    """Present from a recall until it arrives at the charger. It gets no order meanwhile."""
-    reported_at: NotRequired[float]
-    """When it last sent valid telemetry, in Unix seconds of the gateway's clock; absent if that is not known."""
-    seen_at: NotRequired[float]
-    """When the simulator or autopilot last wrote the record, in Unix seconds of the writer's clock. It is a heartbeat: compare it only with its earlier values."""
-    self_reporting: NotRequired[bool]
-    """Whether it is a real drone, which the simulator never flies. Its first `POST /drones/{id}/report` sets this."""
-    silent: NotRequired[bool]
-    """Present while it is lost, its report is overdue, or the whole fleet is silent. Its position may then be old."""
-    speed: NotRequired[float]
-    """With `MOTION=fraction`: the fraction of the remaining distance that it covers per tick."""
-    status: NotRequired[DroneStatus]
-    """What it is doing."""
-    stranded: NotRequired[bool]
-    """Whether its battery reaches no charger. It gets no order and is sent nowhere until it is charged or moved."""
-    telemetry_error: NotRequired[str]
-    """What is wrong with the stored record, whose invalid values are left out. Such a drone counts as silent."""
-    top_up: NotRequired[bool]
-    """Whether it charges only to use idle time. Such a drone may be given an order at any moment."""
-    type: NotRequired[DroneType]
-    """Weight class."""
-    zone: str | None
-    """The zone that it is in; null outside the served area."""
-
-
-class Drones(TypedDict):
-    """All drones, ordered by their numbers."""
-
-    count: int
-    items: list[Drone]
-
-
 class EndRequest(TypedDict):
     """Ends a delivery after its pick-up. Unknown fields are rejected, because this cannot be undone."""
 
@@ -892,12 +867,13 @@ class Goal(TypedDict):
     """A drone's task, and its route."""
 
     action: GoalAction
+    """What it is to do."""
     arrived: bool
     """Whether the drone is close enough to `pos`."""
     confirm: NotRequired[ParcelState]
     """The confirmation that is due, once a drone that confirms has arrived."""
     delivery_id: NotRequired[str]
-    """The delivery that it flies."""
+    """The delivery that it flies, or whose parcel it has on board."""
     pos: NotRequired[Point]
     """Where the task is; absent with `stay`."""
     queue: NotRequired[int]
@@ -905,7 +881,7 @@ class Goal(TypedDict):
     reason: NotRequired[HoldReason]
     """Why it must hold."""
     waypoints: list[Point]
-    """The points to fly to in straight lines, around the no-fly zones in force. The last is `pos`. With `stay` and `hold` there are none, except for the exit from a zone."""
+    """The points to fly to in straight lines, around the no-fly zones in force. The last is `pos`. With `stay` and `hold` there are none, except for the exit from a zone, and for the way to a waiting place with `REPOSITION=1`."""
 
 
 class HistoryEntry(TypedDict):
@@ -939,12 +915,12 @@ class Latency(TypedDict):
 class Order(TypedDict):
     """A customer's request for a delivery."""
 
-    deadline: NotRequired[float | None]
-    """When it should arrive, in Unix seconds. It raises the urgency; an order that misses it does not fail."""
+    deadline: NotRequired[float | str | None]
+    """When it should arrive, in Unix seconds; a request may also give an ISO 8601 time. It raises the urgency; an order that misses it does not fail."""
     destination: Point
     """Where it goes."""
-    not_before: NotRequired[float | None]
-    """No drone is assigned before this time, in Unix seconds. It must not be after `deadline`; a time in the past has no effect."""
+    not_before: NotRequired[float | str | None]
+    """No drone is assigned before this time, in Unix seconds; a request may also give an ISO 8601 time. It must not be after `deadline`; a time in the past has no effect."""
     origin: Point
     """Where the parcel is picked up."""
     priority: NotRequired[Priority | int | None]
@@ -1017,6 +993,17 @@ class Stats(TypedDict):
     """Newest first."""
 
 
+class Trouble(TypedDict):
+    """What a drone does instead of going on, and why."""
+
+    action: TroubleAction
+    """What it does."""
+    delivery_id: NotRequired[str]
+    """The delivery whose parcel is on board."""
+    reason: HoldReason
+    """Why."""
+
+
 class Delivery(TypedDict):
     """The record of a delivery."""
 
@@ -1084,6 +1071,80 @@ class Delivery(TypedDict):
     """Weight in kilograms."""
 
 
+class Drone(TypedDict):
+    """A drone's record as it is stored, and its zone."""
+
+    at_charge: NotRequired[bool]
+    """Whether it stands at a charge point."""
+    battery: NotRequired[float]
+    """Battery in percent."""
+    charge_at: NotRequired[Point]
+    """The charge point a charging drone must go to, if that is not the nearest one."""
+    charge_queue: NotRequired[int]
+    """At the charge point: 0 while it has a slot (or is full and needs none), else its place in the queue, from 1."""
+    charge_since: NotRequired[float]
+    """When it came to the charge point at which it charges or waits for a slot, Unix seconds."""
+    confirmed: NotRequired[Confirmation]
+    """Its last confirmation, until its status changes."""
+    confirms: NotRequired[bool]
+    """Whether it confirms loading and unloading. Its position alone then completes neither."""
+    current_delivery: NotRequired[str | None]
+    """The delivery it flies; set exactly while busy."""
+    diversions: NotRequired[int]
+    """How often a low battery has turned it to a charger with its latest parcel."""
+    feas_miss: NotRequired[int]
+    """How many distinct orders it had too little battery for since it last charged or flew."""
+    feas_miss_set: NotRequired[list[str]]
+    """The ids of the most recent of those orders, newest last."""
+    freeze_until: NotRequired[float]
+    """While this (Unix seconds) is in the future the simulator leaves the drone alone."""
+    id: str
+    """`drone-1` … `drone-N`."""
+    landed: NotRequired[bool]
+    """Whether it is on the ground; absent if its last report did not say."""
+    next_report_at: NotRequired[float]
+    """The time by which the writer of `seen_at` will report again, for this or another drone, on the same clock. It lets a silent fleet be noticed sooner."""
+    out_of_service: NotRequired[OutOfService]
+    """Present while it is out of service: it gets no order, and autoscaling leaves it alone."""
+    pos: NotRequired[Point]
+    """Where it is."""
+    recall: NotRequired[Recall]
+    """Present from a recall until it arrives at the charger. It gets no order meanwhile."""
+    reported_at: NotRequired[float]
+    """When it last sent valid telemetry, in Unix seconds of the gateway's clock; absent if that is not known."""
+    seen_at: NotRequired[float]
+    """When the simulator or autopilot last wrote the record, in Unix seconds of the writer's clock. It is a heartbeat: compare it only with its earlier values."""
+    self_reporting: NotRequired[bool]
+    """Whether it is a real drone, which the simulator never flies. Its first `POST /drones/{id}/report` sets this."""
+    silent: NotRequired[bool]
+    """Present while it is lost, its report is overdue, or the whole fleet is silent. Its position may then be old."""
+    speed: NotRequired[float]
+    """With `MOTION=fraction`: the fraction of the remaining distance that it covers per tick."""
+    status: NotRequired[DroneStatus]
+    """What it is doing."""
+    stranded: NotRequired[bool]
+    """Whether its battery reaches no charger. It gets no order and is sent nowhere until it is charged or moved."""
+    telemetry_error: NotRequired[str]
+    """What is wrong with the stored record, whose invalid values are left out. Such a drone counts as silent."""
+    top_up: NotRequired[bool]
+    """Whether it charges only to use idle time. Such a drone may be given an order at any moment."""
+    trouble: NotRequired[Trouble]
+    """Present while its battery or the airspace keeps it from going on."""
+    type: NotRequired[DroneType]
+    """Weight class."""
+    wait_at: NotRequired[Point]
+    """With `REPOSITION=1`: where this idle drone is flying, to wait there for orders."""
+    zone: str | None
+    """The zone that it is in; null outside the served area."""
+
+
+class Drones(TypedDict):
+    """All drones, ordered by their numbers."""
+
+    count: int
+    items: list[Drone]
+
+
 class NoFlyZone(TypedDict):
     """A polygon that no drone flies over."""
 
@@ -1106,6 +1167,8 @@ class Zones(TypedDict):
     """The served area; absent if that is all of `bounds`."""
     bounds: Bounds
     """The served area, or the rectangle around `area`."""
+    ceiling_m: NotRequired[float]
+    """The greatest height of flights, in metres above ground; absent if there is none. It applies when zones are imported."""
     chargers: NotRequired[list[Charger]]
     """Where drones charge; absent if they do at the `charge` of each zone."""
     cols: int
@@ -1116,6 +1179,8 @@ class Zones(TypedDict):
     """Areas that drones fly around; absent when there are none."""
     rows: int
     """Number of rows."""
+    stay_in_area: NotRequired[bool]
+    """Present if routes keep inside the served area, and a drone outside raises an alert."""
     zones: list[Zone]
     """All zones, row by row from the north-west."""
 

@@ -153,6 +153,25 @@ class Count(TypedDict):
     """Pass as `after` to count the rest; null when complete."""
 
 
+class DiskStatus(TypedDict):
+    """The space on a node's disk."""
+
+    free_bytes: int
+    """Free space on its file system, without the reserve."""
+    reserve_bytes: int
+    """What is left of the space that it has set aside for a full disk."""
+    state: Literal["ok", "low", "full"]
+    """
+    Whether the node can store more.
+
+    - `ok`: There is enough space.
+    - `low`: It accepts all writes, but little space is left.
+    - `full`: It rejects new keys and longer values, and serves everything else.
+    """
+    total_bytes: int
+    """The size of its file system."""
+
+
 class Error(TypedDict):
     """Why a request failed."""
 
@@ -413,6 +432,8 @@ class Node(TypedDict):
     """Messages rejected, by it or by this kvfront, because the clocks were too far apart."""
     commit: int | None
     """The number of its newest change."""
+    disk: DiskStatus | None
+    """The space on its disk; null if it has not told."""
     error: NotRequired[str]
     """Why it is suspected, or does not vote."""
     filling: NotRequired[Filling]
@@ -670,6 +691,10 @@ class RingBody(TypedDict):
 class RingNode(TypedDict):
     """A node of the settled ring or of the next one."""
 
+    disk: DiskStatus | None
+    """The space on its disk; null if it has not told."""
+    error: NotRequired[str]
+    """Why it is not up."""
     name: str
     """Its name."""
     next_share: float | None
@@ -789,6 +814,8 @@ class Cluster(TypedDict):
     backends: int
     """The number of nodes; during a change, those of both rings."""
     change: NotRequired[RingStatus]
+    cluster_id: NotRequired[str]
+    """The id that the nodes store. Missing until this kvfront has found it."""
     collection: NotRequired[Collection]
     """The last pass of tombstone collection. A record counts once for each node that holds it."""
     counters: Counters

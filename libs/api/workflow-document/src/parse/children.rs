@@ -1,75 +1,15 @@
-//! Reads the steps that start workflows of their own: `for_each`, and `type: workflow`.
-
-use std::sync::Arc;
+//! Reads the fields of steps that start workflows of their own: `for_each`, and `type: workflow`.
 
 use api_common::checks::is_line;
 use expr::{Condition, Json, Template};
 use workflow_api::DefinitionId;
-use workflow_api::document::{ITEMS_MAX, PARALLEL_DEFAULT, PARALLEL_MAX, STEPS_MAX, VERSION_MAX};
+use workflow_api::document::{ITEMS_MAX, STEPS_MAX, VERSION_MAX};
 
 use super::expressions::{Expressions, Moment, fixed_text};
 use super::fields::Fields;
-use super::findings::{Reported, Result, all};
-use super::outline::{Outline, step_fields};
-use super::{inputs, step};
-use crate::definition::{ChildWorkflow, Definition, ForEach, Item, Kind, Referent, Step};
-use crate::inputs::Inputs;
-
-/// The names that only the expressions of an item have.
-pub(super) const ITEM_NAMES: [&str; 2] = ["item", "index"];
-
-/// Reads a step with `for_each`.
-pub(super) fn for_each(fields: &Fields<'_>, outline: &Outline<'_>, number: usize) -> Result<Kind> {
-    if outline.outer.is_some() {
-        let issue = "cannot stand inside another for_each; put it into a workflow, and start that with type: workflow";
-        return Err(fields.invalid("for_each", issue));
-    }
-    let list = list(fields, outline, number);
-    fields.context.item.replace(inputs::item(fields));
-    let max_parallel = fields.typed("max_parallel", &format!("a number from 1 to {PARALLEL_MAX}"), |json| {
-        let count = usize::try_from(json.as_u64()?).ok()?;
-        (1..=PARALLEL_MAX).contains(&count).then_some(count)
-    });
-    let condition = condition(fields, outline, number, true);
-    let is_one_step = fields.get("steps").is_none();
-    let (inner, steps): (_, Result<Vec<Step>>) = if is_one_step {
-        let inner = outline.of_repeated_step(number);
-        let step = step::repeated(fields, &inner);
-        (inner, all([step]))
-    } else {
-        let nested = step_fields(fields)?;
-        let inner = Outline::of_items(fields, &nested, outline, number);
-        let steps = nested.iter().enumerate();
-        let steps = all(steps.map(|(number, fields)| step::parse(fields, &inner, number)));
-        (inner, steps)
-    };
-    let output = output(fields, &inner);
-    let body = Definition {
-        id: inner.definition.0.into(),
-        version: inner.definition.1,
-        status: None,
-        timeout: inner.timeout,
-        inputs: Inputs::default(),
-        steps: steps?,
-        output: output?,
-        item: Some(Item {
-            condition: condition?,
-            is_one_step,
-        }),
-        sorted: inner.graph.sorted,
-        references: Vec::new(),
-        trigger: None,
-        schedule: None,
-        business_key: None,
-        data_subject: None,
-        warnings: Vec::new(),
-    };
-    Ok(Kind::ForEach(Box::new(ForEach {
-        list: list?,
-        max_parallel: max_parallel?.unwrap_or(PARALLEL_DEFAULT),
-        body: Arc::new(body),
-    })))
-}
+use super::findings::{Reported, Result};
+use super::outline::{ITEM_NAMES, Outline};
+use crate::definition::{ChildWorkflow, Kind, Referent};
 
 /// The condition of a step with `for_each`: that of each item if it reads the item, or else that of the whole step.
 pub(super) fn condition(
@@ -88,7 +28,7 @@ pub(super) fn condition(
     Ok(condition.filter(|condition| reads_item(condition) == of_item))
 }
 
-fn list(fields: &Fields<'_>, outline: &Outline<'_>, step: usize) -> Result<Template> {
+pub(super) fn list(fields: &Fields<'_>, outline: &Outline<'_>, step: usize) -> Result<Template> {
     let expected = "a list, or an expression such as ${input.parcels}";
     // If it is missing, its misspelling has been reported.
     let json = fields.get("for_each").ok_or(Reported)?;

@@ -61,15 +61,12 @@ pub(super) fn check_wait(fields: &Fields<'_>) {
         if fixed_text(key).contains('*') {
             fields.warn(
                 "key",
-                format!(
-                    "{} is compared as it stands; without a key, any key counts",
-                    quoted(key)
-                ),
+                format!("{} is compared literally; without a key, any key matches", quoted(key)),
             );
         } else if key.starts_with("input.") || key == "workflow.id" {
             fields.warn(
                 "key",
-                format!("{} is a fixed text; an expression stands in ${{…}}", quoted(key)),
+                format!("{} is a fixed text; write an expression as ${{…}}", quoted(key)),
             );
         }
     }

@@ -63,7 +63,7 @@ impl Expressions<'_> {
         let template = compile::template(self.fields, field, json, &self.names(), &check_path)?;
         if let Some(text) = unfilled(json) {
             let issue = format!(
-                "has {}, which is sent as it stands; only ${{…}} in a value is filled in",
+                "has {}, which is sent literally; only ${{…}} in a value is filled in",
                 quoted(text)
             );
             self.fields.warn(field, issue);

@@ -11,6 +11,7 @@ use error::Error;
 use expr::{Json, Path};
 
 use super::findings::{Findings, Reported, Result};
+use super::synonyms::keyword_hint;
 use crate::definition::{Reference, Referent, Source};
 use crate::duration;
 use crate::inputs::Shape;
@@ -268,7 +269,7 @@ impl<'a> Fields<'a> {
         };
         let chosen = words.iter().position(|word| given.as_str() == Some(word));
         chosen.map(|chosen| choices[chosen]).ok_or_else(|| {
-            let hint = super::names::keyword_hint(given.as_str().unwrap_or_default(), &words);
+            let hint = keyword_hint(given.as_str().unwrap_or_default(), &words);
             self.unexpected(field, given, &format!("{}{hint}", words.join(" or ")))
         })
     }

@@ -26,7 +26,7 @@ pub(super) fn parse(expressions: &Expressions<'_>) -> Result<Vec<(String, Templa
             .keys()
             .any(|other| other < name && other.eq_ignore_ascii_case(name))
         {
-            fields.reject(&field, "is there twice; the names of headers ignore case");
+            fields.reject(&field, "appears twice; the names of headers ignore case");
         }
         if value.is_array() || value.is_object() {
             return Err(fields.unexpected(&field, value, "a text"));

@@ -19,7 +19,7 @@ pub(super) fn template(fields: &Fields<'_>, field: &str) -> Result<Option<Templa
     })?;
     let Some(text) = text else { return Ok(None) };
     if !text.contains("${") && text.contains("input.") {
-        let issue = format!("{} is a fixed text; an expression stands in ${{…}}", quoted(text));
+        let issue = format!("{} is a fixed text; write an expression as ${{…}}", quoted(text));
         fields.warn(field, issue);
     }
     let check = |site: &Site<'_>, path: &Path| check_input(site, path, fields.get("trigger").is_some());

@@ -26,6 +26,7 @@ mod outline;
 mod retry;
 mod schedule;
 mod step;
+mod synonyms;
 #[cfg(test)]
 mod tests;
 
@@ -36,8 +37,8 @@ use workflow_api::document::{DESCRIPTION_MAX, VERSION_MAX};
 
 use self::fields::{Context, Fields};
 use self::findings::{Findings, Result, all};
-pub use self::names::meant_field;
 use self::outline::{Outline, step_fields};
+pub use self::synonyms::meant_field;
 use crate::definition::{Definition, Reference, Source};
 use crate::inputs::Inputs;
 use crate::level::Level;

@@ -5,7 +5,6 @@ use std::time::Duration;
 use expr::Json;
 use workflow_api::document::{STEP_ID_MAX, STEPS_MAX, StepType};
 
-use super::children::ITEM_NAMES;
 use super::fields::{Fields, quoted, suggestion};
 use super::findings::Result;
 use super::names::{check_step, misspells};
@@ -18,6 +17,8 @@ static NO_STEP: Json = Json::Object(std::collections::BTreeMap::new());
 const CYCLE_SHOWN_MAX: usize = 10;
 /// The default timeout of a workflow, and of a wait for an event or a person.
 pub(super) const TIMEOUT_DEFAULT: Duration = Duration::from_hours(30 * 24);
+/// The names that only the expressions of an item have.
+pub(super) const ITEM_NAMES: [&str; 2] = ["item", "index"];
 
 /// What the parts of a document need to know about the whole.
 #[derive(Clone)]
@@ -65,7 +66,7 @@ pub(super) fn step_fields<'a>(document: &Fields<'a>) -> Result<Vec<Fields<'a>>> 
             if id.is_empty() || id.len() > STEP_ID_MAX || !id.bytes().all(is_plain) {
                 step.invalid("id", format!("{}; expected {expected}", quoted(id)));
             } else if steps.iter().any(|other| other.step == Some(id)) {
-                step.invalid("id", format!("{id:?} is there twice"));
+                step.invalid("id", format!("{id:?} appears twice"));
             }
             step.step = Some(id).filter(|id| id.len() <= STEP_ID_MAX);
         }
@@ -128,7 +129,7 @@ impl<'a> Outline<'a> {
         let inner = Self::new(fields, steps);
         for (step, id) in steps.iter().zip(&inner.ids) {
             if !id.is_empty() && outer.ids.contains(id) {
-                step.invalid("id", format!("{id:?} is there twice, inside and outside this for_each"));
+                step.invalid("id", format!("{id:?} appears twice, inside and outside this for_each"));
             }
         }
         let mut names = outer.with_item_names().names;

@@ -87,7 +87,8 @@ fn backoff_delays(retry: &Fields<'_>, backoff: Backoff) -> Result<Vec<Duration>>
         }
         return Ok(vec![first]);
     }
-    Ok(successors(Some(first), |last| (*last < most).then(|| most.min(*last * 2))).collect())
+    let next = |last: &Duration| (*last < most).then(|| clock::backoff::delay(*last, most, 1));
+    Ok(successors(Some(first), next).collect())
 }
 
 fn delay(retry: &Fields<'_>, field: &str, json: &Json) -> Result<Duration> {

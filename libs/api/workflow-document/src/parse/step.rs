@@ -1,19 +1,25 @@
-//! Reads one step.
+//! Reads one step, with the steps inside its `for_each`.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use api_common::checks::{date, is_line};
 use expr::{Condition, Json};
 use workflow_api::ServiceName;
-use workflow_api::document::{Compensate, Join, OPTION_MAX, OPTIONS_MAX, OnFailure, Role, StepType};
+use workflow_api::document::{
+    Compensate, Join, OPTION_MAX, OPTIONS_MAX, OnFailure, PARALLEL_DEFAULT, PARALLEL_MAX, Role, StepType,
+};
 
 use super::expressions::{Expressions, Moment};
 use super::fields::{Fields, quoted};
-use super::findings::{Reported, Result};
+use super::findings::{Reported, Result, all};
 use super::names::check_part;
-use super::outline::{Outline, TIMEOUT_DEFAULT};
-use super::{action, children, events, headers, retry};
-use crate::definition::{Call, CallStep, Compensation, Kind, Referent, Source, Step, Time, Until};
+use super::outline::{Outline, TIMEOUT_DEFAULT, step_fields};
+use super::{action, children, events, headers, inputs, retry};
+use crate::definition::{
+    Call, CallStep, Compensation, Definition, ForEach, Item, Kind, Referent, Source, Step, Time, Until,
+};
+use crate::inputs::Inputs;
 
 /// The default timeout of one attempt.
 const ATTEMPT_TIMEOUT_DEFAULT: Duration = Duration::from_mins(1);
@@ -39,7 +45,7 @@ pub(super) fn parse(fields: &Fields<'_>, outline: &Outline<'_>, number: usize) -
     let depends_on = outline.depends_on[number].clone();
     let has_items = outline.has_items[number];
     let kind = if has_items {
-        children::for_each(fields, outline, number)
+        for_each(fields, outline, number)
     } else {
         parser.kind()
     };
@@ -73,8 +79,61 @@ pub(super) fn parse(fields: &Fields<'_>, outline: &Outline<'_>, number: usize) -
     })
 }
 
+/// Reads a step with `for_each`.
+fn for_each(fields: &Fields<'_>, outline: &Outline<'_>, number: usize) -> Result<Kind> {
+    if outline.outer.is_some() {
+        let issue = "cannot be nested in another for_each; put it into a workflow, and start that with type: workflow";
+        return Err(fields.invalid("for_each", issue));
+    }
+    let list = children::list(fields, outline, number);
+    fields.context.item.replace(inputs::item(fields));
+    let max_parallel = fields.typed("max_parallel", &format!("a number from 1 to {PARALLEL_MAX}"), |json| {
+        let count = usize::try_from(json.as_u64()?).ok()?;
+        (1..=PARALLEL_MAX).contains(&count).then_some(count)
+    });
+    let condition = children::condition(fields, outline, number, true);
+    let is_one_step = fields.get("steps").is_none();
+    let (inner, steps): (_, Result<Vec<Step>>) = if is_one_step {
+        let inner = outline.of_repeated_step(number);
+        let step = repeated(fields, &inner);
+        (inner, all([step]))
+    } else {
+        let nested = step_fields(fields)?;
+        let inner = Outline::of_items(fields, &nested, outline, number);
+        let steps = nested.iter().enumerate();
+        let steps = all(steps.map(|(number, fields)| parse(fields, &inner, number)));
+        (inner, steps)
+    };
+    let output = children::output(fields, &inner);
+    let body = Definition {
+        id: inner.definition.0.into(),
+        version: inner.definition.1,
+        status: None,
+        timeout: inner.timeout,
+        inputs: Inputs::default(),
+        steps: steps?,
+        output: output?,
+        item: Some(Item {
+            condition: condition?,
+            is_one_step,
+        }),
+        sorted: inner.graph.sorted,
+        references: Vec::new(),
+        trigger: None,
+        schedule: None,
+        business_key: None,
+        data_subject: None,
+        warnings: Vec::new(),
+    };
+    Ok(Kind::ForEach(Box::new(ForEach {
+        list: list?,
+        max_parallel: max_parallel?.unwrap_or(PARALLEL_DEFAULT),
+        body: Arc::new(body),
+    })))
+}
+
 /// Reads what a step with `for_each` does for each item. The other fields belong to the whole.
-pub(super) fn repeated(fields: &Fields<'_>, outline: &Outline<'_>) -> Result<Step> {
+fn repeated(fields: &Fields<'_>, outline: &Outline<'_>) -> Result<Step> {
     let parser = StepParser {
         fields,
         outline,

@@ -400,14 +400,14 @@ fn other_mistakes_are_warnings() {
         (
             call(json!({ "parameters": { "n": "{{ input.n }}" } })),
             "parameters",
-            "as it stands",
+            "literally",
         ),
         (
             call(json!({ "parameters": { "${input.n}": 1 } })),
             "parameters",
-            "as it stands",
+            "literally",
         ),
-        (call(json!({ "action": "GET a/$input.id" })), "action", "as it stands"),
+        (call(json!({ "action": "GET a/$input.id" })), "action", "literally"),
         (call(json!({ "action": "GET a b" })), "action", "space"),
         (call(json!({ "action": "GET a#b" })), "action", "%23"),
         (

@@ -82,7 +82,7 @@ impl<'a> Scanner<'a> {
             ..self.value()
         };
         if let Some(first) = object.parts.insert(name.to_owned(), value) {
-            let issue = format!("is there twice; the one in line {} is ignored", first.name.line);
+            let issue = format!("appears twice; the one in line {} is ignored", first.name.line);
             self.remarks.add(&self.path, at, issue);
         }
     }

@@ -24,15 +24,15 @@ fn number(text: &str) -> Option<Json> {
     format!("{sign}{zero}{digits}").parse().ok()
 }
 
-/// Advice about a scalar that stays a text here, while other programs read it as a number or a boolean.
+/// Advice about a scalar that stays a text here, while other programs or people read it as a number or a boolean.
 pub(super) fn advice(text: &str, is_field: bool) -> Option<&'static str> {
     let digits = text.strip_prefix(['+', '-']).unwrap_or(text);
     let has_radix = |prefix: &str, radix: u32| {
         let rest = digits.strip_prefix(prefix);
         rest.is_some_and(|rest| u128::from_str_radix(rest, radix).is_ok())
     };
-    let is_decimal =
-        digits.starts_with(|first: char| first.is_ascii_digit()) && digits.replace('_', "").parse::<f64>().is_ok();
+    let is_decimal = digits.starts_with(|first: char| first.is_ascii_digit())
+        && digits.replace('_', "").replace(',', ".").parse::<f64>().is_ok();
     let is_special = [".inf", ".nan"].iter().any(|name| digits.eq_ignore_ascii_case(name));
     if is_decimal || is_special || has_radix("0x", 16) || has_radix("0o", 8) {
         return Some("put it in quotes, or write a number as in JSON");

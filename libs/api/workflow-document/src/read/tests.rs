@@ -79,9 +79,12 @@ fn doubtful_notation_is_a_warning() {
     for (text, why) in [
         ("a:\n  b: 007", "a.b is read as the text \"007\""),
         ("a:\n  b: +39061234", "a.b is read as the text"),
+        ("a:\n  b: {kg: 2,5}", "a.b has a field \"5\" without a value"),
+        ("a:\n  b: {note: ring, then wait, c: 1}", "a text with a comma"),
+        ("a:\n  b: 2,5", "a.b is read as the text"),
         ("a:\n  b: no", "true or false"),
         ("a:\n  b: Order #${input.n}", "begins a comment"),
-        ("{\"a\": [{\"b\": 1,\n\"b\": 2}]}", "a[0].b is there twice"),
+        ("{\"a\": [{\"b\": 1,\n\"b\": 2}]}", "a[0].b appears twice"),
     ] {
         let positions = read(text).unwrap().positions;
         let [warning] = positions.warnings() else {
@@ -89,6 +92,6 @@ fn doubtful_notation_is_a_warning() {
         };
         assert!(warning.message.contains(why) && warning.line == Some(2), "{warning:?}");
     }
-    let plain = read("a: [yes, no] # 2 options\nb: '007'\nc: 5m\nd: 1.2.3").unwrap();
+    let plain = read("a: [yes, no] # 2 options\nb: '007'\nc: 5m\nd: 1.2.3\ne: {f: , 5 : null, g: [2,5]}\nh:").unwrap();
     assert_eq!(plain.positions.warnings(), []);
 }

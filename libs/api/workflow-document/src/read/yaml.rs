@@ -157,7 +157,7 @@ impl<'a> Reader<'a> {
         let (mut fields, mut merged) = (BTreeMap::new(), Vec::new());
         loop {
             let (event, span) = self.next()?;
-            let at = mark(span.start);
+            let (at, name_end) = (mark(span.start), mark(span.end));
             let (name, style) = match event {
                 Event::MappingEnd => break,
                 Event::Scalar(name, style, ..) => (name.into_owned(), style),
@@ -170,11 +170,14 @@ impl<'a> Reader<'a> {
             let (event, span) = self.next()?;
             let (value, place) = self.node(event, span)?;
             self.path.pop();
+            if matches!(value, Json::Null) && style == ScalarStyle::Plain {
+                self.check_colon(&name, at, name_end);
+            }
             if name == "<<" && style == ScalarStyle::Plain {
                 merged.extend(merge_sources((value, place), at)?);
             } else if let Some(first) = spot.parts.get(&name) {
                 let (name, line) = (quoted(&name), first.name.line);
-                return Err(at.error(format!("{name} is there twice, first in line {line}")));
+                return Err(at.error(format!("{name} appears twice, first in line {line}")));
             } else {
                 spot.parts.insert(name.clone(), Spot { name: at, ..place });
                 fields.insert(name, value);
@@ -192,10 +195,33 @@ impl<'a> Reader<'a> {
         Ok(Json::Object(fields))
     }
 
+    /// Inside `{…}` a comma ends a value, so `{kg: 2,5}` and `{note: ring, wait}` each have a second field without a value.
+    fn check_colon(&mut self, name: &str, start: Mark, end: Mark) {
+        let mut rest = self.line(end).chars().skip(end.column - 1);
+        let is_number = name.starts_with(|first: char| first.is_ascii_digit());
+        let lacks_colon = if end.column > LINE_MAX {
+            is_number
+        } else {
+            rest.find(|letter| !letter.is_whitespace()) != Some(':')
+        };
+        if lacks_colon {
+            let advice = if is_number {
+                "a comma ends a value inside {…}, so write numbers like 2.5 and 1000"
+            } else {
+                "inside {…}, put a text with a comma in quotes, and a space after a field's colon"
+            };
+            self.remarks.add(
+                &self.path,
+                start,
+                format!("has a field {} without a value; {advice}", quoted(name)),
+            );
+        }
+    }
+
     /// A copy keeps the positions of its anchor, where a mistake in it has to be fixed.
     fn alias(&mut self, anchor: usize, at: Mark) -> Result<Node, Finding> {
         let node = self.anchors.get(&anchor).cloned();
-        let node = node.ok_or_else(|| at.error("an alias stands inside its own anchor"))?;
+        let node = node.ok_or_else(|| at.error("an alias is used inside its own anchor"))?;
         self.count_copy(&node.0, at)?;
         if self.path.len() + node.0.depth() > NESTING_MAX {
             return Err(too_deep(at));

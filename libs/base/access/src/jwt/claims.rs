@@ -18,7 +18,7 @@ pub(crate) struct ClaimNames {
 /// Why a token has no tenant. Each holds the name of the claim.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum TenantError {
-    #[error("`{0}` is no text")]
+    #[error("`{0}` is not a string")]
     NoText(String),
     #[error("`{0}` has {1} entries; expected one tenant")]
     NotOne(String, usize),

@@ -134,10 +134,10 @@ impl<'a> Jwt<'a> {
             texts(&claims["aud"]).any(|one| one == audience),
             "`aud` lacks JWT_AUDIENCE",
         )?;
-        let expires_at = seconds(&claims["exp"]).ok_or("`exp` is missing or no number")?;
+        let expires_at = seconds(&claims["exp"]).ok_or("`exp` is missing or not a number")?;
         need(now < expires_at, "it has expired")?;
         let has_begun = claims["nbf"].is_null() || seconds(&claims["nbf"]).is_some_and(|at| at <= now + CLOCK_SKEW_SEC);
-        need(has_begun, "`nbf` has not come yet")?;
+        need(has_begun, "`nbf` is in the future")?;
         let subject = claims["sub"].as_str().unwrap_or_default();
         need(
             (1..=SUBJECT_MAX_BYTES).contains(&subject.len()),

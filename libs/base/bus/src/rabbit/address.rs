@@ -74,9 +74,7 @@ pub(crate) fn parse(url: &str) -> Result<AMQPUri, ConfigError> {
     let mut uri: AMQPUri = url.parse().map_err(|reason: String| {
         let authority = rest.split(['/', '?', '#']).next().unwrap_or_default();
         if rest.contains('@') && !authority.contains('@') {
-            malformed(
-                "/, ? and # in a password have to be percent-encoded here; in RABBIT_PASS it stands as it is".into(),
-            )
+            malformed("/, ? and # in a password have to be percent-encoded here; RABBIT_PASS needs no encoding".into())
         } else {
             malformed(reason)
         }

@@ -200,7 +200,7 @@ impl Link {
             match timeout(CLOSE_TIMEOUT, self.connection.close(200, "shutting down".into())).await {
                 Ok(Ok(())) => {}
                 Ok(Err(error)) => warn!(%error, "the connection to the broker did not close cleanly"),
-                Err(_) => warn!("the broker did not answer the goodbye in time; cutting the connection"),
+                Err(_) => warn!("timed out closing the broker connection; dropping it"),
             }
         }
     }

@@ -10,6 +10,7 @@
 pub(crate) mod address;
 mod link;
 mod outage;
+mod reconnect;
 mod subscription;
 mod topology;
 mod tunnel;
@@ -32,7 +33,7 @@ use tracing::{debug, info, warn};
 
 pub use address::{ConfigError, DEFAULT_PASSWORDS};
 
-use crate::backoff::Backoff;
+use self::reconnect::ReconnectDelays;
 use crate::limits::{self, ATTACH_TIMEOUT, CONFIRM_TIMEOUT, DRAIN_TIMEOUT, STABLE_AFTER};
 use crate::{BrokerArgs, Bus, Letter, PublishError, QueueType, Subscription, Topic};
 use link::Link;
@@ -205,7 +206,7 @@ async fn confirmed(sending: impl Future<Output = Result<(), PublishError>>, topi
     timeout(CONFIRM_TIMEOUT, sending).await.unwrap_or_else(|_| {
         Err(PublishError::NotConfirmed {
             topic: topic.to_owned(),
-            reason: format!("no answer from the broker within {} s", CONFIRM_TIMEOUT.as_secs()),
+            reason: format!("no response from the broker within {} s", CONFIRM_TIMEOUT.as_secs()),
         })
     })
 }
@@ -245,7 +246,7 @@ impl Shared {
 
 /// Keeps a connection open until shutdown, then closes it.
 async fn supervise(shared: Arc<Shared>) {
-    let mut backoff = Backoff::new(shared.next_seed());
+    let mut backoff = ReconnectDelays::new(shared.next_seed());
     let mut outage = Outage::default();
     let mut broker = String::new();
     for (attempt, uri) in (1..).zip(shared.nodes.iter().cycle()) {
@@ -287,7 +288,7 @@ async fn supervise(shared: Arc<Shared>) {
             Err(reason) => {
                 match outage.failed(Instant::now()) {
                     OutageNotice::Began => {
-                        warn!(%broker, %reason, "cannot connect to the broker; trying again until it is there")
+                        warn!(%broker, %reason, "cannot connect to the broker; retrying")
                     }
                     OutageNotice::StillAway(for_so_long) => {
                         warn!(%broker, %reason, for_sec = for_so_long.as_secs(), "still no connection to the broker");
@@ -328,7 +329,7 @@ async fn drain(shared: &Shared, link: &Link) {
         () = tokio::time::sleep(DRAIN_TIMEOUT) => {
             warn!(
                 unfinished = shared.unfinished.len(),
-                "closing the bus with deliveries unanswered or messages unconfirmed; the broker delivers them again"
+                "closing the bus with unacknowledged deliveries or unconfirmed messages; the broker will redeliver them"
             );
         }
     }

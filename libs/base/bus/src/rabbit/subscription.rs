@@ -17,8 +17,8 @@ use tokio_util::task::task_tracker::TaskTrackerToken;
 use tracing::{debug, error, warn};
 
 use super::link::Link;
+use super::reconnect::ReconnectDelays;
 use super::{Shared, topology};
-use crate::backoff::Backoff;
 use crate::disposition::{Disposition, QueueKind, retry_delay};
 use crate::limits::{self, ANSWER_TIMEOUT, ATTACH_TIMEOUT, CONFIRM_TIMEOUT, STABLE_AFTER};
 use crate::{Acker, Delivery, Subscription, Topic};
@@ -44,7 +44,7 @@ pub(super) fn start(shared: &Arc<Shared>, topic: &Topic, prefetch: u16) -> (Rabb
     let (sender, arrived) = mpsc::channel(usize::from(prefetch));
     let (attached, on_attached) = oneshot::channel();
     if let Some(reason) = limits::name_error(topic) {
-        error!(%reason, "cannot subscribe; this subscription stays silent");
+        error!(%reason, "cannot subscribe; this subscription will receive nothing");
     } else {
         let consuming = ConsumerTask {
             shared: Arc::clone(shared),
@@ -52,7 +52,7 @@ pub(super) fn start(shared: &Arc<Shared>, topic: &Topic, prefetch: u16) -> (Rabb
             prefetch,
             sender,
             attached: Some(attached),
-            backoff: Backoff::new(shared.next_seed()),
+            backoff: ReconnectDelays::new(shared.next_seed()),
         };
         shared.unfinished.spawn(consuming.run());
     }
@@ -109,7 +109,7 @@ struct ConsumerTask {
     prefetch: u16,
     sender: mpsc::Sender<IncomingDelivery>,
     attached: Option<oneshot::Sender<()>>,
-    backoff: Backoff,
+    backoff: ReconnectDelays,
 }
 
 /// Why a consumer ended.
@@ -137,7 +137,7 @@ impl ConsumerTask {
                 match self.forward(&channel, consumer, &stop).await {
                     ConsumerEnd::Stopped => return,
                     ConsumerEnd::Lost(reason) => {
-                        debug!(topic = %self.topic, %reason, "consumer ended; attaching again")
+                        debug!(topic = %self.topic, %reason, "consumer ended; resubscribing")
                     }
                 }
                 if since.elapsed() >= STABLE_AFTER {
@@ -160,7 +160,7 @@ impl ConsumerTask {
         let attached = match timeout(ATTACH_TIMEOUT, attach(&link, &self.topic, self.prefetch)).await {
             Ok(attached) => attached,
             Err(_) => Err(format!(
-                "no answer from the broker within {} s",
+                "no response from the broker within {} s",
                 ATTACH_TIMEOUT.as_secs()
             )),
         };
@@ -173,8 +173,8 @@ impl ConsumerTask {
                 debug!(topic = %self.topic, "consuming");
                 return Some(attached);
             }
-            Err(reason) if link.is_up() => error!(topic = %self.topic, %reason, "cannot consume; trying again"),
-            Err(reason) => debug!(topic = %self.topic, %reason, "connection lost while attaching"),
+            Err(reason) if link.is_up() => error!(topic = %self.topic, %reason, "cannot consume; retrying"),
+            Err(reason) => debug!(topic = %self.topic, %reason, "connection lost while subscribing"),
         }
         None
     }
@@ -393,8 +393,8 @@ impl Acker for RabbitAcker {
 fn report(topic: &Topic, answered: Result<lapin::Result<bool>, tokio::time::error::Elapsed>) {
     match answered {
         Ok(Ok(true)) => {}
-        Ok(Ok(false)) => debug!(%topic, "the connection was lost before the answer; the message comes again"),
-        Ok(Err(error)) => debug!(%topic, %error, "the answer was not sent; the message comes again"),
-        Err(_) => warn!(%topic, "the answer was not sent in time; the message comes again"),
+        Ok(Ok(false)) => debug!(%topic, "connection lost before the acknowledgement; the message will be redelivered"),
+        Ok(Err(error)) => debug!(%topic, %error, "acknowledgement failed; the message will be redelivered"),
+        Err(_) => warn!(%topic, "acknowledgement timed out; the message will be redelivered"),
     }
 }

@@ -151,7 +151,7 @@ fn explain(what: &str, name: &str, error: &lapin::Error) -> String {
             )
         }
         Some(AMQPSoftError::RESOURCELOCKED) => {
-            format!("{what} {name:?} belongs to another connection alone ({error}); configure another name")
+            format!("{what} {name:?} is exclusive to another connection ({error}); configure another name")
         }
         _ => format!("declaring {what} {name:?} failed: {error}"),
     }

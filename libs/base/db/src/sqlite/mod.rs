@@ -302,7 +302,7 @@ impl Writer {
         };
         if let Err(error) = copied {
             // A full disk loses nothing: the log keeps its content.
-            tracing::error!(%error, "the database's log was not copied");
+            tracing::error!(%error, "checkpoint of the write-ahead log failed");
             if sqlite::is_failed_sync(&error) {
                 self.connection = None;
             }

@@ -7,7 +7,7 @@ use minijinja::Value;
 use minijinja::value::ValueKind;
 
 use super::budget::CALL;
-use super::value::{fields, integer, is_container, items, rounded};
+use super::value::{fields, is_container, items, parse_number, rounded};
 use super::warnings::show;
 use super::{Arguments, Evaluator, failure, invalid};
 use crate::NoValue;
@@ -169,12 +169,4 @@ fn comparison_named(test: &str) -> Option<Comparison> {
 pub(super) fn parse_time(value: &Value) -> Option<Timestamp> {
     let has_shape = |text: &&str| text.len() <= TIME_MAX && text.as_bytes().get(13) == Some(&b':');
     value.as_str().filter(has_shape)?.parse().ok()
-}
-
-/// Parses a decimal number such as `5.00`, `-3`, `007` or `1e3`, with white space around it.
-pub(super) fn parse_number(text: &str) -> Option<Value> {
-    let text = text.trim();
-    // Rust also parses "inf" and "NaN".
-    let is_decimal = text.ends_with(|last: char| last.is_ascii_digit() || last == '.');
-    integer(text).or_else(|| text.parse::<f64>().ok().filter(|_| is_decimal).map(Value::from))
 }

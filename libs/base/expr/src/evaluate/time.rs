@@ -5,8 +5,8 @@ use minijinja::Value;
 use text::duration::TEXT_MAX;
 
 use super::budget::CALL;
-use super::compare::{parse_number, parse_time};
-use super::value::rounded;
+use super::compare::parse_time;
+use super::value::{parse_number, rounded};
 use super::warnings::show;
 use super::{Arguments, Evaluator, invalid};
 use crate::language::Operator;

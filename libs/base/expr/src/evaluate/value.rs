@@ -155,3 +155,11 @@ pub(super) fn check_valid(value: &Value) -> Result<(), NoValue> {
         _ => Ok(()),
     }
 }
+
+/// Parses a decimal number such as `5.00`, `-3`, `007` or `1e3`, with white space around it.
+pub(super) fn parse_number(text: &str) -> Option<Value> {
+    let text = text.trim();
+    // Rust also parses "inf" and "NaN".
+    let is_decimal = text.ends_with(|last: char| last.is_ascii_digit() || last == '.');
+    integer(text).or_else(|| text.parse::<f64>().ok().filter(|_| is_decimal).map(Value::from))
+}

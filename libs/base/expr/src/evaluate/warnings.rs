@@ -1,13 +1,13 @@
 //! Warnings of results that the author of an expression probably did not intend.
 
 use minijinja::Value;
+use text::shorten;
 
 use super::Evaluator;
 use super::budget::VISIT;
-use super::compare::parse_number;
-use super::value::{fields, rounded};
+use super::value::{fields, parse_number, rounded};
 use crate::language::Operator;
-use crate::outcome::{quote, shorten};
+use crate::outcome::quote;
 use crate::syntax::{Comparison, Node, Start, Step};
 use crate::{NoValue, Warning};
 
@@ -140,7 +140,7 @@ pub(super) fn tests_presence(test: &str) -> bool {
 pub(super) fn show(value: &Value) -> String {
     match value.as_str() {
         Some(text) => quote(text),
-        None if rounded(value).is_number() => shorten(&value.to_string(), SHOWN_MAX),
+        None if rounded(value).is_number() => shorten::to_chars(&value.to_string(), SHOWN_MAX),
         None => value.kind().to_string(),
     }
 }

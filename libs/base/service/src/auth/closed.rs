@@ -31,7 +31,7 @@ pub fn keep_closed(security: &SecurityArgs, data_file: &Path) -> anyhow::Result<
              or SECURE=0 to open them to everybody"
         ),
         (Some(false), true) => {
-            tracing::warn!(?data_file, "SECURE=0 opens data that were closed");
+            tracing::warn!(?data_file, "SECURE=0 disables authentication for data that required it");
             Ok(())
         }
         _ => Ok(()),

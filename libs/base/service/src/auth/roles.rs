@@ -140,7 +140,7 @@ impl FromStr for Role {
             Some(("kv", prefix)) => Some(Self::Kv(prefix.to_owned())),
             _ => Self::all().into_iter().find(|role| role.to_string() == text),
         };
-        role.ok_or_else(|| format!("{text:?} is no role; expected one of {}", Self::list(&Self::all())))
+        role.ok_or_else(|| format!("{text:?} is not a role; expected one of {}", Self::list(&Self::all())))
     }
 }
 

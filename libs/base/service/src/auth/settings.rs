@@ -15,7 +15,8 @@ const HEADING: &str = "Security";
 /// For every server.
 #[derive(Debug, Clone, Default, Args)]
 pub struct SecurityArgs {
-    /// 1: every request needs a key. 0: none does. Unset: none does, and a server that others can reach warns of that
+    /// 1 requires a key for every request, 0 disables authentication. Unset is like 0, but logs a warning if other
+    /// machines can reach the server
     #[arg(long, env = "SECURE", default_missing_value = "1", num_args = 0..=1, require_equals = true, action = ArgAction::Set,
         value_parser = switch, value_name = "1|0", help_heading = HEADING)]
     pub secure: Option<bool>,
@@ -24,23 +25,24 @@ pub struct SecurityArgs {
     #[command(flatten)]
     pub secret: SecretArgs,
 
-    /// An identity provider whose tokens count as keys, exactly as their `iss` names it
+    /// Identity provider whose JWTs are accepted; must match their `iss` claim exactly
     #[arg(long, env = "JWT_ISSUER", value_name = "URL", help_heading = HEADING)]
     pub jwt_issuer: Option<String>,
 
-    /// What these tokens must have in `aud`
+    /// Required `aud` claim of JWTs
     #[arg(long, env = "JWT_AUDIENCE", value_name = "NAME", help_heading = HEADING)]
     pub jwt_audience: Option<String>,
 
-    /// The claims of these tokens that hold roles, separated by commas, such as `scp,roles` or `realm_access.roles`. Unset: `scope`
+    /// Comma-separated JWT claims that hold roles, such as `scp,roles` or `realm_access.roles`; `scope` by default
     #[arg(long, env = "JWT_ROLES_CLAIM", value_delimiter = ',', value_name = "CLAIMS", help_heading = HEADING)]
     pub jwt_roles_claim: Vec<String>,
 
-    /// The claim that holds the tenant, such as `tid` or `org_id`; a customer's token must then have it. Unset: `tenant`, if it is there
+    /// JWT claim that holds the tenant, such as `tid` or `org_id`; customers' tokens must then have it. By default
+    /// `tenant`, if present
     #[arg(long, env = "JWT_TENANT_CLAIM", value_name = "CLAIM", help_heading = HEADING)]
     pub jwt_tenant_claim: Option<String>,
 
-    /// Days that entries of the audit log are kept, 1 to 3650
+    /// Days to keep audit log entries, 1 to 3650
     #[arg(long, env = "AUDIT_KEEP_DAYS", default_value_t = 90, value_parser = clap::value_parser!(u16).range(1..=3650),
         value_name = "DAYS", help_heading = HEADING)]
     pub audit_keep_days: u16,
@@ -139,15 +141,16 @@ pub struct TlsArgs {
     #[arg(long, env = "TLS_CERT", value_name = "FILE", help_heading = HEADING)]
     pub tls_cert: Option<PathBuf>,
 
-    /// The private key of that certificate (PEM)
+    /// The private key of TLS_CERT (PEM)
     #[arg(long, env = "TLS_KEY", value_name = "FILE", help_heading = HEADING)]
     pub tls_key: Option<PathBuf>,
 
-    /// The installation's certificate authority (PEM). Alone, it is only trusted for https:// and amqps:// addresses
+    /// The installation's certificate authority (PEM). Without TLS_CERT, it is only used to verify https:// and
+    /// amqps:// servers
     #[arg(long, env = "TLS_CA", value_name = "FILE", help_heading = HEADING)]
     pub tls_ca: Option<PathBuf>,
 
-    /// The authority's list of revoked certificates (PEM), unless TLS_CA contains it
+    /// Certificate revocation list (PEM), unless TLS_CA contains it
     #[arg(long, env = "TLS_CRL", value_name = "FILE", help_heading = HEADING)]
     pub tls_crl: Option<PathBuf>,
 }

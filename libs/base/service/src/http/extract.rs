@@ -58,7 +58,7 @@ fn read_body(request: Request) -> BoxFuture<'static, Result<Bytes, ApiError>> {
     Box::pin(async {
         let bytes = Bytes::from_request(request, &()).await;
         bytes.map_err(|rejection| match rejection.status() {
-            StatusCode::PAYLOAD_TOO_LARGE => ApiError::too_large("the request body is larger than this server takes"),
+            StatusCode::PAYLOAD_TOO_LARGE => ApiError::too_large("the request body is larger than this server accepts"),
             status => ApiError::new(status, rejection.body_text()),
         })
     })
@@ -134,7 +134,7 @@ fn expect_object(bytes: &[u8]) -> Result<(), ApiError> {
     // serde also reads structs from arrays, field by field, which nobody intends.
     if bytes.trim_ascii_start().first() != Some(&b'{') {
         return Err(match serde_json::from_slice::<serde::de::IgnoredAny>(bytes) {
-            Ok(_) => ApiError::invalid("the request body is JSON but no object; a JSON object is expected"),
+            Ok(_) => ApiError::invalid("the request body is JSON but not an object; a JSON object is expected"),
             Err(error) => not_json(bytes, &error),
         });
     }

@@ -112,7 +112,7 @@ fn asked(request: &Request<Incoming>, is_local: bool) -> Asked<'_> {
 }
 
 fn refuse(refusal: &Refusal) -> Response<axum::body::Body> {
-    tracing::info!(status = refusal.status().as_u16(), %refusal, "a browser was turned away");
+    tracing::info!(status = refusal.status().as_u16(), %refusal, "browser request rejected");
     ApiError::new(refusal.status(), refusal.to_string()).into_response()
 }
 

@@ -107,7 +107,7 @@ impl RequestMetrics {
             ),
             seconds: metrics.register(
                 "http_request_seconds",
-                "Seconds until the answer's head",
+                "Seconds until the response headers",
                 Family::<RouteLabels, Histogram>::new_with_constructor(metrics::latency_histogram),
             ),
             traced: Traced::No,

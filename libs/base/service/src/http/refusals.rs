@@ -59,16 +59,16 @@ impl<S: AsyncRead + AsyncWrite + Unpin> RefusalRewriter<S> {
             ),
             Some(StatusCode::URI_TOO_LONG) => (
                 StatusCode::URI_TOO_LONG,
-                "the path and query are longer than this server takes".to_owned(),
+                "the path and query are longer than this server accepts".to_owned(),
             ),
             Some(status) => (status, format!("the request is malformed: {error}")),
             None if unread.starts_with(HTTP2_PREFACE) => (
                 StatusCode::HTTP_VERSION_NOT_SUPPORTED,
-                "HTTP/2 is not spoken here; HTTP/1.1 is".to_owned(),
+                "HTTP/2 is not supported; use HTTP/1.1".to_owned(),
             ),
             None if error.is_timeout() && !unread.is_empty() => (
                 StatusCode::REQUEST_TIMEOUT,
-                format!("the request's head did not come to its end within {patience:?}"),
+                format!("incomplete request headers after {patience:?}"),
             ),
             None => return,
         };

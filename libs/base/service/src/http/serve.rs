@@ -179,7 +179,10 @@ where
     drop((listener, stopping));
     stop.send_replace(());
     if tokio::time::timeout(limits.grace, stop.closed()).await.is_err() {
-        tracing::debug!("connections were still open after the grace of {:?}", limits.grace);
+        tracing::debug!(
+            "connections were still open after the grace period of {:?}",
+            limits.grace
+        );
     }
 }
 

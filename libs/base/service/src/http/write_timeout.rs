@@ -37,7 +37,7 @@ impl<S> WriteTimeout<S> {
             .stalled
             .get_or_insert_with(|| Box::pin(tokio::time::sleep(timeout)));
         stalled.as_mut().poll(cx).map(|()| {
-            let what = format!("the other end took nothing for {timeout:?}");
+            let what = format!("the peer read no data for {timeout:?}");
             Err(io::Error::new(io::ErrorKind::TimedOut, what))
         })
     }

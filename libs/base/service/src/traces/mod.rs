@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Args;
+use clock::backoff::Backoff;
 use http_client::{Client, Options, StatusCode, Url, header};
 use prometheus_client::metrics::counter::Counter;
 use tokio::sync::mpsc::{self, Receiver, Sender};
@@ -54,25 +55,33 @@ const NEVER: Duration = Duration::MAX;
 /// The settings of a service that records spans, named as OpenTelemetry names them.
 #[derive(Debug, Clone, Args, Default)]
 pub struct TraceArgs {
-    /// Where traces are sent: an OpenTelemetry collector's http://host:port (OTLP over HTTP; /v1/traces is added); empty: nothing is recorded
-    #[arg(long, env = "OTEL_EXPORTER_OTLP_ENDPOINT", value_name = "URL")]
+    /// OpenTelemetry collector for traces, http://host:port (OTLP over HTTP, /v1/traces is appended); empty disables
+    /// tracing
+    #[arg(
+        long,
+        env = "OTEL_EXPORTER_OTLP_ENDPOINT",
+        value_name = "URL",
+        help_heading = "Tracing"
+    )]
     pub otel_exporter_otlp_endpoint: Option<String>,
 
-    /// Headers sent along with traces, NAME=VALUE,NAME=VALUE; values percent-encoded where they need it
+    /// Headers for trace exports, NAME=VALUE,NAME=VALUE, with percent-encoded values
     #[arg(
         long,
         env = "OTEL_EXPORTER_OTLP_HEADERS",
         value_name = "HEADERS",
-        hide_env_values = true
+        hide_env_values = true,
+        help_heading = "Tracing"
     )]
     pub otel_exporter_otlp_headers: Option<String>,
 
-    /// Share of the traces begun here that is recorded, 0 to 1; a trace that comes in is recorded when its beginner says so
-    #[arg(long, env = "OTEL_TRACES_SAMPLER_ARG", default_value = "1", value_parser = settings::share, value_name = "SHARE")]
+    /// Sampling ratio for traces that start here, 0 to 1; incoming traces keep their parent's decision
+    #[arg(long, env = "OTEL_TRACES_SAMPLER_ARG", default_value = "1", value_parser = settings::share, value_name = "SHARE",
+        help_heading = "Tracing")]
     pub otel_traces_sampler_arg: Share,
 
-    /// What the service is called in traces; by default the program's name
-    #[arg(long, env = "OTEL_SERVICE_NAME", value_name = "NAME")]
+    /// Service name in traces; by default the program's name
+    #[arg(long, env = "OTEL_SERVICE_NAME", value_name = "NAME", help_heading = "Tracing")]
     pub otel_service_name: Option<String>,
 }
 
@@ -140,7 +149,7 @@ impl TraceArgs {
         let mut url = Url::parse(endpoint).map_err(|error| refused(&error.to_string()))?;
         if url.scheme() != "http" {
             return Err(refused(
-                "its scheme is not http; a collector beside the service can speak TLS onwards",
+                "its scheme is not http; use a local collector to forward over TLS",
             ));
         }
         if url.query().is_some() || url.fragment().is_some() {
@@ -161,7 +170,13 @@ fn headers(text: &str) -> Result<header::HeaderMap, SettingError> {
     let mut headers = header::HeaderMap::new();
     for (number, pair) in (1..).zip(text.split(',')).filter(|(_, pair)| !pair.trim().is_empty()) {
         // Values are often secrets, so they are not repeated.
-        let refused = || SettingError::new(HEADERS, format!("no header in place {number}"), "NAME=VALUE,NAME=VALUE");
+        let refused = || {
+            SettingError::new(
+                HEADERS,
+                format!("an invalid header at position {number}"),
+                "NAME=VALUE,NAME=VALUE",
+            )
+        };
         let (name, value) = pair.split_once('=').ok_or_else(refused)?;
         let name = header::HeaderName::try_from(name.trim()).map_err(|_| refused())?;
         let value = percent_encoding::percent_decode_str(value.trim()).collect::<Vec<u8>>();
@@ -182,10 +197,10 @@ impl Counts {
     fn register(metrics: &Metrics) -> Self {
         let counter = |name, help| metrics.register(name, help, Counter::default());
         Self {
-            sent: counter("trace_spans_sent", "Spans that the collector took"),
+            sent: counter("trace_spans_sent", "Spans accepted by the collector"),
             dropped: counter(
                 "trace_spans_dropped",
-                "Spans dropped because too many waited or the collector did not take them",
+                "Spans dropped because the queue was full or the export failed",
             ),
         }
     }
@@ -268,28 +283,28 @@ impl Exporter {
             let Some(why) = trouble else {
                 beat.ok();
                 if std::mem::take(&mut self.failing) {
-                    tracing::info!("the collector takes traces again");
+                    tracing::info!("trace export has resumed");
                 }
                 continue;
             };
             beat.failed(&why);
             if !std::mem::replace(&mut self.failing, true) {
-                tracing::warn!(error = why, "the collector does not take traces; they are dropped");
+                tracing::warn!(error = why, "cannot export traces; dropping them");
             }
         }
     }
 
     async fn insist(&self, spans: &[SpanData]) -> Result<SendOutcome, String> {
         let body = encode::request(&self.resource, spans);
-        let mut pause = RETRY_PAUSE;
+        let mut backoff = Backoff::new(RETRY_PAUSE, RETRY_PAUSE_MAX);
         for attempt in 1.. {
+            let pause = backoff.next_delay();
             match self.send(body.clone()).await {
                 SendOutcome::Again(why, _) if attempt == ATTEMPTS_MAX => return Err(why),
                 SendOutcome::Again(_, asked) => tokio::time::sleep(asked.unwrap_or(pause).min(RETRY_PAUSE_MAX)).await,
                 SendOutcome::Refused(why) => return Err(why),
                 sent => return Ok(sent),
             }
-            pause *= 2;
         }
         unreachable!("the last attempt returns")
     }

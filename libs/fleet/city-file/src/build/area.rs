@@ -1,18 +1,16 @@
 //! The area, the grid and the name of the city.
 
-use domain::city::{AREA_CORNERS_MAX, Outline, bounds_of};
+use domain::city::{Outline, bounds_of};
 use domain::geo::Bounds;
 use domain::zones::ZonesConfig;
 use geo::Intersects as _;
 
+use super::union;
 use crate::error::{Error, Reason};
-use crate::found::{Found, Role, Surface};
+use crate::found::{Ceiling, Found, Role, Surface};
 use crate::place::Place;
-use crate::report::NoteKind;
+use crate::report::{NoteKind, Notes};
 use crate::shape::{Shape, km2_of};
-
-/// An area below 100 m² is a line or a mistake.
-const AREA_MIN_KM2: f64 = 1e-4;
 
 /// Where the city is.
 pub(super) struct Site {
@@ -30,7 +28,7 @@ pub(super) fn site(found: &mut Found, current: &ZonesConfig) -> Result<Site, Err
         .surfaces
         .extract_if(.., |surface| surface.role == Some(Role::Area))
         .collect();
-    check(&parts)?;
+    check_broken(found, &parts)?;
     let title = parts
         .first()
         .and_then(|part| found.documents[part.document].title.clone());
@@ -38,7 +36,14 @@ pub(super) fn site(found: &mut Found, current: &ZonesConfig) -> Result<Site, Err
         .first()
         .filter(|_| parts.len() == 1)
         .and_then(|part| part.place.name.clone());
-    let area: Vec<Outline> = parts.into_iter().flat_map(|part| part.outlines).collect();
+    let place = parts.first().map(|part| part.place.clone());
+    let has_districts = parts.len() > 1;
+    // A city with its grid is stored as it was shown.
+    let is_as_shown = found.settings.grid.is_some() && parts.iter().all(|part| part.document == parts[0].document);
+    let mut area: Vec<Outline> = parts.into_iter().flat_map(|part| part.outlines).collect();
+    if let Some(place) = place.filter(|_| !is_as_shown || km2_of(&area) * 1e6 < union::PART_MIN_M2) {
+        area = merged(area, has_districts, &mut found.notes).map_err(|reason| reason.at(&place))?;
+    }
     let bounds = bounds_of(&area).or(found.settings.bounds.as_ref().map(|(_, bounds)| *bounds));
     let mut site = match bounds {
         Some(bounds) => with_new_area(found, current, bounds, area)?,
@@ -49,37 +54,70 @@ pub(super) fn site(found: &mut Found, current: &ZonesConfig) -> Result<Site, Err
         && Shape::area_of(&site.grid)
             .rect
             .intersects(&Shape::area_of(current).rect);
+    if !is_same_city {
+        found.settings.ceiling.get_or_insert(Ceiling::Unlimited);
+        found.settings.stay_in_area.get_or_insert(false);
+    }
     let current_name = current.name.clone().filter(|_| is_same_city);
     let part_name = part_name.filter(|name| !crate::parse::is_role(name));
     site.name = found.settings.name.take().or(title).or(part_name).or(current_name);
     Ok(site)
 }
 
-fn check(parts: &[Surface]) -> Result<(), Error> {
-    let mut corners = 0;
-    for part in parts {
-        let rings = part
-            .outlines
-            .iter()
-            .flat_map(|outline| outline.holes.iter().chain([&outline.vertices]));
-        corners += rings.map(Vec::len).sum::<usize>();
-        let reason = if corners > AREA_CORNERS_MAX {
-            Reason::Limit {
-                what: "corners of the area",
-                max: AREA_CORNERS_MAX,
-            }
-        } else if km2_of(&part.outlines) < AREA_MIN_KM2 {
-            Reason::Value {
-                field: "geometry".to_owned(),
-                got: "without a surface".to_owned(),
-                expected: "an area of at least 100 m² whose edges do not cross",
-            }
-        } else {
-            continue;
-        };
-        return Err(reason.at(&part.place));
+/// Rejects a broken feature that is a part of the area, or may have been meant as the area. One without a surface adds nothing to it.
+fn check_broken(found: &mut Found, parts: &[Surface]) -> Result<(), Error> {
+    for broken in found
+        .broken
+        .extract_if(.., |broken| broken.extent.role == Some(Role::Area))
+    {
+        if !broken.is_flat || parts.is_empty() {
+            return Err(broken.error);
+        }
+        found.notes.add(NoteKind::BrokenSkipped, broken.error);
     }
-    Ok(())
+    if !parts.is_empty() || found.settings.bounds.is_some() {
+        return Ok(());
+    }
+    let largest_km2 = found
+        .surfaces
+        .iter()
+        .map(|zone| km2_of(&zone.outlines))
+        .fold(0.0, f64::max);
+    let mut unlabelled = found.broken.iter().filter(|broken| broken.extent.role.is_none());
+    let largest = unlabelled
+        .find(|broken| found.surfaces.is_empty() || (!broken.is_flat && km2_of(&broken.extent.outlines) > largest_km2));
+    largest.map_or(Ok(()), |broken| Err(broken.error.clone()))
+}
+
+fn merged(given: Vec<Outline>, has_districts: bool, notes: &mut Notes) -> Result<Vec<Outline>, Reason> {
+    let Some(union) = union::of(&given, has_districts)? else {
+        return Ok(given);
+    };
+    if union.outlines.is_empty() {
+        return Err(Reason::Value {
+            field: "geometry".to_owned(),
+            got: "without a surface".to_owned(),
+            expected: "an area of at least 100 m²",
+        });
+    }
+    let (polygons, parts) = (given.len(), union.outlines.len());
+    let holes: usize = union.outlines.iter().map(|part| part.holes.len()).sum();
+    let gaps = if has_districts {
+        "; slivers and narrow gaps are closed"
+    } else {
+        ""
+    };
+    notes.add(
+        NoteKind::AreaMerged,
+        format_args!("polygons: {polygons}, connected parts: {parts}, holes: {holes}{gaps}"),
+    );
+    if let Some(metres) = union.simplified_m {
+        notes.add(
+            NoteKind::AreaMerged,
+            format_args!("its border has too many corners, and is simplified by up to {metres} m"),
+        );
+    }
+    Ok(union.outlines)
 }
 
 fn with_new_area(found: &mut Found, current: &ZonesConfig, bounds: Bounds, area: Vec<Outline>) -> Result<Site, Error> {

@@ -1,11 +1,11 @@
-//! Which polygon is the area, if none says so. A wrong guess would replace a city by a no-fly zone, so doubt is an error.
+//! Which polygons are the area, if none says so. A wrong guess would replace a city by a no-fly zone, so doubt is an error.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use domain::geo::Point;
 use domain::zones::ZonesConfig;
 
-use super::check_exchanged;
+use super::{check_exchanged, districts};
 use crate::error::{Error, Reason};
 use crate::found::{Found, Role, Surface};
 use crate::report::NoteKind;
@@ -17,10 +17,15 @@ const SMALL_SHARE: f64 = 0.25;
 /// How many of the largest polygons are tried.
 const CANDIDATES_MAX: usize = 32;
 
-/// Marks the polygon that is evidently the area, and reports why.
+/// Marks the polygons that are evidently the area, and reports why.
 pub(super) fn mark_area(found: &mut Found, current: &ZonesConfig) -> Result<(), Error> {
+    let is_stated = |surface: &Surface| surface.role == Some(Role::Area) && !surface.is_role_vague;
+    if found.settings.bounds.is_some() || found.surfaces.iter().any(is_stated) {
+        return Ok(());
+    }
+    mark_districts(found, current)?;
     let has_area = found.surfaces.iter().any(|surface| surface.role == Some(Role::Area));
-    if has_area || found.settings.bounds.is_some() {
+    if has_area {
         return Ok(());
     }
     if let Some((index, why)) = Choice::new(found, current).decide()? {
@@ -31,6 +36,111 @@ pub(super) fn mark_area(found: &mut Found, current: &ZonesConfig) -> Result<(), 
             .add(NoteKind::AreaChosen, format_args!("{}: {why}", area.place));
     }
     Ok(())
+}
+
+/// Marks the districts of the files that are named after the area, or else those of the only file that could hold it.
+fn mark_districts(found: &mut Found, current: &ZonesConfig) -> Result<(), Error> {
+    let mut files: BTreeMap<usize, Vec<usize>> = BTreeMap::new();
+    for (index, surface) in found.surfaces.iter().enumerate() {
+        let document = &found.documents[surface.document];
+        let may_be_district = surface.is_role_vague && (surface.role != Some(Role::Zone) || document.is_area);
+        if may_be_district && !document.is_no_fly && document.role != Some(Role::Zone) {
+            files.entry(surface.document).or_default().push(index);
+        }
+    }
+    let is_named = files.keys().any(|document| found.documents[*document].is_area);
+    files.retain(|document, _| found.documents[*document].is_area == is_named);
+    let lone: BTreeSet<usize> = files
+        .iter()
+        .filter(|(_, indices)| indices.len() == 1)
+        .map(|(document, _)| *document)
+        .collect();
+    let mut is_chosen = false;
+    for (document, indices) in files.into_iter().filter(|(_, indices)| indices.len() > 1) {
+        let members = districts::among(&found.surfaces, &indices, is_named);
+        if members.is_empty() || !(is_named || are_the_city(found, current, &members, !lone.is_empty(), is_chosen)?) {
+            continue;
+        }
+        is_chosen = true;
+        let why = if is_named {
+            "the name of the file says so"
+        } else {
+            "they lie side by side, like districts"
+        };
+        let (file, count) = (&found.surfaces[members[0]].place.file, members.len());
+        found.notes.add(
+            NoteKind::AreaChosen,
+            format_args!("{file}, {count} of its polygons: {why}"),
+        );
+        for index in members {
+            found.surfaces[index].role = Some(Role::Area);
+        }
+        for broken in found
+            .broken
+            .iter_mut()
+            .filter(|broken| broken.extent.document == document)
+        {
+            broken.extent.role.get_or_insert(Role::Area);
+        }
+    }
+    // The outline of the city may come with its districts.
+    for surface in &mut found.surfaces {
+        if is_chosen && lone.contains(&surface.document) && is_named && surface.role.is_none() {
+            surface.role = Some(Role::Area);
+            found.notes.add(
+                NoteKind::AreaChosen,
+                format_args!("{}: the name of its file says so", surface.place),
+            );
+        }
+    }
+    Ok(())
+}
+
+/// Whether polygons that lie side by side are the area. Zones may do so too, such as the sectors around an airport.
+/// Its rivals are a polygon that is alone in its file, a much larger one, and districts that are chosen already.
+fn are_the_city(
+    found: &Found,
+    current: &ZonesConfig,
+    members: &[usize],
+    has_lone: bool,
+    is_chosen: bool,
+) -> Result<bool, Error> {
+    let outlines: Vec<_> = members
+        .iter()
+        .flat_map(|index| found.surfaces[*index].outlines.clone())
+        .collect();
+    let (shape, current_area) = (Shape::new(&outlines), Shape::area_of(current));
+    let document = found.surfaces[members[0]].document;
+    let (km2, mut elsewhere) = (
+        shape.km2(),
+        found.surfaces.iter().filter(|other| other.document != document),
+    );
+    let is_larger =
+        |other: &Surface| other.role.is_none() && may_be_area(found, other) && km2_of(&other.outlines) > 2.0 * km2;
+    if !is_chosen && elsewhere.any(|other| other.role == Some(Role::Area)) {
+        return Ok(false);
+    }
+    let is_outsized = found.surfaces.iter().any(is_larger);
+    let has_rival = is_chosen || has_lone || is_outsized;
+    let is_own = !found.settings.replace && current.bounds != domain::zones::ROME;
+    let meets_current = !found.settings.replace && outlines.iter().any(|part| current_area.meets(part));
+    let doubt = Err(Reason::Ambiguous.at(&found.surfaces[members[0]].place));
+    if !found.chargers.is_empty() {
+        let holds_chargers = is_most(found.chargers.iter().map(|station| station.charger.pos), |at| {
+            shape.contains(at)
+        });
+        let is_small_part = is_own && meets_current && shape.km2() < SMALL_SHARE * current_area.km2();
+        return if holds_chargers && (has_rival || is_small_part) {
+            doubt
+        } else {
+            Ok(holds_chargers)
+        };
+    }
+    if meets_current && is_most(current.charge_points(), |at| shape.contains(at)) {
+        return doubt;
+    }
+    let qualifies = !meets_current && !is_own && !is_outsized;
+    if qualifies && has_rival { doubt } else { Ok(qualifies) }
 }
 
 /// The index of a polygon, and why it is the area.
@@ -95,9 +205,9 @@ impl<'a> Choice<'a> {
         }
     }
 
-    /// No zone may contain a charger, so the polygon around most of them is the area.
+    /// A zone rarely contains chargers, so the polygon around most of them is the area.
     fn by_chargers(&self) -> Result<Chosen, Error> {
-        let chargers = self.found.chargers.iter().map(|(_, charger)| charger.pos);
+        let chargers = self.found.chargers.iter().map(|station| station.charger.pos);
         // Exchanged ones count, so that the error is about them.
         let holds = |shape: &Shape| {
             is_most(chargers.clone(), |at| {
@@ -107,7 +217,7 @@ impl<'a> Choice<'a> {
         let Some((index, shape)) = self.candidates.iter().find(|(_, shape)| holds(shape)) else {
             return Ok(None);
         };
-        if self.is_small_part(*index, shape) {
+        if self.is_small_part(*index, shape) || self.has_peers(*index, shape) {
             return Err(self.doubt(*index));
         }
         Ok(Some((*index, "it contains the chargers")))
@@ -153,6 +263,16 @@ impl<'a> Choice<'a> {
         neighbours.all(|other| other.corners().any(|at| shape.contains(at)) && is_smaller(other))
     }
 
+    /// Whether its file looks like districts that water separates: several polygons of its size, and nothing inside it.
+    fn has_peers(&self, index: usize, shape: &Shape) -> bool {
+        let (document, km2) = (self.surface(index).document, shape.km2());
+        let siblings = || self.others(index).filter(move |other| other.document == document);
+        let peers = siblings().filter(|other| other.role.is_none() && km2_of(&other.outlines) > SMALL_SHARE * km2);
+        peers.count() > 1
+            && self.found.chargers.iter().all(|station| station.document != document)
+            && !siblings().any(|other| other.corners().all(|at| shape.contains(at)))
+    }
+
     fn holds_another(&self, index: usize, shape: &Shape) -> bool {
         self.others(index)
             .any(|other| other.corners().any(|at| shape.contains(at)))
@@ -192,7 +312,7 @@ fn may_be_area(found: &Found, surface: &Surface) -> bool {
         found
             .chargers
             .first()
-            .is_some_and(|(place, _)| place.file == surface.place.file)
+            .is_some_and(|station| station.place.file == surface.place.file)
     };
     !document.is_no_fly && (document.role != Some(Role::Zone) || has_chargers())
 }

@@ -3,6 +3,9 @@
 mod area;
 mod chargers;
 mod choice;
+mod districts;
+mod edit;
+mod union;
 mod zones;
 
 use domain::city::{City, CityError};
@@ -28,16 +31,56 @@ struct Origins {
 }
 
 pub(crate) fn city(mut found: Found, current: &ZonesConfig, options: &Options) -> Result<Import, Error> {
-    choice::mark_area(&mut found, current)?;
-    let site = area::site(&mut found, current)?;
+    let make = if found.settings.is_edit() { edited } else { described };
+    let (mut city, origins) = make(&mut found, current, options.now)?;
+    let name = options.name.clone().or(city.name);
+    city.name = name.map(|name| name.trim().to_owned()).filter(|name| !name.is_empty());
+    let city = city
+        .with_ceiling_m(found.settings.ceiling_m(current))
+        .with_stay_in_area(found.settings.stays_in_area(current));
+    city.check().map_err(|error| origins.locate(error))?;
+
+    chargers::note_closed(&city, &origins.chargers, &mut found.notes);
+    note_removed(&mut found.notes, current, &city);
+    for (place, _) in found.ends.iter().filter(|(_, end)| *end < options.now) {
+        found.notes.add(NoteKind::Outdated, place);
+    }
+    let report = Report {
+        notes: found.notes.into_list(),
+        ..Report::of(&city)
+    };
+    Ok(Import { city, report })
+}
+
+/// The current city with some zones more or fewer.
+fn edited(found: &mut Found, current: &ZonesConfig, now: f64) -> Result<(ZonesConfig, Origins), Error> {
+    chargers::drop_among_zones(found);
+    let (places, zones) = edit::zones(found, current, now)?.into_iter().unzip();
+    let chargers = current.chargers.iter().enumerate();
+    let origins = Origins {
+        chargers: chargers
+            .map(|(index, charger)| of_current("chargers", index, charger.name.as_ref()))
+            .collect(),
+        zones: places,
+    };
+    let mut city = current.clone();
+    city.no_fly = NoFly::new(zones).map_err(|error| origins.locate(error.into()))?;
+    city.name = found.settings.name.take().or(city.name);
+    Ok((city, origins))
+}
+
+/// The city of the files, completed by the current one.
+fn described(found: &mut Found, current: &ZonesConfig, now: f64) -> Result<(ZonesConfig, Origins), Error> {
+    chargers::drop_from_zone_files(found);
+    choice::mark_area(found, current)?;
+    chargers::drop_among_zones(found);
+    let site = area::site(found, current)?;
     let shape = Shape::area_of(&site.grid);
-    let (charger_places, chargers): (Vec<_>, Vec<_>) = chargers::select(&mut found, current, &site, &shape)?
-        .into_iter()
-        .unzip();
+    let (charger_places, chargers): (Vec<_>, Vec<_>) =
+        chargers::select(found, current, &site, &shape)?.into_iter().unzip();
     let stops: Vec<Point> = chargers.iter().map(|charger| charger.pos).collect();
-    let (zone_places, zones): (Vec<_>, Vec<_>) = zones::select(&mut found, current, &shape, &stops, options.now)?
-        .into_iter()
-        .unzip();
+    let (zone_places, zones): (Vec<_>, Vec<_>) =
+        zones::select(found, current, &shape, &stops, now)?.into_iter().unzip();
     let origins = Origins {
         chargers: charger_places,
         zones: zone_places,
@@ -58,27 +101,11 @@ pub(crate) fn city(mut found: Found, current: &ZonesConfig, options: &Options) -
             .map_err(|error| origins.locate(error))?;
     }
     city.no_fly = no_fly;
-    let name = options.name.clone().or(site.name);
-    city.name = name.map(|name| name.trim().to_owned()).filter(|name| !name.is_empty());
+    city.name = site.name;
     if city.chargers.is_empty() && site.is_grid_new {
         chargers::spread(&mut city, &shape, &mut found.notes);
     }
-    city.check().map_err(|error| origins.locate(error))?;
-
-    for (charger, place) in city.chargers.iter().zip(&origins.chargers) {
-        if city.no_fly.closes(charger.pos) {
-            found.notes.add(NoteKind::ChargerClosed, place);
-        }
-    }
-    note_removed(&mut found.notes, current, &city);
-    for (place, _) in found.ends.iter().filter(|(_, end)| *end < options.now) {
-        found.notes.add(NoteKind::Outdated, place);
-    }
-    let report = Report {
-        notes: found.notes.into_list(),
-        ..Report::of(&city)
-    };
-    Ok(Import { city, report })
+    Ok((city, origins))
 }
 
 /// Rejects a place whose latitude and longitude are surely exchanged.
@@ -95,6 +122,12 @@ fn of_current(list: &str, index: usize, name: Option<&String>) -> Place {
 }
 
 fn note_removed(notes: &mut Notes, current: &ZonesConfig, city: &ZonesConfig) {
+    if current.stays_in_area() && !city.stays_in_area() {
+        notes.add(NoteKind::Removed, "stay_in_area");
+    }
+    if let Some(metres) = current.ceiling_m().filter(|_| current.ceiling_m() != city.ceiling_m()) {
+        notes.add(NoteKind::Removed, format_args!("the ceiling of {metres} m"));
+    }
     for (index, charger) in current.chargers.iter().enumerate() {
         if !city.chargers.contains(charger) {
             notes.add(NoteKind::Removed, of_current("chargers", index, charger.name.as_ref()));
@@ -113,14 +146,6 @@ impl Origins {
         let charger_at = |index: usize| self.chargers.get(index).cloned().unwrap_or_default();
         let zone_at = |index: usize| self.zones.get(index).cloned().unwrap_or_default();
         match error {
-            ZonesError::City(CityError::InZone { no_fly, charger, at }) => {
-                let charger = charger_at(charger);
-                Reason::ChargerInZone { charger, at }.at(&zone_at(no_fly))
-            }
-            ZonesError::Charge { no_fly, zone, charge } => {
-                let charger = Place::file("the charge point of the grid's cell").named(Some(zone));
-                Reason::ChargerInZone { charger, at: charge }.at(&zone_at(no_fly))
-            }
             ZonesError::City(CityError::Twice { charger, other }) => {
                 Reason::ChargerTwice(charger_at(other)).at(&charger_at(charger))
             }

@@ -1,7 +1,8 @@
 //! A feature of plain GeoJSON, as geojson.io, QGIS, overpass turbo and Geoman export it.
 
-use super::geometry::{self, FOOT_M, Shapes};
-use super::json::{Object, normal};
+use super::geometry::{self, Shapes};
+use super::heights::{self, FOOT_M};
+use super::json::{Node, Object, normal};
 use super::reader::Reader;
 use super::roles::{self, Stated};
 use super::times;
@@ -21,10 +22,10 @@ const RADII: [(&str, f64); 4] = [
 const SLOTS: [&str; 2] = ["slots", "capacity"];
 
 #[rustfmt::skip]
-const KNOWN: [&str; 25] = [
+const KNOWN: [&str; 28] = [
     "name", "title", "label", "identifier", "kind", "role", "type", "category", "layer", "amenity", "area", "charger", "no_fly",
     "slots", "capacity", "shape", "sub_type", "radius", "radius_m", "radius_km", "radius_ft",
-    "valid_from", "valid_until", "valid_to", "@relations",
+    "valid_from", "valid_until", "valid_to", "@relations", "lowerLimit", "lowerVerticalReference", "uomDimensions",
 ];
 
 pub(super) fn read(
@@ -33,15 +34,18 @@ pub(super) fn read(
     properties: &Object<'_>,
     place: &Place,
 ) -> Result<(), Reason> {
-    let mut shapes = Shapes::of(feature, &mut reader.budget)?;
+    let mut shapes = Shapes::of(feature, properties, &mut reader.budget)?;
     // A circle whose radius is overlooked would become a charger.
     let vital = RADII.map(|(key, _)| key);
     reader.check_members(
         properties,
-        &KNOWN,
+        &heights::known_with(&KNOWN, properties),
         if shapes.points.is_empty() { &[] } else { &vital },
         place,
     )?;
+    if let Some(role) = reader.document().declared {
+        return read_as(reader, shapes, properties, roles::declared(role, properties)?, place);
+    }
     let stated = roles::stated(properties)?;
     if let Stated::Unknown(kind) = &stated {
         let detail = format_args!("\"{kind}\"; expected area, charger or no_fly");
@@ -55,17 +59,74 @@ pub(super) fn read(
         points_to_circles(reader, &mut shapes, properties, role)?;
     }
     check_role(&shapes, role)?;
-    match why_ignored(reader, &shapes, properties, &stated) {
+    match why_ignored(&shapes, properties, &stated) {
+        _ if role.is_none() && reader.document().is_no_fly && !properties.has("slots") && !shapes.points.is_empty() => {
+            reader.add_markers(place, &shapes.points);
+        }
         Some(why) => {
             reader.note(NoteKind::FeatureIgnored, place, why);
         }
         None => {
-            let slots = properties.any(&SLOTS);
-            let mut points = shapes.points.iter();
-            points.try_for_each(|point| reader.add_charger(place, *point, slots.as_ref()))?;
+            // Among zones, `"type": "depot"` is a depot that must not be overflown.
+            let is_stated =
+                role.is_some() && (roles::is_explicit(properties) || reader.document().role != Some(Role::Zone));
+            add_chargers(
+                reader,
+                &shapes,
+                properties,
+                !is_stated && !properties.has("slots"),
+                place,
+            )?;
         }
     }
     add_polygons(reader, shapes, properties, role, place)
+}
+
+/// Reads a feature of a file whose role is declared. What cannot have that role is reported.
+fn read_as(
+    reader: &mut Reader,
+    mut shapes: Shapes,
+    properties: &Object<'_>,
+    role: Role,
+    place: &Place,
+) -> Result<(), Reason> {
+    if role == Role::Charger {
+        if shapes.points.is_empty() {
+            reader.note(NoteKind::FeatureIgnored, place, "not a point, in a file of chargers");
+        }
+        return add_chargers(reader, &shapes, properties, false, place);
+    }
+    if radius(properties).is_some() || (role == Role::Zone && roles::says_no_fly(properties)) {
+        points_to_circles(reader, &mut shapes, properties, Some(role))?;
+    }
+    if role == Role::Zone && !shapes.points.is_empty() {
+        reader.add_markers(place, &shapes.points);
+    } else if !shapes.points.is_empty() {
+        reader.note(NoteKind::FeatureIgnored, place, "a point without a radius");
+    } else if role == Role::Area && shapes.has_open_lines {
+        reader.note(NoteKind::FeatureIgnored, place, "a line");
+    } else {
+        check_role(&shapes, Some(role))?;
+    }
+    add_polygons(reader, shapes, properties, Some(role), place)
+}
+
+fn add_chargers(
+    reader: &mut Reader,
+    shapes: &Shapes,
+    properties: &Object<'_>,
+    is_assumed: bool,
+    place: &Place,
+) -> Result<(), Reason> {
+    let (slots, mut points) = (properties.any(&SLOTS), shapes.points.iter());
+    points.try_for_each(|point| reader.add_charger(place, *point, slots.as_ref(), is_assumed))
+}
+
+/// The property that holds a radius, and its unit in metres.
+pub(super) fn radius<'a>(properties: &Object<'a>) -> Option<(Node<'a>, f64)> {
+    RADII
+        .iter()
+        .find_map(|(key, unit_m)| Some((properties.get(key)?, *unit_m)))
 }
 
 /// Geoman's `shape`, or the `subType` of Azure Maps.
@@ -85,10 +146,7 @@ pub(super) fn points_to_circles(
     if shapes.points.is_empty() || drawn_as == "circlemarker" {
         return Ok(());
     }
-    let Some((radius, unit_m)) = RADII
-        .iter()
-        .find_map(|(key, unit_m)| Some((properties.get(key)?, *unit_m)))
-    else {
+    let Some((radius, unit_m)) = radius(properties) else {
         return if role.is_some() && !shapes.polygons.is_empty() || role.is_none() && drawn_as != "circle" {
             Ok(())
         } else {
@@ -112,6 +170,9 @@ pub(super) fn check_role(shapes: &Shapes, role: Option<Role>) -> Result<(), Reas
     let has_surface = [&shapes.polygons, &shapes.circles, &shapes.loops]
         .iter()
         .any(|list| !list.is_empty());
+    if let Some(reason) = shapes.flat_ring.as_ref().filter(|_| !has_surface) {
+        return Err(reason.clone());
+    }
     let (got, expected) = match role {
         Some(Role::Charger) if has_surface || shapes.points.is_empty() => ("not a point", "a Point for a charger"),
         Some(Role::Area | Role::Zone) if shapes.has_open_lines => ("an open line", "a polygon or a circle"),
@@ -126,7 +187,7 @@ pub(super) fn check_role(shapes: &Shapes, role: Option<Role>) -> Result<(), Reas
 }
 
 /// Why the points or lines of a feature are not used, if it has any.
-fn why_ignored(reader: &Reader, shapes: &Shapes, properties: &Object<'_>, stated: &Stated) -> Option<&'static str> {
+fn why_ignored(shapes: &Shapes, properties: &Object<'_>, stated: &Stated) -> Option<&'static str> {
     if shapes.points.is_empty() {
         let is_stated = matches!(stated, Stated::Role(_));
         let has_lines = shapes.has_open_lines || !shapes.loops.is_empty();
@@ -143,46 +204,47 @@ fn why_ignored(reader: &Reader, shapes: &Shapes, properties: &Object<'_>, stated
         Stated::Unknown(_) => Some("a point of an unknown kind"),
         Stated::Nothing if properties.has("@relations") => Some("a label of OpenStreetMap"),
         Stated::Nothing if drawn_as(properties) == "text" => Some("a text"),
-        Stated::Nothing if reader.is_in_no_fly_file() && !properties.has("slots") => {
-            Some("a point without a radius in a file of zones")
-        }
         Stated::Nothing => None,
     }
 }
 
 fn add_polygons(
     reader: &mut Reader,
-    shapes: Shapes,
+    mut shapes: Shapes,
     properties: &Object<'_>,
     role: Option<Role>,
     place: &Place,
 ) -> Result<(), Reason> {
-    let mut outlines = shapes.polygons;
     let named = place.name.as_deref().and_then(roles::of_polygon_name);
     let drawn = (!shapes.circles.is_empty()).then_some(Role::Zone);
-    outlines.extend(shapes.circles);
-    outlines.extend(role.map(|_| shapes.loops).unwrap_or_default());
-    if outlines.is_empty() {
-        return Ok(());
+    if role.is_none() {
+        shapes.loops.clear();
     }
+    let is_declared = reader.document().declared.is_some();
+    let is_stated = is_declared || (role.is_some() && roles::is_explicit(properties));
+    let is_no_fly =
+        drawn.is_some() || roles::says_no_fly(properties) || place.name.as_deref().is_some_and(roles::is_no_fly);
     let mut surface = Surface {
         place: place.clone(),
         role: role.or(named).or(drawn),
-        outlines,
+        is_role_vague: !is_stated && !is_no_fly,
         labels: properties.text("identifier").into_iter().collect(),
-        ..Surface::default()
+        ..shapes.into_surface()
     };
-    if surface.role == Some(Role::Area) && (role.is_none() || !roles::is_explicit(properties)) {
-        if reader.is_in_no_fly_file() {
+    if surface.outlines.is_empty() {
+        return Ok(());
+    }
+    if surface.role == Some(Role::Area) && !is_stated {
+        if reader.document().is_no_fly {
             surface.role = None;
         } else {
             reader.note(NoteKind::AreaChosen, place, "its name or another property says so");
         }
     }
-    if shapes.has_heights {
-        surface.remarks.insert(NoteKind::HeightsIgnored);
+    // The dates of a district say since when it exists.
+    if surface.role != Some(Role::Area) {
+        times::read_plain(&mut surface, properties)?;
     }
-    times::read_plain(&mut surface, properties)?;
     // Only a zone has times.
     if !surface.valid.is_empty() {
         surface.role.get_or_insert(Role::Zone);

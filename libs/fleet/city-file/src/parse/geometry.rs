@@ -2,15 +2,23 @@
 
 use std::f64::consts::PI;
 
-use domain::city::Outline;
+use domain::city::{Outline, bounds_of};
 use domain::geo::{Point, lon_near};
-use geo::{Destination as _, Haversine};
+use geo::{Bearing as _, Destination as _, Haversine};
 
+use super::heights::{self, FOOT_M};
 use super::json::{Node, Object, normal};
 use crate::CORNERS_MAX;
 use crate::error::Reason;
+use crate::found::Surface;
+use crate::report::NoteKind;
+use crate::shape::box_around;
 
-pub(super) const FOOT_M: f64 = 0.3048;
+/// How far the rectangle around a ring without a surface reaches beyond it.
+const SLIVER_M: f64 = 2.0;
+
+/// How much is kept of a polygon that covers the globe except for a country: this far around that country.
+const ABROAD_KM: f64 = 500.0;
 
 /// Units of a radius, and their length in metres.
 const UNITS: [(&str, f64); 5] = [("", 1.0), ("m", 1.0), ("km", 1_000.0), ("ft", FOOT_M), ("nm", 1_852.0)];
@@ -22,7 +30,7 @@ const RADIUS_M: std::ops::RangeInclusive<f64> = 5.0..=500_000.0;
 const LARGE_RADIUS_M: f64 = 2_000.0;
 
 /// Distances on the ellipsoid are up to 0.56% shorter than on the sphere.
-const ELLIPSOID_ALLOWANCE: f64 = 1.006;
+pub(super) const ELLIPSOID_ALLOWANCE: f64 = 1.006;
 
 /// How deeply collections of geometries may be nested.
 const COLLECTIONS_MAX: usize = 4;
@@ -58,14 +66,30 @@ pub(super) struct Shapes {
     pub(super) has_open_lines: bool,
     /// It has a third coordinate or a `layer`.
     pub(super) has_heights: bool,
-    /// A circle has its `layer` in feet.
+    /// A circle has its heights in feet.
     pub(super) has_circle_in_feet: bool,
+    /// The lower limit of the shapes that are added next.
+    pub(super) floor_m: Option<f64>,
+    /// The lower limits of `polygons` and of `circles`.
+    floors_m: [Vec<Option<f64>>; 2],
+    /// Thin polygons around rings without a surface.
+    slivers: Vec<Outline>,
+    /// What is wrong with the first such ring.
+    pub(super) flat_ring: Option<Reason>,
+    is_repaired: bool,
 }
 
 impl Shapes {
     /// The shapes of a feature, or of a bare geometry.
-    pub(super) fn of(feature: &Object<'_>, budget: &mut Budget) -> Result<Self, Reason> {
-        let mut shapes = Self::default();
+    pub(super) fn of(feature: &Object<'_>, properties: &Object<'_>, budget: &mut Budget) -> Result<Self, Reason> {
+        // Exports of geozones as GeoJSON keep the volume among the properties.
+        let volume = properties.get("geometry").and_then(|volume| volume.object().ok());
+        let volume = Some(volume.as_ref().unwrap_or(properties)).filter(|volume| heights::has_lower_limit(volume));
+        let mut shapes = Self {
+            has_heights: volume.is_some(),
+            floor_m: volume.and_then(heights::floor_m),
+            ..Self::default()
+        };
         match feature.get("geometry") {
             Some(geometry) => shapes.add(&geometry.object()?, budget, 0)?,
             None if feature.text("type").is_some_and(|kind| normal(&kind) == "feature") => {}
@@ -74,14 +98,48 @@ impl Shapes {
         Ok(shapes)
     }
 
+    /// Its polygons, circles and loops, with what is to be said of them.
+    pub(super) fn into_surface(self) -> Surface {
+        let remarks = [
+            (self.has_heights, NoteKind::HeightsIgnored),
+            (self.has_circle_in_feet, NoteKind::RadiusInMetres),
+            (self.is_repaired, NoteKind::Repaired),
+        ];
+        Surface {
+            outlines: [self.polygons, self.circles, self.loops]
+                .into_iter()
+                .flatten()
+                .collect(),
+            floors_m: self.floors_m.concat(),
+            slivers: self.slivers,
+            remarks: remarks
+                .into_iter()
+                .filter_map(|(is, kind)| is.then_some(kind))
+                .collect(),
+            ..Surface::default()
+        }
+    }
+
     /// Adds a geometry of GeoJSON, or a horizontal projection of ED-269.
     pub(super) fn add(&mut self, geometry: &Object<'_>, budget: &mut Budget, depth: usize) -> Result<(), Reason> {
         check_crs(geometry)?;
-        self.has_heights |= geometry.has("layer");
+        let outer_floor_m = self.floor_m;
+        if let Some(layer) = geometry.get("layer") {
+            self.has_heights = true;
+            self.floor_m = layer.object().ok().as_ref().and_then(heights::floor_m);
+        }
+        self.add_by_type(geometry, budget, depth)?;
+        self.floors_m[0].resize(self.polygons.len(), self.floor_m);
+        self.floors_m[1].resize(self.circles.len(), self.floor_m);
+        self.floor_m = outer_floor_m;
+        Ok(())
+    }
+
+    fn add_by_type(&mut self, geometry: &Object<'_>, budget: &mut Budget, depth: usize) -> Result<(), Reason> {
         let kind = geometry.required("type", TYPES)?;
         let coordinates = || geometry.required("coordinates", "a list");
         match normal(&kind.text().unwrap_or_default()).as_str() {
-            "point" | "circle" => self.add_point(geometry, 1.0, budget),
+            "point" | "circle" => self.add_point(geometry, budget),
             "polygon" => self.add_polygon(&coordinates()?, budget),
             "multipolygon" => coordinates()?
                 .parts()?
@@ -104,8 +162,8 @@ impl Shapes {
         }
     }
 
-    /// Adds a point, or a circle if it has a radius, whose unit is `unit_m` metres.
-    pub(super) fn add_point(&mut self, geometry: &Object<'_>, unit_m: f64, budget: &mut Budget) -> Result<(), Reason> {
+    /// Adds a point, or a circle if it has a radius.
+    fn add_point(&mut self, geometry: &Object<'_>, budget: &mut Budget) -> Result<(), Reason> {
         let position = geometry.any(&["coordinates", "center"]);
         let center = self.position(&position.ok_or_else(|| geometry.missing("coordinates", POSITION))?)?;
         let extent = geometry.get("extent").map(|extent| extent.object()).transpose()?;
@@ -117,18 +175,49 @@ impl Shapes {
         let radius = extent.as_ref().unwrap_or(geometry).required("radius", RADIUS)?;
         let unit = geometry.get("layer").and_then(|layer| layer.object().ok()?.text("uom"));
         self.has_circle_in_feet |= unit.is_some_and(|unit| normal(&unit) == "ft");
-        self.circles.push(circle(center, radius_m(&radius, unit_m)?, budget)?);
+        self.circles.push(circle(center, radius_m(&radius, 1.0)?, budget)?);
         Ok(())
     }
 
     fn add_polygon(&mut self, rings: &Node<'_>, budget: &mut Budget) -> Result<(), Reason> {
-        let read = rings.parts()?.map(|node| ring(self.positions(&node, budget)?, &node));
-        let mut read = read.collect::<Result<Vec<_>, _>>()?.into_iter();
-        self.polygons.push(Outline {
-            vertices: read.next().ok_or_else(|| rings.wrong("a list of rings"))?,
-            holes: read.collect(),
-        });
+        let mut read = Vec::new();
+        for node in rings.parts()? {
+            let corners = self.positions(&node, budget)?;
+            if has_three_places(&corners) {
+                read.push(ring(corners, &node)?);
+                continue;
+            }
+            self.is_repaired = true;
+            if read.is_empty() {
+                self.slivers.extend(sliver(&corners));
+                self.flat_ring.get_or_insert_with(|| node.wrong(RING));
+            }
+        }
+        let mut read = read.into_iter();
+        if let Some(vertices) = read.next() {
+            self.add_rings(vertices, read.collect());
+        }
         Ok(())
+    }
+
+    fn add_rings(&mut self, vertices: Vec<Point>, holes: Vec<Vec<Point>>) {
+        let has_corner =
+            |north: f64, east: f64| vertices.iter().any(|at| at.lat * north > 45.0 && at.lon * east > 90.0);
+        if !holes.is_empty() && has_corner(1.0, 1.0) && has_corner(-1.0, -1.0) {
+            // "Everywhere abroad" does not fit on one flat map.
+            let abroad = box_around(&holes.concat(), ABROAD_KM);
+            self.polygons.push(Outline { holes, ..abroad });
+            return;
+        }
+        // Some publishers list the parts of a multipolygon as the rings of one polygon.
+        let outer = outline(vertices);
+        let bounds = bounds_of(std::slice::from_ref(&outer)).expect("a ring has corners");
+        let (holes, parts): (Vec<_>, Vec<_>) = holes
+            .into_iter()
+            .partition(|hole| hole.iter().any(|at| bounds.contains(*at)));
+        self.is_repaired |= !parts.is_empty();
+        self.polygons.push(Outline { holes, ..outer });
+        self.polygons.extend(parts.into_iter().map(outline));
     }
 
     fn add_line(&mut self, line: &Node<'_>, budget: &mut Budget) -> Result<(), Reason> {
@@ -148,8 +237,8 @@ impl Shapes {
     }
 
     fn position(&mut self, node: &Node<'_>) -> Result<Point, Reason> {
-        match node.parse::<Vec<f64>>(POSITION)?[..] {
-            [lon, lat, ref more @ ..] if more.len() <= 2 => {
+        match node.parse::<Vec<Option<f64>>>(POSITION)?[..] {
+            [Some(lon), Some(lat), ref more @ ..] if more.len() <= 2 => {
                 self.has_heights |= !more.is_empty();
                 on_globe(Point::new(lat, lon), node)
             }
@@ -158,6 +247,7 @@ impl Shapes {
     }
 }
 
+const RING: &str = "a ring of at least 3 different corners";
 const POSITION: &str = "a position [longitude, latitude] of two numbers";
 const RADIUS: &str = "a radius of 5 m to 500 km, such as 300 (metres) or \"1.5 km\"";
 const DEGREES: &str = "degrees in WGS 84 (EPSG:4326), not a projection such as LV95 or UTM: convert the file with \
@@ -182,9 +272,31 @@ pub(super) fn ring(mut corners: Vec<Point>, node: &Node<'_>) -> Result<Vec<Point
         corners.pop();
     }
     if corners.len() < 3 {
-        return Err(node.wrong("a ring of at least 3 different corners"));
+        return Err(node.wrong(RING));
     }
     Ok(corners)
+}
+
+pub(super) fn has_three_places(corners: &[Point]) -> bool {
+    let mut others = corners.iter().filter(|at| Some(*at) != corners.first());
+    others.next().is_some_and(|second| others.any(|at| at != second))
+}
+
+/// A thin rectangle around a ring of one or two different corners.
+fn sliver(corners: &[Point]) -> Option<Outline> {
+    let first = corners.first()?;
+    let second = corners.iter().find(|at| *at != first).unwrap_or(first);
+    let [from, to] = [first, second].map(|at| geo::Point::new(at.lon, at.lat));
+    let corners = [(to, -45.0), (to, 45.0), (from, 135.0), (from, 225.0)].map(|(end, turn)| {
+        let corner = Haversine.destination(end, Haversine.bearing(from, to) + turn, SLIVER_M);
+        Point::new(corner.y(), lon_near(corner.x(), 0.0))
+    });
+    Some(outline(corners.to_vec()))
+}
+
+/// The length of a unit in metres.
+pub(super) fn unit_m(name: &str) -> Option<f64> {
+    UNITS.iter().find(|(unit, _)| *unit == name).map(|(_, m)| *m)
 }
 
 fn outline(vertices: Vec<Point>) -> Outline {
@@ -217,7 +329,7 @@ pub(super) fn circle(center: Point, radius_m: f64, budget: &mut Budget) -> Resul
     Ok(outline((0..corners).map(corner).collect()))
 }
 
-/// Rejects a `crs` other than WGS 84 and ETRS89, which differ by less than a metre.
+/// Rejects a `crs` other than WGS 84 and the datums within about two metres of it: ETRS89, NAD83, GDA94, GDA2020 and SIRGAS 2000.
 pub(super) fn check_crs(object: &Object<'_>) -> Result<(), Reason> {
     let Some(crs) = object.get("crs") else { return Ok(()) };
     let inner = || {
@@ -230,7 +342,9 @@ pub(super) fn check_crs(object: &Object<'_>) -> Result<(), Reason> {
     };
     let node = inner().unwrap_or_else(|| crs.clone());
     let name = normal(&node.text().unwrap_or_default());
-    let degrees = ["crs84", "crs84h", "wgs84", "4326", "4979", "4258"];
+    let degrees = [
+        "crs84", "crs84h", "wgs84", "4326", "4979", "4258", "crs83", "4269", "4283", "7844", "4674",
+    ];
     if degrees.iter().any(|code| name.ends_with(code)) {
         Ok(())
     } else {

@@ -1,9 +1,9 @@
-//! Geozones in EUROCAE ED-269 and ED-318. Every zone that restricts anybody becomes a no-fly zone at all heights.
+//! Geozones in EUROCAE ED-269 and ED-318. Every zone that restricts anybody becomes a no-fly zone.
 
-use super::geometry::{FOOT_M, Shapes};
+use super::geometry::Shapes;
 use super::json::{Object, normal};
 use super::reader::Reader;
-use super::{geojson, times};
+use super::{geojson, heights, times};
 use crate::FEATURES_MAX;
 use crate::error::Reason;
 use crate::found::{Role, Surface};
@@ -11,10 +11,10 @@ use crate::place::{Place, shown};
 use crate::report::NoteKind;
 
 #[rustfmt::skip]
-const KNOWN: [&str; 20] = [
+const KNOWN: [&str; 23] = [
     "identifier", "country", "name", "title", "type", "variant", "restriction", "restrictionConditions", "region", "reason",
     "otherReasonInfo", "regulationExemption", "uSpaceClass", "message", "applicability", "limitedApplicability", "zoneAuthority",
-    "dataSource", "extendedProperties", "geometry",
+    "dataSource", "extendedProperties", "geometry", "lowerLimit", "lowerVerticalReference", "uomDimensions",
 ];
 
 /// Who may fly in a zone.
@@ -42,6 +42,19 @@ fn restriction_word(zone: &Object<'_>) -> Option<String> {
     zone.text("restriction").or_else(|| zone.text("type"))
 }
 
+/// What `except` may call a zone, besides its name.
+pub(super) fn labels(zone: &Object<'_>) -> Vec<String> {
+    zone.text("identifier")
+        .into_iter()
+        .chain(restriction_word(zone))
+        .collect()
+}
+
+/// Whether a zone restricts nobody.
+pub(super) fn is_open(zone: &Object<'_>) -> bool {
+    restriction_word(zone).as_deref().and_then(Restriction::of) == Some(Restriction::Everybody)
+}
+
 /// Whether this is a zone of ED-269, whose `geometry` is a list of volumes.
 pub(super) fn is_ed269(zone: &Object<'_>) -> bool {
     let has_volumes = zone.get("geometry").is_some_and(|geometry| geometry.is_list());
@@ -64,21 +77,23 @@ pub(super) fn read_ed269(reader: &mut Reader, zone: &Object<'_>, place: &Place) 
             .required("horizontalProjection", "a Circle or a Polygon")?
             .object()?;
         if projection.text("type").is_some_and(|kind| normal(&kind) == "circle") {
-            shapes.add_point(&projection, unit_m(&volume)?, &mut reader.budget)?;
-        } else {
-            shapes.add(&projection, &mut reader.budget, 0)?;
+            shapes.has_circle_in_feet |= is_in_feet(&volume)?;
         }
+        shapes.floor_m = heights::floor_m(&volume);
+        shapes.add(&projection, &mut reader.budget, 0)?;
     }
     add(reader, shapes, zone, place)
 }
 
-fn unit_m(volume: &Object<'_>) -> Result<f64, Reason> {
-    const EXPECTED: &str = "M or FT, the unit of the radius";
-    let unit = volume.required("uomDimensions", EXPECTED)?;
+/// Publishers differ on whether `FT` covers the radius, so a radius is always read as metres.
+fn is_in_feet(volume: &Object<'_>) -> Result<bool, Reason> {
+    let Some(unit) = volume.get("uomDimensions") else {
+        return Ok(false);
+    };
     match normal(&unit.text().unwrap_or_default()).as_str() {
-        "m" => Ok(1.0),
-        "ft" => Ok(FOOT_M),
-        _ => Err(unit.wrong(EXPECTED)),
+        "m" => Ok(false),
+        "ft" => Ok(true),
+        _ => Err(unit.wrong("M or FT")),
     }
 }
 
@@ -88,14 +103,14 @@ pub(super) fn read_ed318(
     properties: &Object<'_>,
     place: &Place,
 ) -> Result<(), Reason> {
-    let mut shapes = Shapes::of(feature, &mut reader.budget)?;
+    let mut shapes = Shapes::of(feature, properties, &mut reader.budget)?;
     geojson::points_to_circles(reader, &mut shapes, properties, Some(Role::Zone))?;
     add(reader, shapes, properties, place)
 }
 
 fn add(reader: &mut Reader, shapes: Shapes, zone: &Object<'_>, place: &Place) -> Result<(), Reason> {
     geojson::check_role(&shapes, Some(Role::Zone))?;
-    reader.check_members(zone, &KNOWN, &[], place)?;
+    reader.check_members(zone, &heights::known_with(&KNOWN, zone), &[], place)?;
     let word = restriction_word(zone);
     let restriction = word.as_deref().and_then(Restriction::of);
     if restriction.is_none() {
@@ -103,26 +118,16 @@ fn add(reader: &mut Reader, shapes: Shapes, zone: &Object<'_>, place: &Place) ->
         let detail = format_args!("the restriction \"{got}\", taken as PROHIBITED");
         reader.note(NoteKind::UnknownKind, place, detail);
     }
-    let remarks = [
-        (shapes.has_heights, NoteKind::HeightsIgnored),
-        (shapes.has_circle_in_feet, NoteKind::RadiusInMetres),
-        (restriction == Some(Restriction::Some), NoteKind::ConditionsIgnored),
-    ];
     let mut surface = Surface {
         place: place.clone(),
         role: Some(Role::Zone),
-        outlines: [shapes.polygons, shapes.circles, shapes.loops]
-            .into_iter()
-            .flatten()
-            .collect(),
-        labels: zone.text("identifier").into_iter().chain(word).collect(),
-        is_open: restriction == Some(Restriction::Everybody),
-        remarks: remarks
-            .into_iter()
-            .filter_map(|(is, kind)| is.then_some(kind))
-            .collect(),
-        ..Surface::default()
+        labels: labels(zone),
+        is_open: is_open(zone),
+        ..shapes.into_surface()
     };
+    if restriction == Some(Restriction::Some) {
+        surface.remarks.insert(NoteKind::ConditionsIgnored);
+    }
     times::read_applicability(&mut surface, zone)?;
     reader.add_surface(surface);
     Ok(())

@@ -159,6 +159,20 @@ impl<'a> Object<'a> {
         self.member(name).is_some()
     }
 
+    /// Whether a name begins with `prefix`, a [`normal`] one.
+    pub(super) fn has_prefix(&self, prefix: &str) -> bool {
+        self.members.iter().any(|member| member.normal.starts_with(prefix))
+    }
+
+    /// The values whose names have the form of a language tag, such as `de` or `en-GB`.
+    pub(super) fn translations(&self) -> impl Iterator<Item = (String, String)> {
+        let tagged = self
+            .members
+            .iter()
+            .filter(|member| member.name.find(['-', '_']).unwrap_or(member.name.len()) == 2);
+        tagged.filter_map(|member| Some((member.normal.clone(), Node::new(member.raw).text()?)))
+    }
+
     pub(super) fn get(&self, name: &str) -> Option<Node<'a>> {
         self.member(name).map(|member| Node {
             raw: member.raw,

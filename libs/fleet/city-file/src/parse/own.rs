@@ -11,17 +11,22 @@ use super::reader::Reader;
 use super::times::PERIODS_MAX;
 use crate::FEATURES_MAX;
 use crate::error::{Error, Reason};
-use crate::found::{Role, Settings, Surface};
+use crate::found::{Ceiling, Removal, Role, Settings, Surface};
 use crate::place::Place;
 
 #[rustfmt::skip]
-const FIELDS: [&str; 12] = [
+const FIELDS: [&str; 17] = [
     "name", "bounds", "bbox", "rows", "cols", "zones", "adjacency", "area", "chargers", "no_fly", "replace", "except",
+    "ceiling_m", "stay_in_area", "add", "zone_name", "remove",
 ];
 const CHARGER_FIELDS: [&str; 6] = ["name", "pos", "lat", "lon", "lng", "slots"];
 const SURFACE_FIELDS: [&str; 6] = ["name", "vertices", "holes", "center", "radius_m", "valid"];
 const PERIOD_FIELDS: [&str; 3] = ["from", "until", "weekly"];
 
+/// Most entries of `remove`. Each is compared with every zone.
+const REMOVALS_MAX: usize = 256;
+
+const CEILING: &str = "a height above the ground from 1 to 10000 metres, or \"none\"";
 const POINT: &str = "a place such as {\"lat\": 46.95, \"lon\": 7.44}";
 const BOUNDS: &str = "lat_min below lat_max and lon_min below lon_max, in degrees";
 const SIDE: &str = "a whole number from 1 to 32";
@@ -40,7 +45,19 @@ pub(super) fn read(reader: &mut Reader, city: &Object<'_>, place: &Place) -> Res
     if !FIELDS.iter().any(|field| city.has(field)) {
         return Err(at(Reason::Nothing));
     }
+    for (field, role) in [
+        ("area", Role::Area),
+        ("bounds", Role::Area),
+        ("bbox", Role::Area),
+        ("chargers", Role::Charger),
+    ] {
+        if let Some(node) = city.get(field).filter(|_| !reader.may_hold(role)) {
+            return Err(at(node.wrong("none in a file that is declared to hold something else")));
+        }
+    }
     read_settings(&mut reader.found.settings, city, place).map_err(at)?;
+    read_flight_rules(&mut reader.found.settings, city).map_err(at)?;
+    read_edit(&mut reader.found.settings, city).map_err(at)?;
     for (list, role) in [
         ("area", Role::Area),
         ("chargers", Role::Charger),
@@ -99,6 +116,68 @@ fn read_settings(settings: &mut Settings, city: &Object<'_>, place: &Place) -> R
     Ok(())
 }
 
+fn read_flight_rules(settings: &mut Settings, city: &Object<'_>) -> Result<(), Reason> {
+    if let Some(node) = city.get("ceiling_m") {
+        let former = settings.ceiling;
+        settings.ceiling = Some(match node.number(CEILING) {
+            Ok(metres) if (1.0..=10_000.0).contains(&metres) => Ceiling::Metres(metres),
+            _ if node.text().is_some_and(|word| word == "none") => Ceiling::Unlimited,
+            _ => return Err(node.wrong(CEILING)),
+        });
+        if settings.grid.is_some() && former.is_some() && settings.ceiling > former {
+            return Err(node.wrong(
+                "at most the ceiling of the saved city, which lacks the zones above it: use the original files",
+            ));
+        }
+    }
+    if let Some(node) = city.get("stay_in_area") {
+        settings.stay_in_area = Some(node.parse("true or false")?);
+    }
+    Ok(())
+}
+
+fn read_edit(settings: &mut Settings, city: &Object<'_>) -> Result<(), Reason> {
+    if let Some(node) = city.get("add") {
+        settings.add |= node.parse::<bool>("true or false")?;
+    }
+    if let Some(node) = city.get("zone_name") {
+        let name = node.text().filter(|name| settings.add && !name.is_empty());
+        settings.zone_name = Some(name.ok_or_else(|| node.wrong("a text, together with \"add\": true"))?);
+    }
+    let (what, max) = ("zones to remove", REMOVALS_MAX);
+    for entry in city
+        .get("remove")
+        .map(|list| list.one_or_more(what, max))
+        .transpose()?
+        .unwrap_or_default()
+    {
+        settings.remove.push(removal(&entry)?);
+    }
+    if settings.remove.len() > max {
+        return Err(Reason::Limit { what, max });
+    }
+    Ok(())
+}
+
+fn removal(entry: &Node<'_>) -> Result<Removal, Reason> {
+    if let Some(name) = entry.text() {
+        return Ok(Removal {
+            name: Some(name),
+            at: None,
+        });
+    }
+    let object = entry
+        .object()
+        .ok()
+        .filter(|object| object.unknown(&["name", "at"]).is_empty());
+    let object = object.filter(|object| object.text("name").is_some() || object.has("at"));
+    let object = object.ok_or_else(|| entry.wrong("the name of a zone, or an object with name, at or both"))?;
+    Ok(Removal {
+        name: object.text("name"),
+        at: object.get("at").as_ref().map(point).transpose()?,
+    })
+}
+
 fn bounds(city: &Object<'_>) -> Result<Option<Bounds>, Reason> {
     let (node, bounds) = match (city.get("bounds"), city.get("bbox")) {
         (Some(node), _) => (node.clone(), node.parse(BOUNDS)?),
@@ -144,7 +223,7 @@ fn read_charger(reader: &mut Reader, charger: &Object<'_>, place: &Place) -> Res
         (None, Some(lat)) => geometry::on_globe(coordinates(charger)?, &lat)?,
         (None, None) => return Err(charger.missing("pos", POINT)),
     };
-    reader.add_charger(place, pos, charger.get("slots").as_ref())
+    reader.add_charger(place, pos, charger.get("slots").as_ref(), false)
 }
 
 fn read_surface(reader: &mut Reader, entry: &Object<'_>, role: Role, place: &Place) -> Result<(), Reason> {

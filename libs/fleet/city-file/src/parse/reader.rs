@@ -11,7 +11,7 @@ use super::geometry::Budget;
 use super::json::{Node, Object};
 use crate::FEATURES_MAX;
 use crate::error::{Error, Reason};
-use crate::found::{Document, Found, Surface};
+use crate::found::{Document, Found, Role, Station, Surface};
 use crate::place::Place;
 use crate::report::NoteKind;
 
@@ -35,9 +35,45 @@ impl Reader {
         within("documents", self.found.documents.len())
     }
 
-    /// Whether the name of the present document says that it holds no-fly zones.
-    pub(super) fn is_in_no_fly_file(&self) -> bool {
-        self.found.documents.last().is_some_and(|document| document.is_no_fly)
+    /// The document that is being read.
+    pub(super) fn document(&self) -> &Document {
+        self.found
+            .documents
+            .last()
+            .expect("features are read within a document")
+    }
+
+    /// Whether that document is not declared to hold something else.
+    pub(super) fn may_hold(&self, role: Role) -> bool {
+        self.document().declared.is_none_or(|declared| declared == role)
+    }
+
+    /// Checks that the files which are declared to hold the area or chargers have any. Otherwise those would be guessed or kept.
+    pub(super) fn check_declared(&self) -> Result<(), Error> {
+        let found = &self.found;
+        let declared = |role: Role| found.documents.iter().find(|document| document.declared == Some(role));
+        let mut surfaces = found
+            .surfaces
+            .iter()
+            .chain(found.broken.iter().map(|broken| &broken.extent));
+        let has_area = found.settings.bounds.is_some() || surfaces.any(|part| part.role == Some(Role::Area));
+        let has_chargers = !found.chargers.is_empty() || found.settings.lists_chargers;
+        let (file, got, expected) = if let Some(file) = declared(Role::Area).filter(|_| !has_area) {
+            (
+                file,
+                "area",
+                "a polygon that is not a no-fly zone; give zones as --zones, and points as --chargers",
+            )
+        } else if let Some(file) = declared(Role::Charger).filter(|_| !has_chargers) {
+            (file, "chargers", "a point; give polygons as --area or --zones")
+        } else {
+            return Ok(());
+        };
+        let (field, got) = (
+            "role".to_owned(),
+            format!("\"{got}\" (--{got}), but the file has no {got}"),
+        );
+        Err(Reason::Value { field, got, expected }.at(&file.place))
     }
 
     /// Counts a feature, and returns its place with the name among its `properties`.
@@ -59,13 +95,28 @@ impl Reader {
         self.found.surfaces.push(Surface { document, ..surface });
     }
 
-    pub(super) fn add_charger(&mut self, place: &Place, pos: Point, slots: Option<&Node<'_>>) -> Result<(), Reason> {
+    pub(super) fn add_markers(&mut self, place: &Place, points: &[Point]) {
+        self.found.markers.push((place.clone(), points.to_vec()));
+    }
+
+    pub(super) fn add_charger(
+        &mut self,
+        place: &Place,
+        pos: Point,
+        slots: Option<&Node<'_>>,
+        is_assumed: bool,
+    ) -> Result<(), Reason> {
         let charger = Charger {
             name: place.name.clone(),
             pos,
             slots: slots.map(slots_of).transpose()?,
         };
-        self.found.chargers.push((place.clone(), charger));
+        self.found.chargers.push(Station {
+            place: place.clone(),
+            document: self.found.documents.len() - 1,
+            charger,
+            is_assumed,
+        });
         within("chargers", self.found.chargers.len())
     }
 
@@ -92,8 +143,8 @@ impl Reader {
         Ok(())
     }
 
-    /// What was found; `None` if that is nothing.
-    pub(super) fn finish(self) -> Option<Found> {
+    /// What was found in `files`, or why that is nothing.
+    pub(super) fn finish(self, files: &Place) -> Result<Found, Error> {
         let mut found = self.found;
         for name in self.ignored {
             found.notes.add(NoteKind::PropertyIgnored, name);
@@ -103,9 +154,27 @@ impl Reader {
             !found.surfaces.is_empty() || settings.lists_zones,
             !found.chargers.is_empty() || settings.lists_chargers,
             settings.name.is_some() || settings.bounds.is_some() || !settings.except.is_empty(),
+            settings.ceiling.is_some() || settings.stay_in_area.is_some() || settings.is_edit(),
+            !found.broken.is_empty(),
             settings.rows.is_some() || settings.cols.is_some(),
         ];
-        says.contains(&true).then_some(found)
+        if says.contains(&true) {
+            return Ok(found);
+        }
+        if let Some((place, _)) = found.markers.first() {
+            let expected = "the radius of this zone in metres, or the file given as --chargers";
+            let (field, got) = ("properties.radius".to_owned(), "missing".to_owned());
+            return Err(Reason::Value { field, got, expected }.at(place));
+        }
+        if self.features == 0 {
+            return Err(Reason::Nothing.at(files));
+        }
+        let reason = Reason::Value {
+            field: "geometry".to_owned(),
+            got: format!("unusable in every feature ({})", found.notes.omissions()),
+            expected: "a polygon for the area or a zone, or a point for a charger",
+        };
+        Err(reason.at(files))
     }
 }
 
@@ -118,18 +187,31 @@ fn within(what: &'static str, count: usize) -> Result<(), Reason> {
     }
 }
 
-/// A plain name, or of one in several languages the English one, or else the first.
+/// A plain name, or one in several languages. Exports of tables write the latter as JSON within a string.
 fn name_of(node: &Node<'_>) -> Option<String> {
-    if let Some(name) = node.text() {
-        return Some(name).filter(|name| !name.is_empty());
+    let Some(name) = node.text() else {
+        return translated(node);
+    };
+    let within = serde_json::from_str(&name)
+        .ok()
+        .and_then(|raw| translated(&Node::new(raw)));
+    within.or(Some(name)).filter(|name| !name.is_empty())
+}
+
+/// The English name, or else the first.
+fn translated(node: &Node<'_>) -> Option<String> {
+    let mut names = Vec::new();
+    for entry in node.one_or_more("languages", LANGUAGES_MAX).ok()? {
+        let entry = entry.object().unwrap_or_default();
+        match entry.text("text") {
+            Some(text) => names.push((entry.text("lang").unwrap_or_default(), text)),
+            None => names.extend(entry.translations()),
+        }
     }
-    let entries = node.one_or_more("languages", LANGUAGES_MAX).ok()?;
-    let names = entries.iter().filter_map(|entry| {
-        let entry = entry.object().ok()?;
-        let is_english = entry.text("lang").is_some_and(|lang| lang.starts_with("en"));
-        Some((is_english, entry.text("text")?))
-    });
-    names.min_by_key(|(is_english, _)| !is_english).map(|(_, name)| name)
+    names
+        .into_iter()
+        .min_by_key(|(lang, _)| !lang.starts_with("en"))
+        .map(|(_, name)| name)
 }
 
 fn slots_of(node: &Node<'_>) -> Result<u32, Reason> {

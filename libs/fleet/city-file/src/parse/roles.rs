@@ -60,7 +60,10 @@ fn of_word(word: &str) -> Option<Role> {
 
 /// What the name of a file or a collection suggests.
 pub(super) fn of_file_name(name: &str) -> Option<Role> {
-    of_word(name).or_else(|| normal(name).ends_with("zones").then_some(Role::Zone))
+    of_word(name).or_else(|| match normal(name).as_str() {
+        "districts" => Some(Role::Area),
+        other => other.ends_with("zones").then_some(Role::Zone),
+    })
 }
 
 /// What the name of a polygon says, such as "Service area" or "No-fly: hospital". "City" may as well be a quarter.
@@ -88,4 +91,25 @@ pub(super) fn stated(properties: &Object<'_>) -> Result<Stated, Reason> {
     let words = SHARED_KEYS.iter().filter_map(|key| properties.text(key));
     let named = || words.filter(|word| word != "boundary").find_map(|word| of_word(&word));
     Ok(flagged.or_else(named).map_or(Stated::Nothing, Stated::Role))
+}
+
+/// Whether a property says "no-fly" or the like, and not merely "zone".
+pub(super) fn says_no_fly(properties: &Object<'_>) -> bool {
+    let mut words = OWN_KEYS
+        .iter()
+        .chain(&SHARED_KEYS)
+        .filter_map(|key| properties.text(key));
+    words.any(|word| is_no_fly(&word)) || properties.has("no_fly")
+}
+
+/// The role of a feature in a file that is declared to hold `role`. Only our own property `kind` can contradict that.
+pub(super) fn declared(role: Role, properties: &Object<'_>) -> Result<Role, Reason> {
+    let Some(kind) = properties.any(&OWN_KEYS) else {
+        return Ok(role);
+    };
+    match normal(&kind.text().unwrap_or_default()).as_str() {
+        "area" if role == Role::Zone => Err(kind.wrong("no_fly or no kind in a file of zones")),
+        "nofly" | "noflyzone" => Ok(Role::Zone),
+        _ => Ok(role),
+    }
 }

@@ -4,6 +4,7 @@ use domain::no_fly::{Period, Weekday, WeeklyWindow};
 use jiff::{Timestamp, civil};
 
 use super::json::{Node, Object, normal};
+use crate::FEATURES_MAX;
 use crate::error::Reason;
 use crate::found::Surface;
 use crate::report::NoteKind;
@@ -60,6 +61,40 @@ pub(super) fn read_applicability(surface: &mut Surface, zone: &Object<'_>) -> Re
     let periods = periods.collect::<Result<_, _>>()?;
     times.apply(periods, surface);
     Ok(())
+}
+
+/// For a zone that cannot be read: lets it apply until the latest time that it names, if each of its periods has an end.
+pub(super) fn read_last_end(surface: &mut Surface, zone: &Object<'_>) {
+    let mut times = Times::at(surface);
+    let mut end = |period: &Object<'_>| {
+        let is_limited = |flag: Node<'_>| !flag.is_true() && flag.text().is_none_or(|word| normal(&word) == "no");
+        let until = times
+            .instant(&period.any(&["endDateTime", "valid_until", "valid_to"])?)
+            .ok()?
+            .1;
+        let from = period
+            .any(&["startDateTime", "valid_from"])
+            .map(|node| times.instant(&node));
+        let last = from.transpose().ok()?.map_or(until, |from| from.1.max(until));
+        period.get("permanent").is_none_or(is_limited).then_some(last)
+    };
+    let until = match zone.any(&["limitedApplicability", "applicability"]) {
+        None => end(zone),
+        Some(list) => {
+            let entries = list
+                .one_or_more("periods of one zone", FEATURES_MAX)
+                .unwrap_or_default();
+            let ends: Option<Vec<f64>> = entries.iter().map(|entry| end(&entry.object().ok()?)).collect();
+            ends.into_iter().flatten().reduce(f64::max)
+        }
+    };
+    times.apply(
+        vec![Period {
+            until,
+            ..Period::default()
+        }],
+        surface,
+    );
 }
 
 /// The end of validity of an ED-318 file as a whole, Unix seconds.

@@ -12,7 +12,7 @@ use crate::{
 #[test]
 fn the_example_gives_the_report_of_the_manual() {
     let import = read(&[source("bern.geojson", BERN)], &rome()).unwrap();
-    let manual = include_str!("../../../../../docs/city.md");
+    let manual = include_str!("../../../../../docs/fleet/city.md");
     assert!(
         manual.contains(&format!("```text\n{}```", import.report)),
         "{}",

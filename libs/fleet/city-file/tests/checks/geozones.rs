@@ -46,7 +46,7 @@ fn radius_km(import: &Import) -> f64 {
 #[test]
 fn ed269_in_each_wrapping_and_unit() {
     let always = json!({"permanent": "YES", "endDateTime": "", "dailyPeriod": [{"day": [], "startTime": null}]});
-    for (unit, km) in [("M", 1.0), ("FT", 0.3048)] {
+    for (unit, km) in [("M", 1.0), ("FT", 1.0)] {
         let zones = json!([ed269(unit, &always)]);
         for file in [
             json!({"UASZoneList": zones}),
@@ -64,6 +64,10 @@ fn ed269_in_each_wrapping_and_unit() {
                 NoteKind::TimesWidened,
             ];
             assert_eq!(kinds.map(|kind| items(&import, kind).len()), [1, 1, 0]);
+            assert_eq!(
+                items(&import, NoteKind::RadiusInMetres).len(),
+                usize::from(unit == "FT")
+            );
         }
     }
     assert_rejected(

@@ -5,10 +5,12 @@
     reason = "a panic in a test's helpers is the report, as it is in the tests"
 )]
 
+mod airspace;
 mod area;
 mod geojson;
 mod geozones;
 mod own;
+mod published;
 mod random;
 mod rejected;
 

@@ -1,11 +1,12 @@
 //! Our own format.
 
+use city_file::NoteKind;
 use domain::geo::Point;
 use domain::zones::ZonesConfig;
 use serde_json::{Value, json};
 
 use crate::geozones::ed318;
-use crate::{BERN, assert_rejected, bern, in_bern, in_rome, read, rome, source, square, zone_names};
+use crate::{BERN, assert_rejected, bern, in_bern, in_rome, items, read, rome, source, square, zone_names};
 
 #[test]
 fn what_is_shown_can_be_set_again() {
@@ -31,15 +32,13 @@ fn a_value_of_the_kv_keeps_its_charge_points_when_zones_are_added() {
     let with_zone = read(&[source("f.json", square(9.25, 45.5, 0.01))], &city).unwrap().city;
     assert_eq!((with_zone.no_fly.zones().len(), &with_zone.zones), (1, &city.zones));
     let over_one = [source("zones.json", square(9.12, 45.47, 0.01))];
-    assert_rejected(
-        read(&over_one, &city),
-        &["zones.json: this no-fly zone covers", "\"zone 0\""],
-    );
+    let import = read(&over_one, &city).unwrap();
+    assert!(items(&import, NoteKind::ChargerClosed)[0].starts_with("the grid's charge point"));
 }
 
 #[test]
 fn the_short_form_of_the_manual() {
-    let manual = include_str!("../../../../../docs/city.md");
+    let manual = include_str!("../../../../../docs/fleet/city.md");
     let example = manual.split("```json\n").nth(1).unwrap().split("```").next().unwrap();
     let city = read(&[source("short.json", example)], &rome()).unwrap().city;
     assert_eq!(

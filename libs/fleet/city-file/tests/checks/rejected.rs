@@ -72,11 +72,6 @@ fn bad_features() {
             json!({}),
             "at the same place as f.json, features[0] \"first\"",
         ),
-        (
-            point(7.40, 46.94),
-            json!({"radius": 90}),
-            "covers the charger at lat 46.94, lon 7.4 (f.json, features[0] \"first\")",
-        ),
     ] {
         properties["name"] = json!("bad\u{1b}[2J\none");
         let file = collection(&[

@@ -29,6 +29,16 @@ async fn a_small_city_is_whole_in_the_key_and_a_large_one_leaves_only_its_grid_t
 }
 
 #[tokio::test]
+async fn the_fence_follows_an_area_that_is_in_the_chunks() {
+    let city = large("a").with_stay_in_area(true).with_ceiling_m(Some(120.0));
+    let fake = FakeKv::start().await;
+    set(&fake, city.clone()).await;
+    let read = seen(&fake).await;
+    assert!(*read.city == city);
+    assert!(read.in_force.no_fly.is_outside_area(Point::new(41.81, 12.38)));
+}
+
+#[tokio::test]
 async fn many_chargers_with_long_names_go_into_the_chunks() {
     let charger = |index: u32| Charger {
         name: Some("\"🔌".repeat(100)),

@@ -19,6 +19,27 @@ const NEAR_KM: f64 = 0.2;
 /// Up to this many guards, comparing a point with all of them is cheaper than a grid.
 const COMPARED_MAX: usize = 128;
 
+/// Battery that a flight to a waiting place leaves above the level at which the drone charges, percent.
+const HEADROOM_PCT: f64 = 2.0;
+
+/// A level up to this one limits no flight. A charged drone is past half way when it gets there, so it does not turn back, and a low one
+/// is of more use once it has charged. Percent.
+const HARMLESS_FLOOR_PCT: f64 = 50.0;
+
+/// Even demand is a lattice with this many points per side.
+pub const LATTICE: u32 = 20;
+
+/// How far a drone may fly towards a waiting place, in km, if it is sent to charge at `floor_pct`. The flight must end above a high
+/// floor, or the drone would shuttle between its place and a charger for ever.
+#[must_use]
+pub fn spare_km(battery_pct: f64, floor_pct: f64, per_km_pct: f64) -> f64 {
+    if floor_pct <= HARMLESS_FLOOR_PCT {
+        return f64::INFINITY;
+    }
+    let spare_pct = battery_pct - floor_pct - HEADROOM_PCT;
+    if spare_pct > 0.0 { spare_pct / per_km_pct } else { 0.0 }
+}
+
 /// A drone that covers demand.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Guard {

@@ -101,7 +101,11 @@ impl Line<'_> {
         let expected = if least < 0.0 { "a number" } else { "a number, 0 or more" };
         let word = self.words.get(column).copied().unwrap_or_default();
         if word.split_once(',').is_some_and(|(_, fraction)| fraction.len() == 3) {
-            return Err(self.error(field, word, "a decimal point: the comma may be one, or part thousands"));
+            return Err(self.error(
+                field,
+                word,
+                "a decimal point: the comma could be a decimal or a thousands separator",
+            ));
         }
         match word.replace(',', ".").parse::<f64>() {
             Ok(number) if number.is_finite() && number >= least => Ok(number),

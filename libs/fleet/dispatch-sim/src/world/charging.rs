@@ -1,10 +1,11 @@
-//! Which drones charge, where, and until when. These are the product's rules, the same for every policy.
+//! Which drones charge, where, and until when. These are the product's rules.
 //!
 //! - A drone without an order whose battery is critical goes to the nearest charger.
 //! - If an order gets no drone though idle ones may carry it, one of those charges for it (its *helper*): near the order's origin if its battery reaches there,
 //!   and up to what the order needs.
 //! - At a charger without a free slot drones wait in the order of their arrival. Reports call this the charging wait.
-//! - No drone is sent to wait at a place from which its battery would not reach a charger.
+//! - A drone that no order needs may top up where a slot is free. It stays available, and yields its slot to drones that must charge.
+//! - No drone is sent to wait at a place from which its battery would not reach a charger, or farther than `spare_km`.
 
 use std::collections::VecDeque;
 
@@ -12,7 +13,8 @@ use super::{Task, World};
 use crate::report::{Charging, Times};
 use dispatch_policies::fleet::Energy;
 use dispatch_policies::geometry::Point;
-use dispatch_policies::snapshot::{Plan, Snapshot};
+use dispatch_policies::policy::coverage::spare_km;
+use dispatch_policies::snapshot::{Order, Plan, Snapshot};
 
 /// Batteries in the beginning.
 pub(super) const START_PCT: f64 = 100.0;
@@ -22,8 +24,16 @@ pub(super) const START_PCT: f64 = 100.0;
 pub(super) struct Stay {
     pub(super) charger: usize,
     pub(super) target_pct: f64,
-    /// The order that the drone charges for, if it is a helper.
-    order: Option<usize>,
+    pub(super) purpose: Purpose,
+}
+
+/// Why a drone charges.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(super) enum Purpose {
+    Critical,
+    /// It is the helper of this order.
+    Order(usize),
+    TopUp,
 }
 
 /// The state of the chargers, and statistics of the drones that used them.
@@ -134,6 +144,21 @@ impl World<'_> {
     }
 
     pub(super) fn arrive_at_charger(&mut self, drone: usize, stay: Stay) {
+        let slots = self
+            .settings
+            .energy
+            .map_or(0, |energy| energy.chargers[stay.charger].slots);
+        if self.charger_queues.charging[stay.charger] >= slots {
+            // A drone that only tops up does not queue. It stands by, and is sent again once there is room.
+            if stay.purpose == Purpose::TopUp {
+                return self.turn(drone, Task::Waits);
+            }
+            let yields =
+                |task: Task| task.is_top_up() && matches!(task, Task::Charges(it) if it.charger == stay.charger);
+            if let Some(other) = self.drones.iter().position(|state| yields(state.task)) {
+                self.leave_charger(other, stay);
+            }
+        }
         self.turn(drone, Task::Queues(stay));
         self.charger_queues.queues[stay.charger].push_back((drone, self.now_min));
         self.fill_slots(stay.charger);
@@ -172,34 +197,81 @@ impl World<'_> {
                 *task = Task::FliesToCharger(Stay {
                     charger,
                     target_pct: energy.full_pct,
-                    order: None,
+                    purpose: Purpose::Critical,
                 });
+            } else if self.drones[drone].task.is_top_up() {
+                *task = self.drones[drone].task;
             } else if let Task::FliesTo(place) = *task {
-                let km =
-                    self.settings.ways.km(self.position(drone), place) + energy.nearest(self.settings.ways, place).1;
-                if battery_pct < km * energy.per_km_pct + energy.margin_pct {
-                    *task = Task::Waits;
-                }
+                *task = self
+                    .place_towards(energy, drone, place)
+                    .map_or(Task::Waits, Task::FliesTo);
             }
         }
         let mut is_served = vec![false; snapshot.orders.len()];
         for &(order, _) in plan.pickups.iter().chain(&plan.promised) {
             is_served[order] = true;
         }
-        for (order, _) in is_served.iter().enumerate().filter(|(_, is_served)| !**is_served) {
+        let unserved: Vec<usize> = (0..is_served.len()).filter(|&order| !is_served[order]).collect();
+        for &order in &unserved {
             if let Some((drone, stay)) = self.helper(energy, order, snapshot, tasks) {
                 tasks[drone] = Task::FliesToCharger(stay);
             }
         }
+        self.top_up(energy, &unserved, snapshot, tasks);
+    }
+
+    /// The place on the way to `wish` that the battery permits.
+    fn place_towards(&self, energy: &Energy, drone: usize, wish: Point) -> Option<Point> {
+        let (ways, here, battery_pct) = (self.settings.ways, self.position(drone), self.battery_now(drone));
+        let range_km = spare_km(
+            battery_pct,
+            energy.critical_pct.max(self.top_up_below_pct),
+            energy.per_km_pct,
+        );
+        let place = ways.after(here, wish, range_km);
+        let km = ways.km(here, place) + energy.nearest(ways, place).1;
+        (range_km > 0.0 && battery_pct >= km * energy.per_km_pct + energy.margin_pct).then_some(place)
+    }
+
+    /// Sends low drones that may carry none of the `unserved` orders to their nearest charger, while it has room.
+    fn top_up(&self, energy: &Energy, unserved: &[usize], snapshot: &Snapshot<'_>, tasks: &mut [Task]) {
+        let mut sent = vec![0; energy.chargers.len()];
+        for (state, next) in self.drones.iter().zip(&*tasks) {
+            if let Some(stay) = if state.task.is_open() {
+                next.stay()
+            } else {
+                state.task.stay()
+            } {
+                sent[stay.charger] += 1;
+            }
+        }
+        for (drone, task) in tasks.iter_mut().enumerate() {
+            let is_idle = self.drones[drone].task.is_open() && matches!(task, Task::Waits | Task::FliesTo(_));
+            let is_needed = |&order: &usize| self.may_carry(&snapshot.orders[order], drone, snapshot);
+            if !is_idle || self.battery_now(drone) >= self.top_up_below_pct || unserved.iter().any(is_needed) {
+                continue;
+            }
+            let charger = energy.nearest(self.settings.ways, self.position(drone)).0;
+            if sent[charger] < energy.chargers[charger].slots {
+                sent[charger] += 1;
+                *task = Task::FliesToCharger(Stay {
+                    charger,
+                    target_pct: energy.full_pct,
+                    purpose: Purpose::TopUp,
+                });
+            }
+        }
+    }
+
+    fn may_carry(&self, order: &Order, drone: usize, snapshot: &Snapshot<'_>) -> bool {
+        self.settings.pairs.extra_min(order, &snapshot.drones[drone]).is_some()
+            && (self.settings.classes).is_none_or(|classes| classes.may_carry(order, drone))
     }
 
     /// The drone that should charge for an order (its index in the snapshot), and where. `None` if one does already, or none can.
     fn helper(&self, energy: &Energy, order: usize, snapshot: &Snapshot<'_>, tasks: &[Task]) -> Option<(usize, Stay)> {
         let (number, wanted) = (self.open[order], &snapshot.orders[order]);
-        let helps = |task: Task| match task {
-            Task::FliesToCharger(stay) | Task::Queues(stay) | Task::Charges(stay) => stay.order == Some(number),
-            _ => false,
-        };
+        let helps = |task: Task| task.stay().is_some_and(|stay| stay.purpose == Purpose::Order(number));
         if (self.drones.iter().map(|state| state.task))
             .chain(tasks.iter().copied())
             .any(helps)
@@ -209,9 +281,8 @@ impl World<'_> {
         let near = energy.nearest(self.settings.ways, wanted.origin).0;
         let idle = (0..tasks.len()).filter(|&drone| {
             self.drones[drone].task.is_open()
-                && matches!(tasks[drone], Task::Waits | Task::FliesTo(_))
-                && self.settings.pairs.extra_min(wanted, &snapshot.drones[drone]).is_some()
-                && (self.settings.classes).is_none_or(|classes| classes.may_carry(wanted, drone))
+                && (matches!(tasks[drone], Task::Waits | Task::FliesTo(_)) || tasks[drone].is_top_up())
+                && self.may_carry(wanted, drone, snapshot)
         });
         let stays = idle.filter_map(|drone| {
             let (here, battery_pct) = (self.position(drone), self.battery_now(drone));
@@ -237,7 +308,7 @@ impl World<'_> {
                 Stay {
                     charger,
                     target_pct,
-                    order: Some(number),
+                    purpose: Purpose::Order(number),
                 },
             ))
         });

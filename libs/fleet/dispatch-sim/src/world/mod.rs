@@ -17,7 +17,7 @@ use std::collections::BinaryHeap;
 use dispatch_policies::geometry::Point;
 use dispatch_policies::snapshot::{Drone, Heading, Order, Plan, Policy, Snapshot};
 
-use self::charging::{ChargerQueues, Stay};
+use self::charging::{ChargerQueues, Purpose, Stay};
 use self::costs::Costs;
 pub use self::settings::{Failure, Settings};
 use crate::report::Report;
@@ -75,6 +75,7 @@ impl PartialOrd for Event {
 
 struct World<'a> {
     settings: Settings<'a>,
+    top_up_below_pct: f64,
     orders: &'a [Order],
     drones: Vec<DroneState>,
     events: BinaryHeap<Reverse<Event>>,
@@ -111,9 +112,24 @@ pub fn run_watched(
     orders: &[Order],
     starts: &[Point],
     settings: &Settings<'_>,
+    on_delivered: impl FnMut(usize),
+) -> Result<(Report, Vec<Trip>), Failure> {
+    run_topping_up(policy, orders, starts, settings, 0.0, on_delivered)
+}
+
+/// As [`run_watched`], with the dispatcher's `TOP_UP_BELOW`: below that level an idle drone charges until an order needs it.
+///
+/// # Errors
+/// As [`run`].
+pub fn run_topping_up(
+    policy: &dyn Policy,
+    orders: &[Order],
+    starts: &[Point],
+    settings: &Settings<'_>,
+    top_up_below_pct: f64,
     mut on_delivered: impl FnMut(usize),
 ) -> Result<(Report, Vec<Trip>), Failure> {
-    let mut world = World::new(orders, starts, *settings);
+    let mut world = World::new(orders, starts, *settings, top_up_below_pct);
     let mut next_order = 0;
     let mut decide_at = f64::INFINITY;
     while world.delivered < orders.len() {
@@ -159,7 +175,7 @@ fn next_multiple(now: f64, step: f64) -> f64 {
 }
 
 impl<'a> World<'a> {
-    fn new(orders: &'a [Order], starts: &[Point], settings: Settings<'a>) -> Self {
+    fn new(orders: &'a [Order], starts: &[Point], settings: Settings<'a>, top_up_below_pct: f64) -> Self {
         let drones = starts.iter().map(|&from| DroneState {
             from,
             battery_pct: charging::START_PCT,
@@ -178,6 +194,7 @@ impl<'a> World<'a> {
         });
         Self {
             settings,
+            top_up_below_pct: (settings.energy).map_or(0.0, |energy| top_up_below_pct.min(energy.full_pct)),
             orders,
             drones: drones.collect(),
             events: BinaryHeap::new(),
@@ -363,6 +380,9 @@ impl<'a> World<'a> {
                     self.flown.reassigned += 1;
                 }
             }
+            if let Task::Charges(stay) = current {
+                self.leave_charger(drone, stay);
+            }
             self.turn(drone, task);
         }
         Ok(())
@@ -389,6 +409,7 @@ impl<'a> World<'a> {
         let here = |heading| (self.position(drone), 0.0, heading, self.battery_now(drone));
         let (at, ready_in_min, heading, battery_pct) = match state.task {
             Task::Waits => here(Heading::Nowhere),
+            task if task.is_top_up() => here(Heading::Nowhere),
             Task::FliesTo(place) => here(Heading::Place(place)),
             Task::FliesToPickup(order) => here(
                 self.open
@@ -426,6 +447,17 @@ impl<'a> World<'a> {
 impl Task {
     /// Whether the drone can be told to do something else.
     fn is_open(self) -> bool {
-        matches!(self, Self::Waits | Self::FliesTo(_) | Self::FliesToPickup(_))
+        matches!(self, Self::Waits | Self::FliesTo(_) | Self::FliesToPickup(_)) || self.is_top_up()
+    }
+
+    fn is_top_up(self) -> bool {
+        self.stay().is_some_and(|stay| stay.purpose == Purpose::TopUp)
+    }
+
+    fn stay(self) -> Option<Stay> {
+        match self {
+            Self::FliesToCharger(stay) | Self::Queues(stay) | Self::Charges(stay) => Some(stay),
+            _ => None,
+        }
     }
 }

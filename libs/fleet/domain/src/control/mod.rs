@@ -4,15 +4,14 @@
 //! compare-and-swap of the same record, so the two cannot overtake each other. Where a drone flies still follows from `status`,
 //! `charge_at` and its order alone.
 
+pub(crate) mod marks;
+mod note;
 pub mod requests;
 
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
-use serde_json::Value;
-
+pub use self::marks::{OutOfService, Recall};
 use self::requests::{Ending, Note};
 use crate::delivery::{Delivery, DeliveryStatus, TransitionError};
-use crate::drone::{Drone, DroneError, DroneStatus, is_false};
+use crate::drone::{Drone, DroneError, DroneStatus};
 use crate::geo::Point;
 
 /// `reason`: an operator ended it after the pick-up.
@@ -20,54 +19,6 @@ pub const REASON_ENDED_BY_OPERATOR: &str = "ended_by_operator";
 
 /// `reason`: an operator called its drone back with the parcel on board.
 pub const REASON_DRONE_RECALLED: &str = "drone_recalled";
-
-/// Since when and why a drone or the fleet gets no orders.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
-pub struct OutOfService {
-    /// Unix seconds.
-    #[serde(default)]
-    pub since: f64,
-    /// The operator's words.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(with = "String", example = "rotor check")]
-    pub reason: Option<String>,
-    /// Whether this is the stop of the whole fleet. A drone that was taken out by itself does not have it.
-    #[serde(default, skip_serializing_if = "is_false")]
-    pub fleet: bool,
-}
-
-impl OutOfService {
-    /// Reads the value of [`crate::keys::FLEET_OUT_OF_SERVICE`]. Any value counts as a stop, because flying on is the greater risk.
-    #[must_use]
-    pub fn of_fleet(value: Value) -> Self {
-        Self {
-            fleet: true,
-            ..serde_json::from_value(value).unwrap_or_default()
-        }
-    }
-
-    /// The mark after another request to stop. A repeated request keeps the time, and the reason unless it gives a new one.
-    #[must_use]
-    pub fn renewed(earlier: Option<&Self>, reason: Option<&Note>, fleet: bool, now: f64) -> Self {
-        let earlier = earlier.filter(|earlier| earlier.fleet == fleet);
-        Self {
-            since: earlier.map_or(now, |earlier| earlier.since),
-            reason: reason.map(Note::to_string).or_else(|| earlier?.reason.clone()),
-            fleet,
-        }
-    }
-}
-
-/// An operator's call back to a charger. It is removed when the drone arrives.
-#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize, JsonSchema)]
-pub struct Recall {
-    /// Unix seconds.
-    pub since: f64,
-    /// The charger that the operator chose; absent for the nearest one.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(with = "Point")]
-    pub charger: Option<Point>,
-}
 
 impl Drone {
     /// Whether an operator keeps it from getting orders: it is out of service or recalled.

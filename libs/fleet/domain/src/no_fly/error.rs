@@ -42,7 +42,7 @@ pub enum NoFlyError {
     },
     /// A hole that is no polygon inside its zone.
     #[error(
-        "no_fly[{zone}].holes[{hole}] is no polygon inside the zone; expected at least 3 different places within its vertices"
+        "no_fly[{zone}].holes[{hole}] is not a polygon inside the zone; expected at least 3 different places within its vertices"
     )]
     Hole {
         /// Index of the zone.

@@ -17,6 +17,9 @@ const HOLES_MAX: usize = 3;
 /// Most points of an outline that are tried for one in sight.
 const SIGHT_TRIES_MAX: usize = 256;
 
+/// A corner this near to the start has been reached, km. It allows for positions that are rounded to seven decimals.
+const REACHED_KM: f64 = 0.000_02;
+
 /// The shortest way from `from` to `to` round the obstacles; `None` if there is none.
 pub(super) fn way(field: &Field, from: Point, to: Point) -> Option<Way> {
     let walls = &field.walls;
@@ -37,6 +40,8 @@ pub(super) fn way(field: &Field, from: Point, to: Point) -> Option<Way> {
             return Some(Way::straight(from, to));
         }
         let between = search::bends(field, exit.unwrap_or(start), entry.unwrap_or(goal))?;
+        // A drone that steers only to its first waypoint would otherwise stay at that corner.
+        let between = (between.into_iter()).skip_while(|corner| from.distance_km(*corner) < REACHED_KM);
         let point = |gate: Option<Place>| gate.map(|gate| gate.point);
         let mut bends: Vec<Point> = point(exit).into_iter().chain(between).chain(point(entry)).collect();
         bends.dedup();
@@ -70,5 +75,13 @@ fn gates(field: &Field, end: Place, may_cross_zones: impl FnOnce() -> bool) -> V
         }
     }
     let place = |gate: EdgePoint| Some(Place::on_map(&field.walls.plane, gate.at));
-    found.into_iter().map(place).collect()
+    // A drone that has got out of the zones, if only into a hole, must not enter them again.
+    let is_direct =
+        |(rank, gate): &(usize, EdgePoint)| *rank == 0 || !may_cross_zones || !obstacle.is_left_before(end.at, gate);
+    found
+        .into_iter()
+        .enumerate()
+        .filter(is_direct)
+        .map(|(_, gate)| place(gate))
+        .collect()
 }

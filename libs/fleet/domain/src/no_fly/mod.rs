@@ -4,7 +4,8 @@
 //!   nothing blocks it. Where zones enclose one of its ends, there is no way: see [`Way::exists`].
 //! - A drone inside a zone, because the zone was drawn over it, leaves by the nearest edge first. A way that ends inside enters by the edge nearest to its end.
 //! - Zones may overlap, touch, cross themselves and have holes. All that a ring winds around belongs to the zone.
-//! - Without zones nothing is computed.
+//! - With a fence, a way also keeps inside the city's area. A drone outside returns first, and there is no way to a place outside.
+//! - Without zones or a fence nothing is computed.
 //!
 //! Straight lines are those between latitudes and longitudes, as drones fly them. An edge takes the short way round the globe, also across longitude 180°.
 //!
@@ -15,6 +16,7 @@
 //! | `few`, `visibility` | ways along the edges of a few simple zones, from a table of all ways between their corners |
 //! | `outline`, `obstacle`, `field`, `search`, `gates` | ways round any other zones, which are merged and grown by about a metre; ways with a clearance |
 //! | `router` | chooses between the two, and caches lengths |
+//! | `fence` | ways that also keep inside an area |
 //! | `validity`, `in_force` | which zones apply when |
 
 mod area;
@@ -23,6 +25,7 @@ mod args;
 mod check;
 mod corner;
 mod error;
+mod fence;
 mod few;
 mod field;
 mod gates;
@@ -50,6 +53,7 @@ use crate::way::Way;
 #[cfg(feature = "args")]
 pub use args::NoFlyArgs;
 pub use error::NoFlyError;
+use fence::{Fence, FencedRouter, Routing};
 use in_force::InForce;
 pub use limits::{
     APART_KM, CLEARANCE_DETOUR_MAX_KM, CLEARANCE_KM, CORNERS_MAX, CROSSINGS_MAX, LEAD_SEC, NO_FLY_MAX, PERIODS_MAX,
@@ -59,7 +63,8 @@ use router::Router;
 pub use validity::{Period, PeriodError, Weekday, WeeklyWindow};
 pub use zone::NoFlyZone;
 
-/// Checked zones. Cheap to clone, and clones share what has been computed; equal when the zones are.
+/// Checked zones, with the city's fence and ceiling if it has them. Cheap to clone, and clones share what has been computed. Its JSON is
+/// the list of zones.
 #[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(try_from = "Vec<NoFlyZone>", into = "Vec<NoFlyZone>")]
 pub struct NoFly(Option<Arc<Checked>>);
@@ -68,8 +73,18 @@ struct Checked {
     zones: Vec<NoFlyZone>,
     /// For each zone, its index among all zones of the city.
     city_indices: Vec<usize>,
-    router: Router,
+    /// Around the zones alone; `None` without any.
+    router: Option<Router>,
+    fenced: Option<FencedRouter>,
+    ceiling_m: Option<f64>,
     in_force: InForce<NoFly>,
+}
+
+/// What limits flights besides the zones.
+#[derive(Clone, Default, PartialEq)]
+struct Envelope {
+    fence: Option<Arc<Fence>>,
+    ceiling_m: Option<f64>,
 }
 
 impl NoFly {
@@ -80,15 +95,17 @@ impl NoFly {
     pub fn new(zones: Vec<NoFlyZone>) -> Result<Self, NoFlyError> {
         check::zones(&zones)?;
         let city_indices = (0..zones.len()).collect();
-        let no_fly = Self::of_checked(zones, city_indices);
+        let no_fly = Self::of_checked(zones, city_indices, Envelope::default());
         no_fly.router().map_or(Ok(()), Router::check)?;
         Ok(no_fly)
     }
 
-    fn of_checked(zones: Vec<NoFlyZone>, city_indices: Vec<usize>) -> Self {
-        Self((!zones.is_empty()).then(|| {
+    fn of_checked(zones: Vec<NoFlyZone>, city_indices: Vec<usize>, envelope: Envelope) -> Self {
+        Self((!zones.is_empty() || envelope != Envelope::default()).then(|| {
             Arc::new(Checked {
-                router: Router::new(&zones),
+                router: (!zones.is_empty()).then(|| Router::new(&zones)),
+                fenced: envelope.fence.map(FencedRouter::new),
+                ceiling_m: envelope.ceiling_m,
                 in_force: InForce::new(&zones),
                 zones,
                 city_indices,
@@ -97,7 +114,55 @@ impl NoFly {
     }
 
     fn router(&self) -> Option<&Router> {
-        self.0.as_deref().map(|checked| &checked.router)
+        self.0.as_deref()?.router.as_ref()
+    }
+
+    fn fenced(&self) -> Option<&FencedRouter> {
+        self.0.as_deref()?.fenced.as_ref()
+    }
+
+    fn envelope(&self) -> Envelope {
+        Envelope {
+            fence: self.fenced().map(|fenced| Arc::clone(&fenced.fence)),
+            ceiling_m: self.ceiling_m(),
+        }
+    }
+
+    fn with_envelope(&self, envelope: Envelope) -> Self {
+        if envelope == self.envelope() {
+            return self.clone();
+        }
+        let city_indices = (0..self.zones().len()).map(|zone| self.city_index(zone));
+        Self::of_checked(self.zones().to_vec(), city_indices.collect(), envelope)
+    }
+
+    /// The same zones, fenced in by the polygons of `area`, or by `bounds` if it has none. `None` removes the fence.
+    pub(crate) fn with_fence(&self, area: Option<Vec<NoFlyZone>>, bounds: Bounds) -> Self {
+        let fence = area.map(|parts| Arc::new(Fence::new(parts, bounds)));
+        self.with_envelope(Envelope {
+            fence,
+            ..self.envelope()
+        })
+    }
+
+    pub(crate) fn has_fence(&self) -> bool {
+        self.fenced().is_some()
+    }
+
+    /// Checks that routes can be computed within the fence. An index in the error is that of one of its polygons.
+    pub(crate) fn check_fence(&self) -> Result<(), NoFlyError> {
+        self.fenced().map_or(Ok(()), |fenced| fenced.fence.check())
+    }
+
+    pub(crate) fn with_ceiling_m(&self, ceiling_m: Option<f64>) -> Self {
+        self.with_envelope(Envelope {
+            ceiling_m,
+            ..self.envelope()
+        })
+    }
+
+    pub(crate) fn ceiling_m(&self) -> Option<f64> {
+        self.0.as_deref()?.ceiling_m
     }
 
     /// Checks that latitude and longitude are not exchanged, for zones over the places in `area`.
@@ -145,7 +210,7 @@ impl NoFly {
             checked.in_force.subset(&checked.zones, now, |indices| {
                 let zones = indices.iter().map(|index| checked.zones[*index].clone());
                 let city_indices = indices.iter().map(|index| checked.city_indices[*index]);
-                Self::of_checked(zones.collect(), city_indices.collect())
+                Self::of_checked(zones.collect(), city_indices.collect(), self.envelope())
             })
         });
         subset.unwrap_or_else(|| self.clone())
@@ -156,12 +221,21 @@ impl NoFly {
         if let Some(router) = self.router() {
             router.prepare();
         }
+        if let Some(fenced) = self.fenced() {
+            fenced.inside(self.zones()).prepare();
+        }
     }
 
-    /// True when there are no zones.
+    /// True when there are no zones and no fence, so that every way is straight.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.0.is_none()
+        self.router().is_none() && !self.has_fence()
+    }
+
+    /// Whether drones must stay in the city's area, and `point` is outside it.
+    #[must_use]
+    pub fn is_outside_area(&self, point: Point) -> bool {
+        self.fenced().is_some_and(|fenced| !fenced.fence.contains(point))
     }
 
     /// The zones as they were given.
@@ -212,21 +286,26 @@ impl NoFly {
         near.filter(|zone| self.zones()[*zone].is_permanent()).min()
     }
 
-    /// Whether any of these zones reaches the square around `charge`. Ask the zones [`in_force`](Self::in_force).
+    /// Whether any of these zones reaches the square around `charge`, or it is outside the fence. Ask the zones
+    /// [`in_force`](Self::in_force).
     #[must_use]
     pub fn closes(&self, charge: Point) -> bool {
         (self.router()).is_some_and(|router| router.walls.zones_near_charge(charge).next().is_some())
+            || self.is_outside_area(charge)
     }
 
     /// The shortest way from `from` to `to` round the zones.
     #[must_use]
     pub fn way(&self, from: Point, to: Point) -> Way {
-        (self.router()).map_or_else(|| Way::straight(from, to), |router| router.way(from, to))
+        self.route(Router::way, from, to)
     }
 
     /// The length of that way, kilometres; infinite if there is none.
     #[must_use]
     pub fn way_km(&self, from: Point, to: Point) -> f64 {
+        if let Some(fenced) = self.fenced() {
+            return fenced.lengths.get_or(from, to, || self.way(from, to).km());
+        }
         (self.router()).map_or_else(|| from.distance_km(to), |router| router.way_km(from, to))
     }
 
@@ -234,13 +313,22 @@ impl NoFly {
     /// Where that would add more than [`CLEARANCE_DETOUR_MAX_KM`], it keeps 3 m, or else is the shortest way. It exists if that one does.
     #[must_use]
     pub fn way_with_clearance(&self, from: Point, to: Point) -> Way {
-        (self.router()).map_or_else(|| Way::straight(from, to), |router| router.way_with_clearance(from, to))
+        self.route(Router::way_with_clearance, from, to)
+    }
+
+    fn route(&self, routing: Routing, from: Point, to: Point) -> Way {
+        match (self.fenced(), self.router()) {
+            (Some(fenced), unfenced) => fenced.way(self.zones(), unfenced, routing, (from, to)),
+            (None, Some(router)) => routing(router, from, to),
+            (None, None) => Way::straight(from, to),
+        }
     }
 }
 
 impl PartialEq for NoFly {
     fn eq(&self, other: &Self) -> bool {
-        std::ptr::eq(self.zones(), other.zones()) || self.zones() == other.zones()
+        (std::ptr::eq(self.zones(), other.zones()) || self.zones() == other.zones())
+            && self.envelope() == other.envelope()
     }
 }
 

@@ -1,5 +1,6 @@
 //! Ways compared with those found by brute force, and with what every way must keep.
 
+mod fences;
 mod geozones;
 mod times;
 
@@ -13,7 +14,7 @@ use super::geometry::Xy;
 use super::router::Method;
 use super::{CORNERS_MAX, NO_FLY_MAX, NoFly, NoFlyError, NoFlyZone};
 use crate::geo::{Point, lon_near};
-use crate::zones::{ROME, ZonesConfig, ZonesError};
+use crate::zones::{ROME, ZonesConfig};
 
 /// How deep inside a zone rounding may put a place, km: twice what counts as its edge.
 const TOLERANCE_KM: f64 = 2e-6;
@@ -459,7 +460,7 @@ fn json_has_them_only_when_there_are_any() {
 }
 
 #[test]
-fn charge_points_keep_clear() {
+fn a_zone_near_a_charge_point_closes_it() {
     let grid = ZonesConfig::rome(2, 2).unwrap();
     let charge = grid.zones[3].charge;
     // A box from `from` to `to` degrees east of the charge point.
@@ -478,20 +479,16 @@ fn charge_points_keep_clear() {
         (-0.000_1, 0.000_1, 0.000_1),
         (0.000_3, 0.01, 0.000_02),
     ] {
-        let refused = grid.clone().with_no_fly(beside(from, to, half));
-        assert!(
-            matches!(&refused, Err(ZonesError::Charge { no_fly: 0, zone, .. }) if zone == "zone 3"),
-            "{from} {to} {half}: {refused:?}"
-        );
+        let city = grid.clone().with_no_fly(beside(from, to, half)).unwrap();
+        city.check().unwrap();
+        assert!(city.closed_charge_points().eq([(3, charge)]), "{from} {to} {half}");
+        assert_ne!(city.nearest_charge(charge).unwrap().0, charge);
     }
-    let error = grid.clone().with_no_fly(beside(-0.01, 0.01, 0.01)).unwrap_err();
-    assert!(
-        error
-            .to_string()
-            .starts_with("no_fly[0] reaches the charge point of zone 3 at lat 41.845"),
-        "{error}"
-    );
-    assert!(grid.with_no_fly(beside(0.000_51, 0.01, 0.01)).is_ok());
+    let all_closed = grid.clone().with_no_fly(beside(-1.0, 1.0, 1.0)).unwrap();
+    assert_eq!(all_closed.closed_charge_points().count(), 4);
+    assert!(all_closed.nearest_charge(charge).unwrap().1.is_infinite());
+    let clear = grid.with_no_fly(beside(0.000_51, 0.01, 0.01)).unwrap();
+    assert_eq!(clear.closed_charge_points().count(), 0);
 }
 
 /// What a question costs. Prints, asserts nothing about time: run it optimised, on an idle machine.

@@ -60,7 +60,7 @@ fn two_rounds_of_anything() {
     is_right(&pair(Verb::Put(10), Verb::Get));
 }
 
-/// The larger set: `cargo test --release -p exhaustive -- --ignored --nocapture larger`. `docs/kv-protocol.md` has a summary of the
+/// The larger set: `cargo test --release -p exhaustive -- --ignored --nocapture larger`. `docs/kv/testing.md` has a summary of the
 /// results.
 pub(crate) fn larger(plans: &[Configuration]) {
     let mut out = std::io::stdout();

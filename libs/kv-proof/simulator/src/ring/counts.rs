@@ -1,11 +1,5 @@
 //! Statistics of ring changes. They show that the worlds reach the situations that they are meant to test.
 
-use std::rc::Rc;
-
-use register::ring::Stage;
-
-use crate::world::World;
-
 /// What happened to the rings of one or more worlds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct RingCounts {
@@ -48,33 +42,5 @@ impl RingCounts {
         for (own, other) in self.numbers().zip(other.numbers()) {
             *own += *other;
         }
-    }
-}
-
-impl World<'_> {
-    pub(super) fn count_newest_document(&mut self) {
-        let [.., before, view] = &self.views[..] else { return };
-        let old = Rc::clone(self.view(before.settled_id()));
-        let counts = &mut self.ring_counts;
-        match (before.document.stage(), view.document.stage()) {
-            (Stage::Joint, Stage::Copying) => counts.copied_again += 1,
-            (stage, _) if view.document.is_abandoned() => counts.abandoned[usize::from(stage == Stage::Joint)] += 1,
-            (_, Stage::Settled) => {
-                counts.completed += 1;
-                counts.rf_changed += u64::from(old.document.ring.rf != view.document.ring.rf);
-                for key in (0..self.placements.len()).filter(|key| before.keys[*key].lists.is_changing()) {
-                    let new = &view.keys[key].nodes;
-                    let shared = old.keys[key].nodes.iter().filter(|node| new.contains(node));
-                    counts.lists_sharing[shared.count().min(3)] += 1;
-                }
-            }
-            _ => {}
-        }
-    }
-
-    /// The index of the ring's present phase in the counts of disks. None for a node outside it, and where the ring never changes.
-    pub(crate) fn phase_of(&self, node: usize) -> Option<usize> {
-        let view = self.newest_view();
-        (self.kind.changes.is_some() && view.members.contains(node)).then(|| view.document.stage() as usize)
     }
 }

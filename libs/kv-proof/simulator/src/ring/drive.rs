@@ -3,15 +3,16 @@
 
 use std::rc::Rc;
 
-use register::change::{Answer, Command};
-use register::proposer::{Consistency, Operation, Outcome, Retry};
-use register::ring::{CopyKey, Document, Stage};
+use register::command::{Answer, Command};
+use register::paxos::proposer::{Consistency, Operation, Outcome, Retry};
+use register::reconfiguration::{CopyKey, Document, Stage};
 use register::{Request, RequestId, Standing};
 
-use super::look::Looking;
-use super::operator::Changes;
+use super::changes::Changes;
+use super::state::Step;
 use super::view::{NodeSet, Ranked, View};
-use crate::front::{Owner, small_key};
+use crate::front::state::Owner;
+use crate::ids::small_key;
 use crate::task::Task;
 use crate::world::{Trouble, World};
 
@@ -23,28 +24,6 @@ const READS_PROPOSAL_PER_MILLE: u32 = 300;
 const FROM_PAGES_PER_MILLE: u32 = 400;
 /// Where coordinators die: the share of those that do so between seeing a document chosen and telling anybody.
 const DIES_UNTOLD_PER_MILLE: u32 = 100;
-
-/// What an operation of a driver is for.
-#[derive(Debug)]
-pub(crate) enum Step {
-    /// Proposes this as the next document.
-    Propose(Box<Document>),
-    /// Reads the next document.
-    ReadSuccessor,
-    /// Carries a key over by a get.
-    Get,
-    /// Carries a key over by settling it.
-    Settle,
-}
-
-/// A coordinator's work under one document.
-#[derive(Debug, Default)]
-pub(crate) struct Driving {
-    passes: u32,
-    /// An operation on the next document's register is under way.
-    is_choosing: bool,
-    pub(super) look: Looking,
-}
 
 impl World<'_> {
     /// Acts on the answers of a pass.
@@ -68,7 +47,7 @@ impl World<'_> {
                 if is_overdue || self.chance(changes.abandon_per_mille) {
                     view.document.copy_again()
                 } else {
-                    self.look(front, &view)
+                    self.verify(front, &view)
                 }
             }
         };

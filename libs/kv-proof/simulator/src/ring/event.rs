@@ -6,7 +6,7 @@ use register::membership::NodeStatus;
 use register::{Ballot, HlcTime};
 
 use super::view::DocumentId;
-use crate::event::Address;
+use crate::ids::Address;
 
 /// Something that was sent under a document.
 pub(crate) struct Under<T> {

@@ -1,14 +1,15 @@
 //! How a coordinator learns documents and passes them on, modelled on kvfront.
 
 use register::Standing;
-use register::ring::Stage;
+use register::reconfiguration::Stage;
 
-use super::drive::Driving;
-use super::event::{Asked, AtFront, AtNode, Question, Report, Told};
+use super::event::{Asked, AtFront, AtNode, Question, Told};
+use super::state::Driving;
 use super::view::DocumentId;
 use crate::event::SimEvent;
+use crate::ids::small;
 use crate::time::US_PER_MS;
-use crate::world::{World, small};
+use crate::world::World;
 
 /// So many coordinators drive changes, all at the same time: the lock that kvfront takes for it guarantees nothing.
 const DRIVERS: usize = 2;
@@ -18,36 +19,6 @@ const FOLLOWERS_SLOWER: u64 = 20;
 const TOLD_AT_ONCE_PER_MILLE: u32 = 850;
 /// A coordinator that sees a member without a vote plans its admission within this time, in microseconds.
 const ADMIT_WITHIN_US: u64 = 10 * US_PER_MS;
-
-/// What a coordinator knows of the ring.
-#[derive(Debug)]
-pub(crate) struct Following {
-    pub(crate) document: DocumentId,
-    /// Number of its passes.
-    pass: u32,
-    /// A pass is scheduled or under way.
-    is_passing: bool,
-    /// The nodes that it is asking because of a rejection, one bit each.
-    asking: u32,
-    /// The answers of the current pass, by node.
-    pub(super) reports: Vec<Option<Report>>,
-    /// Its work under this document.
-    pub(super) driving: Driving,
-}
-
-impl Default for Following {
-    /// A coordinator starts with the ring of its settings.
-    fn default() -> Self {
-        Self {
-            document: DocumentId::FIRST,
-            pass: 0,
-            is_passing: false,
-            asking: 0,
-            reports: Vec::new(),
-            driving: Driving::default(),
-        }
-    }
-}
 
 impl World<'_> {
     pub(crate) fn at_front(&mut self, front: usize, after_us: u64, what: AtFront) {
@@ -90,7 +61,7 @@ impl World<'_> {
             self.ask_about_ring(front, node, Question::Probe);
         }
         if is_joint && front < DRIVERS {
-            self.fronts[front].following.driving.look.forget_ballots();
+            self.fronts[front].following.driving.verifying.forget_ballots();
             for node in members.iter() {
                 self.ask_about_ring(front, node, Question::Ballots);
             }
@@ -159,12 +130,12 @@ impl World<'_> {
         match told.asked.question {
             Question::Ballots => {
                 if is_current && told.asked.under == own && told.report.status.standing == Standing::Voting {
-                    following.driving.look.show(node, told.ballots);
+                    following.driving.verifying.show(node, told.ballots);
                 }
             }
             Question::Probe | Question::Adopt => {
                 if told.report.document == own {
-                    following.driving.look.hear(node, told.clock, &told.report.status);
+                    following.driving.verifying.hear(node, told.clock, &told.report.status);
                 }
                 if let Some(report) = following.reports.get_mut(node).filter(|_| is_current) {
                     *report = Some(told.report);

@@ -1,9 +1,9 @@
 //! The kinds of worlds whose ring changes.
 
-use register::proposer::Limits;
+use register::paxos::proposer::Limits;
 
-use super::operator::Changes;
-use crate::kinds::Kind;
+use super::changes::Changes;
+use crate::kind::Kind;
 use crate::tilt::{Burden, Sort, Tilt};
 use crate::work::Work;
 
@@ -55,7 +55,7 @@ const BRISK: Tilt = Tilt {
 
 const RING: Kind = Kind {
     name: "ring",
-    about: "nodes join, leave and are replaced under what users do, with any one or two nemeses",
+    about: "nodes join, leave and are replaced under a typical workload, with any one or two nemeses",
     nodes: 6,
     keys: (2, 6),
     fronts: (2, 4),
@@ -115,7 +115,7 @@ pub(crate) const KINDS: &[Kind] = &[
     },
     Kind {
         name: "ring-locks",
-        about: "locks that end by themselves while the ring changes",
+        about: "locks that expire while the ring changes",
         keys: (1, 2),
         calls: (10, 25),
         work: Work {
@@ -133,7 +133,7 @@ pub(crate) const KINDS: &[Kind] = &[
     },
     Kind {
         name: "ring-disks",
-        about: "disks are lost or go back in time in every phase of a change",
+        about: "disks are lost or rolled back in every phase of a change",
         keys: (1, 4),
         always: "wb",
         nemeses: "ulrsck",

@@ -1,14 +1,15 @@
 //! A node's part in a ring change, modelled on kvstore.
 
-use register::ring::{AdoptionError, adopt};
+use register::reconfiguration::{AdoptionError, adopt};
 use register::scan::Partitions;
 
 use super::event::{Asked, AtFront, AtNode, Question, Report, Told};
 use super::view::DocumentId;
 use crate::event::SimEvent;
-use crate::teeth::ShellTooth;
+use crate::ids::small;
+use crate::mutants::ShellMutant;
 use crate::time::US_PER_MS;
-use crate::world::{Trouble, World, small};
+use crate::world::{Trouble, World};
 
 impl World<'_> {
     /// Whether a node takes messages that were sent under this document. A node with a new database takes all, and votes on none.
@@ -16,7 +17,7 @@ impl World<'_> {
         let disk = &self.nodes[node].disk;
         let epoch = self.view(under).document.epoch;
         disk.status.epoch.is_none_or(|own| own == epoch)
-            || self.wrong == Some(ShellTooth::OldDocumentTaken) && under < disk.document()
+            || self.wrong == Some(ShellMutant::OldDocumentTaken) && under < disk.document()
     }
 
     /// A node tells a coordinator that their documents differ. Returns when that arrives; none if it is lost.

@@ -1,19 +1,11 @@
 //! The ring documents of a world, and the nodes that each gives the keys.
 
 use std::fmt;
-use std::rc::Rc;
 use std::sync::Arc;
 
-use register::hashing::partition_of;
-use register::lists::List;
-use register::ring::{Adoption, Document, Layout, Member, Phase};
-use register::scan::Partitions;
-use register::{Epoch, Key, Lists};
-
-use crate::world::{KeyPlacement, Trouble, World, small};
-
-/// The epoch of every world's first ring.
-const FIRST_EPOCH: Epoch = Epoch(1);
+use register::paxos::quorum::List;
+use register::reconfiguration::{Document, Layout, Member, Phase};
+use register::{Key, Lists};
 
 /// The number of a chosen document.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -22,7 +14,7 @@ pub(crate) struct DocumentId(pub(crate) u64);
 impl DocumentId {
     pub(crate) const FIRST: Self = Self(1);
 
-    fn index(self) -> usize {
+    pub(super) fn index(self) -> usize {
         usize::try_from(self.0 - 1).expect("each document is in memory")
     }
 }
@@ -91,6 +83,16 @@ impl View {
     }
 }
 
+/// A key and its place on the circle.
+#[derive(Debug)]
+pub(crate) struct KeyPlacement {
+    /// The seats of nodes, in the order in which a walk from there meets them.
+    pub(crate) seats: Vec<u8>,
+    pub(crate) is_lock: bool,
+    /// The key.
+    pub(crate) key: Key,
+}
+
 /// The key's preference list: the nodes in the order in which its walk around the circle meets their seats.
 fn list_of(layout: &Layout, place: &KeyPlacement) -> Vec<u8> {
     let on_seat = |seat: &u8| layout.nodes.iter().find(|node| number(&node.seat) == *seat);
@@ -98,7 +100,7 @@ fn list_of(layout: &Layout, place: &KeyPlacement) -> Vec<u8> {
     nodes.take(layout.list_len()).collect()
 }
 
-fn rank(document: &Document, place: &KeyPlacement) -> (Lists, Vec<u8>) {
+pub(super) fn rank(document: &Document, place: &KeyPlacement) -> (Lists, Vec<u8>) {
     let nodes = list_of(&document.ring, place);
     let homes = document.ring.rf;
     let Some(next) = document.next_ring() else {
@@ -115,126 +117,11 @@ fn rank(document: &Document, place: &KeyPlacement) -> (Lists, Vec<u8>) {
     }
 }
 
-impl World<'_> {
-    pub(crate) fn view(&self, id: DocumentId) -> &Rc<View> {
-        &self.views[id.index()]
-    }
-
-    /// The newest document that any coordinator knows to be chosen.
-    pub(crate) fn newest_view(&self) -> &Rc<View> {
-        self.views.last().expect("a world begins with its first document")
-    }
-
-    /// The document that a coordinator works under.
-    pub(crate) fn view_of(&self, front: usize) -> &Rc<View> {
-        self.view(self.fronts[front].following.document)
-    }
-
-    /// The index under which nodes keep the register of the next document. One is enough, as it is dropped with each document.
-    pub(crate) fn successor_slot(&self) -> usize {
-        self.placements.len()
-    }
-
-    /// The key with this index under a coordinator's document.
-    pub(crate) fn key_name(&self, front: usize, key: usize) -> Key {
-        match self.placements.get(key) {
-            Some(place) => place.key.clone(),
-            None => self.view_of(front).document.successor_key(),
-        }
-    }
-
-    pub(crate) fn node_name(&mut self, node: usize) -> Arc<str> {
-        self.arena.text(u32::from(small(node)))
-    }
-
-    pub(crate) fn member(&mut self, node: usize, seat: usize) -> Member {
-        Member {
-            name: self.node_name(node),
-            url: self.node_name(node),
-            seat: self.node_name(seat),
-        }
-    }
-
-    pub(crate) fn add_first_view(&mut self) {
-        let count = self.kind.changes.map_or(self.kind.nodes, |changes| changes.first_nodes);
-        let ring = Layout {
-            nodes: (0..usize::from(count)).map(|node| self.member(node, node)).collect(),
-            rf: usize::from(self.kind.homes),
-        };
-        self.add_view(Document::first(ring, FIRST_EPOCH));
-    }
-
-    fn add_view(&mut self, document: Document) {
-        let settled = NodeSet::of(&document.ring.nodes);
-        let mut ranks: Vec<_> = self.placements.iter().map(|place| rank(&document, place)).collect();
-        ranks.push((document.own_lists(), settled.iter().map(small).collect()));
-        let ranked = |(lists, nodes): (Lists, Vec<u8>)| Ranked {
-            names: nodes.iter().map(|node| self.node_name(usize::from(*node))).collect(),
-            lists,
-            nodes,
-        };
-        let keys = ranks.into_iter().map(ranked).collect();
-        let members = NodeSet::of(document.members());
-        self.views.push(Rc::new(View {
-            keys,
-            settled,
-            members,
-            told: NodeSet(members.0 | NodeSet::of(&document.left).0),
-            document,
-        }));
-    }
-
-    /// A coordinator has found this document in the register of its successor. All coordinators must find the same there.
-    pub(crate) fn record_chosen(&mut self, document: Document) -> DocumentId {
-        let id = DocumentId(document.number);
-        match self.views.get(id.index()) {
-            Some(known) if known.document == document => {}
-            Some(_) => self.bad(Trouble::Absurd(format!("{id:?} was chosen twice"))),
-            None => {
-                self.note_begun(format_args!("chosen: {}", Summary(&document)));
-                self.add_view(document);
-                self.count_newest_document();
-            }
-        }
-        id
-    }
-
-    /// A document as it is told to one node.
-    pub(crate) fn adoption(&mut self, id: DocumentId, node: usize) -> Adoption {
-        let name = self.node_name(node);
-        let view = self.view(id);
-        let mut keeps = Partitions::default();
-        for (place, ranked) in self.placements.iter().zip(&self.view(view.settled_id()).keys) {
-            if ranked.nodes.contains(&small(node)) {
-                keeps.insert(partition_of(&place.key));
-            }
-        }
-        Adoption {
-            document: view.document.clone(),
-            name,
-            keeps,
-        }
-    }
-}
-
-/// A document in one line, for traces.
-struct Summary<'a>(&'a Document);
-
-impl fmt::Display for Summary<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self(document) = self;
-        write!(f, "document {}, {:?}", document.number, document.stage())?;
-        for layout in [Some(&document.ring), document.next_ring()].into_iter().flatten() {
-            write!(f, ", rf {} on", layout.rf)?;
-            layout.nodes.iter().try_for_each(|node| write!(f, " n{}", node.name))?;
-        }
-        Ok(())
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;
+
+    use register::partition::partition_of;
 
     use super::*;
     use crate::ring::KINDS;

@@ -12,8 +12,9 @@ use kv_api::{WatchGap, WatchQuery};
 use serde::Serialize;
 use tokio::sync::watch;
 
+use super::request::query;
+use super::state::{Call, Inner, lock};
 use super::store::{Logged, Reply, invalid};
-use super::{Call, Inner, lock, query};
 
 /// The feed of one watcher. An event's id is the number of changes up to it.
 struct Feed {

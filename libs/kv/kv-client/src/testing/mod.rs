@@ -4,100 +4,33 @@
 //! ordered), time to live, counters, requests on a prefix, locks, named changes, and watches (which do not report expiry by time).
 //! Tests can also make it fail, slow it down, or let another client change something just before a call is carried out.
 
-use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use axum::Router;
 use axum::body::{Body, Bytes};
-use axum::extract::{Query, State};
+use axum::extract::State;
 use axum::http::{HeaderMap, Method, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
-use kv_api::{MAX_VALUE_BYTES, NamedBatchBody, REQUEST_ID_HEADER, decode_key};
+use kv_api::{MAX_VALUE_BYTES, NamedBatchBody, REQUEST_ID_HEADER};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 
+pub use state::{Call, Fault};
 pub use store::Store;
 
 use crate::{Kv, Options};
+use request::{query, route};
+use state::{Hook, Inner, lock};
 use store::{Reply, invalid, ok};
 
 mod feed;
+mod request;
+mod state;
 mod store;
 mod waiting;
-
-/// A kind of call. Tests choose which kind is to fail.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum Call {
-    /// `GET /kv/{key}`
-    Get,
-    /// `PUT /kv/{key}`
-    Put,
-    /// `POST /kv/cas`
-    Cas,
-    /// `DELETE /kv/{key}`
-    Delete,
-    /// `GET /kv`
-    Scan,
-    /// `POST /kv/batch`
-    Batch,
-    /// `POST /lock/acquire/{key}`
-    Acquire,
-    /// `POST /lock/renew/{key}`
-    Renew,
-    /// `POST /lock/release/{key}`
-    Release,
-    /// `GET /health`
-    Health,
-    /// `GET /watch`
-    Watch,
-    /// `GET /cluster`
-    Cluster,
-    /// `POST /kv/incr`
-    Incr,
-    /// `GET /count`
-    Count,
-    /// `DELETE /kv`
-    DeletePrefix,
-    /// `GET /lock/{key}`
-    LockStatus,
-    /// `GET /locks`
-    Locks,
-    /// `GET /locks/watch`
-    WatchLocks,
-}
-
-/// A way to fail.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Fault {
-    /// 503; nothing is changed.
-    Unavailable,
-    /// 503 with `"outcome":"unknown"`; nothing is changed.
-    UnknownNotDone,
-    /// 503 with `"outcome":"unknown"`; the call is carried out nevertheless.
-    UnknownDone,
-    /// The call is carried out, but the connection breaks in the middle of the answer.
-    LostAnswer,
-    /// 503 with `"outcome":"unknown"`; only this many operations of a batch or deletes of a prefix are carried out, and no other call.
-    UnknownAfter(usize),
-}
-
-type Hook = Box<dyn FnOnce(&mut Store) + Send>;
-
-#[derive(Default)]
-struct Inner {
-    store: Store,
-    faults: VecDeque<(Call, Fault)>,
-    outage: Option<Fault>,
-    delay: Duration,
-    hooks: Vec<(Call, Hook)>,
-    seen: Vec<Call>,
-    silent_nodes: usize,
-    ignores_wait: bool,
-    waits: usize,
-}
 
 /// The fake server. It stops when dropped.
 pub struct FakeKv {
@@ -226,10 +159,6 @@ impl Drop for FakeKv {
     }
 }
 
-fn lock(inner: &Mutex<Inner>) -> std::sync::MutexGuard<'_, Inner> {
-    inner.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 async fn handle(
     State(inner): State<Arc<Mutex<Inner>>>,
     method: Method,
@@ -310,52 +239,6 @@ async fn handle(
         }
         _ => answer(reply),
     }
-}
-
-fn route(method: &Method, path: &str) -> Result<(Call, String), Reply> {
-    let key = |raw: &str| {
-        decode_key(raw)
-            .map(std::borrow::Cow::into_owned)
-            .map_err(|error| invalid(&error))
-    };
-    let plain = |call| Ok((call, String::new()));
-    match (method.as_str(), path) {
-        ("GET", "/health") => plain(Call::Health),
-        ("GET", "/kv") => plain(Call::Scan),
-        ("GET", "/watch") => plain(Call::Watch),
-        ("GET", "/cluster") => plain(Call::Cluster),
-        ("POST", "/kv/cas") => plain(Call::Cas),
-        ("POST", "/kv/batch") => plain(Call::Batch),
-        ("POST", "/kv/incr") => plain(Call::Incr),
-        ("GET", "/count") => plain(Call::Count),
-        ("DELETE", "/kv") => plain(Call::DeletePrefix),
-        ("GET", "/locks") => plain(Call::Locks),
-        ("GET", "/locks/watch") => plain(Call::WatchLocks),
-        (method, path) => {
-            for (on, prefix, call) in [
-                ("GET", "/kv/", Call::Get),
-                ("PUT", "/kv/", Call::Put),
-                ("DELETE", "/kv/", Call::Delete),
-                ("GET", "/lock/", Call::LockStatus),
-                ("POST", "/lock/acquire/", Call::Acquire),
-                ("POST", "/lock/renew/", Call::Renew),
-                ("POST", "/lock/release/", Call::Release),
-            ] {
-                if let Some(raw) = path.strip_prefix(prefix)
-                    && method == on
-                {
-                    return Ok((call, key(raw)?));
-                }
-            }
-            Err((404, json!({"detail": "Not Found"})))
-        }
-    }
-}
-
-fn query<Q: DeserializeOwned>(uri: &Uri) -> Result<Q, Reply> {
-    Query::try_from_uri(uri)
-        .map(|Query(query)| query)
-        .map_err(|error| invalid(&error))
 }
 
 /// Carries out a call. At most `ops_max` operations of a batch, or deletes of a prefix, are carried out.

@@ -7,17 +7,15 @@ use std::time::{Duration, Instant};
 use kv_api::{
     AcquireQuery, BatchOp, CasAnswer, CasBody, CasRequest, DEFAULT_SCAN_LIMIT, IncrRequest, Item, KEY_NOT_FOUND,
     LockChange, MAX_SCAN_LIMIT, NamedBatchBody, PutAnswer, PutBody, RawValue, ReleaseQuery, ScanAnswer, ScanQuery,
-    Version, WatchChange,
+    Token, Version, WatchChange,
 };
 use register::Ballot;
-use register::ballot::HlcTime;
-use register::change::ExactJson;
+use register::command::ExactJson;
+use register::paxos::ballot::HlcTime;
 use serde::Serialize;
 use serde_json::value::to_raw_value;
 use serde_json::{Value, json};
 use tokio::sync::watch;
-
-use locks::Lock;
 
 mod counting;
 mod locks;
@@ -33,6 +31,14 @@ struct Entry {
     value: Box<RawValue>,
     version: Version,
     expires: Option<Instant>,
+}
+
+#[derive(Debug)]
+struct Lock {
+    token: Token,
+    owner: Option<String>,
+    fence: u64,
+    expires: Instant,
 }
 
 /// The keys and locks of a [`super::FakeKv`]. Changes made here are like another client's.

@@ -6,7 +6,8 @@ use std::time::{Duration, Instant};
 use axum::http::Uri;
 use kv_api::WaitingAcquireQuery;
 
-use super::{Inner, lock, query};
+use super::request::query;
+use super::state::{Inner, lock};
 
 /// Waits until the lock `name` is free or the request's `wait_sec` is over. Returns how long that took; `None` if it did not wait.
 pub(super) async fn for_lock(inner: &Mutex<Inner>, name: &str, uri: &Uri) -> Option<Duration> {

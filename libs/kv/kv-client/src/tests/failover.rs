@@ -5,8 +5,8 @@ use std::time::Duration;
 use axum::http::StatusCode;
 use tokio::net::TcpListener;
 
-use crate::testing::FakeKv;
-use crate::{Kv, Options, WatchEvent, op};
+use crate::testing::{Call, FakeKv};
+use crate::{Kv, Options, PutOptions, WatchEvent, op};
 
 /// A listener for the first kvfront, a healthy second one, and their client.
 async fn two() -> (TcpListener, FakeKv, Kv) {
@@ -58,4 +58,29 @@ async fn a_kvfront_that_answers_503_is_left_also_within_a_batch() {
         };
         assert_eq!((is_written().await, is_written().await), (false, true));
     }
+}
+
+#[tokio::test]
+async fn a_lock_passes_a_paused_kvfront_and_probes_the_next_once() {
+    crate::idle_clock::start();
+    let (_paused, second, kv) = two().await;
+    let guard = kv.lock("job", "", Duration::from_secs(600)).await.unwrap().guard();
+    assert_eq!(guard.unwrap().release().await, Ok(true));
+    assert_eq!(second.count(Call::Health), 1);
+}
+
+#[tokio::test]
+async fn increments_leave_a_dying_kvfront_without_a_pause() {
+    let (dying, second) = (super::broken_server("").await, FakeKv::start().await);
+    // A retry that pauses would not fit into the timeout.
+    let options = Options {
+        write_retries: 1,
+        request_timeout: Duration::from_secs(60),
+        retry_backoff: Duration::from_secs(600),
+        ..Options::default()
+    };
+    let kv = Kv::new(&format!("{dying},{}", second.url), options).unwrap();
+    let increments = (0..8).map(|_| kv.incr("n", 1, PutOptions::default()));
+    futures_util::future::try_join_all(increments).await.unwrap();
+    assert_eq!(second.value("n"), Some(8.into()));
 }

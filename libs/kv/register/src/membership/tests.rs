@@ -1,5 +1,5 @@
 use super::*;
-use crate::ballot::HlcTime;
+use crate::paxos::ballot::HlcTime;
 
 const EPOCH: Epoch = Epoch(7);
 

@@ -5,15 +5,8 @@
 //! hash, store and pass it on exactly as newer ones do. When they shorten a lineage, a result goes before its change or together with it,
 //! so it is lost at worst, and never attached to another change.
 
-use super::{Lineage, RequestId};
-use crate::ballot::Ballot;
-
-const RESULT_INCARNATION: u64 = 0;
-
-/// Whether this entry of a lineage is a result, and not a change.
-pub(super) fn is_result((ballot, _): &(Ballot, RequestId)) -> bool {
-    ballot.incarnation == RESULT_INCARNATION
-}
+use super::{Lineage, RESULT_INCARNATION, RequestId, is_result};
+use crate::paxos::ballot::Ballot;
 
 impl Lineage {
     /// Remembers the value that the newest change has returned, for as long as that change.
@@ -40,7 +33,7 @@ impl Lineage {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ballot::HlcTime;
+    use crate::paxos::ballot::HlcTime;
     use crate::state::{Descent, LINEAGE_KEEP_MS, LINEAGE_MAX};
 
     fn at(ms: u64) -> Ballot {

@@ -6,16 +6,16 @@ use std::process::ExitCode;
 
 use anyhow::Context as _;
 use clap::{Arg, Subcommand};
-use domain::alert::{Alert, AlertKind, AlertList};
+use domain::alert::{Alert, AlertKind, AlertList, Severity};
 use http_client::Method;
 use kv_api::encode_key;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use service::auth::ClientArgs;
 
+use crate::connection::{Connection, Effect, Lookup};
 use crate::gateway::Gateway;
-use crate::keys::SecretSource;
-use crate::ports::{self, PortBase};
+use crate::secret::SecretSource;
 use crate::{ended, run, screen};
 
 /// Most alerts of one kind in a response.
@@ -23,28 +23,27 @@ const LIMIT_MAX: u16 = 1_000;
 /// The arguments that only the list has.
 const LIST_ARGUMENTS: [&str; 3] = ["kind", "ended", "limit"];
 
-/// List what is wrong now, or acknowledge lost parcels
+/// List active alerts, or acknowledge lost parcels
 ///
-/// See docs/alerts.md. Exit codes: 0 done; 1 rejected, or no response; 2 wrong arguments.
+/// See docs/fleet/alerts.md. Exit codes: 0 done; 1 rejected, or no response; 2 wrong arguments.
 #[derive(Debug, clap::Args)]
 #[command(mut_args(global_unless_listing))]
 pub struct Args {
-    /// lb or a gateway; by default lb on this machine
-    #[arg(long, env = "LB_URL", value_name = "URL", hide_env_values = true)]
-    url: Option<String>,
+    #[command(flatten)]
+    connection: Connection,
 
     #[command(flatten)]
-    port_base: PortBase,
+    client: ClientArgs,
 
     /// Only alerts of this kind, such as parcel_lost
     #[arg(long, value_parser = kind, value_name = "KIND")]
     kind: Option<AlertKind>,
 
-    /// List those that have ended in the last 30 days instead
+    /// List the alerts that ended in the last 30 days instead
     #[arg(long)]
     ended: bool,
 
-    /// Most alerts of each kind, up to 1000
+    /// Maximum alerts of each kind, up to 1000
     #[arg(long, default_value = "20", value_parser = clap::value_parser!(u16).range(..=i64::from(LIMIT_MAX)), value_name = "N")]
     limit: u16,
 
@@ -54,9 +53,6 @@ pub struct Args {
 
     #[command(flatten)]
     source: SecretSource,
-
-    #[command(flatten)]
-    client: ClientArgs,
 
     #[command(subcommand)]
     action: Option<Action>,
@@ -81,6 +77,7 @@ enum Action {
 struct Row<'a> {
     id: &'a str,
     kind: AlertKind,
+    severity: Severity,
     began_at: Option<u64>,
     ended_at: Option<u64>,
     acknowledged_by: Option<&'a str>,
@@ -95,10 +92,14 @@ pub fn main(args: &Args) -> ExitCode {
 }
 
 async fn act(args: &Args) -> anyhow::Result<u8> {
-    let url = args.port_base.url(args.url.as_deref(), ports::LB)?;
-    let mut credentials = args.client.credentials()?;
-    args.source.authorize_if_closed(&url, &mut credentials)?;
-    let api = Gateway::with_credentials(&url, &credentials)?;
+    let effect = match args.action {
+        None => Effect::Harmless,
+        Some(Action::Acknowledge { .. }) => Effect::Destructive,
+    };
+    let api = args
+        .connection
+        .open(&Lookup::LB_OR_FILE, &args.client, Some(&args.source), effect)
+        .await?;
     match &args.action {
         None => list(&api, args).await?,
         Some(Action::Acknowledge { all: true, .. }) => acknowledge_all(&api, args.json).await?,
@@ -170,6 +171,7 @@ fn table(alerts: &[Alert], has_ended: bool) -> serde_json::Result<String> {
         serde_json::to_value(Row {
             id: &alert.id.0,
             kind: alert.kind,
+            severity: alert.kind.severity(),
             began_at: alert.since.map(whole_sec),
             ended_at: alert.ended_at.map(whole_sec),
             acknowledged_by: alert.acknowledged.as_ref().map(|acknowledged| acknowledged.by.as_str()),
@@ -177,9 +179,17 @@ fn table(alerts: &[Alert], has_ended: bool) -> serde_json::Result<String> {
         })
     };
     let columns: &[&str] = if has_ended {
-        &["id", "kind", "began_at", "ended_at", "acknowledged_by", "message"]
+        &[
+            "id",
+            "kind",
+            "began_at",
+            "ended_at",
+            "acknowledged_by",
+            "severity",
+            "message",
+        ]
     } else {
-        &["id", "kind", "began_at", "message"]
+        &["id", "kind", "began_at", "severity", "message"]
     };
     let rows: Vec<Value> = alerts.iter().map(row).collect::<Result<_, _>>()?;
     Ok(screen::table(&rows, columns))

@@ -24,6 +24,8 @@ fn group(alerts: &[Alert], count: usize) -> String {
         AlertKind::ParcelLost => "parcels are lost",
         AlertKind::DroneLost => "drones are lost",
         AlertKind::DroneStranded => "drones are stranded",
+        AlertKind::DroneOutsideArea => "drones are outside the area",
+        AlertKind::MissionInterrupted => "missions are interrupted",
         other => other.name(),
     };
     let names: Vec<_> = alerts.iter().take(NAMED_MAX).map(name).collect();
@@ -34,10 +36,17 @@ fn group(alerts: &[Alert], count: usize) -> String {
 }
 
 fn name(alert: &Alert) -> String {
-    let subject = alert.delivery_id.as_ref().or(alert.drone_id.as_ref());
+    let (subject, remark) = if alert.kind == AlertKind::MissionInterrupted {
+        (alert.drone_id.as_ref(), &alert.detail)
+    } else {
+        (
+            alert.delivery_id.as_ref().or(alert.drone_id.as_ref()),
+            &alert.no_fly_zone,
+        )
+    };
     let subject = subject.unwrap_or(&alert.id.0);
-    match &alert.no_fly_zone {
-        Some(zone) => format!("{subject} ({zone})"),
+    match remark {
+        Some(remark) => format!("{subject} ({remark})"),
         None => subject.clone(),
     }
 }

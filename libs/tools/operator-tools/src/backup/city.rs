@@ -33,12 +33,15 @@ impl CityKeys {
         !self.references.is_empty()
     }
 
+    /// The references whose chunks are not all there.
+    pub(super) fn incomplete(&self) -> impl Iterator<Item = &(String, Chunks)> {
+        let is_complete = |chunks: &Chunks| (0..chunks.count).all(|index| self.chunks.contains(&chunks.key(index)));
+        self.references.iter().filter(move |(_, chunks)| !is_complete(chunks))
+    }
+
     /// Fails if chunks were removed before they were saved. A city that lacks chunks in the KV too is saved as it is.
     pub(super) async fn check(&self, kv: &Kv) -> anyhow::Result<()> {
-        for (key, chunks) in &self.references {
-            if (0..chunks.count).all(|index| self.chunks.contains(&chunks.key(index))) {
-                continue;
-            }
+        for (key, chunks) in self.incomplete() {
             let stored = with_retries(|| kv.read(key)).await?;
             ensure!(
                 stored.and_then(|found| Chunks::of_head(&found.value)).as_ref() == Some(chunks),

@@ -2,16 +2,22 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use access::{AUDIT_PREFIX, AUTH_PREFIX};
 use domain::keys;
+use kv_api::ExportItem;
 use snapshot::Service;
+
+use super::scope::{Scope, is_access_key};
+use crate::city::start::CHECKSUM_KEY;
 
 /// The KV's keys for API keys: this, and the id.
 const API_KEY_PREFIX: &str = "auth:key:";
 /// The ids of API keys that are remembered. A few are enough to tell whether the secret fits.
 const API_KEYS_MAX: usize = 100;
+/// The half restored prefixes that are remembered, and named in warnings.
+const HALF_RESTORED_MAX: usize = 1_000;
 /// What an installation writes by itself when it starts on empty disks, and what may come and go with its fleet.
-const OWN_KEYS: [&str; 6] = [
+const OWN_KEYS: [&str; 7] = [
+    CHECKSUM_KEY,
     keys::ZONES_CONFIG,
     keys::ZONES_FALLBACK,
     keys::DRONES_INDEX,
@@ -35,18 +41,32 @@ pub(super) struct Contents {
     pub(super) rows: BTreeMap<Service, u64>,
     /// Whether it has keys that only a closed installation writes.
     pub(super) is_closed: bool,
+    /// What was being restored when it was saved.
+    pub(super) half_restored: Vec<Scope>,
     has_fleet: bool,
     has_orders: bool,
     has_other_keys: bool,
 }
 
-/// Whether a closed KV writes this key by itself, or needs it to be used at all.
-pub(super) fn is_access_key(key: &str) -> bool {
-    key.starts_with(AUTH_PREFIX) || key.starts_with(AUDIT_PREFIX)
-}
-
 impl Contents {
-    pub(super) fn add_key(&mut self, key: &str) {
+    pub(super) fn add_item(&mut self, item: &ExportItem) {
+        self.add_key(&item.key);
+        if self.half_restored.len() < HALF_RESTORED_MAX {
+            self.half_restored.extend(Scope::marked_by(&item.key, &item.value));
+        }
+    }
+
+    /// A warning for each unfinished restore that concerns keys of `scope`.
+    pub(super) fn warnings(&self, scope: &Scope) -> impl Iterator<Item = String> {
+        let halves = self
+            .half_restored
+            .iter()
+            .filter(|half| half.covers(scope) || scope.covers(half));
+        halves
+            .map(|half| format!("warning: {half} was half restored when this backup was taken, so keys may be missing"))
+    }
+
+    fn add_key(&mut self, key: &str) {
         if is_access_key(key) {
             self.is_closed = true;
             if self.api_keys.len() < API_KEYS_MAX {
@@ -154,6 +174,7 @@ mod tests {
             "drone:drone-1",
             "zones_config",
             "zones_fallback",
+            "zones_files",
         ]);
         assert_eq!(fresh.lacks(&good), ["orders", "other keys", "API keys", "workflows"]);
         assert_eq!(of(&[]).lacks(&fresh), ["zones or drones"]);

@@ -16,6 +16,7 @@ use snapshot::protocol::{BackupId, PAGE_MAX_BYTES, Page};
 
 use super::contents::Contents;
 use super::scope::Scope;
+use super::trailer::Trailer;
 
 const KEYS_ONLY: u32 = 1;
 const WITH_SERVICES: u32 = 2;
@@ -34,6 +35,9 @@ struct Header {
     services: BTreeMap<Service, usize>,
     #[serde(rename = "prefix", default, skip_serializing_if = "Scope::is_whole")]
     scope: Scope,
+    /// It was read without a quorum. Older programs ignore this.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    rescued: bool,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -42,29 +46,23 @@ pub(super) struct ServicePage {
     pub(super) page: Page,
 }
 
-/// The count of the keys, and the CRC-32 of the lines without their ends.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Trailer {
-    pub(super) keys: u64,
-    crc32: u32,
-}
-
-impl Trailer {
-    fn add(&mut self, line: &[u8]) {
-        let mut hasher = crc32fast::Hasher::new_with_initial(self.crc32);
-        hasher.update(line);
-        self.crc32 = hasher.finalize();
-    }
-}
-
 /// Makes the text of a backup, piece by piece.
 #[derive(Default)]
 pub(super) struct Encoder {
     trailer: Trailer,
     contents: Contents,
+    is_rescue: bool,
 }
 
 impl Encoder {
+    /// For keys that were read without a quorum.
+    pub(super) fn of_rescue() -> Self {
+        Self {
+            is_rescue: true,
+            ..Self::default()
+        }
+    }
+
     pub(super) fn header(&mut self, scope: &Scope, services: BTreeMap<Service, usize>) -> anyhow::Result<String> {
         let format = match scope {
             Scope::Prefix(_) => ONE_PREFIX,
@@ -76,6 +74,7 @@ impl Encoder {
             begun_at_ms: service::clock::system_clock()(),
             services,
             scope: scope.clone(),
+            rescued: self.is_rescue,
         })?;
         if format != KEYS_ONLY {
             self.trailer.add(line.as_bytes());
@@ -97,7 +96,7 @@ impl Encoder {
             let line = serde_json::to_string(item)?.replace('\n', " ");
             self.trailer.add(line.as_bytes());
             self.trailer.keys += 1;
-            self.contents.add_key(&item.key);
+            self.contents.add_item(item);
             lines.extend([&line, "\n"]);
         }
         Ok(lines)
@@ -124,7 +123,7 @@ impl Backup {
         let mut contents = Contents::default();
         while let Some(entry) = reader.next()? {
             match entry {
-                Entry::Key(item) => contents.add_key(&item.key),
+                Entry::Key(item) => contents.add_item(&item),
                 Entry::Page(ServicePage { service, page }) => contents.add_rows(service, page.rows.len()),
             }
         }
@@ -148,6 +147,11 @@ impl Backup {
 
     pub(super) fn scope(&self) -> &Scope {
         &self.header.scope
+    }
+
+    /// Whether it was read without a quorum.
+    pub(super) fn is_rescued(&self) -> bool {
+        self.header.rescued
     }
 
     /// Whether it has format 1.
@@ -197,7 +201,7 @@ impl<'a> Reader<'a> {
             Ok(KEYS_ONLY) => {}
             Ok(WITH_SERVICES | ONE_PREFIX) => reader.counted.add(line),
             Ok(format) => bail!("it has format {format}, and this program reads 1 to 3; use a newer program"),
-            Err(_) => bail!("it is no backup; expected a file of `dronedispatch backup`, not compressed"),
+            Err(_) => bail!("it is not a backup; expected a file of `dronedispatch backup`, not compressed"),
         }
         let header: Header = serde_json::from_slice(line).context("it is damaged in line 1")?;
         ensure!(
@@ -232,7 +236,7 @@ impl<'a> Reader<'a> {
         );
         ensure!(
             self.file.fill_buf()?.trim_ascii().is_empty(),
-            "it goes on after its end in line {number}"
+            "it has trailing data after its end in line {number}"
         );
         self.has_ended = true;
         Ok(None)

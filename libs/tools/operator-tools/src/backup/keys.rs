@@ -13,9 +13,9 @@ use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::contents::is_access_key;
-use super::file::{Reader, Trailer};
-use super::scope::Scope;
+use super::file::Reader;
+use super::scope::{Scope, is_access_key};
+use super::trailer::Trailer;
 use super::{Progress, with_retries};
 
 const HOW_TO_EMPTY: &str = "delete its keys with `dronedispatch kv del --prefix`";
@@ -224,13 +224,14 @@ async fn attempt(
             _ if item.expires_at_ms.is_some_and(|at| at <= now_ms) => counts.expired += 1,
             _ => {
                 created.push(item);
-                ops.push(creation(item, now_ms, is_shared && item.key != REVISION)?);
+                ops.push(creation(item, now_ms, is_shared && item.key != REVISION));
                 entries.extend(open_entry(item));
             }
         }
     }
-    ops.extend(entries.into_iter().filter(|entry| scope.contains(entry.target().0)));
-    let (mut results, mut rejected) = (kv.batch(ops, false).await?.into_iter(), Vec::new());
+    entries.retain(|entry| scope.contains(entry.target().0));
+    ops.extend(entries.into_iter().map(|entry| (entry, None)));
+    let (mut results, mut rejected) = (kv.batch_with_ttls(ops).await?.into_iter(), Vec::new());
     for (item, result) in created.into_iter().zip(&mut results) {
         match result {
             // A deleted key keeps its fence, which may have risen since the backup. The value gets the higher one.
@@ -251,26 +252,27 @@ async fn attempt(
     Ok(rejected)
 }
 
-/// Writes a key that was absent a moment ago. If others may be writing, it is conditional, unless it expires: older
-/// kvfronts ignore the `ttl_sec` of a CAS, and the key would stay forever.
-fn creation(item: &ExportItem, now_ms: u64, is_shared: bool) -> Result<BatchOp, KvError> {
-    if is_shared && item.expires_at_ms.is_none() {
-        return Ok(BatchOp::Cas {
+/// Writes a key that was absent a moment ago, with its time to live. If others may be writing, it is conditional. For an expiring key
+/// that is always so, because registrations come back by themselves, even in an empty KV.
+fn creation(item: &ExportItem, now_ms: u64, is_shared: bool) -> (BatchOp, Option<Duration>) {
+    let ttl = item.expires_at_ms.map(|at| Duration::from_millis(at - now_ms));
+    let op = if is_shared || ttl.is_some() {
+        BatchOp::Cas {
             key: item.key.clone(),
             old: None,
             version: Some(None),
             new: item.value.clone(),
             fence: item.fence,
-        });
-    }
-    Ok(BatchOp::Put {
-        key: item.key.clone(),
-        value: item.value.clone(),
-        ttl_sec: item
-            .expires_at_ms
-            .map(|at| Duration::from_millis(at - now_ms).as_secs_f64()),
-        fence: item.fence,
-    })
+        }
+    } else {
+        BatchOp::Put {
+            key: item.key.clone(),
+            value: item.value.clone(),
+            ttl_sec: None,
+            fence: item.fence,
+        }
+    };
+    (op, ttl)
 }
 
 /// Rebuilds the `open:` entry of an open order. The backup lacks the entry if the order ended between the reads of the order and of the

@@ -1,18 +1,21 @@
 //! `dronedispatch backup` and `restore`: the KV, the webhooks and the workflows of a running installation to a file, and back.
 //!
-//! - `save` and `restore` are the commands. `keys` writes the KV's part of a restore.
+//! - `save` and `restore` are the commands. `keys` writes the KV's part of a restore. `rescue` saves without a quorum.
 //! - `scope` limits both to one prefix of keys. `services` finds the two services that have a database.
 //! - `file` has the format, `contents` says what a file holds, and `streams` opens files and pipes.
 
 mod city;
 mod contents;
 mod file;
+mod from_nodes;
 mod keys;
+mod rescue;
 mod restore;
 mod save;
 mod scope;
 mod services;
 mod streams;
+mod trailer;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -22,12 +25,14 @@ use anyhow::{Context as _, anyhow, ensure};
 use http_client::Credentials;
 use kv_client::{Kv, KvError, Options};
 use service::auth::ClientArgs;
-use service::secrets::hide_passwords;
 use snapshot::Service;
 
+use self::from_nodes::FromNodes;
+pub use self::from_nodes::from_nodes_flag;
 use self::scope::{Prefix, Scope};
-use crate::keys::SecretSource;
-use crate::ports::{self, PortBase};
+use crate::connection::{Lookup, Target};
+use crate::ports::PortBase;
+use crate::secret::SecretSource;
 use crate::{ended, run, screen};
 
 /// How long one page or batch may take.
@@ -46,29 +51,34 @@ pub struct Args {
     /// The backup; `-` is standard output for `backup`, and standard input for `restore`
     file: PathBuf,
 
-    /// kvfront, http://host:port; several are separated by commas. By default the one on this machine, or for a prefix KVFRONT_URL
+    /// Comma-separated kvfront URLs, http://host:port. By default the local kvfront, or KVFRONT_URL with --prefix
     #[arg(long, env = "KV_URL", value_name = "URL")]
     url: Option<String>,
 
-    /// lb, which routes to the distributor and the workflow service. By default they are looked for on kvfront's machine
+    /// URL of lb, which routes to the distributor and the workflow service. By default they are expected on kvfront's
+    /// machine
     #[arg(long, env = "LB_URL", value_name = "URL")]
     lb_url: Option<String>,
 
-    /// The distributor, http://host:port, if lb is not to be used
+    /// URL of the distributor, to bypass lb
     #[arg(long, value_name = "URL")]
     distributor_url: Option<String>,
 
-    /// The workflow service, likewise
+    /// URL of the workflow service, to bypass lb
     #[arg(long, value_name = "URL")]
     workflow_url: Option<String>,
 
-    /// Exactly these parts, separated by commas. By default `backup` saves those that it finds, and `restore` all that the file has
+    /// Comma-separated parts to include. By default `backup` saves all that it finds, and `restore` restores all in the
+    /// file
     #[arg(long, value_enum, value_delimiter = ',', value_name = "PART")]
     parts: Option<Vec<Part>>,
 
     /// Only the keys that begin with this, and no webhooks or workflows. For `restore`, only this prefix must be empty
     #[arg(long, value_name = "PREFIX", conflicts_with_all = ["distributor_url", "workflow_url"])]
     prefix: Option<Prefix>,
+
+    #[command(flatten)]
+    from_nodes: FromNodes,
 
     #[command(flatten)]
     port_base: PortBase,
@@ -122,13 +132,17 @@ impl Args {
     }
 
     fn kv_url(&self, scope: &Scope) -> anyhow::Result<String> {
-        self.kv_url_or(scope, url_of_kv_commands().as_deref())
+        Ok(self.target(scope)?.url)
     }
 
     /// A prefix goes to the KV of the `kv` commands. A whole installation does not, because its services may be those of another one.
-    fn kv_url_or(&self, scope: &Scope, of_kv_commands: Option<&str>) -> anyhow::Result<String> {
-        let url = self.url.as_deref().or(of_kv_commands.filter(|_| !scope.is_whole()));
-        self.port_base.url(url, ports::KVFRONT)
+    fn target(&self, scope: &Scope) -> anyhow::Result<Target> {
+        let lookup = if scope.is_whole() {
+            Lookup::WHOLE_BACKUP
+        } else {
+            Lookup::PREFIX_BACKUP
+        };
+        Target::choose(&lookup, self.url.as_deref(), self.port_base)
     }
 
     fn credentials(&self, urls: &str) -> anyhow::Result<Credentials> {
@@ -138,15 +152,12 @@ impl Args {
     }
 
     async fn connect(&self, scope: &Scope) -> anyhow::Result<Kv> {
+        self.target(scope)?.announce();
+        self.connect_quietly(scope).await
+    }
+
+    async fn connect_quietly(&self, scope: &Scope) -> anyhow::Result<Kv> {
         let url = self.kv_url(scope)?;
-        screen::complain(&format!("using the KV at {:?}", hide_passwords(&url)));
-        let is_from_flag = self.url.is_some() && self.url != std::env::var("KV_URL").ok();
-        if let Some(other) = url_of_kv_commands().filter(|other| *other != url && !is_from_flag) {
-            screen::complain(&format!(
-                "warning: KVFRONT_URL is {:?}, but is not used here; choose the KV with KV_URL (--url)",
-                hide_passwords(&other)
-            ));
-        }
         let options = Options {
             request_timeout: REQUEST_TIMEOUT,
             ..Options::default()
@@ -160,14 +171,14 @@ impl Args {
     }
 }
 
-fn url_of_kv_commands() -> Option<String> {
-    std::env::var("KVFRONT_URL").ok().filter(|url| !url.trim().is_empty())
-}
-
 /// The command `backup`.
 #[must_use]
 pub fn backup(args: &Args) -> ExitCode {
-    interruptible(save::run(args), "interrupted; no backup was written")
+    const INTERRUPTED: &str = "interrupted; no backup was written";
+    match args.from_nodes.0.as_slice() {
+        [] => interruptible(save::run(args), INTERRUPTED),
+        nodes => interruptible(rescue::run(args, nodes), INTERRUPTED),
+    }
 }
 
 /// The command `restore`.

@@ -17,9 +17,11 @@ use snapshot::protocol::{Begin, Finish, Rows};
 
 use super::file::{Backup, Entry, ServicePage};
 use super::keys::{KvRestore, NotEmpty};
+use super::rescue::RISKS;
 use super::scope::Scope;
 use super::streams::open_input;
 use super::{Args, Part, Progress, REQUEST_TIMEOUT, with_retries};
+use crate::connection::Effect;
 use crate::screen;
 
 const HOW_TO_START: &str =
@@ -43,7 +45,15 @@ pub(super) async fn run(args: &Args) -> anyhow::Result<()> {
     written.context("the restore is incomplete; fix the cause and run it again")?;
 
     let skipped = plan.kv.as_ref().map(KvRestore::skipped).unwrap_or_default();
-    screen::answer(&format!("restored {progress}{}{skipped}\n", plan.scope.suffix()))?;
+    let without: String = plan
+        .omitted(args)
+        .iter()
+        .map(|part| format!("; without {part}"))
+        .collect();
+    screen::answer(&format!(
+        "restored {progress}{}{skipped}{without}\n",
+        plan.scope.suffix()
+    ))?;
     if !plan.scope.is_whole() {
         return Ok(());
     }
@@ -65,8 +75,21 @@ impl Plan {
         let scope = args.scope().unwrap_or_else(|| backup.scope().clone());
         args.check_parts(&scope)?;
         check_covered(&backup, &scope)?;
+        if args.includes(Part::Kv) {
+            backup
+                .contents
+                .warnings(&scope)
+                .for_each(|warning| screen::complain(&warning));
+            if backup.is_rescued() {
+                screen::complain(&format!("warning: {RISKS}"));
+            }
+        }
+        // Services are looked for beside the KV. Without its address they need their own, and connecting to the KV fails below.
+        if let Ok(target) = args.target(&scope) {
+            target.confirm(Effect::Destructive).await?;
+        }
         let kv = if args.includes(Part::Kv) {
-            let kv = KvRestore::check(args.connect(&scope).await?, backup.trailer, scope.clone()).await;
+            let kv = KvRestore::check(args.connect_quietly(&scope).await?, backup.trailer, scope.clone()).await;
             let kv = kv.map_err(|error| with_other_parts(error, &backup))?;
             check_stays_closed(args, &backup, &scope).await?;
             Some(kv)
@@ -93,6 +116,17 @@ impl Plan {
             kv,
             services,
         })
+    }
+
+    /// The parts of the file that `--parts` leaves out.
+    fn omitted(&self, args: &Args) -> Vec<String> {
+        let kv = self.kv.is_none().then(|| "kv".to_owned());
+        let services = self
+            .backup
+            .services()
+            .keys()
+            .filter(|service| !args.includes(**service));
+        kv.into_iter().chain(services.map(ToString::to_string)).collect()
     }
 
     async fn write(&mut self, progress: &mut Progress) -> anyhow::Result<()> {
@@ -158,11 +192,7 @@ fn check_covered(backup: &Backup, scope: &Scope) -> anyhow::Result<()> {
     let (mut reader, mark_key) = (backup.read()?, scope.mark_key());
     let (mut has_keys, mut has_orders) = (false, false);
     while let Some(item) = reader.next_key(scope)? {
-        if item.key == mark_key {
-            screen::complain(&format!(
-                "warning: {scope} was half restored when this backup was taken, so keys may be missing"
-            ));
-        } else {
+        if item.key != mark_key {
             has_keys = true;
             has_orders |= item.key.starts_with(DELIVERY_PREFIX);
         }

@@ -4,17 +4,18 @@
 //! not what the call did. The two services call each other, so neither records a result until both snapshots have begun. They also
 //! create orders, and nothing in the KV records a call to them, so the KV is read last.
 
-use anyhow::{Context as _, ensure};
+use anyhow::{Context as _, anyhow, ensure};
 use domain::keys::{BACKUP_RUNNING, REMOVED_DELIVERIES};
 use futures_util::future::try_join_all;
 use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
 use kv_api::ExportItem;
-use kv_client::{Kv, PutOptions};
+use kv_client::{Kv, KvError, PutOptions};
 use serde::de::IgnoredAny;
 use snapshot::Service;
 use snapshot::client::{Client, Error, Snapshot};
 
 use super::city::CityKeys;
+use super::contents::Contents;
 use super::file::{Encoder, ServicePage};
 use super::scope::Scope;
 use super::streams::Output;
@@ -26,8 +27,9 @@ pub(super) async fn run(args: &Args) -> anyhow::Result<()> {
     let scope = args.scope().unwrap_or_default();
     args.check_parts(&scope)?;
     let kv = args.connect(&scope).await?;
-    scope.check_finished(&kv).await?;
+    scope.check_finished(&kv).await.map_err(with_rescue_advice)?;
     scope.check_surroundings(&kv).await?;
+    scope.check_enclosing(&kv).await?;
     let (clients, missing) = match scope {
         Scope::Whole => find_services(args).await?,
         Scope::Prefix(_) => (Vec::new(), Vec::new()),
@@ -39,7 +41,9 @@ pub(super) async fn run(args: &Args) -> anyhow::Result<()> {
         progress: Progress::start(),
     };
     saving.add_services(&clients).await?;
-    saving.add_keys(&kv).await?;
+    saving.add_keys(&kv).await.map_err(with_rescue_advice)?;
+    // A restore may have begun meanwhile.
+    scope.check_enclosing(&kv).await?;
     // It is probably misspelt, and a scheduled backup must not hide that.
     ensure!(
         scope.is_whole() || saving.progress.keys > 0,
@@ -52,14 +56,29 @@ pub(super) async fn run(args: &Args) -> anyhow::Result<()> {
     saving.output.finish(&contents).await?;
     let without: String = missing.iter().map(|service| format!("; without {service}")).collect();
     let summary = format!("saved {}{}{without}", saving.progress, scope.suffix());
+    summarize(&summary, is_stdout, &scope, &contents)
+}
+
+/// Names the way to save a KV whose outage has outlasted all retries.
+fn with_rescue_advice(error: anyhow::Error) -> anyhow::Error {
+    if error.downcast_ref().is_some_and(KvError::is_outage) {
+        anyhow!("{error:#}. If a quorum of kvstores is lost for good, save the survivors with --from-nodes")
+    } else {
+        error
+    }
+}
+
+/// Prints what was saved and what was not. `is_stdout` says that the backup itself went to standard output.
+pub(super) fn summarize(summary: &str, is_stdout: bool, scope: &Scope, contents: &Contents) -> anyhow::Result<()> {
     if is_stdout {
-        screen::complain(&summary);
+        screen::complain(summary);
     } else {
         screen::answer(&format!("{summary}\n"))?;
     }
     if scope.is_whole() {
         screen::complain(&contents.not_included());
     }
+    contents.warnings(scope).for_each(|warning| screen::complain(&warning));
     Ok(())
 }
 

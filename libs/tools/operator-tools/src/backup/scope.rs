@@ -4,13 +4,13 @@ use std::fmt;
 use std::str::FromStr;
 
 use access::{AUDIT_PREFIX, AUTH_PREFIX};
-use anyhow::ensure;
+use anyhow::{bail, ensure};
 use kv_api::MAX_KEY_BYTES;
-use kv_client::{Kv, KvError, RESTORE_UNFINISHED};
+use kv_client::{Kv, KvError, RESTORE_UNFINISHED, RawValue};
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 
-use super::contents::is_access_key;
+use super::trailer::Trailer;
 use super::with_retries;
 
 /// The mark of an unfinished restore must fit behind the prefix.
@@ -81,6 +81,31 @@ impl Scope {
         format!("{}{RESTORE_UNFINISHED}", self.prefix())
     }
 
+    /// The scope that this key marks as half restored. An ordinary key with such a name has another value.
+    pub(super) fn marked_by(key: &str, value: &RawValue) -> Option<Self> {
+        let prefix = key.strip_suffix(RESTORE_UNFINISHED)?;
+        serde_json::from_str::<Trailer>(value.get()).ok()?;
+        match prefix {
+            "" => Some(Self::Whole),
+            _ => prefix.parse().ok().map(Self::Prefix),
+        }
+    }
+
+    /// Fails if a shorter prefix is half restored, as far as the API key may read. An export of this one does not show that mark.
+    pub(super) async fn check_enclosing(&self, kv: &Kv) -> anyhow::Result<()> {
+        for (end, _) in self.prefix().char_indices().rev() {
+            let key = format!("{}{RESTORE_UNFINISHED}", &self.prefix()[..end]);
+            let found = match with_retries(|| kv.get::<Box<RawValue>>(&key)).await {
+                Err(KvError::Rejected { status: 403, .. }) => break,
+                found => found?,
+            };
+            if let Some(half) = found.and_then(|found| Self::marked_by(&key, &found.value)) {
+                bail!("{half} holds only a part of a backup; finish that restore first");
+            }
+        }
+        Ok(())
+    }
+
     /// Fails if it is half restored.
     pub(super) async fn check_finished(&self, kv: &Kv) -> anyhow::Result<()> {
         let key = self.mark_key();
@@ -119,6 +144,11 @@ impl fmt::Display for Scope {
             Self::Prefix(Prefix(prefix)) => write!(f, "the prefix {prefix:?}"),
         }
     }
+}
+
+/// Whether a closed KV writes this key by itself, or needs it to be used at all.
+pub(super) fn is_access_key(key: &str) -> bool {
+    key.starts_with(AUTH_PREFIX) || key.starts_with(AUDIT_PREFIX)
 }
 
 #[cfg(test)]

@@ -10,6 +10,7 @@ use snapshot::protocol::Status;
 use super::scope::Scope;
 use super::{Args, CREDENTIALS_ADVICE, Part, is_denied};
 use crate::ports::{self, Port};
+use crate::screen;
 
 impl Args {
     /// Whether the command line names this service.
@@ -24,7 +25,10 @@ impl Args {
         for url in self.urls(service) {
             let client = Client::new(service, &url, &self.credentials(&url)?);
             match client.status().await {
-                Ok(status) => return Ok((client, status)),
+                Ok(status) => {
+                    screen::complain(&format!("using the {service} service at {url:?}"));
+                    return Ok((client, status));
+                }
                 Err(error) => {
                     was_denied |= is_denied(&error);
                     failures.push(format!("{}: {error}", hide_passwords(&url)));
@@ -93,7 +97,6 @@ mod tests {
     use clap::Parser;
 
     use super::*;
-    use crate::backup::scope::tests::prefix;
 
     #[derive(Parser)]
     struct Command {
@@ -108,14 +111,6 @@ mod tests {
 
     fn urls(flags: &str) -> Vec<String> {
         args(flags).urls(Service::Workflow)
-    }
-
-    #[test]
-    fn only_a_prefix_without_a_url_goes_to_the_kv_of_the_kv_commands() {
-        let url = |flags, scope| args(flags).kv_url_or(&scope, Some("http://b:1")).unwrap();
-        assert_eq!(url("", prefix("app:")), "http://b:1");
-        assert_eq!(url("--url http://a:1", prefix("app:")), "http://a:1");
-        assert_eq!(url("", Scope::Whole), "http://127.0.0.1:9000");
     }
 
     #[test]

@@ -6,7 +6,7 @@ use std::os::fd::AsFd;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context as _, anyhow, ensure};
+use anyhow::{Context as _, anyhow, bail, ensure};
 use service::files::{NewFile, create_private};
 use tokio::io::AsyncWriteExt as _;
 
@@ -30,6 +30,16 @@ impl Output {
     pub(super) async fn open(path: &Path, scope: &Scope) -> anyhow::Result<Self> {
         let opened = Self::try_open(path, scope).await;
         opened.with_context(|| format!("cannot write {path:?}"))
+    }
+
+    /// Like [`Self::open`], for a backup that may be worse than any older one.
+    pub(super) async fn open_new(path: &Path, scope: &Scope) -> anyhow::Result<Self> {
+        let output = Self::open(path, scope).await?;
+        ensure!(
+            output.new.is_none() || !path.metadata().is_ok_and(|old| old.len() > 0),
+            "{path:?} was not replaced: it may have keys that these nodes lack; choose a new name"
+        );
+        Ok(output)
     }
 
     async fn try_open(path: &Path, scope: &Scope) -> anyhow::Result<Self> {
@@ -62,12 +72,19 @@ impl Output {
         written.map_err(|error| cannot_write(&self.path, &error))
     }
 
-    /// Makes the backup count, unless it would replace one that has a kind of data which `contents` lacks.
+    /// Makes the backup count, unless it would replace one while it is half restored, or lacks a kind of data which that one has.
     pub(super) async fn finish(mut self, contents: &Contents) -> anyhow::Result<()> {
         let path = &self.path;
         self.file.flush().await.map_err(|error| cannot_write(path, &error))?;
         let Some(new) = self.new else { return Ok(()) };
         if let Some(older) = File::open(path).ok().and_then(|file| Backup::verify(file).ok()) {
+            if let Some(half) = contents.half_restored.first() {
+                bail!(
+                    "{path:?} was not replaced: {half} holds only a part of a backup. Finish that restore first, abandon it by \
+                     deleting the key {:?}, or choose another name",
+                    half.mark_key()
+                );
+            }
             let lacking = contents.lacks(&older.contents);
             ensure!(
                 lacking.is_empty(),
@@ -83,7 +100,7 @@ impl Output {
 /// Fails unless the file is a backup of no more than `scope`.
 fn check_replaceable(path: &Path, scope: &Scope) -> anyhow::Result<()> {
     let older = File::open(path).ok().and_then(|file| scope_of(&file));
-    let older = older.context("it exists and is no backup; expected a new name, or that of an older backup")?;
+    let older = older.context("it exists and is not a backup; expected a new name, or that of an older backup")?;
     ensure!(
         scope.covers(&older),
         "it is a backup of {older}, which one of {scope} cannot replace; choose another name"

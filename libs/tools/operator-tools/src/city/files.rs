@@ -5,7 +5,7 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
-use city_file::{BYTES_MAX, Choices, Import, Options, Source};
+use city_file::{BYTES_MAX, Choices, Import, Options, Role, Source};
 use domain::zones::ZonesConfig;
 
 /// Most bytes that are read of one file. UTF-16 takes twice the bytes of UTF-8, and a few more show that the limit is exceeded.
@@ -31,6 +31,22 @@ pub(super) fn read(paths: &[PathBuf]) -> anyhow::Result<Vec<Source>> {
         )?)
     };
     paths.iter().map(source).collect()
+}
+
+/// Files that hold only what `role` says.
+pub(super) fn read_as(paths: &[PathBuf], role: Role) -> anyhow::Result<Vec<Source>> {
+    read(paths)?
+        .into_iter()
+        .map(|source| Ok(source.with_role(role)?))
+        .collect()
+}
+
+/// Flags as a document of their own. A gateway that knows none of its fields rejects it, and so cannot mistake `add` for `set`.
+pub(super) fn of_flags(document: &serde_json::Value) -> Source {
+    Source {
+        name: "the flags".to_owned(),
+        text: document.to_string(),
+    }
 }
 
 fn beginning(input: impl Read) -> io::Result<Vec<u8>> {

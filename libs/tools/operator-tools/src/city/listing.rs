@@ -1,5 +1,6 @@
 //! The chargers and zones of a city, for a terminal.
 
+use city_file::Report;
 use domain::city::Charger;
 use domain::no_fly::NoFlyZone;
 use domain::zones::ZonesConfig;
@@ -12,7 +13,30 @@ const LINES_MAX: usize = 40;
 pub(super) fn of(city: &ZonesConfig) -> String {
     let now = unix_sec();
     let zones = city.no_fly.zones().iter().map(|zone| zone_line(zone, now));
-    list("Chargers", city.chargers.iter().map(charger_line)) + &list("No-fly zones", zones)
+    rules(city) + &list("Chargers", city.chargers.iter().map(charger_line)) + &list("No-fly zones", zones)
+}
+
+/// A report with further `lines` between its figures and its notes.
+pub(super) fn summary(report: &Report, lines: &str) -> String {
+    let figures = Report {
+        notes: Vec::new(),
+        ..report.clone()
+    };
+    let notes: String = report.notes.iter().map(|note| format!("\n{note}")).collect();
+    format!("{figures}{lines}{notes}")
+}
+
+/// The options that are set, as further lines of a report's figures.
+pub(super) fn rules(city: &ZonesConfig) -> String {
+    let ceiling = city
+        .ceiling_m()
+        .map(|metres| format!("ceiling       {metres} m above the ground\n"));
+    ceiling.unwrap_or_default()
+        + if city.stays_in_area() {
+            "routes        stay in the area\n"
+        } else {
+            ""
+        }
 }
 
 fn list(title: &str, lines: impl ExactSizeIterator<Item = String>) -> String {

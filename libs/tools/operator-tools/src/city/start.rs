@@ -4,17 +4,21 @@
 
 use std::path::{Path, PathBuf};
 
-use anyhow::Context as _;
-use city_file::{Import, Options, Source};
+use city_file::{Import, Note, NoteKind, Options, Source};
 use city_store::{Follower, Origin, Snapshot};
 use domain::zones::ZonesConfig;
 use futures_util::future::BoxFuture;
 use kv_client::Kv;
+use serde_json::Value;
 use service::clock::unix_sec;
 
-use super::files;
+use super::layers::Layers;
+use super::{files, listing};
 
-/// The file in the data folder with the checksum of the files that were stored last.
+/// The key with the checksum of the files that were stored last. It is in the KV so that backups carry it.
+pub(crate) const CHECKSUM_KEY: &str = "zones_files";
+
+/// The file in the data folder where earlier versions kept that checksum.
 const CHECKSUM_FILE_NAME: &str = "city-files.crc";
 
 /// The checked city of some files.
@@ -31,7 +35,15 @@ impl StartingCity {
     /// # Errors
     /// If a file cannot be read or used.
     pub fn read(paths: &[PathBuf], default: ZonesConfig) -> anyhow::Result<Self> {
-        let sources = files::read(paths)?;
+        Self::read_with(paths, &Layers::default(), default)
+    }
+
+    /// Like [`Self::read`], with the files and options of `layers`.
+    ///
+    /// # Errors
+    /// If a file cannot be read or used.
+    pub fn read_with(paths: &[PathBuf], layers: &Layers, default: ZonesConfig) -> anyhow::Result<Self> {
+        let sources = layers.sources(paths)?;
         let checksum = checksum(&sources);
         let options = Options {
             name: None,
@@ -47,24 +59,44 @@ impl StartingCity {
     /// Stores the city, unless these files were stored before. Returns what to tell the user.
     ///
     /// # Errors
-    /// If the KV or the data folder fails.
+    /// If the KV fails.
     pub fn store<'a>(self, kv: &'a Kv, data_dir: &'a Path) -> BoxFuture<'a, anyhow::Result<String>> {
         Box::pin(async move {
             let mut follower = Follower::new(self.default.clone());
             follower.refresh(kv, unix_sec()).await?;
-            let (stored, path) = (follower.snapshot(), data_dir.join(CHECKSUM_FILE_NAME));
-            let is_unchanged = std::fs::read_to_string(&path).is_ok_and(|last| last == self.checksum);
-            if is_unchanged && self.is_superseded_by(stored) {
-                return Ok(
-                    "The files of --city are unchanged, so the stored city stays, although it differs from them. \
-                    `dronedispatch city set --replace FILE…` applies them again.\n"
-                        .to_owned(),
-                );
-            }
-            city_store::store(kv, stored, self.import.city).await?;
-            std::fs::write(&path, self.checksum).with_context(|| format!("cannot write {}", path.display()))?;
-            Ok(self.import.report.to_string())
+            let stored = follower.snapshot();
+            let is_unchanged = match kv.get::<Value>(CHECKSUM_KEY).await? {
+                Some(last) => last.value.as_str() == Some(self.checksum.as_str()),
+                None => {
+                    std::fs::read_to_string(data_dir.join(CHECKSUM_FILE_NAME)).is_ok_and(|last| last == self.checksum)
+                }
+            };
+            let outcome = if is_unchanged && self.is_superseded_by(stored) {
+                "The city's files are unchanged, so the stored city stays, although it differs from them. \
+                `dronedispatch city set --replace FILE…` applies them again.\n"
+                    .to_owned()
+            } else {
+                let summary = self.summary(&stored.city);
+                city_store::store(kv, stored, self.import.city).await?;
+                summary
+            };
+            kv.put(CHECKSUM_KEY, self.checksum.as_str()).await?;
+            Ok(outcome)
         })
+    }
+
+    /// The report, with the zones that are removed from `stored` in place of those of the default city.
+    fn summary(&self, stored: &ZonesConfig) -> String {
+        let mut report = self.import.report.clone();
+        report.notes.retain(|note| note.kind != NoteKind::Removed);
+        let mut summary = listing::summary(&report, &listing::rules(&self.import.city));
+        if stored.stays_in_area() && !self.import.city.stays_in_area() {
+            summary.push_str("\nWarning: routes no longer stay in the area. --stay-in-area keeps them inside.\n");
+        }
+        match Note::of_lost_zones(stored, &self.import.city) {
+            Some(lost) => format!("{summary}\nWarning: {lost}`dronedispatch city add FILE` adds a zone again.\n"),
+            None => summary,
+        }
     }
 
     /// Whether `stored` is a later change of these files' city. A return to the default city is not.
@@ -84,4 +116,39 @@ fn checksum(sources: &[Source]) -> String {
         )
     };
     sources.iter().map(line).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use domain::keys::ZONES_CONFIG;
+    use kv_client::testing::FakeKv;
+
+    use super::*;
+
+    fn bern() -> StartingCity {
+        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs/examples/bern.geojson");
+        StartingCity::read(&[path], ZonesConfig::rome(2, 2).unwrap()).unwrap()
+    }
+
+    #[tokio::test]
+    async fn added_zones_survive_a_new_folder_and_are_named_when_removed() {
+        let fake = FakeKv::start().await;
+        let kv = fake.client();
+        let (old, new) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let mut edited = serde_json::to_value(bern().import.city).unwrap();
+        edited["no_fly"][0]["name"] = "Fire".into();
+        edited["stay_in_area"] = true.into();
+        fake.set(ZONES_CONFIG, &edited);
+        std::fs::write(old.path().join(CHECKSUM_FILE_NAME), bern().checksum).unwrap();
+        for folder in [&old, &new] {
+            let outcome = bern().store(&kv, folder.path()).await.unwrap();
+            assert!(outcome.contains("the stored city stays"), "{outcome}");
+        }
+
+        fake.set(CHECKSUM_KEY, "of other files");
+        let outcome = bern().store(&kv, old.path()).await.unwrap();
+        assert!(outcome.contains("the no-fly zone \"Fire\""), "{outcome}");
+        assert!(outcome.contains("no longer stay in the area"), "{outcome}");
+        assert_eq!(fake.value(CHECKSUM_KEY), Some(Value::from(bern().checksum)));
+    }
 }

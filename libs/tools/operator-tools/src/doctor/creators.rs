@@ -24,7 +24,7 @@ pub(super) async fn examine(place: Place<'_>, running: &[(&str, u16)], credentia
         Err(_) if running.iter().all(|(name, _)| *name != "distributor") => Vec::new(),
         Err(error) => vec![Finding::hint(
             "creator",
-            format!("webhooks without a creator were not looked for: {error:#}"),
+            format!("webhooks without a creator were not checked: {error:#}"),
             "with SECURE=1, set API_KEY to a key with the roles viewer and metrics",
         )],
     }

@@ -6,7 +6,7 @@ use super::finding::Finding;
 
 /// `doctor` gives a hint once the database uses this share of its quota.
 const QUOTA_HINT_PCT: u64 = 80;
-const MAKE_ROOM: &str = "compact and defragment it, and give it --auto-compaction-retention (docs/etcd.md)";
+const MAKE_ROOM: &str = "compact and defragment it, and give it --auto-compaction-retention (docs/kv/etcd.md)";
 
 pub(super) fn examine(cluster: &Value) -> Vec<Finding> {
     let list = |name: &str| cluster[name].as_array().into_iter().flatten();
@@ -22,7 +22,7 @@ pub(super) fn examine(cluster: &Value) -> Vec<Finding> {
         };
         Finding::ill(
             "etcd",
-            format!("alarm {alarm}: it takes no writes"),
+            format!("alarm {alarm}: it rejects writes"),
             format!("{advice}; then `etcdctl alarm disarm`"),
         )
     });

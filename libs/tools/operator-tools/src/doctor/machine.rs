@@ -118,7 +118,7 @@ fn memory(meminfo: &str) -> Finding {
         Finding::hint(
             "memory",
             found,
-            format!("the demo in containers wants {MEMORY_MIN_MIB} MiB"),
+            format!("the demo in containers needs {MEMORY_MIN_MIB} MiB"),
         )
     } else {
         Finding::ok("memory", found)
@@ -158,10 +158,10 @@ fn disk_of(folder: &str, table: &str) -> Finding {
 
 fn clock(synchronized: &str) -> Finding {
     match synchronized {
-        "yes" => Finding::ok("clock", "kept by NTP"),
+        "yes" => Finding::ok("clock", "synchronized by NTP"),
         _ => Finding::hint(
             "clock",
-            "not kept by NTP",
+            "not synchronized by NTP",
             "machines whose clocks differ by more than MAX_CLOCK_SKEW_MS refuse each other; on one machine it does not matter",
         ),
     }

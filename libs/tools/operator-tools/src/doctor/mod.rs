@@ -23,23 +23,25 @@ use serde::Serialize;
 use service::auth::ClientArgs;
 
 pub use self::finding::{Finding, State};
-use self::place::Place;
+use self::place::{DEFAULT_HOST, Place};
 use self::project::Project;
 use self::services::Probes;
-use crate::ports::PortBase;
+use crate::connection::{Lookup, Target};
+use crate::ports::{self, PortBase};
 use crate::{COULD_NOT_RUN, compose, ended, run, screen};
 
 /// Exit code: something must be fixed.
 const ILL: u8 = 1;
 
-/// Look at this machine and at the services that run on it: what is wrong, and what to do
+/// Diagnose this machine and its services, and suggest fixes
 ///
-/// Finds the system that runs in one process as well as the one in containers. Exit code: 0 all is well, perhaps with hints; 1 something has to be mended.
+/// Finds the system whether it runs in one process or in containers. Exit codes: 0 no problems, possibly with hints; 1
+/// something needs fixing.
 #[derive(Debug, Clone, ClapArgs)]
 pub struct Args {
     /// Where the services listen; by default 127.0.0.1, or in a container of compose.yml the other containers
-    #[arg(long, env = "DOCTOR_HOST", value_name = "ADDRESS")]
-    pub host: Option<String>,
+    #[arg(long, env = "DOCTOR_HOST", default_value = DEFAULT_HOST, hide_default_value = true, value_name = "ADDRESS")]
+    pub host: String,
 
     /// Which ports
     #[command(flatten)]
@@ -49,7 +51,7 @@ pub struct Args {
     #[command(flatten)]
     pub client: ClientArgs,
 
-    /// The folder whose disk is looked at
+    /// Folder whose disk space is checked
     #[arg(long, env = "DATA_DIR", default_value = "./data", value_name = "FOLDER")]
     pub data_dir: PathBuf,
 
@@ -72,7 +74,11 @@ pub fn main(args: &Args) -> ExitCode {
 }
 
 async fn examine(args: &Args) -> anyhow::Result<u8> {
-    let place = Place::of(args.host.as_deref());
+    let is_named = args.host != DEFAULT_HOST || Lookup::DOCTOR.is_set();
+    let place = Place::of(is_named.then_some(args.host.as_str()));
+    let lb = place.url("lb", place.port(ports::LB, args.port_base.known()?));
+    let is_chosen = is_named || place == Place::Compose;
+    Target::choose(&Lookup::DOCTOR, is_chosen.then_some(lb.as_str()), args.port_base)?.announce();
     let mut findings = machine::examine(&args.data_dir, place);
     let containers = machine::containers();
     findings.extend(Project::here().and_then(|project| project.examine(&containers)));
@@ -127,8 +133,8 @@ impl Diagnosis {
         }
         text.push_str(match self.state {
             State::Ok => "all is well\n",
-            State::Hint => "nothing has to be mended\n",
-            State::Ill => "something has to be mended\n",
+            State::Hint => "nothing needs fixing\n",
+            State::Ill => "something needs fixing\n",
         });
         text
     }

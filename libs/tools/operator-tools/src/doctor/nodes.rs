@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use http_client::Url;
-use kv_api::{NodeRole, RingPhase, RingStatus};
+use kv_api::{DiskState, DiskStatus, NodeRole, RingPhase, RingStatus};
 use serde::Deserialize as _;
 use serde_json::Value;
 
@@ -36,12 +36,13 @@ pub(super) fn examine(cluster: &Value) -> Vec<Finding> {
         let name = node["name"].as_str().unwrap_or("?");
         let in_ring = ring.iter().flat_map(|ring| &ring.nodes).find(|node| node.name == name);
         findings.extend(state(node, name, in_ring.map_or(NodeRole::Member, |node| node.role)));
+        findings.extend(disk(node, name));
         let ahead_ms = node["clock_ahead_ms"].as_i64().unwrap_or(0);
         if ahead_ms.abs() > CLOCK_SKEW_MAX_MS {
             findings.push(Finding::ill(
                 "clock",
                 format!("{name} is {ahead_ms} ms ahead of kvfront"),
-                "mend the clock of the machine that is wrong (NTP)",
+                "correct the wrong clock (NTP)",
             ));
         }
     }
@@ -79,7 +80,7 @@ fn state(node: &Value, name: &str, role: NodeRole) -> Option<Finding> {
             NodeRole::Member => Finding::ill(
                 "cluster",
                 found,
-                "nothing is lost while it is the only one: start it, and hints and filling do the rest; \
+                "nothing is lost while it is the only one: start it or correct its URL, and hints and filling do the rest; \
                  if it is gone for good, `dronedispatch ring replace`",
             ),
             NodeRole::Joining => Finding::hint("cluster", found, "it is joining, so the ring serves without it"),
@@ -97,8 +98,26 @@ fn state(node: &Value, name: &str, role: NodeRole) -> Option<Finding> {
     Some(Finding::hint(
         "cluster",
         format!("{name} is {standing}"),
-        "it is being filled or compared by itself: keep the other nodes up meanwhile",
+        "it is being refilled or compared automatically: keep the other nodes up meanwhile; if a quorum of disks is lost, \
+         `dronedispatch backup --from-nodes` saves the rest",
     ))
+}
+
+fn disk(node: &Value, name: &str) -> Option<Finding> {
+    let disk = DiskStatus::deserialize(&node["disk"]).ok()?;
+    let advice =
+        "delete keys or add space; the node needs no restart (docs/operations/operations.md, \"A disk is full\")";
+    match disk.state {
+        DiskState::Ok => None,
+        DiskState::Low => {
+            let found = format!("the disk of {name} has only {} MiB free", disk.free_mib());
+            Some(Finding::hint("cluster", found, advice))
+        }
+        DiskState::Full => {
+            let found = format!("the disk of {name} is full, so it rejects new keys and longer values");
+            Some(Finding::ill("cluster", found, advice))
+        }
+    }
 }
 
 fn change(ring: &RingStatus) -> Option<Finding> {
@@ -119,7 +138,29 @@ fn change(ring: &RingStatus) -> Option<Finding> {
         (_, Some(_)) => Finding::ill(
             "ring",
             under_way,
-            "the change goes on once that is mended; `dronedispatch ring abandon` keeps the old ring (docs/ring.md)",
+            "the change continues once that is fixed; `dronedispatch ring abandon` keeps the old ring (docs/kv/ring.md)",
         ),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::super::finding::State;
+    use super::*;
+
+    #[test]
+    fn a_low_disk_is_a_hint_and_a_full_one_a_fault() {
+        for (state, expected, text) in [
+            ("ok", State::Ok, "1 nodes up"),
+            ("low", State::Hint, "the disk of a has only 3 MiB free"),
+            ("full", State::Ill, "the disk of a is full"),
+        ] {
+            let disk = json!({"state": state, "free_bytes": 3 << 20, "total_bytes": 1 << 30, "reserve_bytes": 0});
+            let findings = examine(&json!({"nodes": [{"name": "a", "up": true, "disk": disk}]}));
+            assert_eq!(findings[1].state, expected);
+            assert!(findings[1].found.starts_with(text), "{}", findings[1].found);
+        }
+    }
 }

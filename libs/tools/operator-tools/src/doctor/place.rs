@@ -2,6 +2,8 @@
 
 use crate::ports::{self, Port};
 
+/// Where the services are outside Compose, unless the user names a host.
+pub(super) const DEFAULT_HOST: &str = "127.0.0.1";
 /// Set to `1` by compose.yml in the containers of the services.
 const IN_COMPOSE: &str = "IN_COMPOSE";
 /// In its own container, every program has its default port, which is its offset from this one.
@@ -22,7 +24,7 @@ impl<'a> Place<'a> {
         match host {
             Some(host) => Self::Host(host),
             None if std::env::var_os(IN_COMPOSE).is_some_and(|value| value == "1") => Self::Compose,
-            None => Self::Host("127.0.0.1"),
+            None => Self::Host(DEFAULT_HOST),
         }
     }
 

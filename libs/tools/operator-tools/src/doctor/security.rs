@@ -15,7 +15,7 @@ use x509_cert::der::Decode as _;
 use super::finding::Finding;
 use super::machine::{self, Container};
 use crate::gateway;
-use crate::keys::SECRET_FILE_NAME;
+use crate::secret::SECRET_FILE_NAME;
 
 /// A certificate that ends within this many days should be renewed.
 const SOON_DAYS: u64 = 21;
@@ -131,7 +131,7 @@ fn default_passwords(containers: &[Container]) -> Vec<Finding> {
                 .any(|known| value == *known || value.contains(&format!(":{known}@")))
         })
     };
-    let advice = "change it before other machines can reach the port (docs/security.md)";
+    let advice = "change it before other machines can reach the port (docs/operations/security.md)";
     let found = PASSWORDS.into_iter().filter(|variable| is_default(variable));
     found
         .map(|variable| Finding::hint("password", format!("{variable} has a default password"), advice))
@@ -154,7 +154,13 @@ pub(super) async fn open_ports(host: &str, running: &[(&str, u16)]) -> Option<Fi
         }
     }
     let found = format!("other machines need no key for {}", open.join(", "));
-    (!open.is_empty()).then(|| Finding::hint("open", found, "set SECURE=1 (docs/security.md), or listen on 127.0.0.1"))
+    (!open.is_empty()).then(|| {
+        Finding::hint(
+            "open",
+            found,
+            "set SECURE=1 (docs/operations/security.md), or listen on 127.0.0.1",
+        )
+    })
 }
 
 /// The ports in Linux's table of sockets that listen on more than the loopback address.

@@ -103,8 +103,7 @@ const SERVICES: [Service; 10] = [
     },
 ];
 
-const KVSTORE_ADVICE: &str =
-    "one node may be away; look at its log and its disk (docs/operations.md, \"A node lost its disk\")";
+const KVSTORE_ADVICE: &str = "the KV tolerates one node being down; look at its log and its disk (docs/operations/operations.md, \"A node lost its disk\")";
 
 /// The answer of a service.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -218,7 +217,7 @@ impl Probes {
                 Answer::NotReady(why) => self.ill(service, format!("port {port}: not ready: {why}"), false),
                 Answer::Silent => self.ill(
                     service,
-                    format!("port {port}: it takes connections and says nothing: it hangs or is paused"),
+                    format!("port {port}: it accepts connections but does not respond: it hangs or is paused"),
                     false,
                 ),
                 Answer::Nobody => self.absent(service, *port, is_up),
@@ -261,7 +260,7 @@ impl Probes {
             return if is_optional && self.has_other_machines() {
                 Finding::ok(service.name, "not on this machine")
             } else if is_up {
-                self.ill(service, format!("port {port}: nobody listens"), true)
+                self.ill(service, format!("port {port}: nothing is listening"), true)
             } else {
                 Finding::ok(service.name, format!("port {port}: free"))
             };
@@ -304,7 +303,7 @@ impl Probes {
             return Finding::ill(
                 service.name,
                 found,
-                format!("it waits for {}: mend that first", down.join(" and ")),
+                format!("it waits for {}: fix that first", down.join(" and ")),
             );
         }
         let start = if is_stopped {
@@ -409,7 +408,7 @@ fn second_finding(service: &str, found: String, is_well: bool) -> Finding {
         Finding::ill(
             service,
             found,
-            format!("the first one has no stand-in now; `docker compose restart {service}`"),
+            format!("the first one has no standby now; `docker compose restart {service}`"),
         )
     }
 }
@@ -429,7 +428,7 @@ fn broker_finding(found: String, is_well: bool) -> Finding {
         Finding::hint(
             "rabbitmq",
             found,
-            "everything goes on, a little later; `docker compose start rabbitmq`",
+            "the system keeps working, with more latency; `docker compose start rabbitmq`",
         )
     }
 }

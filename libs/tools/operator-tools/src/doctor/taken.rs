@@ -43,7 +43,7 @@ fn finding(service: &str, port: Port, profile: Option<&str>) -> Finding {
     Finding::hint(
         service,
         found,
-        format!("containers want it{when}: {variable}=N gives them another"),
+        format!("containers need it{when}: {variable}=N gives them another"),
     )
 }
 

@@ -79,10 +79,10 @@ fn those_who_wait_say_for_whom() {
     let advice = |what: &str| of(&findings, what).advice.as_str();
     assert_eq!(
         advice("kvfront"),
-        "it waits for kvstore_a and kvstore_b: mend that first"
+        "it waits for kvstore_a and kvstore_b: fix that first"
     );
-    assert_eq!(advice("gateway"), "it waits for kvfront: mend that first");
-    assert_eq!(advice("dispatcher"), "it waits for kvfront: mend that first");
+    assert_eq!(advice("gateway"), "it waits for kvfront: fix that first");
+    assert_eq!(advice("dispatcher"), "it waits for kvfront: fix that first");
     assert!(of(&findings, "kvfront").found.contains("quorum (1 of 3)"));
     assert!(of(&findings, "kvstore_b").found.contains("paused"));
 }
@@ -204,7 +204,7 @@ fn a_node_that_leaves_or_has_left_is_not_missed() {
     let replaced = ring(4, "kvstore_b kvstore_c d");
     assert_eq!(complaints(&replaced, &["kvstore_a"]), []);
     let member = complaints(&replaced, &["kvstore_a", "kvstore_b"]);
-    assert_eq!(member[0], (State::Ill, "port 9002: nobody listens".to_owned()));
+    assert_eq!(member[0], (State::Ill, "port 9002: nothing is listening".to_owned()));
 }
 
 async fn serve(router: Router) -> u16 {
@@ -247,7 +247,7 @@ async fn services_are_asked() {
 fn people_see_what_to_do() {
     let findings = vec![
         Finding::ok("docker", "28.5.1"),
-        Finding::ill("lb", "port 8080: nobody listens", "start it"),
+        Finding::ill("lb", "port 8080: nothing is listening", "start it"),
     ];
     let text = Diagnosis {
         state: State::Ill,
@@ -256,6 +256,6 @@ fn people_see_what_to_do() {
     .text();
     assert_eq!(
         text,
-        "ok    docker        28.5.1\nILL   lb            port 8080: nobody listens\n                    → start it\nsomething has to be mended\n"
+        "ok    docker        28.5.1\nILL   lb            port 8080: nothing is listening\n                    → start it\nsomething needs fixing\n"
     );
 }

@@ -1,49 +1,49 @@
 //! `dronedispatch fleet`: takes drones out of service and back, recalls them, and ends orders after their pick-up.
 
-mod api;
 mod report;
 
 use std::process::ExitCode;
+use std::time::Duration;
 
+use anyhow::anyhow;
 use clap::{Subcommand, ValueEnum};
 use domain::control::requests::{
-    ChargerChoice, EndRequest, Ending, Note, OutOfServiceRequest, ParcelChoice, RecallRequest,
+    ChargerChoice, EndRequest, Ending, FleetService, Note, OutOfServiceRequest, ParcelChoice, RecallRequest,
 };
 use domain::geo::Point;
 use http_client::Method;
 use kv_api::encode_key;
-use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use service::auth::ClientArgs;
+use service::visible::visible_in_line;
 
-use self::api::Api;
-use crate::ports::{self, PortBase};
+use self::report::{DroneState, Status};
+use crate::connection::{Connection, Effect, Lookup};
+use crate::gateway::{Gateway, Rejected};
 use crate::{ended, run, screen};
 
+/// How long a response may take. A recall makes several writes, each within two seconds.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(15);
 /// The path of the stop of the whole fleet.
 const FLEET: &str = "/fleet/out-of-service";
 
-/// Take drones out of service and back, call one back to a charger, or end an order after its pick-up
+/// Stop, resume or recall drones, or end an order after its pick-up
 ///
-/// See docs/fleet.md. Exit codes: 0 done; 1 rejected, or no response; 2 wrong arguments.
+/// See docs/fleet/fleet.md. Exit codes: 0 done; 1 rejected, or no response; 2 wrong arguments.
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// Where the API is; by default lb on this machine
-    #[arg(long, env = "LB_URL", value_name = "URL", global = true, hide_env_values = true)]
-    url: Option<String>,
-
-    /// Where it is looked for.
     #[command(flatten)]
-    port_base: PortBase,
-
-    /// Print the response as JSON
-    #[arg(long, global = true)]
-    json: bool,
+    connection: Connection,
 
     /// The key and certificate for a closed installation.
     #[command(flatten)]
     pub client: ClientArgs,
+
+    /// Print the response as JSON
+    #[arg(long, global = true)]
+    json: bool,
 
     #[command(subcommand)]
     action: Option<Action>,
@@ -58,11 +58,11 @@ enum Action {
     Stop {
         #[command(flatten)]
         target: Target,
-        /// Why, for other operators
+        /// Reason, shown to other operators
         #[arg(long, value_name = "TEXT")]
         reason: Option<Note>,
     },
-    /// Put a drone or the fleet back in service; a drone that was taken out by itself must be put back by itself
+    /// Put a drone or the fleet back in service; a drone that was stopped individually must be resumed individually
     #[command(visible_alias = "in-service")]
     Resume {
         #[command(flatten)]
@@ -89,7 +89,7 @@ enum Action {
     End {
         /// The order's id
         order: String,
-        /// Why; the customer can read it
+        /// Reason, visible to the customer
         #[arg(long, value_name = "TEXT")]
         reason: Note,
         /// End it as delivered, because the parcel was handed over by hand
@@ -131,24 +131,32 @@ impl From<Parcel> for ParcelChoice {
 pub fn main(args: &Args) -> ExitCode {
     let tool = |shutdown: service::Shutdown| async move {
         let result = shutdown.token().run_until_cancelled(act(args)).await;
-        result.unwrap_or(Ok(1))
+        result.unwrap_or(Ok(1)).map_err(with_flag)
     };
     ended(run(tool), 1)
 }
 
 async fn act(args: &Args) -> anyhow::Result<u8> {
-    let url = args.port_base.url(args.url.as_deref(), ports::LB)?;
-    let api = Api::new(&url, &args.client.credentials()?);
-    match args.action.as_ref().unwrap_or(&Action::Status) {
-        Action::Status => args.print(&api.status().await?, report::status),
+    let action = args.action.as_ref().unwrap_or(&Action::Status);
+    let effect = match action {
+        Action::Status => Effect::Harmless,
+        _ => Effect::Destructive,
+    };
+    let api = args
+        .connection
+        .open(&Lookup::LB_OR_FILE, &args.client, None, effect)
+        .await?;
+    let api = api.with_timeout(RESPONSE_TIMEOUT).printing_warnings();
+    match action {
+        Action::Status => args.print(&status(&api).await?, report::status),
         Action::Stop { target, reason } => {
             let request = OutOfServiceRequest { reason: reason.clone() };
-            args.print_service(target, &api.send(Method::PUT, &target.path(), &request).await?)
+            args.print_service(target, &api.send::<Value>(Method::PUT, &target.path(), &request).await?)
         }
-        Action::Resume { target } => args.print_service(target, &api.call(Method::DELETE, &target.path()).await?),
+        Action::Resume { target } => args.print_service(target, &api.delete::<Value>(&target.path()).await?),
         Action::Recall {
             drone, cancel: true, ..
-        } => args.print(&api.call(Method::DELETE, &recall_path(drone)).await?, report::drone),
+        } => args.print(&api.delete::<Value>(&recall_path(drone)).await?, report::drone),
         Action::Recall {
             drone,
             charger,
@@ -162,7 +170,7 @@ async fn act(args: &Args) -> anyhow::Result<u8> {
                 reason: reason.clone(),
             };
             args.print(
-                &api.send(Method::POST, &recall_path(drone), &request).await?,
+                &api.send::<Value>(Method::POST, &recall_path(drone), &request).await?,
                 report::drone,
             )
         }
@@ -173,9 +181,36 @@ async fn act(args: &Args) -> anyhow::Result<u8> {
         } => {
             let status = if *delivered { Ending::Delivered } else { Ending::Failed };
             let (path, reason) = (format!("/deliveries/{}/end", encode_key(order)), reason.clone());
-            let response = api.send(Method::POST, &path, &EndRequest { status, reason }).await?;
+            let response = api
+                .send::<Value>(Method::POST, &path, &EndRequest { status, reason })
+                .await?;
             args.print(&response, report::order)
         }
+    }
+}
+
+/// The stop of the fleet, and the drones that are withheld by themselves.
+async fn status(api: &Gateway) -> anyhow::Result<Status> {
+    #[derive(Deserialize)]
+    struct Drones {
+        items: Vec<Value>,
+    }
+    let fleet: FleetService = api.get(FLEET).await?;
+    let Drones { items } = api.get("/drones").await?;
+    // Drones write their records themselves, so one may be unreadable.
+    let drones = items.iter().filter_map(|drone| DroneState::deserialize(drone).ok());
+    Ok(Status {
+        out_of_service: fleet.out_of_service,
+        drones: drones.filter(DroneState::is_withheld_by_itself).collect(),
+    })
+}
+
+/// Names the flag of a rejected field.
+fn with_flag(error: anyhow::Error) -> anyhow::Error {
+    let rejected = error.downcast_ref::<Rejected>();
+    match rejected.and_then(|rejected| rejected.body["field"].as_str()) {
+        Some(field) => anyhow!("{error} (--{})", visible_in_line(field)),
+        None => error,
     }
 }
 

@@ -10,7 +10,7 @@ use kv_client::{Holder, Kv};
 use service::Shutdown;
 use service::settings::{non_negative, positive};
 
-use super::supervisor::{self, MisplacedCommand, Policy, Terms};
+use super::supervisor::{self, Format, MisplacedCommand, Policy, Terms};
 use super::{INTERRUPTED, lock};
 use crate::screen;
 
@@ -22,13 +22,13 @@ const RENEWAL_TIMEOUT_MIN: Duration = Duration::from_secs(1);
 pub struct Args {
     /// The election's name, which is also its lock's
     pub name: String,
-    /// What observers see of this leader, such as its address; by default this machine's name and the process
+    /// Leader identity shown to observers, such as an address; by default the host name and process id
     #[arg(long)]
     pub owner: Option<String>,
     /// Time to live: a successor waits up to this long after this process dies, seconds
     #[arg(long, default_value = "15", value_parser = positive, value_name = "SEC")]
     pub ttl: f64,
-    /// Give up after so many seconds without becoming the leader; by default never
+    /// Give up after this many seconds without becoming the leader; by default never
     #[arg(long, value_parser = non_negative, value_name = "SEC")]
     pub wait: Option<f64>,
     #[command(flatten)]
@@ -38,7 +38,7 @@ pub struct Args {
     pub command: Vec<String>,
 }
 
-pub(super) async fn main(kv: &Kv, args: &Args, json: bool, shutdown: &Shutdown) -> anyhow::Result<u8> {
+pub(super) async fn main(kv: &Kv, args: &Args, format: Format<'_>, shutdown: &Shutdown) -> anyhow::Result<u8> {
     let owner = args.owner.clone().unwrap_or_else(|| {
         let host = hostname::get().unwrap_or_default();
         format!("{}, process {}", host.to_string_lossy(), std::process::id())
@@ -51,7 +51,7 @@ pub(super) async fn main(kv: &Kv, args: &Args, json: bool, shutdown: &Shutdown) 
         // A kvfront that hangs must leave time to try another, within the third of the time to live that renewals have.
         renewal_timeout: (kv.kvfronts() > 1).then(|| (ttl / 6).max(RENEWAL_TIMEOUT_MIN)),
         command: &args.command,
-        json,
+        format,
         shutdown,
     };
     let mut leader: Option<Holder> = None;

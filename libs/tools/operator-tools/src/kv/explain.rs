@@ -1,6 +1,7 @@
 //! `dronedispatch kv explain KEY`: shows which nodes store a key, the version on each node, and pending hints.
 //!
-//! The data comes from kvfront's `/explain/{key}`. The value that a quorum returns is read separately.
+//! The data comes from kvfront's `/explain/{key}`, which changes nothing. A quorum read follows, and repairs stale copies like any other
+//! read. `--copies-only` leaves it out.
 
 use std::fmt::Write as _;
 
@@ -19,6 +20,9 @@ use crate::screen;
 pub struct Args {
     /// The key
     pub key: String,
+    /// Show each copy with its value, and skip the quorum read, which repairs stale copies
+    #[arg(long)]
+    copies_only: bool,
 }
 
 /// The value that a quorum returns for a key, and the versions on its nodes.
@@ -26,7 +30,13 @@ pub struct Args {
 pub(super) struct Explanation {
     #[serde(flatten)]
     journey: KvfrontAnswer,
-    /// The version that a quorum returns.
+    #[serde(flatten)]
+    read: Option<QuorumRead>,
+}
+
+/// The result of the quorum read.
+#[derive(Serialize)]
+struct QuorumRead {
     quorum_version: Option<String>,
     value: Option<Box<RawValue>>,
     quorum_error: Option<String>,
@@ -53,8 +63,15 @@ struct Copy {
     written_at: Option<f64>,
     deleted: bool,
     value_bytes: Option<usize>,
+    #[serde(default, deserialize_with = "present", skip_serializing_if = "Option::is_none")]
+    value: Option<Box<RawValue>>,
     hint_for: Option<String>,
     error: Option<String>,
+}
+
+/// Keeps a stored `null` apart from a missing value.
+fn present<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Option<Box<RawValue>>, D::Error> {
+    Deserialize::deserialize(deserializer).map(Some)
 }
 
 pub(super) async fn main(
@@ -71,7 +88,7 @@ pub(super) async fn main(
         explained.text()
     };
     screen::answer(&text)?;
-    Ok(u8::from(explained.quorum_version.is_none()))
+    Ok(u8::from(!explained.is_found()))
 }
 
 /// Asks the first kvfront that answers.
@@ -82,7 +99,8 @@ pub(super) async fn explain(
     args: &Args,
 ) -> anyhow::Result<Explanation> {
     check_key(&args.key).map_err(KvError::from)?;
-    let path = format!("/explain/{}", encode_key(&args.key));
+    let query = if args.copies_only { "?values=true" } else { "" };
+    let path = format!("/explain/{}{query}", encode_key(&args.key));
     let mut asked = Err(anyhow::anyhow!("no kvfront is named"));
     for url in urls.split(',').map(|url| url.trim().trim_end_matches('/')) {
         asked = match Gateway::with_credentials(url, credentials) {
@@ -96,9 +114,12 @@ pub(super) async fn explain(
     let journey = asked?;
     ensure!(
         journey.key == args.key,
-        "kvfront told of another key, {:?}",
+        "kvfront returned another key, {:?}",
         journey.key
     );
+    if args.copies_only {
+        return Ok(Explanation { journey, read: None });
+    }
     // The command is also useful when no quorum answers, so this is not an error.
     let (found, quorum_error) = match kv.get::<Box<RawValue>>(&args.key).await {
         Ok(found) => (found, None),
@@ -107,13 +128,26 @@ pub(super) async fn explain(
     let (quorum_version, value) = found.map(|found| (found.version.0, found.value)).unzip();
     Ok(Explanation {
         journey,
-        quorum_version,
-        value,
-        quorum_error,
+        read: Some(QuorumRead {
+            quorum_version,
+            value,
+            quorum_error,
+        }),
     })
 }
 
 impl Explanation {
+    fn is_found(&self) -> bool {
+        match &self.read {
+            Some(read) => read.quorum_version.is_some(),
+            None => self
+                .journey
+                .nodes
+                .iter()
+                .any(|copy| copy.has == "newest" && !copy.deleted),
+        }
+    }
+
     pub(super) fn text(&self) -> String {
         let journey = &self.journey;
         let mut text = format!(
@@ -123,11 +157,13 @@ impl Explanation {
             journey.epoch
         );
         // Writing to a String cannot fail.
-        let _ = match (&self.value, &self.quorum_version, &self.quorum_error) {
-            (Some(value), Some(version), _) => writeln!(text, "a quorum says: {} (version {version})", value.get()),
-            (_, _, Some(error)) => writeln!(text, "no quorum: {error}"),
-            _ => writeln!(text, "a quorum says: there is no such key"),
-        };
+        if let Some(read) = &self.read {
+            let _ = match (&read.value, &read.quorum_version, &read.quorum_error) {
+                (Some(value), Some(version), _) => writeln!(text, "a quorum says: {} (version {version})", value.get()),
+                (_, _, Some(error)) => writeln!(text, "no quorum: {error}"),
+                _ => writeln!(text, "a quorum says: there is no such key"),
+            };
+        }
         let _ = writeln!(
             text,
             "{:<14} {:<6} {:<10} {:<8} version",
@@ -143,6 +179,9 @@ impl Explanation {
                 copy.has,
                 copy.version.as_deref().unwrap_or("-")
             );
+            if let Some(value) = &copy.value {
+                let _ = write!(text, " = {}", value.get());
+            }
             if copy.deleted {
                 text.push_str(", deleted");
             }

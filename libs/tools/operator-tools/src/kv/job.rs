@@ -94,12 +94,7 @@ impl Job {
         if let Some(status) = self.leader.try_wait()? {
             return Ok(Change::Ended(status));
         }
-        let options = WaitIdOptions::STOPPED | WaitIdOptions::NOHANG;
-        let stopped = waitid(WaitId::Pid(self.group), options)?;
-        Ok(match stopped.and_then(|status| status.stopping_signal()) {
-            Some(by) => Change::Stopped(by),
-            None => Change::None,
-        })
+        Ok(stopping_signal(self.group)?.map_or(Change::None, Change::Stopped))
     }
 
     /// Whether all processes of the command have ended. Valid only after the command itself has ended.
@@ -136,6 +131,15 @@ impl Job {
             terminal.give();
         }
         self.signal(Signal::CONT);
+    }
+}
+
+/// The signal that has stopped a child since the last call, if any.
+fn stopping_signal(child: Pid) -> io::Result<Option<i32>> {
+    match waitid(WaitId::Pid(child), WaitIdOptions::STOPPED | WaitIdOptions::NOHANG) {
+        // It has just ended, and so can no longer stop. The next poll collects its exit status.
+        Err(Errno::CHILD) => Ok(None),
+        stopped => Ok(stopped?.and_then(|status| status.stopping_signal())),
     }
 }
 
@@ -210,5 +214,19 @@ impl Terminal {
 impl Drop for Terminal {
     fn drop(&mut self) {
         self.take_back();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_command_that_ends_in_the_middle_of_a_poll_keeps_its_exit_code() {
+        let mut child = Command::new("sh").args(["-c", "exit 7"]).spawn().unwrap();
+        let pid = Pid::from_child(&child);
+        waitid(WaitId::Pid(pid), WaitIdOptions::EXITED | WaitIdOptions::NOWAIT).unwrap();
+        assert_eq!(stopping_signal(pid).unwrap(), None);
+        assert_eq!(child.wait().unwrap().code(), Some(7));
     }
 }

@@ -21,7 +21,7 @@ pub struct Expected {
     /// Expect this version
     #[arg(long, value_name = "VERSION")]
     pub version: Option<String>,
-    /// Expect that there is none
+    /// Expect the key to be absent
     #[arg(long)]
     pub absent: bool,
 }
@@ -174,7 +174,7 @@ pub(super) fn show_change(change: &Change, json: bool) -> anyhow::Result<u8> {
         let why = match (&change.fence_seen, &change.current, &change.version) {
             (Some(seen), ..) => format!("the key has seen the fence {seen}"),
             (_, Some(current), Some(version)) => format!("there is {} ({})", current.get(), version.0),
-            _ => "another version is there, or none".to_owned(),
+            _ => "the key has another version or is absent".to_owned(),
         };
         screen::complain(&format!("refused: {why}"));
     }

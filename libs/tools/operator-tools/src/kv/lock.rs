@@ -12,7 +12,7 @@ use service::Shutdown;
 use service::settings::{non_negative, positive};
 
 use super::INTERRUPTED;
-use super::supervisor::{self, Lease, MisplacedCommand, OnLost, Policy, Renewal, TAKEN, Terms};
+use super::supervisor::{self, Format, Lease, MisplacedCommand, OnLost, Policy, Renewal, TAKEN, Terms};
 use super::waiting::{self, Attempt};
 use crate::screen;
 
@@ -21,16 +21,16 @@ use crate::screen;
 pub struct Args {
     /// The lock's name
     pub name: String,
-    /// Time to live: so long others wait when this process dies, seconds
+    /// Time to live: others wait up to this long after this process dies, seconds
     #[arg(long, default_value = "30", value_parser = positive, value_name = "SEC")]
     pub ttl: f64,
-    /// While somebody else holds it, wait up to so many seconds
+    /// Seconds to wait if the lock is held
     #[arg(long, default_value = "0", value_parser = non_negative, value_name = "SEC")]
     pub wait: f64,
-    /// Who holds it, for people who look; by default this machine's user and the process
+    /// Owner shown in lock listings; by default the user name and process id
     #[arg(long)]
     pub owner: Option<String>,
-    /// When the lock is lost while the command runs
+    /// What to do if the lock is lost while the command runs
     #[arg(long, value_enum, default_value = "kill")]
     pub on_lost: OnLost,
     #[command(flatten)]
@@ -40,7 +40,7 @@ pub struct Args {
     pub command: Vec<String>,
 }
 
-pub(super) async fn main(kv: &Kv, args: &Args, json: bool, shutdown: &Shutdown) -> anyhow::Result<u8> {
+pub(super) async fn main(kv: &Kv, args: &Args, format: Format<'_>, shutdown: &Shutdown) -> anyhow::Result<u8> {
     let owner = args.owner.clone().unwrap_or_else(|| {
         let user = std::env::var("USER").unwrap_or_else(|_| "somebody".to_owned());
         format!("{user}, process {}", std::process::id())
@@ -51,7 +51,7 @@ pub(super) async fn main(kv: &Kv, args: &Args, json: bool, shutdown: &Shutdown) 
         policy: Policy::OnLost(args.on_lost),
         renewal_timeout: None,
         command: &args.command,
-        json,
+        format,
         shutdown,
     };
     let mut holder = None;

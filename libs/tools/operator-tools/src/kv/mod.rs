@@ -16,7 +16,6 @@ mod outage;
 mod prefix;
 mod register;
 mod scan;
-mod sse;
 mod supervisor;
 #[cfg(test)]
 mod tests;
@@ -39,8 +38,10 @@ pub use value::NewValue;
 
 use key::{Change, cas, get, put_options, show_change};
 use scan::{Scan, scan};
+use supervisor::Format;
 
-use crate::ports::{self, PortBase};
+use crate::connection::{Effect, Lookup, Target};
+use crate::ports::PortBase;
 use crate::{COULD_NOT_RUN, ended, run, screen};
 
 /// Exit code: the key is absent, or the change was refused.
@@ -57,7 +58,7 @@ const WRITE_RETRIES: u32 = 3;
 /// Read, write, count and watch keys of the KV; locks, elections and registrations
 #[derive(Debug, Clone, ClapArgs)]
 pub struct Args {
-    /// kvfront, http://host:port; several are separated by commas; by default the one of the system on this machine
+    /// Comma-separated kvfront URLs, http://host:port; by default the local kvfront
     #[arg(long, env = "KVFRONT_URL", value_name = "URL", global = true)]
     pub url: Option<String>,
 
@@ -85,25 +86,25 @@ pub enum Command {
     Get {
         /// The key
         key: String,
-        /// Print a text as it was stored, without quotes
+        /// Print a string value without quotes
         #[arg(long, short)]
         string: bool,
     },
-    /// Write a key, whatever is there
+    /// Write a key unconditionally (last write wins)
     Put {
         /// The key
         key: String,
         /// What is written
         #[command(flatten)]
         new: NewValue,
-        /// The value ends after so many seconds
+        /// Time to live of the value, seconds
         #[arg(long, value_parser = positive, value_name = "SEC")]
         ttl: Option<f64>,
-        /// Refused when lower than the fence that the key has seen
+        /// Fencing token; the write is rejected if the key has seen a higher one
         #[arg(long, value_name = "N")]
         fence: Option<u64>,
     },
-    /// Write a key if it still is as expected; exit code 1 when it is not
+    /// Compare and swap: write a key only if it is as expected; exit code 1 otherwise
     Cas {
         /// The key
         key: String,
@@ -113,10 +114,10 @@ pub enum Command {
         /// What is written
         #[command(flatten)]
         new: NewValue,
-        /// The new value ends after so many seconds
+        /// Time to live of the new value, seconds
         #[arg(long, value_parser = positive, value_name = "SEC")]
         ttl: Option<f64>,
-        /// Refused when lower than the fence that the key has seen
+        /// Fencing token; the write is rejected if the key has seen a higher one
         #[arg(long, value_name = "N")]
         fence: Option<u64>,
     },
@@ -127,38 +128,38 @@ pub enum Command {
         /// The amount, which may be negative
         #[arg(default_value = "1", allow_negative_numbers = true)]
         by: i64,
-        /// If this creates the key, it expires after so many seconds
+        /// Time to live if this creates the key, seconds
         #[arg(long, value_parser = positive, value_name = "SEC")]
         ttl: Option<f64>,
-        /// Rejected when lower than the fence that the key has seen
+        /// Fencing token; the write is rejected if the key has seen a higher one
         #[arg(long, value_name = "N")]
         fence: Option<u64>,
     },
-    /// Delete a key, or all keys with a prefix; no error when there is none
+    /// Delete a key, or all keys with a prefix; a missing key is not an error
     Del {
         /// The key
         #[arg(required_unless_present = "prefix")]
         key: Option<String>,
-        /// Delete all keys that start with this, one by one, and print their number
+        /// Delete all keys with this prefix, one by one, and print the count
         #[arg(long, conflicts_with_all = ["key", "version"])]
         prefix: Option<String>,
-        /// Only while it has this version; exit code 1 when it has another
+        /// Delete only if the key has this version; exit code 1 otherwise
         #[arg(long, value_name = "VERSION")]
         version: Option<String>,
     },
-    /// List keys in their order: one per line, a tab, the value
+    /// List keys in order, each with a tab and its value
     #[command(visible_aliases = ["list", "ls"])]
     Scan {
-        /// Only keys that start with this
+        /// Only keys with this prefix
         #[arg(default_value = "")]
         prefix: String,
-        /// Most keys listed
+        /// Maximum number of keys
         #[arg(long, default_value = "100", value_parser = service::settings::at_least_one, value_name = "N")]
         limit: usize,
-        /// Go on after this key
+        /// Continue after this key
         #[arg(long, value_name = "KEY")]
         after: Option<String>,
-        /// From the last to the first
+        /// List in reverse order
         #[arg(long)]
         reverse: bool,
         /// Keys without values
@@ -167,11 +168,11 @@ pub enum Command {
     },
     /// Print the number of keys
     Count {
-        /// Only keys that start with this
+        /// Only keys with this prefix
         #[arg(default_value = "")]
         prefix: String,
     },
-    /// Print changes as they happen, until Ctrl-C; goes on by itself after a break
+    /// Print changes as they happen, until Ctrl-C; reconnects automatically
     Watch(watch::Args),
     /// Run a command while holding a lock
     Lock(lock::Args),
@@ -184,8 +185,26 @@ pub enum Command {
     /// Keep a key registered while a command runs
     #[command(override_usage = "dronedispatch kv register [OPTIONS]\n           <KEY> <VALUE> -- <CMD>...")]
     Register(register::Args),
-    /// Where a key lives, which version each node has, how many hints wait
+    /// Show a key's replicas, the version on each node, and pending hints
     Explain(explain::Args),
+}
+
+impl Command {
+    fn is_watch(&self) -> bool {
+        match self {
+            Self::Watch(_) => true,
+            Self::Locks(args) => args.watch,
+            Self::Leader(args) => args.watch,
+            _ => false,
+        }
+    }
+
+    fn effect(&self) -> Effect {
+        match self {
+            Self::Put { .. } | Self::Cas { .. } | Self::Incr { .. } | Self::Del { .. } => Effect::Destructive,
+            _ => Effect::Harmless,
+        }
+    }
 }
 
 /// The command.
@@ -208,7 +227,10 @@ async fn run_command(args: &Args, shutdown: Shutdown) -> anyhow::Result<u8> {
 
 /// Prints an error of the KV, and returns its exit code.
 fn fail(error: &KvError, json: bool) -> u8 {
-    let code = exit_code(error);
+    fail_with(error, exit_code(error), json)
+}
+
+fn fail_with(error: &impl std::fmt::Display, code: u8, json: bool) -> u8 {
     if json {
         let outcome = if code == UNKNOWN { "unknown" } else { "not_done" };
         let _ = print_json(&serde_json::json!({"error": error.to_string(), "outcome": outcome}));
@@ -226,10 +248,39 @@ fn exit_code(error: &KvError) -> u8 {
 }
 
 async fn act(args: &Args, shutdown: Shutdown) -> anyhow::Result<u8> {
-    let urls = args.port_base.url(args.url.as_deref(), ports::KVFRONT)?;
+    let target = Target::choose(&Lookup::KV, args.url.as_deref(), args.port_base)?;
     let credentials = args.client.credentials()?;
-    kv_client::check_url(&urls)?;
-    let urls = fronts::responsive_first(&urls, &credentials).await?;
+    kv_client::check_url(&target.url)?;
+    let format = if args.json {
+        Format::Json { url: &target.url }
+    } else {
+        Format::Text
+    };
+    if args.json
+        && matches!(
+            args.command,
+            Command::Lock(_) | Command::Elect(_) | Command::Register(_)
+        )
+    {
+        // Their result goes to standard error, where scripts parse it. It names the target.
+        target.warn();
+    } else {
+        tokio::select! {
+            biased;
+            confirmed = target.confirm(args.command.effect()) => if let Err(declined) = confirmed {
+                return Ok(fail_with(&declined, NO, args.json));
+            },
+            () = shutdown.stopped() => return Ok(INTERRUPTED),
+        }
+    }
+    let urls = if args.command.is_watch() {
+        tokio::select! {
+            survey = fronts::survey_for_watch(&target.url, &credentials) => survey?.urls,
+            () = shutdown.stopped() => return Ok(0),
+        }
+    } else {
+        fronts::survey(&target.url, &credentials).await?.urls
+    };
     let kv = Kv::with_credentials(
         &urls,
         Options {
@@ -281,11 +332,11 @@ async fn act(args: &Args, shutdown: Shutdown) -> anyhow::Result<u8> {
             scan(&kv, what).await
         }
         Command::Watch(watched) => watch::main(&urls, &credentials, watched, args.json, shutdown).await,
-        Command::Lock(locked) => lock::main(&kv, locked, args.json, &shutdown).await,
+        Command::Lock(locked) => lock::main(&kv, locked, format, &shutdown).await,
         Command::Locks(listed) => locks::main(&kv, listed, args.json, &shutdown).await,
-        Command::Elect(candidate) => elect::main(&kv, candidate, args.json, &shutdown).await,
+        Command::Elect(candidate) => elect::main(&kv, candidate, format, &shutdown).await,
         Command::Leader(election) => leader::main(&kv, election, args.json, &shutdown).await,
-        Command::Register(entry) => register::main(&kv, entry, args.json, &shutdown).await,
+        Command::Register(entry) => register::main(&kv, entry, format, &shutdown).await,
         Command::Explain(explained) => explain::main(&kv, &urls, &credentials, explained, args.json).await,
     }
 }

@@ -10,8 +10,9 @@ use kv_client::{Kv, KvError, RawValue, Refreshed, Registration};
 use serde_json::json;
 use service::Shutdown;
 use service::settings::{non_negative, positive};
+use text::shorten;
 
-use super::supervisor::{self, Lease, MisplacedCommand, OnLost, Policy, Renewal, TAKEN, Terms};
+use super::supervisor::{self, Format, Lease, MisplacedCommand, OnLost, Policy, Renewal, TAKEN, Terms};
 use super::waiting::{self, Attempt};
 use super::{INTERRUPTED, NewValue};
 use crate::screen;
@@ -32,10 +33,10 @@ pub struct Args {
     /// Time to live: the key stays up to this long after this process dies, seconds
     #[arg(long, default_value = "15", value_parser = positive, value_name = "SEC")]
     pub ttl: f64,
-    /// While the key exists, wait up to so many seconds; by default one more than --ttl
+    /// Seconds to wait if the key exists; by default --ttl plus one
     #[arg(long, value_parser = non_negative, value_name = "SEC")]
     pub wait: Option<f64>,
-    /// When another writer takes the key while the command runs
+    /// What to do if another writer takes the key while the command runs
     #[arg(long, value_enum, default_value = "kill")]
     pub on_lost: OnLost,
     #[command(flatten)]
@@ -45,14 +46,14 @@ pub struct Args {
     pub command: Vec<String>,
 }
 
-pub(super) async fn main(kv: &Kv, args: &Args, json: bool, shutdown: &Shutdown) -> anyhow::Result<u8> {
+pub(super) async fn main(kv: &Kv, args: &Args, format: Format<'_>, shutdown: &Shutdown) -> anyhow::Result<u8> {
     let terms = Terms {
         label: format!("key {:?}", args.key),
         ttl: supervisor::ttl(args.ttl)?,
         policy: Policy::OnLost(args.on_lost),
         renewal_timeout: None,
         command: &args.command,
-        json,
+        format,
         shutdown,
     };
     let mut registration = kv.registration(&args.key, &args.new.json()?, terms.ttl)?;
@@ -84,10 +85,8 @@ pub(super) async fn main(kv: &Kv, args: &Args, json: bool, shutdown: &Shutdown) 
 }
 
 fn taken(current: &RawValue) -> String {
-    let mut value = current.get().chars();
-    let shown: String = value.by_ref().take(SHOWN).collect();
-    let rest = if value.next().is_some() { "…" } else { "" };
-    format!("another writer has set it to {shown}{rest}")
+    let shown = shorten::to_chars(current.get(), SHOWN);
+    format!("another writer has set it to {shown}")
 }
 
 impl Lease for Registration {

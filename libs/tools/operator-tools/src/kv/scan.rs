@@ -40,7 +40,7 @@ pub(super) async fn scan(kv: &Kv, mut what: Scan<'_>) -> anyhow::Result<u8> {
         match page.next {
             Some(next) if what.limit > 0 => what.after = Some(next),
             Some(next) => {
-                screen::complain(&format!("there are more: go on with --after {next}"));
+                screen::complain(&format!("there are more: continue with --after {next}"));
                 return Ok(0);
             }
             None => return Ok(0),

@@ -58,9 +58,9 @@ pub(super) enum Renewal {
 /// What happens to the command when its lock or key is lost.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum OnLost {
-    /// It is ended: SIGTERM, and SIGKILL 5 s later.
+    /// Terminate the command: SIGTERM, then SIGKILL after 5 s.
     Kill,
-    /// It is told about, and goes on.
+    /// Print a warning and let the command continue.
     Warn,
 }
 
@@ -85,6 +85,16 @@ pub(super) enum Policy {
     BeforeExpiry,
 }
 
+/// How the result is reported.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Format<'a> {
+    Text,
+    /// With the KV's address in the field `url`.
+    Json {
+        url: &'a str,
+    },
+}
+
 /// What to run, and how.
 pub(super) struct Terms<'a> {
     /// Begins each message, as in `lock "nightly"`.
@@ -95,14 +105,16 @@ pub(super) struct Terms<'a> {
     pub(super) renewal_timeout: Option<Duration>,
     /// The program and its arguments.
     pub(super) command: &'a [String],
-    pub(super) json: bool,
+    pub(super) format: Format<'a>,
     pub(super) shutdown: &'a Shutdown,
 }
 
 impl Terms<'_> {
     /// With `--json`, prints the result. It goes to standard error, because standard output belongs to the command.
     pub(super) fn print_result(&self, result: &Value) {
-        if self.json {
+        if let Format::Json { url } = self.format {
+            let mut result = result.clone();
+            result["url"] = url.into();
             screen::complain(&result.to_string());
         }
     }
@@ -153,7 +165,7 @@ pub(super) async fn run(
     result["exit_code"] = code.into();
     terms.print_result(&result);
     if let Err(error) = ended {
-        screen::complain(&format!("{label}: it was not given back and ends by itself: {error}"));
+        screen::complain(&format!("{label}: it was not released and will expire: {error}"));
     }
     Ok(code)
 }
@@ -287,7 +299,7 @@ impl<'a, L: Lease> Supervisor<'a, L> {
             }
             Ok(Ok(Renewal::Lost(why))) => return self.lose(&why),
             Ok(Err(error)) => error.to_string(),
-            Err(_) => earlier.unwrap_or_else(|| "nobody answered in time".to_owned()),
+            Err(_) => earlier.unwrap_or_else(|| "the request timed out".to_owned()),
         };
         let left = self.time_to_renew();
         if left.is_zero() {

@@ -248,3 +248,19 @@ async fn explain_shows_what_each_node_holds_and_what_a_quorum_says() {
     assert!(lines[5].join(" ").ends_with("a hint for b"), "{text}");
     assert!(lines[6].join(" ").ends_with("unknown - no answer"), "{text}");
 }
+
+#[tokio::test]
+async fn explain_with_copies_only_does_not_read() {
+    let copy = json!({"name": "a", "url": "http://a", "role": "home", "state": "up", "has": "newest", "version": "v", "deleted": false,
+        "value": null});
+    let journey = json!({"key": "k", "partition": 7, "epoch": "e1", "nodes": [copy]});
+    let was_read = Shutdown::new();
+    let signal = was_read.clone();
+    let router = Router::new()
+        .route("/explain/k", get(|| async move { Json(journey) }))
+        .route("/kv/k", get(|| async move { signal.stop() }));
+    let front = serve(router).await;
+    let cli = Cli::try_parse_from(["kv", "--url", &front, "explain", "k", "--copies-only"]).unwrap();
+    assert_eq!(run_command(&cli.args, Shutdown::new()).await.unwrap(), 0);
+    assert!(!was_read.is_stopping());
+}

@@ -15,7 +15,7 @@ pub struct NewValue {
     /// The value, JSON; - reads it from standard input
     #[arg(value_name = "VALUE", allow_hyphen_values = true)]
     pub value: String,
-    /// It is a text, not JSON
+    /// Treat the value as a string, not as JSON
     #[arg(long, short)]
     pub string: bool,
 }
@@ -48,6 +48,6 @@ pub(super) fn invalid(field: &str, got: &str, error: &serde_json::Error) -> KvEr
     const SHOWN: usize = 60;
     let got: String = got.chars().take(SHOWN).collect();
     KvError::Invalid {
-        detail: format!("{field}: got {got:?}; JSON is expected ({error}); -s takes it as a text"),
+        detail: format!("{field}: got {got:?}; JSON is expected ({error}); -s treats it as a string"),
     }
 }

@@ -10,8 +10,8 @@ use kv_client::KvError;
 use serde_json::json;
 use service::Shutdown;
 use service::settings::at_least_one;
+use text::event_stream::{Event, Splitter};
 
-use super::sse::{Event, Events};
 use crate::screen;
 
 /// kvfront sends a heartbeat every 10 s. After this long without data, the connection counts as broken.
@@ -20,17 +20,19 @@ const SILENCE_MAX: Duration = Duration::from_secs(25);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Pause before the next attempt.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
+/// Longest event, in bytes. It may contain a key with the largest value that kvfront accepts.
+const EVENT_MAX_BYTES: usize = 16 << 20;
 
 /// The settings of `kv watch`.
 #[derive(Debug, Clone, ClapArgs)]
 pub struct Args {
-    /// Only keys that start with this
+    /// Only keys with this prefix
     #[arg(default_value = "")]
     pub prefix: String,
-    /// Go on after this event's id (--json shows them); from now on without it
+    /// Resume after this event id (shown by --json); by default only new changes are printed
     #[arg(long, value_name = "ID")]
     pub after: Option<String>,
-    /// End after so many changes
+    /// Exit after this many changes
     #[arg(long, value_parser = at_least_one, value_name = "N")]
     pub count: Option<usize>,
 }
@@ -114,12 +116,15 @@ impl Watcher<'_> {
                 StreamEnd::Broke(anyhow::anyhow!("GET /watch was answered with {status}: {text}"))
             };
         }
-        let mut events = Events::default();
+        let mut events = Splitter::new(EVENT_MAX_BYTES);
         loop {
             match answer.chunk().await {
                 Ok(Some(piece)) => {
-                    for event in events.push(&piece) {
-                        match self.print(&event) {
+                    if let Err(error) = events.push(&piece) {
+                        return StreamEnd::Refused(error.into());
+                    }
+                    while let Some(event) = events.take() {
+                        match self.print(Event::parse(&event)) {
                             Ok(()) if self.left == 0 => return StreamEnd::Done,
                             Ok(()) => {}
                             Err(error) if error.is::<std::io::Error>() => return StreamEnd::Done,
@@ -133,35 +138,37 @@ impl Watcher<'_> {
         }
     }
 
-    fn print(&mut self, event: &Event) -> anyhow::Result<()> {
-        self.after = Some(event.id.clone());
-        let read = || format!("the event {:?} cannot be read", event.kind);
-        let line = match event.kind.as_str() {
+    fn print(&mut self, event: Event<'_>) -> anyhow::Result<()> {
+        let Some(kind) = event.kind else { return Ok(()) };
+        let (id, data) = (event.id.unwrap_or_default(), event.data.unwrap_or_default());
+        self.after = Some(id.to_owned());
+        let read = || format!("the event {kind:?} cannot be read");
+        let line = match kind {
             "change" => {
-                let change: WatchChange = serde_json::from_str(&event.data).with_context(read)?;
+                let change: WatchChange = serde_json::from_str(data).with_context(read)?;
                 self.left = self.left.saturating_sub(1);
                 if self.json {
-                    self.as_json(event)?
+                    as_json(id, kind, data)?
                 } else {
                     as_text(&change)
                 }
             }
-            "gap" if self.json => self.as_json(event)?,
+            "gap" if self.json => as_json(id, kind, data)?,
             "gap" => {
-                let gap: WatchGap = serde_json::from_str(&event.data).with_context(read)?;
+                let gap: WatchGap = serde_json::from_str(data).with_context(read)?;
                 format!("gap\t{}", gap.reason)
             }
             _ => return Ok(()),
         };
         Ok(screen::print(&format!("{line}\n"))?)
     }
+}
 
-    fn as_json(&self, event: &Event) -> anyhow::Result<String> {
-        // The value is printed unchanged, with every digit. The event's data are one line of JSON.
-        let (id, kind) = (json!(event.id), json!(event.kind));
-        anyhow::ensure!(event.data.starts_with('{'), "the event {kind} carries no object");
-        Ok(format!("{{\"id\":{id},\"event\":{kind},\"data\":{}}}", event.data))
-    }
+fn as_json(id: &str, kind: &str, data: &str) -> anyhow::Result<String> {
+    // The value is printed unchanged, with every digit. The event's data are one line of JSON.
+    let (id, kind) = (json!(id), json!(kind));
+    anyhow::ensure!(data.starts_with('{'), "the event {kind} carries no object");
+    Ok(format!("{{\"id\":{id},\"event\":{kind},\"data\":{data}}}"))
 }
 
 fn as_text(change: &WatchChange) -> String {

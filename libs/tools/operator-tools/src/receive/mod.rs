@@ -26,8 +26,8 @@ use service::http::{Limits, serve_router};
 use service::settings::{Share, non_negative, share};
 use tokio::net::TcpListener;
 
-use crate::gateway::Gateway;
-use crate::ports::{self, PortBase};
+use crate::connection::{Lookup, Target};
+use crate::ports::PortBase;
 use crate::{COULD_NOT_RUN, ended, run, screen};
 
 /// The header that tells calls of workflows apart.
@@ -35,17 +35,18 @@ const KEY: &str = "idempotency-key";
 /// Messages whose number of arrivals is remembered.
 const REMEMBERED: NonZeroUsize = NonZeroUsize::new(100_000).unwrap();
 
-/// Receive webhooks, or play a service that workflows call: print what arrives, and fail on demand
+/// Run a test webhook receiver, or a mock service for workflows
 ///
-/// It registers at the distributor for each step of each order, under the name `receive`. With --service it registers at the workflow
-/// service instead. `GET /ledger` shows how often each message or call has arrived.
+/// Prints requests, and fails on demand. It registers with the distributor for all order events, under the name
+/// `receive`. With --service it registers with the workflow service instead. `GET /ledger` shows how often each message
+/// or call has arrived.
 #[derive(Debug, Clone, ClapArgs)]
 pub struct Args {
-    /// Port to listen on; 0 takes a free one
+    /// Port to listen on; 0 picks a free port
     #[arg(long, default_value = "8500", value_name = "PORT")]
     pub port: u16,
 
-    /// Where to register, http://host:port; by default lb of the system on this machine
+    /// Where to register, http://host:port; by default the local lb
     #[arg(long, env = "LB_URL", value_name = "URL")]
     pub url: Option<String>,
 
@@ -61,7 +62,7 @@ pub struct Args {
     #[arg(long, value_name = "URL")]
     pub endpoint: Option<String>,
 
-    /// Events to register for, separated by commas; `*` stands for any text
+    /// Comma-separated events to register for; `*` is a wildcard
     #[arg(long, default_value = "delivery_*", value_delimiter = ',', value_name = "EVENTS")]
     pub events: Vec<String>,
 
@@ -69,19 +70,19 @@ pub struct Args {
     #[arg(long, env = "WEBHOOK_SECRET", hide_env_values = true, value_name = "SECRET")]
     pub secret: Option<String>,
 
-    /// Play a service: register under this name for workflows, and answer each call with {"id":NUMBER}
+    /// Mock a service: register under this name for workflows, and respond to each call with {"id":NUMBER}
     #[arg(long, value_name = "NAME", conflicts_with_all = ["secret", "events"])]
     pub service: Option<String>,
 
-    /// Statuses of the first answers, such as 500,500,200; all later ones are 200
+    /// Status codes of the first responses, such as 500,500,200; all later ones are 200
     #[arg(long, value_delimiter = ',', value_parser = clap::value_parser!(u16).range(200..=599), value_name = "STATUSES")]
     pub answer: Vec<u16>,
 
-    /// Seconds before each answer
+    /// Delay before each response, seconds
     #[arg(long, default_value = "0", value_parser = non_negative, value_name = "SEC")]
     pub delay: f64,
 
-    /// Share of the answers that are lost on the way, 0 to 1
+    /// Fraction of responses to drop, 0 to 1
     #[arg(long, default_value = "0", value_parser = share, value_name = "SHARE")]
     pub lose_answers: Share,
 }
@@ -117,10 +118,9 @@ async fn receive(args: &Args, shutdown: Shutdown) -> anyhow::Result<u8> {
     let listener = service::net::bind("receive", address, "choose another with --port").await?;
     let address = listener.local_addr()?;
     let api = || {
-        Gateway::with_credentials(
-            &args.port_base.url(args.url.as_deref(), ports::LB)?,
-            &args.client.credentials()?,
-        )
+        let target = Target::choose(&Lookup::LB, args.url.as_deref(), args.port_base)?;
+        target.announce();
+        target.client(&args.client.credentials()?)
     };
     let endpoint = args.endpoint.clone().unwrap_or_else(|| format!("http://{address}/"));
     let (secret, registration) = match (&args.service, &args.secret) {

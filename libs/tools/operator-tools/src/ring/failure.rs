@@ -25,7 +25,7 @@ pub(super) enum Failure {
     #[error("the request may or may not take effect; `dronedispatch ring status` shows which: {0}")]
     Unknown(String),
     #[error(
-        "no kvfront has reported the change for {silent_sec} s (--timeout): {why}. It goes on as soon as a kvfront runs; \
+        "no kvfront has reported the change for {silent_sec} s (--timeout): {why}. It continues as soon as a kvfront runs; \
          `dronedispatch ring status --watch` follows it"
     )]
     Silence { silent_sec: u64, why: String },
@@ -34,7 +34,7 @@ pub(super) enum Failure {
     #[error("interrupted; the request may or may not take effect, and `dronedispatch ring status` shows which")]
     StoppedMidway,
     #[error(
-        "interrupted, but the change goes on: `dronedispatch ring status --watch` follows it, and `dronedispatch ring abandon` \
+        "interrupted, but the change continues: `dronedispatch ring status --watch` follows it, and `dronedispatch ring abandon` \
          keeps the old ring"
     )]
     StoppedFollowing,

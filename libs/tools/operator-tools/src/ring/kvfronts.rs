@@ -130,7 +130,7 @@ impl Kvfronts {
         let code = response.status();
         let body = response.bytes().await.map_err(failed)?;
         if code.is_success() {
-            let unreadable = |error| Miss::Unclear(format!("the response of {url} is no status of a ring: {error}"));
+            let unreadable = |error| Miss::Unclear(format!("the response of {url} is not a ring status: {error}"));
             return serde_json::from_slice(&body).map_err(unreadable);
         }
         let ErrorBody { detail, outcome } = serde_json::from_slice(&body).unwrap_or_else(|_| ErrorBody {

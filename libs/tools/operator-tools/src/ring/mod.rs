@@ -30,12 +30,14 @@ use self::failure::Failure;
 use self::kvfronts::Kvfronts;
 use self::meter::Meter;
 use self::report::{Outcome, Report};
-use crate::keys::SecretSource;
-use crate::ports::{self, PortBase};
+use crate::connection::{Connection, Effect, Lookup};
+use crate::secret::SecretSource;
 use crate::{COULD_NOT_RUN, ended, run, screen};
 
 /// The largest `--timeout`: a day.
 const TIMEOUT_SEC_MAX: u64 = 86_400;
+
+const URL_HELP: &str = "Comma-separated kvfront URLs, http://host:port; by default the local kvfront";
 
 const EXAMPLES: &str = "\
 Examples:
@@ -46,21 +48,21 @@ Examples:
   dronedispatch ring rf 3 --no-wait
   dronedispatch ring status --watch";
 
-/// Add, remove and replace KV nodes, or change the number of copies, while the KV serves
+/// Add, remove or replace KV nodes, or change the number of copies, online
 ///
-/// A change goes on without this command: docs/ring.md. Exit codes: 0 done; 1 rejected, or abandoned by somebody else; 2 wrong usage;
-/// 3 the outcome is unknown; 4 no kvfront can be used; 130 Ctrl-C.
+/// A change continues if this command exits: docs/kv/ring.md. Exit codes: 0 done; 1 rejected, or abandoned by somebody
+/// else; 2 wrong usage; 3 the outcome is unknown; 4 no kvfront can be used; 130 Ctrl-C.
 #[derive(Debug, ClapArgs)]
 #[command(after_help = EXAMPLES, mut_arg("data_dir", |arg| arg.global(true)))]
+#[command(mut_arg("url", Connection::url_of(&Lookup::KV)), mut_arg("url", |url| url.help(URL_HELP)))]
 pub struct Args {
-    /// kvfront, http://host:port; several are separated by commas; by default the one of the system on this machine
-    #[arg(long, env = "KVFRONT_URL", value_name = "URL", global = true)]
-    url: Option<String>,
+    #[command(flatten)]
+    connection: Connection,
 
     #[command(flatten)]
-    port_base: PortBase,
+    client: ClientArgs,
 
-    /// Stop following a change when no kvfront has responded for so many seconds
+    /// Stop following a change when no kvfront has responded for this many seconds
     #[arg(long, default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..=TIMEOUT_SEC_MAX), value_name = "SEC", global = true)]
     timeout: u64,
 
@@ -71,18 +73,15 @@ pub struct Args {
     #[command(flatten)]
     source: SecretSource,
 
-    #[command(flatten)]
-    client: ClientArgs,
-
     #[command(subcommand)]
     action: Action,
 }
 
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// Show the nodes, and how far a change has come
+    /// Show the nodes and the progress of a ring change
     Status {
-        /// Follow a change that is under way to its end
+        /// Follow a running change until it ends
         #[arg(long, short)]
         watch: bool,
     },
@@ -126,7 +125,7 @@ enum Action {
         #[command(flatten)]
         waiting: Waiting,
     },
-    /// End the change that is under way, and keep the old ring. Nothing is lost
+    /// Abort the running change and keep the old ring. No data is lost
     Abandon,
 }
 
@@ -173,7 +172,7 @@ async fn run_command(args: &Args, shutdown: Shutdown) -> anyhow::Result<u8> {
 }
 
 async fn act(args: &Args, shutdown: &Shutdown) -> Result<Report, Failure> {
-    let kvfronts = args.connect()?;
+    let kvfronts = unless_stopped(shutdown, Failure::NotBegun, args.connect()).await?;
     let patience = Duration::from_secs(args.timeout);
     let mut session = Session {
         kvfronts,
@@ -191,14 +190,18 @@ async fn act(args: &Args, shutdown: &Shutdown) -> Result<Report, Failure> {
 }
 
 impl Args {
-    fn connect(&self) -> Result<Kvfronts, Failure> {
+    async fn connect(&self) -> Result<Kvfronts, Failure> {
         let usage = |error: anyhow::Error| Failure::Usage(format!("{error:#}"));
-        let urls = self.port_base.url(self.url.as_deref(), ports::KVFRONT).map_err(usage)?;
-        let mut credentials = self.client.credentials().map_err(|error| usage(error.into()))?;
-        self.source
-            .authorize_if_closed(&urls, &mut credentials)
-            .map_err(usage)?;
-        Kvfronts::new(&urls, &credentials)
+        let target = self.connection.target(&Lookup::KV).map_err(usage)?;
+        let credentials = Connection::credentials(&target, &self.client, Some(&self.source));
+        let kvfronts = Kvfronts::new(&target.url, &credentials.map_err(usage)?)?;
+        let effect = match self.action {
+            Action::Status { .. } => Effect::Harmless,
+            _ => Effect::Destructive,
+        };
+        let confirmed = target.confirm(effect).await;
+        confirmed.map_err(|declined| Failure::Rejected(declined.to_string()))?;
+        Ok(kvfronts)
     }
 }
 

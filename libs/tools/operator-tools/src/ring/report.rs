@@ -1,6 +1,6 @@
 //! What the command prints at its end: the ring, and what to do next.
 
-use kv_api::{ChangeEnd, NodeRole, RingNode, RingPhase, RingStatus};
+use kv_api::{ChangeEnd, DiskState, NodeRole, RingNode, RingPhase, RingStatus};
 use serde::Serialize;
 use serde_json::json;
 
@@ -139,7 +139,11 @@ impl Report {
             let is_checked = self.outcome == Some(Outcome::Running) && node.role == NodeRole::Joining;
             let state = match tolerance::standing_unless_voting(node) {
                 Some(standing) => standing.as_str(),
-                None if node.up || is_checked => "up",
+                None if node.up || is_checked => match node.disk.map(|disk| disk.state) {
+                    Some(DiskState::Full) => "DISK FULL",
+                    Some(DiskState::Low) => "up, disk low",
+                    Some(DiskState::Ok) | None => "up",
+                },
                 None => "DOWN",
             };
             json!({
@@ -166,6 +170,9 @@ impl Report {
         if status.phase == RingPhase::Settled {
             steps.extend(tolerance::used_up(status));
         }
+        let why_down = |node: &RingNode| Some(format!("Node {}: {}", node.name, node.error.as_ref()?));
+        steps.extend(status.nodes.iter().filter_map(why_down));
+        steps.extend(status.nodes.iter().filter_map(disk_warning));
         if !self.keep_running.is_empty() {
             steps.push(format!(
                 "No longer part of this ring: {}. Stop none of them while `dronedispatch ring status` says \"waiting\".",
@@ -196,6 +203,18 @@ impl Report {
         }
         steps
     }
+}
+
+fn disk_warning(node: &RingNode) -> Option<String> {
+    let (name, disk) = (&node.name, node.disk?);
+    let problem = match disk.state {
+        DiskState::Ok => return None,
+        DiskState::Low => format!("has only {} MiB free", disk.free_mib()),
+        DiskState::Full => "is full, so it rejects new keys and longer values".to_owned(),
+    };
+    Some(format!(
+        "Warning: the disk of {name} {problem}. Delete keys or add space."
+    ))
 }
 
 /// A node without a name of its own is named by its URL.

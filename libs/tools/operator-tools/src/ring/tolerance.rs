@@ -55,7 +55,7 @@ pub(super) fn exceeded(status: &RingStatus) -> Option<String> {
     let lost_disk = if status.rf == 1 {
         "With RF 1, the keys of a lost disk are gone: restore a backup, or start that node empty"
     } else {
-        "If their disks are lost too, see docs/operations.md, or restore a backup"
+        "If their disks are lost too, see docs/operations/operations.md, or restore a backup"
     };
     (absent.len() > failures(members(status).count(), status.rf)).then(|| {
         format!(

@@ -18,17 +18,19 @@ use slo::report::asks_for_orders;
 use slo::{Report, Spec, Tracker};
 use tokio::time::{MissedTickBehavior, interval};
 
+use crate::connection::{Lookup, Target};
 use crate::gateway::{Gateway, status_of};
 use crate::pieces::{Pieces, Source, is_ctrl_c, open};
+use crate::ports::PortBase;
 use crate::{COULD_NOT_RUN, ended, run, screen};
 
-/// Tell whether the promises made to customers are being kept, from lb's access log
+/// Check the service level objectives against lb's access log
 ///
-/// Reads each of the log's formats, with or without what `docker compose logs` and other collectors put in front, also compressed by gzip.
-/// Exit code: 0 kept, 1 at risk, 2 broken, 3 not enough data, 4 it could not be told.
+/// Reads all log formats, plain or gzipped, with or without the prefixes of `docker compose logs` and other collectors.
+/// Exit codes: 0 kept, 1 at risk, 2 broken, 3 not enough data, 4 error.
 #[derive(Debug, Clone, ClapArgs)]
 pub struct Args {
-    /// The access log: a file, or - for standard input; without it what `docker compose logs lb` gives
+    /// The access log: a file, or - for standard input; by default the output of `docker compose logs lb`
     #[arg(value_name = "FILE")]
     pub file: Option<String>,
 
@@ -36,7 +38,7 @@ pub struct Args {
     #[command(flatten)]
     pub client: ClientArgs,
 
-    /// Go on as the log grows, until Ctrl-C
+    /// Follow the log as it grows, until Ctrl-C
     #[arg(long, short)]
     pub follow: bool,
 
@@ -44,15 +46,16 @@ pub struct Args {
     #[arg(long, default_value = "5", value_parser = positive, value_name = "SEC")]
     pub interval: f64,
 
-    /// Only so much of the past counts, such as 90s, 15m, 6h or 7d; by default all that is read (of orders: the long window of the burn rate)
+    /// Time window to evaluate, such as 90s, 15m, 6h or 7d; by default the whole log, and for orders the long burn-rate
+    /// window
     #[arg(long, value_parser = window, value_name = "TIME")]
     pub window: Option<u64>,
 
-    /// The objectives, a JSON file; without it those of the gateway at --url hold, or else the built-in ones
+    /// JSON file with the objectives; by default those of the gateway at --url, or else the built-in ones
     #[arg(long, value_name = "FILE")]
     pub slo: Option<PathBuf>,
 
-    /// Where to ask for orders: lb or a gateway, http://host:port; without it objectives about orders are left out
+    /// URL of lb or a gateway to read orders from; without it, order objectives are skipped
     #[arg(long, env = "LB_URL", value_name = "URL")]
     pub url: Option<String>,
 
@@ -60,7 +63,7 @@ pub struct Args {
     #[arg(long)]
     pub json: bool,
 
-    /// Print the objectives that hold, as an SLO file, and end
+    /// Print the effective objectives as an SLO file, and exit
     #[arg(long)]
     pub print_slo: bool,
 }
@@ -73,7 +76,11 @@ pub fn main(args: &Args) -> ExitCode {
 
 /// Reads, counts and reports. Returns the exit code of the last report.
 async fn watch(args: &Args, shutdown: Shutdown) -> anyhow::Result<u8> {
-    let connect = |url| Gateway::with_credentials(url, &args.client.credentials()?);
+    let connect = |url| {
+        let target = Target::choose(&Lookup::LB, Some(url), PortBase::DEFAULT)?;
+        target.announce();
+        target.client(&args.client.credentials()?)
+    };
     let gateway = args.url.as_deref().map(connect).transpose()?;
     let (spec, is_spec_assumed) = objectives(args, gateway.as_ref()).await?;
     if args.print_slo {
@@ -278,18 +285,13 @@ async fn objectives_of(gateway: &Gateway) -> anyhow::Result<Spec> {
 /// Longest window: a year.
 const WINDOW_MAX_SEC: u64 = 366 * 86_400;
 
-/// Value parser: `90s`, `15m`, `6h`, `7d`; a plain number is seconds.
+/// Value parser: a duration in whole seconds.
 fn window(text: &str) -> Result<u64, String> {
-    let text = text.trim();
-    let (digits, unit_sec) = match text.char_indices().last() {
-        Some((at, 's')) => (&text[..at], 1),
-        Some((at, 'm')) => (&text[..at], 60),
-        Some((at, 'h')) => (&text[..at], 3_600),
-        Some((at, 'd')) => (&text[..at], 86_400),
-        _ => (text, 1),
-    };
-    let seconds = digits.parse::<u64>().ok().and_then(|n| n.checked_mul(unit_sec));
-    seconds
+    // Rounded, because 1.1h is not exact in floating point.
+    let ms = text::duration::duration_ms(text).ok().map(f64::round);
+    ms.and_then(|ms| Duration::try_from_secs_f64(ms / 1e3).ok())
+        .filter(|time| time.subsec_nanos() == 0)
+        .map(|time| time.as_secs())
         .filter(|sec| (1..=WINDOW_MAX_SEC).contains(sec))
         .ok_or_else(|| "a time such as 90s, 15m, 6h or 7d, at most 366d, is expected".to_owned())
 }

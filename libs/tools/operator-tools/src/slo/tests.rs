@@ -215,7 +215,11 @@ fn windows() {
         ["90", "90s", "15m", "6h", "7d"].map(window),
         [90, 90, 900, 21_600, 604_800].map(Ok)
     );
-    for bad in ["", "0", "x", "1w", "-5s", "400d", "1.5h"] {
+    assert_eq!(
+        ["1h30m", "1.5h", "1.1h", "1w", "+5s", "366d"].map(window),
+        [5_400, 5_400, 3_960, 604_800, 5, 31_622_400].map(Ok)
+    );
+    for bad in ["", "0", "x", "1y", "-5s", "400d", "1.5s"] {
         assert!(window(bad).unwrap_err().contains("90s"), "{bad}");
     }
 }

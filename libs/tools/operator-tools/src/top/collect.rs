@@ -62,6 +62,8 @@ pub(super) struct Drone {
     pub(super) reported_at: Option<f64>,
     pub(super) silent: bool,
     pub(super) stranded: bool,
+    /// Parsed later, because a drone may write anything here.
+    pub(super) trouble: Value,
     pub(super) telemetry_error: Option<String>,
     pub(super) out_of_service: Option<OutOfService>,
 }
@@ -162,7 +164,7 @@ impl Collector {
 
     async fn traffic(&self) -> anyhow::Result<Traffic> {
         let text = self.lb.text("/metrics").await?;
-        Traffic::of(&text).context("/metrics at --url has no lb_requests_total: it is no lb")
+        Traffic::of(&text).context("/metrics at --url has no lb_requests_total: it is not lb")
     }
 }
 

@@ -36,6 +36,9 @@ pub(super) struct Dashboard {
     alerts: Option<AlertList>,
     /// The lines of the dashboard's banner.
     pub(super) trouble: Vec<String>,
+    /// How many of its first lines are critical. The others are warnings.
+    #[serde(skip)]
+    pub(super) critical_lines: usize,
     /// Services that did not answer.
     pub(super) errors: Vec<String>,
 }
@@ -111,6 +114,7 @@ impl Dashboard {
                 .collect(),
             alerts: snapshot.trouble.alerts.clone(),
             trouble: snapshot.trouble.lines(),
+            critical_lines: snapshot.trouble.critical_lines(),
             errors: snapshot.errors.clone(),
         }
     }

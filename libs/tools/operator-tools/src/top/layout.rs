@@ -1,5 +1,6 @@
 //! Arranges figures, table and help for a terminal of any size.
 
+use domain::alert::Severity;
 use service::visible::visible_in_line;
 use service::wrap::wrapped;
 
@@ -21,6 +22,7 @@ pub(super) enum Emphasis {
     Heading,
     Cursor,
     Alarm,
+    Warning,
 }
 
 pub(super) type Line = (Emphasis, String);
@@ -65,14 +67,18 @@ fn paragraph(emphasis: Emphasis, text: &str, width: usize) -> Vec<Line> {
 }
 
 /// The alerts in at most `room` lines: wrapped if that fits, else one line each.
-fn banner(trouble: &[String], width: usize, room: usize) -> Vec<Line> {
-    let marked = trouble.iter().map(|line| format!("! {line}"));
-    let whole = marked.clone().flat_map(|line| paragraph(Emphasis::Alarm, &line, width));
+fn banner(dashboard: &Dashboard, width: usize, room: usize) -> Vec<Line> {
+    let emphases =
+        std::iter::repeat_n(Emphasis::Alarm, dashboard.critical_lines).chain(std::iter::repeat(Emphasis::Warning));
+    let marked = emphases.zip(dashboard.trouble.iter().map(|line| format!("! {line}")));
+    let whole = marked
+        .clone()
+        .flat_map(|(emphasis, line)| paragraph(emphasis, &line, width));
     let whole: Vec<Line> = whole.collect();
     if whole.len() <= room {
         return whole;
     }
-    let mut lines: Vec<Line> = marked.map(|line| (Emphasis::Alarm, line)).collect();
+    let mut lines: Vec<Line> = marked.collect();
     if lines.len() > room.max(2) {
         let more = lines.split_off(room.max(2) - 1).len();
         lines.push((Emphasis::Alarm, format!("! {more} more: dronedispatch alerts")));
@@ -85,7 +91,7 @@ fn summary(dashboard: &Dashboard, width: usize, room: usize) -> Vec<Line> {
         .errors
         .iter()
         .flat_map(|error| paragraph(Emphasis::Alarm, &format!("! {error}"), width));
-    let mut lines = banner(&dashboard.trouble, width, room);
+    let mut lines = banner(dashboard, width, room);
     lines.extend(errors.take(ERROR_LINES_MAX));
     let full = paragraph(Emphasis::Plain, &format!("{}\n", dashboard.summary()), width);
     if width >= WIDE && lines.len() + full.len() <= room {
@@ -122,10 +128,11 @@ fn table(view: &View, width: usize, rows: usize) -> Vec<Line> {
         .skip((cursor + 1).saturating_sub(rows))
         .take(rows)
     {
-        let (emphasis, mark) = if index == cursor {
-            (Emphasis::Cursor, '>')
-        } else {
-            (Emphasis::Plain, ' ')
+        let (emphasis, mark) = match row.severity {
+            _ if index == cursor => (Emphasis::Cursor, '>'),
+            Some(Severity::Critical) => (Emphasis::Alarm, ' '),
+            Some(_) => (Emphasis::Warning, ' '),
+            None => (Emphasis::Plain, ' '),
         };
         lines.push((emphasis, line(mark, &row.cells)));
     }
@@ -154,7 +161,7 @@ fn help(view: &View, width: usize) -> String {
         "orders"
     };
     match view.mode {
-        Mode::Details { is_old: true, .. } => "q quit  Esc back  ! OLD: not in the last look".to_owned(),
+        Mode::Details { is_old: true, .. } => "q quit  Esc back  ! OLD: not in the last poll".to_owned(),
         Mode::Details { .. } => "q quit  Esc back".to_owned(),
         Mode::Search => format!("/{}_", view.search),
         Mode::List if !view.search.is_empty() => format!("q quit  Esc all  {} match /{}", view.rows.len(), view.search),

@@ -32,20 +32,21 @@ use self::table::Table;
 use self::terminal::Terminal;
 use self::view::View;
 use self::window::RateWindow;
-use crate::ports::{self, PortBase};
+use crate::connection::{Lookup, Target};
+use crate::ports::PortBase;
 use crate::{COULD_NOT_RUN, ended, run, screen};
 
 /// Watch orders, drones, the KV and the traffic in a terminal
 ///
-/// On a terminal it is renewed in place: / searches, s and r sort, Enter shows details, Tab the drones, q quits.
-/// Elsewhere, and with --once or --json, it looks twice, for rates, prints once and ends.
+/// In a terminal it refreshes in place: / searches, s and r sort, Enter shows details, Tab shows the drones, q quits.
+/// Otherwise, and with --once or --json, it takes two samples to compute rates, prints once and exits.
 #[derive(Debug, Clone, ClapArgs)]
 pub struct Args {
-    /// lb, http://host:port; by default the one of the system on this machine
+    /// URL of lb, http://host:port; by default the local lb
     #[arg(long, env = "LB_URL", value_name = "URL")]
     pub url: Option<String>,
 
-    /// kvfront, http://host:port; by default the one of the system on this machine
+    /// URL of kvfront, http://host:port; by default the local kvfront
     #[arg(long, env = "KVFRONT_URL", value_name = "URL")]
     pub kv_url: Option<String>,
 
@@ -57,11 +58,11 @@ pub struct Args {
     #[command(flatten)]
     pub client: ClientArgs,
 
-    /// Seconds between two looks
+    /// Refresh interval, seconds
     #[arg(long, default_value = "1", value_parser = positive, value_name = "SEC")]
     pub interval: f64,
 
-    /// Orders listed
+    /// Number of orders to list
     #[arg(long, default_value = "10", value_parser = orders, value_name = "N")]
     pub orders: usize,
 
@@ -69,7 +70,7 @@ pub struct Args {
     #[arg(long, value_parser = search::reference, value_name = "TEXT")]
     pub reference: Option<String>,
 
-    /// Print once and end
+    /// Print once and exit
     #[arg(long)]
     pub once: bool,
 
@@ -85,14 +86,27 @@ pub fn main(args: &Args) -> ExitCode {
 }
 
 async fn watch(args: &Args, shutdown: Shutdown) -> anyhow::Result<u8> {
-    let lb = args.port_base.url(args.url.as_deref(), ports::LB)?;
-    let kvfront = args.port_base.url(args.kv_url.as_deref(), ports::KVFRONT)?;
-    let collector = Collector::new(&lb, &kvfront, &args.client.credentials()?)?;
+    let lb = Target::choose(&Lookup::LB, args.url.as_deref(), args.port_base)?;
+    let kvfront = Target::choose(&Lookup::TOP_KV, args.kv_url.as_deref(), args.port_base)?;
+    lb.announce();
+    kvfront.announce();
+    let collector = Collector::new(&lb.url, &kvfront.url, &args.client.credentials()?)?;
     let interval = Duration::try_from_secs_f64(args.interval)?;
     let reference = args.reference.as_deref().unwrap_or_default();
     let is_once = args.once || args.json || !std::io::stdout().is_terminal();
     if !is_once && let Ok(terminal) = Terminal::open() {
-        interact(terminal, &collector, interval, args.orders, reference, &shutdown).await?;
+        // The screen hides standard error.
+        let warnings = [lb.warnings, kvfront.warnings].concat();
+        interact(
+            terminal,
+            &collector,
+            interval,
+            args.orders,
+            reference,
+            &warnings,
+            &shutdown,
+        )
+        .await?;
         return Ok(0);
     }
     let (mut window, mut is_first) = (RateWindow::default(), true);
@@ -123,6 +137,7 @@ async fn interact(
     interval: Duration,
     orders: usize,
     reference: &str,
+    warnings: &[String],
     shutdown: &Shutdown,
 ) -> std::io::Result<()> {
     let look_after = |pause, reference: String| {
@@ -144,7 +159,8 @@ async fn interact(
         view.refresh(&snapshot);
         terminal.draw(&layout::lines(&dashboard, &view, Terminal::size(), orders))?;
         tokio::select! {
-            (at, newer) = &mut look => {
+            (at, mut newer) = &mut look => {
+                newer.errors.extend_from_slice(warnings);
                 dashboard = window.add(at, &newer, 0);
                 snapshot = newer;
                 look = look_after(interval, asked.clone());

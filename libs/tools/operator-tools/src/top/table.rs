@@ -2,6 +2,10 @@
 
 use std::cmp::Ordering;
 
+use domain::alert::{Alert, AlertKind, Severity};
+use domain::mission::{Action, Reason, Trouble};
+use serde::Deserialize;
+
 use super::collect::{Drone, Order, Point, Snapshot};
 
 /// Columns that every table has, and that fit a narrow terminal.
@@ -25,6 +29,8 @@ pub(super) struct Row {
     pub(super) cells: Vec<String>,
     /// Names and values of what the cells leave out.
     pub(super) details: Vec<(&'static str, Option<String>)>,
+    /// How grave its trouble is, if it has any.
+    pub(super) severity: Option<Severity>,
 }
 
 impl Table {
@@ -45,9 +51,14 @@ impl Table {
 
     pub(super) fn rows(self, snapshot: &Snapshot) -> Vec<Row> {
         let now = snapshot.stats.as_ref().map(|stats| stats.now);
+        let alerts = snapshot.trouble.alerts.as_ref().map_or(&[][..], |list| &list.items);
         match self {
             Self::Orders => snapshot.known_orders().map(|order| Row::of_order(order, now)).collect(),
-            Self::Drones => snapshot.drones.iter().map(|drone| Row::of_drone(drone, now)).collect(),
+            Self::Drones => snapshot
+                .drones
+                .iter()
+                .map(|drone| Row::of_drone(drone, alerts, now))
+                .collect(),
         }
     }
 }
@@ -88,25 +99,19 @@ impl Row {
                 ("expected", expected),
                 ("reason", order.reason.clone()),
             ],
+            severity: None,
         }
     }
 
-    fn of_drone(drone: &Drone, now: Option<f64>) -> Self {
+    fn of_drone(drone: &Drone, alerts: &[Alert], now: Option<f64>) -> Self {
         let battery = drone.battery.map(|pct| format!("{pct:.0}"));
         let report_age = drone
             .reported_at
             .zip(now)
             .map(|(at, now)| format!("{:.0}", (now - at).max(0.0)));
-        let notes = [
-            (drone.silent, "silent"),
-            (drone.stranded, "stranded"),
-            (drone.out_of_service.is_some(), "out of service"),
-        ];
-        let notes: Vec<_> = notes
-            .iter()
-            .filter(|(applies, _)| *applies)
-            .map(|(_, note)| *note)
-            .collect();
+        let trouble = Trouble::deserialize(&drone.trouble).ok();
+        let (notes, severities): (Vec<_>, Vec<_>) = notes(drone, trouble.as_ref(), alerts).into_iter().unzip();
+        let severity = severities.into_iter().flatten().min();
         Self {
             cells: [
                 Some(drone.id.clone()),
@@ -121,13 +126,21 @@ impl Row {
             .to_vec(),
             details: vec![
                 ("position", drone.pos.map(place)),
-                ("order", drone.current_delivery.clone()),
+                (
+                    "order",
+                    drone
+                        .current_delivery
+                        .clone()
+                        .or_else(|| trouble.as_ref()?.delivery_id.clone()),
+                ),
+                ("trouble", trouble.as_ref().map(Trouble::to_string)),
                 ("telemetry", drone.telemetry_error.clone()),
                 (
                     "reason",
                     drone.out_of_service.as_ref().and_then(|mark| mark.reason.clone()),
                 ),
             ],
+            severity,
         }
     }
 
@@ -157,6 +170,38 @@ impl Row {
         });
         text.cmp(other_text).then(number.total_cmp(&other_number))
     }
+}
+
+/// What is special about a drone, each with its severity if it is trouble.
+fn notes(drone: &Drone, trouble: Option<&Trouble>, alerts: &[Alert]) -> Vec<(String, Option<Severity>)> {
+    let has = |kind| {
+        alerts
+            .iter()
+            .any(|alert| alert.kind == kind && alert.drone_id.as_ref() == Some(&drone.id))
+    };
+    let (critical, warning) = (Some(Severity::Critical), Some(Severity::Warning));
+    let decision = trouble.map(|trouble| {
+        // Short enough for 80 columns.
+        let (action, severity) = match trouble.action {
+            Action::Hold if trouble.reason == Reason::LowBattery => ("holds", critical),
+            Action::Hold => ("holds", warning),
+            Action::ChargeFirst => ("charges", warning),
+            Action::ReturnParcel => ("returns", warning),
+            Action::StayOnGround => ("grounded", warning),
+            other => (other.name(), warning),
+        };
+        (format!("{action}: {}", trouble.reason.name()), severity)
+    });
+    let note = |applies: bool, text: &str, severity| applies.then(|| (text.to_owned(), severity));
+    let notes = [
+        note(drone.silent, "silent", critical),
+        note(drone.stranded, "stranded", critical),
+        decision,
+        note(has(AlertKind::DroneInNoFlyZone), "in a no-fly zone", critical),
+        note(has(AlertKind::DroneOutsideArea), "outside the area", warning),
+        note(drone.out_of_service.is_some(), "out of service", None),
+    ];
+    notes.into_iter().flatten().collect()
 }
 
 fn or_dash(text: Option<String>) -> String {

@@ -74,6 +74,7 @@ impl Terminal {
             Emphasis::Heading => text.bold().to_string(),
             Emphasis::Cursor => text.reverse().to_string(),
             Emphasis::Alarm => text.red().bold().to_string(),
+            Emphasis::Warning => text.yellow().to_string(),
             Emphasis::Plain => text.split_inclusive(' ').map(coloured).collect(),
         }
     }

@@ -123,7 +123,7 @@ async fn who_does_not_answer_is_named_and_the_rest_shown() {
         .await;
     let text = Dashboard::new(&snapshot, None, 10).text();
     assert!(
-        text.contains("! no answer from http://127.0.0.1:1") && text.contains("orders   1 pending"),
+        text.contains("! no response from http://127.0.0.1:1") && text.contains("orders   1 pending"),
         "{text}"
     );
     let once = |url: &str| {

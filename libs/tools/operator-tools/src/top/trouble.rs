@@ -1,14 +1,16 @@
 //! What the dashboard's banner would show.
 
-use domain::alert::AlertList;
+use domain::alert::{AlertList, Severity};
 use http_client::StatusCode;
 use slo::Spec;
 use slo::spec::{Objective, Of};
 
-use crate::alerts::summary::{NAMED_MAX, lines};
+use crate::alerts::summary::lines;
 use crate::gateway::{Gateway, status_of};
 
 const NO_GATEWAY: &str = "No gateway responds.";
+/// Alerts of each kind that are read: enough to mark a screen full of drones.
+const ALERTS_READ: usize = 100;
 
 /// The gateway's alerts and objectives at one moment.
 #[derive(Debug, Clone, Default)]
@@ -21,7 +23,7 @@ pub(super) struct Trouble {
 impl Trouble {
     /// Also returns the error, unless the gateway is of a release without alerts.
     pub(super) async fn collect(lb: &Gateway) -> (Self, Option<anyhow::Error>) {
-        let path = format!("/alerts?limit={NAMED_MAX}");
+        let path = format!("/alerts?limit={ALERTS_READ}");
         let (alerts, objectives) = tokio::join!(lb.get::<AlertList>(&path), lb.objectives());
         let (alerts, error) = alerts.map_or_else(|error| (None, Some(error)), |alerts| (Some(alerts), None));
         let status = error.as_ref().map(status_of);
@@ -40,6 +42,12 @@ impl Trouble {
             return vec![NO_GATEWAY.to_owned()];
         }
         self.alerts.as_ref().map(lines).unwrap_or_default()
+    }
+
+    /// How many of the [`lines`](Self::lines) are critical.
+    pub(super) fn critical_lines(&self) -> usize {
+        let kinds = self.alerts.iter().flat_map(|list| list.counts.keys());
+        usize::from(self.is_gateway_down) + kinds.filter(|kind| kind.severity() == Severity::Critical).count()
     }
 
     /// A line if these response times break an objective for all requests. The page judges its own requests likewise.
@@ -73,6 +81,7 @@ mod tests {
     use tokio::net::TcpListener;
 
     use super::*;
+    use crate::alerts::summary::NAMED_MAX;
     use crate::top::collect::{Collector, Snapshot};
     use crate::top::{Dashboard, Table, View, layout};
 
@@ -97,6 +106,7 @@ mod tests {
         let drones = json!({"items": [
             {"id": "drone-1", "status": "lost", "reported_at": 958.0, "silent": true, "telemetry_error": "battery: got null"},
             {"id": "drone-2", "status": "idle", "battery": 80, "reported_at": 999.0, "out_of_service": {"reason": "rotor"}},
+            {"id": "drone-3", "status": "busy", "battery": 11, "trouble": {"action": "hold", "reason": "no_fly_zone"}},
         ]});
         let router = Router::new()
             .route("/alerts", get(|| async { Json(alerts) }))
@@ -119,10 +129,13 @@ mod tests {
         for text in [screen(&view, (80, 24)), dashboard.text()] {
             let grouped = "! 1000 drones are lost: drone-1000, drone-999, drone-998 and 997 more\n";
             assert!(text.contains(grouped) && !text.contains('\x1b'), "{text}");
-            assert_eq!(text.lines().filter(|line| line.starts_with("! ")).count(), 10, "{text}");
+            assert_eq!(text.lines().filter(|line| line.starts_with("! ")).count(), 12, "{text}");
         }
         let wide = screen(&view, (80, 24));
-        assert!(wide.contains(">drone-1 lost - - - 42 silent\n"), "{wide}");
+        assert!(
+            wide.contains(">drone-1 lost - - - 42 silent\ndrone-3 busy - 11 - - holds: no_fly_zone\n"),
+            "{wide}"
+        );
         assert!(wide.contains("drone-2 idle - 80 - 1 out of service\n"), "{wide}");
         let small = screen(&view, (46, 14));
         assert!(

@@ -63,6 +63,9 @@ impl View {
         self.rows.sort_by(|a, b| a.compare(b, self.sort_column));
         if self.is_reversed {
             self.rows.reverse();
+        } else if self.sort_column == self.table.usual_order() {
+            // Trouble comes first, unless the user has chosen an order.
+            self.rows.sort_by_key(|row| (row.severity.is_none(), row.severity));
         }
     }
 

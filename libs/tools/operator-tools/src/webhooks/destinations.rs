@@ -10,8 +10,10 @@ use expr::Json;
 use http_client::Method;
 use service::secrets::Hidden;
 
-use super::api::{Api, Scope};
 use super::fields::{self, Body, Fields};
+use super::lists::{Scope, destination_id, destinations};
+use crate::connection::Effect;
+use crate::gateway::Gateway;
 use crate::output::{Column, OWNER, Output, details, inline, table};
 use crate::paths::with_query;
 use crate::screen;
@@ -51,7 +53,7 @@ pub(super) enum Action {
         #[command(flatten)]
         secret: SigningSecret,
     },
-    /// Change some settings of a destination; the others and its secrets stay
+    /// Update a destination; other settings and its secrets are kept
     Change {
         /// Its name or id
         #[arg(value_name = "NAME")]
@@ -62,7 +64,7 @@ pub(super) enum Action {
         #[command(flatten)]
         settings: Settings,
     },
-    /// Delete a destination; messages that wait for it fail
+    /// Delete a destination; its pending messages fail
     Delete {
         /// Its name or id
         #[arg(value_name = "NAME")]
@@ -87,11 +89,11 @@ pub(super) struct Settings {
     #[arg(long, value_name = "ADDRESS")]
     endpoint: Option<String>,
 
-    /// The event types that it receives, separated by commas; * stands for any text, and "" for none
+    /// Comma-separated event types to receive; * is a wildcard, and "" selects none
     #[arg(long, value_delimiter = ',', value_name = "TYPES")]
     events: Option<Vec<String>>,
 
-    /// REST for a new destination, or another one of docs/channels.md
+    /// Protocol; REST by default for a new destination. See docs/webhooks/channels.md
     #[arg(long, value_parser = protocol, value_name = "NAME")]
     protocol: Option<Protocol>,
 
@@ -107,7 +109,7 @@ pub(super) struct Settings {
     #[arg(long, value_name = "TEXT")]
     description: Option<String>,
 
-    /// With customer, the tenant's customers can manage it, and it gets no events of the staff
+    /// With customer, the tenant's customers can manage the destination, and it receives no staff events
     #[arg(long, value_parser = ["customer", "staff"], value_name = "WHO")]
     creator: Option<String>,
 
@@ -161,11 +163,18 @@ impl SigningSecret {
 }
 
 impl Action {
-    pub(super) async fn run(&self, api: &Api, output: Output) -> anyhow::Result<()> {
+    pub(super) fn effect(&self) -> Effect {
+        match self {
+            Self::List(_) | Self::Show { .. } | Self::Add { .. } => Effect::Harmless,
+            Self::Change { .. } | Self::Delete { .. } | Self::RotateSecret { .. } => Effect::Destructive,
+        }
+    }
+
+    pub(super) async fn run(&self, api: &Gateway, output: Output) -> anyhow::Result<()> {
         match self {
             Self::List(scope) => list(api, output, scope).await,
             Self::Show { destination, tenant } => {
-                let id = api.destination_id(destination, tenant.as_deref()).await?;
+                let id = destination_id(api, destination, tenant.as_deref()).await?;
                 let path = with_query(&format!("/destinations/{id}"), &[("tenant", tenant.as_deref())]);
                 show(output, &api.get(&path).await?)
             }
@@ -189,12 +198,10 @@ impl Action {
                 let mut body = settings.body().await?;
                 body.set_text("name", name.as_deref());
                 let (change, path) = (body.into_change(), path_of(api, destination).await?);
-                show(output, &api.send(Method::PATCH, &path, Some(&change)).await?)
+                show(output, &api.send(Method::PATCH, &path, &change).await?)
             }
             Self::Delete { destination } => {
-                let response = api
-                    .send(Method::DELETE, &path_of(api, destination).await?, None)
-                    .await?;
+                let response: Json = api.delete(&path_of(api, destination).await?).await?;
                 let deleted: DeletedDestination = response.deserialize_into()?;
                 let failed = match deleted.failed_messages {
                     0 => String::new(),
@@ -212,21 +219,21 @@ impl Action {
                     old_secret_valid_sec: Some(*overlap),
                 })?;
                 let path = format!("{}/rotate-secret", path_of(api, destination).await?);
-                print_secret(output, &api.send(Method::POST, &path, Some(&rotation)).await?)
+                print_secret(output, &api.send(Method::POST, &path, &rotation).await?)
             }
         }
     }
 }
 
-pub(super) async fn list(api: &Api, output: Output, scope: &Scope) -> anyhow::Result<()> {
-    let rows = api.destinations(scope).await?;
+pub(super) async fn list(api: &Gateway, output: Output, scope: &Scope) -> anyhow::Result<()> {
+    let rows = destinations(api, scope).await?;
     let owner = if scope.is_given() { &OWNER[..] } else { &[] };
     let text = table("destinations", &rows, &[owner, &COLUMNS].concat());
     output.print(&Json::object([("destinations", rows.into())]), &text)
 }
 
-pub(super) async fn path_of(api: &Api, destination: &str) -> anyhow::Result<String> {
-    let id = api.destination_id(destination, None).await?;
+pub(super) async fn path_of(api: &Gateway, destination: &str) -> anyhow::Result<String> {
+    let id = destination_id(api, destination, None).await?;
     Ok(format!("/destinations/{id}"))
 }
 
@@ -244,7 +251,7 @@ fn show(output: Output, destination: &Json) -> anyhow::Result<()> {
     output.print(destination, &details(destination, &first, &omitted))
 }
 
-async fn add(api: &Api, output: Output, mut body: Body) -> anyhow::Result<()> {
+async fn add(api: &Gateway, output: Output, mut body: Body) -> anyhow::Result<()> {
     if !body.has("protocol") {
         body.set_text("protocol", Some(Protocol::default().name()));
     }
@@ -253,7 +260,7 @@ async fn add(api: &Api, output: Output, mut body: Body) -> anyhow::Result<()> {
         body.set(["configuration", "endpoint"], Json::Null);
     }
     let body = body.into_json();
-    let registered = api.send(Method::POST, "/destinations/register", Some(&body)).await?;
+    let registered: Json = api.send(Method::POST, "/destinations/register", &body).await?;
     if body["configuration"]["events"].is_null() {
         screen::complain("warning: without --events, it receives only the messages that name it");
     }
@@ -264,7 +271,7 @@ async fn add(api: &Api, output: Output, mut body: Body) -> anyhow::Result<()> {
 fn print_secret(output: Output, response: &Json) -> anyhow::Result<()> {
     let DestinationWithSecret { name, secret, .. } = response.deserialize_into()?;
     screen::complain(&format!(
-        "the signing secret of {name:?}: keep it now, it is not shown again"
+        "the signing secret of {name:?}: save it now, it is not shown again"
     ));
     output.print(response, &secret)
 }

@@ -16,8 +16,10 @@ use kv_api::encode_key;
 use service::clock::{Clock, Timestamp};
 use service::visible::{visible, visible_in_line};
 
-use super::api::{Api, is_not_found};
 use super::destinations::path_of;
+use super::lists::{destination_id, is_not_found};
+use crate::connection::Effect;
+use crate::gateway::Gateway;
 use crate::output::{Column, Output, details, inline, table};
 use crate::paths::{name, with_query};
 use crate::screen;
@@ -50,7 +52,7 @@ pub(super) enum Action {
         #[arg(long, default_value = "70", value_name = "SEC")]
         wait: u32,
     },
-    /// Retry the messages of a destination that have failed
+    /// Retry the failed messages of a destination
     Replay {
         /// Its name or id
         #[arg(value_name = "NAME")]
@@ -64,13 +66,13 @@ pub(super) enum Action {
     },
     /// List messages, newest first
     Messages(Filter),
-    /// Show a message with its payload, its attempts, and why it waits
+    /// Show a message with its payload, its attempts, and why it is waiting
     Message {
         /// Its webhook-id
         #[arg(value_parser = name)]
         id: String,
     },
-    /// Send messages that have ended again, with the same webhook-id
+    /// Resend finished messages with the same webhook-id
     Resend {
         /// Their webhook-ids
         #[arg(required = true, value_parser = name, value_name = "ID")]
@@ -104,17 +106,24 @@ pub(super) struct Filter {
     #[arg(long, value_parser = time, value_name = "TIME")]
     to: Option<String>,
 
-    /// Most messages, up to 1000
+    /// Maximum number of messages, up to 1000
     #[arg(long, default_value = "20", value_parser = clap::value_parser!(u16).range(1..=LIMIT_MAX), value_name = "N")]
     limit: u16,
 
-    /// Continue where the previous page has ended
+    /// Cursor from the previous page
     #[arg(long, value_name = "NEXT")]
     before: Option<String>,
 }
 
 impl Action {
-    pub(super) async fn run(&self, api: &Api, output: Output) -> anyhow::Result<()> {
+    pub(super) fn effect(&self) -> Effect {
+        match self {
+            Self::Test { .. } | Self::Messages(_) | Self::Message { .. } => Effect::Harmless,
+            Self::Replay { .. } | Self::Resend { .. } => Effect::Destructive,
+        }
+    }
+
+    pub(super) async fn run(&self, api: &Gateway, output: Output) -> anyhow::Result<()> {
         match self {
             Self::Test { destination, wait } => {
                 test(api, output, destination, Duration::from_secs((*wait).into())).await
@@ -128,7 +137,7 @@ impl Action {
             Self::Resend { ids } => {
                 for id in ids {
                     let path = format!("/messages/{}/resend", encode_key(id));
-                    let sent = api.send(Method::POST, &path, None).await;
+                    let sent = api.request(Method::POST, &path).send::<Json>().await;
                     let sent = sent.with_context(|| visible_in_line(id).into_owned())?;
                     let (id, to) = (inline(&sent["webhook_id"]), inline(&sent["destination"]));
                     output.print(&sent, &format!("{id} is sent to {to} again"))?;
@@ -139,7 +148,7 @@ impl Action {
     }
 }
 
-async fn list(api: &Api, output: Output, filter: &Filter) -> anyhow::Result<()> {
+async fn list(api: &Gateway, output: Output, filter: &Filter) -> anyhow::Result<()> {
     let destination = match &filter.destination {
         Some(given) => Some(present_or_former(api, given).await?),
         None => None,
@@ -155,7 +164,7 @@ async fn list(api: &Api, output: Output, filter: &Filter) -> anyhow::Result<()> 
         ("limit", Some(&limit)),
         ("before", filter.before.as_deref()),
     ];
-    let page = api.get(&with_query("/messages", &parameters)).await?;
+    let page: Json = api.get(&with_query("/messages", &parameters)).await?;
     let MessageList { next, .. } = page.deserialize_into()?;
     let rows = page["messages"].as_array().map_or(&[][..], Vec::as_slice);
     output.print(&page, &table("messages", rows, &COLUMNS))?;
@@ -166,9 +175,9 @@ async fn list(api: &Api, output: Output, filter: &Filter) -> anyhow::Result<()> 
 }
 
 /// The id of a destination. The messages of a deleted one are still found by its id.
-async fn present_or_former(api: &Api, given: &str) -> anyhow::Result<DestinationId> {
+async fn present_or_former(api: &Gateway, given: &str) -> anyhow::Result<DestinationId> {
     let is_id = given.split('-').map(str::len).eq([8, 4, 4, 4, 12]);
-    match api.destination_id(given, None).await {
+    match destination_id(api, given, None).await {
         Err(error) if is_id && is_not_found(&error) => Ok(DestinationId::new(given)),
         found => found,
     }
@@ -194,33 +203,31 @@ fn show(output: Output, message: &Json) -> anyhow::Result<()> {
     output.print(message, &text)
 }
 
-async fn replay(api: &Api, output: Output, destination: &str, period: &ReplayPeriod) -> anyhow::Result<()> {
+async fn replay(api: &Gateway, output: Output, destination: &str, period: &ReplayPeriod) -> anyhow::Result<()> {
     let path = format!("{}/replay", path_of(api, destination).await?);
-    let response = api
-        .send(Method::POST, &path, Some(&Json::from_serialize(period)?))
-        .await?;
+    let response: Json = api.send(Method::POST, &path, period).await?;
     let Replayed { replayed } = response.deserialize_into()?;
     let text = format!("replayed {replayed} of the messages that failed since {}", period.from);
     output.print(&response, &text)?;
     match replayed {
-        0 => screen::complain("--from reaches further back; messages that still wait are retried by themselves"),
+        0 => screen::complain("--from reaches further back; messages that still wait are retried automatically"),
         REPLAYED_MAX.. => screen::complain("there may be more; run it again"),
         _ => {}
     }
     Ok(())
 }
 
-async fn test(api: &Api, output: Output, destination: &str, wait: Duration) -> anyhow::Result<()> {
+async fn test(api: &Gateway, output: Output, destination: &str, wait: Duration) -> anyhow::Result<()> {
     let path = format!("{}/test", path_of(api, destination).await?);
-    let accepted: AcceptedTest = api.send(Method::POST, &path, None).await?.deserialize_into()?;
-    let status = api
+    let accepted: AcceptedTest = api.request(Method::POST, &path).send().await?;
+    let status: Json = api
         .get(&format!("/distribution/{}/status", accepted.distribution_id))
         .await?;
     let id = status["destinations"][0]["webhook_id"].as_str();
     let id = id.context("the test has created no message")?;
     let (path, deadline, mut is_explained) = (format!("/messages/{id}"), Instant::now() + wait, false);
     loop {
-        let response = api.get(&path).await?;
+        let response: Json = api.get(&path).await?;
         let message: Message = response.deserialize_into()?;
         let reason = message.waiting.as_ref().map(|waiting| waiting.reason);
         let needs_operator = matches!(

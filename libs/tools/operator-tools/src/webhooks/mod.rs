@@ -1,51 +1,48 @@
 //! `dronedispatch webhooks`: the distributor's destinations, messages, rules and subscriptions.
 //!
 //! - `destinations`, `messages`, `stored` (rules and subscriptions): the subcommands, each with its arguments
-//! - `api`: requests and their errors
+//! - `lists`: paging, and destinations by name
 //! - `fields`: the flags that build a request's body
 
-mod api;
 mod destinations;
 mod fields;
+mod lists;
 mod messages;
 mod stored;
 
 use std::process::ExitCode;
+use std::time::Duration;
 
 use clap::{Arg, Subcommand};
 use service::auth::ClientArgs;
 use service::settings::exit_with;
 
-use self::api::{Api, Scope};
-use crate::keys::SecretSource;
+use self::lists::Scope;
+use crate::connection::{Connection, Effect, Lookup};
+use crate::gateway::API_V1;
 use crate::output::Output;
-use crate::ports::{self, PortBase};
+use crate::secret::SecretSource;
 use crate::{ended, run};
 
 /// The exit code after Ctrl-C, as shells have it.
 const INTERRUPTED: u8 = 130;
+/// How long a response may take.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 /// How a destination's signing secret begins.
 const SIGNING_SECRET_PREFIX: &str = "whsec_";
 
 /// Manage webhook destinations, rules and subscriptions, and see what was sent
 ///
-/// Without a command it lists the destinations. See docs/webhooks.md. Exit codes: 0 done; 1 rejected, no response, or a failed test;
+/// Without a command it lists the destinations. See docs/webhooks/webhooks.md. Exit codes: 0 done; 1 rejected, no response, or a failed test;
 /// 2 wrong arguments; 130 Ctrl-C.
 #[derive(Debug, clap::Args)]
 #[command(mut_args(global_unless_listing))]
 pub struct Args {
-    /// lb or the distributor; by default lb on this machine
-    #[arg(
-        long,
-        env = "LB_URL",
-        value_name = "URL",
-        hide_env_values = true,
-        display_order = 100
-    )]
-    url: Option<String>,
+    #[command(flatten)]
+    connection: Connection,
 
     #[command(flatten)]
-    port_base: PortBase,
+    client: ClientArgs,
 
     /// Print JSON
     #[arg(long, display_order = 100)]
@@ -56,9 +53,6 @@ pub struct Args {
 
     #[command(flatten)]
     source: SecretSource,
-
-    #[command(flatten)]
-    client: ClientArgs,
 
     #[command(subcommand)]
     action: Option<Action>,
@@ -95,10 +89,18 @@ pub fn main(args: &Args) -> ExitCode {
 }
 
 async fn act(args: &Args) -> anyhow::Result<u8> {
-    let url = args.port_base.url(args.url.as_deref(), ports::LB)?;
-    let mut credentials = args.client.credentials()?;
-    args.source.authorize_if_closed(&url, &mut credentials)?;
-    let (api, output) = (&Api::new(&url, &credentials)?, Output { is_json: args.json });
+    let effect = match &args.action {
+        None => Effect::Harmless,
+        Some(Action::Destination(action)) => action.effect(),
+        Some(Action::Message(action)) => action.effect(),
+        Some(Action::Rules(args) | Action::Subscriptions(args)) => args.effect(),
+    };
+    let api = args
+        .connection
+        .open(&Lookup::LB_OR_FILE, &args.client, Some(&args.source), effect)
+        .await?;
+    let api = &api.below(API_V1).with_timeout(RESPONSE_TIMEOUT).printing_warnings();
+    let output = Output { is_json: args.json };
     match &args.action {
         None => destinations::list(api, output, &args.scope).await?,
         Some(Action::Destination(action)) => action.run(api, output).await?,

@@ -6,8 +6,10 @@ use expr::Json;
 use http_client::Method;
 use kv_api::encode_key;
 
-use super::api::{Api, Scope, is_not_found};
 use super::fields::Fields;
+use super::lists::{Scope, is_not_found, rows};
+use crate::connection::Effect;
+use crate::gateway::Gateway;
 use crate::output::{Column, OWNER, Output, details, inline, table};
 use crate::paths::{name, with_query};
 
@@ -72,7 +74,7 @@ pub(super) struct Args {
 
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// List them (what happens when no command is given)
+    /// List all (the default)
     List(Scope),
     /// Show one
     Show {
@@ -91,7 +93,7 @@ enum Action {
         #[command(flatten)]
         fields: Fields,
     },
-    /// Change some fields of one; the others and its secrets stay
+    /// Update one; other fields and its secrets are kept
     Change {
         /// Its name
         #[arg(value_parser = name)]
@@ -108,7 +110,14 @@ enum Action {
 }
 
 impl Args {
-    pub(super) async fn run(&self, kind: &Kind, api: &Api, output: Output) -> anyhow::Result<()> {
+    pub(super) fn effect(&self) -> Effect {
+        match self.action {
+            None | Some(Action::List(_) | Action::Show { .. } | Action::Add { .. }) => Effect::Harmless,
+            Some(Action::Change { .. } | Action::Delete { .. }) => Effect::Destructive,
+        }
+    }
+
+    pub(super) async fn run(&self, kind: &Kind, api: &Gateway, output: Output) -> anyhow::Result<()> {
         let Some(action) = &self.action else {
             return kind.list(api, output, &self.scope).await;
         };
@@ -122,10 +131,10 @@ impl Args {
             Action::Add { name, fields } => kind.add(api, name, fields).await?,
             Action::Change { name, fields } => {
                 let change = fields.body().await?.into_change();
-                api.send(Method::PATCH, &kind.path_of(name), Some(&change)).await?
+                api.send(Method::PATCH, &kind.path_of(name), &change).await?
             }
             Action::Delete { name } => {
-                let deleted = api.send(Method::DELETE, &kind.path_of(name), None).await?;
+                let deleted: Json = api.delete(&kind.path_of(name)).await?;
                 return output.print(&deleted, &format!("deleted {}", inline(&deleted[kind.name_field])));
             }
         };
@@ -138,21 +147,21 @@ impl Kind {
         format!("{}/{}", self.row_path, encode_key(name))
     }
 
-    async fn list(&self, api: &Api, output: Output, scope: &Scope) -> anyhow::Result<()> {
-        let rows = api.list(self.list_path, self.plural, scope).await?;
+    async fn list(&self, api: &Gateway, output: Output, scope: &Scope) -> anyhow::Result<()> {
+        let rows = rows(api, self.list_path, self.plural, scope).await?;
         let owner = if scope.is_given() { &OWNER[..] } else { &[] };
         let text = table(self.plural, &rows, &[owner, self.columns].concat());
         output.print(&Json::object([(self.plural, rows.into())]), &text)
     }
 
-    async fn add(&self, api: &Api, name: &str, fields: &Fields) -> anyhow::Result<Json> {
+    async fn add(&self, api: &Gateway, name: &str, fields: &Fields) -> anyhow::Result<Json> {
         let mut body = fields.body().await?;
         body.set_text(self.name_field, Some(name));
         // Subscribing again would replace a subscription.
-        match api.get(&self.path_of(name)).await {
+        match api.get::<Json>(&self.path_of(name)).await {
             Ok(_) => bail!("{name:?} exists already; `change` changes it"),
             Err(error) if !is_not_found(&error) => Err(error),
-            Err(_) => api.send(Method::POST, self.add_path, Some(&body.into_json())).await,
+            Err(_) => api.send(Method::POST, self.add_path, &body.into_json()).await,
         }
     }
 }

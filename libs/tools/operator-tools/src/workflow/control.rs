@@ -8,9 +8,11 @@ use service::visible::visible_in_line;
 use workflow_api::privacy::{EraseRequest, Erased};
 use workflow_api::workflows::{Cancellation, Changed, Decision};
 
-use super::api::{Api, elements, run_path, step_path};
 use super::follow::Target;
+use super::requests::{elements, run_path, step_path};
 use super::source::Input;
+use crate::connection::Effect;
+use crate::gateway::Gateway;
 use crate::output::Output;
 use crate::paths::name;
 
@@ -19,7 +21,7 @@ const EXPORT_PAGES_MAX: usize = 10_000;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Action {
-    /// Decide what a step asks
+    /// Submit the decision for an approval step
     #[command(override_usage = "dronedispatch workflow decide <ID> <STEP> <DECISION>")]
     Decide {
         #[command(flatten)]
@@ -30,12 +32,12 @@ pub(super) enum Action {
         #[arg(long, value_name = "DATA")]
         data: Option<String>,
     },
-    /// Cancel a workflow, and undo what it did
+    /// Cancel a workflow and undo its completed steps
     Cancel {
         /// The workflow
         #[arg(value_parser = name)]
         id: String,
-        /// Why
+        /// Reason for the cancellation
         #[arg(long, value_name = "TEXT")]
         reason: Option<String>,
     },
@@ -48,7 +50,7 @@ pub(super) enum Action {
         #[arg(value_parser = name)]
         step: Option<String>,
     },
-    /// Do without a step that needs a decision
+    /// Skip a step that needs a decision
     Skip(Target),
     /// Delete workflows that have ended, with their items and children
     Delete {
@@ -72,7 +74,14 @@ pub(super) enum Action {
 }
 
 impl Action {
-    pub(super) async fn run(&self, api: &Api, output: Output) -> anyhow::Result<()> {
+    pub(super) fn effect(&self) -> Effect {
+        match self {
+            Self::Export { .. } | Self::Erase { dry_run: true, .. } => Effect::Harmless,
+            _ => Effect::Destructive,
+        }
+    }
+
+    pub(super) async fn run(&self, api: &Gateway, output: Output) -> anyhow::Result<()> {
         let no_fields = Json::object::<String>([]);
         let (path, body) = match self {
             Self::Decide { target, decision, data } => {
@@ -97,16 +106,16 @@ impl Action {
             Self::Export { person } => return export(api, output, person).await,
             Self::Erase { person, dry_run } => return erase(api, output, person, *dry_run).await,
         };
-        let response = api.post(&path, &body).await?;
+        let response: Json = api.send(Method::POST, &path, &body).await?;
         let Changed { status, .. } = response.deserialize_into()?;
         output.print(&response, status.name())
     }
 }
 
-async fn delete(api: &Api, output: Output, ids: &[String]) -> anyhow::Result<()> {
+async fn delete(api: &Gateway, output: Output, ids: &[String]) -> anyhow::Result<()> {
     for id in ids {
         let shown = visible_in_line(id);
-        let response = api.send(api.request(Method::DELETE, &run_path(id))).await;
+        let response = api.delete::<Json>(&run_path(id)).await;
         output.print(
             &response.with_context(|| shown.to_string())?,
             &format!("deleted {shown}"),
@@ -116,12 +125,12 @@ async fn delete(api: &Api, output: Output, ids: &[String]) -> anyhow::Result<()>
 }
 
 /// Prints all pages as one document, so that a failure leaves nothing that looks complete.
-async fn export(api: &Api, output: Output, person: &str) -> anyhow::Result<()> {
+async fn export(api: &Gateway, output: Output, person: &str) -> anyhow::Result<()> {
     // Not read into their types, which would drop the fields of a later release.
     let (mut workflows, mut events, mut after) = (Vec::new(), Vec::new(), Json::Null);
     for _ in 0..EXPORT_PAGES_MAX {
         let body = Json::object([("data_subject", person.into()), ("after", after)]);
-        let page = api.post("/workflows/export", &body).await?;
+        let page: Json = api.send(Method::POST, "/workflows/export", &body).await?;
         workflows.extend_from_slice(elements(&page["workflows"]));
         events.extend_from_slice(elements(&page["events"]));
         after = page["next"].clone();
@@ -138,10 +147,10 @@ async fn export(api: &Api, output: Output, person: &str) -> anyhow::Result<()> {
     bail!("the export has more than {EXPORT_PAGES_MAX} pages; page through POST /workflows/export")
 }
 
-async fn erase(api: &Api, output: Output, person: &str, dry_run: bool) -> anyhow::Result<()> {
+async fn erase(api: &Gateway, output: Output, person: &str, dry_run: bool) -> anyhow::Result<()> {
     let data_subject = person.into();
     let body = Json::from_serialize(&EraseRequest { data_subject, dry_run })?;
-    let response = api.post("/workflows/erase", &body).await?;
+    let response: Json = api.send(Method::POST, "/workflows/erase", &body).await?;
     let Erased {
         matched,
         erased,

@@ -10,8 +10,10 @@ use kv_api::encode_key;
 use workflow_api::DefinitionStatus;
 use workflow_api::definitions::StatusChange;
 
-use super::api::{Api, elements};
+use super::requests::{elements, require_dry_runs};
 use super::source::{Parsed, explain};
+use crate::connection::Effect;
+use crate::gateway::Gateway;
 use crate::output::{Column, Output, inline, table, warn};
 use crate::paths::{name, with_query};
 use crate::screen;
@@ -44,10 +46,10 @@ pub(super) enum Action {
         /// YAML or JSON documents; - is standard input
         #[arg(required = true, value_name = "FILE")]
         files: Vec<PathBuf>,
-        /// Store them as drafts, which can be replaced and do not start by themselves
+        /// Store them as drafts, which can be replaced and never start automatically
         #[arg(long)]
         draft: bool,
-        /// Let the service check them, and store nothing
+        /// Validate them on the server without storing them
         #[arg(long)]
         dry_run: bool,
     },
@@ -60,7 +62,7 @@ pub(super) enum Action {
         #[command(subcommand)]
         action: Option<Stored>,
     },
-    /// Show what became of the recent events and ticks of a definition
+    /// Show the outcomes of a definition's recent events and schedule ticks
     Triggers {
         /// The definition
         #[arg(value_parser = name)]
@@ -117,11 +119,22 @@ fn path_of(name: &str) -> String {
 }
 
 impl Action {
-    pub(super) async fn run(&self, api: &Api, output: Output) -> anyhow::Result<()> {
+    pub(super) fn effect(&self) -> Effect {
+        match self {
+            Self::Store { dry_run: true, .. }
+            | Self::Triggers { .. }
+            | Self::Definitions {
+                action: None | Some(Stored::List | Stored::Show { .. }),
+            } => Effect::Harmless,
+            Self::Store { .. } | Self::Definitions { .. } => Effect::Destructive,
+        }
+    }
+
+    pub(super) async fn run(&self, api: &Gateway, output: Output) -> anyhow::Result<()> {
         match self {
             Self::Store { files, draft, dry_run } => {
                 if *dry_run {
-                    api.require_dry_runs().await?;
+                    require_dry_runs(api).await?;
                 }
                 for file in files {
                     store(api, output, file, *draft, *dry_run).await?;
@@ -130,7 +143,7 @@ impl Action {
             }
             Self::Definitions { action } => action.as_ref().unwrap_or(&Stored::List).run(api, output).await,
             Self::Triggers { name } => {
-                let list = api.get(&format!("{}/triggers", path_of(name))).await?;
+                let list: Json = api.get(&format!("{}/triggers", path_of(name))).await?;
                 let entries = elements(&list["items"]);
                 let mut text = table("events or ticks", entries, &TRIGGER_COLUMNS);
                 // The table shortens long reasons, and an error's end often says what to do.
@@ -144,10 +157,10 @@ impl Action {
 }
 
 impl Stored {
-    async fn run(&self, api: &Api, output: Output) -> anyhow::Result<()> {
+    async fn run(&self, api: &Gateway, output: Output) -> anyhow::Result<()> {
         let (target, status) = match self {
             Self::List => {
-                let list = api.get(DEFINITIONS).await?;
+                let list: Json = api.get(DEFINITIONS).await?;
                 let versions = elements(&list["definitions"]);
                 for version in versions {
                     for warning in elements(&version["warnings"]) {
@@ -167,7 +180,7 @@ impl Stored {
             Some(status) => api.request(Method::PUT, &path).json(&StatusChange { status }),
             None => api.request(Method::DELETE, &path),
         };
-        let response = api.send(request).await?;
+        let response: Json = request.send().await?;
         warn(&response["warnings"]);
         let state = status.map_or("deleted", DefinitionStatus::name);
         output.print(&response, &format!("{} is {state}", label(&response)))
@@ -182,7 +195,7 @@ fn label(definition: &Json) -> String {
     )
 }
 
-async fn store(api: &Api, output: Output, file: &Path, is_draft: bool, is_dry_run: bool) -> anyhow::Result<()> {
+async fn store(api: &Gateway, output: Output, file: &Path, is_draft: bool, is_dry_run: bool) -> anyhow::Result<()> {
     let document = Parsed::document(file).await?;
     let mut body = document.json().clone();
     if let Some(fields) = body.as_object_mut().filter(|_| is_draft) {
@@ -193,7 +206,7 @@ async fn store(api: &Api, output: Output, file: &Path, is_draft: bool, is_dry_ru
         }
     }
     let path = with_query(DEFINITIONS, &[("dry_run", is_dry_run.then_some("true"))]);
-    let added = api.post(&path, &body).await;
+    let added = api.send::<Json>(Method::POST, &path, &body).await;
     let added = added.inspect_err(|error| explain(error, Some(&document), None))?;
     warn(&added["warnings"]);
     let verb = if is_dry_run { "would be" } else { "is" };
@@ -203,8 +216,8 @@ async fn store(api: &Api, output: Output, file: &Path, is_draft: bool, is_dry_ru
     )
 }
 
-async fn show(api: &Api, output: Output, name: &str, version: Option<&str>) -> anyhow::Result<()> {
-    let list = api.get(&path_of(name)).await?;
+async fn show(api: &Gateway, output: Output, name: &str, version: Option<&str>) -> anyhow::Result<()> {
+    let list: Json = api.get(&path_of(name)).await?;
     let versions = elements(&list["versions"]);
     let with = |field: &str, value: &str| versions.iter().find(|stored| stored[field] == value);
     let found = match version {

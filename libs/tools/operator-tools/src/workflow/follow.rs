@@ -7,8 +7,9 @@ use workflow_api::approvals::{Approval, ApprovalList};
 use workflow_api::attempts::StepDetails;
 use workflow_api::workflows::{WorkflowList, WorkflowSummary};
 
-use super::api::{Api, elements, step_path};
 use super::progress::{self, describe, place};
+use super::requests::{command, elements, step_path};
+use crate::gateway::Gateway;
 use crate::output::{Column, Output, cell, details, inline, table};
 use crate::paths::{name, with_query};
 use crate::screen;
@@ -58,7 +59,7 @@ pub(super) enum Action {
         #[command(flatten)]
         page: Page,
     },
-    /// List what waits for a person, with the commands that decide it
+    /// List pending approvals, with the commands to decide them
     Approvals(Page),
 }
 
@@ -82,16 +83,16 @@ impl Target {
 /// A part of a list.
 #[derive(Debug, clap::Args)]
 pub(super) struct Page {
-    /// Most rows
+    /// Maximum number of rows
     #[arg(long, value_name = "N")]
     limit: Option<u32>,
-    /// Continue where the previous page has ended
+    /// Cursor from the previous page
     #[arg(long, value_name = "NEXT")]
     after: Option<String>,
 }
 
 impl Page {
-    async fn get(&self, api: &Api, path: &str, filters: &[(&str, Option<&str>)]) -> anyhow::Result<Json> {
+    async fn get(&self, api: &Gateway, path: &str, filters: &[(&str, Option<&str>)]) -> anyhow::Result<Json> {
         let limit = self.limit.map(|limit| limit.to_string());
         let own = [("limit", limit.as_deref()), ("after", self.after.as_deref())];
         api.get(&with_query(path, &[filters, &own].concat())).await
@@ -110,7 +111,7 @@ impl Page {
 }
 
 impl Action {
-    pub(super) async fn run(&self, api: &Api, output: Output) -> anyhow::Result<()> {
+    pub(super) async fn run(&self, api: &Gateway, output: Output) -> anyhow::Result<()> {
         match self {
             Self::List {
                 status,
@@ -131,7 +132,7 @@ impl Action {
             }
             Self::Status { id } => progress::status(api, output, id).await,
             Self::Step(target) => {
-                let response = api.get(&target.path()).await?;
+                let response: Json = api.get(&target.path()).await?;
                 let StepDetails { step, .. } = response.deserialize_into()?;
                 let heading = describe(api, &target.id, &target.step, &target.step, &step);
                 output.print(&response, &(heading + &exchanges(&response)))
@@ -209,7 +210,7 @@ fn exchanges(step: &Json) -> String {
     text
 }
 
-fn describe_approval(api: &Api, approval: &Approval) -> String {
+fn describe_approval(api: &Gateway, approval: &Approval) -> String {
     let (id, step, task) = (&approval.workflow_id, &approval.step, &approval.task);
     let question = task.question.as_deref().unwrap_or(step);
     // An input may have thousands of fields. `--json` has all of it.
@@ -234,7 +235,7 @@ fn describe_approval(api: &Api, approval: &Approval) -> String {
     let commands = task
         .options
         .iter()
-        .map(|option| format!("  {}", api.command(&["decide", id, step, option])));
+        .map(|option| format!("  {}", command(api, &["decide", id, step, option])));
     let lines = std::iter::once(question.to_owned()).chain(facts).chain(commands);
     lines.map(|line| visible_in_line(&line).into_owned() + "\n").collect()
 }

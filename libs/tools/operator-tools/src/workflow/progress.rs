@@ -9,7 +9,8 @@ use workflow_api::WorkflowStatus;
 use workflow_api::children::{ItemCounts, ItemList, Parent};
 use workflow_api::workflows::{StatusResponse, StepProgress};
 
-use super::api::{Api, Rejected, run_path, step_path, with_retries};
+use super::requests::{command, is_rejected, run_path, step_path, with_retries};
+use crate::gateway::Gateway;
 use crate::output::Output;
 use crate::screen;
 
@@ -22,14 +23,14 @@ const INNER_RUNS_MAX: usize = 25;
 /// A step's name, and the lines about it.
 type Entry = (String, String);
 
-async fn status_of(api: &Api, id: &str) -> anyhow::Result<(Json, StatusResponse)> {
-    let response = api.get(&format!("{}/status", run_path(id))).await?;
+async fn status_of(api: &Gateway, id: &str) -> anyhow::Result<(Json, StatusResponse)> {
+    let response: Json = api.get(&format!("{}/status", run_path(id))).await?;
     let run = response.deserialize_into()?;
     Ok((response, run))
 }
 
 /// Prints all steps, and last the run's status.
-pub(super) async fn status(api: &Api, output: Output, id: &str) -> anyhow::Result<()> {
+pub(super) async fn status(api: &Gateway, output: Output, id: &str) -> anyhow::Result<()> {
     let (response, run) = status_of(api, id).await?;
     let mut text: String = steps(&run)
         .map(|(name, step)| describe(api, id, name, name, step))
@@ -53,7 +54,7 @@ pub(super) async fn status(api: &Api, output: Output, id: &str) -> anyhow::Resul
 }
 
 /// Prints each step when it changes, until the run has ended. Returns the exit code.
-pub(super) async fn watch(api: &Api, output: Output, id: &str) -> anyhow::Result<u8> {
+pub(super) async fn watch(api: &Gateway, output: Output, id: &str) -> anyhow::Result<u8> {
     let (mut printed, mut inner_due) = (HashMap::new(), Instant::now());
     loop {
         let (response, run) = with_retries(async || status_of(api, id).await).await?;
@@ -90,13 +91,13 @@ fn steps(run: &StatusResponse) -> impl Iterator<Item = (&str, &StepProgress)> {
 }
 
 /// The steps inside running items and child workflows that wait for a person or a retry, named like `parcels[2].approve`.
-async fn inner_entries(api: &Api, root: &StatusResponse) -> anyhow::Result<Vec<Entry>> {
+async fn inner_entries(api: &Gateway, root: &StatusResponse) -> anyhow::Result<Vec<Entry>> {
     let (mut entries, mut open) = (Vec::new(), VecDeque::from(inner_runs(api, root, "").await?));
     for _ in 0..INNER_RUNS_MAX {
         let Some((prefix, id)) = open.pop_front() else { break };
         let run = match status_of(api, &id).await {
             // It was deleted meanwhile.
-            Err(error) if error.is::<Rejected>() => continue,
+            Err(error) if is_rejected(&error) => continue,
             found => found?.1,
         };
         for (step_id, step) in steps(&run) {
@@ -110,14 +111,14 @@ async fn inner_entries(api: &Api, root: &StatusResponse) -> anyhow::Result<Vec<E
         }
     }
     if !open.is_empty() {
-        let note = format!("only {INNER_RUNS_MAX} items and children were looked into; see `items` and `approvals`\n");
+        let note = format!("only {INNER_RUNS_MAX} items and children were inspected; see `items` and `approvals`\n");
         entries.push((String::new(), note));
     }
     Ok(entries)
 }
 
 /// The items and child workflows of a run that may not have ended: how the names of their steps begin, and their ids.
-async fn inner_runs(api: &Api, run: &StatusResponse, prefix: &str) -> anyhow::Result<Vec<(String, String)>> {
+async fn inner_runs(api: &Gateway, run: &StatusResponse, prefix: &str) -> anyhow::Result<Vec<(String, String)>> {
     let mut found = Vec::new();
     for (name, step) in steps(run) {
         let is_open = !step.status.has_ended() || run.workflow.status == WorkflowStatus::Compensating;
@@ -128,7 +129,7 @@ async fn inner_runs(api: &Api, run: &StatusResponse, prefix: &str) -> anyhow::Re
         }
         for status in [WorkflowStatus::Running, WorkflowStatus::Compensating] {
             let (path, limit) = (step_path(&run.workflow.workflow_id, name), INNER_RUNS_MAX + 1);
-            let page = api.get(&format!("{path}/items?status={status}&limit={limit}")).await?;
+            let page: Json = api.get(&format!("{path}/items?status={status}&limit={limit}")).await?;
             for item in page.deserialize_into::<ItemList>()?.items {
                 let prefix = format!("{prefix}{}.", indexed(name, Some(item.index)));
                 found.push((prefix, item.workflow_id.to_string()));
@@ -139,7 +140,7 @@ async fn inner_runs(api: &Api, run: &StatusResponse, prefix: &str) -> anyhow::Re
 }
 
 /// A step's line, and below it what the step waits for. `name` is how the step is called in the outermost run.
-pub(super) fn describe(api: &Api, run_id: &str, step_id: &str, name: &str, step: &StepProgress) -> String {
+pub(super) fn describe(api: &Gateway, run_id: &str, step_id: &str, name: &str, step: &StepProgress) -> String {
     let reason = step.needs_decision.as_ref().or(step.error.as_ref());
     let reason = reason.map(|reason| format!("  {reason}"));
     let warnings = step.warnings.iter().map(|warning| format!("  warning: {warning}"));
@@ -156,10 +157,10 @@ pub(super) fn describe(api: &Api, run_id: &str, step_id: &str, name: &str, step:
     lines.extend(step.child.iter().map(|child| format!("  child: {child}")));
     lines.extend(step.question.iter().map(|question| format!("  question: {question}")));
     for option in &step.options {
-        lines.push(format!("  {}", api.command(&["decide", run_id, step_id, option])));
+        lines.push(format!("  {}", command(api, &["decide", run_id, step_id, option])));
     }
     for action in ["retry", "skip"].into_iter().filter(|_| step.needs_decision.is_some()) {
-        lines.push(format!("  {}", api.command(&[action, run_id, step_id])));
+        lines.push(format!("  {}", command(api, &[action, run_id, step_id])));
     }
     lines
         .iter()
@@ -193,14 +194,13 @@ fn indexed(step: &str, index: Option<usize>) -> String {
 
 #[cfg(test)]
 mod tests {
-    use http_client::Credentials;
     use serde_json::json;
 
     use super::*;
 
     #[test]
     fn a_step_shows_what_it_waits_for_and_foreign_text_stays_in_its_line() {
-        let api = Api::new("http://127.0.0.1:8080", &Credentials::default());
+        let api = Gateway::new("http://127.0.0.1:8080").unwrap();
         let shown = |mut step: serde_json::Value| {
             step["status"] = json!("running");
             let step = Json::from_serialize(&step).unwrap().deserialize_into().unwrap();

@@ -10,7 +10,7 @@ use expr::Json;
 use service::visible::visible_in_line;
 use workflow_document::Located;
 
-use super::api::Rejected;
+use crate::gateway::Rejected;
 use crate::screen;
 
 /// Longest file.
@@ -185,9 +185,10 @@ impl Input {
 
 /// Prints the mistakes for which the service has rejected a request, each at its place in the files.
 pub(super) fn explain(error: &anyhow::Error, document: Option<&Parsed>, input: Option<&Input>) {
-    let Some(Rejected { errors, .. }) = error.downcast_ref() else {
+    let Some(Rejected { body, .. }) = error.downcast_ref() else {
         return;
     };
+    let errors: &Vec<Finding> = &serde_json::from_value(body["details"]["errors"].clone()).unwrap_or_default();
     // A check of the text also knows the place inside an expression.
     let checked = document.map(|document| workflow_document::check(&document.source.text).errors);
     let in_document = |mistake: &Finding| {

@@ -9,8 +9,9 @@ use service::visible::visible_in_line;
 use workflow_api::checks::{DryRun, PlannedOutcome, PlannedRequest};
 use workflow_api::workflows::Started;
 
-use super::api::{Api, with_retries};
+use super::requests::{require_dry_runs, with_retries};
 use super::source::{Input, Parsed, explain};
+use crate::gateway::Gateway;
 use crate::output::{Output, inline, warn};
 
 #[derive(Debug, clap::Args)]
@@ -28,15 +29,15 @@ pub(super) struct Args {
     #[arg(long, conflicts_with = "file")]
     version: Option<String>,
 
-    /// What the workflow is about: JSON, @FILE, or - for standard input; by default the file's own `input`
+    /// Workflow input: JSON, @FILE, or - for standard input; by default the file's own `input`
     #[arg(long, value_name = "INPUT")]
     input: Option<String>,
 
-    /// What `list --business-key` finds it by, such as an order number; by default the document's
+    /// Search key for `list --business-key`, such as an order number; by default the document's
     #[arg(long, value_name = "KEY")]
     business_key: Option<String>,
 
-    /// The person that it is about, for `export` and `erase`; by default the document's
+    /// The person whose data it holds, for `export` and `erase`; by default the document's
     #[arg(long, value_name = "PERSON")]
     data_subject: Option<String>,
 
@@ -51,7 +52,7 @@ pub(super) struct Args {
 
 impl Args {
     /// Starts the workflow, and prints and returns its id.
-    pub(super) async fn run(&self, api: &Api, output: Output) -> anyhow::Result<String> {
+    pub(super) async fn run(&self, api: &Gateway, output: Output) -> anyhow::Result<String> {
         let response = self.send(api, "/workflows").await?;
         let Started { workflow_id, .. } = response.deserialize_into()?;
         output.print(&response, &visible_in_line(&workflow_id))?;
@@ -59,8 +60,8 @@ impl Args {
     }
 
     /// Shows a dry run. The exit code is 1 if a step would fail.
-    pub(super) async fn preview(&self, api: &Api, output: Output) -> anyhow::Result<u8> {
-        api.require_dry_runs().await?;
+    pub(super) async fn preview(&self, api: &Gateway, output: Output) -> anyhow::Result<u8> {
+        require_dry_runs(api).await?;
         let response = self.send(api, "/workflows?dry_run=true").await?;
         let DryRun { input, steps, .. } = response.deserialize_into()?;
         let mut lines = vec![format!("input {input}")];
@@ -83,7 +84,7 @@ impl Args {
         Ok(steps.iter().any(|step| step.outcome == PlannedOutcome::Fails).into())
     }
 
-    async fn send(&self, api: &Api, path: &str) -> anyhow::Result<Json> {
+    async fn send(&self, api: &Gateway, path: &str) -> anyhow::Result<Json> {
         let input = Input::read("--input", self.input.as_deref(), self.file.as_slice()).await?;
         let document = match &self.file {
             Some(file) => Some(Parsed::document(file).await?),
@@ -97,7 +98,7 @@ impl Args {
                 .header("idempotency-key", &key)
                 .json(&body)
         };
-        let response = with_retries(async || api.send(request()).await).await;
+        let response = with_retries(async || request().send::<Json>().await).await;
         let response = response.inspect_err(|error| explain(error, document.as_ref(), input.as_ref()))?;
         warn(&response["warnings"]);
         Ok(response)

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use api_common::nearest;
+use text::shorten;
 
 /// Most characters of an unknown name that are shown.
 const NAME_MAX_CHARS: usize = 80;
@@ -51,11 +52,11 @@ impl Unknown {
     }
 }
 
+/// Ends with three dots, because warnings are sent in a header, which is ASCII.
 fn shortened(text: &str) -> String {
-    match text.char_indices().nth(NAME_MAX_CHARS) {
-        Some((end, _)) => format!("{}...", &text[..end]),
-        None => text.to_owned(),
-    }
+    let shown = shorten::prefix(text, NAME_MAX_CHARS);
+    let dots = if shown.len() < text.len() { "..." } else { "" };
+    format!("{shown}{dots}")
 }
 
 impl fmt::Display for Unknown {

@@ -15,16 +15,16 @@ use crate::way::Way;
 const KM_PER_DEG: f64 = 111.195;
 
 /// The place so many metres east and north of the middle of Rome.
-fn at(east_m: f64, north_m: f64) -> Point {
+pub(super) fn at(east_m: f64, north_m: f64) -> Point {
     let deg = |metres: f64| metres / 1_000.0 / KM_PER_DEG;
     Point::new(41.89 + deg(north_m), 12.48 + deg(east_m) / 41.89_f64.to_radians().cos())
 }
 
-fn block((west, south): (f64, f64), (east, north): (f64, f64)) -> NoFlyZone {
+pub(super) fn block((west, south): (f64, f64), (east, north): (f64, f64)) -> NoFlyZone {
     NoFlyZone::new(vec![at(west, south), at(east, south), at(east, north), at(west, north)])
 }
 
-fn ring(count: u32, (east_m, north_m): (f64, f64), radius_m: impl Fn(u32) -> f64) -> Vec<Point> {
+pub(super) fn ring(count: u32, (east_m, north_m): (f64, f64), radius_m: impl Fn(u32) -> f64) -> Vec<Point> {
     let corner = |corner: u32| {
         let (north, east) = (f64::from(corner) / f64::from(count) * TAU).sin_cos();
         at(east_m + radius_m(corner) * east, north_m + radius_m(corner) * north)
@@ -212,6 +212,17 @@ fn a_hole_is_reached_only_from_inside() {
     let covered = at(600.0, 0.0);
     assert!((zones.way_km(covered, outside) - 1.4).abs() < 0.01);
     assert!(steps(&zones, (covered, outside), 0.1) <= 15);
+}
+
+#[test]
+fn the_way_out_of_a_zone_does_not_cross_a_hole() {
+    let zones = grown(vec![NoFlyZone {
+        holes: vec![block((700.0, -100.0), (800.0, 100.0)).vertices],
+        ..block((-1_000.0, -1_000.0), (1_000.0, 1_000.0))
+    }]);
+    let outside = at(2_000.0, 0.0);
+    assert!(!zones.way(at(600.0, 0.0), outside).exists());
+    assert!(zones.way(at(600.0, 200.0), outside).exists());
 }
 
 #[test]

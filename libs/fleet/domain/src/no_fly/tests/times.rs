@@ -63,7 +63,7 @@ fn zones_are_avoided_ahead_of_time_and_reported_on_time() {
 }
 
 #[test]
-fn only_a_permanent_zone_over_a_charge_point_is_an_error() {
+fn a_zone_closes_a_charge_point_while_it_is_in_force() {
     let grid = ZonesConfig::rome(2, 2).unwrap();
     let charge @ Point { lat, lon } = grid.zones[0].charge;
     let over = |period: Value| {
@@ -76,7 +76,8 @@ fn only_a_permanent_zone_over_a_charge_point_is_an_error() {
             .unwrap(),
         )
     };
-    assert!(over(json!({"from": MONDAY})).is_err());
+    let endless = over(json!({"from": MONDAY})).unwrap();
+    assert_eq!(endless.in_force(MONDAY).closed_charge_points().count(), 1);
     let zones = over(json!({"until": MONDAY})).unwrap().no_fly;
     assert!(zones.in_force(MONDAY - 1.0).closes(charge) && !zones.in_force(MONDAY + 1.0).closes(charge));
 }

@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use exhaustive::{Chore, Configuration, FIRST_LIST, Mistake, NODES, RingChange, RingStep, Verb, explore, explore_with};
-use register::teeth::Tooth;
+use register::mutants::Mutant;
 
 use super::{COPYING, JOINT, NEW, NEW_HOMES, OLD, RENEWED, SHIFTED, bounds};
 use crate::plans::{HELD, HINTED, in_turn};
@@ -49,7 +49,7 @@ fn promises_that_are_left_behind() {
     );
     plan.clocks_ahead_ms[0] = 50;
     let plan = plan.starting(HELD).changing(copied(NEW_HOMES), &[COPYING, NEW, NEW]);
-    finds(Tooth::PromisesLeftBehind, &plan);
+    finds(Mutant::PromisesLeftBehind, &plan);
 }
 
 #[test]
@@ -67,26 +67,26 @@ fn a_tombstone_collected_while_copying() {
         .starting(HELD)
         .changing(ring.starting_under(COPYING).lazily(), &[COPYING, JOINT])
         .with_under(Chore::Collect, COPYING);
-    finds(Tooth::CollectedWhileCopying, &plan);
+    finds(Mutant::CollectedWhileCopying, &plan);
 }
 
 #[test]
 fn a_change_completed_without_a_look() {
     let plan = in_turn(&[Verb::Put(10), Verb::Get], bounds(2, 1)).starting(HELD);
     finds(
-        Tooth::SettledWithoutLook,
+        Mutant::SettledWithoutLook,
         &plan.changing(copied(RENEWED), &[COPYING, NEW]),
     );
 }
 
-/// The old spare is a new home. It forgets after the look has counted on it.
+/// The old spare is a new home. It forgets after the verification has counted on it.
 #[test]
 fn a_spare_that_forgets_while_joint() {
     let plan = in_turn(&[Verb::Get], bounds(4, 1))
         .starting(HINTED)
         .changing(RingChange::to(SHIFTED).lazily(), &[NEW])
         .with_under(Chore::HandOver, JOINT);
-    finds(Tooth::ForgottenWhileJoint, &plan);
+    finds(Mutant::ForgottenWhileJoint, &plan);
 }
 
 #[test]
@@ -102,7 +102,7 @@ fn messages_of_old_documents_that_are_taken() {
 fn an_old_quorum_that_is_enough_while_joint() {
     let plan = in_turn(&[Verb::Put(10), Verb::Get], bounds(2, 0)).starting(HELD);
     let plan = plan.changing(copied(RENEWED), &[JOINT, NEW]);
-    finds(Tooth::OldQuorumWhileJoint, &plan.cutting_off(0, &[0]));
+    finds(Mutant::OldQuorumWhileJoint, &plan.cutting_off(0, &[0]));
 }
 
 /// A put is read, deleted and collected while it waits for an answer. The new ring has no trace of it, so it is made again.
@@ -115,7 +115,7 @@ fn floors_that_are_left_behind() {
     ring.looks_after_chores = true;
     let plan = plan.changing(ring, &[OLD, OLD, OLD, NEW]).with(Chore::Collect);
     let plan = plan.moving(0, &[NEW]).with_rounds(0, 4).with_rounds(1, 2);
-    finds(Tooth::FloorLeftBehind, &plan);
+    finds(Mutant::FloorLeftBehind, &plan);
 }
 
 /// A late copy of the old value reaches the old spare after that has forgotten the new one.
@@ -128,7 +128,7 @@ fn a_spare_that_forgets_while_copying() {
         .with_under(Chore::Copy, COPYING)
         .with_under(Chore::HandOver, COPYING);
     plan.drop_refused = false;
-    finds(Tooth::ForgottenWhileCopying, &plan);
+    finds(Mutant::ForgottenWhileCopying, &plan);
 }
 
 /// The key has left node 0. It is deleted and collected, and then the partition returns.
@@ -146,12 +146,12 @@ fn there_and_back(asleep: Option<usize>) -> Configuration {
 
 #[test]
 fn partitions_that_are_kept() {
-    finds(Tooth::OldPartitionsKept, &there_and_back(None));
+    finds(Mutant::OldPartitionsKept, &there_and_back(None));
 }
 
 #[test]
 fn a_node_that_votes_after_it_slept_through_a_ring() {
-    finds(Tooth::SleeperVotes, &there_and_back(Some(0)));
+    finds(Mutant::SleeperVotes, &there_and_back(Some(0)));
 }
 
 #[test]
@@ -162,10 +162,10 @@ fn an_operation_that_moves_without_learning() {
         .promptly()
         .changing(ring, &[OLD, OLD, COPYING])
         .moving(0, &[COPYING]);
-    finds(Tooth::MovedWithoutLearning, &plan.with_rounds(0, 3));
+    finds(Mutant::MovedWithoutLearning, &plan.with_rounds(0, 3));
 }
 
-/// A swap by a fast clock reaches only the spare. After the look, a put below it reaches only the new homes, and is read there.
+/// A swap by a fast clock reaches only the spare. After the verification, a put below it reaches only the new homes, and is read there.
 #[test]
 fn an_accept_without_a_prepare_while_joint() {
     let verbs = [
@@ -178,5 +178,5 @@ fn an_accept_without_a_prepare_while_joint() {
     plan.clocks_ahead_ms = vec![50, 0, 0, 100];
     let plan = plan.changing(copied(NEW_HOMES), &[COPYING, JOINT, NEW, NEW]);
     let plan = plan.cutting_off(0, &[1]).cutting_off(3, &[4]).with_rounds(2, 1);
-    finds(Tooth::UnpreparedWhileJoint, &plan);
+    finds(Mutant::UnpreparedWhileJoint, &plan);
 }

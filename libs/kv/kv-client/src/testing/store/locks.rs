@@ -8,15 +8,7 @@ use kv_api::{
 };
 use serde_json::json;
 
-use super::{Logged, Reply, Store, invalid, ok};
-
-#[derive(Debug)]
-pub(super) struct Lock {
-    token: Token,
-    owner: Option<String>,
-    fence: u64,
-    expires: Instant,
-}
+use super::{Lock, Logged, Reply, Store, invalid, ok};
 
 impl Store {
     /// True while somebody holds the lock `name`.

@@ -1,0 +1,26 @@
+//! A seeded simulation of the mission rule and the dispatcher's engine under faults. `docs/fleet/flight-simulation.md` describes it.
+//!
+//! | module | job |
+//! |---|---|
+//! | `scenario` | draws a city and its faults from a seed, and runs it |
+//! | `city`, `operator` | what happens to zones and chargers, and what people do |
+//! | `simulation` | one step: reports, a round of the dispatcher, flight |
+//! | `craft` | an aircraft as it really is, whatever its record says |
+//! | `judge`, `airspace` | the invariants, which never ask the rule |
+//! | `bounds` | the faults within which they hold |
+//! | `mutants` | planted faults, which the judge must find |
+
+mod airspace;
+mod bounds;
+mod city;
+mod craft;
+mod judge;
+mod mutants;
+mod operator;
+mod regressions;
+mod scenario;
+mod simulation;
+mod tally;
+mod tests;
+
+pub(crate) use self::simulation::Simulation;

@@ -1,0 +1,29 @@
+//! Seeds that found a bug, in the product or in the checks.
+
+use super::scenario::Options;
+use super::tests::clean;
+
+#[test]
+fn the_way_out_of_zones_does_not_enter_them_again() {
+    clean(50, Options::default());
+}
+
+#[test]
+fn a_drone_does_not_leave_a_zone_into_an_enclosure() {
+    clean(115, Options::default());
+}
+
+#[test]
+fn an_order_is_not_given_back_for_ever() {
+    clean(146, Options::default());
+}
+
+#[test]
+fn drain_during_lost_reports_counts_towards_the_bound() {
+    clean(3_150_571_678, Options::default());
+}
+
+#[test]
+fn a_recovered_simulated_drone_is_not_known_to_be_parked() {
+    clean(3_150_571_674, Options::default());
+}

@@ -1,0 +1,101 @@
+//! What a destination does to a message before it is sent: masks, then its template, then its field mapping.
+//!
+//! A message that cannot be transformed fails. Sending it unchanged could reveal what a mask or template leaves out.
+
+use std::collections::BTreeMap;
+
+use distributor_api::options::TransformConfig;
+use error::{Error, Result};
+use expr::{Json, Template};
+use serde::{Deserialize, Serialize};
+
+use super::masked_fields;
+use crate::model::events::event::{Inputs, NAMES};
+use crate::model::messages::webhook::{self, Envelope};
+use crate::model::routing::diagnostics::Diagnostics;
+
+/// Longest template, in bytes of JSON.
+const TEMPLATE_MAX: usize = 16 * 1024;
+
+/// Why a message has no body for its destination.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum TransformError {
+    #[error("no fields of the payload can be masked: {0}")]
+    Mask(serde_json::Error),
+    #[error("the destination's template cannot be filled in: {0}")]
+    Template(String),
+    #[error("no fields of the payload can be renamed: {0}")]
+    Rename(serde_json::Error),
+}
+
+/// The masks and the template of a destination, as they are stored. Its field mapping has a column of its own.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Transform {
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) masked_fields: Vec<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) template: Option<Json>,
+}
+
+/// Validates the template of a rule or a destination.
+pub(crate) fn check_template(field: &str, template: &Json) -> Result<()> {
+    if template.to_string().len() > TEMPLATE_MAX {
+        return Err(Error::invalid(field, format!("it has more than {TEMPLATE_MAX} bytes")));
+    }
+    let parsed = Template::from_json(template, &NAMES);
+    parsed
+        .map(drop)
+        .map_err(|error| Error::invalid(field, error.to_string()))
+}
+
+impl Transform {
+    /// Validates the masks and the template that `change` sets, and overlays these with them.
+    pub(crate) fn changed(self, change: &TransformConfig) -> Result<Self> {
+        if let Some(paths) = &change.masked_fields {
+            masked_fields::check("transform_config.masked_fields", paths)?;
+        }
+        if let Some(Some(template)) = &change.template {
+            check_template("transform_config.template", template)?;
+        }
+        Ok(Self {
+            masked_fields: change.masked_fields.clone().unwrap_or(self.masked_fields),
+            template: change.template.clone().unwrap_or(self.template),
+        })
+    }
+
+    /// Builds the body of a message. `diagnostics` gets the warnings of the template.
+    pub(crate) fn body(
+        &self,
+        envelope: Envelope<'_>,
+        payload: String,
+        renamed: &BTreeMap<String, String>,
+        diagnostics: &mut Diagnostics,
+    ) -> Result<String, TransformError> {
+        let payload = self.masked(payload).map_err(TransformError::Mask)?;
+        let Some(template) = &self.template else {
+            return webhook::body(envelope, &payload, renamed).map_err(TransformError::Rename);
+        };
+        let inputs = Inputs::numbered(Some(envelope.kind), Some(envelope.at), envelope.sequence, &payload);
+        if let Some(error) = inputs.unreadable() {
+            return Err(TransformError::Template(format!("the payload cannot be read: {error}")));
+        }
+        let rendered = Template::stored(template).render(inputs.values(diagnostics));
+        for warning in &rendered.warnings {
+            diagnostics.add(format!("template: {warning}"));
+        }
+        let mut body = rendered
+            .result
+            .map_err(|error| TransformError::Template(error.to_string()))?;
+        webhook::rename(&mut body, renamed);
+        Ok(body.to_string())
+    }
+
+    fn masked(&self, payload: String) -> serde_json::Result<String> {
+        if self.masked_fields.is_empty() {
+            return Ok(payload);
+        }
+        let mut data = payload.parse()?;
+        masked_fields::apply(&mut data, &self.masked_fields);
+        Ok(data.to_string())
+    }
+}

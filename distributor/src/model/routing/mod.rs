@@ -1,0 +1,11 @@
+//! Routes events to destinations.
+//!
+//! - `rule`, `subscription`: what users set up; `filter`: the events that they select; `change`: partial updates
+//! - `allowance`, `diagnostics`: the limits and the warnings of users' expressions
+
+pub(crate) mod allowance;
+pub(crate) mod change;
+pub(crate) mod diagnostics;
+pub(crate) mod filter;
+pub(crate) mod rule;
+pub(crate) mod subscription;

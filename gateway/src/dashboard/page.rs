@@ -1,0 +1,293 @@
+//! The dashboard's files, compiled into the program.
+//!
+//! They are compressed at start. References between them get a version, the hash of all files, into their
+//! path. So browsers can cache them for a year and never mix two releases, without a build step.
+
+use std::collections::HashMap;
+use std::sync::LazyLock;
+
+use axum::response::{IntoResponse, Response};
+use http::header::{CONTENT_SECURITY_POLICY, InvalidHeaderValue, REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS};
+use http::{HeaderMap, HeaderValue};
+use service::http::ApiError;
+
+use super::tiles::Tiles;
+use crate::api::asset::Asset;
+use crate::hash::stable_hash;
+
+/// The page loads from its own origin only, runs no inline script or style, cannot turn text into markup, and
+/// cannot be framed.
+const POLICY: &str = "default-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; object-src 'none'; \
+                      require-trusted-types-for 'script'; trusted-types 'none'";
+
+/// The element through which the page gets `TILE_URL` and `TILE_ATTRIBUTION`.
+const NO_TILES: &str = "<meta name=\"tiles\" content=\"\" data-by=\"\">";
+
+/// The element that tells the page to ask for a key.
+const LOGIN: &str = "<meta name=\"login\">";
+
+/// For paths with the current version: their content never changes.
+const FOR_EVER: &str = "public, max-age=31536000, immutable";
+/// For paths without it: browsers ask each time, and the entity tag makes that cheap.
+const ASK: &str = "no-cache";
+
+/// Names and contents of files in the folder `dashboard`.
+macro_rules! files {
+    ($($name:literal)*) => { &[$(($name, include_str!(concat!("../../../dashboard/", $name)))),*] };
+}
+
+/// Everything that is served below `/dashboard/`.
+const FILES: &[(&str, &str)] = files! {
+    "alerts.css" "alerts.js" "drone-trouble.js" "last-report.js" "map-zone-tip.js"
+    "address.js" "api.js" "app.js" "basemap.js" "camera.js" "card.js" "chaos.js" "cluster-change-words.js"
+    "cluster-change.js" "cluster-journey.js" "cluster-nodes.js" "cluster-ring.js" "cluster-words.js" "cluster.css"
+    "cluster.js" "docs.css" "dom.js" "experiments-ring.js" "experiments.js" "export.js" "filters.js" "format.js"
+    "history.js" "i18n.js" "icon.svg" "index.html" "legend.js"
+    "map-drones.js" "map-orders.js" "map-parking.js" "map.js" "notice.js" "order-actions.js" "order-form.js"
+    "panel.js" "past.js" "playback.js" "plot.js" "print.css" "promises.js" "recording.js" "request.js" "rome.js"
+    "selection.js" "session.js" "slo.js" "sprites.js" "store.js" "stream.js" "style.css" "swarm-gl.js" "swarm-pixels.js" "swarm.js"
+    "order-search.js" "order-terms.css" "order-terms.js"
+    "control-dialog.js" "control.css" "drone-actions.js" "end-order.js" "fleet-switch.js" "withheld.js"
+    "table.js" "tables.js" "tiles.js" "track.html" "track.js" "tracks.js" "trouble.js" "turns.js" "webhooks.js" "workflows.js"
+    "city-cards.js" "city-feed.js" "city.js" "cluster-dispatchers.js" "light.js" "map-labels.js" "map-no-fly.js" "shape.js"
+    "experiments-concepts.js" "experiments-concepts-words.js" "experiments-tables.js"
+    "tab-title.js" "validity.js" "ways.js"
+    "webhooks-api.js" "webhooks-dialog.js" "webhooks-fields.js" "webhooks-filters.js" "webhooks-form-words.js" "webhooks-message.js"
+    "webhooks-messages.js" "webhooks-parts.js" "webhooks-receiver-actions.js" "webhooks-receiver-form.js" "webhooks-receivers.js"
+    "webhooks-routing.js" "webhooks-view.css" "webhooks-view.js" "webhooks-words.js"
+    "view-api.js" "view-parts.css" "view-parts.js" "workflows-approval.js" "workflows-attempts.js" "workflows-definition.js"
+    "workflows-definitions.js" "workflows-graph.js" "workflows-inbox.js" "workflows-items.js" "workflows-layout.js"
+    "workflows-list.js" "workflows-parts.js" "workflows-run.js" "workflows-runs.js" "workflows-steady.js" "workflows-step.js"
+    "workflows-view.css" "workflows-view.js" "workflows-words.js"
+};
+
+fn media_type(name: &str) -> &'static str {
+    match name.rsplit('.').next() {
+        Some("html") => "text/html; charset=utf-8",
+        Some("css") => "text/css; charset=utf-8",
+        Some("svg") => "image/svg+xml",
+        _ => "text/javascript; charset=utf-8",
+    }
+}
+
+/// All files, and the version in the paths between them.
+struct Assets {
+    version: String,
+    files: HashMap<&'static str, Asset>,
+}
+
+static ASSETS: LazyLock<Assets> = LazyLock::new(Assets::prepare);
+
+impl Assets {
+    fn prepare() -> Self {
+        let all: Vec<u8> = FILES.iter().flat_map(|(_, content)| content.bytes()).collect();
+        let version = stable_hash(&all);
+        let own = format!("\"/dashboard/{version}/");
+        let files = FILES.iter().map(|(name, content)| {
+            let text = content.replace("\"/dashboard/", &own);
+            (*name, Asset::new(media_type(name), text))
+        });
+        Self {
+            files: files.collect(),
+            version,
+        }
+    }
+}
+
+/// The pages with a map, as this gateway serves them.
+pub(crate) struct Pages {
+    pub(crate) dashboard: Page,
+    /// For the customer of one order.
+    pub(crate) tracking: Page,
+    pub(crate) needs_login: bool,
+}
+
+impl Pages {
+    /// With tiles, the pages get their address and may load pictures from their server, but from no other.
+    ///
+    /// # Errors
+    /// When the policy is not a valid header value, which the checks of [`Tiles`] prevent.
+    pub(crate) fn new(tiles: Option<Tiles>, attribution: &str, needs_login: bool) -> Result<Self, InvalidHeaderValue> {
+        let (meta, policy) = match tiles {
+            None => (NO_TILES.to_owned(), HeaderValue::from_static(POLICY)),
+            Some(Tiles { template, origin }) => (
+                format!(
+                    r#"<meta name="tiles" content="{}" data-by="{}">"#,
+                    escaped(&template),
+                    escaped(attribution)
+                ),
+                HeaderValue::try_from(format!("{POLICY}; img-src 'self' {origin}"))?,
+            ),
+        };
+        let meta = if needs_login { meta + LOGIN } else { meta };
+        let page = |name: &str| {
+            let html = String::from_utf8_lossy(&ASSETS.files[name].plain).replace(NO_TILES, &meta);
+            Page::new(html, policy.clone())
+        };
+        Ok(Self {
+            dashboard: page("index.html"),
+            tracking: page("track.html"),
+            needs_login,
+        })
+    }
+}
+
+/// An HTML page.
+#[derive(Clone)]
+pub(crate) struct Page {
+    asset: Asset,
+    /// Content-Security-Policy.
+    policy: HeaderValue,
+}
+
+impl Page {
+    pub(crate) fn new(html: String, policy: HeaderValue) -> Self {
+        let asset = Asset::new(media_type(".html"), html);
+        Self { asset, policy }
+    }
+
+    /// The page, or 304 when the browser has it already.
+    pub(crate) fn answer(&self, request: &HeaderMap) -> Response {
+        respond(&self.asset, request, ASK, self.policy.clone())
+    }
+}
+
+/// Escapes text for an element, or for an attribute in double quotes.
+pub(crate) fn escaped(text: &str) -> String {
+    text.replace('&', "&amp;").replace('"', "&quot;").replace('<', "&lt;")
+}
+
+/// The file `name` of this version, or 304 when the browser has it already. A path with another version comes
+/// from a page that another release sent. It gets the current file, which must not be cached.
+pub(crate) fn versioned(version: &str, name: &str, request: &HeaderMap) -> Response {
+    answer(name, request, if version == ASSETS.version { FOR_EVER } else { ASK })
+}
+
+/// The file `name`, or 304 when the browser has it already.
+pub(crate) fn file(name: &str, request: &HeaderMap) -> Response {
+    answer(name, request, ASK)
+}
+
+fn answer(name: &str, request: &HeaderMap, keep: &'static str) -> Response {
+    let Some(asset) = ASSETS.files.get(name) else {
+        return ApiError::not_found("Not Found").into_response();
+    };
+    respond(asset, request, keep, HeaderValue::from_static(POLICY))
+}
+
+fn respond(asset: &Asset, request: &HeaderMap, keep: &'static str, policy: HeaderValue) -> Response {
+    let mut response = asset.respond(request, keep);
+    let headers = response.headers_mut();
+    headers.insert(CONTENT_SECURITY_POLICY, policy);
+    headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
+    headers.insert(REFERRER_POLICY, HeaderValue::from_static("no-referrer"));
+    response
+}
+
+#[cfg(test)]
+mod tests {
+    use http::header::{ACCEPT_ENCODING, CACHE_CONTROL, CONTENT_ENCODING, ETAG, IF_NONE_MATCH};
+
+    use super::*;
+
+    /// Checks that no file is missing in [`FILES`].
+    #[test]
+    fn every_file_that_is_referred_to_is_served() {
+        for (name, text) in FILES {
+            for reference in text.split('"').filter_map(|part| part.strip_prefix("/dashboard/")) {
+                assert_eq!(
+                    file(reference, &HeaderMap::new()).status(),
+                    200,
+                    "{name} refers to {reference}"
+                );
+            }
+            assert!(!text.contains("innerHTML"), "{name}: data must not become markup");
+            // A namespace, and a command that is shown as text. Neither is fetched.
+            let foreign = text
+                .replace("http://www.w3.org/", "")
+                .replace("ring add kvstore_d=http://kvstore_d:9000", "");
+            assert!(
+                !foreign.contains("http://") && !foreign.contains("https://"),
+                "{name}: own origin only"
+            );
+        }
+    }
+
+    #[test]
+    fn a_browser_that_has_it_is_told_so() {
+        let first = file("app.js", &HeaderMap::new());
+        assert_eq!(first.headers()[X_CONTENT_TYPE_OPTIONS], "nosniff");
+        assert!(
+            first.headers()[CONTENT_SECURITY_POLICY]
+                .to_str()
+                .unwrap()
+                .starts_with("default-src 'self'")
+        );
+        let mut request = HeaderMap::new();
+        request.insert(IF_NONE_MATCH, first.headers()[ETAG].clone());
+        assert_eq!(file("app.js", &request).status(), 304);
+        assert_eq!(file("style.css", &request).status(), 200);
+        assert_eq!(file("nothing.js", &request).status(), 404);
+    }
+
+    #[test]
+    fn tiles_are_told_and_their_server_is_allowed() {
+        let request = HeaderMap::new();
+        let plain = Pages::new(None, "nobody", false).unwrap().dashboard;
+        assert_eq!(plain.answer(&request).headers()[CONTENT_SECURITY_POLICY], POLICY);
+        assert!(String::from_utf8_lossy(&plain.asset.plain).contains(NO_TILES));
+        let tiles = Tiles::parse("https://tiles.example/{z}/{x}/{y}.png?a=1&b=2").unwrap();
+        let home = Pages::new(tiles, "© \"A\" & <B>", false).unwrap().dashboard;
+        let policy = home.answer(&request).headers()[CONTENT_SECURITY_POLICY].clone();
+        let policy = policy.to_str().unwrap();
+        assert_eq!(
+            policy.strip_prefix(POLICY),
+            Some("; img-src 'self' https://tiles.example")
+        );
+        let text = String::from_utf8_lossy(&home.asset.plain).into_owned();
+        assert!(
+            text.contains("content=\"https://tiles.example/{z}/{x}/{y}.png?a=1&amp;b=2\""),
+            "{text}"
+        );
+        assert!(text.contains("data-by=\"© &quot;A&quot; &amp; &lt;B>\""), "{text}");
+        assert_ne!(home.asset.tag, plain.asset.tag);
+        assert_eq!(file("app.js", &request).headers()[CONTENT_SECURITY_POLICY], POLICY);
+    }
+
+    /// Largest sum of the files that browsers get at the start, bytes.
+    const ZIPPED_MAX: usize = 170 * 1024;
+    /// The files whose names begin so are loaded when their view is first shown. Both views need those with `view-`.
+    const LAZY_PREFIXES: [&str; 3] = ["webhooks-", "workflows-", "view-"];
+    /// Largest sum of the files with one of those prefixes, bytes.
+    const LAZY_ZIPPED_MAX: usize = 40 * 1024;
+
+    #[test]
+    fn the_page_refers_to_files_that_may_be_kept_for_ever() {
+        let page = String::from_utf8_lossy(&ASSETS.files["index.html"].plain).into_owned();
+        let own = format!("/dashboard/{}/", ASSETS.version);
+        assert!(page.contains(&format!("{own}app.js")), "{page}");
+        let mut request = HeaderMap::new();
+        let plain = versioned(&ASSETS.version, "app.js", &request);
+        assert_eq!(plain.headers()[CACHE_CONTROL], FOR_EVER);
+        assert!(!plain.headers().contains_key(CONTENT_ENCODING));
+        assert_eq!(versioned("0123", "app.js", &request).headers()[CACHE_CONTROL], ASK);
+        assert_eq!(file("index.html", &request).headers()[CACHE_CONTROL], ASK);
+        request.insert(ACCEPT_ENCODING, HeaderValue::from_static("br, gzip;q=0.5"));
+        let zipped = versioned(&ASSETS.version, "app.js", &request);
+        assert_eq!(zipped.headers()[CONTENT_ENCODING], "gzip");
+        assert_ne!(zipped.headers()[ETAG], plain.headers()[ETAG]);
+        request.insert(ACCEPT_ENCODING, HeaderValue::from_static("gzip;q=0"));
+        assert!(!file("app.js", &request).headers().contains_key(CONTENT_ENCODING));
+    }
+
+    #[test]
+    fn it_is_small() {
+        let prefix_of = |name: &str| LAZY_PREFIXES.into_iter().find(|prefix| name.starts_with(prefix));
+        let lazy = LAZY_PREFIXES.map(|prefix| (Some(prefix), LAZY_ZIPPED_MAX));
+        for (prefix, limit) in lazy.into_iter().chain([(None, ZIPPED_MAX)]) {
+            let files = ASSETS.files.iter().filter(|(name, _)| prefix_of(name) == prefix);
+            let zipped: usize = files.map(|(_, asset)| asset.zipped.len()).sum();
+            assert!(zipped > 0 && zipped < limit, "{zipped} bytes; the limit is {limit}");
+        }
+    }
+}

@@ -1,0 +1,155 @@
+//! Tells whether a quorum of KV nodes is alive, even if they are slow.
+//!
+//! A node with a stalled disk makes writes wait but still answers health checks. A node that is dead, paused
+//! or cut off is silent.
+
+use std::time::Duration;
+
+use kv_api::{NodeRole, RawValue};
+use kv_client::Kv;
+use serde::Deserialize;
+use tokio::time::timeout;
+
+use super::coalesce::Coalesced;
+
+/// Longest wait for kvfront's answer, which it has in memory.
+const LOOK_TIMEOUT: Duration = Duration::from_millis(400);
+/// When the KV is slow, every waiting request asks. They share one question per interval.
+const LOOK_INTERVAL: Duration = Duration::from_millis(250);
+/// A node counts as away after this silence, milliseconds. kvfront probes a suspicious node four times a
+/// second.
+const SILENT_AFTER_MS: u64 = 1_000;
+
+/// The last answer about the KV's nodes, shared by all requests.
+#[derive(Debug)]
+pub(crate) struct Quorum(Coalesced<bool>);
+
+/// The part of kvfront's `GET /cluster` that is used here.
+#[derive(Deserialize)]
+struct Cluster {
+    quorum: usize,
+    /// Absent with etcd, where every member holds every key.
+    ring: Option<Ring>,
+    /// etcd's active alarms. It accepts no writes while there is one.
+    #[serde(default)]
+    alarms: Vec<String>,
+    nodes: Vec<Node>,
+    /// Absent with etcd, and with an older kvfront.
+    change: Option<Change>,
+}
+
+#[derive(Deserialize)]
+struct Change {
+    nodes: Vec<Role>,
+}
+
+#[derive(Deserialize)]
+struct Role {
+    name: String,
+    role: NodeRole,
+}
+
+#[derive(Deserialize)]
+struct Ring {
+    /// Nodes that may hold a key.
+    list: usize,
+}
+
+#[derive(Deserialize)]
+struct Node {
+    #[serde(default)]
+    name: String,
+    up: bool,
+    last_answer_ms_ago: Option<u64>,
+}
+
+impl Quorum {
+    pub(crate) fn new() -> Self {
+        Self(Coalesced::new(LOOK_INTERVAL))
+    }
+
+    /// Whether every key has a quorum of nodes that are alive. False when kvfront does not answer in time.
+    pub(crate) async fn is_alive(&self, kv: &Kv) -> bool {
+        self.0
+            .recent(|| async { Ok(is_alive(kv).await) })
+            .await
+            .unwrap_or(false)
+    }
+}
+
+async fn is_alive(kv: &Kv) -> bool {
+    let answer = timeout(LOOK_TIMEOUT, kv.cluster()).await;
+    let cluster = answer.ok().and_then(Result::ok);
+    cluster.is_some_and(|cluster| has_quorum(&cluster))
+}
+
+/// Whether every key has a quorum of nodes that are alive, according to kvfront's `GET /cluster`.
+pub(crate) fn has_quorum(cluster: &RawValue) -> bool {
+    serde_json::from_str(cluster.get()).is_ok_and(|cluster: Cluster| cluster.has_quorum())
+}
+
+/// Why there is no quorum, according to kvfront's `GET /cluster`; `None` if there is one.
+pub(crate) fn obstacle(cluster: &RawValue) -> Option<String> {
+    let cluster: Cluster = serde_json::from_str(cluster.get()).ok()?;
+    if !cluster.alarms.is_empty() {
+        return Some(format!("etcd has raised the alarm {}", cluster.alarms.join(", ")));
+    }
+    let members = || cluster.nodes.iter().filter(|node| !cluster.is_joining(&node.name));
+    let (up, all) = (members().filter(|node| node.up).count(), members().count());
+    (!cluster.has_quorum()).then(|| format!("only {up} of {all} KV nodes respond"))
+}
+
+impl Cluster {
+    fn has_quorum(&self) -> bool {
+        let is_away = |node: &&Node| !node.up && node.last_answer_ms_ago.is_none_or(|ms| ms >= SILENT_AFTER_MS);
+        // A joining node counts for nothing while it is filled. If the joint phase misses it, the change goes back to copying.
+        let counts = |node: &&Node| !self.is_joining(&node.name);
+        let away = self.nodes.iter().filter(counts).filter(is_away).count();
+        let list = self.ring.as_ref().map_or(self.nodes.len(), |ring| ring.list);
+        !self.nodes.is_empty() && self.alarms.is_empty() && away + self.quorum <= list
+    }
+
+    fn is_joining(&self, name: &str) -> bool {
+        let mut roles = self.change.iter().flat_map(|change| &change.nodes);
+        roles.any(|node| node.name == name && node.role == NodeRole::Joining)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kv_client::testing::{Call, FakeKv, Fault};
+
+    use super::*;
+
+    #[test]
+    fn a_joining_node_is_not_missed_and_a_leaving_one_is() {
+        let roles = [
+            ("a", "member"),
+            ("b", "member"),
+            ("c", "leaving"),
+            ("d", "joining"),
+            ("e", "joining"),
+        ];
+        for (away, expected) in [("de", true), ("ade", true), ("cd", true), ("ac", false), ("ab", false)] {
+            let nodes =
+                roles.map(|(name, role)| serde_json::json!({ "name": name, "role": role, "up": !away.contains(name) }));
+            let cluster =
+                serde_json::json!({ "quorum": 2, "ring": { "list": 3 }, "nodes": nodes, "change": { "nodes": nodes } });
+            let cluster = serde_json::value::to_raw_value(&cluster).unwrap();
+            assert_eq!(has_quorum(&cluster), expected, "{away} away");
+        }
+    }
+
+    #[tokio::test]
+    async fn nodes_that_are_slow_are_there_and_silent_ones_are_not() {
+        let fake = FakeKv::start().await;
+        let kv = fake.client();
+        for (silent, expected) in [(0, true), (1, true), (2, false), (3, false)] {
+            fake.silence_nodes(silent);
+            assert_eq!(is_alive(&kv).await, expected, "{silent} of 3 silent");
+        }
+        fake.silence_nodes(0);
+        fake.fail_next(Call::Cluster, 10, Fault::Unavailable);
+        assert!(!is_alive(&kv).await);
+    }
+}

@@ -1,0 +1,221 @@
+//! Retries of KV calls, so that the crash of one kvstore, or a stalled disk, does not fail requests.
+//!
+//! Use them only for operations that may be repeated even after an unknown outcome.
+
+use std::future::Future;
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use kv_client::KvError;
+use rand::RngExt;
+use service::clock::backoff;
+use tokio::time::{Instant, sleep, timeout_at};
+
+/// No attempt starts later than this after the request began.
+pub(crate) const RETRY_FOR: Duration = Duration::from_millis(1_500);
+/// A request is answered within this, whatever the KV does.
+pub(crate) const ANSWER_WITHIN: Duration = Duration::from_millis(2_000);
+/// A patient request ([`Budget::patient`]) is answered within this.
+pub(crate) const PATIENT_ANSWER_WITHIN: Duration = Duration::from_secs(10);
+/// Mean first pause between attempts. It doubles each time. Jitter of ±50 % separates racing requests.
+const FIRST_PAUSE: Duration = Duration::from_millis(20);
+/// Longest pause between attempts.
+const PAUSE_MAX: Duration = Duration::from_millis(200);
+/// Longest pause after [`ANSWER_WITHIN`], when many requests may wait for a busy KV.
+const PATIENT_PAUSE_MAX: Duration = Duration::from_millis(500);
+
+/// Tells whether the KV is alive, even if slow. As long as it is, waiting can help.
+pub(crate) type IsAlive<'a> = dyn Fn() -> BoxFuture<'a, bool> + Send + Sync + 'a;
+
+/// The time that one request may spend on retries, shared by all its KV calls.
+#[derive(Clone, Copy)]
+pub(crate) struct Budget<'a> {
+    start: Instant,
+    /// Set for patient requests only.
+    is_alive: Option<&'a IsAlive<'a>>,
+}
+
+/// The error after the last attempt.
+#[derive(Debug)]
+pub(crate) struct RetryError {
+    /// The last attempt's error.
+    pub(crate) error: KvError,
+    /// Whether some attempt may have taken effect.
+    pub(crate) outcome_unknown: bool,
+}
+
+impl<'a> Budget<'a> {
+    /// A budget that starts now.
+    pub(crate) fn start() -> Self {
+        Self {
+            start: Instant::now(),
+            is_alive: None,
+        }
+    }
+
+    /// A budget that starts now and lasts up to [`PATIENT_ANSWER_WITHIN`] as long as the KV is alive. If the KV is not
+    /// alive, the request fails as early as with a normal budget.
+    pub(crate) fn patient(is_alive: &'a IsAlive<'a>) -> Self {
+        Self {
+            is_alive: Some(is_alive),
+            ..Self::start()
+        }
+    }
+
+    /// Repeats `attempt` after transient errors, until it succeeds or the time is up.
+    pub(crate) async fn run<T, F, Fut>(self, mut attempt: F) -> Result<T, RetryError>
+    where
+        F: FnMut() -> Fut,
+        Fut: Future<Output = Result<T, KvError>>,
+    {
+        let mut outcome_unknown = false;
+        let mut pause = FIRST_PAUSE;
+        let mut until = if self.is_alive.is_some() {
+            // Each call of a patient request gets the full time again, because the call before it has just
+            // succeeded.
+            self.at_most(Instant::now() + ANSWER_WITHIN)
+        } else {
+            self.start + ANSWER_WITHIN
+        };
+        loop {
+            let result = timeout_at(until, attempt()).await;
+            let error = match result {
+                Ok(Ok(value)) => return Ok(value),
+                Ok(Err(error)) => error,
+                Err(_) => KvError::Unknown {
+                    detail: format!("the KV did not answer within {} ms", ANSWER_WITHIN.as_millis()),
+                },
+            };
+            outcome_unknown |= error.is_outcome_unknown();
+            let may_pass = error.is_outage();
+            let next = pause.mul_f64(rand::rng().random_range(0.5..=1.5));
+            let is_time_up = Instant::now() + next + (ANSWER_WITHIN - RETRY_FOR) >= until;
+            let later = match (may_pass, is_time_up) {
+                (false, _) => None,
+                (true, false) => Some(until),
+                (true, true) => self.extended_deadline(next).await,
+            };
+            let Some(later) = later else {
+                return Err(RetryError { error, outcome_unknown });
+            };
+            until = later;
+            sleep(next).await;
+            let is_early = self.start.elapsed() < ANSWER_WITHIN;
+            pause = backoff::delay(pause, if is_early { PAUSE_MAX } else { PATIENT_PAUSE_MAX }, 1);
+        }
+    }
+
+    /// The new deadline of a patient request, if there is time for another attempt after this pause.
+    async fn extended_deadline(&self, pause: Duration) -> Option<Instant> {
+        let later = self.at_most(Instant::now() + ANSWER_WITHIN);
+        let is_worth_it = later > Instant::now() + pause + (ANSWER_WITHIN - RETRY_FOR);
+        (is_worth_it && self.is_alive?().await).then_some(later)
+    }
+
+    fn at_most(&self, until: Instant) -> Instant {
+        until.min(self.start + PATIENT_ANSWER_WITHIN)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use super::*;
+
+    fn unavailable() -> KvError {
+        KvError::Unavailable {
+            detail: "1 of 3".to_owned(),
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn passes_over_short_trouble_and_gives_up_in_time() {
+        let tries = Cell::new(0);
+        let result = Budget::start()
+            .run(|| {
+                tries.set(tries.get() + 1);
+                let result = if tries.get() < 3 {
+                    Err(unavailable())
+                } else {
+                    Ok(tries.get())
+                };
+                async move { result }
+            })
+            .await;
+        assert_eq!(result.unwrap(), 3);
+
+        let start = Instant::now();
+        let failure = Budget::start()
+            .run(|| async { Err::<(), _>(unavailable()) })
+            .await
+            .unwrap_err();
+        assert!(!failure.outcome_unknown && failure.error.is_retryable());
+        assert!(start.elapsed() <= Duration::from_millis(1_500));
+
+        let start = Instant::now();
+        let failure = Budget::start()
+            .run(std::future::pending::<Result<(), KvError>>)
+            .await
+            .unwrap_err();
+        assert!(failure.outcome_unknown);
+        assert!(start.elapsed() <= Duration::from_millis(2_001));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn what_cannot_pass_is_not_repeated() {
+        let tries = Cell::new(0);
+        let failure = Budget::start()
+            .run(|| {
+                tries.set(tries.get() + 1);
+                async {
+                    Err::<(), _>(KvError::Rejected {
+                        status: 413,
+                        detail: String::new(),
+                    })
+                }
+            })
+            .await
+            .unwrap_err();
+        assert_eq!(tries.get(), 1);
+        assert!(!failure.outcome_unknown);
+    }
+
+    /// Sends a patient request to a KV that is alive for `alive_for` and works again after `well_after`.
+    /// Returns the duration and the result.
+    async fn patiently(alive_for: Duration, well_after: Duration) -> (Duration, Result<(), RetryError>) {
+        let start = Instant::now();
+        let is_alive = move || -> BoxFuture<'_, bool> { Box::pin(async move { start.elapsed() < alive_for }) };
+        // Some attempts are refused, the others wait until the KV goes on.
+        let attempt = || async move {
+            if start.elapsed() < well_after && start.elapsed().as_millis().is_multiple_of(2) {
+                return Err(unavailable());
+            }
+            tokio::time::sleep_until(start + well_after).await;
+            Ok(())
+        };
+        let result = Budget::patient(&is_alive).run(attempt).await;
+        (start.elapsed(), result)
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_patient_request_outlives_a_stall_and_only_that() {
+        let sec = Duration::from_secs;
+        let ever = sec(60);
+        for stall in [1, 3, 5, 8] {
+            let (took, result) = patiently(ever, sec(stall)).await;
+            assert!(result.is_ok(), "a stall of {stall} s: {result:?} after {took:?}");
+        }
+        // The pauses are random.
+        for _ in 0..200 {
+            let (took, result) = patiently(ever, ever).await;
+            assert!(result.is_err() && took > sec(8) && took <= sec(10), "{took:?}");
+        }
+        // With a dead KV, the answer comes as early as with a normal budget.
+        let (took, result) = patiently(Duration::ZERO, ever).await;
+        assert!(result.is_err() && took <= sec(2) + Duration::from_millis(1), "{took:?}");
+        // The KV dies meanwhile.
+        let (took, result) = patiently(sec(3), ever).await;
+        assert!(result.is_err() && took <= sec(5), "{took:?}");
+    }
+}

@@ -1,0 +1,365 @@
+//! Anti-entropy: finds and repairs replicas that differ, even if nobody reads them.
+//!
+//! Read repair reaches only keys that are read, and hinted handoff only writes that left a hint. Comparing all other keys one by one would be
+//! slow, so each node keeps a Merkle tree (a tree of hashes) per partition. Equal roots mean equal contents; otherwise the leaves show where
+//! the difference is.
+//!
+//! Every `REPAIR_EVERY_SEC`, and soon after a node came back or was filled, every node is asked for the roots of all partitions. The homes
+//! of a partition should agree, and all other nodes should hold nothing. A partition that differs twice, a moment apart, is not just being
+//! written: its leaves are compared, then the keys of the leaves that differ:
+//! - homes that hold different ballots: a linearizable get, which writes the newest back;
+//! - a spare that holds a record: it is handed over like a hint;
+//! - a node that is not in the key's list, as after a change of the ring: it drops its copy once every home holds that or something newer.
+//!   A copy that no home has is kept and reported: it may be all that is left of the key.
+//!
+//! Only nodes that vote are compared, and only keys whose whole list answers. `REPAIR_KEYS_PER_SEC` limits it. Several kvfronts may do it
+//! at the same time.
+//!
+//! While the ring is copying, nodes drop nothing, so only the homes of the settled ring are compared. Repair pauses while the ring is
+//! joint, and while the tidying after a change does the same work.
+
+mod compare;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use futures_util::stream::{self, StreamExt};
+use register::message::{Held, List, PageReply, Reply};
+use register::partition::PARTITIONS;
+use register::paxos::proposer::Outcome;
+use register::reconfiguration::Stage;
+use register::repair::merkle::LEAVES_PER_PARTITION;
+use register::{Ballot, Key, Request, Standing};
+use schemars::JsonSchema;
+use serde::Serialize;
+use service::Heartbeat;
+use tokio::sync::watch;
+use tokio::time::sleep;
+
+use self::compare::{Finding, differs, judge};
+use super::hinted_handoff::hand_over_record;
+use super::maintenance;
+use super::report::Report;
+use super::throttle::Throttle;
+use super::worker::{Worker, WorkerState, jittered};
+use crate::coordinator::Front;
+use crate::model::command::KeyCommand;
+use crate::rebalance::Board;
+use crate::ring::Preference;
+
+/// The pause before differing partitions are compared again: far longer than a change takes.
+const RECHECK_AFTER: Duration = Duration::from_secs(1);
+/// A node that has just come back is given hints first.
+const HINTS_FIRST: Duration = Duration::from_secs(1);
+/// Partitions whose leaves are asked for at a time.
+const LEAVES_OF_PARTITIONS: usize = 256;
+/// Records listed at a time.
+const PAGE_RECORDS: u32 = 1_024;
+/// Keys under way at a time.
+const PARALLEL_KEYS: usize = 32;
+
+/// The last comparison of the replicas.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, JsonSchema)]
+#[schemars(inline)]
+pub(crate) struct RepairCounts {
+    /// Comparisons completed since this kvfront started.
+    passes: u64,
+    /// Partitions whose nodes all responded.
+    partitions_compared: usize,
+    /// Partitions that differed twice in a row.
+    partitions_differing: usize,
+    /// Keys that were repaired.
+    keys_repaired: usize,
+    /// Keys that could not be repaired.
+    keys_failed: usize,
+    /// Records on nodes outside their key's preference list, kept because a node in the list lacks them.
+    strays: usize,
+}
+
+/// See the [module](self).
+pub(super) struct AntiEntropy {
+    front: Arc<Front>,
+    /// Of the last comparison.
+    counts: Report<RepairCounts>,
+    change: Board,
+    throttle: Arc<Throttle>,
+    every: Duration,
+    news: watch::Receiver<()>,
+    beat: Heartbeat,
+}
+
+impl AntiEntropy {
+    pub(super) fn new(
+        front: Arc<Front>,
+        counts: Report<RepairCounts>,
+        change: Board,
+        throttle: Arc<Throttle>,
+        every: Duration,
+        beat: Heartbeat,
+    ) -> Self {
+        beat.ok();
+        Self {
+            counts,
+            change,
+            throttle,
+            every,
+            news: front.transport.news(),
+            beat,
+            front,
+        }
+    }
+}
+
+impl Worker for AntiEntropy {
+    const NAME: &'static str = "repair";
+
+    fn first_state(&self) -> WorkerState {
+        WorkerState::Idle(jittered(self.every))
+    }
+
+    async fn work(&mut self) -> WorkerState {
+        self.news.mark_unchanged();
+        if self.front.is_learnt() && self.front.ring.stage() != Stage::Joint && !self.change.is_tidying() {
+            let counts = self.compare().await;
+            self.front.metrics.compared(counts.partitions_differing, counts.strays);
+            if counts.keys_repaired + counts.keys_failed + counts.strays > 0 {
+                tracing::info!(?counts, "replicas differed");
+            }
+            self.counts.update(|last| {
+                let passes = last.passes + 1;
+                *last = RepairCounts { passes, ..counts };
+            });
+        }
+        self.beat.ok();
+        WorkerState::Idle(jittered(self.every))
+    }
+
+    async fn idle(&mut self, pause: Duration) {
+        tokio::select! {
+            () = sleep(pause) => {}
+            _ = self.news.changed() => sleep(HINTS_FIRST.min(self.every)).await,
+        }
+    }
+}
+
+impl AntiEntropy {
+    fn may_drop(&self) -> bool {
+        self.front.ring.stage() == Stage::Settled
+    }
+
+    /// One comparison, and the repair of what differs.
+    async fn compare(&self) -> RepairCounts {
+        let mut counts = RepairCounts::default();
+        let first = self.differing_partitions(&mut counts).await;
+        if first.is_empty() {
+            return counts;
+        }
+        sleep(RECHECK_AFTER).await;
+        let mut partitions = self.differing_partitions(&mut counts).await;
+        partitions.retain(|partition| first.contains(partition));
+        counts.partitions_differing = partitions.len();
+        let leaves = self.differing_leaves(&partitions).await;
+        if !leaves.is_empty() {
+            self.repair_leaves(leaves, &mut counts).await;
+        }
+        counts
+    }
+
+    /// The partitions whose roots are not as they should be, ascending.
+    async fn differing_partitions(&self, counts: &mut RepairCounts) -> Vec<u16> {
+        let roots = self.hashes(None, PARTITIONS).await;
+        let mut differing = Vec::new();
+        counts.partitions_compared = 0;
+        for partition in 0..PARTITIONS {
+            let Some(preference) = self.front.ring.preference_of_partition(partition) else {
+                break;
+            };
+            let sums: Vec<Option<u64>> = roots
+                .iter()
+                .map(|roots| roots.as_ref()?.get(partition).copied())
+                .collect();
+            let differs = differs(preference, &sums, self.may_drop());
+            counts.partitions_compared += usize::from(differs.is_some());
+            if differs == Some(true) {
+                differing.extend(u16::try_from(partition));
+            }
+        }
+        differing
+    }
+
+    /// The leaves of these partitions that are not as they should be, ascending.
+    async fn differing_leaves(&self, partitions: &[u16]) -> Vec<u32> {
+        let mut differing = Vec::new();
+        for chunk in partitions.chunks(LEAVES_OF_PARTITIONS) {
+            let trees = self
+                .hashes(Some(chunk.to_vec()), chunk.len() * LEAVES_PER_PARTITION)
+                .await;
+            for (place, partition) in chunk.iter().map(|partition| usize::from(*partition)).enumerate() {
+                let Some(preference) = self.front.ring.preference_of_partition(partition) else {
+                    continue;
+                };
+                for leaf in 0..LEAVES_PER_PARTITION {
+                    let at = place * LEAVES_PER_PARTITION + leaf;
+                    let sums: Vec<Option<u64>> = trees.iter().map(|tree| tree.as_ref()?.get(at).copied()).collect();
+                    if differs(preference, &sums, self.may_drop()) == Some(true) {
+                        differing.extend(u32::try_from(partition * LEAVES_PER_PARTITION + leaf));
+                    }
+                }
+            }
+        }
+        differing
+    }
+
+    /// Hashes by node; `None` for nodes that do not answer, or do not vote.
+    async fn hashes(&self, partitions: Option<Vec<u16>>, expected: usize) -> Vec<Option<Vec<u64>>> {
+        self.beat.ok();
+        let (front, partitions) = (&self.front, &partitions);
+        join_all((0..front.transport.len()).map(|node| async move {
+            if front.transport.is_suspected(node) || !front.ring.is_voter(node) {
+                return None;
+            }
+            let reply = front.transport.hashes(node, partitions.clone()).await.ok()?;
+            (reply.standing == Standing::Voting && reply.hashes.len() == expected).then_some(reply.hashes)
+        }))
+        .await
+    }
+
+    /// Compares the keys of these leaves, page by page in key order, and repairs those that differ.
+    async fn repair_leaves(&self, leaves: Vec<u32>, counts: &mut RepairCounts) {
+        let mut after: Option<String> = None;
+        loop {
+            let pages = self.pages(&leaves, after.as_deref()).await;
+            // A page says nothing about keys behind its last record.
+            let open = pages.iter().flatten().filter(|page| !page.end);
+            let bound = open
+                .filter_map(|page| page.records.last())
+                .map(|record| record.key.clone())
+                .min();
+            let answered: Vec<bool> = pages.iter().map(Option::is_some).collect();
+            let copies = copies(pages, bound.as_ref());
+            let repairs: Vec<(bool, usize)> = stream::iter(copies)
+                .map(|(key, accepted)| self.repair(key, accepted, &answered))
+                .buffer_unordered(PARALLEL_KEYS)
+                .filter_map(std::future::ready)
+                .collect()
+                .await;
+            for (repaired, strays) in repairs {
+                counts.keys_repaired += usize::from(repaired);
+                counts.keys_failed += usize::from(!repaired);
+                counts.strays += strays;
+            }
+            match bound {
+                Some(bound) => after = Some(bound.as_text().to_owned()),
+                None => return,
+            }
+        }
+    }
+
+    async fn pages(&self, leaves: &[u32], after: Option<&str>) -> Vec<Option<PageReply>> {
+        self.beat.ok();
+        let front = &self.front;
+        join_all((0..front.transport.len()).map(|node| async move {
+            if front.transport.is_suspected(node) || !front.ring.is_voter(node) {
+                return None;
+            }
+            let list = List::Leaves {
+                leaves: leaves.to_vec(),
+                after: after.map(str::to_owned),
+            };
+            let page = front.transport.page(node, list, PAGE_RECORDS).await.ok()?;
+            (page.standing == Standing::Voting).then_some(page)
+        }))
+        .await
+    }
+
+    /// Repairs one key; `None` when there is nothing to repair, else whether that went well, and how many strays are left.
+    async fn repair(&self, key: Key, listed: Vec<Ballot>, answered: &[bool]) -> Option<(bool, usize)> {
+        let preference = Arc::clone(self.front.ring.preference(&key));
+        if !preference.voters().iter().all(|node| answered[*node]) {
+            return None;
+        }
+        let Finding {
+            homes_differ,
+            spares,
+            strays,
+        } = judge(&preference, &listed, self.may_drop());
+        if !homes_differ && spares.is_empty() && strays.is_empty() {
+            return None;
+        }
+        self.throttle.turn(&self.beat).await;
+        // The pages were read at different times. A key that has changed since is being written, and needs no repair.
+        let held = self.read(&key, &preference).await?;
+        let moved = |(node, held): (&usize, &Held)| held.accepted != listed[*node];
+        if preference.voters().iter().zip(&held).any(moved) {
+            return None;
+        }
+        let mut well = true;
+        if homes_differ {
+            let outcome = self.front.run_pinned(KeyCommand::get(key.clone())).await;
+            well &= matches!(outcome, Outcome::Answered { .. });
+        }
+        for rank in spares {
+            let Held { accepted, state, .. } = &held[rank];
+            well &= match state {
+                Some(state) => hand_over_record(&self.front, &key, &preference, rank, *accepted, state.clone()).await,
+                None => false,
+            };
+        }
+        let mut left = 0;
+        for node in strays {
+            left += usize::from(!self.drop_stray(&key, &preference, node).await);
+        }
+        if well && left == 0 {
+            self.front.metrics.key_repaired();
+        }
+        Some((well, left))
+    }
+
+    /// Has a node that is not in the key's list drop its copy, if every home holds that or something newer; true when it is gone.
+    async fn drop_stray(&self, key: &Key, preference: &Preference, node: usize) -> bool {
+        let Some(Reply::Holds(stray)) = maintenance::ask(&self.front, node, key, Request::Read).await else {
+            return false;
+        };
+        let Some(held) = self.read(key, preference).await else {
+            return false;
+        };
+        let fence = |held: &Held| held.state.as_ref().map_or(0, |state| state.fence);
+        let homes = &held[..preference.homes()];
+        if !homes
+            .iter()
+            .all(|home| home.accepted >= stray.accepted && fence(home) >= fence(&stray))
+        {
+            return false;
+        }
+        let ballot = stray.accepted;
+        maintenance::ask(&self.front, node, key, Request::Forget { ballot }).await == Some(Reply::Forgotten)
+    }
+
+    /// What each voter of a list holds of a key, by rank; `None` when one does not answer.
+    async fn read(&self, key: &Key, preference: &Preference) -> Option<Vec<Held>> {
+        let reads = preference.voters().iter().map(|node| async {
+            match maintenance::ask(&self.front, *node, key, Request::Read).await {
+                Some(Reply::Holds(held)) => Some(held),
+                _ => None,
+            }
+        });
+        join_all(reads).await.into_iter().collect()
+    }
+}
+
+/// What each node holds of each key up to the bound: the accepted ballot, zero for nothing.
+fn copies(pages: Vec<Option<PageReply>>, bound: Option<&Key>) -> BTreeMap<Key, Vec<Ballot>> {
+    let nodes = pages.len();
+    let mut copies: BTreeMap<Key, Vec<Ballot>> = BTreeMap::new();
+    for (node, page) in pages.into_iter().enumerate() {
+        for record in page.into_iter().flat_map(|page| page.records) {
+            if bound.is_none_or(|bound| record.key <= *bound) {
+                let by_node = copies.entry(record.key).or_insert_with(|| vec![Ballot::ZERO; nodes]);
+                by_node[node] = record.held.accepted;
+            }
+        }
+    }
+    copies
+}

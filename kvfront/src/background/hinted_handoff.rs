@@ -1,0 +1,297 @@
+//! Hinted handoff: delivers the writes that a node missed while it was down.
+//!
+//! When a home of a key is down, a spare stores the write instead, marked as a *hint*. The write still reaches a quorum, so the store stays
+//! available. Once the home is back, this worker copies the record to it and removes it from the spare.
+//!
+//! Every `HINT_FLUSH_SEC`, and at once when a node comes back, each node's hints are listed oldest first, page by page, and run through
+//! `register`'s handoff. A pass is bounded; the next one resumes where it ended.
+//!
+//! While the ring changes, nodes drop nothing, so hints are only counted.
+//!
+//! Several kvfronts may flush the same hints at the same time, without a lock: installing twice is installing once, a forget names the
+//! ballot it may drop, and a settling change is an ordinary operation. Doing a hint twice costs a few messages; a lock per node would
+//! cost as many on each pass, and a holder that dies would delay the flush by the lock's TTL. A random part in the pause keeps kvfronts
+//! from flushing in step.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::stream::{self, StreamExt};
+use register::message::{List, PageRecord};
+use register::reconfiguration::Stage;
+use register::repair::hinted_handoff::Handoff;
+use register::repair::maintenance::Ended;
+use register::{Ballot, Key, State};
+use service::Heartbeat;
+use tokio::sync::watch;
+
+use super::maintenance;
+use super::report::Report;
+use super::worker::{Worker, WorkerState, jittered, pause_or_news};
+use crate::coordinator::Front;
+use crate::ring::Preference;
+use crate::transport::why_not_voting;
+
+/// Hints that are handed over at a time.
+const PARALLEL_HINTS: usize = 64;
+/// Hints listed at a time.
+const PAGE_RECORDS: u32 = 256;
+/// Pages of one node in one pass; the next pass goes on behind them.
+const PAGES_PER_PASS: usize = 64;
+/// A hand-over that takes longer is left to the next pass.
+const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Where the next pass over a node begins, and what is left from the pages before.
+#[derive(Debug, Clone, Copy, Default)]
+struct Cursor {
+    after_commit: u64,
+    left_before: usize,
+}
+
+/// See the [module](self).
+pub(super) struct HintedHandoff {
+    front: Arc<Front>,
+    /// Hints that each node held when last listed.
+    waiting: Report<Vec<Option<usize>>>,
+    every: Duration,
+    cursors: Vec<Cursor>,
+    news: watch::Receiver<()>,
+    beat: Heartbeat,
+}
+
+impl HintedHandoff {
+    pub(super) fn new(
+        front: Arc<Front>,
+        waiting: Report<Vec<Option<usize>>>,
+        every: Duration,
+        beat: Heartbeat,
+    ) -> Self {
+        if front.ring.document().number > 1 && front.is_learnt() {
+            // Documents may follow each other faster than flushes do.
+            beat.ok();
+        }
+        Self {
+            waiting,
+            every,
+            cursors: vec![Cursor::default(); front.transport.len()],
+            news: front.transport.news(),
+            beat,
+            front,
+        }
+    }
+}
+
+impl Worker for HintedHandoff {
+    const NAME: &'static str = "hint_flush";
+
+    fn first_state(&self) -> WorkerState {
+        WorkerState::Idle(jittered(self.every))
+    }
+
+    async fn work(&mut self) -> WorkerState {
+        if self.front.is_learnt() {
+            self.flush_all().await;
+        } else {
+            self.beat.failed("waiting for the clocks of a quorum of nodes");
+        }
+        WorkerState::Idle(jittered(self.every))
+    }
+
+    async fn idle(&mut self, pause: Duration) {
+        pause_or_news(pause, &mut self.news).await;
+    }
+}
+
+impl HintedHandoff {
+    async fn flush_all(&mut self) {
+        let mut failed = Vec::new();
+        let ring = Arc::clone(&self.front.ring);
+        for node in (0..self.cursors.len()).filter(|node| ring.is_in_settled(*node)) {
+            if let Err(error) = self.flush_node(node).await {
+                self.cursors[node] = Cursor::default();
+                failed.push(error);
+            }
+        }
+        // The pass counts as healthy as long as no more nodes failed than may be missing.
+        if failed.len() <= self.front.ring.may_be_missing() {
+            self.beat.ok();
+        } else {
+            self.beat.failed(failed.join("; "));
+        }
+    }
+
+    async fn flush_node(&mut self, node: usize) -> Result<(), String> {
+        let (front, cursor) = (&self.front, &mut self.cursors[node]);
+        let backend = &front.ring.backends()[node];
+        if front.transport.is_suspected(node) {
+            return Err(format!("{backend}: suspected to be down"));
+        }
+        for _ in 0..PAGES_PER_PASS {
+            let list = List::Hints {
+                after_commit: cursor.after_commit,
+            };
+            let page = front
+                .transport
+                .page(node, list, PAGE_RECORDS)
+                .await
+                .map_err(|e| format!("{backend}: {}", e.reason))?;
+            if let Some(why) = why_not_voting(page.standing) {
+                // A node that does not vote may be running on an old copy of its disk.
+                return Err(format!("{backend}: {why}"));
+            }
+            let last = page.records.iter().map(|record| record.commit).max();
+            let handed_over: Vec<bool> = stream::iter(page.records)
+                .map(|record| hand_over(front, &self.beat, node, record))
+                .buffer_unordered(PARALLEL_HINTS)
+                .collect()
+                .await;
+            let left = cursor.left_before + handed_over.iter().filter(|done| !**done).count();
+            let end = page.end || last.is_none();
+            // The hints after this page are not counted yet, so until the end of the list this is a lower bound.
+            self.waiting.update(|waiting| waiting[node] = Some(left));
+            front.metrics.hints_waiting(&backend.name, left);
+            *cursor = match last {
+                Some(after_commit) if !end => Cursor {
+                    after_commit,
+                    left_before: left,
+                },
+                _ => Cursor::default(),
+            };
+            if end {
+                break;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Moves one hint home, if its homes are there; true when its spare has dropped it.
+async fn hand_over(front: &Arc<Front>, beat: &Heartbeat, node: usize, record: PageRecord) -> bool {
+    let PageRecord { key, held, .. } = record;
+    let preference = Arc::clone(front.ring.preference(&key));
+    let (Some(rank), Some(state)) = (preference.rank_of(node), held.state) else {
+        // The ring has changed since (another BACKENDS): such records are not hints any more, and reads still find them.
+        tracing::debug!(?key, node, "found a hint that does not belong to this ring");
+        return false;
+    };
+    let homes_up = preference.nodes[..preference.homes()]
+        .iter()
+        .all(|&home| !front.transport.is_suspected(home));
+    if rank < preference.homes() || !homes_up || front.ring.stage() != Stage::Settled {
+        return false;
+    }
+    let work = hand_over_record(front, &key, &preference, rank, held.accepted, state);
+    let done = tokio::time::timeout(HAND_OVER_TIMEOUT, work).await.unwrap_or(false);
+    // A pass over many hints may take minutes, so report progress. Hints that still wait for their home are not progress.
+    beat.ok();
+    done
+}
+
+/// Moves the record of a spare (of this rank) home; true when the spare has dropped it.
+pub(crate) async fn hand_over_record(
+    front: &Front,
+    key: &Key,
+    preference: &Preference,
+    rank: usize,
+    accepted: Ballot,
+    state: State,
+) -> bool {
+    // A full home would reject the value, and settling the key would then store it in that node's reserve.
+    let homes = &preference.nodes[..preference.homes()];
+    if !state.is_tombstone() && homes.iter().any(|&home| front.transport.is_disk_full(home)) {
+        return false;
+    }
+    let hand_over = Handoff::new(accepted, state, preference.homes(), rank, preference.nodes.len());
+    match maintenance::run(front, key, preference, hand_over).await {
+        Ended::Settle => {
+            // Whatever comes of it, the next pass sees the key anew.
+            maintenance::settle(front, key).await;
+            false
+        }
+        Ended::Done(forgotten) => {
+            if forgotten {
+                front.metrics.hint_handed_over();
+            }
+            forgotten
+        }
+    }
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use std::net::SocketAddr;
+
+    use register::message::Held;
+    use register::paxos::proposer::Limits;
+    use service::clock::system_clock;
+    use service::metrics::Metrics;
+    use service::{Shutdown, Tasks};
+
+    use super::*;
+    use crate::clocks::Clocks;
+    use crate::metrics::FrontMetrics;
+    use crate::ring::{Backend, Ring};
+    use crate::transport::Transport;
+    use crate::transport::tests::empty_node;
+
+    /// Over these nodes, once those that are there answer.
+    pub(crate) async fn front_of(nodes: &[SocketAddr], there: usize) -> Arc<Front> {
+        let backends = nodes
+            .iter()
+            .map(|node| Backend::parse(&format!("http://{node}")).unwrap());
+        let ring = Ring::new(backends.collect(), 2).unwrap();
+        let metrics = Arc::new(FrontMetrics::new(&Metrics::new("test")));
+        let clocks = Arc::new(Clocks::new(500, Limits::default(), system_clock()));
+        let transport = Transport::start(ring, clocks, &metrics);
+        let answering = || (0..nodes.len()).filter(|&node| !transport.is_suspected(node)).count();
+        let mut news = transport.news();
+        let all = tokio::time::timeout(Duration::from_secs(10), news.wait_for(|()| answering() == there));
+        assert!(all.await.is_ok(), "they answer");
+        Arc::new(Front::new(transport, metrics, Limits::default(), true, 16))
+    }
+
+    #[tokio::test]
+    async fn each_hint_that_is_worked_on_shows_that_the_loop_is_not_stuck() {
+        let away = std::net::TcpListener::bind("127.0.0.1:0")
+            .unwrap()
+            .local_addr()
+            .unwrap();
+        let nodes = [empty_node().await, empty_node().await, empty_node().await];
+        for (nodes, there) in [(nodes, 3), ([nodes[0], nodes[1], away], 2)] {
+            let front = front_of(&nodes, there).await;
+            let state = State {
+                value: None,
+                version: Ballot::ZERO,
+                expires_at_ms: None,
+                fence: 0,
+                lineage: register::Lineage::default(),
+            };
+            let held = Held {
+                accepted: Ballot::ZERO,
+                state: Some(state),
+                promised: Ballot::ZERO,
+                floor: Ballot::ZERO,
+            };
+            // Of a key whose home is the node that may be away.
+            let is_home = |key: &Key| {
+                let preference = front.ring.preference(key);
+                let homes = &preference.nodes[..preference.homes()];
+                homes
+                    .iter()
+                    .any(|&home| *front.ring.backends()[home].url == format!("http://{}", nodes[2]))
+            };
+            let key = (0..).map(|n| Key::data(&format!("k{n}"))).find(is_home).unwrap();
+            let spare = front.ring.preference(&key).nodes[2];
+            let hint = PageRecord {
+                key,
+                commit: 1,
+                held,
+                hint_for: None,
+            };
+            let tasks = Tasks::new(Shutdown::new());
+            let beat = tasks.check("hint_flush", Duration::from_secs(60));
+            hand_over(&front, &beat, spare, hint).await;
+            assert_eq!(tasks.readiness().is_ready(), there == 3, "{there} nodes are there");
+        }
+    }
+}

@@ -1,0 +1,435 @@
+//! Who votes: the cluster's first start, nodes that come back, lost disks, and what nodes remember of each other.
+//!
+//! `register::membership` decides. This worker asks every node for its status, sends what the plan asks for, and repeats both until the
+//! plan is empty. Every kvfront does it; each request may be made by several of them, late or twice.
+//!
+//! On top of what the nodes remember, this kvfront knows the highest commit that each incarnation has shown it. A node that shows less
+//! under the same incarnation was given an old copy of its disk, though no other node was told of the commits in between.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use register::membership::{NodeRequest, NodeStatus, Peer, Seen, plan};
+use register::{Ballot, HlcTime, Standing};
+use service::Heartbeat;
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use super::report::Report;
+use super::status_poll::{ask_all, may_plan, votes};
+use super::worker::{Worker, WorkerState, pause_or_news};
+use crate::coordinator::Front;
+use crate::transport::why_not_voting;
+
+/// How often every node is asked for its status, when no news calls for it sooner.
+const MEMBERSHIP_EVERY: Duration = Duration::from_secs(1);
+/// The shortest interval between two reports to a node that another node has only committed more. Each report is a durable write.
+const PROGRESS_EVERY: Duration = Duration::from_secs(2);
+/// Most plans in one round; a cluster's first start needs three.
+const PLANS_MAX: usize = 16;
+
+/// See the [module](self).
+pub(super) struct Membership {
+    front: Arc<Front>,
+    /// What the nodes last said of themselves.
+    members: Report<Vec<Option<NodeStatus>>>,
+    progress: LastProgress,
+    news: watch::Receiver<()>,
+    beat: Heartbeat,
+}
+
+impl Membership {
+    pub(super) fn new(front: Arc<Front>, members: Report<Vec<Option<NodeStatus>>>, beat: Heartbeat) -> Self {
+        Self {
+            members,
+            progress: LastProgress::default(),
+            news: front.transport.news(),
+            beat,
+            front,
+        }
+    }
+}
+
+impl Worker for Membership {
+    const NAME: &'static str = "membership";
+
+    async fn work(&mut self) -> WorkerState {
+        self.news.mark_unchanged();
+        self.round().await;
+        WorkerState::Idle(MEMBERSHIP_EVERY)
+    }
+
+    async fn idle(&mut self, pause: Duration) {
+        pause_or_news(pause, &mut self.news).await;
+    }
+}
+
+impl Membership {
+    /// Asks all nodes, then plans and sends until the plan is empty, or changes nothing.
+    async fn round(&mut self) {
+        let front = Arc::clone(&self.front);
+        let mut seen = ask_all(&front).await;
+        // For each node to be admitted: what it showed before the others were last asked.
+        let mut compared: BTreeMap<usize, (u64, u64)> = BTreeMap::new();
+        for _ in 0..PLANS_MAX {
+            self.report(&seen);
+            if !may_plan(&front, &seen) {
+                return;
+            }
+            let above = above_all(&front);
+            let mut planned = plan(&seen, front.ring.may_be_missing(), above);
+            refill_old_copies(&mut planned, &seen, above, |node, incarnation| {
+                front.transport.commit_shown(node, incarnation)
+            });
+            if front.ring.list_len() == 1 {
+                admit_only_copies(&mut planned, &seen);
+            }
+            let admitted: Vec<_> = planned.iter().filter_map(admission).collect();
+            if admitted.iter().any(|(node, shown)| compared.get(node) != Some(shown)) {
+                // The other nodes' answers may predate the end of this node's last run, so ask them once more.
+                compared.extend(admitted);
+                seen = ask_all(&front).await;
+                continue;
+            }
+            let due = self.progress.due(planned, &seen, Instant::now());
+            if due.is_empty() {
+                return;
+            }
+            let sent = due
+                .into_iter()
+                .map(|(node, requests)| send_in_order(&front, node, requests));
+            let mut any_changed = false;
+            for (node, statuses) in join_all(sent).await {
+                for status in statuses {
+                    any_changed |= seen[node].status.as_ref() != Some(&status);
+                    seen[node].status = Some(status);
+                }
+            }
+            if !any_changed {
+                return;
+            }
+        }
+        self.report(&seen);
+    }
+
+    /// Publishes the nodes' statuses. It runs after each step, because a round with silent nodes may take many seconds while others come
+    /// back.
+    fn report(&self, seen: &[Seen]) {
+        let statuses: Vec<_> = seen.iter().map(|seen| seen.status.clone()).collect();
+        let missing = missing_votes(&self.front, &statuses);
+        self.members.update(|members| *members = statuses);
+        match missing {
+            None => self.beat.ok(),
+            Some(missing) => self.beat.failed(missing),
+        }
+    }
+}
+
+/// A ballot above every ballot that any clock can have drawn so far.
+fn above_all(front: &Front) -> Ballot {
+    // Another kvfront's clock may be ahead of a node's by the allowed skew, and the node's ahead of ours by as much. The hybrid clock
+    // counts, as the wall clock may have been set back since the nodes were asked.
+    let latest_ms = front
+        .clocks
+        .tick()
+        .unix_ms()
+        .saturating_add(front.clocks.max_skew_ms().saturating_mul(2));
+    Ballot {
+        time: HlcTime::from_unix_ms(latest_ms),
+        incarnation: u64::MAX,
+    }
+}
+
+/// Says who does not vote, when those who do are too few.
+fn missing_votes(front: &Front, statuses: &[Option<NodeStatus>]) -> Option<String> {
+    let why = |(node, status): (usize, &Option<NodeStatus>)| {
+        let why = match status {
+            Some(status) => why_not_voting(status.standing)?.to_owned(),
+            None => front
+                .transport
+                .status(node)
+                .0
+                .error
+                .unwrap_or_else(|| "no answer".to_owned()),
+        };
+        Some(format!("{}: {why}", front.ring.backends()[node]))
+    };
+    let voters = statuses
+        .iter()
+        .enumerate()
+        .filter(|(node, _)| front.ring.is_voter(*node));
+    let missing: Vec<_> = voters.filter_map(why).collect();
+    let too_many = !front.ring.has_quorums(|node| votes(statuses[node].as_ref()));
+    too_many.then(|| format!("too few nodes vote; {}", missing.join("; ")))
+}
+
+/// What an admission is for: the node, and the incarnation and commit number that it showed.
+fn admission((node, request): &(usize, NodeRequest)) -> Option<(usize, (u64, u64))> {
+    match request {
+        NodeRequest::Admit { incarnation, commit } => Some((*node, (*incarnation, *commit))),
+        _ => None,
+    }
+}
+
+/// Sends these to one node, one after the other, up to the first that fails. Gives what the node answered.
+async fn send_in_order(front: &Front, node: usize, requests: Vec<NodeRequest>) -> (usize, Vec<NodeStatus>) {
+    let backend = &front.ring.backends()[node];
+    let mut statuses = Vec::new();
+    for request in requests {
+        match front.transport.ask_node(node, request.clone()).await {
+            Ok(answer) => {
+                match &request {
+                    NodeRequest::Admit { .. } if answer.done => {
+                        tracing::info!(node = %backend, "node admitted: it votes")
+                    }
+                    NodeRequest::Refill { generation, .. } if answer.done => {
+                        tracing::warn!(node = %backend, generation, "the node's disk was lost or is an old copy; it will be filled");
+                    }
+                    _ => {}
+                }
+                statuses.push(answer.status);
+            }
+            Err(error) => {
+                tracing::debug!(node = %backend, %error, ?request, "not said");
+                // Stop at the first failure. If this node voted before it remembers the others, a node that is away now would be left
+                // waiting when it comes back.
+                break;
+            }
+        }
+    }
+    (node, statuses)
+}
+
+/// Replaces what is planned for nodes that show fewer commits than they have shown us before, under the same incarnation.
+fn refill_old_copies(
+    planned: &mut Vec<(usize, NodeRequest)>,
+    seen: &[Seen],
+    above: Ballot,
+    commit_shown: impl Fn(usize, u64) -> Option<u64>,
+) {
+    for (node, status) in seen.iter().enumerate() {
+        let Some(status) = &status.status else { continue };
+        let counts = !matches!(status.standing, Standing::Filling { .. });
+        let Some(shown) = commit_shown(node, status.incarnation).filter(|shown| counts && *shown > status.commit)
+        else {
+            continue;
+        };
+        let is_refill = |request: &NodeRequest| matches!(request, NodeRequest::Refill { .. });
+        if planned.iter().any(|(to, request)| *to == node && is_refill(request)) {
+            continue;
+        }
+        let remembered = seen.iter().filter_map(|other| other.status.as_ref());
+        let remembered = remembered.flat_map(|other| &other.peers);
+        let generations = remembered
+            .filter(|peer| peer.name == seen[node].name)
+            .map(|peer| peer.generation);
+        planned.retain(|(to, _)| *to != node);
+        planned.push((
+            node,
+            NodeRequest::Refill {
+                incarnation: status.incarnation,
+                if_commit_below: Some(shown),
+                generation: generations.fold(status.generation, u64::max) + 1,
+                above,
+            },
+        ));
+    }
+}
+
+/// With only one copy of each key, an old copy of a disk cannot be refilled from anywhere, and a refill would end by dropping what it still
+/// holds. So such a node is admitted as it is, and its missing changes stay lost.
+fn admit_only_copies(planned: &mut Vec<(usize, NodeRequest)>, seen: &[Seen]) {
+    planned.retain_mut(|(node, request)| {
+        let (NodeRequest::Refill { incarnation, .. }, Some(status)) = (&*request, &seen[*node].status) else {
+            return true;
+        };
+        match status.standing {
+            Standing::Returned => {
+                tracing::warn!(node = %seen[*node].name, "the node's disk is an old copy, and no other node has its keys: later writes are lost");
+                *request = NodeRequest::Admit {
+                    incarnation: *incarnation,
+                    commit: status.commit,
+                };
+                true
+            }
+            Standing::Voting => false,
+            // No quorum has relied on the data of such a node, so the refill goes ahead.
+            Standing::Blank | Standing::Filling { .. } => true,
+        }
+    });
+}
+
+/// When each node was last told of another one's progress.
+#[derive(Debug, Default)]
+struct LastProgress(BTreeMap<(usize, Arc<str>), Instant>);
+
+impl LastProgress {
+    /// What is to be sent to each node now. What it is to remember of several nodes goes in one request.
+    fn due(
+        &mut self,
+        planned: Vec<(usize, NodeRequest)>,
+        seen: &[Seen],
+        now: Instant,
+    ) -> Vec<(usize, Vec<NodeRequest>)> {
+        let mut by_node: BTreeMap<usize, (Vec<Peer>, Vec<NodeRequest>)> = BTreeMap::new();
+        for (node, request) in planned {
+            let (memories, others) = by_node.entry(node).or_default();
+            match request {
+                NodeRequest::Remember { peers } => {
+                    let known = seen[node].status.as_ref().map_or(&[][..], |status| &status.peers);
+                    memories.extend(peers.into_iter().filter(|peer| self.is_due(node, peer, known, now)));
+                }
+                request => others.push(request),
+            }
+        }
+        let requests = by_node.into_iter().map(|(node, (peers, mut requests))| {
+            if !peers.is_empty() {
+                requests.insert(0, NodeRequest::Remember { peers });
+            }
+            (node, requests)
+        });
+        requests.filter(|(_, requests)| !requests.is_empty()).collect()
+    }
+
+    fn is_due(&mut self, node: usize, peer: &Peer, known: &[Peer], now: Instant) -> bool {
+        let is_progress = known.iter().any(|old| {
+            old.name == peer.name && old.generation == peer.generation && old.incarnation == peer.incarnation
+        });
+        let told_and_peer = (node, Arc::clone(&peer.name));
+        let last = self.0.get(&told_and_peer);
+        if is_progress && last.is_some_and(|last| now.duration_since(*last) < PROGRESS_EVERY) {
+            return false;
+        }
+        self.0.insert(told_and_peer, now);
+        true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn status(incarnation: u64, commit: u64, standing: Standing) -> NodeStatus {
+        NodeStatus {
+            generation: 1,
+            incarnation,
+            standing,
+            commit,
+            ..NodeStatus::default()
+        }
+    }
+
+    fn seen(statuses: Vec<Option<NodeStatus>>) -> Vec<Seen> {
+        let named = |(place, status)| Seen {
+            name: format!("n{place}").into(),
+            status,
+        };
+        statuses.into_iter().enumerate().map(named).collect()
+    }
+
+    fn peer(place: usize, incarnation: u64, commit: u64) -> Peer {
+        Peer {
+            name: format!("n{place}").into(),
+            generation: 1,
+            incarnation,
+            commit,
+        }
+    }
+
+    #[test]
+    fn a_node_that_shows_less_than_it_showed_us_is_filled() {
+        let above = Ballot {
+            time: HlcTime::from_unix_ms(9),
+            incarnation: u64::MAX,
+        };
+        let standings = [Standing::Blank, Standing::Voting, Standing::Returned];
+        for standing in standings.into_iter().chain([Standing::Filling { above }]) {
+            let mut known = status(20, 8, Standing::Voting);
+            known.peers = vec![Peer {
+                generation: 4,
+                ..peer(0, 10, 3)
+            }];
+            let seen = seen(vec![Some(status(10, 5, standing)), Some(known), None]);
+            let admit = (
+                0,
+                NodeRequest::Admit {
+                    incarnation: 10,
+                    commit: 5,
+                },
+            );
+            let remember = (
+                1,
+                NodeRequest::Remember {
+                    peers: vec![peer(0, 10, 5)],
+                },
+            );
+            let mut planned = vec![admit.clone(), remember.clone()];
+            refill_old_copies(&mut planned, &seen, above, |_, incarnation| {
+                (incarnation == 10).then_some(6)
+            });
+            if standing == (Standing::Filling { above }) {
+                assert_eq!(planned, [admit, remember], "what it held does not count any more");
+                continue;
+            }
+            let refill = NodeRequest::Refill {
+                incarnation: 10,
+                if_commit_below: Some(6),
+                generation: 5,
+                above,
+            };
+            assert_eq!(planned, [remember, (0, refill)]);
+        }
+    }
+
+    #[test]
+    fn a_node_that_has_got_on_is_left_alone() {
+        let seen = seen(vec![Some(status(10, 5, Standing::Voting))]);
+        let mut planned = Vec::new();
+        refill_old_copies(&mut planned, &seen, Ballot::ZERO, |_, _| Some(5));
+        assert!(planned.is_empty());
+    }
+
+    #[test]
+    fn news_is_told_at_once_and_progress_now_and_then() {
+        let mut other = status(20, 8, Standing::Voting);
+        other.peers = vec![peer(0, 10, 3)];
+        let seen = seen(vec![Some(status(10, 5, Standing::Voting)), Some(other)]);
+        let say = |progress: &mut LastProgress, peer: Peer, now| {
+            let planned = vec![(1, NodeRequest::Remember { peers: vec![peer] })];
+            !progress.due(planned, &seen, now).is_empty()
+        };
+        let (mut progress, start) = (LastProgress::default(), Instant::now());
+        assert!(say(&mut progress, peer(0, 10, 5), start));
+        assert!(!say(&mut progress, peer(0, 10, 6), start + PROGRESS_EVERY / 2));
+        assert!(
+            say(&mut progress, peer(0, 11, 1), start + PROGRESS_EVERY / 2),
+            "another incarnation"
+        );
+        assert!(say(&mut progress, peer(0, 10, 6), start + PROGRESS_EVERY * 2));
+    }
+
+    #[test]
+    fn memories_of_several_nodes_go_in_one_request() {
+        let seen = seen(vec![None, None, Some(status(1, 1, Standing::Blank))]);
+        let remember = |place| {
+            (
+                2,
+                NodeRequest::Remember {
+                    peers: vec![peer(place, 7, 1)],
+                },
+            )
+        };
+        let admit = NodeRequest::Admit {
+            incarnation: 1,
+            commit: 0,
+        };
+        let planned = vec![remember(0), (2, admit.clone()), remember(1)];
+        let said = LastProgress::default().due(planned, &seen, Instant::now());
+        let both = NodeRequest::Remember {
+            peers: vec![peer(0, 7, 1), peer(1, 7, 1)],
+        };
+        assert_eq!(said, [(2, vec![both, admit])]);
+    }
+}

@@ -1,0 +1,205 @@
+//! Background work: what kvfront does without a request, each job in a [worker](worker::Worker) of its own.
+//!
+//! | module | in `/ready` | job |
+//! | --- | --- | --- |
+//! | [`discovery`] | `identity` | find out which URL leads to which node |
+//! | [`ring_sync`] | `ring` | learn newer ring documents, and tell the nodes |
+//! | [`quorum`] | `quorum` | notice when too few nodes answer |
+//! | [`membership`] | `membership` | decide with the nodes who votes |
+//! | [`hinted_handoff`] | `hint_flush` | move records that spares keep for a home back to it |
+//! | [`refill`] | `refill` | fill a node whose disk was lost |
+//! | [`expiry`] | `expiry` | replace expired values with tombstones |
+//! | [`tombstone_gc`] | `collect` | drop tombstones and mere promises |
+//! | [`anti_entropy`] | `repair` | compare replicas, and repair those that differ |
+//! | [`disks`] | `disks` | learn which nodes are short of disk space |
+//! | [`rebalance`](crate::rebalance) | `ring_change` | drive a change of the ring, and tidy after it |
+//!
+//! Every kvfront does all of it, and several may do the same at the same time: no step needs a lock or a leader. Only a change of the
+//! ring has one driver, to save work. Each worker works under one ring document, and is replaced with the next.
+
+mod anti_entropy;
+mod discovery;
+mod disks;
+mod expiry;
+pub(crate) mod hinted_handoff;
+pub(crate) mod maintenance;
+mod membership;
+mod quorum;
+mod refill;
+mod report;
+mod ring_sync;
+mod status_poll;
+pub(crate) mod throttle;
+mod tombstone_gc;
+pub(crate) mod worker;
+
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use register::membership::NodeStatus;
+use service::Tasks;
+
+use self::anti_entropy::AntiEntropy;
+pub(crate) use self::anti_entropy::RepairCounts;
+use self::discovery::Discovery;
+use self::disks::DiskWatch;
+use self::expiry::Expiry;
+use self::hinted_handoff::HintedHandoff;
+use self::membership::Membership;
+use self::quorum::QuorumWatch;
+pub(crate) use self::refill::RefillProgress;
+use self::refill::Refilling;
+use self::report::Report;
+use self::ring_sync::RingSync;
+use self::throttle::Throttle;
+pub(crate) use self::tombstone_gc::CollectionCounts;
+use self::tombstone_gc::TombstoneGc;
+use crate::config::Config;
+use crate::coordinator::{Front, Fronts};
+use crate::rebalance::{Board, Progress, Rebalancer};
+use crate::ring::{Backend, Ring};
+
+/// `/ready` turns to 503 when too few nodes have voted for this long.
+const MEMBERSHIP_MAX_SILENCE: Duration = Duration::from_secs(5);
+/// `/ready` turns to 503 when no hint flush succeeded for this many periods, at least [`HINT_MIN_SILENCE`].
+const HINT_SILENT_PERIODS: u32 = 5;
+/// See [`HINT_SILENT_PERIODS`].
+const HINT_MIN_SILENCE: Duration = Duration::from_secs(30);
+/// `/ready` turns to 503 when one of the other workers made no step for this long beyond its pause.
+const MAX_SILENCE: Duration = Duration::from_secs(60);
+
+/// What the workers last found, for `/cluster`. Lists are by node, under one ring document.
+#[derive(Debug)]
+pub(crate) struct Reports {
+    /// What the nodes said of themselves; `None` for those that did not answer when last asked.
+    pub(crate) members: Report<Vec<Option<NodeStatus>>>,
+    /// Hints that each node held when last listed; `None` before the first listing.
+    pub(crate) hints: Report<Vec<Option<usize>>>,
+    /// How far this kvfront has come with each node that it is filling.
+    pub(crate) refills: Report<Vec<Option<RefillProgress>>>,
+    /// The last collection.
+    pub(crate) collection: Report<CollectionCounts>,
+    /// The last comparison of replicas.
+    pub(crate) repair: Report<RepairCounts>,
+    /// How far a change of the ring has come.
+    change: Board,
+}
+
+impl Reports {
+    /// Reports for the nodes of `ring`, which begin with what these say of the same nodes of `before`.
+    fn carried(&self, before: &Ring, ring: &Ring, now_unix_ms: u64) -> Self {
+        Self {
+            members: by_name(&self.members, before, ring),
+            hints: by_name(&self.hints, before, ring),
+            // A refill begins anew under each document.
+            refills: Report::new(vec![None; ring.backends().len()]),
+            collection: self.collection.clone(),
+            repair: self.repair.clone(),
+            change: self.change.carried(ring.document(), now_unix_ms),
+        }
+    }
+}
+
+fn by_name<T: Clone>(report: &Report<Vec<Option<T>>>, before: &Ring, ring: &Ring) -> Report<Vec<Option<T>>> {
+    let known = report.snapshot();
+    let carried = |backend: &Backend| known[before.node_named(&backend.name)?].clone();
+    Report::new(ring.backends().iter().map(carried).collect())
+}
+
+/// The reports of the workers of the newest ring document.
+#[derive(Debug)]
+pub(crate) struct Workers {
+    newest: Mutex<(Arc<Ring>, Arc<Reports>)>,
+}
+
+impl Workers {
+    /// Empty reports for the nodes of this ring.
+    pub(crate) fn new(ring: &Arc<Ring>) -> Self {
+        let nodes = ring.backends().len();
+        let reports = Reports {
+            members: Report::new(vec![None; nodes]),
+            hints: Report::new(vec![None; nodes]),
+            refills: Report::new(vec![None; nodes]),
+            collection: Report::default(),
+            repair: Report::default(),
+            change: Board::new(ring.document()),
+        };
+        Self {
+            newest: Mutex::new((Arc::clone(ring), Arc::new(reports))),
+        }
+    }
+
+    /// The reports, with nodes numbered as this front numbers them.
+    pub(crate) fn of(&self, front: &Front) -> Arc<Reports> {
+        // A single assignment cannot be left half done.
+        let mut newest = self.newest.lock().unwrap_or_else(PoisonError::into_inner);
+        let (ring, reports) = &*newest;
+        if ring.epoch() == front.ring.epoch() {
+            return Arc::clone(reports);
+        }
+        let carried = Arc::new(reports.carried(ring, &front.ring, front.clocks.now_unix_ms()));
+        if front.ring.document().number > ring.document().number {
+            *newest = (Arc::clone(&front.ring), Arc::clone(&carried));
+        }
+        carried
+    }
+
+    /// How far the change of this front's document has come.
+    pub(crate) fn progress(&self, front: &Front) -> Progress {
+        self.of(front).change.snapshot()
+    }
+
+    /// Starts all workers.
+    pub(crate) fn start(fronts: &Arc<Fronts>, config: &Config, tasks: &Tasks) -> Arc<Self> {
+        let workers = Arc::new(Self::new(&fronts.current().ring));
+        let reports_of = || {
+            let workers = Arc::clone(&workers);
+            move |front: &Front| workers.of(front)
+        };
+        worker::start(tasks, fronts, MAX_SILENCE, Discovery::new);
+        worker::start(tasks, fronts, MAX_SILENCE, RingSync::new);
+        worker::start(tasks, fronts, quorum::MAX_SILENCE, QuorumWatch::new);
+        let reports = reports_of();
+        worker::start(tasks, fronts, MEMBERSHIP_MAX_SILENCE, move |front, beat| {
+            let members = reports(&front).members.clone();
+            Membership::new(front, members, beat)
+        });
+        let (reports, every) = (reports_of(), config.hint_flush());
+        let max_silence = (every * HINT_SILENT_PERIODS).max(HINT_MIN_SILENCE);
+        worker::start(tasks, fronts, max_silence, move |front, beat| {
+            let hints = reports(&front).hints.clone();
+            HintedHandoff::new(front, hints, every, beat)
+        });
+        let shared_throttle = Arc::new(Throttle::new(config.repair_keys_per_sec));
+        let (reports, throttle) = (reports_of(), Arc::clone(&shared_throttle));
+        worker::start(tasks, fronts, MAX_SILENCE, move |front, beat| {
+            let refills = reports(&front).refills.clone();
+            Refilling::new(front, refills, Arc::clone(&throttle), beat)
+        });
+        worker::start(tasks, fronts, MAX_SILENCE, Expiry::new);
+        worker::start(tasks, fronts, MAX_SILENCE, DiskWatch::new);
+        let (reports, every, keep) = (reports_of(), config.collect_every(), config.tombstone_keep());
+        worker::start(tasks, fronts, every + MAX_SILENCE, move |front, beat| {
+            let counts = reports(&front).collection.clone();
+            TombstoneGc::new(front, counts, every, keep, beat)
+        });
+        let (reports, every, throttle) = (reports_of(), config.repair_every(), Arc::clone(&shared_throttle));
+        worker::start(tasks, fronts, every + MAX_SILENCE, move |front, beat| {
+            let Reports { repair, change, .. } = &*reports(&front);
+            AntiEntropy::new(
+                front,
+                repair.clone(),
+                change.clone(),
+                Arc::clone(&throttle),
+                every,
+                beat,
+            )
+        });
+        let (reports, holder) = (reports_of(), Arc::clone(fronts));
+        worker::start(tasks, fronts, MAX_SILENCE, move |front, beat| {
+            let board = reports(&front).change.clone();
+            Rebalancer::new(front, Arc::clone(&holder), board, Arc::clone(&shared_throttle), beat)
+        });
+        workers
+    }
+}

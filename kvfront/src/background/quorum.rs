@@ -1,0 +1,160 @@
+//! Checks whether a quorum of nodes is available. It updates `/ready` and the gauges, and tells a wrong local clock from failing nodes.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use register::Standing;
+use service::Heartbeat;
+use tokio::time::Instant;
+
+use super::worker::{Worker, WorkerState};
+use crate::clocks::set_back_error;
+use crate::coordinator::Front;
+use crate::transport::NodeStatus;
+
+/// The interval between two quorum checks.
+const CHECK_EVERY: Duration = Duration::from_millis(100);
+/// `/ready` turns to 503 when no quorum was there for this long, and the log says so.
+pub(super) const MAX_SILENCE: Duration = Duration::from_secs(2);
+
+/// Says in the log when a quorum is missing for long, and when it is there again.
+pub(super) struct QuorumWatch {
+    front: Arc<Front>,
+    beat: Heartbeat,
+    missing_since: Option<Instant>,
+    /// The log says that the quorum is missing.
+    is_logged: bool,
+}
+
+impl QuorumWatch {
+    pub(super) fn new(front: Arc<Front>, beat: Heartbeat) -> Self {
+        Self {
+            front,
+            beat,
+            missing_since: None,
+            is_logged: false,
+        }
+    }
+}
+
+impl Worker for QuorumWatch {
+    const NAME: &'static str = "quorum";
+
+    async fn work(&mut self) -> WorkerState {
+        match missing(&self.front) {
+            None => {
+                self.beat.ok();
+                if self.is_logged {
+                    tracing::info!("a quorum of nodes is available again");
+                }
+                (self.missing_since, self.is_logged) = (None, false);
+            }
+            Some(missing) => {
+                let missing_since = self.missing_since.get_or_insert_with(Instant::now);
+                if !self.is_logged && missing_since.elapsed() >= MAX_SILENCE {
+                    tracing::warn!(missing, "no quorum of nodes");
+                    self.is_logged = true;
+                }
+                self.beat.failed(missing);
+            }
+        }
+        WorkerState::Idle(CHECK_EVERY)
+    }
+}
+
+/// Why there is no quorum, if there is none.
+fn missing(front: &Front) -> Option<String> {
+    let statuses: Vec<_> = (0..front.transport.len())
+        .map(|node| front.transport.status(node).0)
+        .collect();
+    for (status, backend) in statuses.iter().zip(front.ring.backends()) {
+        front.metrics.suspected(&backend.name, status.suspected);
+        front
+            .metrics
+            .voting(&backend.name, status.standing == Some(Standing::Voting));
+    }
+    let away = |node: usize| {
+        let status = &statuses[node];
+        front.ring.is_voter(node) && (status.suspected || status.standing != Some(Standing::Voting))
+    };
+    if front.ring.has_quorums(|node| !away(node)) && front.is_learnt() {
+        return None;
+    }
+    let names = front.describe_nodes(away);
+    let is_filling = |node: usize| matches!(statuses[node].standing, Some(Standing::Filling { .. }));
+    let lost = (0..statuses.len())
+        .filter(|&node| front.ring.is_in_settled(node) && is_filling(node))
+        .count();
+    if front.ring.list_len() > 1 && lost >= front.ring.quorum() {
+        return Some(format!(
+            "{lost} disks are lost, too many for a refill; save the surviving nodes with `dronedispatch backup --from-nodes`; unavailable: {names}"
+        ));
+    }
+    let clock_error = match front.clocks.ahead_of_wall_ms() {
+        Some(ahead_ms) => Some(set_back_error(ahead_ms)),
+        None => own_clock_error(&statuses, front.ring.may_be_missing()),
+    };
+    Some(match clock_error {
+        Some(clock) => format!("{clock}; waiting for a quorum of nodes; unavailable: {names}"),
+        None => format!("waiting for a quorum of nodes; unavailable: {names}"),
+    })
+}
+
+/// What is wrong with this machine's clock, when more nodes than may be missing differ from it in the same direction.
+fn own_clock_error(statuses: &[NodeStatus], may_be_missing: usize) -> Option<String> {
+    let skewed = statuses.iter().filter(|status| status.is_skewed);
+    let mut ahead_ms: Vec<i64> = skewed.filter_map(|status| status.clock_ahead_ms).collect();
+    ahead_ms.sort_unstable();
+    let median_ms = *ahead_ms.get(ahead_ms.len() / 2)?;
+    let alike = ahead_ms.iter().filter(|ms| ms.signum() == median_ms.signum()).count();
+    let direction = if median_ms > 0 { "behind" } else { "ahead of" };
+    (alike > may_be_missing).then(|| {
+        let (by_ms, nodes) = (median_ms.unsigned_abs(), statuses.len());
+        format!("this machine's clock is {by_ms} ms {direction} the clocks of {alike} of {nodes} nodes")
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn status(ahead_ms: Option<i64>, is_skewed: bool) -> NodeStatus {
+        NodeStatus {
+            suspected: is_skewed,
+            learnt: false,
+            last_answer_ms_ago: None,
+            error: None,
+            clock_ahead_ms: ahead_ms,
+            clock_refusals: 0,
+            is_skewed,
+            standing: None,
+            incarnation: None,
+            commit: None,
+            floor: None,
+        }
+    }
+
+    #[test]
+    fn a_clock_of_our_own_that_is_off_is_told_from_a_node_s() {
+        let fine = || status(Some(3), false);
+        let off = |ms| status(Some(ms), true);
+        assert_eq!(
+            own_clock_error(&[fine(), fine(), off(60_000)], 1),
+            None,
+            "one sick node"
+        );
+        assert_eq!(
+            own_clock_error(&[off(-60_000), fine(), off(60_000)], 1),
+            None,
+            "two sick nodes"
+        );
+        let ahead = own_clock_error(&[off(-60_000), off(-60_007), off(-59_990)], 1).unwrap();
+        assert_eq!(
+            ahead,
+            "this machine's clock is 60000 ms ahead of the clocks of 3 of 3 nodes"
+        );
+        let behind = own_clock_error(&[off(700), fine(), off(800)], 1).unwrap();
+        assert!(behind.contains("800 ms behind the clocks of 2 of 3"), "{behind}");
+        assert_eq!(own_clock_error(&[status(None, true)], 0), None);
+    }
+}

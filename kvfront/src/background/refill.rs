@@ -1,0 +1,355 @@
+//! Filling a node whose disk was lost: every key that any other node holds is committed again without it, and given to it.
+//!
+//! 1. Wait until our clock has passed the node's new floor, so that what we commit lies above it. (Before the next step, so that no floor
+//!    of the others lies in the future, where it would stop new keys from being written.)
+//! 2. All other nodes raise their floors to it: nothing that counted on answers of the lost disk can be chosen any more.
+//! 3. Every key of every other node goes through [`Refill`]. A key that is being changed meanwhile is tried again; a pass counts only when
+//!    none is left. Others that are being filled themselves are left out, as long as not more have lost their disks than may be missing.
+//! 4. The others are told to remember the node, then it votes.
+//!
+//! "The others" are the nodes of the settled ring, which hold all that is chosen. While the ring is copying, the node is also given the keys
+//! of its future lists. While it is joint, no node is filled.
+//!
+//! After any failure there is a new pass, after a pause. The node keeps its floor and what it was given, so a second pass is quick. Several
+//! kvfronts may fill one node at the same time.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use futures_util::stream::{self, StreamExt};
+use register::command::Answer;
+use register::membership::{NodeRequest, NodeStatus, Peer};
+use register::message::List;
+use register::reconfiguration::Stage;
+use register::repair::refill::Refill;
+use register::{Ballot, Key, Standing};
+use schemars::JsonSchema;
+use serde::Serialize;
+use service::Heartbeat;
+use tokio::sync::watch;
+use tokio::time::sleep;
+
+use super::maintenance;
+use super::report::Report;
+use super::throttle::Throttle;
+use super::worker::{Worker, WorkerState, pause_or_news};
+use crate::coordinator::{Front, follow_successor};
+use crate::model::command::KeyCommand;
+use crate::transport::why_not_voting;
+
+/// The interval between two checks for a node to fill, unless news triggers one sooner.
+const POLL_EVERY: Duration = Duration::from_secs(1);
+/// Pause after a pass that failed.
+const RETRY_AFTER: Duration = Duration::from_millis(500);
+/// Keys under way at a time.
+const PARALLEL_KEYS: usize = 64;
+/// Records listed at a time.
+const PAGE_RECORDS: u32 = 512;
+/// A key is settled this often before it is left for later in the pass.
+const SETTLES_PER_KEY: usize = 4;
+/// Keys that failed and are tried again at the end of a pass; with more of them, something else is wrong.
+const LEFT_OVER_MAX: usize = 1_024;
+/// How often those are tried.
+const LEFT_OVER_TRIES: usize = 4;
+
+/// The progress of refilling a node.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, JsonSchema)]
+#[schemars(inline)]
+pub(crate) struct RefillProgress {
+    /// Complete or interrupted passes before this one.
+    passes: u64,
+    /// Keys copied in this pass. A key counts once for each node that holds it.
+    keys: u64,
+    /// Keys that could not be copied so far.
+    failed: u64,
+}
+
+/// See the [module](self).
+pub(super) struct Refilling {
+    front: Arc<Front>,
+    /// By node, how far this kvfront has come with filling it.
+    progress: Report<Vec<Option<RefillProgress>>>,
+    throttle: Arc<Throttle>,
+    news: watch::Receiver<()>,
+    beat: Heartbeat,
+}
+
+impl Refilling {
+    pub(super) fn new(
+        front: Arc<Front>,
+        progress: Report<Vec<Option<RefillProgress>>>,
+        throttle: Arc<Throttle>,
+        beat: Heartbeat,
+    ) -> Self {
+        Self {
+            progress,
+            throttle,
+            news: front.transport.news(),
+            beat,
+            front,
+        }
+    }
+}
+
+impl Worker for Refilling {
+    const NAME: &'static str = "refill";
+
+    async fn work(&mut self) -> WorkerState {
+        self.news.mark_unchanged();
+        let failed = self.fill_all().await;
+        // A node that cannot be filled yet is not a failure of this kvfront. The health line still says what the refill waits for.
+        self.beat.ok();
+        WorkerState::Idle(match failed {
+            Some(failed) => {
+                self.beat.failed(failed);
+                RETRY_AFTER
+            }
+            None => POLL_EVERY,
+        })
+    }
+
+    async fn idle(&mut self, pause: Duration) {
+        pause_or_news(pause, &mut self.news).await;
+    }
+}
+
+impl Refilling {
+    /// Runs one pass for each node that needs filling. Returns the last error, if any.
+    async fn fill_all(&self) -> Option<String> {
+        if self.front.ring.stage() == Stage::Joint {
+            return None;
+        }
+        let mut failed = None;
+        for node in 0..self.front.transport.len() {
+            let standing = self.front.transport.status(node).0.standing;
+            if !matches!(standing, Some(Standing::Filling { .. })) {
+                self.progress.update(|nodes| nodes[node] = None);
+                continue;
+            }
+            let backend = &self.front.ring.backends()[node];
+            let before = self.progress.snapshot()[node].unwrap_or_default();
+            if before.passes == 0 {
+                tracing::info!(node = %backend, "filling a node from the others");
+            }
+            match self.fill(node).await {
+                Ok(true) => {
+                    let keys = self.progress.snapshot()[node].unwrap_or_default().keys;
+                    tracing::info!(node = %backend, keys, passes = before.passes, "the node is filled and votes again");
+                    self.progress.update(|nodes| nodes[node] = None);
+                }
+                Ok(false) => {}
+                Err(error) => {
+                    tracing::debug!(node = %backend, error, "the node is not filled yet");
+                    self.progress
+                        .update(|nodes| nodes[node].get_or_insert_default().passes += 1);
+                    failed = Some(format!("filling {backend}: {error}"));
+                }
+            }
+        }
+        failed
+    }
+
+    /// One pass for one node; false when it does not need it any more.
+    async fn fill(&self, node: usize) -> Result<bool, String> {
+        let front = &self.front;
+        let ask = front.transport.ask_node(node, NodeRequest::Status).await;
+        let status = ask.map_err(|e| e.reason)?.status;
+        let Standing::Filling { above } = status.standing else {
+            return Ok(false);
+        };
+        while front.clocks.now_unix_ms() <= above.time.unix_ms() {
+            let left_ms = above.time.unix_ms().saturating_sub(front.clocks.now_unix_ms());
+            self.beat.ok();
+            sleep(Duration::from_millis(left_ms.clamp(1, 1_000))).await;
+        }
+        let is_other = |other: &usize| *other != node && front.ring.is_in_settled(*other);
+        let others: Vec<usize> = (0..front.transport.len()).filter(is_other).collect();
+        tell_all(front, &others, &NodeRequest::Raise { floor: above }).await?;
+        self.progress.update(|nodes| {
+            let progress = nodes[node].get_or_insert_default();
+            (progress.keys, progress.failed) = (0, 0);
+        });
+        let pass = Pass {
+            worker: self,
+            node,
+            above,
+        };
+        let mut left_over = Vec::new();
+        let mut lost = Vec::new();
+        if front.ring.is_in_settled(node) {
+            lost.push(front.ring.backends()[node].to_string());
+        }
+        // Of the ring's own keys only this one decides anything. The others may not have a quorum without the node.
+        let successor = front.ring.document().successor_key();
+        let prefixes = [
+            Key::DATA.to_string(),
+            Key::LOCK.to_string(),
+            successor.as_text().to_owned(),
+        ];
+        for other in &others {
+            for prefix in &prefixes {
+                if !pass.walk(*other, prefix, &mut left_over).await? {
+                    lost.push(front.ring.backends()[*other].to_string());
+                    break;
+                }
+            }
+        }
+        // With one copy of each key, the nodes share no keys, so any number of them may be filled at once.
+        if front.ring.list_len() > 1 && lost.len() > front.ring.may_be_missing().max(1) {
+            return Err(format!("too many nodes have lost their disks: {}", lost.join(", ")));
+        }
+        pass.finish(left_over).await?;
+        vote(front, node, &status, above, &others).await?;
+        Ok(true)
+    }
+}
+
+/// Lets the node vote. The others remember it first, so that they know its incarnation before it votes.
+async fn vote(front: &Front, node: usize, status: &NodeStatus, above: Ballot, others: &[usize]) -> Result<(), String> {
+    let peer = Peer {
+        name: Arc::clone(&front.ring.backends()[node].name),
+        generation: status.generation,
+        incarnation: status.incarnation,
+        commit: status.commit,
+    };
+    tell_all(front, others, &NodeRequest::Remember { peers: vec![peer] }).await?;
+    let vote = NodeRequest::Vote {
+        incarnation: status.incarnation,
+        above,
+    };
+    match front.transport.ask_node(node, vote).await {
+        Ok(answer) if answer.done => Ok(()),
+        Ok(_) => Err("its refill was restarted in the meantime".to_owned()),
+        Err(error) => Err(error.reason),
+    }
+}
+
+/// Decides a proposal for the next document that some node has accepted. If it is chosen, the lost disk may have answered under that
+/// document already, so the node must not vote under this one.
+async fn has_no_successor(front: &Front, key: &Key) -> bool {
+    if !maintenance::settle(front, key).await {
+        return false;
+    }
+    if maintenance::answered(front.run_pinned(KeyCommand::get(key.clone())).await) == Ok(Answer::Absent) {
+        return true;
+    }
+    follow_successor(front).await;
+    false
+}
+
+/// Tells each of these nodes the same; all of them have to do it.
+async fn tell_all(front: &Front, nodes: &[usize], request: &NodeRequest) -> Result<(), String> {
+    let told = nodes.iter().map(|&node| async move {
+        let backend = &front.ring.backends()[node];
+        match front.transport.ask_node(node, request.clone()).await {
+            Ok(answer) if answer.done => Ok(()),
+            Ok(_) => Err(format!("{backend} rejected the request: {request:?}")),
+            Err(error) => Err(format!("{backend}: {}", error.reason)),
+        }
+    });
+    join_all(told).await.into_iter().collect()
+}
+
+/// One pass over all keys.
+struct Pass<'a> {
+    worker: &'a Refilling,
+    /// The node that is being filled.
+    node: usize,
+    /// Its new floor.
+    above: Ballot,
+}
+
+impl Pass<'_> {
+    /// Visits every key with this prefix that `other` holds, and adds failed keys to `left_over`. Returns false if `other` is being filled
+    /// itself and so has lost its data. The remaining nodes hold everything that was chosen, as long as no more nodes have lost their disks
+    /// than may be missing.
+    async fn walk(&self, other: usize, prefix: &str, left_over: &mut Vec<Key>) -> Result<bool, String> {
+        let front = &self.worker.front;
+        let backend = &front.ring.backends()[other];
+        let mut after = None;
+        loop {
+            self.worker.beat.ok();
+            let list = List::Keys {
+                prefix: prefix.to_owned(),
+                after,
+                reverse: false,
+            };
+            let page = front.transport.page(other, list, PAGE_RECORDS).await;
+            let page = page.map_err(|e| format!("{backend}: {}", e.reason))?;
+            if matches!(page.standing, Standing::Filling { .. }) {
+                return Ok(false);
+            }
+            if let Some(why) = why_not_voting(page.standing) {
+                return Err(format!("{backend}: {why}"));
+            }
+            after = page.records.last().map(|record| record.key.as_text().to_owned());
+            let held = page
+                .records
+                .into_iter()
+                .filter(|record| !record.held.accepted.is_zero());
+            self.fill_keys(held.map(|record| record.key), left_over).await;
+            if left_over.len() > LEFT_OVER_MAX {
+                return Err(format!("{} keys could not be filled", left_over.len()));
+            }
+            if page.end || after.is_none() {
+                return Ok(true);
+            }
+        }
+    }
+
+    async fn fill_keys(&self, keys: impl Iterator<Item = Key>, left_over: &mut Vec<Key>) {
+        let mut failed: Vec<Key> = stream::iter(keys)
+            .map(|key| async move { (!self.fill_key(&key).await).then_some(key) })
+            .buffer_unordered(PARALLEL_KEYS)
+            .filter_map(std::future::ready)
+            .collect()
+            .await;
+        left_over.append(&mut failed);
+        let failed = u64::try_from(left_over.len()).unwrap_or(u64::MAX);
+        self.update(|progress| progress.failed = failed);
+    }
+
+    async fn fill_key(&self, key: &Key) -> bool {
+        let front = &self.worker.front;
+        if key.is_ring() && !has_no_successor(front, key).await {
+            return false;
+        }
+        let preference = front.ring.preference(key);
+        let Some(rank) = preference.rank_of(self.node) else {
+            return true;
+        };
+        self.worker.throttle.turn(&self.worker.beat).await;
+        let refill = || Refill::in_lists(self.above, preference.lists.clone(), rank);
+        let filled = maintenance::run_settling(front, key, preference, SETTLES_PER_KEY, refill).await;
+        if filled {
+            front.metrics.key_filled();
+            self.update(|progress| progress.keys += 1);
+        }
+        filled
+    }
+
+    fn update(&self, change: impl FnOnce(&mut RefillProgress)) {
+        let change = |nodes: &mut Vec<Option<RefillProgress>>| change(nodes[self.node].get_or_insert_default());
+        self.worker.progress.update(change);
+    }
+
+    /// Tries the keys that are left over until none is.
+    async fn finish(&self, mut left_over: Vec<Key>) -> Result<(), String> {
+        for _ in 0..LEFT_OVER_TRIES {
+            if left_over.is_empty() {
+                return Ok(());
+            }
+            self.worker.beat.ok();
+            let keys = std::mem::take(&mut left_over);
+            self.fill_keys(keys.into_iter(), &mut left_over).await;
+        }
+        match left_over.first() {
+            None => Ok(()),
+            Some(key) => Err(format!(
+                "{} keys could not be filled, among them {key:?}",
+                left_over.len()
+            )),
+        }
+    }
+}

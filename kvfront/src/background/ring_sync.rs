@@ -1,0 +1,170 @@
+//! Keeps this kvfront and the nodes at the same ring document, also while no client sends anything.
+//!
+//! Each node is dealt with on its own, so that a silent one delays no other.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use register::message::RingReply;
+use register::reconfiguration::AdoptionError;
+use service::Heartbeat;
+use service::clock::backoff::Backoff;
+use tokio::time::Instant;
+
+use super::worker::{Worker, WorkerState};
+use crate::coordinator::{Front, follow_successor};
+use crate::ring::Backend;
+
+/// How often each node is asked for its document.
+const ASK_EVERY: Duration = Duration::from_secs(1);
+/// The same until this kvfront serves: it may be waiting for a node at another URL.
+const ASK_AT_START_EVERY: Duration = Duration::from_millis(250);
+/// The pause between two attempts to tell a node that it has left doubles up to this. Such a node is often gone for good.
+const LEFT_PAUSE_MAX: Duration = Duration::from_secs(30);
+
+/// See the [module](self).
+pub(super) struct RingSync {
+    front: Arc<Front>,
+    beat: Heartbeat,
+    began: Instant,
+    /// By node: it has confirmed that it has this document, and that it is the node of this name.
+    is_told: Vec<bool>,
+    /// The nodes that have left and may not know it.
+    left: Vec<Backend>,
+    left_due: Instant,
+    left_backoff: Backoff,
+}
+
+impl RingSync {
+    pub(super) fn new(front: Arc<Front>, beat: Heartbeat) -> Self {
+        let (ring, began) = (&front.ring, Instant::now());
+        let is_reused = |left: &Backend| ring.backends().iter().any(|member| member.url == left.url);
+        let left = ring.document().left.iter().map(Backend::of);
+        Self {
+            is_told: vec![false; ring.backends().len()],
+            left: left.filter(|left| !is_reused(left)).collect(),
+            left_due: began,
+            left_backoff: Backoff::new(ASK_EVERY, LEFT_PAUSE_MAX),
+            began,
+            front,
+            beat,
+        }
+    }
+}
+
+impl Worker for RingSync {
+    const NAME: &'static str = "ring";
+
+    async fn work(&mut self) -> WorkerState {
+        // Nodes that are away are reported by the quorum's check.
+        self.beat.ok();
+        let began = Instant::now();
+        let mut left = Vec::new();
+        if began >= self.left_due {
+            left = std::mem::take(&mut self.left);
+            self.left_due = began + self.left_backoff.next_delay();
+        }
+        let tell_left = join_all(left.into_iter().map(|node| self.tell_left(node)));
+        let (is_told, untold) = tokio::join!(self.visit_all(), tell_left);
+        self.is_told = is_told;
+        self.left.extend(untold.into_iter().flatten());
+        let every = if self.front.is_learnt() {
+            ASK_EVERY
+        } else {
+            ASK_AT_START_EVERY
+        };
+        WorkerState::Idle(every.saturating_sub(began.elapsed()))
+    }
+}
+
+impl RingSync {
+    /// Visits all nodes. Returns which of them have this document.
+    async fn visit_all(&self) -> Vec<bool> {
+        let reads_successor = AtomicBool::new(false);
+        join_all((0..self.is_told.len()).map(|node| self.visit(node, &reads_successor))).await
+    }
+
+    async fn visit(&self, node: usize, reads_successor: &AtomicBool) -> bool {
+        let transport = &self.front.transport;
+        let reply = if self.is_told[node] && !transport.must_be_told(node) {
+            match transport.ask_ring(node).await {
+                Ok(reply) if !self.has_document(&reply) => transport.tell_ring(node).await,
+                reply => reply,
+            }
+        } else {
+            transport.tell_ring(node).await
+        };
+        match &reply {
+            Ok(reply) if self.has_document(reply) => {
+                // The proposer may have died before it told anybody.
+                if reply.has_proposal && !reads_successor.swap(true, Ordering::Relaxed) {
+                    follow_successor(&self.front).await;
+                }
+            }
+            _ => self.check_override(node).await,
+        }
+        reply.is_ok_and(|reply| self.has_document(&reply))
+    }
+
+    fn has_document(&self, reply: &RingReply) -> bool {
+        reply.rejected.is_none() && reply.status.epoch == Some(self.front.ring.epoch())
+    }
+
+    /// Gives up the URL in `BACKENDS` if the node has not answered there under this document, but the remembered node of its name does at
+    /// the document's URL. Any empty node there would take the name, so it is asked before it receives the document.
+    async fn check_override(&self, node: usize) {
+        let (ring, transport) = (&self.front.ring, &self.front.transport);
+        let (used, stored) = (&ring.backends()[node], Backend::of(ring.document().members()[node]));
+        let has_answered = transport
+            .ring_report(node)
+            .is_some_and(|report| report.asked_at >= self.began && self.has_document(&report.reply));
+        if used.url == stored.url || has_answered {
+            return;
+        }
+        let reply = transport.probe(&stored, None).await;
+        if !reply.is_ok_and(|reply| Some(reply.status.incarnation) == self.remembered(&stored.name)) {
+            return;
+        }
+        let reply = transport.probe(&stored, ring.adoption_for(&stored.name)).await;
+        if reply.is_ok_and(|reply| self.has_document(&reply)) {
+            transport.newest().drop_override(used);
+        }
+    }
+
+    /// The newest incarnation of this name that the document or one of its nodes remembers.
+    fn remembered(&self, name: &str) -> Option<u64> {
+        let reports = (0..self.is_told.len()).filter_map(|node| self.front.transport.ring_report(node));
+        let reports: Vec<_> = reports.filter(|report| self.has_document(&report.reply)).collect();
+        let of_nodes = reports.iter().flat_map(|report| &report.reply.status.peers);
+        let peers = self.front.ring.document().peers.iter().chain(of_nodes);
+        let newest = peers
+            .filter(|peer| *peer.name == *name)
+            .max_by_key(|peer| peer.generation);
+        newest.map(|peer| peer.incarnation)
+    }
+
+    /// Tells a node that it has left, so that it drops its records. Returns it if that has to be tried again.
+    async fn tell_left(&self, node: Backend) -> Option<Backend> {
+        let adoption = self.front.ring.adoption_for(&node.name);
+        match self
+            .front
+            .transport
+            .probe(&node, adoption)
+            .await
+            .map(|reply| reply.rejected)
+        {
+            // A stranger at its address is the same node with a new disk.
+            Ok(None | Some(AdoptionError::Stranger)) => None,
+            Ok(Some(error)) => {
+                tracing::info!(%node, %error, "another node has the address of one that has left the ring");
+                None
+            }
+            Err(error) => {
+                tracing::debug!(%node, %error, "cannot notify a node that has left the ring");
+                Some(node)
+            }
+        }
+    }
+}

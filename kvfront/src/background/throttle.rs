@@ -1,0 +1,107 @@
+//! Limits the rate at which background work processes keys, so that clients keep most of the nodes' capacity.
+
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+use service::Heartbeat;
+use tokio::time::{Instant, sleep_until};
+
+/// Turns that went unused for this long may be caught up on.
+const BURST: Duration = Duration::from_millis(50);
+/// A worker that waits for its turn reports that it is well this often, so that it does not seem stuck.
+const BEAT_EVERY: Duration = Duration::from_secs(1);
+
+/// So many turns a second, for all workers that share it.
+#[derive(Debug)]
+pub(crate) struct Throttle {
+    every: Duration,
+    next: Mutex<Instant>,
+}
+
+impl Throttle {
+    pub(crate) fn new(per_second: u32) -> Self {
+        Self {
+            every: Duration::from_secs(1) / per_second.max(1),
+            next: Mutex::new(Instant::now()),
+        }
+    }
+
+    /// Waits for the next turn, and reports the caller's loop as healthy meanwhile. A caller that stops waiting has used up its turn.
+    pub(super) async fn turn(&self, beat: &Heartbeat) {
+        self.share(1, 1, beat).await;
+    }
+
+    /// Like [`Self::turn`], for `keys` at once, of which `keys_per_turn` make one turn.
+    pub(crate) async fn share(&self, keys: u32, keys_per_turn: u32, beat: &Heartbeat) {
+        let at = self.reserve(Instant::now(), self.every * keys / keys_per_turn);
+        loop {
+            beat.ok();
+            let now = Instant::now();
+            if at <= now {
+                return;
+            }
+            sleep_until(at.min(now + BEAT_EVERY)).await;
+        }
+    }
+
+    /// The turns of this much time.
+    pub(crate) fn turns_in(&self, span: Duration) -> usize {
+        usize::try_from(span.as_nanos() / self.every.as_nanos().max(1)).unwrap_or(usize::MAX)
+    }
+
+    /// The time of this many turns.
+    pub(crate) fn time_for(&self, turns: u64) -> Duration {
+        self.every.saturating_mul(u32::try_from(turns).unwrap_or(u32::MAX))
+    }
+
+    /// Reserves the next free span of time, and returns its beginning.
+    fn reserve(&self, now: Instant, span: Duration) -> Instant {
+        let mut next = self.next.lock().unwrap_or_else(PoisonError::into_inner);
+        let at = (*next).max(now.checked_sub(BURST).unwrap_or(now));
+        *next = at + span;
+        at
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use service::{Shutdown, Tasks};
+    use tokio::time::sleep;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_loop_that_waits_long_for_its_turn_is_not_stuck() {
+        let tasks = Tasks::new(Shutdown::new());
+        let beat = tasks.check("repair", 2 * BEAT_EVERY);
+        let throttle = Throttle::new(1);
+        // Others have taken the next minute.
+        for _ in 0..60 {
+            throttle.reserve(Instant::now(), throttle.every);
+        }
+        let mut waiting = std::pin::pin!(throttle.turn(&beat));
+        for _ in 0..50 {
+            tokio::select! {
+                () = &mut waiting => panic!("it was not its turn"),
+                () = sleep(BEAT_EVERY) => {}
+            }
+            assert!(tasks.readiness().is_ready());
+        }
+        waiting.await;
+    }
+
+    #[test]
+    fn no_more_than_so_many_a_second() {
+        let throttle = Throttle::new(100);
+        let start = Instant::now() + Duration::from_secs(10);
+        let last = (0..205)
+            .map(|_| throttle.reserve(start, throttle.every))
+            .last()
+            .unwrap();
+        let took = last - start;
+        assert!(
+            took >= Duration::from_millis(1_900) && took <= Duration::from_millis(2_100),
+            "{took:?}: an idle time is not saved up"
+        );
+    }
+}

@@ -1,0 +1,246 @@
+//! Tombstone garbage collection: frees the space of deleted keys, and of promises without a state.
+//!
+//! A delete cannot just remove a record: a replica that missed it would bring the old value back at the next repair. So it writes a
+//! *tombstone*, which wins over older values like any other write. The tombstone can go only once no replica holds anything older.
+//!
+//! Every `COLLECT_EVERY_SEC`, each node's list of such records is gone through, page by page, in bounded passes that go on where the last
+//! one ended.
+//!
+//! - An expired value is settled, which commits its tombstone, but only if its node does not report it to [`super::expiry`].
+//! - A tombstone is kept for `TOMBSTONE_KEEP_SEC`, so that operations under way learn what became of them. Then it goes through
+//!   [`CollectTombstone`], which needs every node of the key's list: while one is away, its keys' tombstones wait.
+//! - A mere promise is dropped by its node alone.
+//!
+//! While the ring changes, nodes drop nothing: values still expire, and all else waits.
+//!
+//! Several kvfronts may collect the same keys at the same time.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::stream::{self, StreamExt};
+use register::message::{List, PageRecord, Reply};
+use register::reconfiguration::Stage;
+use register::repair::maintenance::Ended;
+use register::repair::tombstone_gc::{CollectTombstone, may_be_collected};
+use register::{Request, Standing};
+use schemars::JsonSchema;
+use serde::Serialize;
+use service::Heartbeat;
+
+use super::maintenance;
+use super::report::Report;
+use super::worker::{Worker, WorkerState, jittered};
+use crate::coordinator::Front;
+use crate::transport::why_not_voting;
+
+/// Records under way at a time.
+const PARALLEL_RECORDS: usize = 64;
+/// Records listed at a time.
+const PAGE_RECORDS: u32 = 512;
+/// Pages of one node in one pass; the next pass goes on behind them.
+const PAGES_PER_PASS: usize = 64;
+
+/// What became of one record.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Visit {
+    /// The value had expired and is now a tombstone.
+    Expired,
+    /// The tombstone has left all nodes.
+    Tombstone,
+    /// The promise has been dropped.
+    Promise,
+    /// It is to be kept: too young, its fence must be remembered, or the ring is changing.
+    Kept,
+    /// It waits for a node that is away or does not vote.
+    Waiting,
+    /// Something else is in the way; the next pass sees it again.
+    Failed,
+}
+
+impl Visit {
+    /// The label in metrics, of what has gone.
+    fn label(self) -> Option<&'static str> {
+        match self {
+            Self::Expired => Some("expired"),
+            Self::Tombstone => Some("tombstone"),
+            Self::Promise => Some("promise"),
+            Self::Kept | Self::Waiting | Self::Failed => None,
+        }
+    }
+}
+
+/// The last pass of tombstone collection. A record counts once for each node that holds it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, JsonSchema)]
+#[schemars(inline)]
+pub(crate) struct CollectionCounts {
+    /// Records that were removed or have expired.
+    collected: usize,
+    /// Records that wait for a node that is down.
+    waiting: usize,
+}
+
+/// See the [module](self).
+pub(super) struct TombstoneGc {
+    front: Arc<Front>,
+    /// Of the last pass.
+    counts: Report<CollectionCounts>,
+    every: Duration,
+    /// How long tombstones and promises are kept.
+    keep: Duration,
+    /// By node, the commit up to which its list was gone through.
+    after_commits: Vec<u64>,
+    beat: Heartbeat,
+}
+
+impl TombstoneGc {
+    pub(super) fn new(
+        front: Arc<Front>,
+        counts: Report<CollectionCounts>,
+        every: Duration,
+        keep: Duration,
+        beat: Heartbeat,
+    ) -> Self {
+        beat.ok();
+        Self {
+            counts,
+            every,
+            keep,
+            after_commits: vec![0; front.transport.len()],
+            beat,
+            front,
+        }
+    }
+}
+
+impl Worker for TombstoneGc {
+    const NAME: &'static str = "collect";
+
+    fn first_state(&self) -> WorkerState {
+        WorkerState::Idle(jittered(self.every))
+    }
+
+    async fn work(&mut self) -> WorkerState {
+        if self.front.is_learnt() {
+            self.collect_all().await;
+        } else {
+            self.beat.failed("waiting for a quorum of nodes");
+        }
+        WorkerState::Idle(jittered(self.every))
+    }
+}
+
+impl TombstoneGc {
+    async fn collect_all(&mut self) {
+        let (mut failed, mut counts) = (Vec::new(), CollectionCounts::default());
+        let ring = Arc::clone(&self.front.ring);
+        for node in (0..self.after_commits.len()).filter(|node| ring.is_in_settled(*node)) {
+            self.beat.ok();
+            if let Err(error) = self.collect_from(node, &mut counts).await {
+                failed.push(format!("{}: {error}", self.front.ring.backends()[node]));
+            }
+        }
+        self.counts.update(|last| *last = counts);
+        self.front.metrics.collection_waits(counts.waiting);
+        if failed.len() > self.front.ring.may_be_missing() {
+            self.beat.failed(failed.join("; "));
+        } else {
+            self.beat.ok();
+        }
+    }
+
+    async fn collect_from(&mut self, node: usize, counts: &mut CollectionCounts) -> Result<(), String> {
+        let (front, after_commit) = (&self.front, &mut self.after_commits[node]);
+        if front.transport.is_suspected(node) {
+            return Err("suspected to be down".to_owned());
+        }
+        for _ in 0..PAGES_PER_PASS {
+            let lists_values = !front.transport.reports_expiry(node);
+            let list = List::Ended {
+                after_commit: *after_commit,
+                expired_at_ms: if lists_values { front.clocks.now_unix_ms() } else { 0 },
+            };
+            let page = front.transport.page(node, list, PAGE_RECORDS).await;
+            let page = page.map_err(|error| error.reason)?;
+            if let Some(why) = why_not_voting(page.standing) {
+                return Err(why.to_owned());
+            }
+            let last = page.records.iter().map(|record| record.commit).max();
+            let (keep, beat) = (self.keep, &self.beat);
+            let visits: Vec<Visit> = stream::iter(page.records)
+                .map(|record| async move {
+                    let visit = visit(front, keep, node, record).await;
+                    beat.ok();
+                    visit
+                })
+                .buffer_unordered(PARALLEL_RECORDS)
+                .collect()
+                .await;
+            for label in visits.iter().filter_map(|visit| visit.label()) {
+                counts.collected += 1;
+                front.metrics.collected(label);
+            }
+            counts.waiting += visits.iter().filter(|visit| **visit == Visit::Waiting).count();
+            match last {
+                Some(last) if !page.end => *after_commit = last,
+                _ => {
+                    *after_commit = 0;
+                    return Ok(());
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+async fn visit(front: &Arc<Front>, keep: Duration, node: usize, record: PageRecord) -> Visit {
+    let PageRecord { key, held, .. } = record;
+    let now_ms = front.clocks.now_unix_ms();
+    let keep_ms = u64::try_from(keep.as_millis()).unwrap_or(u64::MAX);
+    let is_young = |made: register::Ballot| made.time.unix_ms().saturating_add(keep_ms) > now_ms;
+    let preference = Arc::clone(front.ring.preference(&key));
+    let is_changing = front.ring.stage() != Stage::Settled;
+    let Some(state) = held.state else {
+        if is_changing || is_young(held.promised) {
+            return Visit::Kept;
+        }
+        let collect = Request::Collect { ballot: held.promised };
+        return match maintenance::ask(front, node, &key, collect).await {
+            Some(Reply::Forgotten) => Visit::Promise,
+            _ => Visit::Failed,
+        };
+    };
+    if state.is_expired(now_ms) {
+        return if maintenance::settle(front, &key).await {
+            Visit::Expired
+        } else {
+            Visit::Failed
+        };
+    }
+    if is_changing || is_young(held.accepted) || !may_be_collected(&key, held.accepted, &state) {
+        return Visit::Kept;
+    }
+    let is_there = |node: &usize| {
+        let status = front.transport.status(*node).0;
+        !status.suspected && status.standing == Some(Standing::Voting)
+    };
+    if !preference.nodes.iter().all(is_there) {
+        return Visit::Waiting;
+    }
+    match maintenance::run(
+        front,
+        &key,
+        &preference,
+        CollectTombstone::new(held.accepted, state, preference.nodes.len()),
+    )
+    .await
+    {
+        Ended::Done(true) => Visit::Tombstone,
+        Ended::Done(false) => Visit::Failed,
+        // The tombstone that is made now is collected when it is old enough.
+        Ended::Settle => {
+            maintenance::settle(front, &key).await;
+            Visit::Failed
+        }
+    }
+}

@@ -1,0 +1,170 @@
+//! What all background workers have in common: a name, a state, and one runner.
+//!
+//! A [`Worker`] does one piece of work at a time and says how it goes on. [`start`] runs it in a task of its own until the service stops;
+//! `/ready` lists it under its name, with its last success and its last error.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use service::{Heartbeat, Shutdown, Tasks};
+use tokio::sync::watch;
+use tokio::time::sleep;
+
+use crate::coordinator::{Front, Fronts};
+
+/// What a worker does next.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum WorkerState {
+    /// It works again at once.
+    Busy,
+    /// It has nothing to do for this long, unless something [wakes](Worker::idle) it.
+    Idle(Duration),
+    /// It has ended, until the next ring document.
+    Done,
+}
+
+/// The body of a background loop. [`start`] runs the loop.
+pub(crate) trait Worker: Send + 'static {
+    /// What `/ready` calls it.
+    const NAME: &'static str;
+
+    /// The state it starts in.
+    fn first_state(&self) -> WorkerState {
+        WorkerState::Busy
+    }
+
+    /// One piece of work. The stop of the service or a newer ring document may end it at any `await`.
+    fn work(&mut self) -> impl Future<Output = WorkerState> + Send;
+
+    /// Waits for `pause`. A worker that is woken by something returns earlier.
+    fn idle(&mut self, pause: Duration) -> impl Future<Output = ()> + Send {
+        sleep(pause)
+    }
+}
+
+/// Starts a worker, and a new one in its place for each ring document. `/ready` turns to 503 when none has reported a success for
+/// `max_silence`.
+pub(crate) fn start<W: Worker>(
+    tasks: &Tasks,
+    fronts: &Arc<Fronts>,
+    max_silence: Duration,
+    new: impl Fn(Arc<Front>, Heartbeat) -> W + Send + 'static,
+) {
+    let fronts = Arc::clone(fronts);
+    tasks.spawn(W::NAME, max_silence, |beat, stop| async move {
+        while !stop.is_stopping() {
+            let front = fronts.current();
+            let worker = new(Arc::clone(&front), beat.clone());
+            let work = async {
+                run(worker, &stop).await;
+                stop.stopped().await;
+            };
+            tokio::select! {
+                biased;
+                () = front.outdated() => {}
+                () = work => {}
+            }
+        }
+    });
+}
+
+async fn run<W: Worker>(mut worker: W, stop: &Shutdown) {
+    let mut state = worker.first_state();
+    while state != WorkerState::Done {
+        tracing::trace!(worker = W::NAME, ?state, "worker step");
+        state = tokio::select! {
+            () = stop.stopped() => WorkerState::Done,
+            next = step(&mut worker, state) => next,
+        };
+    }
+}
+
+async fn step(worker: &mut impl Worker, state: WorkerState) -> WorkerState {
+    if let WorkerState::Idle(pause) = state {
+        worker.idle(pause).await;
+    }
+    worker.work().await
+}
+
+/// Waits for `pause` or for [news](crate::transport::Transport::news) of the nodes, whichever comes first.
+pub(crate) async fn pause_or_news(pause: Duration, news: &mut watch::Receiver<()>) {
+    tokio::select! {
+        () = sleep(pause) => {}
+        _ = news.changed() => {}
+    }
+}
+
+/// At most `every`, and at random up to a quarter less, so that several kvfronts do not do the same at the same time.
+pub(crate) fn jittered(every: Duration) -> Duration {
+    every.mul_f64(0.75 + 0.25 * rand::random::<f64>())
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::sync::mpsc;
+    use tokio::time::{Instant, timeout};
+
+    use super::*;
+
+    /// Goes through these states, and tells when it works.
+    struct Scripted {
+        states: Vec<WorkerState>,
+        worked: mpsc::UnboundedSender<Instant>,
+        beat: Heartbeat,
+    }
+
+    impl Worker for Scripted {
+        const NAME: &'static str = "scripted";
+
+        fn first_state(&self) -> WorkerState {
+            WorkerState::Idle(Duration::from_secs(1))
+        }
+
+        async fn work(&mut self) -> WorkerState {
+            self.beat.ok();
+            self.worked.send(Instant::now()).unwrap();
+            match self.states.pop() {
+                Some(state) => state,
+                None => std::future::pending().await,
+            }
+        }
+    }
+
+    fn start_scripted(tasks: &Tasks, states: Vec<WorkerState>) -> mpsc::UnboundedReceiver<Instant> {
+        let (worked, times) = mpsc::unbounded_channel();
+        tasks.spawn(Scripted::NAME, Duration::from_secs(60), |beat, stop| async move {
+            run(Scripted { states, worked, beat }, &stop).await;
+        });
+        times
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_worker_works_and_rests_as_it_says() {
+        let tasks = Tasks::new(Shutdown::new());
+        let started = Instant::now();
+        let states = vec![
+            WorkerState::Done,
+            WorkerState::Busy,
+            WorkerState::Idle(Duration::from_secs(2)),
+        ];
+        let mut worked = start_scripted(&tasks, states);
+        for after_sec in [1, 3, 3] {
+            let at = worked.recv().await.unwrap();
+            assert_eq!((at - started).as_secs(), after_sec);
+        }
+        assert_eq!(worked.recv().await, None, "it has ended");
+        assert!(tasks.readiness().checks["scripted"].ok);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_stop_ends_a_worker_that_rests_and_one_that_works() {
+        for states in [vec![WorkerState::Idle(Duration::from_secs(3_600))], vec![]] {
+            let tasks = Tasks::new(Shutdown::new());
+            let mut worked = start_scripted(&tasks, states);
+            worked.recv().await.unwrap();
+            tasks.stop().await;
+            let ended = timeout(Duration::from_millis(1), worked.recv()).await;
+            assert_eq!(ended, Ok(None));
+        }
+    }
+}

@@ -1,0 +1,55 @@
+//! The limit of operations under way, `MAX_CONCURRENT_OPS`.
+
+use std::sync::Arc;
+
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+/// Why an operation was not even started: nothing was changed.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum NotStarted {
+    /// The clocks of too few nodes are known.
+    #[error("starting: waiting for the clocks of a quorum of nodes; no response yet from: {0}")]
+    Learning(String),
+    /// Too much is under way.
+    #[error(
+        "too many operations are in progress (at most {0}, MAX_CONCURRENT_OPS); nothing was changed, try again shortly"
+    )]
+    Busy(usize),
+}
+
+#[derive(Debug)]
+pub(crate) struct Slots {
+    free: Arc<Semaphore>,
+    max: usize,
+}
+
+impl Slots {
+    pub(crate) fn new(max: usize) -> Self {
+        let max = max.min(Semaphore::MAX_PERMITS);
+        Self {
+            free: Arc::new(Semaphore::new(max)),
+            max,
+        }
+    }
+
+    /// Reserves slots for this many operations, until the permit is dropped.
+    pub(crate) fn take(&self, operations: usize) -> Result<OwnedSemaphorePermit, NotStarted> {
+        let wanted = u32::try_from(self.needed(operations)).unwrap_or(u32::MAX);
+        Arc::clone(&self.free)
+            .try_acquire_many_owned(wanted)
+            .map_err(|_| NotStarted::Busy(self.max))
+    }
+
+    /// Whether there is such room now.
+    pub(crate) fn check(&self, operations: usize) -> Result<(), NotStarted> {
+        if self.free.available_permits() < self.needed(operations) {
+            return Err(NotStarted::Busy(self.max));
+        }
+        Ok(())
+    }
+
+    /// No call takes more than half of all slots.
+    fn needed(&self, operations: usize) -> usize {
+        operations.min((self.max / 2).max(1))
+    }
+}

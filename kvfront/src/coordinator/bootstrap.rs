@@ -1,0 +1,76 @@
+//! The ring that a kvfront starts with.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use register::reconfiguration::Document;
+use service::settings::SettingError;
+use tokio::time::{Instant, sleep};
+
+use crate::config::Config;
+use crate::ring::seeds::{self, Heard, SEEDS_TIMEOUT};
+use crate::ring::{Backend, Extras, NewestRing, Ring, RingError};
+use crate::transport::{OwnCluster, RingCallError};
+
+/// The pause between two attempts to ask the nodes for a stored ring.
+const SEEDS_PAUSE: Duration = Duration::from_millis(100);
+
+/// Document 1, if `BACKENDS` has enough nodes for `RF`. With fewer, they can only be the seeds of a ring that they have stored.
+///
+/// # Errors
+/// The settings describe no ring, and the nodes have none.
+pub(crate) async fn find(config: &Config, own: &OwnCluster) -> anyhow::Result<Arc<NewestRing>> {
+    let backends = config.nodes()?;
+    let extras = Extras {
+        later_nodes: config.later_nodes()?,
+        are_fixed: config.has_own_nodes,
+    };
+    let (rf, nodes) = match Ring::new(backends.clone(), config.rf) {
+        Err(RingError::BadRf { rf, nodes }) => (rf, nodes),
+        ring => return Ok(NewestRing::first_with(ring?, &extras)),
+    };
+    match stored(&backends, own).await {
+        Ok(document) => Ok(NewestRing::stored(document, &backends, rf, &extras)?),
+        Err(why) => {
+            let takes = format!("a whole number from 1 to the number of nodes in BACKENDS, which is {nodes} ({why})");
+            Err(SettingError::new("RF", rf, takes).into())
+        }
+    }
+}
+
+/// The document that these nodes have stored, or why none was found.
+async fn stored(backends: &[Backend], own: &OwnCluster) -> Result<Document, String> {
+    let callers: Vec<_> = backends.iter().map(|backend| own.caller(backend)).collect();
+    let deadline = Instant::now() + SEEDS_TIMEOUT;
+    loop {
+        let answers = join_all(callers.iter().map(|caller| caller.card())).await;
+        let is_late = Instant::now() >= deadline;
+        let (mut heard, mut silent) = (Vec::new(), Vec::new());
+        for (backend, answer) in backends.iter().zip(answers) {
+            heard.push(match answer {
+                Ok(reply) => Heard::Reply(Box::new(reply)),
+                Err(RingCallError::Unsupported) => Heard::Absent,
+                Err(error) => {
+                    silent.push(format!("{backend}: {error}"));
+                    if is_late { Heard::Absent } else { Heard::Silent }
+                }
+            });
+        }
+        match seeds::elect(backends, None, &heard) {
+            Some((card, document)) => {
+                own.join(card);
+                own.inherit(document);
+                return Ok(document.clone());
+            }
+            None if silent.is_empty() => return Err("they have not stored a ring to use instead".to_owned()),
+            None if is_late => {
+                return Err(format!(
+                    "no stored ring was found to use instead; {}",
+                    silent.join("; ")
+                ));
+            }
+            None => sleep(SEEDS_PAUSE).await,
+        }
+    }
+}

@@ -1,0 +1,368 @@
+//! Drives register operations: feeds replies and time to `register`'s state machines, and sends the messages they ask for. One operation,
+//! or many of one task side by side.
+//!
+//! Operations that are driven together share a mailbox, a timer and the wake-ups of their task, and what they send to one node at a time is
+//! queued as one. So a hundred of them cost little more than their steps.
+//!
+//! When the ring changes, an operation moves to the newest document at its next timer. A round that nodes reject ends in a pause of a few
+//! milliseconds, so that is soon. And a round whose answers are on their way is not given up, which would leave its outcome to be learnt.
+
+use std::cmp::Reverse;
+use std::collections::{BinaryHeap, VecDeque};
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use register::paxos::proposer::{Action, Event, Limits, Members, Operation, Outcome};
+use register::{Reply, Request};
+use tokio::time::{Instant, Sleep, sleep_until};
+
+use super::turns::{Refusals, Turn};
+use crate::metrics::{FrontMetrics, OpKind, ReadRepairs};
+use crate::ring::Preference;
+use crate::transport::{Mailbox, Outbox, SUSPECT_AFTER, Ticket, Transport};
+
+/// Beyond the operation's own deadline, how long until it is given up as unknown. Only reached when the state machine forgets a timer.
+const DEADLINE_MARGIN: Duration = Duration::from_secs(1);
+/// No accept is sent this close to an operation's deadline. An accept in flight at the deadline makes the outcome unknown, even if every
+/// node has refused the change so far. Healthy nodes answer within this margin.
+const ACCEPT_MARGIN: Duration = SUSPECT_AFTER;
+
+/// Operations that one task drives, each under a number that the task has given it.
+pub(crate) struct Driver<'a> {
+    transport: &'a Arc<Transport>,
+    metrics: &'a FrontMetrics,
+    /// How long an operation may take.
+    deadline: Duration,
+    mailbox: Arc<Mailbox>,
+    /// By number; none for those that have ended.
+    running: Vec<Option<Box<Running>>>,
+    running_now: usize,
+    /// Soonest first. Those of operations that have ended are passed over.
+    timers: BinaryHeap<Reverse<(Instant, u32, Timer)>>,
+    /// What has arrived, and is next to be looked at.
+    events: Vec<(u32, Event)>,
+    /// Failure events for requests that were not sent, such as accepts too close to the deadline.
+    unsent: VecDeque<Event>,
+    outbox: Outbox,
+    ended: Vec<(u32, Finished)>,
+    /// The refusals that the operations in `ended` gave to waiting changes.
+    refusals: Vec<Refusals>,
+    /// Runs out no later than the first timer. Reset only when it has run out: most operations end long before.
+    sleep: Option<Pin<Box<Sleep>>>,
+}
+
+/// An operation that has not ended.
+pub(crate) struct Running {
+    pub(crate) kind: OpKind,
+    pub(crate) operation: Operation,
+    pub(crate) preference: Arc<Preference>,
+    /// The turn of a change. It is passed on when the change ends.
+    pub(crate) turn: Option<Turn>,
+    pub(crate) started: Instant,
+    /// The last failure.
+    pub(crate) trouble: Option<String>,
+    pub(crate) scope: Scope,
+    pub(crate) repairs: ReadRepairs,
+    /// Its transport, once it has moved to a newer ring document than the driver's.
+    pub(crate) moved: Option<Arc<Transport>>,
+}
+
+/// Under which ring documents an operation may run.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Scope {
+    /// It follows the ring.
+    AnyDocument,
+    /// Its outcome is unknown if the ring changes before it ends.
+    ThisDocument,
+}
+
+/// An operation that has ended.
+#[derive(Debug)]
+pub(crate) struct Finished {
+    pub(crate) outcome: Outcome,
+    /// The list that the ranks in the outcome refer to.
+    pub(crate) preference: Arc<Preference>,
+}
+
+/// The nodes of a list, as an operation needs them.
+pub(crate) fn members_of(preference: &Preference, transport: &Transport) -> Members {
+    Members {
+        lists: preference.lists.clone(),
+        names: preference.names.clone(),
+        suspected: preference
+            .nodes
+            .iter()
+            .map(|&node| transport.is_suspected(node))
+            .collect(),
+    }
+}
+
+/// What is due.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Timer {
+    /// A timer of the operation's own.
+    Wake(u32),
+    GiveUp,
+}
+
+impl<'a> Driver<'a> {
+    pub(crate) fn new(transport: &'a Arc<Transport>, metrics: &'a FrontMetrics, limits: &Limits) -> Self {
+        Self {
+            transport,
+            metrics,
+            deadline: Duration::from_millis(limits.deadline_ms),
+            mailbox: Mailbox::new(),
+            running: Vec::new(),
+            running_now: 0,
+            timers: BinaryHeap::new(),
+            events: Vec::new(),
+            unsent: VecDeque::new(),
+            outbox: transport.outbox(),
+            ended: Vec::new(),
+            refusals: Vec::new(),
+            sleep: None,
+        }
+    }
+
+    /// How many have not ended.
+    pub(crate) fn running(&self) -> usize {
+        self.running_now
+    }
+
+    /// Adds an operation, which begins at the next call of [`Self::next`]. Its number has not been used before.
+    pub(crate) fn start(&mut self, number: u32, running: Box<Running>) {
+        let place = number as usize;
+        if self.running.len() <= place {
+            self.running.resize_with(place + 1, || None);
+        }
+        self.metrics.op_started();
+        let give_up_at = running.started + self.deadline + DEADLINE_MARGIN;
+        self.timers.push(Reverse((give_up_at, number, Timer::GiveUp)));
+        self.running[place] = Some(running);
+        self.running_now += 1;
+        self.events.push((number, Event::Start));
+    }
+
+    /// Runs until at least one operation has ended, and returns the outcomes by number. Empty when none is running. Cancel-safe.
+    pub(crate) async fn next(&mut self) -> Vec<(u32, Finished)> {
+        loop {
+            self.work();
+            if !self.ended.is_empty() || self.running_now == 0 {
+                // Answer the refused clients first. The client that is answered first sends its next change first, and the key's turn is
+                // held briefly for the first change that arrives. Otherwise the client that just had the turn would win it every time.
+                while let Some(refusals) = self.refusals.last_mut() {
+                    refusals.answered().await;
+                    self.refusals.pop();
+                }
+                return std::mem::take(&mut self.ended);
+            }
+            self.wait().await;
+        }
+    }
+
+    /// Looks at everything that has arrived, and sends what is to be sent.
+    fn work(&mut self) {
+        if !self.events.is_empty() {
+            let now = Instant::now();
+            let mut events = std::mem::take(&mut self.events);
+            for (number, event) in events.drain(..) {
+                self.step(number, event, now);
+            }
+            // Reuse the allocation.
+            self.events = events;
+        }
+        self.transport.send_all(&mut self.outbox);
+    }
+
+    /// Handles one event, then the failures of accepts that were too late to send. Those go before any other event. Otherwise a deadline
+    /// event would count the unsent accepts as in flight.
+    fn step(&mut self, number: u32, event: Event, now: Instant) {
+        if matches!(event, Event::Start | Event::Wake { .. }) && self.transport.is_outdated() {
+            self.follow_ring(number, now);
+        }
+        self.step_once(number, event, now);
+        while let Some(failed) = self.unsent.pop_front() {
+            self.step_once(number, failed, now);
+        }
+    }
+
+    /// Moves an operation to the newest ring document, unless it is there already.
+    fn follow_ring(&mut self, number: u32, now: Instant) {
+        let Some(Some(running)) = self.running.get_mut(number as usize) else {
+            return;
+        };
+        if running.scope == Scope::ThisDocument {
+            let reason = "the ring has changed".to_owned();
+            return self.end(number, Outcome::Unknown { reason });
+        }
+        let transport = running.moved.as_ref().unwrap_or(self.transport);
+        if !transport.is_outdated() {
+            return;
+        }
+        let transport = transport.latest();
+        running.preference = Arc::clone(transport.ring().preference(running.operation.key()));
+        let members = members_of(&running.preference, &transport);
+        let actions = transport.clocks().move_to(&mut running.operation, members);
+        (running.moved, running.trouble) = (Some(transport), None);
+        // The ranks have changed.
+        running.repairs = ReadRepairs::default();
+        self.act(number, actions, now);
+    }
+
+    fn step_once(&mut self, number: u32, event: Event, now: Instant) {
+        let Some(Some(running)) = self.running.get_mut(number as usize) else {
+            return;
+        };
+        if let Event::Failed { reason, .. }
+        | Event::Reply {
+            reply: Reply::Failed { reason },
+            ..
+        } = &event
+        {
+            running.trouble = Some(reason.clone());
+        }
+        if let Event::Reply { rank, reply, .. } = &event {
+            running.repairs.observe(*rank, reply);
+        }
+        let actions = self.transport.clocks().step(&mut running.operation, event);
+        self.act(number, actions, now);
+    }
+
+    fn act(&mut self, number: u32, actions: Vec<Action>, now: Instant) {
+        let Some(Some(running)) = self.running.get_mut(number as usize) else {
+            return;
+        };
+        let mut done = None;
+        for action in actions {
+            match action {
+                Action::Send {
+                    round,
+                    rank,
+                    request: Request::Accept { .. },
+                } if now >= running.started + self.deadline.saturating_sub(ACCEPT_MARGIN) => {
+                    let reason = running
+                        .trouble
+                        .as_deref()
+                        .unwrap_or("the deadline passed before the message was sent")
+                        .to_owned();
+                    let failed = Event::Failed {
+                        round,
+                        rank,
+                        delivered: false,
+                        reason,
+                    };
+                    self.unsent.push_back(failed);
+                }
+                Action::Send { round, rank, .. }
+                    if running.operation.key().is_ring()
+                        && !self.transport.knows_documents(running.preference.nodes[rank]) =>
+                {
+                    self.unsent.push_back(Event::Failed {
+                        round,
+                        rank,
+                        delivered: false,
+                        reason: "the node has not confirmed that it supports ring documents".to_owned(),
+                    });
+                }
+                Action::Send { round, rank, request } => {
+                    if running.repairs.count(rank, &request) {
+                        self.metrics.read_repair();
+                    }
+                    let ticket = Ticket::new(Arc::clone(&self.mailbox), number, round, rank);
+                    let (node, key) = (running.preference.nodes[rank], running.operation.key().clone());
+                    match &running.moved {
+                        None => self.outbox.add(node, key, request, ticket, now),
+                        Some(transport) => transport.send_ticket(node, key, request, ticket),
+                    }
+                }
+                Action::Wake { timer, after_ms } => {
+                    let at = now + Duration::from_millis(after_ms);
+                    self.timers.push(Reverse((at, number, Timer::Wake(timer))));
+                }
+                Action::Done(outcome) => done = Some(outcome),
+            }
+        }
+        if let Some(outcome) = done {
+            self.end(number, outcome);
+        }
+    }
+
+    fn end(&mut self, number: u32, mut outcome: Outcome) {
+        let Some(running) = self.running.get_mut(number as usize).and_then(Option::take) else {
+            return;
+        };
+        self.running_now -= 1;
+        // The operation knows only the failures of its last round. On full disks, that may be a prepare that went well.
+        if let (Outcome::Unknown { reason } | Outcome::Unavailable { reason, .. }, Some(trouble)) =
+            (&mut outcome, &running.trouble)
+            && !reason.contains(trouble)
+        {
+            *reason = format!("{reason}; an earlier failure: {trouble}");
+        }
+        self.metrics.op_done(running.kind, &outcome, running.started.elapsed());
+        if let Outcome::Corrupt { ballot } = &outcome {
+            let key = running.operation.key();
+            tracing::error!(?key, %ballot, "corruption: two different states under one ballot; nothing was changed");
+        }
+        if let Some(turn) = running.turn {
+            self.refusals.extend(turn.end(&running.operation));
+        }
+        let preference = running.preference;
+        self.ended.push((number, Finished { outcome, preference }));
+    }
+
+    fn is_running(&self, number: u32) -> bool {
+        self.running.get(number as usize).is_some_and(Option::is_some)
+    }
+
+    /// The soonest timer of an operation that has not ended.
+    fn first_timer(&mut self) -> Option<Instant> {
+        while let Some(Reverse((at, number, _))) = self.timers.peek().copied() {
+            if self.is_running(number) {
+                return Some(at);
+            }
+            self.timers.pop();
+        }
+        None
+    }
+
+    /// Waits until something has arrived, or time is up for something.
+    async fn wait(&mut self) {
+        // Each running operation has a timer at least: the one that gives it up.
+        let Some(first) = self.first_timer() else { return };
+        let sleep = match &mut self.sleep {
+            Some(sleep) => {
+                if sleep.is_elapsed() || sleep.deadline() > first {
+                    sleep.as_mut().reset(first);
+                }
+                sleep
+            }
+            none => none.insert(Box::pin(sleep_until(first))),
+        };
+        tokio::select! {
+            biased;
+            () = self.mailbox.take_into(&mut self.events) => return,
+            () = sleep => {}
+        }
+        let now = Instant::now();
+        while let Some(at) = self.first_timer()
+            && at <= now
+            && let Some(Reverse((_, number, timer))) = self.timers.pop()
+        {
+            match timer {
+                Timer::Wake(timer) => self.events.push((number, Event::Wake { timer })),
+                Timer::GiveUp => {
+                    let reason = "the operation missed its deadline".to_owned();
+                    self.end(number, Outcome::Unknown { reason });
+                }
+            }
+        }
+    }
+}
+
+impl Drop for Driver<'_> {
+    fn drop(&mut self) {
+        (0..self.running_now).for_each(|_| self.metrics.op_dropped());
+    }
+}

@@ -1,0 +1,72 @@
+//! Rejects growth before it is sent, if full disks leave no quorum for it.
+//!
+//! The nodes enforce the same rule. But a write that has been sent ends only at its deadline, with an unknown outcome, and completing one
+//! that a minority has accepted uses up the reserves of the others.
+
+use register::Key;
+use register::command::{Answer, Command};
+use register::paxos::proposer::{Consistency, Outcome};
+
+use super::{Front, retry_of};
+use crate::coordinator::driver::Scope;
+
+impl Front {
+    /// Whether the command writes a value, and too few of the key's nodes have space for a longer one.
+    pub(super) fn may_lack_space(&self, key: &Key, command: &Command) -> bool {
+        let is_full = |node| self.transport.is_disk_full(node);
+        if !key.is_data() || value_bytes(command).is_none() || !(0..self.transport.len()).any(is_full) {
+            return false;
+        }
+        let preference = self.ring.preference(key);
+        preference.voters().iter().copied().any(is_full)
+            && !preference.is_quorum(|node| !is_full(node) && !self.transport.is_suspected(node))
+    }
+
+    /// Reads the key, and gives the reason for rejecting the command unless it replaces a value that is at least as long.
+    pub(super) async fn reject_growth(&self, key: &Key, command: &Command) -> Option<String> {
+        let retry = retry_of(None, &self.clocks);
+        let read = self.running(
+            key.clone(),
+            Command::Get,
+            retry,
+            Consistency::Quorum,
+            None,
+            Scope::AnyDocument,
+        );
+        let old_bytes = match self.drive(read).await.outcome {
+            Outcome::Answered {
+                answer: Answer::Value { value, .. },
+                ..
+            } => Some(value.len()),
+            Outcome::Answered { .. } => None,
+            // The nodes decide.
+            _ => return None,
+        };
+        let voters = self.ring.preference(key).voters().iter();
+        let full = voters.filter(|node| self.transport.is_disk_full(**node));
+        let mut names: Vec<&str> = full.map(|node| &*self.ring.backends()[*node].name).collect();
+        if names.is_empty() || !kv_api::is_growth(old_bytes, value_bytes(command)?) {
+            return None;
+        }
+        names.sort_unstable();
+        Some(format!(
+            "the disk is full on {}: new keys and longer values are rejected; delete keys or add space",
+            names.join(", ")
+        ))
+    }
+}
+
+/// The length of the value that a command writes to a data key.
+fn value_bytes(command: &Command) -> Option<usize> {
+    match command {
+        Command::Put { value, .. } | Command::Cas { new: value, .. } => Some(value.len()),
+        Command::WriteIf { new, .. } => new.as_deref().map(str::len),
+        Command::Increment { .. } => Some(kv_api::MAX_COUNTER_BYTES),
+        Command::Get
+        | Command::Inspect
+        | Command::Delete { .. }
+        | Command::Acquire { .. }
+        | Command::Release { .. }
+        | Command::Renew { .. } => None,
+    }
+}

@@ -1,0 +1,106 @@
+//! Many commands side by side, under one driver.
+
+use futures_util::stream::{FuturesUnordered, StreamExt};
+use register::paxos::proposer::Outcome;
+use register::paxos::proposer::turns::goes_together;
+
+use super::{CLOCK_REFUSED, Front, KeyCommand, answer_of, lost, retry_of};
+use crate::coordinator::driver::{Finished, Running, Scope};
+use crate::model::answers::{OpError, RegisterAnswer};
+
+/// What came of starting a command.
+enum Started {
+    Running(Box<Running>),
+    /// It was refused before anything was sent.
+    Ended(Finished),
+    /// Another change has the turn at its key, or disks are full and the key has to be read first.
+    MustWait(KeyCommand),
+}
+
+impl Front {
+    /// Runs commands side by side, at most `at_once` at a time: as [`Self::run`] does each, and cheaper. Gives their outcomes in the same
+    /// order.
+    pub async fn run_all(&self, commands: Vec<KeyCommand>, at_once: usize) -> Vec<Outcome> {
+        let finished = self.finish_all(commands, at_once).await.into_iter();
+        finished
+            .map(|finished| finished.map_or_else(lost, |finished| finished.outcome))
+            .collect()
+    }
+
+    /// Like [`Self::run_all`], with errors that name the silent nodes.
+    pub(crate) async fn answer_all(
+        &self,
+        commands: Vec<KeyCommand>,
+        at_once: usize,
+    ) -> Vec<Result<RegisterAnswer, OpError>> {
+        let finished = self.finish_all(commands, at_once).await.into_iter();
+        let unnamed = || RegisterAnswer::named(lost(), |_| None);
+        finished
+            .map(|finished| finished.map_or_else(unnamed, answer_of))
+            .collect()
+    }
+
+    async fn finish_all(&self, commands: Vec<KeyCommand>, at_once: usize) -> Vec<Option<Finished>> {
+        let mut outcomes: Vec<Option<Finished>> = std::iter::repeat_with(|| None).take(commands.len()).collect();
+        let mut commands = (0..).zip(commands);
+        let mut driver = self.driver();
+        // Changes of keys at which another change has the turn.
+        let mut waiting = FuturesUnordered::new();
+        loop {
+            while driver.running() + waiting.len() < at_once
+                && let Some((number, command)) = commands.next()
+            {
+                match self.start(command) {
+                    Started::Running(running) => driver.start(number, running),
+                    Started::Ended(outcome) => outcomes[number as usize] = Some(outcome),
+                    Started::MustWait(command) => {
+                        waiting.push(async move { (number, self.finish(command, Scope::AnyDocument).await) });
+                    }
+                }
+            }
+            tokio::select! {
+                ended = driver.next(), if driver.running() > 0 => {
+                    for (number, outcome) in ended {
+                        outcomes[number as usize] = Some(outcome);
+                    }
+                }
+                Some((number, outcome)) = waiting.next(), if !waiting.is_empty() => {
+                    outcomes[number as usize] = Some(outcome);
+                }
+                else => break,
+            }
+        }
+        outcomes
+    }
+
+    /// Starts a command, unless it has to wait for its turn.
+    fn start(&self, command: KeyCommand) -> Started {
+        if self.may_lack_space(&command.key, &command.command) {
+            return Started::MustWait(command);
+        }
+        let retry = retry_of(command.request, &self.clocks);
+        let turn = if command.command.is_read() {
+            None
+        } else {
+            let turn = if goes_together(&command.command, retry) {
+                self.turns.begin_shared(&command.key)
+            } else {
+                self.turns.begin(&command.key, false)
+            };
+            match turn {
+                Some(turn) => Some(turn),
+                None => return Started::MustWait(command),
+            }
+        };
+        if self.is_clock_refused(&command.key, command.consistency) {
+            return Started::Ended(self.not_started(&command.key, retry, CLOCK_REFUSED.to_owned()));
+        }
+        let KeyCommand {
+            key,
+            command,
+            consistency,
+            ..
+        } = command;
+        Started::Running(self.running(key, command, retry, consistency, turn, Scope::AnyDocument))
+    }
+}

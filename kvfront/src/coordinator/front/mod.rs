@@ -1,0 +1,338 @@
+//! The coordinator: what every call shares, and the way to run an operation on a key: admission, the turn at the key, then the
+//! [driver](crate::coordinator::driver).
+//!
+//! An operation that was started ends within the limits' deadline.
+//!
+//! - `admitting`: when a call may start. `many`: the commands of a batch. `expiring`: the tombstones of expired values.
+//! - `full_disks`: writes that no quorum has space for.
+
+mod admitting;
+mod expiring;
+mod full_disks;
+mod many;
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::time::Duration;
+
+use register::command::Command;
+use register::message::Held;
+use register::paxos::proposer::turns::{Change, goes_together};
+use register::paxos::proposer::{Consistency, Event, Limits, Operation, Outcome, Retry};
+use register::{Key, Reply, Request, RequestId};
+use tokio::time::{Instant, timeout};
+
+use super::admission::{NotStarted, Slots};
+use super::driver::{Driver, Finished, Running, Scope, members_of};
+use super::turns::{Turn, Turns, WaitResult};
+use crate::clocks::Clocks;
+use crate::metrics::{FrontMetrics, OpKind, ReadRepairs};
+use crate::model::answers::{OpError, RegisterAnswer};
+use crate::model::command::{KeyCommand, retry_of};
+use crate::ring::Ring;
+use crate::transport::{Mailbox, Transport};
+
+/// Everything an operation needs. One per ring document: [`Fronts`](crate::coordinator::Fronts) has the newest.
+#[derive(Debug)]
+pub struct Front {
+    /// Where keys live.
+    pub ring: Arc<Ring>,
+    /// The way to the nodes.
+    pub transport: Arc<Transport>,
+    /// The clock, and what the coordinator remembers.
+    pub clocks: Arc<Clocks>,
+    /// What is counted.
+    pub metrics: Arc<FrontMetrics>,
+    limits: Limits,
+    read_repair: bool,
+    // These three are shared by the fronts of all documents.
+    slots: Arc<Slots>,
+    serving: Arc<AtomicBool>,
+    turns: Arc<Turns>,
+}
+
+/// Why nothing is started while too few nodes have clocks that fit this one's.
+const CLOCK_REFUSED: &str =
+    "clock skew: the clocks of this kvfront and the nodes are too far apart (MAX_CLOCK_SKEW_MS)";
+
+impl Front {
+    /// Over a started transport. Operations wait until [`Self::is_learnt`].
+    #[must_use]
+    pub fn new(
+        transport: Arc<Transport>,
+        metrics: Arc<FrontMetrics>,
+        limits: Limits,
+        read_repair: bool,
+        max_concurrent_ops: usize,
+    ) -> Self {
+        let clocks = Arc::clone(transport.clocks());
+        Self {
+            ring: Arc::clone(transport.ring()),
+            transport,
+            clocks,
+            metrics,
+            limits,
+            read_repair,
+            slots: Arc::new(Slots::new(max_concurrent_ops)),
+            serving: Arc::default(),
+            turns: Arc::default(),
+        }
+    }
+
+    /// The front of the newest ring document.
+    #[must_use]
+    pub fn latest(&self) -> Self {
+        let transport = self.transport.latest();
+        Self {
+            ring: Arc::clone(transport.ring()),
+            transport,
+            clocks: Arc::clone(&self.clocks),
+            metrics: Arc::clone(&self.metrics),
+            limits: self.limits,
+            read_repair: self.read_repair,
+            slots: Arc::clone(&self.slots),
+            serving: Arc::clone(&self.serving),
+            turns: Arc::clone(&self.turns),
+        }
+    }
+
+    /// See [`Transport::is_outdated`].
+    #[must_use]
+    pub fn is_outdated(&self) -> bool {
+        self.transport.is_outdated()
+    }
+
+    /// Waits until [`Self::is_outdated`]. Cancel-safe.
+    pub async fn outdated(&self) {
+        self.transport.newest().superseded(&self.ring).await;
+    }
+
+    /// The nodes for which `lacks` holds, with the last error of each, for messages.
+    #[must_use]
+    pub fn describe_nodes(&self, lacks: impl Fn(usize) -> bool) -> String {
+        let names: Vec<_> = (0..self.transport.len())
+            .filter(|&node| lacks(node))
+            .map(|node| {
+                let backend = &self.ring.backends()[node];
+                self.transport
+                    .status(node)
+                    .0
+                    .error
+                    .map_or_else(|| backend.to_string(), |error| format!("{backend}: {error}"))
+            })
+            .collect();
+        names.join("; ")
+    }
+
+    /// Runs one command to its end, under newer documents if the ring changes. Changes of one key take [`Turns`].
+    pub async fn run(&self, command: KeyCommand) -> Outcome {
+        self.finish(command, Scope::AnyDocument).await.outcome
+    }
+
+    /// Like [`Self::run`], but only under this document: the outcome is unknown if the ring changes first.
+    pub async fn run_pinned(&self, command: KeyCommand) -> Outcome {
+        self.finish(command, Scope::ThisDocument).await.outcome
+    }
+
+    /// Like [`Self::run`], with an error that names the silent nodes.
+    pub(crate) async fn answer(&self, command: KeyCommand) -> Result<RegisterAnswer, OpError> {
+        answer_of(self.finish(command, Scope::AnyDocument).await)
+    }
+
+    /// Like [`Self::answer`], with `retry` for a command that has no request.
+    pub(crate) async fn answer_as(&self, command: KeyCommand, retry: Retry) -> Result<RegisterAnswer, OpError> {
+        answer_of(self.finish_as(command, retry, Scope::AnyDocument).await)
+    }
+
+    fn finish(&self, command: KeyCommand, scope: Scope) -> impl Future<Output = Finished> {
+        let retry = retry_of(command.request, &self.clocks);
+        self.finish_as(command, retry, scope)
+    }
+
+    async fn finish_as(&self, command: KeyCommand, retry: Retry, scope: Scope) -> Finished {
+        let KeyCommand {
+            key,
+            command,
+            consistency,
+            request,
+        } = command;
+        let kind = OpKind::from(&command);
+        if self.is_clock_refused(&key, consistency) {
+            return self.not_started(&key, retry, CLOCK_REFUSED.to_owned());
+        }
+        // Boxed: it is rare, and the future of every command would be larger for it.
+        if self.may_lack_space(&key, &command)
+            && let Some(reason) = Box::pin(self.reject_growth(&key, &command)).await
+        {
+            return self.not_started(&key, retry, reason);
+        }
+        let turn = if command.is_read() {
+            None
+        } else {
+            let asked = Instant::now();
+            let patience = Duration::from_millis(self.limits.deadline_ms);
+            let change = || Change::new(command.clone(), retry);
+            let together = goes_together(&command, retry);
+            match self.turns.wait(&key, together, change, patience).await {
+                Some(WaitResult::Turn(turn)) => Some(turn),
+                Some(WaitResult::Refused(answer, _answering)) => {
+                    let copies = self.ring.preference(&key).quorum();
+                    let refused = Outcome::Answered { answer, copies };
+                    self.metrics.op_refuted(kind, &refused, asked.elapsed());
+                    return self.finished(&key, refused);
+                }
+                None => {
+                    let waited_ms = self.limits.deadline_ms;
+                    let reason = format!("other writes to this key were in progress for {waited_ms} ms");
+                    return self.not_started(&key, retry, reason);
+                }
+            }
+        };
+        let retry = request.map_or(retry, |_| retry_of(request, &self.clocks));
+        self.drive(self.running(key, command, retry, consistency, turn, scope))
+            .await
+    }
+
+    fn running(
+        &self,
+        key: Key,
+        command: Command,
+        retry: Retry,
+        consistency: Consistency,
+        turn: Option<Turn>,
+        scope: Scope,
+    ) -> Box<Running> {
+        // The ring's own keys belong to one document.
+        let scope = if key.is_ring() { Scope::ThisDocument } else { scope };
+        let preference = Arc::clone(self.ring.preference(&key));
+        let members = members_of(&preference, &self.transport);
+        let kind = OpKind::from(&command);
+        // Anti-entropy and refills, which are pinned, and a joint ring copy keys by reading them. They have their own metrics.
+        let repairs = if command.is_read() && scope == Scope::AnyDocument && !preference.lists.is_joint() {
+            ReadRepairs::among(preference.homes())
+        } else {
+            ReadRepairs::default()
+        };
+        let mut operation = Operation::new(key, command, retry, consistency, members, self.read_repair);
+        if turn.as_ref().is_some_and(Turn::is_among_others) {
+            operation = operation.among_others();
+        }
+        Box::new(Running {
+            kind,
+            operation,
+            preference,
+            turn,
+            started: Instant::now(),
+            trouble: None,
+            scope,
+            repairs,
+            moved: None,
+        })
+    }
+
+    /// Whether the clocks of too many nodes of the key's list are too far from this one's, so that their messages fail. Trying until the
+    /// deadline would only keep clients from asking another kvfront. The probe notices when a node takes messages again.
+    fn is_clock_refused(&self, key: &Key, consistency: Consistency) -> bool {
+        let preference = self.ring.preference(key);
+        let fits = |node: usize| !self.transport.is_skewed(node);
+        match consistency {
+            Consistency::Quorum => !preference.is_quorum(fits),
+            Consistency::One => !preference.voters().iter().copied().any(fits),
+        }
+    }
+
+    /// An attempt that was refused before anything was sent.
+    fn not_started(&self, key: &Key, retry: Retry, reason: String) -> Finished {
+        if retry.may_be_repetition() {
+            let reason = format!("an earlier attempt may have taken effect; {reason}");
+            return self.finished(key, Outcome::Unknown { reason });
+        }
+        let preference = self.ring.preference(key);
+        let outcome = Outcome::Unavailable {
+            answered: 0,
+            needed: preference.quorum(),
+            of: preference.lists.voters(),
+            silent: Vec::new(),
+            reason,
+        };
+        self.finished(key, outcome)
+    }
+
+    fn finished(&self, key: &Key, outcome: Outcome) -> Finished {
+        let preference = Arc::clone(self.ring.preference(key));
+        Finished { outcome, preference }
+    }
+
+    /// What the voters of a key's list hold, by node. Only those for which `is_asked` holds count, and only if they answer in time.
+    pub(crate) async fn copies(&self, key: &Key, is_asked: impl Fn(usize) -> bool) -> Vec<(usize, Held)> {
+        let nodes = self.ring.preference(key).voters();
+        let (mailbox, mut left, mut copies) = (Mailbox::new(), 0_usize, Vec::new());
+        for (rank, &node) in nodes.iter().enumerate().filter(|(_, node)| is_asked(**node)) {
+            self.transport.send(node, key.clone(), Request::Read, &mailbox, 1, rank);
+            left += 1;
+        }
+        let collect = async {
+            while left > 0 {
+                for event in mailbox.take().await {
+                    left = left.saturating_sub(1);
+                    if let Event::Reply {
+                        rank,
+                        reply: Reply::Holds(held),
+                        ..
+                    } = event
+                    {
+                        copies.push((nodes[rank], held));
+                    }
+                }
+            }
+        };
+        let _ = timeout(Duration::from_millis(self.limits.phase_ms), collect).await;
+        copies
+    }
+
+    /// Commits again, by an identity change, whatever a key holds. Only under this document, like [`Self::run_pinned`].
+    pub async fn settle(&self, key: &Key) -> Outcome {
+        let preference = Arc::clone(self.ring.preference(key));
+        let request = RequestId(rand::random::<u64>().max(1));
+        let operation = Operation::settle(key.clone(), request, members_of(&preference, &self.transport));
+        self.drive(Box::new(Running {
+            kind: OpKind::Settle,
+            operation,
+            preference,
+            turn: None,
+            started: Instant::now(),
+            trouble: None,
+            scope: Scope::ThisDocument,
+            repairs: ReadRepairs::default(),
+            moved: None,
+        }))
+        .await
+        .outcome
+    }
+
+    fn driver(&self) -> Driver<'_> {
+        Driver::new(&self.transport, &self.metrics, &self.limits)
+    }
+
+    /// Drives one operation to its end.
+    async fn drive(&self, running: Box<Running>) -> Finished {
+        let mut driver = self.driver();
+        driver.start(0, running);
+        match driver.next().await.pop() {
+            Some((_, finished)) => finished,
+            // No rank is named, so any list will do.
+            None => self.finished(&self.ring.document().successor_key(), lost()),
+        }
+    }
+}
+
+/// Unreachable: every started operation ends.
+fn lost() -> Outcome {
+    Outcome::Unknown {
+        reason: "the operation got lost".to_owned(),
+    }
+}
+
+fn answer_of(Finished { outcome, preference }: Finished) -> Result<RegisterAnswer, OpError> {
+    RegisterAnswer::named(outcome, |rank| preference.names.get(rank).map(ToString::to_string))
+}

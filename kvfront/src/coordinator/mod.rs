@@ -1,0 +1,25 @@
+//! The coordinator: runs a client's command on the replicas of its key.
+//!
+//! There is no leader. Any kvfront can coordinate any key: it finds the replicas on the [ring](crate::ring), sends them the protocol's
+//! messages, and responds once a quorum has replied. `register` decides what to send; this module adds sockets, timers and limits.
+//!
+//! | module | job |
+//! | --- | --- |
+//! | `bootstrap` | finds the ring document at start-up |
+//! | `fronts` | holds the [`Front`] of the newest ring document |
+//! | `front` | coordinates under one document, in the next three steps |
+//! | `admission` | sheds load beyond `MAX_CONCURRENT_OPS` |
+//! | `turns` | queues the writes to one key, so that they do not preempt each other |
+//! | `driver` | feeds replies and time to the protocol's state machine |
+
+pub(crate) mod admission;
+pub(crate) mod bootstrap;
+mod driver;
+mod front;
+mod fronts;
+pub(crate) mod turns;
+
+pub use self::admission::NotStarted;
+pub use self::front::Front;
+pub use self::fronts::Fronts;
+pub(crate) use self::fronts::follow_successor;

@@ -1,0 +1,200 @@
+//! Cells in etcd: each read is one `Range`, each swap one `Txn`. Those that wait at the same moment are [sent together](super::group_commit).
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use etcd::Cluster;
+use etcd::messages::{
+    Compare, Header, KeyValue, PutRequest, RangeRequest, RangeResponse, RequestOp, ResponseUnion, TxnRequest,
+};
+use register::paxos::proposer::Consistency;
+use register::{Key, State};
+use tokio::sync::OnceCell;
+
+use super::cells::{Cell, CellError, Cells, Swap};
+use super::config::Target;
+use super::group_commit::{Groups, Kind, Response, send_alone};
+use super::layout::{Layout, encode};
+
+pub(super) struct Store {
+    pub(super) cluster: Arc<Cluster>,
+    pub(super) layout: Layout,
+    reads: Groups,
+    swaps: Groups,
+    /// `BACKENDS_GROUP_WRITES`
+    group_writes: Option<bool>,
+    /// Whether swaps are grouped. The first one decides, unless the operator has asked for it.
+    are_swaps_grouped: OnceCell<bool>,
+}
+
+impl Store {
+    pub(super) fn new(target: Target) -> Self {
+        let cluster = Arc::new(Cluster::new(target.members, &target.security));
+        let layout = Layout::new(&target.namespace);
+        let marker = layout.grouped.clone();
+        Self {
+            reads: Groups::start(Arc::clone(&cluster), Kind::Reads),
+            swaps: Groups::start(Arc::clone(&cluster), Kind::Swaps { marker }),
+            group_writes: target.group_writes,
+            are_swaps_grouped: OnceCell::new(),
+            cluster,
+            layout,
+        }
+    }
+
+    /// Marks the namespace if the operator has asked for groups, so that it remembers even if this kvfront never writes.
+    pub(super) async fn mark_if_asked(&self) {
+        if self.group_writes == Some(true)
+            && let Err(error) = self.is_grouping().await
+        {
+            tracing::debug!(%error, "cannot mark the namespace; retrying at the next check");
+        }
+    }
+
+    async fn is_grouping(&self) -> Result<bool, etcd::Error> {
+        let decided = self.are_swaps_grouped.get_or_try_init(|| self.decide_grouping());
+        decided.await.copied()
+    }
+
+    /// Decides whether swaps share revisions, and marks the namespace if so. The watchers of older kvfronts see only the first change of
+    /// a revision, so a namespace that has cells and no mark needs the operator's consent.
+    async fn decide_grouping(&self) -> Result<bool, etcd::Error> {
+        if self.group_writes == Some(false) {
+            return Ok(false);
+        }
+        // Read in this order, because the mark is written before the first cell.
+        let may_mark = self.group_writes == Some(true) || self.first(1, self.layout.all_cells()).await?.kvs.is_empty();
+        let key = self.layout.grouped.clone();
+        if may_mark {
+            let value = Bytes::new();
+            return self.cluster.call(&PutRequest { key, value }).await.map(|_| true);
+        }
+        let mark = RangeRequest {
+            key,
+            ..RangeRequest::default()
+        };
+        let is_marked = !self.cluster.call(&mark).await?.kvs.is_empty();
+        if !is_marked {
+            tracing::warn!("batches on etcd are slow: once all kvfronts are upgraded, set BACKENDS_GROUP_WRITES=1");
+        }
+        Ok(is_marked)
+    }
+
+    /// The cluster's id and its present revision.
+    pub(super) async fn header(&self) -> Result<Header, etcd::Error> {
+        let request = RangeRequest {
+            key: self.layout.collected.clone(),
+            ..RangeRequest::default()
+        };
+        Ok(self.cluster.call(&request).await?.header.unwrap_or_default())
+    }
+
+    /// The first keys of a range.
+    pub(super) async fn first(&self, limit: usize, range: RangeRequest) -> Result<RangeResponse, etcd::Error> {
+        if range.key >= range.range_end {
+            return Ok(RangeResponse::default());
+        }
+        self.cluster
+            .call(&RangeRequest {
+                limit: limit.try_into().unwrap_or(i64::MAX),
+                ..range
+            })
+            .await
+    }
+
+    /// An absent cell has the revision of the whole store.
+    fn cell(&self, found: &[KeyValue], header: Option<&Header>) -> Result<Cell, CellError> {
+        Ok(match found.first() {
+            Some(found) => Cell {
+                state: Some(self.layout.read_cell(found)?.1),
+                revision: found.mod_revision,
+            },
+            None => Cell {
+                state: None,
+                revision: header.map_or(0, |header| header.revision),
+            },
+        })
+    }
+}
+
+impl Cells for Store {
+    async fn read(&self, key: &Key, consistency: Consistency) -> Result<Cell, CellError> {
+        let cell = self.layout.cell(key);
+        if consistency == Consistency::One {
+            let request = RangeRequest {
+                key: cell,
+                serializable: true,
+                ..RangeRequest::default()
+            };
+            let found = self.cluster.call(&request).await?;
+            return self.cell(&found.kvs, found.header.as_ref());
+        }
+        let Response { header, body } = self.reads.call(&cell, RequestOp::get(cell.clone())).await?;
+        match body {
+            ResponseUnion::Range(found) => self.cell(&found.kvs, header.as_ref()),
+            _ => Err(other_response()),
+        }
+    }
+
+    async fn swap(&self, key: &Key, read: &Cell, next: &State) -> Result<Swap, CellError> {
+        let (layout, cell) = (&self.layout, self.layout.cell(key));
+        let mut success = vec![RequestOp::put(cell.clone(), encode(next))];
+        let compare = if read.state.is_some() {
+            vec![Compare::changed_at(cell.clone(), read.revision)]
+        } else {
+            success.extend(
+                key.is_data()
+                    .then(|| RequestOp::put(layout.reversed(key), Bytes::new())),
+            );
+            // A swap may wait in a paused member while its key is created, deleted, and its tombstone collected. It must fail then.
+            vec![
+                Compare::absent(cell.clone()),
+                Compare::unchanged_since(layout.collected.clone(), read.revision),
+            ]
+        };
+        let (was_due, due) = (
+            read.state.as_ref().and_then(|state| layout.due(key, state)),
+            layout.due(key, next),
+        );
+        if due != was_due {
+            success.extend(was_due.map(RequestOp::delete));
+            success.extend(due.map(|due| RequestOp::put(due, Bytes::new())));
+        }
+        let request = RequestOp::nested(TxnRequest {
+            compare,
+            success,
+            failure: vec![RequestOp::get(cell.clone())],
+        });
+        let Response { header, body } = if self.is_grouping().await? {
+            self.swaps.call(&cell, request).await?
+        } else {
+            send_alone(&self.cluster, &request).await?
+        };
+        match body {
+            ResponseUnion::Txn(swap) if swap.succeeded => Ok(Swap::Done),
+            ResponseUnion::Txn(swap) => self.cell(swap.found(), header.as_ref()).map(Swap::Other),
+            _ => Err(other_response()),
+        }
+    }
+}
+
+fn other_response() -> CellError {
+    CellError::Lost("etcd's response does not match the request".to_owned())
+}
+
+impl From<etcd::Error> for CellError {
+    fn from(error: etcd::Error) -> Self {
+        if error.is_no_space() {
+            Self::Refused(
+                "etcd's quota is used up (NOSPACE): compact and defragment it, or raise --quota-backend-bytes; then run `etcdctl alarm disarm`"
+                    .to_owned(),
+            )
+        } else if error.is_request_too_large() {
+            Self::TooLarge
+        } else if error.is_lasting() {
+            Self::Refused(error.to_string())
+        } else {
+            Self::Lost(error.to_string())
+        }
+    }
+}

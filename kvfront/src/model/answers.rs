@@ -1,0 +1,249 @@
+//! Turns the outcome of an operation into an answer or an error of the KV API.
+//!
+//! `kv_api` has the shapes of the answers, and `api::errors` chooses the HTTP status.
+
+use std::sync::Arc;
+
+use kv_api::{AnswerError, CasAnswer, IncrAnswer, LockAnswer, OkAnswer, Operation, PutAnswer};
+use register::Ballot;
+use register::command::Answer;
+use register::paxos::proposer::Outcome;
+use text::shorten;
+
+use crate::coordinator::NotStarted;
+
+/// Most characters of a stored value that an error repeats.
+const SHOWN_CHARS: usize = 60;
+
+/// Why an operation has no proper answer.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum OpError {
+    /// Nobody holds the key.
+    #[error("{}", kv_api::KEY_NOT_FOUND)]
+    NotFound,
+    /// A part of the call breaks a rule.
+    #[error(transparent)]
+    Rule(#[from] kv_api::ApiRuleError),
+    /// A part of the call has the wrong shape; the text names it.
+    #[error("{0}")]
+    Invalid(String),
+    /// The request id or attempt number of a change is invalid.
+    #[error("{field}: {problem}")]
+    Named {
+        /// The header or field.
+        field: &'static str,
+        /// What is wrong, and what was expected.
+        problem: String,
+    },
+    /// The value is too large.
+    #[error("value: it has {bytes} bytes; at most {max} are allowed (MAX_VALUE_BYTES)")]
+    TooLarge {
+        /// Bytes it has.
+        bytes: usize,
+        /// Bytes allowed.
+        max: usize,
+    },
+    /// The store rejects a request of this size.
+    #[error("value: it is too large for etcd's --max-request-bytes; nothing was changed")]
+    TooLargeForEtcd,
+    /// `If-Match` or `If-None-Match` does not hold for this version, or for an absent key.
+    #[error("the precondition does not hold")]
+    PreconditionFailed(Option<Ballot>),
+    /// An increment found this value, which is shortened.
+    #[error(
+        "key: its value is {0}; a signed 64-bit integer without fraction or exponent is expected; nothing was changed"
+    )]
+    NotAnInteger(String),
+    /// The result of an increment would be out of range.
+    #[error("by: {by} added to {current} does not fit a signed 64-bit integer; nothing was changed")]
+    Overflow {
+        /// The value found.
+        current: i64,
+        /// What was to be added.
+        by: i64,
+    },
+    /// It could not be started.
+    #[error(transparent)]
+    NotStarted(#[from] NotStarted),
+    /// Too few replicas answered; nothing was changed.
+    #[error("{answered} of {of} replicas answered, {needed} are needed{}: {reason}; nothing was changed", no_answer(.silent))]
+    Unavailable {
+        /// Replicas that answered.
+        answered: usize,
+        /// Replicas that have to.
+        needed: usize,
+        /// Replicas there are for this key.
+        of: usize,
+        /// URLs of those that did not answer.
+        silent: Vec<String>,
+        /// What happened last.
+        reason: String,
+    },
+    /// It failed for another reason than a missing quorum, for example because etcd refuses it.
+    #[error("{0}; nothing was changed")]
+    Refused(String),
+    /// It may or may not have taken effect.
+    #[error("the outcome is not known, it may or may not take effect: {0}")]
+    Unknown(String),
+    /// Two states under one ballot.
+    #[error("corruption: the replicas hold two different states under version {0}; nothing was changed, see the log")]
+    Corrupt(Ballot),
+    /// The register answered something that does not belong to the question.
+    #[error("internal error: {0}")]
+    Internal(String),
+}
+
+impl From<AnswerError> for OpError {
+    fn from(error: AnswerError) -> Self {
+        match error {
+            AnswerError::NotJson(_) => tracing::error!(%error, "a stored value is damaged"),
+            AnswerError::Unexpected(_) => tracing::error!(%error, "the result does not match the operation"),
+        }
+        Self::Internal(error.to_string())
+    }
+}
+
+fn no_answer(silent: &[String]) -> String {
+    if silent.is_empty() {
+        String::new()
+    } else {
+        format!(", no answer from {}", silent.join(", "))
+    }
+}
+
+/// A value that was found.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Found {
+    /// JSON text.
+    pub value: Arc<str>,
+    /// Ballot of its last change.
+    pub version: Ballot,
+}
+
+/// The answer to one operation of a batch.
+#[derive(Debug, Clone)]
+pub enum OpAnswer {
+    /// To a get.
+    Found(Found),
+    /// To a put.
+    Put(PutAnswer),
+    /// To a CAS or a delete.
+    Cas(CasAnswer),
+    /// To an increment.
+    Incr(IncrAnswer),
+    /// To a lock.
+    Lock(LockAnswer),
+    /// To an unlock.
+    Ok(OkAnswer),
+}
+
+impl OpAnswer {
+    /// True for a change that was refused.
+    #[must_use]
+    pub fn is_refusal(&self) -> bool {
+        match self {
+            Self::Found(_) => false,
+            Self::Put(answer) => !answer.ok,
+            Self::Cas(answer) => !answer.ok,
+            Self::Incr(answer) => !answer.ok,
+            Self::Lock(answer) => !answer.ok,
+            Self::Ok(answer) => !answer.ok,
+        }
+    }
+}
+
+/// What a register answered. Each method gives it the shape of one call, or an error when it is no answer to that call.
+#[derive(Debug)]
+pub(crate) struct RegisterAnswer {
+    answer: Answer,
+    /// Copies that the answer rests on.
+    copies: usize,
+}
+
+impl RegisterAnswer {
+    /// The answer of an operation; an error when it has none. `name_of` names the replica of a rank.
+    pub(crate) fn named(outcome: Outcome, name_of: impl Fn(usize) -> Option<String>) -> Result<Self, OpError> {
+        match outcome {
+            Outcome::Answered { answer, copies } => Ok(Self { answer, copies }),
+            Outcome::Unavailable {
+                answered,
+                needed,
+                of,
+                silent,
+                reason,
+            } => Err(OpError::Unavailable {
+                answered,
+                needed,
+                of,
+                silent: silent.into_iter().filter_map(name_of).collect(),
+                reason,
+            }),
+            Outcome::Unknown { reason } => Err(OpError::Unknown(reason)),
+            Outcome::Corrupt { ballot } => Err(OpError::Corrupt(ballot)),
+        }
+    }
+
+    pub(crate) fn into_inner(self) -> Answer {
+        self.answer
+    }
+
+    /// The answer that the operation would get as a single call.
+    pub(crate) fn for_op(self, op: &Operation, rf: usize) -> Result<OpAnswer, OpError> {
+        match op {
+            Operation::Get(_) => self.for_get().map(OpAnswer::Found),
+            Operation::Put(..) => self.for_put(rf).map(OpAnswer::Put),
+            Operation::Cas(_) => self.for_cas().map(OpAnswer::Cas),
+            Operation::Incr(_) => self.for_incr().map(OpAnswer::Incr),
+            Operation::Delete(..) => self.for_delete().map(OpAnswer::Cas),
+            Operation::Lock(..) => self.for_lock().map(OpAnswer::Lock),
+            Operation::Unlock(..) => self.for_release().map(|ok| OpAnswer::Ok(OkAnswer { ok })),
+        }
+    }
+
+    /// For a put or delete whose only condition, if any, came from the headers.
+    pub(crate) fn if_precondition_held(self) -> Result<Self, OpError> {
+        match self.answer {
+            Answer::NotSwapped { version, .. } => Err(OpError::PreconditionFailed(version)),
+            _ => Ok(self),
+        }
+    }
+
+    pub(crate) fn for_get(self) -> Result<Found, OpError> {
+        match self.answer {
+            Answer::Value { value, version } => Ok(Found { value, version }),
+            Answer::Absent => Err(OpError::NotFound),
+            other => Err(AnswerError::unexpected(&other).into()),
+        }
+    }
+
+    /// `rf` is how many copies are wanted.
+    pub(crate) fn for_put(self, rf: usize) -> Result<PutAnswer, OpError> {
+        Ok(PutAnswer::of_put(self.answer, self.copies, rf)?)
+    }
+
+    pub(crate) fn for_cas(self) -> Result<CasAnswer, OpError> {
+        Ok(CasAnswer::of_cas(self.answer)?)
+    }
+
+    pub(crate) fn for_incr(self) -> Result<IncrAnswer, OpError> {
+        match self.answer {
+            Answer::NotAnInteger { current } => Err(OpError::NotAnInteger(shorten::to_chars(&current, SHOWN_CHARS))),
+            Answer::Overflow { current, by } => Err(OpError::Overflow { current, by }),
+            other => Ok(IncrAnswer::of_incr(other)?),
+        }
+    }
+
+    pub(crate) fn for_delete(self) -> Result<CasAnswer, OpError> {
+        Ok(CasAnswer::of_delete(self.answer)?)
+    }
+
+    /// For an acquire or a renewal.
+    pub(crate) fn for_lock(self) -> Result<LockAnswer, OpError> {
+        Ok(LockAnswer::of_lock(self.answer)?)
+    }
+
+    /// True when the lock is free.
+    pub(crate) fn for_release(self) -> Result<bool, OpError> {
+        Ok(OkAnswer::of_release(self.answer)?.ok)
+    }
+}

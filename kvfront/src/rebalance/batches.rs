@@ -1,0 +1,180 @@
+//! Works through keys in small, evenly spaced batches, so that a client's request never waits behind much.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use futures_util::stream::{FuturesUnordered, StreamExt};
+use register::Key;
+use service::Heartbeat;
+
+use crate::background::throttle::Throttle;
+
+/// A batch holds the keys of this much time. It costs each of its nodes one sync of the disk.
+const BATCH_SPAN: Duration = Duration::from_millis(10);
+/// Keys of a batch, at most.
+const BATCH_MAX_KEYS: usize = 64;
+/// Bytes of values that a batch aims at. Sizes are not listed, so they are judged by the batch before.
+const BATCH_BYTES: usize = 256 * 1024;
+/// The keys under way, or waiting for their turn, are at most those of this much time. So slow disks do not lower the rate.
+const WINDOW_SPAN: Duration = Duration::from_millis(250);
+/// And at most this many full batches, in keys and in bytes.
+const WINDOW_BATCHES: usize = 4;
+
+/// What came of some keys.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Tally {
+    /// Keys that were dealt with.
+    pub(super) done: u64,
+    /// Keys that were not.
+    pub(super) failed: u64,
+    /// One of these, and why.
+    failure: Option<String>,
+    /// Bytes of the largest value among them.
+    pub(super) largest_bytes: usize,
+}
+
+impl Tally {
+    pub(super) fn count(&mut self, key: &Key, result: Result<(), String>) {
+        match result {
+            Ok(()) => self.done += 1,
+            Err(why) => {
+                self.failed += 1;
+                // The status is shown to callers who may not read keys.
+                tracing::debug!(?key, why, "a key is left for the next pass");
+                self.failure = Some(why);
+            }
+        }
+    }
+
+    pub(super) fn add(&mut self, other: Self) {
+        self.done += other.done;
+        self.failed += other.failed;
+        self.failure = other.failure.or(self.failure.take());
+        self.largest_bytes = self.largest_bytes.max(other.largest_bytes);
+    }
+
+    /// Says how many keys could not be `verb`, if any.
+    pub(super) fn trouble(&self, verb: &str) -> Option<String> {
+        let why = self.failure.as_ref()?;
+        Some(format!("{} key(s) could not be {verb}: {why}", self.failed))
+    }
+}
+
+/// See the [module](self).
+#[derive(Debug)]
+pub(super) struct Batches {
+    throttle: Arc<Throttle>,
+    beat: Heartbeat,
+    /// Keys for each turn of the throttle.
+    keys_per_turn: u32,
+    /// Keys that may be under way. It begins at one and doubles, as nothing is known of the values at first.
+    window: AtomicUsize,
+    /// Keys of the next batch.
+    size: AtomicUsize,
+}
+
+impl Batches {
+    pub(super) const fn new(throttle: Arc<Throttle>, beat: Heartbeat, keys_per_turn: u32) -> Self {
+        Self {
+            throttle,
+            beat,
+            keys_per_turn,
+            window: AtomicUsize::new(1),
+            size: AtomicUsize::new(1),
+        }
+    }
+
+    /// Gives all items to `work`, throttled. `None` if `gives_up` says so after a batch.
+    pub(super) async fn run<T, F: Future<Output = Tally>>(
+        &self,
+        items: Vec<T>,
+        work: impl Fn(Vec<T>) -> F,
+        gives_up: impl Fn() -> bool,
+    ) -> Option<Tally> {
+        let (mut items, mut running, mut total) = (items.into_iter(), FuturesUnordered::new(), Tally::default());
+        loop {
+            let (window, size) = (self.window.load(Ordering::Relaxed), self.size.load(Ordering::Relaxed));
+            while running.len() * size < window && items.len() > 0 {
+                let batch: Vec<T> = items.by_ref().take(size).collect();
+                let keys = u32::try_from(batch.len()).unwrap_or(u32::MAX);
+                let turn = self.throttle.share(keys, self.keys_per_turn, &self.beat);
+                let batch = work(batch);
+                running.push(async move {
+                    turn.await;
+                    batch.await
+                });
+            }
+            let Some(tally) = running.next().await else {
+                return Some(total);
+            };
+            self.resize(tally.largest_bytes);
+            total.add(tally);
+            if gives_up() {
+                return None;
+            }
+        }
+    }
+
+    fn resize(&self, largest_bytes: usize) {
+        let keys_in = |span| self.throttle.turns_in(span).saturating_mul(self.keys_per_turn as usize);
+        let full_batch = (BATCH_BYTES / largest_bytes.max(1)).clamp(1, BATCH_MAX_KEYS);
+        let doubled = 2 * self.window.load(Ordering::Relaxed);
+        let window = doubled.min(keys_in(WINDOW_SPAN)).clamp(1, WINDOW_BATCHES * full_batch);
+        self.window.store(window, Ordering::Relaxed);
+        let size = keys_in(BATCH_SPAN).min(window / WINDOW_BATCHES).clamp(1, full_batch);
+        self.size.store(size, Ordering::Relaxed);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Mutex;
+
+    use service::{Shutdown, Tasks};
+    use tokio::time::Instant;
+
+    use super::*;
+
+    /// The sizes of the batches for 2,000 keys at 2,000 a second, and how long they took.
+    async fn sizes(value_bytes: usize) -> (Vec<usize>, Duration) {
+        let beat = Tasks::new(Shutdown::new()).check("change", Duration::from_secs(60));
+        let batches = Batches::new(Arc::new(Throttle::new(2_000)), beat, 1);
+        let (sizes, started) = (Mutex::new(Vec::new()), Instant::now());
+        let work = |batch: Vec<u32>| {
+            sizes.lock().unwrap().push(batch.len());
+            std::future::ready(Tally {
+                largest_bytes: value_bytes,
+                ..Tally::default()
+            })
+        };
+        batches.run((0..2_000).collect(), work, || false).await.unwrap();
+        (sizes.into_inner().unwrap(), started.elapsed())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn batches_keep_the_pace_and_are_small_in_time_and_in_bytes() {
+        for (value_bytes, largest) in [(256, 20), (100_000, 2), (1 << 20, 1)] {
+            let (sizes, took) = sizes(value_bytes).await;
+            assert_eq!(sizes.iter().sum::<usize>(), 2_000);
+            assert_eq!(sizes.iter().max(), Some(&largest));
+            assert!((950..=1_050).contains(&took.as_millis()), "{took:?}");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn slow_nodes_do_not_lower_a_low_rate() {
+        let beat = Tasks::new(Shutdown::new()).check("change", Duration::from_secs(60));
+        let (batches, started) = (Batches::new(Arc::new(Throttle::new(200)), beat, 1), Instant::now());
+        let work = async |_: Vec<u32>| {
+            tokio::time::sleep(Duration::from_millis(200)).await;
+            Tally::default()
+        };
+        batches.run((0..2_000).collect(), work, || false).await.unwrap();
+        assert!(
+            (10..=11).contains(&started.elapsed().as_secs()),
+            "{:?}",
+            started.elapsed()
+        );
+    }
+}

@@ -1,0 +1,116 @@
+//! What the driver of any phase works with.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use register::message::RingReply;
+use register::reconfiguration::Document;
+use service::Heartbeat;
+use tokio::time::{Instant, sleep};
+
+use super::batches::{Batches, Tally};
+use super::listing::{Listing, Row};
+use super::merkle_diff::Leaf;
+use super::nodes::Present;
+use super::progress::Board;
+use crate::background::throttle::Throttle;
+use crate::coordinator::{Front, Fronts};
+
+/// The pause before something that has failed is tried again.
+pub(super) const RETRY_AFTER: Duration = Duration::from_millis(250);
+
+/// See the [module](self).
+pub(super) struct Context {
+    pub(super) front: Arc<Front>,
+    pub(super) fronts: Arc<Fronts>,
+    pub(super) board: Board,
+    pub(super) throttle: Arc<Throttle>,
+    pub(super) beat: Heartbeat,
+    /// When this kvfront took the document.
+    pub(super) since: Instant,
+}
+
+impl Context {
+    pub(super) fn document(&self) -> &Document {
+        self.front.ring.document()
+    }
+
+    /// What a node last said of its place, under this document.
+    pub(super) fn reply_of(&self, node: usize) -> Option<Arc<RingReply>> {
+        let reply = self.front.transport.ring_report(node)?.reply;
+        (reply.status.epoch == Some(self.document().epoch)).then_some(reply)
+    }
+
+    /// Which of these nodes are still dropping partitions that were taken from them, if any are.
+    pub(super) fn sweeping(&self, nodes: impl Iterator<Item = usize>) -> Option<String> {
+        let describe = |node: usize| {
+            let name = &self.front.ring.backends()[node].name;
+            match self.reply_of(node).map(|reply| reply.stale_partitions) {
+                Some(0) => None,
+                Some(_) => Some(format!("{name} is dropping the keys that the last change took from it")),
+                None => Some(format!("{name} has not reported under this ring document yet")),
+            }
+        };
+        let sweeping: Vec<String> = nodes.filter_map(describe).collect();
+        (!sweeping.is_empty()).then(|| sweeping.join("; "))
+    }
+
+    /// Shows why nothing advances, and pauses.
+    pub(super) async fn wait(&self, why: String) {
+        self.board.wait_for(Some(why));
+        sleep(RETRY_AFTER).await;
+    }
+
+    /// Proposes the next document. Whichever is chosen ends all work under this one, so this returns only to have it tried again.
+    pub(super) async fn propose(&self, successor: Option<Document>) {
+        let Some(successor) = successor else { return };
+        match self.fronts.propose(&successor).await {
+            Ok(_) => sleep(RETRY_AFTER).await,
+            Err(error) => {
+                self.wait(format!("the next ring document could not be written: {error}"))
+                    .await
+            }
+        }
+    }
+
+    /// Goes through the keys of these leaves, from where the last pass was interrupted. `plan` picks what is to be done of each round of
+    /// keys, and `work` does a batch of that. `None` when it is interrupted: a node has come, gone or failed.
+    pub(super) async fn pass<T, F: Future<Output = Tally>>(
+        &self,
+        (leaves, present): (&[Leaf], &Present),
+        batches: &Batches,
+        plan: impl Fn(Vec<Row>) -> Vec<T>,
+        work: impl Fn(Vec<T>) -> F,
+    ) -> Option<Tally> {
+        let front = &*self.front;
+        let mut listing = Listing::new(front, leaves, present, self.board.snapshot().after.as_deref());
+        let mut total = Tally::default();
+        loop {
+            let asked = Instant::now();
+            let rows = tokio::select! {
+                rows = listing.next() => rows,
+                () = present.changed(front) => return None,
+            };
+            let rows = match rows {
+                Ok(rows) => rows,
+                Err(error) => {
+                    let name = &front.ring.backends()[error.node].name;
+                    self.wait(format!("cannot list the keys of {name}: {}", error.reason))
+                        .await;
+                    return None;
+                }
+            };
+            let Some(last) = rows.last().map(|(key, _)| key.as_text().to_owned()) else {
+                self.board.update(|progress| progress.after = None);
+                return Some(total);
+            };
+            let (listed, jobs) = (rows.len(), plan(rows));
+            if jobs.len() < listed / 2 {
+                // The throttle does not hold back a pass that mostly compares. Leave the nodes half of the time.
+                sleep(asked.elapsed()).await;
+            }
+            total.add(batches.run(jobs, &work, || Present::now(front) != *present).await?);
+            self.board.update(|progress| progress.after = Some(last));
+        }
+    }
+}

@@ -1,0 +1,143 @@
+//! Brings a batch of keys to their future homes.
+
+use std::sync::Arc;
+
+use futures_util::future::join_all;
+use register::paxos::proposer::Outcome;
+use register::reconfiguration::CopyKey;
+use register::repair::maintenance::Ended;
+use register::{Ballot, Key, Reply, Request};
+
+use super::batches::Tally;
+use super::listing::Row;
+use super::needs::{Need, need};
+use super::nodes::Present;
+use crate::background::maintenance;
+use crate::coordinator::Front;
+use crate::model::command::KeyCommand;
+
+/// How one key gets there.
+#[derive(Debug)]
+pub(super) enum Job {
+    /// A quorum has listed the same ballot, so that state is chosen.
+    Bulk(Bulk),
+    /// No quorum holds the same, and a node of the list is absent. A get writes the key back to the old spare and sends it along.
+    Get(Key),
+    /// The pages differ, perhaps only because they were read at different times.
+    Ask(Key),
+    /// A node holds something newer than what is chosen, which no copy replaces.
+    Settle(Key),
+}
+
+/// A chosen state that is read from one node and given to others.
+#[derive(Debug)]
+pub(super) struct Bulk {
+    key: Key,
+    ballot: Ballot,
+    from: usize,
+    to: Vec<usize>,
+}
+
+impl Job {
+    /// What a listed key needs, if anything.
+    pub(super) fn of(front: &Front, present: &Present, (key, listed): Row) -> Option<Self> {
+        let preference = front.ring.preference(&key);
+        let nodes = &preference.nodes;
+        let is_whole = nodes.iter().all(|node| present.has(*node));
+        let (from, to) = match need(preference, &|node| present.has(node).then_some(listed[node])) {
+            Need::Nothing => return None,
+            Need::Quorum if is_whole => return Some(Self::Ask(key)),
+            Need::Quorum => return Some(Self::Get(key)),
+            Need::Copy { holders, lacking } => (nodes[holders[0]], lacking.into_iter().map(|rank| nodes[rank])),
+        };
+        let (ballot, to): (Ballot, Vec<usize>) = (listed[from], to.collect());
+        Some(match to.iter().any(|node| listed[*node] > ballot) {
+            false => Self::Bulk(Bulk { key, ballot, from, to }),
+            true if is_whole => Self::Ask(key),
+            true => Self::Settle(key),
+        })
+    }
+}
+
+/// Does these jobs side by side.
+pub(super) async fn copy_keys(front: &Front, jobs: Vec<Job>) -> Tally {
+    let (mut bulk, mut gets, mut singles) = (Vec::new(), Vec::new(), Vec::new());
+    for job in jobs {
+        match job {
+            Job::Bulk(job) => bulk.push(job),
+            Job::Get(key) => gets.push(key),
+            Job::Ask(key) => singles.push(copy_one(front, key, true)),
+            Job::Settle(key) => singles.push(copy_one(front, key, false)),
+        }
+    }
+    let (mut tally, got, singles) = tokio::join!(copy_bulk(front, bulk), get_all(front, gets), join_all(singles));
+    tally.add(got);
+    for (key, result) in singles {
+        tally.count(&key, result);
+    }
+    tally
+}
+
+async fn copy_bulk(front: &Front, jobs: Vec<Bulk>) -> Tally {
+    let reads = jobs.iter().map(|job| (job.from, job.key.clone(), Request::Read));
+    let replies = maintenance::ask_many(front, reads.collect()).await;
+    let (mut tally, mut copies, mut sent) = (Tally::default(), Vec::new(), Vec::new());
+    for (job, reply) in jobs.into_iter().zip(replies) {
+        match reply {
+            // A key that was written since it was listed has been sent along by its writer.
+            Ok(Reply::Holds(held)) => {
+                if let Some(state) = held.state.filter(|_| held.accepted == job.ballot) {
+                    tally.largest_bytes = tally.largest_bytes.max(state.size_bytes());
+                    let ballot = job.ballot;
+                    let copy = Request::Copy { ballot, state };
+                    copies.extend(job.to.iter().map(|node| (*node, job.key.clone(), copy.clone())));
+                    sent.push(job);
+                }
+            }
+            other => tally.count(&job.key, Err(maintenance::describe(front, job.from, other))),
+        }
+    }
+    let mut replies = maintenance::ask_many(front, copies).await.into_iter();
+    for job in sent {
+        let mut result = Ok(());
+        for (node, reply) in job.to.iter().zip(replies.by_ref()) {
+            if reply != Ok(Reply::Installed) {
+                result = Err(maintenance::describe(front, *node, reply));
+            }
+        }
+        tally.count(&job.key, result);
+    }
+    tally
+}
+
+async fn get_all(front: &Front, keys: Vec<Key>) -> Tally {
+    let mut tally = Tally::default();
+    let gets = keys.iter().cloned().map(KeyCommand::get).collect();
+    for (key, outcome) in keys.iter().zip(front.run_all(gets, keys.len()).await) {
+        if let Outcome::Answered {
+            answer: register::command::Answer::Value { value, .. },
+            ..
+        } = &outcome
+        {
+            tally.largest_bytes = tally.largest_bytes.max(value.len());
+        }
+        tally.count(key, maintenance::answered(outcome).map(drop));
+    }
+    tally
+}
+
+/// Settling sends the key along, and the next comparison of the trees shows whether it arrived.
+async fn copy_one(front: &Front, key: Key, asks_first: bool) -> (Key, Result<(), String>) {
+    let preference = Arc::clone(front.ring.preference(&key));
+    let ended = if asks_first {
+        maintenance::run(front, &key, &preference, CopyKey::new(preference.lists.clone())).await
+    } else {
+        Ended::Settle
+    };
+    let result = match ended {
+        Ended::Done(true) => Ok(()),
+        Ended::Done(false) => Err(format!("not all of {} have answered", preference.names.join(", "))),
+        Ended::Settle => maintenance::answered(front.settle(&key).await).map(drop),
+    };
+    (key, result)
+}

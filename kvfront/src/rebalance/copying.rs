@@ -1,0 +1,257 @@
+//! The copying phase: passes over the keys that differ, until so few are left that the joint phase can carry them over.
+//!
+//! Each kvfront also sends its writes to the future homes, so a second pass finds little.
+
+use std::time::Duration;
+
+use kv_api::NodeRole;
+use register::Standing;
+use service::clock::backoff;
+use tokio::time::Instant;
+
+use super::batches::{Batches, Tally};
+use super::context::Context;
+use super::copy_keys::{Job, copy_keys};
+use super::estimate::Density;
+use super::listing::Row;
+use super::merkle_diff::{Leaf, Survey};
+use super::needs::{Need, need};
+use super::nodes::{Absences, Present, partitions, role};
+use crate::coordinator::Front;
+
+/// The joint phase begins when fewer keys than this differ.
+const FEW_KEYS: u64 = 1_000;
+/// Or fewer than this, when writes that are not sent along keep [`STALLED_PASSES`] passes from getting any closer.
+const FEW_KEYS_WHEN_STALLED: u64 = 5_000;
+/// See [`FEW_KEYS_WHEN_STALLED`].
+const STALLED_PASSES: u32 = 3;
+/// After a joint phase has failed, the nodes have to stay as they are for this long. It doubles with each further failure.
+const FIRST_CALM: Duration = Duration::from_secs(2);
+/// The longest such time.
+const MAX_CALM: Duration = Duration::from_secs(60);
+
+/// Drives the phase. It ends only with its document.
+pub(super) async fn drive(context: &Context) {
+    let (front, board) = (&*context.front, &context.board);
+    let batches = Batches::new(context.throttle.clone(), context.beat.clone(), 1);
+    let mut absences = Absences::new(front.transport.len());
+    let mut passes = Passes::default();
+    let mut steady = (Present::now(front), Instant::now());
+    loop {
+        let present = Present::now(front);
+        absences.note(&present);
+        if present != steady.0 {
+            (steady, passes) = ((present.clone(), Instant::now()), Passes::default());
+        }
+        if let Some(why) = obstacle(context, &present, &absences) {
+            context.wait(why).await;
+            continue;
+        }
+        let mut survey = Survey::new(front, present.clone(), None);
+        let leaves = survey
+            .differing_leaves(&|list, shown| need(list, shown) == Need::Nothing)
+            .await;
+        if survey.answering != present {
+            let silent = survey.answering.describe_absent(front);
+            context.wait(format!("no hash tree from {silent}")).await;
+            continue;
+        }
+        count(context, &leaves);
+        if passes.are_enough(leaves.len() as u64) {
+            let calm = calm_needed(context.document().number - context.document().settled_at);
+            if steady.1.elapsed() < calm {
+                let seconds = calm.as_secs();
+                let why =
+                    format!("the joint phase has failed; retrying once node health has been stable for {seconds} s");
+                context.wait(why).await;
+            } else {
+                board.wait_for(None);
+                context.propose(context.document().join()).await;
+            }
+            continue;
+        }
+        board.wait_for(None);
+        let is_whole = board.snapshot().after.is_none();
+        let Some(tally) = pass(context, &leaves, &present, &batches).await else {
+            continue;
+        };
+        tracing::info!(
+            copied = tally.done,
+            failed = tally.failed,
+            "ring change: a pass over the keys has ended"
+        );
+        match tally.trouble("copied") {
+            Some(why) => {
+                passes = Passes::default();
+                context.wait(why).await;
+            }
+            None if is_whole => passes.note(tally.done),
+            None => {}
+        }
+    }
+}
+
+/// Why no key can be copied now, or should be.
+fn obstacle(context: &Context, present: &Present, absences: &Absences) -> Option<String> {
+    let (front, ring) = (&*context.front, &context.front.ring);
+    if !present.has_quorums(ring) {
+        return Some(format!(
+            "some keys have no quorum without {}",
+            present.describe_absent(front)
+        ));
+    }
+    let nodes = 0..front.transport.len();
+    let records = nodes.clone().filter_map(|node| Some(context.reply_of(node)?.records));
+    let detour = context.throttle.time_for(records.max().unwrap_or(0));
+    let is_awaited = |node| absences.is_awaited(node, role(ring, node), detour);
+    if nodes.clone().any(is_awaited) {
+        let awaited = front.describe_nodes(is_awaited);
+        return Some(match advice(front) {
+            Some(advice) => format!("{awaited}; {advice}"),
+            None => awaited,
+        });
+    }
+    if !present.has_future_quorums(ring) {
+        return Some(format!(
+            "the next ring has no quorum without {}",
+            present.describe_absent(front)
+        ));
+    }
+    // A node rejects the keys of a partition that it has yet to sweep.
+    context.sweeping(nodes.filter(|node| present.has(*node) && role(ring, *node) != NodeRole::Leaving))
+}
+
+/// What the operator must do, if waiting for the absent nodes cannot help.
+fn advice(front: &Front) -> Option<&'static str> {
+    let (ring, transport) = (&front.ring, &front.transport);
+    let mut joining = (0..transport.len()).filter(|node| role(ring, *node) == NodeRole::Joining);
+    if joining.clone().any(|node| transport.has_rejected(node)) {
+        return Some("this new node cannot join, so abandon the change");
+    }
+    let is_filling = |node| matches!(transport.status(node).0.standing, Some(Standing::Filling { .. }));
+    let is_down = |node| ring.is_in_settled(node) && transport.is_suspected(node);
+    (joining.any(is_filling) && (0..transport.len()).any(is_down))
+        .then_some("a refill needs all old nodes: start the one that is down, or abandon the change and begin it again")
+}
+
+/// Estimates the keys that are left. A pass that is resumed has its count already.
+fn count(context: &Context, leaves: &[Leaf]) {
+    let left = density(context).keys_of_leaves(leaves.len());
+    let copied_before = copied_by_earlier_documents(context, left);
+    context.board.update(|progress| {
+        if progress.after.is_none() || leaves.is_empty() {
+            progress.keys_left = Some(left);
+        }
+        progress.keys_copied.get_or_insert(copied_before);
+    });
+}
+
+fn density(context: &Context) -> Density {
+    let voting = |node| {
+        context
+            .reply_of(node)
+            .filter(|reply| reply.status.standing == Standing::Voting)
+    };
+    Density::of(&context.front.ring, |node| Some(voting(node)?.records))
+}
+
+/// An estimate for when all kvfronts have restarted: a published count is dropped with its document.
+pub(super) fn copied_by_earlier_documents(context: &Context, left: u64) -> u64 {
+    if context.document().number == context.document().settled_at + 1 {
+        return 0;
+    }
+    let moving = partitions(&context.front.ring).filter(|(_, list)| !list.lists.future_homes().is_empty());
+    density(context).keys_of_partitions(moving.count()).saturating_sub(left)
+}
+
+async fn pass(context: &Context, leaves: &[Leaf], present: &Present, batches: &Batches) -> Option<Tally> {
+    let (front, board) = (&*context.front, &context.board);
+    let advance = |visited: usize, copied: u64| {
+        board.update(|progress| {
+            // The estimate may be too low, and the pass has not ended.
+            progress.keys_left = progress
+                .keys_left
+                .map(|left| left.saturating_sub(visited as u64).max(1));
+            *progress.keys_copied.get_or_insert(0) += copied;
+        });
+    };
+    let plan = |rows: Vec<Row>| {
+        let listed = rows.len();
+        let jobs: Vec<Job> = rows
+            .into_iter()
+            .filter_map(|row| Job::of(front, present, row))
+            .collect();
+        advance(listed - jobs.len(), 0);
+        jobs
+    };
+    let work = |jobs: Vec<Job>| async move {
+        let keys = jobs.len();
+        let tally = copy_keys(front, jobs).await;
+        advance(keys, tally.done);
+        board.wait_for(tally.trouble("copied"));
+        tally
+    };
+    context.pass((leaves, present), batches, plan, work).await
+}
+
+/// How long the nodes have to stay as they are before the joint phase, in the copying document at this place of its change (1, 3, 5 …).
+fn calm_needed(place: u64) -> Duration {
+    match (place / 2).checked_sub(1) {
+        None => Duration::ZERO,
+        Some(doublings) => backoff::delay(FIRST_CALM, MAX_CALM, u32::try_from(doublings).unwrap_or(u32::MAX)),
+    }
+}
+
+/// The whole passes in a row in which no key has failed.
+#[derive(Debug, Default)]
+struct Passes {
+    /// The keys that differed in the last one.
+    found: Option<u64>,
+    /// Those that found more than half as many as the one before.
+    stalled: u32,
+}
+
+impl Passes {
+    fn note(&mut self, found: u64) {
+        self.stalled += u32::from(self.found.is_some_and(|before| found > before / 2));
+        self.found = Some(found);
+    }
+
+    /// Whether few keys differ, when this many leaves do now. Leaves alone do not tell: each may hold many keys.
+    fn are_enough(&self, leaves: u64) -> bool {
+        let few = if self.stalled >= STALLED_PASSES {
+            FEW_KEYS_WHEN_STALLED
+        } else {
+            FEW_KEYS
+        };
+        leaves == 0 || self.found.is_some_and(|found| found.max(leaves) < few)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn copying_ends_when_few_keys_differ_or_when_it_gets_no_closer() {
+        let mut passes = Passes::default();
+        assert!(passes.are_enough(0) && !passes.are_enough(1));
+        passes.note(700_000);
+        assert!(!passes.are_enough(5));
+        for _ in 0..STALLED_PASSES {
+            passes.note(2_000);
+            assert!(!passes.are_enough(2_000));
+        }
+        passes.note(2_000);
+        assert!(passes.are_enough(2_000) && !passes.are_enough(20_000));
+        let mut passes = Passes::default();
+        passes.note(999);
+        assert!(passes.are_enough(999) && !passes.are_enough(1_000));
+    }
+
+    #[test]
+    fn each_failed_joint_phase_doubles_the_wait_for_the_next() {
+        let seconds = [1, 3, 5, 7, 1_001].map(|place| calm_needed(place).as_secs());
+        assert_eq!(seconds, [0, 2, 4, 8, 60]);
+    }
+}

@@ -1,0 +1,200 @@
+//! The joint phase: the final comparison that lets the old ring go, and the way back to copying.
+//!
+//! Clients need a quorum of both rings meanwhile, so nothing here is paced, and nothing waits for a silent node.
+
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use register::membership::NodeRequest;
+use register::reconfiguration::Verification;
+use register::{Key, Standing};
+use tokio::time::{Instant, sleep};
+
+use super::context::Context;
+use super::copying::copied_by_earlier_documents;
+use super::listing::Listing;
+use super::merkle_diff::{Leaf, Survey};
+use super::nodes::{CHECK_EVERY, Present, partitions};
+use crate::background::maintenance::answered;
+use crate::coordinator::Front;
+use crate::model::command::KeyCommand;
+use crate::transport::SUSPECT_AFTER;
+
+/// A list of the next ring may be without a quorum for this long. Its nodes were silent for [`SUSPECT_AFTER`] before.
+const MAX_WITHOUT_QUORUM: Duration = Duration::from_millis(750);
+/// The phase may last this long.
+const MAX_JOINT: Duration = Duration::from_secs(30);
+/// Keys that one comparison carries over, at most. With more, a node has failed, and the throttled copying deals with that.
+const MAX_CARRIED_KEYS: usize = 10_000;
+/// Keys under way at a time.
+const PARALLEL_KEYS: usize = 64;
+/// In the first moments a node may not have the document yet, and then all its keys seem to differ.
+const WARM_UP: Duration = Duration::from_secs(1);
+/// So few leaves are compared without waiting for such a node.
+const FEW_LEAVES: usize = 256;
+
+/// Why a comparison has not passed.
+enum Setback {
+    /// The next comparison may.
+    ForNow(String),
+    /// There is too much to carry over.
+    TooManyKeys,
+}
+
+/// Drives the phase. It ends only with its document.
+pub(super) async fn drive(context: &Context) {
+    let copied = copied_by_earlier_documents(context, 0);
+    context.board.update(|progress| {
+        progress.keys_copied.get_or_insert(copied);
+        progress.keys_left = Some(0);
+    });
+    loop {
+        match compare(context).await {
+            Ok(comparison) => context.propose(context.document().complete(&comparison)).await,
+            Err(Setback::TooManyKeys) => go_back(context, "too many keys differ").await,
+            Err(Setback::ForNow(why)) => {
+                context.board.wait_for(Some(why));
+                sleep(CHECK_EVERY).await;
+            }
+        }
+    }
+}
+
+/// Goes back to copying when the next ring is not well. Every kvfront watches, because clients fail until one of them acts.
+pub(super) async fn guard(context: &Context) {
+    let front = &*context.front;
+    let mut had_quorums = Instant::now();
+    loop {
+        let present = Present::now(front);
+        if present.has_future_quorums(&front.ring) {
+            had_quorums = Instant::now();
+        }
+        if had_quorums.elapsed() >= MAX_WITHOUT_QUORUM {
+            let absent = present.describe_absent(front);
+            go_back(context, &format!("the next ring has no quorum without {absent}")).await;
+        } else if context.since.elapsed() >= MAX_JOINT {
+            let waiting_for = context.board.snapshot().waiting_for.unwrap_or_default();
+            go_back(context, &format!("the joint phase has lasted too long; {waiting_for}")).await;
+        }
+        sleep(CHECK_EVERY).await;
+    }
+}
+
+async fn go_back(context: &Context, why: &str) {
+    tracing::warn!(
+        number = context.document().number,
+        why,
+        "ring change: going back to copying"
+    );
+    context.propose(context.document().copy_again()).await;
+}
+
+/// A comparison that every changing list has passed.
+async fn compare(context: &Context) -> Result<Verification, Setback> {
+    let front = &*context.front;
+    let mut survey = Survey::new(front, Present::now(front), Some(SUSPECT_AFTER));
+    let status = |node| async move {
+        let answer = front.transport.ask_node(node, NodeRequest::Status).await.ok();
+        answer.filter(|answer| answer.status.standing == Standing::Voting)
+    };
+    let mut comparison = Verification::default();
+    for (node, answer) in survey.ask_all(status).await.into_iter().enumerate() {
+        if let Some(answer) = answer {
+            comparison.hear(node, answer.clock, &answer.status);
+        }
+    }
+    check_cover(front, &comparison, &survey.answering)?;
+    let leaves = survey
+        .differing_leaves(&|list, shown| {
+            !list.lists.is_changing() || comparison.is_alike(&list.lists, &list.nodes, shown)
+        })
+        .await;
+    let answering = survey.answering;
+    // This also passes the keys of those leaves that no node lists.
+    check_cover(front, &comparison, &answering)?;
+    if leaves.len() > FEW_LEAVES && !answering.is_everybody() && context.since.elapsed() < WARM_UP {
+        return Err(Setback::ForNow(answering.describe_absent(front)));
+    }
+    if leaves.len() > MAX_CARRIED_KEYS {
+        return Err(Setback::TooManyKeys);
+    }
+    tokio::select! {
+        carried = carry_over(front, &comparison, &leaves, &answering) => carried?,
+        () = one_falls_silent(front, &answering) => return Err(Setback::ForNow("a node has stopped answering".to_owned())),
+    }
+    Ok(comparison)
+}
+
+/// Whether the nodes that still answer include a majority of both lists, of each list that changes.
+fn check_cover(front: &Front, comparison: &Verification, answering: &Present) -> Result<(), Setback> {
+    let is_covered = partitions(&front.ring).all(|(_, list)| {
+        let (lists, nodes) = (&list.lists, &list.nodes);
+        !lists.is_changing() || comparison.covers(lists, nodes) && lists.is_quorum(answering.ranks(list))
+    });
+    if is_covered {
+        return Ok(());
+    }
+    let absent = answering.describe_absent(front);
+    Err(Setback::ForNow(format!(
+        "some keys have no quorum of both rings without {absent}"
+    )))
+}
+
+async fn one_falls_silent(front: &Front, answering: &Present) {
+    while !(0..front.transport.len()).any(|node| answering.has(node) && front.transport.is_suspected(node)) {
+        sleep(CHECK_EVERY).await;
+    }
+}
+
+/// Brings each key of these leaves that is not alike on both quorums to them.
+async fn carry_over(
+    front: &Front,
+    comparison: &Verification,
+    leaves: &[Leaf],
+    answering: &Present,
+) -> Result<(), Setback> {
+    let (mut listing, mut carried) = (Listing::new(front, leaves, answering, None), 0);
+    loop {
+        let mut rows = listing.next().await.map_err(|error| {
+            let name = &front.ring.backends()[error.node].name;
+            Setback::ForNow(format!("cannot list the keys of {name}: {}", error.reason))
+        })?;
+        if rows.is_empty() {
+            tracing::info!(
+                leaves = leaves.len(),
+                carried,
+                "ring change: all keys are on both quorums"
+            );
+            return Ok(());
+        }
+        rows.retain(|(key, listed)| {
+            let list = front.ring.preference(key);
+            !comparison.is_alike(&list.lists, &list.nodes, |node| {
+                answering.has(node).then_some(listed[node])
+            })
+        });
+        carried += rows.len();
+        if carried > MAX_CARRIED_KEYS {
+            return Err(Setback::TooManyKeys);
+        }
+        let keys: Vec<Key> = rows.into_iter().map(|(key, _)| key).collect();
+        for keys in keys.chunks(PARALLEL_KEYS) {
+            let failed = |why| Setback::ForNow(format!("a key could not be brought to both quorums: {why}"));
+            carry(front, keys).await.map_err(failed)?;
+        }
+    }
+}
+
+async fn carry(front: &Front, keys: &[Key]) -> Result<(), String> {
+    let gets = keys.iter().cloned().map(KeyCommand::get).collect();
+    let outcomes = front.run_all(gets, keys.len()).await;
+    let left = keys
+        .iter()
+        .zip(outcomes)
+        .filter(|(_, get)| !Verification::is_carried_by(get));
+    let settles: Vec<_> = left.map(|(key, _)| front.settle(key)).collect();
+    join_all(settles)
+        .await
+        .into_iter()
+        .try_for_each(|outcome| answered(outcome).map(drop))
+}

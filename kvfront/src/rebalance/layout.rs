@@ -1,0 +1,349 @@
+//! From the body of `PUT /ring` to the next ring: names, URLs and seats. Nothing here asks a node.
+
+use std::sync::Arc;
+
+use kv_api::{MAX_RING_NODES, NodeDescription, NodeEntry, RingBody};
+use register::reconfiguration::{Document, Layout, Member};
+
+use crate::ring::{Backend, RingError};
+
+/// Longest text that is read as a name or a URL, in bytes.
+const TEXT_MAX_BYTES: usize = 400;
+
+/// Why a body describes no ring.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{field}: {problem}")]
+pub(crate) struct LayoutError {
+    /// The path of the field.
+    pub(crate) field: String,
+    problem: Problem,
+}
+
+/// What is wrong with `nodes`, or with one of its entries.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+enum Problem {
+    #[error("it is missing, and so is rf; expected either or both")]
+    Missing,
+    #[error("it has {0} entries; expected 1 to {MAX_RING_NODES}")]
+    Count(usize),
+    #[error("a text has {0} bytes; expected at most {TEXT_MAX_BYTES}")]
+    Length(usize),
+    #[error("it has neither a name nor a url; expected either or both")]
+    Empty,
+    #[error("{0}. A new node needs a URL, as in NAME=http://HOST:PORT")]
+    NeedsUrl(UnknownNode),
+    #[error("url names {0:?}; expected only http://HOST:PORT")]
+    NameInUrl(Arc<str>),
+    #[error("{0:?} is not a valid name; expected letters, digits, `_`, `.` and `-`")]
+    Name(String),
+    #[error("{entry:?}: {problem}; expected http://HOST:PORT or NAME=http://HOST:PORT, without a path")]
+    Url { entry: String, problem: String },
+    #[error("{0}")]
+    Backend(String),
+    #[error("{0} is listed twice; expected each node once")]
+    Twice(Arc<str>),
+    #[error("{name} and {other} both have the URL {url}; expected each node once")]
+    SameUrl {
+        name: Arc<str>,
+        other: Arc<str>,
+        url: Arc<str>,
+    },
+    #[error(
+        "{url} is the URL of the ring's node {leaving}; expected that name, or another URL. \
+         A node that returns with an empty disk is refilled without a change of the ring"
+    )]
+    UrlOfLeaving { url: Arc<str>, leaving: Arc<str> },
+    #[error("replaces: {0}")]
+    ReplacesUnknown(UnknownNode),
+    #[error("{name} is in the ring already; expected a new name for the node that replaces {old}")]
+    ReplacementNotNew { name: Arc<str>, old: String },
+    #[error("{name} replaces {old}, which is listed too; expected {old} to be left out")]
+    ReplacedStays { name: Arc<str>, old: String },
+    #[error("{0} is replaced twice; expected one node in its place")]
+    ReplacedTwice(String),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("the ring has no node {name:?}; its nodes are {}", known.join(", "))]
+struct UnknownNode {
+    name: String,
+    known: Vec<Arc<str>>,
+}
+
+/// Parses a node as `BACKENDS` would.
+type Parse<'a> = &'a dyn Fn(&str) -> Result<Backend, RingError>;
+
+/// One entry of `nodes`, before it has a seat.
+#[derive(Debug)]
+struct Wanted {
+    name: Arc<str>,
+    url: Arc<str>,
+    replaces: Option<String>,
+}
+
+/// The ring that `body` asks for, as a change of the document's settled ring. Its nodes are sorted.
+pub(super) fn next_ring(document: &Document, body: &RingBody, parse: Parse<'_>) -> Result<Layout, LayoutError> {
+    let ring = &document.ring;
+    let mut nodes = match &body.nodes {
+        None if body.rf.is_none() => {
+            return Err(in_nodes(Problem::Missing));
+        }
+        None => ring.nodes.clone(),
+        Some(entries) if !(1..=MAX_RING_NODES).contains(&entries.len()) => {
+            return Err(in_nodes(Problem::Count(entries.len())));
+        }
+        Some(entries) => {
+            let read = |(index, entry)| wanted(document, entry, parse).map_err(|problem| at(index, problem));
+            let wanted = entries.iter().enumerate().map(read).collect::<Result<Vec<_>, _>>()?;
+            for index in 0..wanted.len() {
+                check_distinct(ring, &wanted, index).map_err(|problem| at(index, problem))?;
+                check_replacement(ring, &wanted, index).map_err(|problem| at(index, problem))?;
+            }
+            seated(ring, wanted)
+        }
+    };
+    nodes.sort();
+    let rf = body.rf.unwrap_or(ring.rf);
+    Ok(Layout { nodes, rf })
+}
+
+fn in_nodes(problem: Problem) -> LayoutError {
+    let field = "nodes".to_owned();
+    LayoutError { field, problem }
+}
+
+fn at(index: usize, problem: Problem) -> LayoutError {
+    let field = format!("nodes[{index}]");
+    LayoutError { field, problem }
+}
+
+fn wanted(document: &Document, entry: &NodeEntry, parse: Parse<'_>) -> Result<Wanted, Problem> {
+    let members = document.members();
+    let present = |name: &str| members.iter().find(|node| *node.name == *name.trim());
+    let named = |name: &str| {
+        let node = present(name).ok_or_else(|| Problem::NeedsUrl(no_such_node(&document.ring, name)))?;
+        Ok::<_, Problem>((Arc::clone(&node.name), Arc::clone(&node.url)))
+    };
+    let parsed = |entry: &str| backend(entry, parse).map(|node| (node.name, node.url));
+    let ((name, url), replaces) = match entry {
+        NodeEntry::Text(text) => {
+            check_length(text)?;
+            let is_name = present(text).is_some() || !text.contains([':', '=']);
+            (if is_name { named(text) } else { parsed(text) }?, None)
+        }
+        NodeEntry::Described(NodeDescription { name, url, replaces }) => {
+            [name, url, replaces]
+                .into_iter()
+                .flatten()
+                .try_for_each(|text| check_length(text))?;
+            let node = match (name, url) {
+                (None, None) => return Err(Problem::Empty),
+                (Some(name), None) => named(name)?,
+                (name, Some(url)) => {
+                    let (own_name, url) = parsed(url)?;
+                    if own_name != url {
+                        return Err(Problem::NameInUrl(own_name));
+                    }
+                    match name.as_deref().map(|name| (name, present(name))) {
+                        None => (own_name, url),
+                        // A node without a name is called by its first URL, which a new node may not be.
+                        Some((_, Some(node))) => (Arc::clone(&node.name), url),
+                        Some((name, None)) if *name == *url => (own_name, url),
+                        Some((name, None)) if name.contains([':', '=']) => {
+                            return Err(Problem::Name(name.to_owned()));
+                        }
+                        Some((name, None)) => parsed(&format!("{name}={url}"))?,
+                    }
+                }
+            };
+            (node, replaces.as_deref().map(|name| name.trim().to_owned()))
+        }
+    };
+    Ok(Wanted { name, url, replaces })
+}
+
+fn check_length(text: &str) -> Result<(), Problem> {
+    if text.len() > TEXT_MAX_BYTES {
+        return Err(Problem::Length(text.len()));
+    }
+    Ok(())
+}
+
+fn backend(entry: &str, parse: Parse<'_>) -> Result<Backend, Problem> {
+    parse(entry).map_err(|error| match error {
+        RingError::BadUrl { problem, .. } => Problem::Url {
+            entry: service::secrets::hide_passwords(entry).into_owned(),
+            problem,
+        },
+        other => Problem::Backend(other.to_string()),
+    })
+}
+
+fn no_such_node(ring: &Layout, name: &str) -> UnknownNode {
+    UnknownNode {
+        name: name.to_owned(),
+        known: ring.nodes.iter().map(|node| Arc::clone(&node.name)).collect(),
+    }
+}
+
+fn stays(wanted: &[Wanted], name: &str) -> bool {
+    wanted.iter().any(|node| *node.name == *name)
+}
+
+/// A leaving node is asked until the change ends, so its URL is not free either.
+fn check_distinct(ring: &Layout, wanted: &[Wanted], index: usize) -> Result<(), Problem> {
+    let (node, earlier) = (&wanted[index], &wanted[..index]);
+    let (name, url) = (Arc::clone(&node.name), Arc::clone(&node.url));
+    if stays(earlier, &name) {
+        return Err(Problem::Twice(name));
+    }
+    if let Some(other) = earlier.iter().find(|other| other.url == url) {
+        let other = Arc::clone(&other.name);
+        return Err(Problem::SameUrl { name, other, url });
+    }
+    let mut leaving = ring.nodes.iter().filter(|node| !stays(wanted, &node.name));
+    match leaving.find(|node| node.url == url) {
+        Some(node) => Err(Problem::UrlOfLeaving {
+            url,
+            leaving: Arc::clone(&node.name),
+        }),
+        None => Ok(()),
+    }
+}
+
+fn check_replacement(ring: &Layout, wanted: &[Wanted], index: usize) -> Result<(), Problem> {
+    let Wanted { name, replaces, .. } = &wanted[index];
+    let Some(old) = replaces.clone() else { return Ok(()) };
+    let name = Arc::clone(name);
+    if ring.member(&old).is_none() {
+        Err(Problem::ReplacesUnknown(no_such_node(ring, &old)))
+    } else if ring.member(&name).is_some() {
+        Err(Problem::ReplacementNotNew { name, old })
+    } else if stays(wanted, &old) {
+        Err(Problem::ReplacedStays { name, old })
+    } else if wanted[..index].iter().any(|other| other.replaces == *replaces) {
+        Err(Problem::ReplacedTwice(old))
+    } else {
+        Ok(())
+    }
+}
+
+/// A present node keeps its seat, and one that replaces another takes that one's. Any other sits under its own name, unless a node that
+/// once replaced a node of this name still does.
+fn seated(ring: &Layout, wanted: Vec<Wanted>) -> Vec<Member> {
+    let inherited = |node: &Wanted| {
+        let holder = ring.member(node.replaces.as_deref().unwrap_or(&node.name));
+        holder.map(|holder| Arc::clone(&holder.seat))
+    };
+    let taken: Vec<Arc<str>> = wanted.iter().filter_map(inherited).collect();
+    // No name ends like `~2`, so free seats of different names differ.
+    let free = |name: &Arc<str>| {
+        let (mut seat, mut number) = (Arc::clone(name), 1);
+        while taken.contains(&seat) {
+            number += 1;
+            seat = format!("{name}~{number}").into();
+        }
+        seat
+    };
+    let member = |node: Wanted| Member {
+        seat: inherited(&node).unwrap_or_else(|| free(&node.name)),
+        name: node.name,
+        url: node.url,
+    };
+    wanted.into_iter().map(member).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use register::Epoch;
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    /// `c` has replaced `old`, and one node has no name.
+    fn document() -> Document {
+        let nodes = [
+            ("a", "http://a:1", "a"),
+            ("c", "http://c:1", "old"),
+            ("http://u:1", "http://u:1", "http://u:1"),
+        ];
+        let nodes = nodes.map(|(name, url, seat)| Member {
+            name: name.into(),
+            url: url.into(),
+            seat: seat.into(),
+        });
+        let nodes = nodes.to_vec();
+        Document::first(Layout { nodes, rf: 2 }, Epoch(1))
+    }
+
+    fn next(body: Value) -> Result<Vec<String>, String> {
+        let layout = next_ring(&document(), &serde_json::from_value(body).unwrap(), &Backend::parse);
+        let shown = |node: &Member| format!("{} {} {}", node.name, node.url, node.seat);
+        Ok(layout
+            .map_err(|error| error.to_string())?
+            .nodes
+            .iter()
+            .map(shown)
+            .collect())
+    }
+
+    #[test]
+    fn each_node_gets_its_seat() {
+        for (entry, node) in [
+            (json!("d=http://D:1/"), "d http://d:1 d"),
+            (json!("http://d:1"), "http://d:1 http://d:1 http://d:1"),
+            (json!("old=http://d:1"), "old http://d:1 old~2"),
+            (json!("a=http://moved:1"), "a http://moved:1 a"),
+            (
+                json!({"name": "d", "url": "http://d:1", "replaces": "a"}),
+                "d http://d:1 a",
+            ),
+            (
+                json!({"name": "http://u:1", "url": "http://v:1"}),
+                "http://u:1 http://v:1 http://u:1",
+            ),
+            (json!("http://U:1/"), "http://u:1 http://u:1 http://u:1"),
+        ] {
+            let nodes = next(json!({"nodes": [entry, "c"]})).unwrap();
+            let mut expected = ["c http://c:1 old", node];
+            expected.sort_unstable();
+            assert_eq!(nodes, expected);
+        }
+        assert_eq!(next(json!({"rf": 3})).unwrap().len(), 3);
+    }
+
+    #[test]
+    fn a_body_that_describes_no_ring_is_rejected_with_its_field() {
+        let new =
+            |name: &str, replaces: &str| json!({"name": name, "url": format!("http://{name}:9"), "replaces": replaces});
+        for (nodes, words) in [
+            (json!(null), "nodes: it is missing"),
+            (json!([]), "nodes: it has 0 entries"),
+            (json!(vec!["a"; 65]), "expected 1 to 64"),
+            (
+                json!(["a", "b"]),
+                "nodes[1]: the ring has no node \"b\"; its nodes are a, c, http://u:1",
+            ),
+            (json!(["a", "a=http://x:1"]), "nodes[1]: a is listed twice"),
+            (json!(["a", "d=http://A:1"]), "d and a both have the URL http://a:1"),
+            (json!(["c", "http://a:1"]), "is the URL of the ring's node a"),
+            (json!(["d=https://d:1"]), "needs TLS_CERT"),
+            (json!(["d:9000"]), "expected http://HOST:PORT"),
+            (json!(["x".repeat(401)]), "at most 400"),
+            (json!([{}]), "neither a name nor a url"),
+            (json!([{"url": "d=http://d:1"}]), "url names \"d\""),
+            (json!([{"name": "d e", "url": "http://d:1"}]), "is not a valid name"),
+            (
+                json!([{"name": "http://e:1", "url": "http://d:1"}]),
+                "is not a valid name",
+            ),
+            (json!([new("d", "b")]), "replaces: the ring has no node \"b\""),
+            (json!([new("c", "a")]), "c is in the ring already"),
+            (json!(["a", new("d", "a")]), "which is listed too"),
+            (json!([new("d", "a"), new("e", "a")]), "nodes[1]: a is replaced twice"),
+        ] {
+            let error = next(json!({ "nodes": nodes })).unwrap_err();
+            assert!(error.contains(words), "{nodes}: {error}");
+        }
+    }
+}

@@ -1,0 +1,102 @@
+//! Which kvfront drives, and how the others learn its progress: a lock and a value among the ring's own keys.
+//!
+//! The lock only saves work. Two drivers at a time are safe.
+
+use std::sync::Arc;
+
+use register::Key;
+use register::command::{Answer, Command};
+use register::paxos::proposer::Consistency;
+
+use super::progress::Progress;
+use crate::background::maintenance::answered;
+use crate::coordinator::Front;
+use crate::model::command::KeyCommand;
+
+/// Another kvfront takes over after this long without a renewal.
+const TTL_MS: u64 = 3_000;
+
+/// This kvfront's claim to drive under one document.
+#[derive(Debug)]
+pub(super) struct Lease {
+    front: Arc<Front>,
+    lock_key: Key,
+    progress_key: Key,
+    token: Arc<str>,
+}
+
+impl Lease {
+    pub(super) fn new(front: Arc<Front>) -> Self {
+        let document = front.ring.document();
+        Self {
+            lock_key: document.driver_key(),
+            progress_key: Key::ring(&format!("{}.progress", document.number)),
+            token: format!("{:032x}", rand::random::<u128>()).into(),
+            front,
+        }
+    }
+
+    /// Takes the lock if it is free; true when this kvfront holds it.
+    pub(super) async fn take(&self) -> Result<bool, String> {
+        // A read does not write to the nodes' disks, and does not get in the way of the holder's renewals.
+        if let Answer::Value { value, .. } = self.run(&self.lock_key, Command::Get).await? {
+            // An earlier attempt may have succeeded without an answer.
+            return if value.contains(&*self.token) {
+                self.renew().await
+            } else {
+                Ok(false)
+            };
+        }
+        let acquire = Command::Acquire {
+            token: Arc::clone(&self.token),
+            owner: None,
+            ttl_ms: TTL_MS,
+        };
+        Ok(matches!(
+            self.run(&self.lock_key, acquire).await?,
+            Answer::Locked { .. }
+        ))
+    }
+
+    /// False when the lock has been lost.
+    pub(super) async fn renew(&self) -> Result<bool, String> {
+        let renew = Command::Renew {
+            token: Arc::clone(&self.token),
+            ttl_ms: TTL_MS,
+        };
+        Ok(matches!(self.run(&self.lock_key, renew).await?, Answer::Renewed { .. }))
+    }
+
+    pub(super) async fn publish(&self, progress: &Progress) -> Result<(), String> {
+        let put = Command::Put {
+            value: serde_json::to_string(progress)
+                .map_err(|error| error.to_string())?
+                .into(),
+            ttl_ms: None,
+            fence: None,
+        };
+        self.run(&self.progress_key, put).await.map(drop)
+    }
+
+    /// What a driver has last published under this document.
+    pub(super) async fn published(&self) -> Result<Option<Progress>, String> {
+        let Answer::Value { value, .. } = self.run(&self.progress_key, Command::Get).await? else {
+            return Ok(None);
+        };
+        let progress = serde_json::from_str(&value);
+        // The next driver overwrites it, so it must not keep this kvfront from becoming that.
+        Ok(progress
+            .inspect_err(|error| tracing::warn!(%error, "the progress of the ring change is unreadable"))
+            .ok())
+    }
+
+    async fn run(&self, key: &Key, command: Command) -> Result<Answer, String> {
+        let command = KeyCommand {
+            key: key.clone(),
+            command,
+            consistency: Consistency::Quorum,
+            request: None,
+        };
+        answered(self.front.run(command).await)
+    }
+}

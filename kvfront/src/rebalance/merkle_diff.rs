@@ -1,0 +1,154 @@
+//! Compares the nodes' hash trees: roots first, then the leaves of the partitions that differ.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use futures_util::stream::{FuturesUnordered, StreamExt};
+use register::Standing;
+use register::partition::PARTITIONS;
+use register::repair::merkle::LEAVES_PER_PARTITION;
+use tokio::time::{Instant, sleep, timeout_at};
+
+use super::nodes::Present;
+use crate::coordinator::Front;
+use crate::ring::Preference;
+
+/// Partitions whose leaves are asked for at a time.
+const PARTITIONS_PER_CALL: usize = 512;
+/// The pause before leaves that differ are compared again: longer than a write takes.
+const COMPARE_AGAIN_AFTER: Duration = Duration::from_millis(25);
+/// Further comparisons are made only for so few leaves. More are not explained by writes under way.
+const COMPARE_AGAIN_MAX_LEAVES: usize = 4_096;
+/// Comparisons of one leaf, at most.
+const COMPARISONS: usize = 3;
+
+/// What each node shows of the same keys; `None` for a node that is not asked or does not answer.
+pub(super) type Shown<'a, T> = &'a (dyn Fn(usize) -> Option<T> + Sync);
+
+/// Says whether what the nodes show of a list's keys is as it should be.
+pub(super) type IsFine<'a> = &'a (dyn Fn(&Preference, Shown<'_, u64>) -> bool + Sync);
+
+/// A leaf that is not as it should be.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Leaf {
+    pub(super) number: u32,
+    /// The nodes of its list that hold anything in it. Listing it on the others would walk all their keys to find none.
+    pub(super) holders: Vec<usize>,
+}
+
+impl Leaf {
+    pub(super) const fn partition(&self) -> usize {
+        self.number as usize / LEAVES_PER_PARTITION
+    }
+}
+
+/// One comparison of the trees.
+pub(super) struct Survey<'a> {
+    front: &'a Front,
+    /// The nodes that have answered every call so far. The others are not asked again.
+    pub(super) answering: Present,
+    /// How long the other nodes are waited for once every list has a quorum of answers; `None` waits for the calls' timeout.
+    grace: Option<Duration>,
+}
+
+impl<'a> Survey<'a> {
+    pub(super) const fn new(front: &'a Front, answering: Present, grace: Option<Duration>) -> Self {
+        Self {
+            front,
+            answering,
+            grace,
+        }
+    }
+
+    /// The leaves that were not fine in any comparison, ascending. A leaf that is only being written is soon fine once.
+    pub(super) async fn differing_leaves(&mut self, is_fine: IsFine<'_>) -> Vec<Leaf> {
+        let roots = self.hashes(None).await;
+        let differs = |(partition, list): &(usize, &Preference)| {
+            !is_fine(list, &|node| roots[node].as_ref().map(|roots| roots[*partition]))
+        };
+        let partitions = super::nodes::partitions(&self.front.ring).filter(differs);
+        let partitions: Vec<usize> = partitions.map(|(partition, _)| partition).collect();
+        let mut leaves = self.leaves_of(&partitions, is_fine).await;
+        for _ in 1..COMPARISONS {
+            if leaves.is_empty() || leaves.len() > COMPARE_AGAIN_MAX_LEAVES {
+                break;
+            }
+            sleep(COMPARE_AGAIN_AFTER).await;
+            let before: BTreeSet<u32> = leaves.iter().map(|leaf| leaf.number).collect();
+            let mut partitions: Vec<usize> = leaves.iter().map(Leaf::partition).collect();
+            partitions.dedup();
+            leaves = self.leaves_of(&partitions, is_fine).await;
+            leaves.retain(|leaf| before.contains(&leaf.number));
+        }
+        leaves
+    }
+
+    async fn leaves_of(&mut self, partitions: &[usize], is_fine: IsFine<'_>) -> Vec<Leaf> {
+        let mut differing = Vec::new();
+        for chunk in partitions.chunks(PARTITIONS_PER_CALL) {
+            let trees = self.hashes(Some(chunk)).await;
+            for (place, &partition) in chunk.iter().enumerate() {
+                let Some(list) = self.front.ring.preference_of_partition(partition) else {
+                    continue;
+                };
+                for leaf in 0..LEAVES_PER_PARTITION {
+                    let at = place * LEAVES_PER_PARTITION + leaf;
+                    let shown = |node: usize| trees[node].as_ref().map(|tree| tree[at]);
+                    if is_fine(list, &shown) {
+                        continue;
+                    }
+                    let holds = |node: &usize| shown(*node).is_some_and(|hash| hash != 0);
+                    let number = u32::try_from(partition * LEAVES_PER_PARTITION + leaf);
+                    differing.push(Leaf {
+                        number: number.expect("a leaf's number has 16 bits"),
+                        holders: list.nodes.iter().copied().filter(holds).collect(),
+                    });
+                }
+            }
+        }
+        differing
+    }
+
+    /// By node, the leaves of these partitions, or all roots.
+    async fn hashes(&mut self, partitions: Option<&[usize]>) -> Vec<Option<Vec<u64>>> {
+        let expected = partitions.map_or(PARTITIONS, |partitions| partitions.len() * LEAVES_PER_PARTITION);
+        let numbers = |partitions: &[usize]| partitions.iter().filter_map(|p| u16::try_from(*p).ok()).collect();
+        let (front, partitions) = (self.front, &partitions.map(numbers));
+        let ask = |node| async move {
+            let reply = front.transport.hashes(node, Option::clone(partitions)).await.ok()?;
+            (reply.standing == Standing::Voting && reply.hashes.len() == expected).then_some(reply.hashes)
+        };
+        self.ask_all(ask).await
+    }
+
+    /// Asks the answering nodes at the same time. Those that give no answer are no longer [answering](Self::answering).
+    pub(super) async fn ask_all<T, F: Future<Output = Option<T>>>(
+        &mut self,
+        ask: impl Fn(usize) -> F,
+    ) -> Vec<Option<T>> {
+        let nodes = self.answering.0.len();
+        let mut calls = FuturesUnordered::new();
+        for node in (0..nodes).filter(|node| self.answering.has(*node)) {
+            let call = ask(node);
+            calls.push(async move { (node, call.await) });
+        }
+        let mut answers: Vec<Option<T>> = std::iter::repeat_with(|| None).take(nodes).collect();
+        let (mut answered, mut deadline) = (Present(vec![false; nodes]), None);
+        loop {
+            let next = match deadline {
+                Some(deadline) => timeout_at(deadline, calls.next()).await.unwrap_or(None),
+                None => calls.next().await,
+            };
+            let Some((node, answer)) = next else { break };
+            answered.0[node] = answer.is_some();
+            answers[node] = answer;
+            if let (None, Some(grace)) = (deadline, self.grace)
+                && answered.has_quorums(&self.front.ring)
+            {
+                deadline = Some(Instant::now() + grace);
+            }
+        }
+        self.answering = answered;
+        answers
+    }
+}

@@ -1,0 +1,121 @@
+//! What a key needs while the ring is copying, judged by what its nodes show. The same rule judges roots, leaves and ballots.
+
+use register::Lists;
+
+use super::merkle_diff::Shown;
+use crate::ring::Preference;
+
+/// What is to be done.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Need {
+    /// Every node that should hold it does.
+    Nothing,
+    /// A quorum of the old list shows the same, and other nodes should too. All are ranks.
+    Copy { holders: Vec<usize>, lacking: Vec<usize> },
+    /// No quorum of the old list shows the same.
+    Quorum,
+}
+
+/// Judges what the nodes show. One that shows `None` is done without.
+pub(super) fn need<T: PartialEq>(preference: &Preference, shown: Shown<'_, T>) -> Need {
+    let lists = &preference.lists;
+    if !lists.is_changing() {
+        return Need::Nothing;
+    }
+    let by_rank: Vec<Option<T>> = preference.nodes.iter().map(|node| shown(*node)).collect();
+    let holders_of = |one: &T| -> Vec<usize> {
+        let voters = 0..lists.voters();
+        voters.filter(|rank| by_rank[*rank].as_ref() == Some(one)).collect()
+    };
+    let mut candidates = by_rank[..lists.voters()].iter().flatten().map(holders_of);
+    let Some(holders) = candidates.find(|holders| lists.is_quorum(holders.iter().copied())) else {
+        return Need::Quorum;
+    };
+    let mut lacking = targets(
+        lists,
+        (0..lists.nodes()).filter(|rank| by_rank[*rank].is_some()).collect(),
+    );
+    lacking.retain(|rank| by_rank[*rank] != by_rank[holders[0]]);
+    if lacking.is_empty() {
+        Need::Nothing
+    } else {
+        Need::Copy { holders, lacking }
+    }
+}
+
+/// The present ranks that should hold the key: the homes of both lists, and as many future spares as stand in for absent future homes.
+/// Without these, each key of an absent node would have to be carried over while joint.
+fn targets(lists: &Lists, mut ranks: Vec<usize>) -> Vec<usize> {
+    for spare in (0..lists.nodes()).rev().filter(|rank| !lists.is_any_home(*rank)) {
+        if lists.is_future_quorum(ranks.iter().copied().filter(|rank| *rank != spare)) {
+            ranks.retain(|rank| *rank != spare);
+        }
+    }
+    ranks
+}
+
+#[cfg(test)]
+mod tests {
+    use register::paxos::quorum::List;
+
+    use super::*;
+
+    /// What is needed when nodes 0 to 4 show this, the old list is 0, 1, 2, and each list has two homes. Ranks are given as nodes.
+    fn judged(new: [usize; 3], shown: [Option<u8>; 5]) -> Need {
+        let list = |nodes| List { nodes, homes: 2 };
+        let (lists, nodes) = Lists::copying(list(&[0, 1, 2]), list(&new));
+        let preference = Preference {
+            nodes: nodes.clone(),
+            names: Vec::new(),
+            lists,
+        };
+        let as_nodes = |ranks: Vec<usize>| ranks.into_iter().map(|rank| nodes[rank]).collect();
+        match need(&preference, &|node| shown[node]) {
+            Need::Copy { holders, lacking } => copy(as_nodes(holders), as_nodes(lacking)),
+            other => other,
+        }
+    }
+
+    fn copy(holders: Vec<usize>, lacking: Vec<usize>) -> Need {
+        Need::Copy { holders, lacking }
+    }
+
+    const NEW: Option<u8> = Some(7);
+    const EMPTY: Option<u8> = Some(0);
+
+    #[test]
+    fn what_a_quorum_shows_goes_to_the_future_homes_only() {
+        assert_eq!(
+            judged([0, 3, 4], [NEW, NEW, EMPTY, EMPTY, EMPTY]),
+            copy(vec![0, 1], vec![3])
+        );
+        assert_eq!(judged([0, 3, 4], [NEW, NEW, EMPTY, NEW, EMPTY]), Need::Nothing);
+        assert_eq!(
+            judged([1, 0, 2], [NEW, EMPTY, EMPTY, EMPTY, EMPTY]),
+            Need::Nothing,
+            "no change"
+        );
+    }
+
+    #[test]
+    fn a_future_home_is_no_witness() {
+        assert_eq!(judged([0, 3, 4], [NEW, Some(5), EMPTY, NEW, NEW]), Need::Quorum);
+    }
+
+    #[test]
+    fn the_keys_of_an_absent_home_need_the_old_spare_first() {
+        assert_eq!(judged([1, 3, 2], [None, NEW, EMPTY, EMPTY, EMPTY]), Need::Quorum);
+        assert_eq!(
+            judged([1, 3, 2], [None, NEW, NEW, EMPTY, EMPTY]),
+            copy(vec![1, 2], vec![3])
+        );
+    }
+
+    #[test]
+    fn a_future_spare_stands_in_for_an_absent_future_home() {
+        assert_eq!(
+            judged([0, 3, 4], [None, NEW, NEW, NEW, EMPTY]),
+            copy(vec![1, 2], vec![4])
+        );
+    }
+}

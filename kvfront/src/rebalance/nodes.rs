@@ -1,0 +1,144 @@
+//! Which nodes a change can work with, and which it waits for.
+
+use std::time::Duration;
+
+use kv_api::NodeRole;
+use register::partition::PARTITIONS;
+use register::reconfiguration::Stage;
+use register::{Lists, Standing};
+use tokio::time::{Instant, sleep};
+
+use crate::coordinator::Front;
+use crate::ring::{Preference, Ring};
+
+/// How often the nodes' health is looked at while something waits for it. This sends nothing.
+pub(super) const CHECK_EVERY: Duration = Duration::from_millis(50);
+/// A leaving node that is silent for this long is copied around.
+const LEAVING_PATIENCE: Duration = Duration::from_secs(1);
+/// A member that stays is waited for as long as copying around it would take, but at least this long.
+const MIN_PATIENCE: Duration = Duration::from_secs(3);
+/// And at most this long: more than a restart takes.
+const MAX_PATIENCE: Duration = Duration::from_secs(60);
+
+/// What the document means for a node.
+pub(crate) fn role(ring: &Ring, node: usize) -> NodeRole {
+    if !ring.is_in_settled(node) {
+        NodeRole::Joining
+    } else if ring.stage() != Stage::Settled && !ring.is_in_next(node) {
+        NodeRole::Leaving
+    } else {
+        NodeRole::Member
+    }
+}
+
+/// Every partition with its list.
+pub(super) fn partitions(ring: &Ring) -> impl Iterator<Item = (usize, &Preference)> {
+    (0..PARTITIONS).filter_map(|partition| Some((partition, &**ring.preference_of_partition(partition)?)))
+}
+
+/// By node, whether it answers and votes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Present(pub(super) Vec<bool>);
+
+impl Present {
+    pub(super) fn now(front: &Front) -> Self {
+        let votes = |node| {
+            let status = front.transport.status(node).0;
+            !status.suspected && status.standing == Some(Standing::Voting)
+        };
+        Self((0..front.transport.len()).map(votes).collect())
+    }
+
+    pub(super) fn has(&self, node: usize) -> bool {
+        self.0[node]
+    }
+
+    pub(super) fn is_everybody(&self) -> bool {
+        self.0.iter().all(|is_there| *is_there)
+    }
+
+    /// The ranks of a list's nodes that are present.
+    pub(super) fn ranks<'a>(&'a self, preference: &'a Preference) -> impl Iterator<Item = usize> + Clone + 'a {
+        (0..preference.nodes.len()).filter(|rank| self.has(preference.nodes[*rank]))
+    }
+
+    /// Whether each list of the next ring has a quorum.
+    pub(super) fn has_future_quorums(&self, ring: &Ring) -> bool {
+        self.everywhere(ring, |lists, ranks| lists.is_future_quorum(ranks.iter().copied()))
+    }
+
+    /// Whether each list that votes has a quorum.
+    pub(super) fn has_quorums(&self, ring: &Ring) -> bool {
+        self.everywhere(ring, |lists, ranks| lists.is_quorum(ranks.iter().copied()))
+    }
+
+    fn everywhere(&self, ring: &Ring, holds: impl Fn(&Lists, &[usize]) -> bool) -> bool {
+        let mut before = None;
+        self.is_everybody()
+            || partitions(ring).all(|(_, list)| {
+                // Neighbouring partitions mostly share their list.
+                let is_repeated = before.replace(list).is_some_and(|before| std::ptr::eq(before, list));
+                is_repeated || holds(&list.lists, &self.ranks(list).collect::<Vec<_>>())
+            })
+    }
+
+    /// Waits until other nodes are present than these.
+    pub(super) async fn changed(&self, front: &Front) {
+        while Self::now(front) == *self {
+            sleep(CHECK_EVERY).await;
+        }
+    }
+
+    /// The nodes that are not present, each with the reason.
+    pub(super) fn describe_absent(&self, front: &Front) -> String {
+        front.describe_nodes(|node| !self.has(node))
+    }
+}
+
+/// Since when each node has been absent, as the driver has seen it.
+#[derive(Debug)]
+pub(super) struct Absences(Vec<Option<Instant>>);
+
+impl Absences {
+    pub(super) fn new(nodes: usize) -> Self {
+        Self(vec![None; nodes])
+    }
+
+    pub(super) fn note(&mut self, present: &Present) {
+        for (node, since) in self.0.iter_mut().enumerate() {
+            *since = (!present.has(node)).then(|| since.unwrap_or_else(Instant::now));
+        }
+    }
+
+    /// Whether copying waits for this node. `detour` is the time that copying around a member would take.
+    pub(super) fn is_awaited(&self, node: usize, role: NodeRole, detour: Duration) -> bool {
+        self.0[node].is_some_and(|since| match role {
+            NodeRole::Joining => true,
+            NodeRole::Leaving => since.elapsed() < LEAVING_PATIENCE,
+            NodeRole::Member => since.elapsed() < detour.clamp(MIN_PATIENCE, MAX_PATIENCE),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::advance;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_newcomer_is_awaited_always_a_member_for_a_while_and_a_leaving_node_hardly() {
+        let mut absences = Absences::new(1);
+        let awaited = |absences: &Absences| {
+            let roles = [NodeRole::Joining, NodeRole::Member, NodeRole::Leaving];
+            roles.map(|role| absences.is_awaited(0, role, Duration::from_secs(3_600)))
+        };
+        for expected in [[true, true, true], [true, true, false], [true, false, false]] {
+            absences.note(&Present(vec![false]));
+            assert_eq!(awaited(&absences), expected);
+            advance(MAX_PATIENCE / 2).await;
+        }
+        absences.note(&Present(vec![true]));
+        assert_eq!(awaited(&absences), [false; 3]);
+    }
+}

@@ -1,0 +1,184 @@
+//! Asks the nodes of both rings who they are, before a change is proposed.
+
+use std::sync::Arc;
+
+use futures_util::future::join_all;
+use register::membership::{NodeStatus, Seen};
+use register::message::RingReply;
+use register::reconfiguration::{AdoptionError, Document, Layout, Member, Obstacle};
+
+use super::rejection::{NodeProblem, Rejection};
+use crate::coordinator::Front;
+use crate::ring::Backend;
+use crate::transport::RingCallError;
+
+/// What the nodes of the settled ring said.
+#[derive(Debug)]
+pub(super) struct Members(Vec<(Backend, Result<RingReply, RingCallError>)>);
+
+/// The nodes of both rings, after all of them passed their checks.
+#[derive(Debug)]
+pub(super) struct Probed {
+    /// As [`Document::begin_change`] takes them.
+    pub(super) seen: Vec<Seen>,
+    /// A newcomer that holds records, and how many. One that is in use, or is a member, has a better reason to be rejected.
+    pub(super) not_empty: Option<(Backend, u64)>,
+}
+
+impl Members {
+    /// Tells each member this front's document. A member that has a newer one makes the front outdated.
+    pub(super) async fn ask(front: &Front) -> Self {
+        let (ring, transport) = (&front.ring, &front.transport);
+        let ask = |node: usize| async move { (ring.backends()[node].clone(), transport.tell_ring(node).await) };
+        let members = (0..ring.backends().len()).filter(|&node| ring.is_in_settled(node));
+        Self(join_all(members.map(ask)).await)
+    }
+
+    fn statuses(&self) -> impl Iterator<Item = (&Arc<str>, &NodeStatus)> {
+        let answered = self.0.iter();
+        answered.filter_map(|(node, reply)| Some((&node.name, &reply.as_ref().ok()?.status)))
+    }
+
+    /// The incarnation of a member: as it says, or else as the others remember it.
+    fn incarnation_of(&self, name: &str) -> Option<u64> {
+        let own = self.statuses().find(|(own, _)| ***own == *name);
+        let remembered = self.statuses().flat_map(|(_, status)| &status.peers);
+        let remembered = remembered.filter(|peer| *peer.name == *name);
+        let remembered = remembered.max_by_key(|peer| peer.generation);
+        own.map(|(_, status)| status.incarnation)
+            .or(remembered.map(|peer| peer.incarnation))
+    }
+
+    /// Asks the URLs of `next` that the settled ring does not have.
+    pub(super) async fn probe(&self, front: &Front, next: &Layout) -> Result<Probed, Rejection> {
+        let document = front.ring.document();
+        let mut seen = Vec::new();
+        for (node, reply) in &self.0 {
+            if matches!(reply, Err(RingCallError::Unsupported)) {
+                return Err(unfit(node, NodeProblem::OlderRelease));
+            }
+            let reply = reply.as_ref().ok().filter(|reply| is_under(document, reply));
+            seen.push(Seen {
+                name: Arc::clone(&node.name),
+                status: reply.map(|reply| reply.status.clone()),
+            });
+        }
+        let is_new = |node: &&Member| document.ring.member(&node.name).is_none_or(|old| old.url != node.url);
+        let ask = |node: &Member| {
+            let node = Backend::of(node);
+            async move {
+                let reply = match document.ring.member(&node.name) {
+                    Some(_) => self.ask_moved(front, &node).await,
+                    None => self.ask_newcomer(front, &node).await,
+                };
+                reply.map(|reply| (node, reply))
+            }
+        };
+        let mut not_empty = None;
+        for answer in join_all(next.nodes.iter().filter(is_new).map(ask)).await {
+            let (node, reply) = answer?;
+            seen.retain(|seen| seen.name != node.name);
+            seen.push(Seen {
+                name: Arc::clone(&node.name),
+                status: Some(reply.status),
+            });
+            // A node that has left may still be dropping its records, which count as nothing.
+            if document.ring.member(&node.name).is_none() && reply.records > 0 && reply.stale_partitions == 0 {
+                not_empty.get_or_insert((node, reply.records));
+            }
+        }
+        Ok(Probed { seen, not_empty })
+    }
+
+    /// A member at its new URL. It receives the document only once it is known to be that member.
+    async fn ask_moved(&self, front: &Front, node: &Backend) -> Result<RingReply, Rejection> {
+        let mut reply = ask_first(front, node).await?;
+        if self.incarnation_of(&node.name) != Some(reply.status.incarnation) {
+            return Err(unfit(node, NodeProblem::OtherNode));
+        }
+        if !is_under(front.ring.document(), &reply) {
+            reply = ask(front, node, Some(&node.name)).await?;
+        }
+        if !is_under(front.ring.document(), &reply) {
+            return Err(unfit(node, NodeProblem::OtherCluster));
+        }
+        Ok(reply)
+    }
+
+    /// A node that once was in this cluster may have missed that it left. It receives the document now, under the name that it had.
+    async fn ask_newcomer(&self, front: &Front, node: &Backend) -> Result<RingReply, Rejection> {
+        let document = front.ring.document();
+        let reply = ask_first(front, node).await?;
+        let incarnation = reply.status.incarnation;
+        let is_it = |member: &&Member| self.incarnation_of(&member.name) == Some(incarnation);
+        if let Some(member) = document.ring.nodes.iter().find(is_it) {
+            return Err(Obstacle::SameNode(Arc::clone(&member.name), Arc::clone(&node.name)).into());
+        }
+        let is_behind = match (&reply.document, reply.status.epoch) {
+            (Some(own), _) if own.cluster == document.cluster => own.number < document.number,
+            (Some(own), _) if is_released_by(own, &reply.status) => false,
+            (None, None) => false,
+            (None, Some(epoch)) if epoch == document.epoch => false,
+            (None, Some(epoch)) if epoch == document.origin => true,
+            _ => return Err(unfit(node, NodeProblem::OtherCluster)),
+        };
+        if !is_behind {
+            return Ok(reply);
+        }
+        let reply = ask(front, node, Some(&node.name)).await?;
+        match &reply.rejected {
+            Some(AdoptionError::OtherName { own, .. }) if !document.has_member(own) => {
+                ask(front, node, Some(own)).await
+            }
+            _ => Ok(reply),
+        }
+    }
+}
+
+/// Whether the other cluster whose document a node holds has let it go. Unlike for `Card::has_left`, being unused is not enough: while the
+/// document lists the node, that cluster may still count on it.
+fn is_released_by(document: &Document, status: &NodeStatus) -> bool {
+    status.peers.is_empty() && document.peers.iter().all(|peer| peer.incarnation != status.incarnation)
+}
+
+/// Whether the node answered under this document. Document 1 is never sent, so a blank node has no epoch under it.
+fn is_under(document: &Document, reply: &RingReply) -> bool {
+    let is_ours = reply
+        .status
+        .epoch
+        .map_or(document.number == 1, |epoch| epoch == document.epoch);
+    is_ours && reply.rejected.is_none()
+}
+
+/// The first call to a new URL. An open node accepts any key, and would then serve its part of a closed cluster's data to anyone.
+async fn ask_first(front: &Front, node: &Backend) -> Result<RingReply, Rejection> {
+    let reply = ask(front, node, None).await?;
+    match front.transport.lacks_protection(node).await {
+        Ok(false) => Ok(reply),
+        Ok(true) => Err(unfit(node, NodeProblem::Open)),
+        Err(error) => Err(unfit(node, problem(front, error))),
+    }
+}
+
+/// With `tell_as`, the node receives this front's document under that name.
+async fn ask(front: &Front, node: &Backend, tell_as: Option<&str>) -> Result<RingReply, Rejection> {
+    let adoption = tell_as.and_then(|name| front.ring.adoption_for(name));
+    let reply = front.transport.probe(node, adoption).await;
+    reply.map_err(|error| unfit(node, problem(front, error)))
+}
+
+fn problem(front: &Front, error: RingCallError) -> NodeProblem {
+    match error {
+        RingCallError::Unsupported => NodeProblem::NoKvstore,
+        RingCallError::Refused(reason) => NodeProblem::Refuses(reason),
+        RingCallError::Failed(reason) if front.transport.uses_tls() => NodeProblem::SilentOverTls(reason),
+        RingCallError::Failed(reason) => NodeProblem::Silent(reason),
+    }
+}
+
+fn unfit(node: &Backend, problem: NodeProblem) -> Rejection {
+    Rejection::Node {
+        node: node.clone(),
+        problem,
+    }
+}

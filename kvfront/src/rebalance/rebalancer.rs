@@ -1,0 +1,182 @@
+//! The worker of a change. In every kvfront it shows the progress; in the one that holds the lease it also does the work.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use register::reconfiguration::{Layout, Stage};
+use service::Heartbeat;
+use tokio::time::{Instant, sleep};
+
+use super::context::Context;
+use super::estimate::Speed;
+use super::lease::Lease;
+use super::progress::Board;
+use super::{copying, joint, tidying};
+use crate::background::throttle::Throttle;
+use crate::background::worker::{Worker, WorkerState};
+use crate::coordinator::{Front, Fronts};
+
+/// How often the driver renews its lease and publishes its progress, and how often the others read both.
+const TICK: Duration = Duration::from_millis(400);
+/// With nothing to do, the worker reports this often that it is well.
+const IDLE: Duration = Duration::from_secs(10);
+
+/// See the [module](self).
+pub(crate) struct Rebalancer {
+    context: Context,
+    lease: Lease,
+}
+
+impl Rebalancer {
+    pub(crate) fn new(
+        front: Arc<Front>,
+        fronts: Arc<Fronts>,
+        board: Board,
+        throttle: Arc<Throttle>,
+        beat: Heartbeat,
+    ) -> Self {
+        announce(&front);
+        Self {
+            lease: Lease::new(Arc::clone(&front)),
+            context: Context {
+                front,
+                fronts,
+                board,
+                throttle,
+                beat,
+                since: Instant::now(),
+            },
+        }
+    }
+
+    /// Shows in `/ready` that the worker runs, and in the metrics how far the change is. A change that waits is no fault of this kvfront.
+    fn report(&self) {
+        let Context { front, board, beat, .. } = &self.context;
+        let progress = board.snapshot();
+        let (copied, left) = (progress.keys_copied.unwrap_or(0), progress.keys_left.unwrap_or(0));
+        front.metrics.ring.progress(copied, left, progress.tidying);
+        beat.ok();
+    }
+
+    fn has_work(&self) -> bool {
+        self.context.document().stage() != Stage::Settled || self.context.board.is_tidying()
+    }
+
+    /// Follows or drives, for as long as there is work.
+    async fn take_part(&self) {
+        while self.has_work() {
+            self.report();
+            match self.follow().await {
+                Ok(true) => self.drive().await,
+                Ok(false) => sleep(TICK).await,
+                Err(error) => {
+                    self.context.board.update(|progress| {
+                        progress.waiting_for = Some(format!("a majority of the settled ring's nodes: {error}"));
+                        progress.seconds_left = None;
+                    });
+                    sleep(TICK).await;
+                }
+            }
+        }
+    }
+
+    /// Reads the driver's progress. True when there is no driver, and this kvfront has become it.
+    async fn follow(&self) -> Result<bool, String> {
+        match self.lease.published().await? {
+            Some(published) => self.context.board.follow(published),
+            None => self.context.board.wait_for(None),
+        }
+        Ok(self.has_work() && self.lease.take().await?)
+    }
+
+    /// Drives until the lease is lost, or all is tidy.
+    async fn drive(&self) {
+        let context = &self.context;
+        let number = context.document().number;
+        tracing::info!(number, "ring change: this kvfront has taken the lease");
+        let work = async {
+            match context.document().stage() {
+                Stage::Copying => Box::pin(copying::drive(context)).await,
+                Stage::Joint => Box::pin(joint::drive(context)).await,
+                Stage::Settled => Box::pin(tidying::drive(context)).await,
+            }
+        };
+        tokio::select! {
+            () = self.keep_lease() => return tracing::info!(number, "ring change: this kvfront has lost the lease"),
+            () = work => {}
+        }
+        let mut tidy = context.board.snapshot();
+        (tidy.tidying, tidy.waiting_for) = (false, None);
+        if self.lease.publish(&tidy).await.is_ok() {
+            tracing::info!(
+                number,
+                "ring change: cleanup finished; each key is on its home nodes only"
+            );
+            context.board.follow(tidy);
+        }
+    }
+
+    async fn keep_lease(&self) {
+        let Context { board, throttle, .. } = &self.context;
+        let (mut speed, mut published) = (Speed::default(), None);
+        loop {
+            sleep(TICK).await;
+            self.report();
+            // Without an answer nobody else has become the driver either, or the next renewal tells.
+            if self.lease.renew().await == Ok(false) {
+                return;
+            }
+            board.update(|progress| {
+                let left = progress.keys_left.filter(|_| progress.waiting_for.is_none());
+                progress.seconds_left =
+                    left.map(|left| speed.seconds_left(left, throttle.turns_in(Duration::from_secs(1))));
+                if left.is_none() {
+                    speed.reset();
+                }
+            });
+            let progress = Some(board.snapshot());
+            if let Some(changed) = progress.as_ref().filter(|_| progress != published)
+                && self.lease.publish(changed).await.is_ok()
+            {
+                published = progress;
+            }
+        }
+    }
+}
+
+impl Worker for Rebalancer {
+    const NAME: &'static str = "ring_change";
+
+    async fn work(&mut self) -> WorkerState {
+        if self.context.document().stage() == Stage::Joint {
+            tokio::join!(Box::pin(self.take_part()), Box::pin(joint::guard(&self.context)));
+        } else {
+            Box::pin(self.take_part()).await;
+        }
+        self.report();
+        WorkerState::Idle(IDLE)
+    }
+}
+
+/// Puts a new document into the metrics and the log.
+fn announce(front: &Front) {
+    let (ring, document) = (&front.ring, front.ring.document());
+    front.metrics.ring.document(document);
+    for (node, backend) in ring.backends().iter().enumerate() {
+        front.metrics.joining(&backend.name, !ring.is_in_settled(node));
+    }
+
+    let describe = |layout: &Layout| {
+        let names: Vec<&str> = layout.nodes.iter().map(|node| &*node.name).collect();
+        format!("{} with rf {}", names.join(","), layout.rf)
+    };
+    let (number, ring) = (document.number, describe(&document.ring));
+    let next = document.next_ring().map(describe);
+    match document.stage() {
+        Stage::Settled if number == 1 => {}
+        Stage::Settled if document.is_abandoned() => tracing::info!(number, ring, "ring change: abandoned"),
+        Stage::Settled => tracing::info!(number, ring, "ring change: completed"),
+        Stage::Copying => tracing::info!(number, ring, next, "ring change: copying keys to their future homes"),
+        Stage::Joint => tracing::info!(number, ring, next, "ring change: both rings vote"),
+    }
+}

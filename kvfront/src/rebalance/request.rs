@@ -1,0 +1,123 @@
+//! Begins and abandons changes of the ring. Each is one proposal of the next document, so nothing is ever half done.
+
+use std::sync::Arc;
+
+use kv_api::RingBody;
+use register::membership::Seen;
+use register::reconfiguration::{Document, Obstacle};
+
+use super::layout::next_ring;
+use super::probe::{Members, Probed};
+use super::rejection::{NodeProblem, Rejection};
+use crate::coordinator::{Front, Fronts};
+use crate::model::answers::OpError;
+use crate::ring::{PARTITIONS, Ring};
+
+/// How often a request starts over because the ring has a newer document.
+const ATTEMPTS_MAX: usize = 8;
+
+/// Begins the change that `body` asks for, unless it is under way already.
+pub(crate) async fn begin(fronts: &Fronts, body: &RingBody) -> Result<(), Rejection> {
+    let (front, members) = newest(fronts).await?;
+    let document = front.ring.document();
+    let next = next_ring(document, body, &|entry| fronts.parse_backend(entry));
+    // A repetition still names the number at which its change began.
+    let is_repeated = document.next_ring().is_some_and(|ring| next.as_ref() == Ok(ring));
+    let oldest = if is_repeated {
+        document.settled_at
+    } else {
+        document.number
+    };
+    if let Some(expected) = body
+        .if_number
+        .filter(|number| !(oldest..=document.number).contains(number))
+    {
+        let actual = document.number;
+        return Err(Rejection::Outdated { expected, actual });
+    }
+    let next = next?;
+    if is_repeated {
+        return Ok(());
+    }
+    // With no node seen, only these obstacles are true. They need no call to a new URL.
+    let now_unix_ms = front.clocks.now_unix_ms();
+    if let Err(obstacle @ (Obstacle::ChangeUnderWay | Obstacle::NothingToChange | Obstacle::TooFewNodes { .. })) =
+        document.begin_change(next.clone(), &[], now_unix_ms)
+    {
+        return Err(obstacle.into());
+    }
+
+    let checked = async {
+        let Probed { seen, not_empty } = members.probe(&front, &next).await?;
+        let proposal = document.begin_change(next.clone(), &seen, now_unix_ms)?;
+        if let Some((node, records)) = not_empty {
+            let problem = NodeProblem::NotEmpty(records);
+            return Err(Rejection::Node { node, problem });
+        }
+        check_absent(&proposal, &seen)?;
+        Ok(proposal)
+    };
+    let chosen = match checked.await {
+        Ok(proposal) => fronts.propose(&proposal).await?,
+        // A concurrent request may have taken the newcomers meanwhile.
+        Err(rejection) => match newest(fronts).await?.0.ring.document() {
+            newer if newer.number > document.number => newer.clone(),
+            _ => return Err(rejection),
+        },
+    };
+    if chosen.next_ring() == Some(&next) || chosen.ring == next {
+        Ok(())
+    } else {
+        Err(Rejection::Overtaken)
+    }
+}
+
+/// Abandons the change that is under way. The driver may win the next document, so this goes on until the change has ended.
+pub(crate) async fn abandon(fronts: &Fronts) -> Result<(), Rejection> {
+    let first = newest(fronts).await?.0.ring.document().clone();
+    let mut proposal = first.abandon().ok_or(Rejection::NoChange)?;
+    for _ in 0..ATTEMPTS_MAX {
+        let chosen = fronts.propose(&proposal).await?;
+        match chosen.abandon() {
+            Some(again) if chosen.settled_at == first.settled_at => proposal = again,
+            _ if chosen.formed_at == first.formed_at => return Ok(()),
+            _ => return Err(Rejection::Completed),
+        }
+    }
+    Err(Rejection::Restless)
+}
+
+/// The front of the newest document that any member has. Another kvfront may have changed the ring a moment ago.
+async fn newest(fronts: &Fronts) -> Result<(Arc<Front>, Members), Rejection> {
+    for _ in 0..ATTEMPTS_MAX {
+        let front = fronts.current();
+        let members = Members::ask(&front).await;
+        if !front.is_outdated() {
+            return Ok((front, members));
+        }
+    }
+    Err(Rejection::Restless)
+}
+
+/// Rejects a change that could only wait for nodes that stay in the ring and do not answer.
+fn check_absent(proposal: &Document, seen: &[Seen]) -> Result<(), Rejection> {
+    let stays = |name: &str| proposal.next_ring().is_some_and(|next| next.member(name).is_some());
+    let absent = seen.iter().filter(|seen| seen.status.is_none() && stays(&seen.name));
+    let absent: Vec<Arc<str>> = absent.map(|seen| Arc::clone(&seen.name)).collect();
+    if absent.is_empty() {
+        return Ok(());
+    }
+    let ring = Ring::of(proposal.clone(), &[]).map_err(|error| OpError::Internal(error.to_string()))?;
+    let lists = || (0..PARTITIONS).filter_map(|partition| ring.preference_of_partition(partition));
+    for list in lists() {
+        let present = (0..list.names.len()).filter(|&rank| !absent.contains(&list.names[rank]));
+        if !list.lists.is_future_quorum(present) {
+            return Err(Rejection::NoNextQuorum(absent));
+        }
+    }
+    let mut receivers = lists().flat_map(|list| list.lists.future_homes().iter().map(|&rank| &list.names[rank]));
+    match receivers.find(|name| absent.contains(name)) {
+        Some(name) => Err(Rejection::ReceiverAway(Arc::clone(name))),
+        None => Ok(()),
+    }
+}

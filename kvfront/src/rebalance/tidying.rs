@@ -1,0 +1,176 @@
+//! After a change, completed or abandoned: leaves each key on its homes and nowhere else.
+//!
+//! A node sweeps by itself the partitions that it has lost. What is left for a kvfront:
+//! - A home that has become a spare keeps its records without the mark of a hint. They are handed over, as they may be one of two copies.
+//! - A spare that has become a home keeps the marks of its hints. Settling clears them.
+//! - A home that was away lacks keys. Settling writes them to all homes.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use register::message::{Held, List};
+use register::{Key, Reply, Request};
+use tokio::time::timeout;
+
+use super::batches::{Batches, Tally};
+use super::context::Context;
+use super::listing::Row;
+use super::merkle_diff::{Shown, Survey};
+use super::nodes::Present;
+use crate::background::hinted_handoff::hand_over_record;
+use crate::background::maintenance::{self, answered};
+use crate::coordinator::Front;
+use crate::ring::Preference;
+
+/// Keys for each turn of the throttle. Dropping a record moves no value, and so costs less than a copy.
+const KEYS_PER_TURN: u32 = 2;
+/// After this many whole passes without a failure, what still differs is the work of clients, and left to the hint flush.
+const CLEAN_PASSES: u32 = 2;
+/// The pause after a pass that could not do everything, unless a node comes or goes.
+const RECHECK_AFTER: Duration = Duration::from_secs(2);
+/// Hints listed at a time.
+const PAGE_RECORDS: u32 = 256;
+/// Hand-overs of one record. The first may end with settling the key.
+const HAND_OVER_TRIES: usize = 2;
+
+/// Returns when all is tidy.
+pub(super) async fn drive(context: &Context) {
+    let (front, board) = (&*context.front, &context.board);
+    let batches = Batches::new(Arc::clone(&context.throttle), context.beat.clone(), KEYS_PER_TURN);
+    let mut clean_passes = 0;
+    while clean_passes < CLEAN_PASSES {
+        let mut survey = Survey::new(front, Present::now(front), None);
+        let leaves = survey.differing_leaves(&|list, shown| is_tidy(list, shown)).await;
+        let present = survey.answering;
+        let absent = (!present.is_everybody()).then(|| present.describe_absent(front));
+        if leaves.is_empty() && absent.is_none() {
+            break;
+        }
+        board.wait_for(absent.clone());
+        let is_whole = board.snapshot().after.is_none();
+        let plan = |mut rows: Vec<Row>| {
+            rows.retain(|(key, listed)| {
+                let shown = |node| present.has(node).then_some(listed[node]);
+                !is_tidy(front.ring.preference(key), &shown)
+            });
+            rows
+        };
+        let tally = context
+            .pass((&leaves, &present), &batches, plan, |rows| tidy_keys(front, rows))
+            .await;
+        match absent.or_else(|| tally.as_ref()?.trouble("tidied")) {
+            Some(why) => {
+                context.wait(why).await;
+                // A node may be away for days.
+                let _ = timeout(RECHECK_AFTER, present.changed(front)).await;
+            }
+            None => clean_passes += u32::from(is_whole && tally.is_some()),
+        }
+    }
+    for node in 0..front.transport.len() {
+        while let Err(why) = clear_marks(front, node, &batches).await {
+            context.wait(why).await;
+        }
+    }
+    while let Some(why) = context.sweeping(0..front.transport.len()) {
+        context.wait(why).await;
+    }
+}
+
+/// Whether the homes show the same and the spares nothing, which is the default. Nothing can be done while a node of the list is absent.
+fn is_tidy<T: PartialEq + Default>(list: &Preference, shown: Shown<'_, T>) -> bool {
+    let Some(by_rank) = list.nodes.iter().map(|node| shown(*node)).collect::<Option<Vec<T>>>() else {
+        return true;
+    };
+    let (homes, spares) = by_rank.split_at(list.lists.homes());
+    homes.iter().all(|home| *home == homes[0]) && spares.iter().all(|spare| *spare == T::default())
+}
+
+async fn tidy_keys(front: &Front, rows: Vec<Row>) -> Tally {
+    let mut tally = Tally::default();
+    let results = join_all(rows.iter().map(|row| tidy_key(front, row))).await;
+    for ((key, _), result) in rows.iter().zip(results) {
+        tally.largest_bytes = tally.largest_bytes.max(*result.as_ref().unwrap_or(&0));
+        tally.count(key, result.map(drop));
+    }
+    tally
+}
+
+/// Returns the size of the key's state.
+async fn tidy_key(front: &Front, (key, listed): &Row) -> Result<usize, String> {
+    let list = front.ring.preference(key);
+    let (homes, mut bytes) = (&list.nodes[..list.lists.homes()], 0);
+    for rank in (homes.len()..list.nodes.len()).filter(|rank| !listed[list.nodes[*rank]].is_zero()) {
+        bytes = bytes.max(empty_spare(front, key, list, rank).await?);
+    }
+    if homes.iter().any(|home| listed[*home] != listed[homes[0]]) {
+        // The pages were read at different times, and a hand-over may have filled the homes since.
+        let held = join_all(homes.iter().map(|home| read(front, *home, key))).await;
+        let held = held.into_iter().collect::<Result<Vec<Held>, _>>()?;
+        let sizes = held.iter().filter_map(|held| Some(held.state.as_ref()?.size_bytes()));
+        bytes = sizes.fold(bytes, usize::max);
+        if held.iter().any(|home| home.accepted != held[0].accepted) {
+            answered(front.settle(key).await)?;
+        }
+    }
+    Ok(bytes)
+}
+
+/// Hands over what the spare of this rank holds, and returns its size.
+async fn empty_spare(front: &Front, key: &Key, list: &Preference, rank: usize) -> Result<usize, String> {
+    let held = read(front, list.nodes[rank], key).await?;
+    let Some(state) = held.state else { return Ok(0) };
+    for _ in 0..HAND_OVER_TRIES {
+        if hand_over_record(front, key, list, rank, held.accepted, state.clone()).await {
+            return Ok(state.size_bytes());
+        }
+    }
+    Err(format!(
+        "the home nodes did not accept a record from {}",
+        list.names[rank]
+    ))
+}
+
+async fn read(front: &Front, node: usize, key: &Key) -> Result<Held, String> {
+    let mut replies = maintenance::ask_many(front, vec![(node, key.clone(), Request::Read)]).await;
+    match replies.remove(0) {
+        Ok(Reply::Holds(held)) => Ok(held),
+        other => Err(maintenance::describe(front, node, other)),
+    }
+}
+
+/// Settles the keys of which this node holds a hint although it is their home.
+async fn clear_marks(front: &Front, node: usize, batches: &Batches) -> Result<(), String> {
+    let name = &front.ring.backends()[node].name;
+    let mut after_commit = 0;
+    loop {
+        let page = front
+            .transport
+            .page(node, List::Hints { after_commit }, PAGE_RECORDS)
+            .await;
+        let page = page.map_err(|error| format!("cannot list the hints of {name}: {}", error.reason))?;
+        after_commit = page.records.last().map_or(after_commit, |record| record.commit);
+        let mut keys: Vec<Key> = page.records.into_iter().map(|record| record.key).collect();
+        keys.retain(|key| {
+            let list = front.ring.preference(key);
+            list.rank_of(node).is_some_and(|rank| rank < list.lists.homes())
+        });
+        let tally = batches.run(keys, |keys| settle_keys(front, keys), || false).await;
+        if let Some(why) = tally.and_then(|tally| tally.trouble("settled")) {
+            return Err(why);
+        }
+        if page.end {
+            return Ok(());
+        }
+    }
+}
+
+async fn settle_keys(front: &Front, keys: Vec<Key>) -> Tally {
+    let mut tally = Tally::default();
+    let outcomes = join_all(keys.iter().map(|key| front.settle(key))).await;
+    for (key, outcome) in keys.iter().zip(outcomes) {
+        tally.count(key, answered(outcome).map(drop));
+    }
+    tally
+}

@@ -1,0 +1,166 @@
+//! Consistent hashing: which nodes hold a key.
+//!
+//! With `hash(key) % nodes`, adding a node would move almost every key. So keys and nodes are hashed onto the same circle, and a key belongs
+//! to the first distinct nodes clockwise from it: its *preference list*. A new node takes over only the arcs just before its own positions,
+//! and no copy moves between the old nodes.
+//!
+//! - Each node has [`VNODES_PER_NODE`] positions (*virtual nodes*), which evens out the shares.
+//! - The circle is cut into [`PARTITIONS`] equal arcs. The keys of one share a list, so a lookup is one hash and one index.
+//! - The first RF nodes of a list are the key's *homes*. The others are *spares*, which stand in for a home that is down.
+//!
+//! No unspecified hash is used: positions come from [`stable_hash`], which `register` defines and golden tests pin. `hashring` sorts them.
+//! Its `get_with_replicas` returns *virtual* nodes and copies the whole circle on each call, so it is called once.
+
+use std::hash::{BuildHasher, Hash, Hasher};
+use std::sync::Arc;
+
+use hashring::HashRing;
+use register::hash::stable_hash;
+use register::partition::{PARTITION_BITS, PARTITIONS};
+use register::paxos::quorum::List;
+use register::reconfiguration::Layout;
+
+use super::backend::Backend;
+
+/// Virtual nodes per node: the shares of the nodes then differ by about a tenth.
+pub const VNODES_PER_NODE: usize = 128;
+
+/// The lists of one layout. Nodes are numbered as in the backends of the whole document.
+#[derive(Debug)]
+pub(super) struct Circle {
+    /// By partition. Neighbours that begin at the same virtual node share their list.
+    lists: Vec<Arc<[usize]>>,
+    members: Vec<usize>,
+    rf: usize,
+    may_be_missing: usize,
+}
+
+impl Circle {
+    /// `backends` has every node of `layout`, which has at least one.
+    pub(super) fn of(layout: &Layout, backends: &[Backend]) -> Self {
+        let seat_of = |(node, backend): (usize, &Backend)| Some((node, &*layout.member(&backend.name)?.seat));
+        let seats: Vec<(usize, &str)> = backends.iter().enumerate().filter_map(seat_of).collect();
+        let vnodes = clockwise(&seats);
+        let mut lists: Vec<Arc<[usize]>> = Vec::with_capacity(PARTITIONS);
+        let mut last_first = None;
+        for partition in 0..PARTITIONS as u64 {
+            let start = partition << (u64::BITS - PARTITION_BITS);
+            let first = vnodes.partition_point(|vnode| vnode.point < start);
+            lists.push(match lists.last() {
+                Some(list) if last_first == Some(first) => Arc::clone(list),
+                _ => walk(&vnodes, first, layout.list_len()),
+            });
+            last_first = Some(first);
+        }
+        Self {
+            lists,
+            members: seats.iter().map(|(node, _)| *node).collect(),
+            rf: layout.rf,
+            may_be_missing: layout.may_be_missing(),
+        }
+    }
+
+    pub(super) fn list(&self, partition: usize) -> List<'_, usize> {
+        List {
+            nodes: &self.lists[partition],
+            homes: self.rf,
+        }
+    }
+
+    pub(super) fn has(&self, node: usize) -> bool {
+        self.members.binary_search(&node).is_ok()
+    }
+
+    /// Whether so few nodes are missing that every list has a majority, wherever its nodes are.
+    pub(super) fn has_quorums(&self, is_there: impl Fn(usize) -> bool) -> bool {
+        self.members.iter().filter(|&&node| !is_there(node)).count() <= self.may_be_missing
+    }
+
+    /// For each of so many nodes, the number of partitions that it is a home of.
+    pub(super) fn home_partitions(&self, nodes: usize) -> Vec<usize> {
+        let mut counts = vec![0; nodes];
+        for &node in self.lists.iter().flat_map(|list| &list[..self.rf]) {
+            counts[node] += 1;
+        }
+        counts
+    }
+}
+
+/// The virtual nodes of these seats, by position.
+fn clockwise(seats: &[(usize, &str)]) -> Vec<VNode> {
+    let vnodes = seats.iter().flat_map(|&(node, seat)| {
+        (0..VNODES_PER_NODE).map(move |i| VNode {
+            point: stable_hash(format!("{seat}#{i}").as_bytes()),
+            node,
+        })
+    });
+    let mut circle = HashRing::with_hasher(PointHasher::default());
+    circle.batch_add(vnodes.collect());
+    // `get_with_replicas(_, n)` returns n + 1 virtual nodes.
+    circle
+        .get_with_replicas(&Point(0), circle.len() - 1)
+        .expect("the ring holds at least one node")
+}
+
+/// The first `list_len` distinct nodes met clockwise from the virtual node `first`.
+fn walk(vnodes: &[VNode], first: usize, list_len: usize) -> Arc<[usize]> {
+    let mut nodes = Vec::with_capacity(list_len);
+    for vnode in vnodes[first..].iter().chain(&vnodes[..first]) {
+        if nodes.len() == list_len {
+            break;
+        }
+        if !nodes.contains(&vnode.node) {
+            nodes.push(vnode.node);
+        }
+    }
+    nodes.into()
+}
+
+/// A virtual node: its place on the circle is computed by us, `hashring` only sorts by it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct VNode {
+    point: u64,
+    node: usize,
+}
+
+impl Hash for VNode {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        state.write_u64(self.point);
+    }
+}
+
+/// A place on the circle to look up.
+#[derive(Debug, Clone, Copy)]
+struct Point(u64);
+
+impl Hash for Point {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        state.write_u64(self.0);
+    }
+}
+
+/// Hands a position through unchanged, so that no library's hash decides where data lives.
+#[derive(Debug, Clone, Copy, Default, PartialEq)]
+struct PointHasher(u64);
+
+impl Hasher for PointHasher {
+    fn finish(&self) -> u64 {
+        self.0
+    }
+
+    fn write(&mut self, bytes: &[u8]) {
+        self.0 = stable_hash(bytes);
+    }
+
+    fn write_u64(&mut self, point: u64) {
+        self.0 = point;
+    }
+}
+
+impl BuildHasher for PointHasher {
+    type Hasher = Self;
+
+    fn build_hasher(&self) -> Self {
+        Self(0)
+    }
+}

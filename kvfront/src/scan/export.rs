@@ -1,0 +1,84 @@
+//! Pages for backups: the values of a scan, with the expiry and the fence that the nodes store beside them.
+
+use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
+use kv_api::{ExportItem, ExportPage, Item, MAX_SCAN_LIMIT, ScanAnswer, stored_value};
+use register::message::Held;
+use register::{Key, State};
+
+use crate::coordinator::Fronts;
+use crate::model::answers::{Found, OpError};
+use crate::model::command::KeyCommand;
+use crate::scan::{self, ScanRange};
+
+/// Keys whose nodes are asked at a time.
+const PARALLEL_KEYS: usize = 256;
+/// How often a key is read again because it changed between reading its value and reading its expiry.
+const REREADS_MAX: usize = 3;
+/// Most ring documents under which a key's nodes are asked in a row.
+const DOCUMENTS_MAX: usize = 8;
+
+pub(crate) async fn page(fronts: &Fronts, range: ScanRange) -> Result<ExportPage, OpError> {
+    let page = scan::scan(fronts, range, MAX_SCAN_LIMIT).await?;
+    let ScanAnswer { items, next } =
+        serde_json::from_slice(&page).map_err(|error| OpError::Internal(error.to_string()))?;
+    let items: Vec<_> = stream::iter(items)
+        .map(|item| completed(fronts, item))
+        .buffered(PARALLEL_KEYS)
+        .try_collect()
+        .await?;
+    Ok(ExportPage {
+        items: items.into_iter().flatten().collect(),
+        next,
+    })
+}
+
+/// The item with its expiry and fence; `None` if it was deleted meanwhile.
+async fn completed(fronts: &Fronts, mut item: Item) -> Result<Option<ExportItem>, OpError> {
+    let key = Key::data(&item.key);
+    for rereads in 0..=REREADS_MAX {
+        let copies = copies(fronts, &key).await;
+        let states = copies.iter().filter_map(|(_, held)| held.state.as_ref());
+        let is_its = |state: &&State| Some(state.version.into()) == item.version;
+        // If the key still changes after the last reread, use the expiry of the newest value.
+        let newest = states
+            .clone()
+            .max_by_key(|state| state.version)
+            .filter(|_| rereads == REREADS_MAX);
+        if let Some(state) = states.clone().find(is_its).or(newest) {
+            let fence = states.map(|state| state.fence).max().filter(|fence| *fence > 0);
+            return Ok(Some(ExportItem {
+                key: item.key,
+                value: item.value,
+                expires_at_ms: state.expires_at_ms,
+                fence,
+            }));
+        }
+        match fronts.current().answer(KeyCommand::get(key.clone())).await?.for_get() {
+            Ok(Found { value, version }) => (item.value, item.version) = (stored_value(&value)?, Some(version.into())),
+            Err(OpError::NotFound) => return Ok(None),
+            Err(error) => return Err(error),
+        }
+    }
+    Err(OpError::Refused(format!(
+        "no node of {:?} has answered in time",
+        item.key
+    )))
+}
+
+/// What the key's voters hold, by node; nothing unless they are a quorum, because fewer may lack its highest fence.
+async fn copies(fronts: &Fronts, key: &Key) -> Vec<(usize, Held)> {
+    for _ in 0..DOCUMENTS_MAX {
+        let front = fronts.current();
+        let preference = front.ring.preference(key);
+        let is_well = |node: usize| !front.transport.is_suspected(node);
+        let asks_all = !preference.is_quorum(is_well);
+        let copies = front.copies(key, |node| asks_all || is_well(node)).await;
+        if preference.is_quorum(|node| copies.iter().any(|(of, _)| *of == node)) {
+            return copies;
+        }
+        if !front.is_outdated() {
+            break;
+        }
+    }
+    Vec::new()
+}

@@ -1,0 +1,519 @@
+//! Scans: merges the pages of all nodes in key order. Each key gets the value that a get would return.
+//!
+//! A scan has everything that was acknowledged before it began and not changed since, and no later read shows a value older than one in it.
+//! How:
+//!
+//! - A page says nothing about keys after its last record. So a round judges keys only up to the smallest last key among the pages that
+//!   have not reached the end. The next round begins there. Every round asks all nodes for the same range, so each range is judged from
+//!   answers of the same round.
+//! - A value is accepted if a quorum of its key's list holds exactly this value and it has not expired: a get from those nodes would find
+//!   the same. Every other case (a lagging copy, an expired value, a possible tombstone) is resolved by a regular get.
+//! - Nodes may be missing as long as every preference list still has a quorum among the others (RF = 2: one). Fewer is a 503: a scan
+//!   that silently lacks keys is worse than none. A node that does not vote counts as missing, whatever it holds.
+//! - While a node is missing, a record can be overlooked: its home was asked before a hand-over, and its spare after it had dropped the
+//!   record. Dropping raises the spare's floor, so a round counts only when no floor differs from the one known before the round began.
+//! - While the ring changes, a node may hold keys that it does not vote for. Only the voters of a key's lists count. All pages of a round
+//!   are given under one ring document; a round that meets a newer one is asked again under that.
+//!
+//! One node sends the values of a partition: the first of its list that is there. The others send digests, by which copies are compared. A
+//! value is copied once, from the message into the answer.
+//!
+//! [`export`] and [`prefix`] build on scans: backups, and counting or deleting by prefix.
+
+pub(crate) mod export;
+pub(crate) mod prefix;
+mod round;
+
+use kv_api::{write_json_text, write_open_item};
+use register::partition::partition_of_text;
+use register::scan::{ScanRecord, ScanValue};
+use register::{Ballot, Key};
+
+use self::round::shown;
+pub(crate) use self::round::{PAGE_MARGIN, ScanRange};
+use crate::coordinator::{Front, Fronts};
+use crate::model::answers::{Found, OpError, RegisterAnswer};
+use crate::model::command::KeyCommand;
+use crate::ring::Preference;
+use crate::transport::ScanPage;
+
+/// Doubtful keys that are read at a time.
+pub(crate) const PARALLEL_READS: usize = 32;
+/// Most rounds in one call. After a long run of deleted keys, the call returns fewer items than requested, and a `next`.
+pub(crate) const ROUNDS_MAX: usize = 16;
+/// Doubtful keys after which a call begins no further round. While a node is down, reading one writes it to a spare, so [`ROUNDS_MAX`]
+/// rounds of deleted keys would outlast the client's timeout.
+const READS_MAX: usize = 256;
+/// Bytes of values after which a page of items ends early, with a `next`.
+pub(crate) const ANSWER_MAX_BYTES: usize = 8 << 20;
+/// Bytes of an item besides its key and value.
+const ITEM_BYTES: usize = 80;
+
+/// One page of items: a [`kv_api::ScanAnswer`] as JSON.
+pub(crate) async fn scan(fronts: &Fronts, mut range: ScanRange, limit: usize) -> Result<Vec<u8>, OpError> {
+    let mut items = Items::new(limit);
+    let mut reads = 0;
+    for _ in 0..ROUNDS_MAX {
+        let (front, pages) = round::pages(fronts, &range, limit - items.count).await?;
+        let front = &*front;
+        let records = records(front, &pages, range.reverse)?;
+        let bound = safe_bound(&pages, &records, range.reverse);
+        let now_unix_ms = front.clocks.now_unix_ms();
+        let judged = judge_all(&records, bound, &range, limit - items.count, |key, copies| {
+            let preference = front.ring.preference_of_partition(partition_of_text(key));
+            preference.map_or(Verdict::Doubt, |preference| {
+                judge(preference, copies, |node| records[node].is_some(), now_unix_ms)
+            })
+        });
+        let mut read = read_all(front, &judged).await.into_iter();
+        reads += read.len();
+        for (key, verdict) in judged {
+            let name = key.get(1..).unwrap_or_default();
+            match verdict {
+                Verdict::Value { value, version } => items.add(name, value, version),
+                Verdict::Absent => {}
+                Verdict::Doubt => {
+                    if let Some(Found { value, version }) = read.next().transpose()?.flatten() {
+                        items.add(name, &value, version);
+                    }
+                }
+            }
+            if items.are_enough() {
+                return Ok(items.end(Some(name)));
+            }
+            range.after = Some(name.to_owned());
+        }
+        let Some(bound) = bound else {
+            return Ok(items.end(None));
+        };
+        range.after = Some(bound.get(1..).unwrap_or_default().to_owned());
+        if reads >= READS_MAX {
+            break;
+        }
+    }
+    Ok(items.end(range.after.as_deref()))
+}
+
+/// The answer as it is being written.
+pub(crate) struct Items {
+    out: Vec<u8>,
+    limit: usize,
+    count: usize,
+    value_bytes: usize,
+}
+
+impl Items {
+    pub(crate) fn new(limit: usize) -> Self {
+        Self {
+            out: b"{\"items\":[".to_vec(),
+            limit,
+            count: 0,
+            value_bytes: 0,
+        }
+    }
+
+    pub(crate) fn add(&mut self, name: &str, value: &str, version: Ballot) {
+        if self.count > 0 {
+            self.out.push(b',');
+        } else {
+            // Reserve space on the assumption that the other items are about as large.
+            let room = self.limit * (name.len() + value.len() + ITEM_BYTES);
+            self.out.reserve(room.min(ANSWER_MAX_BYTES));
+        }
+        write_open_item(&mut self.out, name, value, version);
+        self.out.push(b'}');
+        self.count += 1;
+        self.value_bytes += value.len();
+    }
+
+    pub(crate) fn are_enough(&self) -> bool {
+        self.count >= self.limit || self.value_bytes >= ANSWER_MAX_BYTES
+    }
+
+    pub(crate) fn end(mut self, next: Option<&str>) -> Vec<u8> {
+        self.out.extend_from_slice(b"],\"next\":");
+        match next {
+            Some(next) => write_json_text(&mut self.out, next),
+            None => self.out.extend_from_slice(b"null"),
+        }
+        self.out.push(b'}');
+        self.out
+    }
+}
+
+/// What the pages say about a key.
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum Verdict<'a> {
+    Value { value: &'a str, version: Ballot },
+    Absent,
+    Doubt,
+}
+
+/// A copy of a key: the node, and what it tells.
+type KeyCopy<'a> = (usize, ScanRecord<'a>);
+
+fn judge<'a>(
+    preference: &Preference,
+    copies: &[KeyCopy<'a>],
+    answered: impl Fn(usize) -> bool,
+    now_unix_ms: u64,
+) -> Verdict<'a> {
+    let of_list = copies.iter().filter(|(node, _)| preference.voters().contains(node));
+    if of_list.clone().all(|(_, record)| record.digest == 0) {
+        // Every quorum includes a home. So the key is absent if all homes answered and none has it.
+        let homes = &preference.nodes[..preference.homes()];
+        return if homes.iter().all(|&home| answered(home)) {
+            Verdict::Absent
+        } else {
+            Verdict::Doubt
+        };
+    }
+    let Some((digest, told)) = of_list
+        .clone()
+        .find_map(|(_, record)| Some((record.digest, record.told?)))
+    else {
+        return Verdict::Doubt;
+    };
+    let holds_it = |node: usize| copies.iter().any(|(of, record)| *of == node && record.digest == digest);
+    let is_expired =
+        |told: &ScanValue<'_>| told.value.is_some() && told.expires_at_ms.is_some_and(|at| at <= now_unix_ms);
+    if !preference.is_quorum(holds_it) || is_expired(&told) {
+        return Verdict::Doubt;
+    }
+    told.value.map_or(Verdict::Absent, |value| Verdict::Value {
+        value,
+        version: told.version.ballot(),
+    })
+}
+
+/// Reads the keys in doubt, each by a get of its own: what they hold, in their order.
+async fn read_all(front: &Front, judged: &[(&str, Verdict<'_>)]) -> Vec<Result<Option<Found>, OpError>> {
+    let in_doubt = judged.iter().filter(|(_, verdict)| *verdict == Verdict::Doubt);
+    let keys: Vec<Key> = in_doubt.filter_map(|(key, _)| Key::from_text(key)).collect();
+    if keys.is_empty() {
+        return Vec::new();
+    }
+    let get = |key: &Key| {
+        front.metrics.scan_doubt();
+        KeyCommand::get(key.clone())
+    };
+    let outcomes = front.answer_all(keys.iter().map(get).collect(), PARALLEL_READS).await;
+    let read = |answer: Result<RegisterAnswer, OpError>| match answer?.for_get() {
+        Ok(found) => Ok(Some(found)),
+        Err(OpError::NotFound) => Ok(None),
+        Err(error) => Err(error),
+    };
+    outcomes.into_iter().map(read).collect()
+}
+
+/// The records of each page, by node; none for missing nodes.
+fn records<'a>(
+    front: &Front,
+    pages: &'a [Option<ScanPage>],
+    reverse: bool,
+) -> Result<Vec<Option<Vec<ScanRecord<'a>>>>, OpError> {
+    let read = |(node, page): (usize, &'a Option<ScanPage>)| {
+        let records = page.as_ref().map(|page| page.records(reverse)).transpose();
+        records.map_err(|error| OpError::Internal(format!("{}: invalid page: {error}", shown(front, node))))
+    };
+    pages.iter().enumerate().map(read).collect()
+}
+
+/// The last key up to which all pages are complete; `None` when all are complete to the end.
+fn safe_bound<'a>(
+    pages: &[Option<ScanPage>],
+    records: &[Option<Vec<ScanRecord<'a>>>],
+    reverse: bool,
+) -> Option<&'a str> {
+    let last_key = |(page, records): (&Option<ScanPage>, &Option<Vec<ScanRecord<'a>>>)| match (page, records) {
+        (Some(page), Some(records)) if !page.head.end => records.last().map(|record| record.key),
+        _ => None,
+    };
+    let keys = pages.iter().zip(records).filter_map(last_key);
+    if reverse { keys.max() } else { keys.min() }
+}
+
+/// Merges the records: the keys of all pages up to the bound in the order of the scan, each with what `judge` says of its copies, until
+/// there are `wanted` values or too many bytes of them. Only keys of the range's space.
+fn judge_all<'a>(
+    records: &[Option<Vec<ScanRecord<'a>>>],
+    bound: Option<&str>,
+    &ScanRange { space, reverse, .. }: &ScanRange,
+    wanted: usize,
+    judge: impl Fn(&'a str, &[KeyCopy<'a>]) -> Verdict<'a>,
+) -> Vec<(&'a str, Verdict<'a>)> {
+    let mut ahead: Vec<&[ScanRecord<'a>]> = records
+        .iter()
+        .map(|records| records.as_deref().unwrap_or_default())
+        .collect();
+    let (mut judged, mut copies) = (Vec::with_capacity(wanted), Vec::with_capacity(ahead.len()));
+    let (mut values, mut value_bytes) = (0, 0);
+    while values < wanted && value_bytes < ANSWER_MAX_BYTES {
+        let next_keys = ahead.iter().filter_map(|ahead| ahead.first()).map(|record| record.key);
+        let Some(key) = (if reverse { next_keys.max() } else { next_keys.min() }) else {
+            break;
+        };
+        let is_behind = |bound: &str| if reverse { key < bound } else { key > bound };
+        if bound.is_some_and(is_behind) {
+            break;
+        }
+        copies.clear();
+        for (node, ahead) in ahead.iter_mut().enumerate() {
+            if let Some((record, behind)) = ahead.split_first()
+                && record.key == key
+            {
+                copies.push((node, *record));
+                *ahead = behind;
+            }
+        }
+        if !space.contains(key) {
+            continue;
+        }
+        let verdict = judge(key, &copies);
+        if let Verdict::Value { value, .. } = &verdict {
+            values += 1;
+            value_bytes += value.len();
+        }
+        judged.push((key, verdict));
+    }
+    judged
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use register::scan::{BallotBytes, ScanRecord, ScanValue};
+    use register::{Ballot, HlcTime};
+
+    use super::{Items, KeyCopy, ScanRange, Verdict, judge, judge_all, safe_bound};
+    use crate::model::key_space::KeySpace;
+    use crate::ring::Preference;
+    use crate::transport::ScanPage;
+
+    fn ballot(n: u64) -> Ballot {
+        Ballot {
+            time: HlcTime::from_unix_ms(n),
+            incarnation: 1,
+        }
+    }
+
+    #[test]
+    fn a_page_written_by_hand_is_what_its_type_writes() {
+        for (keys, next) in [(&[][..], None), (&["a", "b\""], Some("b\""))] {
+            let mut items = Items::new(2);
+            keys.iter().for_each(|key| items.add(key, "1.50", ballot(1)));
+            let body = items.end(next);
+            let page: kv_api::ScanAnswer = serde_json::from_slice(&body).unwrap();
+            assert_eq!((page.items.len(), page.next.as_deref()), (keys.len(), next));
+            assert_eq!(serde_json::to_vec(&page).unwrap(), body);
+        }
+    }
+
+    /// The bytes of ballots 0 to 9, for as long as the tests run.
+    fn bytes(n: usize) -> BallotBytes<'static> {
+        static BYTES: std::sync::LazyLock<Vec<[u8; 16]>> =
+            std::sync::LazyLock::new(|| (0..10).map(|n| ballot(n).to_bytes()).collect());
+        BallotBytes::new(&BYTES[n]).unwrap()
+    }
+
+    /// A copy that comes with its value.
+    fn told(n: usize, value: Option<&str>, expires_at_ms: Option<u64>) -> ScanRecord<'_> {
+        ScanRecord {
+            key: "dk",
+            digest: n as u64 * 10 + value.map_or(0, |value| value.len() as u64 + 1),
+            told: Some(ScanValue {
+                value,
+                version: bytes(n),
+                expires_at_ms,
+            }),
+        }
+    }
+
+    /// A copy that comes with its digest only.
+    fn compared(n: usize, value: &str) -> ScanRecord<'_> {
+        ScanRecord {
+            told: None,
+            ..told(n, Some(value), None)
+        }
+    }
+
+    fn nothing() -> ScanRecord<'static> {
+        ScanRecord {
+            key: "dk",
+            digest: 0,
+            told: None,
+        }
+    }
+
+    /// Homes 2 and 0, spare 1.
+    fn preference() -> Preference {
+        Preference {
+            nodes: vec![2, 0, 1],
+            names: ["c", "a", "b"].map(Arc::from).to_vec(),
+            lists: register::Lists::one(2, 3),
+        }
+    }
+
+    #[test]
+    fn only_what_a_quorum_agrees_on_is_taken_as_it_is() {
+        let judge = |copies: &[KeyCopy<'static>], answered: &[usize]| {
+            judge(&preference(), copies, |node| answered.contains(&node), 1_000)
+        };
+        let value = Verdict::Value {
+            value: "1",
+            version: ballot(5),
+        };
+        let (five, also_five) = (told(5, Some("1"), None), compared(5, "1"));
+        assert_eq!(judge(&[(0, also_five), (2, five)], &[0, 1, 2]), value);
+        assert_eq!(
+            judge(&[(0, five), (1, also_five)], &[0, 1]),
+            value,
+            "home and spare are a quorum too"
+        );
+        assert_eq!(judge(&[(0, five)], &[0, 1]), Verdict::Doubt, "one copy only");
+        assert_eq!(
+            judge(&[(0, also_five), (1, also_five)], &[0, 1]),
+            Verdict::Doubt,
+            "nobody tells the value"
+        );
+        for behind in [compared(4, "1"), nothing()] {
+            assert_eq!(
+                judge(&[(0, five), (2, behind)], &[0, 1, 2]),
+                Verdict::Doubt,
+                "a copy behind"
+            );
+        }
+        assert_eq!(
+            judge(&[(0, five), (1, compared(4, "0")), (2, also_five)], &[0, 1, 2]),
+            value,
+            "a third copy behind"
+        );
+        assert_eq!(
+            judge(&[(0, five), (2, also_five), (1, compared(6, "2"))], &[0, 1, 2]),
+            value,
+            "something newer that no quorum holds yet"
+        );
+        assert_eq!(
+            judge(
+                &[(0, told(4, Some("0"), None)), (2, also_five), (1, also_five)],
+                &[0, 1, 2]
+            ),
+            Verdict::Doubt,
+            "the one who tells is behind"
+        );
+        assert_eq!(
+            judge(&[(0, five), (2, compared(5, "22"))], &[0, 1, 2]),
+            Verdict::Doubt,
+            "corruption"
+        );
+        let (ended, running) = (told(5, Some("1"), Some(1_000)), told(5, Some("1"), Some(1_001)));
+        assert_eq!(judge(&[(0, ended), (2, ended)], &[0, 1, 2]), Verdict::Doubt, "expired");
+        assert_eq!(judge(&[(0, running), (2, running)], &[0, 1, 2]), value);
+        let deleted = told(7, None, None);
+        assert_eq!(judge(&[(0, deleted), (2, deleted)], &[0, 1, 2]), Verdict::Absent);
+        assert_eq!(judge(&[(0, deleted)], &[0, 1, 2]), Verdict::Doubt);
+        assert_eq!(
+            judge(&[(0, nothing()), (2, nothing())], &[0, 1, 2]),
+            Verdict::Absent,
+            "mere promises"
+        );
+        assert_eq!(judge(&[(0, nothing())], &[0, 1]), Verdict::Doubt, "a home is missing");
+        assert_eq!(
+            judge(&[(7, five), (8, five)], &[7, 8]),
+            Verdict::Doubt,
+            "not of the list"
+        );
+    }
+
+    #[test]
+    fn while_the_ring_changes_only_voters_count_and_each_list_needs_a_majority() {
+        let list = |nodes| register::paxos::quorum::List { nodes, homes: 2 };
+        let (old, new) = (list(&[0, 1, 2]), list(&[0, 3, 4]));
+        let is_value = |(lists, nodes): (register::Lists, Vec<usize>), holders: &[usize]| {
+            let names = Vec::new();
+            let copies: Vec<_> = holders.iter().map(|&node| (node, told(5, Some("1"), None))).collect();
+            let verdict = judge(&Preference { nodes, names, lists }, &copies, |_| true, 0);
+            matches!(verdict, Verdict::Value { .. })
+        };
+        let (copying, joint) = (register::Lists::copying(old, new), register::Lists::joint(old, new));
+        assert!(is_value(copying.clone(), &[0, 1]) && !is_value(copying, &[0, 3, 4]));
+        assert!(!is_value(joint.clone(), &[0, 1, 2]) && !is_value(joint.clone(), &[0, 3, 4]));
+        assert!(is_value(joint, &[0, 1, 3]));
+    }
+
+    /// A page of these keys, all of them held alike.
+    fn page(keys: &'static [&'static str], end: bool) -> ScanPage {
+        let records: Vec<_> = keys.iter().map(|key| ScanRecord { key, ..nothing() }).collect();
+        ScanPage::of(end, &records)
+    }
+
+    /// The keys that are judged, with the nodes that hold them, and the bound.
+    fn merged(pages: &[Option<ScanPage>], reverse: bool, wanted: usize) -> (Vec<(String, Vec<usize>)>, Option<String>) {
+        let records: Vec<_> = pages
+            .iter()
+            .map(|page| page.as_ref().map(|page| page.records(reverse).unwrap()))
+            .collect();
+        let bound = safe_bound(pages, &records, reverse);
+        let holders = std::cell::RefCell::new(Vec::new());
+        let range = ScanRange {
+            space: KeySpace::Data,
+            prefix: String::new(),
+            after: None,
+            reverse,
+        };
+        let judged = judge_all(&records, bound, &range, wanted, |key, copies| {
+            let nodes = copies.iter().map(|(node, _)| *node).collect();
+            holders.borrow_mut().push((key.to_owned(), nodes));
+            Verdict::Value {
+                value: "1",
+                version: ballot(1),
+            }
+        });
+        assert_eq!(judged.len(), holders.borrow().len());
+        (holders.into_inner(), bound.map(str::to_owned))
+    }
+
+    #[test]
+    fn only_keys_that_every_page_reaches_are_judged() {
+        let expected = |keys: &[(&str, &[usize])]| -> Vec<(String, Vec<usize>)> {
+            keys.iter()
+                .map(|(key, nodes)| ((*key).to_owned(), nodes.to_vec()))
+                .collect()
+        };
+        let pages = [
+            Some(page(&["da", "db", "dd"], false)),
+            None,
+            Some(page(&["da", "dc", "de"], false)),
+            Some(page(&["db"], true)),
+        ];
+        let all: &[(&str, &[usize])] = &[("da", &[0, 2]), ("db", &[0, 3]), ("dc", &[2]), ("dd", &[0])];
+        assert_eq!(merged(&pages, false, 9), (expected(all), Some("dd".to_owned())));
+        assert_eq!(merged(&pages, false, 2).0, expected(&all[..2]), "as many as wanted");
+        let backwards = [Some(page(&["de", "db", "da"], false)), Some(page(&["de", "dc"], false))];
+        assert_eq!(
+            merged(&backwards, true, 9),
+            (expected(&[("de", &[0, 1]), ("dc", &[1])]), Some("dc".to_owned()))
+        );
+        let ended = [Some(page(&["da", "la"], true)), Some(page(&[], true))];
+        assert_eq!(merged(&ended, false, 9), (expected(&[("da", &[0])]), None), "no locks");
+    }
+
+    #[test]
+    fn a_page_out_of_order_is_no_page() {
+        assert!(page(&["da", "db"], true).records(false).is_ok());
+        assert!(page(&["db", "da"], true).records(true).is_ok());
+        for (keys, reverse) in [
+            (["db", "da"], false),
+            (["da", "db"], true),
+            (["da", "da"], false),
+            (["da", "da"], true),
+        ] {
+            let records: Vec<_> = keys.iter().map(|key| ScanRecord { key, ..nothing() }).collect();
+            assert!(
+                ScanPage::of(true, &records).records(reverse).is_err(),
+                "{keys:?} {reverse}"
+            );
+        }
+    }
+}

@@ -1,0 +1,38 @@
+//! The space on a node's disk. It has a call of its own, because older releases reject a postcard message with further fields.
+
+use std::sync::atomic::Ordering;
+
+use bytes::Bytes;
+use kv_api::{DiskState, DiskStatus};
+
+use super::Transport;
+use super::connection::REQUEST_TIMEOUT;
+use super::node::Timeouts;
+use super::queue::lock;
+
+impl Transport {
+    /// Asks a node about its disk. A failure does not make it suspected.
+    pub(crate) async fn refresh_disk(&self, node: usize) {
+        let node = &self.nodes[node];
+        let mut slot = lock(&node.idle_connections).pop();
+        let timeouts = Timeouts::long(REQUEST_TIMEOUT);
+        let response = node
+            .post(&mut slot, self.ring.epoch(), "/internal/disk", Bytes::new(), timeouts)
+            .await;
+        lock(&node.idle_connections).extend(slot.filter(|_| response.is_ok()));
+        let status: Option<DiskStatus> = response.ok().and_then(|body| serde_json::from_slice(&body).ok());
+        let is_full = status.is_some_and(|status| status.state == DiskState::Full);
+        node.disk.is_full.store(is_full, Ordering::Relaxed);
+        *lock(&node.disk.status) = status;
+    }
+
+    /// `None` if the node did not tell when it was last asked, as one of an older release never does.
+    pub(crate) fn disk(&self, node: usize) -> Option<DiskStatus> {
+        *lock(&self.nodes[node].disk.status)
+    }
+
+    /// Whether the node last reported that it rejects growth.
+    pub(crate) fn is_disk_full(&self, node: usize) -> bool {
+        self.nodes[node].disk.is_full.load(Ordering::Relaxed)
+    }
+}

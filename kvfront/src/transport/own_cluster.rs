@@ -1,0 +1,196 @@
+//! The cluster that this kvfront serves, and whether the URLs in its stored ring lead there.
+//!
+//! A copy of a cluster's files has the URLs of the original. It looks like a cluster that has moved, unless it has its own id or the
+//! original is seen running.
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, OnceLock};
+
+use futures_util::future::join_all;
+use http_client::Credentials;
+use register::Epoch;
+use register::identity::{Card, ClusterId, Mismatch};
+use register::message::RingReply;
+use register::reconfiguration::{Adoption, Document};
+use tokio::sync::Notify;
+
+use super::queue::lock;
+use super::{RingCallError, RingCaller};
+use crate::clocks::Clocks;
+use crate::ring::Backend;
+
+/// Why a URL of the stored ring is not used.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum Foreign {
+    #[error(transparent)]
+    Node(Mismatch),
+    #[error(
+        "the ring's stored URLs are not used, because {seed} and {stored} run on copies of the same files; name every node in \
+         BACKENDS, and give a copied cluster its own id with `dronedispatch new-cluster-id`"
+    )]
+    Twins { seed: Backend, stored: Arc<str> },
+    #[error("this URL is from the ring of the cluster that was copied; name every node of the copy in BACKENDS")]
+    Original,
+}
+
+/// One per kvfront.
+#[derive(Debug)]
+pub(crate) struct OwnCluster {
+    /// `BACKENDS`.
+    seeds: Vec<Backend>,
+    pub(super) credentials: Credentials,
+    pub(super) clocks: Arc<Clocks>,
+    /// See [`register::identity::Survey::known`].
+    known: Mutex<Vec<Card>>,
+    /// The URLs that the ring had before this kvfront served. Later ones were added to this very cluster.
+    inherited: Mutex<BTreeSet<Arc<str>>>,
+    /// Whether the inherited URLs are this cluster's, once that is proven either way.
+    proof: OnceLock<Result<(), Foreign>>,
+    /// Notified when the nodes should be identified again.
+    pub(crate) doubt: Notify,
+}
+
+impl OwnCluster {
+    pub(crate) fn new(seeds: Vec<Backend>, credentials: &Credentials, clocks: Arc<Clocks>) -> Arc<Self> {
+        Arc::new(Self {
+            seeds,
+            credentials: credentials.clone(),
+            clocks,
+            known: Mutex::default(),
+            inherited: Mutex::default(),
+            proof: OnceLock::new(),
+            doubt: Notify::new(),
+        })
+    }
+
+    /// Without `BACKENDS` there is no background work that would identify the nodes, so they are taken as addressed.
+    pub(super) fn identifies_nodes(&self) -> bool {
+        !self.seeds.is_empty()
+    }
+
+    pub(crate) fn id(&self) -> Option<ClusterId> {
+        lock(&self.known).iter().find_map(Card::cluster)
+    }
+
+    pub(crate) fn known(&self) -> Vec<Card> {
+        lock(&self.known).clone()
+    }
+
+    pub(crate) fn set_known(&self, known: Vec<Card>) {
+        *lock(&self.known) = known;
+    }
+
+    /// Whether this node belongs to the cluster, or did.
+    pub(crate) fn has(&self, card: &Card) -> bool {
+        lock(&self.known).iter().any(|own| own.is_related_to(card))
+    }
+
+    /// Makes this node's cluster the own one, unless another one is. Returns whether it is the own one now.
+    pub(crate) fn join(&self, card: &Card) -> bool {
+        if lock(&self.known).is_empty() {
+            self.set_known(vec![card.clone()]);
+        }
+        self.has(card)
+    }
+
+    /// Notes a stored document that this kvfront finds at its start.
+    pub(crate) fn inherit(&self, document: &Document) {
+        let listed = document
+            .members()
+            .into_iter()
+            .chain(&document.ring.nodes)
+            .chain(&document.left);
+        lock(&self.inherited).extend(listed.map(|node| Arc::clone(&node.url)));
+    }
+
+    /// Makes calls to any URL, over a connection of its own.
+    pub(crate) fn caller(&self, backend: &Backend) -> RingCaller {
+        RingCaller::new(backend.clone(), self.credentials.clone(), Arc::clone(&self.clocks))
+    }
+
+    /// A ring call to any URL. A document may make a node erase its keys, so the URL is checked first.
+    pub(super) async fn probe(
+        &self,
+        backend: &Backend,
+        epoch: Epoch,
+        adoption: Option<Adoption>,
+    ) -> Result<RingReply, RingCallError> {
+        let caller = self.caller(backend);
+        if adoption.is_some() {
+            let checked = self.check_url(backend, &caller.card().await?).await;
+            checked.map_err(|foreign| RingCallError::Refused(foreign.to_string()))?;
+        }
+        caller.call(None, epoch, adoption).await
+    }
+
+    /// `Ok` unless the node that has responded at this URL may be the original of this cluster's files, or a copy of them.
+    pub(crate) async fn check_url(&self, backend: &Backend, card: &Card) -> Result<(), Foreign> {
+        let is_inherited = lock(&self.inherited).contains(&backend.url) && !self.is_seed(&backend.url);
+        let is_separated = lock(&self.known).iter().any(|own| own.is_separated_from(card));
+        let is_copy = matches!(self.id(), Some(ClusterId::Copied(_)));
+        if is_separated && is_inherited && is_copy {
+            Err(Foreign::Original)
+        } else if is_separated && !card.status.is_unused() {
+            Err(Foreign::Node(Mismatch::OtherCluster(card.identity.clone())))
+        } else if is_inherited {
+            self.look_for_twins().await
+        } else {
+            Ok(())
+        }
+    }
+
+    fn is_seed(&self, url: &str) -> bool {
+        self.seeds.iter().any(|seed| *seed.url == *url)
+    }
+
+    /// Compares the nodes of `BACKENDS` with those at the inherited URLs. If most are the same, a twin is only a leftover of a move.
+    pub(crate) async fn look_for_twins(&self) -> Result<(), Foreign> {
+        if let Some(proof) = self.proof.get() {
+            return proof.clone();
+        }
+        let inherited = lock(&self.inherited).clone();
+        let moved: Vec<_> = self
+            .seeds
+            .iter()
+            .filter(|seed| !inherited.contains(&seed.url))
+            .cloned()
+            .collect();
+        let is_minority = |seeds: usize| 2 * seeds < self.seeds.len();
+        if inherited.is_empty() || is_minority(moved.len()) || matches!(self.id(), Some(ClusterId::Copied(_))) {
+            return Ok(());
+        }
+        let stored: Vec<_> = inherited.iter().map(Backend::at).collect();
+        let (here, there) = (self.ask_all(&moved).await, self.ask_all(&stored).await);
+        let same = here
+            .iter()
+            .filter(|(_, own)| there.iter().any(|(_, other)| other.is_same_node(own)));
+        if is_minority(moved.len() - same.count()) {
+            return self.proof.get_or_init(|| Ok(())).clone();
+        }
+        for (seed, own) in here {
+            let Some((twin, _)) = there.iter().find(|(_, other)| other.is_twin_of(&own)) else {
+                continue;
+            };
+            // One node that has restarted between the two questions would look like two.
+            if self
+                .caller(seed)
+                .card()
+                .await
+                .is_ok_and(|again| again.is_same_node(&own))
+            {
+                let twins = Foreign::Twins {
+                    seed: seed.clone(),
+                    stored: Arc::clone(&twin.url),
+                };
+                tracing::warn!("{twins}");
+                return self.proof.get_or_init(|| Err(twins)).clone();
+            }
+        }
+        Ok(())
+    }
+
+    async fn ask_all<'a>(&self, backends: &'a [Backend]) -> Vec<(&'a Backend, Card)> {
+        let ask = |backend| async move { Some((backend, self.caller(backend).card().await.ok()?)) };
+        join_all(backends.iter().map(ask)).await.into_iter().flatten().collect()
+    }
+}

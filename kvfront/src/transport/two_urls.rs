@@ -1,0 +1,115 @@
+//! Which node has a member's name, when this kvfront reaches it at another URL than the document gives.
+//!
+//! An empty node takes any name that it is given. If `BACKENDS` is out of date, that would make a second node of the name, and two kvfronts
+//! would count different nodes in their quorums. So both URLs are asked before the first receives a document.
+
+use std::sync::Arc;
+
+use register::identity::Card;
+use register::reconfiguration::Document;
+use tokio::time::timeout;
+
+use super::connection::{PostError, REQUEST_TIMEOUT};
+use super::findings::Confirmed;
+use super::node::{Node, SUSPECT_AFTER};
+use super::queue::lock;
+use super::ring_call::RingCallError;
+use crate::ring::{Backend, Ring};
+
+impl Node {
+    /// The member of this name as a stored document has it, if that is at another URL.
+    fn stored_elsewhere(&self, document: &Document) -> Option<Backend> {
+        let name = &self.backend.name;
+        let in_next = document.next_ring().and_then(|next| next.member(name));
+        let member = in_next.or_else(|| document.ring.member(name))?;
+        (document.number > 1 && member.url != self.backend.url).then(|| Backend::of(member))
+    }
+
+    /// Whether the document gives another URL, and the node at this one has not taken its name yet.
+    pub(super) fn is_unconfirmed(&self, document: &Document) -> bool {
+        self.stored_elsewhere(document).is_some_and(|stored| {
+            let confirmed = lock(&self.confirmed);
+            confirmed.as_ref().is_none_or(|own| own.instead_of != stored.url)
+        })
+    }
+
+    /// `Ok` if this node may be told the document under its name, with what is confirmed once it accepts. If the name belongs to the node
+    /// at the document's URL, that URL is used from now on.
+    pub(super) async fn confirm_name(&self, ring: &Ring) -> Result<Option<Confirmed>, RingCallError> {
+        let (document, name) = (ring.document(), &*self.backend.name);
+        let Some(stored) = self.stored_elsewhere(document) else {
+            return Ok(None);
+        };
+        let own = self.ring_calls.card().await?;
+        let confirmed = Some(Confirmed {
+            incarnation: own.status.incarnation,
+            instead_of: Arc::clone(&stored.url),
+        });
+        if *lock(&self.confirmed) == confirmed {
+            return Ok(confirmed);
+        }
+        let own_claim = claim(document, name, &own);
+        // Operations may be waiting for a known node, and this kvfront may have no route to the document's URL.
+        let patience = own_claim.map_or(REQUEST_TIMEOUT, |_| SUSPECT_AFTER);
+        if let Ok(Ok(other)) = timeout(patience, self.own.caller(&stored).card()).await {
+            let is_other_better = if other.status.incarnation == own.status.incarnation {
+                // One node never goes back to an older document. So this one is the disk that a moved node left behind.
+                number_of(&own) < number_of(&other) && number_of(&self.ring_calls.card().await?) < number_of(&other)
+            } else {
+                // Of two equals, the document's is the one that all kvfronts agree on.
+                claim(document, name, &other) >= own_claim
+            };
+            // It rejects the name if it is another member, or serves another cluster.
+            if is_other_better
+                && self.own.check_url(&stored, &other).await.is_ok()
+                && self
+                    .own
+                    .caller(&stored)
+                    .call(None, ring.epoch(), ring.adoption_for(name))
+                    .await?
+                    .rejected
+                    .is_none()
+            {
+                *lock(&self.confirmed) = None;
+                self.newest.drop_override(&self.backend);
+                let reason = format!("it is not {name}, which is at {}", stored.url);
+                return Err(RingCallError::Refused(reason));
+            }
+        }
+        Ok(confirmed)
+    }
+
+    /// `Ok` if messages may be sent. Another node of this cluster would take them, count twice in a quorum, and look like a lost disk.
+    pub(super) async fn check_name(&self) -> Result<(), PostError> {
+        if self.ring_calls.rejection().is_none() {
+            let ring = self.newest.get();
+            if self.is_unconfirmed(ring.document()) {
+                // Boxed: it is rare, and the future of every message would be larger for it.
+                let reply = Box::pin(self.ask_ring(&ring, true)).await;
+                reply.map_err(|error| PostError::unsent(error.to_string()))?;
+            }
+        }
+        self.ring_calls.rejection().map(PostError::refused).map_or(Ok(()), Err)
+    }
+}
+
+/// The node's generation, if the document remembers it under this name, or it was admitted or filled since the document's peers were noted.
+fn claim(document: &Document, name: &str, reply: &Card) -> Option<u64> {
+    let status = &reply.status;
+    let is_known = match document
+        .peers
+        .iter()
+        .find(|peer| peer.incarnation == status.incarnation)
+    {
+        Some(peer) => *peer.name == *name,
+        None => reply.document.as_ref().is_some_and(|own| {
+            let is_recent = own.number >= document.number || own.peers == document.peers;
+            status.generation > 0 && own.cluster == document.cluster && is_recent
+        }),
+    };
+    is_known.then_some(status.generation)
+}
+
+fn number_of(reply: &Card) -> u64 {
+    reply.document.as_ref().map_or(1, |document| document.number)
+}

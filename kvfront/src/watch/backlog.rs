@@ -1,0 +1,163 @@
+//! Requests to one node for watchers that its tail cannot serve.
+//!
+//! Thousands need them at once after a kvfront or a node has restarted. So they take turns, and share the pages of the feed.
+
+use std::collections::VecDeque;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use register::message::{AcceptedChange, List, PageReply};
+use register::{Key, Standing};
+use tokio::sync::Semaphore;
+use tokio::time::{Instant, sleep};
+
+use super::locked;
+use super::position::Cursor;
+use super::tail::{Batch, KEPT_FOR, MAX_BYTES, RANGE_LIMIT, is_whole};
+use crate::coordinator::Front;
+use crate::transport::changes::{ChangesClient, FeedRange};
+
+/// Most pages cached. As full pages, they cover a node's whole feed.
+const MAX_PAGES: usize = 64;
+/// Concurrent requests that list records.
+const MAX_LISTINGS: usize = 4;
+/// Records asked for at once when a hole is filled.
+const PAGE_RECORDS: u32 = 512;
+/// A failed request keeps its turn this long, so that the rate of retries does not grow with the watchers.
+const RETRY_PAUSE: Duration = Duration::from_millis(300);
+
+/// What a node's feed has after a cursor.
+#[derive(Debug)]
+pub(super) enum Fetched {
+    Changes(Batch),
+    /// The node no longer has them, and continues at this cursor.
+    Lost(Cursor),
+}
+
+/// All changes after one commit, up to `end`.
+#[derive(Debug)]
+struct Page {
+    after: u64,
+    end: Cursor,
+    as_of: Option<Instant>,
+    changes: Vec<Arc<AcceptedChange>>,
+    bytes: usize,
+    received: Instant,
+}
+
+impl Page {
+    fn covers(&self, cursor: Cursor) -> bool {
+        cursor.incarnation == self.end.incarnation && (self.after..self.end.commit).contains(&cursor.commit)
+    }
+
+    fn read(&self, prefix: &Key, cursor: Cursor) -> Fetched {
+        let first = self.changes.partition_point(|change| change.commit <= cursor.commit);
+        Fetched::Changes(Batch::of(self.changes[first..].iter(), prefix, self.end, self.as_of))
+    }
+}
+
+/// See the [module](self).
+#[derive(Debug)]
+pub(super) struct Backlog {
+    node: usize,
+    pages: Mutex<VecDeque<Arc<Page>>>,
+    /// Taken out during a request, so that a cancelled one closes its connection.
+    client: Mutex<ChangesClient>,
+    fetches: Semaphore,
+    listings: Semaphore,
+}
+
+impl Backlog {
+    pub(super) fn new(node: usize) -> Self {
+        Self {
+            node,
+            pages: Mutex::default(),
+            client: Mutex::default(),
+            fetches: Semaphore::new(1),
+            listings: Semaphore::new(MAX_LISTINGS),
+        }
+    }
+
+    /// The next changes of a prefix, if a cached page has them.
+    pub(super) fn cached(&self, prefix: &Key, cursor: Cursor) -> Option<Fetched> {
+        let page = locked(&self.pages).iter().rfind(|page| page.covers(cursor)).cloned()?;
+        Some(page.read(prefix, cursor))
+    }
+
+    /// The next changes of a prefix. `None` if the node is away or does not vote.
+    pub(super) async fn fetch(&self, front: &Front, prefix: &Key, cursor: Cursor) -> Option<Fetched> {
+        let _turn = self.fetches.acquire().await;
+        match self.cached(prefix, cursor) {
+            Some(fetched) => Some(fetched),
+            // Boxed, so that those who wait for their turn stay small.
+            None => Box::pin(self.request_changes(front, prefix, cursor)).await,
+        }
+    }
+
+    async fn request_changes(&self, front: &Front, prefix: &Key, cursor: Cursor) -> Option<Fetched> {
+        let range = FeedRange {
+            incarnation: cursor.incarnation,
+            after_commit: cursor.commit,
+            limit: RANGE_LIMIT,
+            wait: Duration::ZERO,
+        };
+        let asked = Instant::now();
+        let mut client = std::mem::take(&mut *locked(&self.client));
+        let reply = client.ask(&front.transport, self.node, range).await;
+        *locked(&self.client) = client;
+        let Some(reply) = reply.ok().filter(|reply| reply.standing == Standing::Voting) else {
+            sleep(RETRY_PAUSE).await;
+            return None;
+        };
+        let end = Cursor {
+            incarnation: reply.incarnation,
+            commit: reply.commit,
+        };
+        if reply.lost {
+            return Some(Fetched::Lost(end));
+        }
+        let page = Arc::new(Page {
+            after: cursor.commit,
+            end,
+            as_of: is_whole(&reply).then_some(asked),
+            bytes: reply.changes.iter().map(|change| change.state.size_bytes()).sum(),
+            changes: reply.changes.into_iter().map(Arc::new).collect(),
+            received: Instant::now(),
+        });
+        if page.covers(cursor) {
+            locked(&self.pages).push_back(Arc::clone(&page));
+            self.trim();
+        }
+        Some(page.read(prefix, cursor))
+    }
+
+    /// Drops the oldest pages while there are too many, or they are too old.
+    pub(super) fn trim(&self) {
+        let mut pages = locked(&self.pages);
+        let mut bytes: usize = pages.iter().map(|page| page.bytes).sum();
+        while let Some(oldest) = pages.front()
+            && (pages.len() > MAX_PAGES || bytes > MAX_BYTES || oldest.received.elapsed() > KEPT_FOR)
+        {
+            bytes -= oldest.bytes;
+            pages.pop_front();
+        }
+    }
+
+    /// A page of the node's records with a prefix. It retries until the node responds and votes, or the future is dropped.
+    pub(super) async fn list(&self, front: &Front, prefix: &Key, after: Option<String>) -> PageReply {
+        loop {
+            let _turn = self.listings.acquire().await;
+            let list = List::Keys {
+                prefix: prefix.as_text().to_owned(),
+                after: after.clone(),
+                reverse: false,
+            };
+            if let Ok(page) = Box::pin(front.transport.page(self.node, list, PAGE_RECORDS)).await
+                && page.standing == Standing::Voting
+            {
+                return page;
+            }
+            sleep(RETRY_PAUSE).await;
+        }
+    }
+}

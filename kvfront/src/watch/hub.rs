@@ -1,0 +1,223 @@
+//! Assigns each client to the topic of its prefix, and runs the feeds while anybody watches.
+
+use std::collections::HashMap;
+use std::panic::AssertUnwindSafe;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use futures_util::{FutureExt, TryFutureExt};
+use register::Key;
+use service::{Heartbeat, Shutdown, Tasks};
+use tokio::sync::{Notify, Semaphore, watch};
+use tokio::task::yield_now;
+use tokio::time::Instant;
+
+use super::backlog::Backlog;
+use super::feeds::{Awaited, Feeds};
+use super::topic::{Start, Topic};
+use super::watcher::Watcher;
+use super::{Client, Clients, Listener, Position, WatcherLimit, locked};
+use crate::coordinator::{Fronts, NotStarted};
+
+/// Topics that take a turn before other tasks run again.
+const MAX_TURNS: usize = 32;
+/// How long the tails are kept after the last watcher has gone.
+const LINGER: Duration = Duration::from_secs(30);
+/// The interval between two checks for watchers.
+const CHECK_EVERY: Duration = Duration::from_secs(1);
+/// `/ready` turns to 503 when the loop has not checked for this long.
+const MAX_SILENCE: Duration = Duration::from_secs(10);
+
+/// The clients that a topic's task has not taken yet.
+#[derive(Debug, Default)]
+struct Inbox {
+    arrivals: Vec<(Start, Client)>,
+    wake: Arc<Notify>,
+}
+
+/// Serves all watchers, and follows the nodes while there are any.
+#[derive(Debug)]
+pub(crate) struct Hub {
+    fronts: Arc<Fronts>,
+    /// Under the newest ring document.
+    feeds: watch::Sender<Arc<Feeds>>,
+    pub(crate) clients: Arc<Clients>,
+    /// By prefix. Each entry has a task, which removes it when it ends.
+    topics: Mutex<HashMap<Key, Inbox>>,
+    turns: Semaphore,
+    /// Each listener holds a clone.
+    listeners: Arc<()>,
+    /// Changes when somebody begins to watch.
+    wanted: watch::Sender<()>,
+}
+
+impl Hub {
+    /// Follows the nodes while there are watchers, until the stop of `tasks`.
+    pub(crate) fn start(fronts: Arc<Fronts>, limit: WatcherLimit, tasks: &Tasks) -> Arc<Self> {
+        let hub = Arc::new(Self {
+            feeds: watch::Sender::new(Arc::new(Feeds::new(fronts.current()))),
+            clients: Clients::new(limit, Arc::clone(&fronts.current().metrics)),
+            fronts,
+            topics: Mutex::default(),
+            turns: Semaphore::new(MAX_TURNS),
+            listeners: Arc::default(),
+            wanted: watch::Sender::new(()),
+        });
+        let shared = Arc::clone(&hub);
+        tasks.spawn("watch", MAX_SILENCE, move |beat, stop| async move {
+            shared.run(&beat, &stop).await;
+            shared.feeds().stop.stop();
+        });
+        hub
+    }
+
+    /// Waits until keys can be read, as long as a read would.
+    ///
+    /// # Errors
+    /// As [`Fronts::admit`].
+    pub(crate) async fn ready(&self) -> Result<(), NotStarted> {
+        self.fronts.admit(1).await.map(drop)
+    }
+
+    /// Sends a client the events of keys that start with `prefix`, from `position` on, or from now on.
+    pub(crate) fn watch(self: &Arc<Self>, client: Client, prefix: Key, position: Option<Position>) {
+        self.wanted.send_replace(());
+        if let Some(position) = position {
+            return self.join(client, prefix, Start::After(position));
+        }
+        let hub = Arc::clone(self);
+        tokio::spawn(async move {
+            let now = hub.here_and_now(Awaited::All).await;
+            hub.join(client, prefix, Start::Now(now));
+        });
+    }
+
+    fn join(self: &Arc<Self>, client: Client, prefix: Key, start: Start) {
+        let mut topics = locked(&self.topics);
+        let inbox = topics.entry(prefix).or_insert_with_key(|prefix| {
+            let inbox = Inbox::default();
+            let (hub, prefix) = (Arc::clone(self), prefix.clone());
+            let serve = Arc::clone(self).serve(prefix.clone(), Arc::clone(&inbox.wake));
+            // After a panic, the clients that reconnect need a new task.
+            tokio::spawn(
+                AssertUnwindSafe(serve)
+                    .catch_unwind()
+                    .unwrap_or_else(move |_| drop(locked(&hub.topics).remove(&prefix))),
+            );
+            inbox
+        });
+        inbox.arrivals.push((start, client));
+        inbox.wake.notify_one();
+    }
+
+    /// Runs a topic until its last client has gone, or the service stops.
+    async fn serve(self: Arc<Self>, prefix: Key, wake: Arc<Notify>) {
+        let stop = self.feeds().stop.clone();
+        let mut topic = Topic::new(prefix.clone(), wake);
+        while let Some(arrivals) = self.take_arrivals(&prefix, &topic) {
+            topic.turn(self.feeds(), arrivals).await;
+            tokio::select! {
+                () = topic.wait() => {}
+                () = stop.stopped() => {
+                    locked(&self.topics).remove(&prefix);
+                    return;
+                }
+            }
+            // A burst keeps one topic busy, and a ring change wakes thousands. Clients' requests must get through in between.
+            let _turn = self.turns.acquire().await;
+            yield_now().await;
+        }
+    }
+
+    /// A topic's new clients. `None` if it has no clients at all; it is then removed under the same lock, so that none is left behind.
+    fn take_arrivals(&self, prefix: &Key, topic: &Topic) -> Option<Vec<(Start, Client)>> {
+        let mut topics = locked(&self.topics);
+        let arrivals = std::mem::take(&mut topics.get_mut(prefix)?.arrivals);
+        if arrivals.is_empty() && topic.is_empty() {
+            topics.remove(prefix);
+            return None;
+        }
+        Some(arrivals)
+    }
+
+    /// Reports the changes of keys that start with `prefix` from now on, until the future is dropped or the service stops.
+    pub(crate) async fn listen(&self, prefix: Key, listener: Arc<dyn Listener>) {
+        let _listening = Arc::clone(&self.listeners);
+        self.wanted.send_replace(());
+        let position = self.here_and_now(Awaited::Unsuspected).await;
+        listener.started();
+        let subscription = self.feeds().subscribe(&prefix, &Arc::default());
+        Watcher::new(subscription, &position).run(listener).await;
+    }
+
+    fn is_watched(&self) -> bool {
+        !self.clients.is_empty() || Arc::strong_count(&self.listeners) > 1
+    }
+
+    fn feeds(&self) -> Arc<Feeds> {
+        Arc::clone(&self.feeds.borrow())
+    }
+
+    /// Where the nodes of the newest ring document are now.
+    async fn here_and_now(&self, awaited: Awaited) -> Position {
+        let mut newest = self.feeds.subscribe();
+        loop {
+            let feeds = Arc::clone(&newest.borrow_and_update());
+            tokio::select! {
+                position = feeds.here_and_now(awaited) => return position,
+                Ok(()) = newest.changed() => {}
+            }
+        }
+    }
+
+    /// Gives each ring document its feeds. Those of the one before keep their tails, for watchers that have not taken all.
+    async fn run(&self, beat: &Heartbeat, stop: &Shutdown) {
+        loop {
+            let (front, mut feeds) = (self.fronts.current(), self.feeds());
+            let mut previous = None;
+            if !Arc::ptr_eq(&front, &feeds.front) {
+                feeds = feeds.hand_over(front);
+                previous = Some(self.feeds.send_replace(Arc::clone(&feeds)));
+            }
+            tokio::select! {
+                () = self.follow(&feeds, previous, beat, stop) => return,
+                () = feeds.front.outdated() => {}
+            }
+        }
+    }
+
+    /// Follows the nodes while somebody watches, until the stop.
+    async fn follow(&self, feeds: &Feeds, mut previous: Option<Arc<Feeds>>, beat: &Heartbeat, stop: &Shutdown) {
+        let mut wanted = self.wanted.subscribe();
+        loop {
+            beat.ok();
+            if self.is_watched() {
+                let tails_stop = stop.child();
+                tokio::join!(feeds.follow(previous, &tails_stop), async {
+                    self.until_nobody_watches(beat, stop).await;
+                    tails_stop.stop();
+                });
+            }
+            previous = None;
+            tokio::select! {
+                () = stop.stopped() => return,
+                _ = wanted.changed() => {}
+                () = tokio::time::sleep(CHECK_EVERY) => {}
+            }
+        }
+    }
+
+    async fn until_nobody_watches(&self, beat: &Heartbeat, stop: &Shutdown) {
+        let mut last_seen = Instant::now();
+        while last_seen.elapsed() < LINGER {
+            beat.ok();
+            self.feeds().backlogs.iter().for_each(Backlog::trim);
+            if self.is_watched() {
+                last_seen = Instant::now();
+            }
+            if !stop.sleep(CHECK_EVERY).await {
+                return;
+            }
+        }
+    }
+}

@@ -1,0 +1,69 @@
+//! When one merger can continue for the clients of another.
+//!
+//! Two mergers owe their clients the same if they are at the same cursors, have nothing left to deliver, and have delivered nothing from
+//! beyond those cursors. A merger gets ahead of its cursors in two ways:
+//!
+//! - A node answers it directly. So that node's feed must have been read past the time of the answer.
+//! - Its clients received a version before they resumed. A quorum had that version when the merger started, so enough feeds must have been
+//!   read past that time to meet every quorum. If a version was set aside, any one node may have completed its quorum, so all must.
+//!
+//! The combined merger remembers the deliveries of both, so that a node that shows a version late causes no repetition.
+
+use register::HlcTime;
+
+use super::super::open_key::OpenKey;
+use super::Merger;
+use super::feed::FeedProgress;
+
+impl Merger {
+    /// Continues for the clients of `other` too, if that is safe. Both must have the same prefix and ring, and have started by
+    /// `started_ms`. No write with a version up to `finished` may still be under way, or it could be conflated.
+    pub(in crate::watch) fn absorb(&mut self, other: &Self, started_ms: u64, finished: HlcTime) -> bool {
+        let can_combine = self.delivered.can_absorb(&other.delivered, finished)
+            && self.is_at_rest(started_ms)
+            && other.is_at_rest(started_ms)
+            && self.is_level_with(other);
+        if can_combine {
+            self.delivered.absorb(&other.delivered);
+            self.newest = self.newest.max(other.newest);
+            // What one client's position claims must not hide a change from others.
+            self.delivered_before.clear();
+            self.recent.retain(|recent| !recent.acceptances.is_empty());
+        }
+        can_combine
+    }
+
+    /// Whether no feed has a hole, and no earlier ring is left to read.
+    pub(in crate::watch) fn is_continuous(&self) -> bool {
+        self.crossing.is_none() && self.feeds.iter().all(|feed| feed.before_hole.is_none())
+    }
+
+    fn is_at_rest(&self, started_ms: u64) -> bool {
+        let members = self
+            .feeds
+            .iter()
+            .zip(&self.ring.nodes)
+            .filter(|(_, node)| node.is_member);
+        let unread = members.filter(|(feed, _)| feed.as_of_ms <= Some(started_ms)).count();
+        let has_set_aside = !self.open.is_empty() || !self.unsure.is_empty() || self.unsure_all > HlcTime::ZERO;
+        let is_past_answers = |feed: &FeedProgress| feed.answered_ms.is_none() || feed.as_of_ms > feed.answered_ms;
+        let is_idle = |open_key: &OpenKey| !open_key.skipped && open_key.versions.values().all(|seen| seen.idle);
+        self.is_continuous()
+            && (unread == 0 || (unread < self.ring.quorum && !has_set_aside))
+            && self.feeds.iter().all(is_past_answers)
+            && self.open.values().all(is_idle)
+    }
+
+    fn is_level_with(&self, other: &Self) -> bool {
+        self.feeds
+            .iter()
+            .zip(&other.feeds)
+            .all(|(ours, theirs)| ours.cursor == theirs.cursor)
+            && (&self.unsure, self.unsure_all) == (&other.unsure, other.unsure_all)
+            && self.open.len() == other.open.len()
+            && self.open.iter().all(|(key, ours)| {
+                let theirs = other.open.get(key);
+                theirs.is_some_and(|theirs| ours.versions.keys().eq(theirs.versions.keys()))
+            })
+    }
+}

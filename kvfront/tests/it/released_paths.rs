@@ -1,0 +1,9 @@
+//! Compiles only while the released paths of moved items still resolve.
+
+#![expect(unused_imports, reason = "resolving the imports is the test")]
+
+use kvfront::EtcdArgs;
+use kvfront::answers::{Found, OpAnswer, OpError};
+use kvfront::front::{ClientRequest, Front, KeyCommand, NotStarted};
+use kvfront::fronts::Fronts;
+use kvfront::ring::VNODES_PER_NODE;

@@ -1,0 +1,57 @@
+//! The node's side of [`register::identity`]: it says who it is, and rejects what is meant for another node.
+
+use std::sync::Arc;
+
+use axum::extract::FromRequestParts;
+use axum::http::HeaderValue;
+use axum::http::request::Parts;
+use axum::response::Response;
+use register::identity::{Assignment, IDENTITY_HEADER, Identity, PROCESS_HEADER, check_addressee};
+use service::http::ApiError;
+
+use super::admission::not_taken;
+use super::limits::MAX_PEER_NAME_BYTES;
+use super::wire::{Body, encode, read};
+use crate::node::Node;
+
+/// The node, if the request is meant for it. Older coordinators name no addressee, and neither does the question who the node is.
+pub(in crate::http) struct Addressed(pub(super) Arc<Node>);
+
+impl FromRequestParts<Arc<Node>> for Addressed {
+    type Rejection = ApiError;
+
+    async fn from_request_parts(parts: &mut Parts, node: &Arc<Node>) -> Result<Self, ApiError> {
+        if let Some(header) = parts.headers.get(IDENTITY_HEADER) {
+            let addressee = String::from_utf8_lossy(header.as_bytes()).parse::<Identity>();
+            let addressee = addressee.map_err(|_| {
+                ApiError::malformed(format!("{IDENTITY_HEADER}: got {header:?}; expected CLUSTER/NAME"))
+            })?;
+            check_addressee(node.store().identity().as_ref(), &addressee)
+                .map_err(|mismatch| ApiError::conflict(mismatch.to_string()).with("refused", "identity"))?;
+        }
+        Ok(Self(Arc::clone(node)))
+    }
+}
+
+/// `POST /internal/identity`. The response says whether the node has that identity now.
+pub(in crate::http) async fn assign(Addressed(node): Addressed, body: Body) -> Result<Response, ApiError> {
+    let assignment: Assignment = read(body)?;
+    let name = assignment.identity.name.as_deref().unwrap_or_default();
+    if !(1..=MAX_PEER_NAME_BYTES).contains(&name.len()) || !name.bytes().all(|byte| byte.is_ascii_graphic()) {
+        let detail = format!("name: got {name:.64?}; expected 1 to {MAX_PEER_NAME_BYTES} visible ASCII characters");
+        return Err(ApiError::malformed(detail));
+    }
+    let is_assigned = node.store().assign(assignment).await;
+    encode(&is_assigned.map_err(|error| not_taken(&node, &error))?)
+}
+
+/// Adds the headers that say who responds.
+pub(super) fn introduce(node: &Node, mut response: Response) -> Result<Response, ApiError> {
+    response.headers_mut().insert(PROCESS_HEADER, node.process.0.into());
+    if let Some(identity) = node.store().identity() {
+        let value = HeaderValue::try_from(identity.to_string())
+            .map_err(|_| ApiError::internal(format!("the stored identity {identity:?} is damaged")))?;
+        response.headers_mut().insert(IDENTITY_HEADER, value);
+    }
+    Ok(response)
+}

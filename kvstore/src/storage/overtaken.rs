@@ -1,0 +1,42 @@
+//! Keeps lists from starving. A commit that goes directly into the heap makes the lists under way start again, and on a nearly full disk
+//! every commit does.
+
+use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+/// The longest time that one commit waits for lists.
+const MAX_WAIT: Duration = Duration::from_millis(50);
+
+/// Counts the lists that a commit has overtaken, and that are being read again.
+#[derive(Debug, Default)]
+pub(crate) struct OvertakenLists {
+    count: Mutex<usize>,
+    ended: Condvar,
+}
+
+/// One such list, until this is dropped.
+pub(crate) struct OvertakenList<'a>(&'a OvertakenLists);
+
+impl OvertakenLists {
+    pub(crate) fn add(&self) -> OvertakenList<'_> {
+        *self.lock() += 1;
+        OvertakenList(self)
+    }
+
+    /// Blocks until there is none, or for [`MAX_WAIT`].
+    pub(crate) fn wait(&self) {
+        drop(self.ended.wait_timeout_while(self.lock(), MAX_WAIT, |count| *count > 0));
+    }
+
+    fn lock(&self) -> MutexGuard<'_, usize> {
+        // A single number is valid at every point.
+        self.count.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Drop for OvertakenList<'_> {
+    fn drop(&mut self) {
+        *self.0.lock() -= 1;
+        self.0.ended.notify_one();
+    }
+}

@@ -1,0 +1,203 @@
+//! Which changes get the remaining space. The less a change helps to free space, the earlier it is rejected.
+//!
+//! Rejecting is always safe, because the protocol allows any node to fail any request.
+
+use register::{Key, Record, Request};
+
+use super::usage::Usage;
+
+/// A record's key is stored in the heap, in table `keys`, and in one index.
+const KEY_COPIES: usize = 3;
+/// Deleting a value of this size frees more than its tombstone takes, however long the key is.
+const LARGE_VALUE_BYTES: usize = 4_096;
+
+/// Why a change needs space.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Need {
+    /// A new key or a longer value, from a client or from background repair. It never uses the reserve.
+    Growth,
+    /// A write-back, an overwrite, a new lock, or a promise or tombstone for an absent key. These share half of the reserve.
+    Service,
+    /// A new ballot for a stored record, as before a conditional delete. It leaves as much garbage as it writes.
+    Rewrite,
+    /// A tombstone for a stored record, or a lock renewal.
+    Essential,
+    /// A tombstone for a large value.
+    Relief,
+}
+
+impl Need {
+    fn of(key: &Key, request: &Request, old: Option<&Record>, new: &Record) -> Self {
+        let (old_bytes, new_bytes) = (old.and_then(value_bytes), value_bytes(new));
+        let version = |record: &Record| record.state.as_ref().map(|state| state.version);
+        let Some(new_bytes) = new_bytes else {
+            return match old_bytes {
+                Some(LARGE_VALUE_BYTES..) => Self::Relief,
+                _ if old.is_some() => Self::Essential,
+                _ => Self::Service,
+            };
+        };
+        if old.and_then(version) == version(new) {
+            return if key.is_data() { Self::Rewrite } else { Self::Essential };
+        }
+        // A read first writes back under the value's own ballot, which looks like a put. If that fails, it uses a higher ballot.
+        let is_write_back = matches!(request, Request::Accept { ballot, state, .. } if state.version < *ballot);
+        if key.is_data() && !is_write_back && kv_api::is_growth(old_bytes, new_bytes) {
+            Self::Growth
+        } else {
+            Self::Service
+        }
+    }
+}
+
+fn value_bytes(record: &Record) -> Option<usize> {
+    record.state.as_ref()?.value.as_deref().map(str::len)
+}
+
+/// Why a change gets no space.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum DiskFull {
+    #[error("the node's disk is full: new keys and longer values are rejected; delete keys or add space")]
+    NoGrowth,
+    #[error("the node's disk is full: too little of its reserve is left for this request; delete keys or add space")]
+    ReserveSpent,
+}
+
+/// The space for one batch.
+#[derive(Debug)]
+pub(crate) struct Budget {
+    usage: Usage,
+    is_full: bool,
+    /// The room that the batch's changes so far will leave.
+    left: u64,
+}
+
+impl Budget {
+    pub(super) fn new(usage: Usage, is_full: bool) -> Self {
+        let left = usage.room();
+        Self { usage, is_full, left }
+    }
+
+    /// Takes the space for replacing `old` with `new`.
+    pub(crate) fn spend(
+        &mut self,
+        key: &Key,
+        request: &Request,
+        old: Option<&Record>,
+        new: &Record,
+    ) -> Result<(), DiskFull> {
+        let bytes = (new.size_bytes() + KEY_COPIES * key.as_text().len()) as u64;
+        let (after, reserve) = (self.left.saturating_sub(bytes), self.usage.target);
+        let need = Need::of(key, request, old, new);
+        let fits = match need {
+            // The last value crosses the limit, so that the status says `full` when growth is rejected.
+            Need::Growth => !self.is_full && self.left > self.usage.full_at() && after > reserve / 2,
+            Need::Service => after > reserve / 2,
+            // The other half is for reclaiming the garbage of this batch.
+            Need::Rewrite => after > self.usage.min_room() && self.left > self.usage.room() / 2,
+            Need::Essential => after > self.usage.min_room(),
+            Need::Relief => true,
+        };
+        if fits {
+            self.left = after;
+            return Ok(());
+        }
+        Err(match need {
+            Need::Growth => DiskFull::NoGrowth,
+            _ => DiskFull::ReserveSpent,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use register::paxos::acceptor::{Change, decide};
+    use register::{Ballot, HlcTime, Lineage, State};
+
+    use super::*;
+
+    fn ballot(time: u64) -> Ballot {
+        Ballot {
+            time: HlcTime::from_bits(time),
+            incarnation: 1,
+        }
+    }
+
+    fn state(version: u64, bytes: Option<usize>) -> State {
+        State {
+            value: bytes.map(|bytes| "1".repeat(bytes).into()),
+            version: ballot(version),
+            fence: 0,
+            expires_at_ms: None,
+            lineage: Lineage::default(),
+        }
+    }
+
+    fn accept(time: u64, state: State) -> Request {
+        Request::Accept {
+            ballot: ballot(time),
+            state,
+            blind: false,
+            reserve: None,
+            hint_for: None,
+        }
+    }
+
+    fn after(old: Option<&Record>, request: &Request) -> Record {
+        match decide(old, Ballot::ZERO, request).change {
+            Change::Put(record) => record,
+            other => panic!("{other:?}"),
+        }
+    }
+
+    /// With a reserve of 32 MiB.
+    fn budget(room_mib: u64) -> Budget {
+        let usage = Usage {
+            total: 1 << 30,
+            free: room_mib << 20,
+            reserved: 0,
+            target: 32 << 20,
+        };
+        Budget::new(usage, false)
+    }
+
+    #[test]
+    fn the_less_a_change_helps_the_more_room_it_needs() {
+        let (data, lock) = (Key::data("a"), Key::lock("a"));
+        let write = |bytes| accept(3, state(3, bytes));
+        let prepare = || Request::Prepare { ballot: ballot(3) };
+        let install = Request::Install {
+            ballot: ballot(3),
+            state: state(2, Some(1)),
+        };
+        for (what, key, old_bytes, request, needed_mib) in [
+            ("new key", &data, None, write(Some(1)), 49),
+            ("longer value", &data, Some(100), write(Some(101)), 49),
+            ("repair", &data, None, install, 49),
+            ("overwrite", &data, Some(100), write(Some(100)), 17),
+            ("counter", &data, Some(1), write(Some(2)), 17),
+            ("write-back", &data, None, accept(3, state(2, Some(100))), 17),
+            ("new lock", &lock, None, write(Some(100)), 17),
+            ("promise, absent", &data, None, prepare(), 17),
+            ("delete, absent", &data, None, write(None), 17),
+            ("promise", &data, Some(100), prepare(), 5),
+            ("renewal", &lock, Some(100), accept(3, state(1, Some(100))), 5),
+            ("delete", &data, Some(100), write(None), 5),
+            ("large delete", &data, Some(5_000), write(None), 0),
+        ] {
+            let old = old_bytes.map(|bytes| after(None, &accept(1, state(1, Some(bytes)))));
+            let new = after(old.as_ref(), &request);
+            let fits = |room_mib: &u64| budget(*room_mib).spend(key, &request, old.as_ref(), &new).is_ok();
+            assert_eq!((0..64).find(fits), Some(needed_mib), "{what}");
+        }
+    }
+
+    #[test]
+    fn the_promises_of_one_batch_take_half_of_the_room() {
+        let old = after(None, &accept(1, state(1, Some(1 << 20))));
+        let request = Request::Prepare { ballot: ballot(2) };
+        let (new, mut budget) = (after(Some(&old), &request), budget(32));
+        let granted = (0..64).filter(|_| budget.spend(&Key::data("a"), &request, Some(&old), &new).is_ok());
+        assert_eq!(granted.count(), 16);
+    }
+}

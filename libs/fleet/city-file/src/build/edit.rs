@@ -1,0 +1,134 @@
+//! Adds and removes single zones. Everything else stays exactly as it is.
+
+use std::collections::BTreeSet;
+
+use domain::geo::Point;
+use domain::no_fly::NoFlyZone;
+use domain::zones::ZonesConfig;
+
+use super::{of_current, zones};
+use crate::error::{Error, Reason};
+use crate::found::{Found, Removal, Role};
+use crate::place::{Place, shown};
+use crate::report::NoteKind;
+use crate::shape::{Shape, outline_of};
+
+/// Most zones that a message suggests.
+const SUGGESTED_MAX: usize = 10;
+
+/// The zones of the city after the edit.
+pub(super) fn zones(found: &mut Found, current: &ZonesConfig, now: f64) -> Result<Vec<(Place, NoFlyZone)>, Error> {
+    check_only_zones(found)?;
+    let (present, removals) = (current.no_fly.zones(), &found.settings.remove);
+    // Not an error: a request may be repeated after it has taken effect.
+    for unused in removals
+        .iter()
+        .filter(|removal| !present.iter().any(|zone| selects(removal, zone)))
+    {
+        found.notes.add(NoteKind::RemoveUnused, describe(unused, present));
+    }
+    let mut all: Vec<_> = (present.iter().enumerate())
+        .filter(|(_, zone)| !removals.iter().any(|removal| selects(removal, zone)))
+        .map(|(index, zone)| (of_current("no_fly", index, zone.name.as_ref()), zone.clone()))
+        .collect();
+    if !found.settings.add {
+        return Ok(all);
+    }
+    for zone in &mut found.surfaces {
+        zone.place.name = found.settings.zone_name.clone().or(zone.place.name.take());
+    }
+    let stops: Vec<Point> = current.charge_points().collect();
+    let added = zones::select(found, current, &Shape::area_of(current), &stops, now)?;
+    if added.is_empty() {
+        // A success would suggest that the airspace is now closed.
+        let got = format!("without effect ({})", found.notes.omissions());
+        return Err(wrong(
+            "add",
+            got,
+            "a zone in or near the area that applies now or later",
+        ));
+    }
+    for (place, zone) in added {
+        if all.iter().any(|(_, other)| *other == zone) {
+            found.notes.add(NoteKind::AlreadyPresent, &place);
+        } else {
+            found.notes.add(NoteKind::Added, &place);
+            all.push((place, zone));
+        }
+    }
+    Ok(all)
+}
+
+fn check_only_zones(found: &Found) -> Result<(), Error> {
+    let settings = &found.settings;
+    let others = [
+        (
+            "an area",
+            settings.bounds.is_some() || found.surfaces.iter().any(|part| part.role == Some(Role::Area)),
+        ),
+        ("chargers", settings.lists_chargers || !found.chargers.is_empty()),
+        (
+            "zones, but without add",
+            !settings.add
+                && (settings.lists_zones
+                    || !found.surfaces.is_empty()
+                    || !found.broken.is_empty()
+                    || !found.markers.is_empty()),
+        ),
+        ("replace", settings.replace),
+        ("a grid", settings.rows.or(settings.cols).is_some()),
+        ("ceiling_m", settings.ceiling.is_some()),
+        ("stay_in_area", settings.stay_in_area.is_some()),
+    ];
+    others
+        .into_iter()
+        .find(|(_, is_given)| *is_given)
+        .map_or(Ok(()), |(what, _)| {
+            let field = if settings.add { "add" } else { "remove" };
+            Err(wrong(
+                field,
+                format!("given with {what}"),
+                "only the zones to add or remove",
+            ))
+        })
+}
+
+fn selects(removal: &Removal, zone: &NoFlyZone) -> bool {
+    let lower = |name: Option<&str>| name.map(|name| name.trim().to_lowercase());
+    lower(removal.name.as_deref()) == lower(zone.name.as_deref()) && removal.at.is_none_or(|at| contains(zone, at))
+}
+
+fn contains(zone: &NoFlyZone, at: Point) -> bool {
+    Shape::new(&[outline_of(zone)]).contains(at)
+}
+
+/// What was to be removed, and which of the `present` zones are at its place.
+fn describe(removal: &Removal, present: &[NoFlyZone]) -> String {
+    let label = |name: Option<&str>| {
+        name.map_or_else(
+            || "a zone without a name".to_owned(),
+            |name| format!("\"{}\"", shown(name)),
+        )
+    };
+    let name = label(removal.name.as_deref());
+    let Some(at) = removal.at else {
+        return name;
+    };
+    let there = present.iter().filter(|zone| contains(zone, at));
+    let there: BTreeSet<_> = there
+        .map(|zone| label(zone.name.as_deref()))
+        .take(SUGGESTED_MAX)
+        .collect();
+    let there = there.into_iter().reduce(|all, next| format!("{all}, {next}"));
+    format!(
+        "{name} at lat {}, lon {} (zones there: {})",
+        at.lat,
+        at.lon,
+        there.as_deref().unwrap_or("none")
+    )
+}
+
+fn wrong(field: &str, got: String, expected: &'static str) -> Error {
+    let field = field.to_owned();
+    Reason::Value { field, got, expected }.at(&Place::file("the request"))
+}

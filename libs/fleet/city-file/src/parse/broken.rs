@@ -1,0 +1,149 @@
+//! Locates a feature that cannot be read. Whether it matters is decided once the area is known.
+
+use domain::city::Outline;
+use domain::geo::Point;
+
+use super::json::{Node, Object, normal};
+use super::reader::Reader;
+use super::roles::{self, Stated};
+use super::{geojson, geometry, geozone, times};
+use crate::error::{Error, Reason};
+use crate::found::{Broken, Role, Surface};
+use crate::report::NoteKind;
+use crate::shape::box_around;
+use crate::{CORNERS_MAX, FEATURES_MAX};
+
+/// How deeply a geometry is searched: nested collections of multipolygons.
+const DEPTH_MAX: usize = 16;
+
+/// What a circle is assumed to reach if its radius is missing or unreadable: twice a usual airport zone.
+const UNKNOWN_RADIUS_M: f64 = 10_000.0;
+
+/// Added on each side, so that the box around a line has a surface.
+const MARGIN_M: f64 = 50.0;
+
+/// Keeps a zone with this `error` for later.
+///
+/// # Errors
+/// That error, if the feature is the area or a charger, or may be anywhere.
+pub(super) fn defer(
+    reader: &mut Reader,
+    feature: &Object<'_>,
+    properties: &Object<'_>,
+    error: Error,
+) -> Result<(), Error> {
+    // These limits count for all files together.
+    if matches!(
+        *error.reason,
+        Reason::Limit {
+            max: FEATURES_MAX | CORNERS_MAX,
+            ..
+        }
+    ) {
+        return Err(error);
+    }
+    let mut traces = Traces::default();
+    match feature.get("geometry") {
+        Some(geometry) => traces.search(&geometry, 1.0, 0),
+        None if feature.has("properties") || geozone::is_ed269(feature) => {}
+        None => return Err(error),
+    }
+    traces.add_radius(properties, 1.0);
+    let is_geozone = geozone::is_ed269(feature) || geozone::is_ed318(properties);
+    let role = match (reader.document().declared, roles::stated(properties)) {
+        (Some(role), _) => Some(role),
+        _ if is_geozone => Some(Role::Zone),
+        (None, Ok(Stated::Role(role))) => Some(role),
+        (None, Err(_)) => return Err(error),
+        _ if traces.radius_m.is_some() || reader.document().role == Some(Role::Zone) => Some(Role::Zone),
+        _ => traces.has_center.then_some(Role::Charger),
+    };
+    if traces.points.is_empty() && !traces.has_unreadable {
+        reader.found.notes.add(NoteKind::NoGeometry, &error.place);
+        return Ok(());
+    }
+    if traces.points.is_empty() || traces.is_incomplete || role == Some(Role::Charger) {
+        return Err(error);
+    }
+    let mut extent = Surface {
+        place: error.place.clone(),
+        document: reader.found.documents.len() - 1,
+        role,
+        outlines: vec![traces.extent()],
+        labels: geozone::labels(properties),
+        is_open: geozone::is_open(properties),
+        ..Surface::default()
+    };
+    times::read_last_end(&mut extent, properties);
+    let is_flat = !traces.has_unreadable && !traces.has_center && !geometry::has_three_places(&traces.points);
+    reader.found.broken.push(Broken { extent, error, is_flat });
+    Ok(())
+}
+
+/// What can be made out in a geometry of any format.
+#[derive(Default)]
+struct Traces {
+    points: Vec<Point>,
+    radius_m: Option<f64>,
+    has_center: bool,
+    has_unreadable: bool,
+    /// A whole part of it has no readable position.
+    is_incomplete: bool,
+}
+
+impl Traces {
+    fn search(&mut self, node: &Node<'_>, unit_m: f64, depth: usize) {
+        if depth > DEPTH_MAX || self.points.len() > CORNERS_MAX {
+            (self.has_unreadable, self.is_incomplete) = (true, true);
+        } else if let Ok(entries) = node.parts() {
+            let entries: Vec<_> = entries.collect();
+            let number = |index: usize| entries.get(index)?.number("degrees").ok();
+            match number(1).zip(number(0)).map(|(lat, lon)| Point::new(lat, lon)) {
+                Some(point) if point.is_on_globe() => self.points.push(point),
+                _ => entries.iter().for_each(|entry| self.search(entry, unit_m, depth + 1)),
+            }
+        } else if let Ok(object) = node.object() {
+            self.search_object(&object, unit_m, depth);
+        } else {
+            self.has_unreadable = true;
+        }
+    }
+
+    fn search_object(&mut self, object: &Object<'_>, unit_m: f64, depth: usize) {
+        let unit = object
+            .text("uomDimensions")
+            .and_then(|unit| geometry::unit_m(&normal(&unit)));
+        let unit_m = unit_m.max(unit.unwrap_or(1.0));
+        let kind = normal(&object.text("type").unwrap_or_default());
+        self.has_center |= matches!(kind.as_str(), "point" | "multipoint" | "circle");
+        let extent = object.get("extent").and_then(|extent| extent.object().ok());
+        self.add_radius(extent.as_ref().unwrap_or(object), unit_m);
+        let before = self.points.len();
+        match object.any(&["center", "coordinates", "geometries", "horizontalProjection"]) {
+            Some(inner) => self.search(&inner, unit_m, depth + 1),
+            None => self.has_unreadable = true,
+        }
+        self.is_incomplete |= self.has_unreadable && self.points.len() == before;
+    }
+
+    fn add_radius(&mut self, object: &Object<'_>, unit_m: f64) {
+        if let Some((radius, own_unit_m)) = geojson::radius(object) {
+            let unit_m = unit_m.max(own_unit_m);
+            let as_written = || (radius.number("a radius").unwrap_or(0.0).abs() * unit_m).max(UNKNOWN_RADIUS_M);
+            let radius_m = geometry::radius_m(&radius, unit_m).unwrap_or_else(|_| as_written());
+            self.radius_m = Some(radius_m.max(self.radius_m.unwrap_or(0.0)));
+        }
+    }
+
+    fn extent(&self) -> Outline {
+        let radius_m = if self.has_center {
+            self.radius_m.unwrap_or(UNKNOWN_RADIUS_M)
+        } else {
+            0.0
+        };
+        box_around(
+            &self.points,
+            (radius_m * geometry::ELLIPSOID_ALLOWANCE + MARGIN_M) / 1_000.0,
+        )
+    }
+}

@@ -1,0 +1,154 @@
+//! What the rule has decided, where the drone flies for it, and the record that follows from it.
+
+use super::trouble::{Action, Reason, Trouble};
+use crate::drone::{Drone, DroneStatus};
+use crate::geo::{Plane, Point};
+use crate::no_fly::CLEARANCE_KM;
+use crate::zones::ZonesConfig;
+
+/// What a drone is to do, unless its trouble stops it.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(super) enum Task {
+    Stay,
+    WaitAt(Point),
+    PickUp(Point),
+    Deliver(Point),
+    Charge(Point),
+}
+
+impl Task {
+    pub(super) const fn pos(self) -> Option<Point> {
+        match self {
+            Self::Stay => None,
+            Self::WaitAt(pos) | Self::PickUp(pos) | Self::Deliver(pos) | Self::Charge(pos) => Some(pos),
+        }
+    }
+}
+
+/// What a drone does now.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Decision {
+    pub(super) task: Task,
+    pub(super) trouble: Option<Trouble>,
+    /// The order that the task belongs to.
+    pub(super) delivery_id: Option<String>,
+    /// Whether the drone is at the place of its task.
+    pub(super) arrived: bool,
+    pub(super) is_on_ground: bool,
+    /// How far the battery takes a real drone. A simulated one flies on when it is empty.
+    pub(super) range_km: Option<f64>,
+    /// Whether the dispatcher has to act before the status may change: it must record a pickup or a delivery, or find a lost drone.
+    pub(super) keeps_status: bool,
+}
+
+impl Decision {
+    /// What the drone does instead of going on; `None` if it goes on.
+    #[must_use]
+    pub const fn trouble(&self) -> Option<&Trouble> {
+        self.trouble.as_ref()
+    }
+
+    /// Whether the drone has brought back a parcel that cannot be delivered.
+    #[must_use]
+    pub fn has_returned_parcel(&self) -> bool {
+        self.arrived && self.delivery_id.is_some() && self.action() == Some(Action::ReturnParcel)
+    }
+
+    /// Where `drone` flies: to its task, or else out of the zone that it is in. `None` if it stays in place.
+    #[must_use]
+    pub fn target(&self, drone: &Drone, zones: &ZonesConfig) -> Option<Point> {
+        if self.arrived && matches!(self.task, Task::Charge(_)) {
+            return None;
+        }
+        self.destination(zones).or_else(|| self.exit(drone.pos, zones))
+    }
+
+    /// The record of `drone` after this decision; `None` if it stays the same. Its status tells drones that read the KV what to do.
+    #[must_use]
+    pub fn apply(&self, drone: &Drone) -> Option<Drone> {
+        let next = self.redirected(drone);
+        (next.is_some() || drone.trouble() != self.trouble)
+            .then(|| next.as_ref().unwrap_or(drone).with_trouble(self.trouble()))
+    }
+
+    fn redirected(&self, drone: &Drone) -> Option<Drone> {
+        match (self.action(), self.task) {
+            _ if self.keeps_status => None,
+            (_, Task::Stay) if drone.wait_at().is_some() => Some(drone.with_wait_at(None)),
+            (Some(Action::StayOnGround), _) => {
+                let has_task = drone.status == DroneStatus::Busy || drone.is_sent_to_charge();
+                has_task.then(|| interrupted(drone, DroneStatus::Idle, None))
+            }
+            // Another drone may get to the parcel.
+            (Some(Action::Hold), Task::PickUp(_)) if drone.stranded => {
+                Some(interrupted(drone, DroneStatus::Idle, None))
+            }
+            (Some(Action::Hold), _) | (_, Task::Stay | Task::WaitAt(_) | Task::PickUp(_)) => None,
+            (_, Task::Deliver(_)) if drone.status == DroneStatus::Busy => None,
+            (_, Task::Deliver(_)) => drone.resume(self.delivery_id.as_deref()?).ok(),
+            (_, Task::Charge(at)) => self.sent_to(at, drone),
+        }
+    }
+
+    fn sent_to(&self, charger: Point, drone: &Drone) -> Option<Drone> {
+        // Without `charge_at` a drone flies to the nearest charger anyway.
+        if drone.is_sent_to_charge() && drone.charge_at.is_none_or(|at| at == charger) && self.trouble.is_none() {
+            return None;
+        }
+        let next =
+            (drone.aimed_at(charger)).unwrap_or_else(|| interrupted(drone, DroneStatus::Charging, Some(charger)));
+        if (next.status, next.charge_at) == (drone.status, drone.charge_at) {
+            return None;
+        }
+        let is_low = self
+            .trouble()
+            .is_some_and(|trouble| trouble.reason == Reason::LowBattery);
+        let is_diversion = is_low && self.delivery_id.is_some() && !self.is_on_ground;
+        Some(if is_diversion {
+            next.with_another_diversion()
+        } else {
+            next
+        })
+    }
+
+    fn action(&self) -> Option<Action> {
+        self.trouble().map(|trouble| trouble.action)
+    }
+
+    /// Why the drone must not fly to its task.
+    pub(super) fn stop(&self) -> Option<Reason> {
+        let trouble = self.trouble()?;
+        matches!(trouble.action, Action::Hold | Action::StayOnGround).then_some(trouble.reason)
+    }
+
+    /// The place of the task, if the drone may fly there. One that has arrived beside a zone does its task where it is.
+    pub(super) fn destination(&self, zones: &ZonesConfig) -> Option<Point> {
+        (self.task.pos()).filter(|pos| self.stop().is_none() && zones.no_fly.zone_of(*pos).is_none())
+    }
+
+    /// Where a drone at `pos` leaves the zone that it flies in: beyond the nearest edge if there is room, so that it does not hover on it.
+    /// `None` also if it would run empty on the way, because landing is safer then.
+    pub(super) fn exit(&self, pos: Point, zones: &ZonesConfig) -> Option<Point> {
+        if self.is_on_ground || self.arrived {
+            return None;
+        }
+        zones.no_fly.zone_of(pos)?;
+        let (edge, plane) = (zones.no_fly.nearest_outside(pos), Plane::around(pos));
+        let ((x, y), (edge_x, edge_y)) = (plane.km(pos), plane.km(edge));
+        let scale = CLEARANCE_KM / (edge_x - x).hypot(edge_y - y);
+        let beyond = plane.point((edge_x + (edge_x - x) * scale, edge_y + (edge_y - y) * scale));
+        let is_clear = beyond.is_on_globe() && zones.no_fly.zone_of(beyond).is_none();
+        let exit = if is_clear { beyond } else { edge };
+        self.range_km
+            .is_none_or(|km| pos.distance_km(exit) < km)
+            .then_some(exit)
+    }
+}
+
+fn interrupted(drone: &Drone, status: DroneStatus, charge_at: Option<Point>) -> Drone {
+    Drone {
+        current_delivery: None,
+        charge_at,
+        ..drone.with_status(status)
+    }
+}

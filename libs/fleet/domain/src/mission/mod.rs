@@ -1,0 +1,35 @@
+//! The one rule for what a drone does now: go on, hold, charge first, return its parcel, or stay on the ground.
+//!
+//! [`Rule::decide`] is a pure function of a drone's record, its order and the zones in force. The dispatcher, the report API and drone-sim
+//! all follow it, so none of them needs another to keep a drone safe.
+//!
+//! - No drone is sent into a zone in force, and none takes off inside a zone that applies.
+//! - A drone turns to a charger while it still has a reserve for the way there.
+//! - Decisions do not alternate. [`Decision::apply`] notes an interruption in the record, and resuming takes more battery than going on.
+//!
+//! | module | job |
+//! |---|---|
+//! | `rule` | decides |
+//! | `reserve` | the battery levels at which decisions change |
+//! | `stopover` | the chargers over which a parcel reaches its destination |
+//! | `waiting` | where an idle drone may fly to wait for orders |
+//! | `decision` | the result, and the record that follows from it |
+//! | `goal` | the result as a real drone gets it, with waypoints |
+//! | `trouble`, `record` | what a drone's record keeps of it |
+
+mod decision;
+mod goal;
+mod record;
+mod reserve;
+mod rule;
+mod stopover;
+pub(crate) mod trouble;
+mod waiting;
+
+pub use self::decision::Decision;
+pub use self::goal::{Goal, GoalAction};
+pub use self::rule::{Rule, is_in_closed_airspace};
+pub use self::trouble::{Action, Reason, Trouble};
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,64 @@
+//! The fields of a drone's record that the rule keeps. They are in [`Drone::extra`], which every released program preserves.
+
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::trouble::{DIVERSIONS_FIELD, LANDED_FIELD, TROUBLE_FIELD, Trouble};
+use crate::drone::Drone;
+
+impl Drone {
+    /// What it does instead of going on; `None` while all is well.
+    #[must_use]
+    pub fn trouble(&self) -> Option<Trouble> {
+        Trouble::deserialize(self.extra.get(TROUBLE_FIELD)?).ok()
+    }
+
+    /// The record with this trouble, or with none.
+    #[must_use]
+    pub fn with_trouble(&self, trouble: Option<&Trouble>) -> Self {
+        self.with_field(TROUBLE_FIELD, trouble.map(|trouble| json!(trouble)))
+    }
+
+    /// The delivery that it flies, or whose parcel it keeps on board while its mission is interrupted.
+    #[must_use]
+    pub fn order_id(&self) -> Option<&str> {
+        let carried = || self.extra.get(TROUBLE_FIELD)?.get("delivery_id")?.as_str();
+        self.current_delivery.as_deref().or_else(carried)
+    }
+
+    /// Whether it has a parcel on board although it is not busy.
+    #[must_use]
+    pub fn keeps_parcel(&self) -> bool {
+        self.current_delivery.is_none() && self.order_id().is_some()
+    }
+
+    /// Whether it is on the ground; `None` if it does not report that.
+    #[must_use]
+    pub fn landed(&self) -> Option<bool> {
+        self.extra.get(LANDED_FIELD)?.as_bool()
+    }
+
+    /// The record with this value of `landed`.
+    #[must_use]
+    pub fn with_landed(&self, landed: Option<bool>) -> Self {
+        self.with_field(LANDED_FIELD, landed.map(Value::from))
+    }
+
+    /// How often a low battery has turned it away with its latest parcel.
+    pub(super) fn diversions(&self) -> u64 {
+        self.extra.get(DIVERSIONS_FIELD).and_then(Value::as_u64).unwrap_or(0)
+    }
+
+    pub(super) fn with_another_diversion(&self) -> Self {
+        self.with_field(DIVERSIONS_FIELD, Some(self.diversions().saturating_add(1).into()))
+    }
+
+    pub(super) fn with_field(&self, name: &str, value: Option<Value>) -> Self {
+        let mut next = self.clone();
+        match value {
+            Some(value) => next.extra.insert(name.to_owned(), value),
+            None => next.extra.remove(name),
+        };
+        next
+    }
+}

@@ -1,0 +1,149 @@
+//! The state of a coordinator and of its state machines.
+
+use register::Ballot;
+use register::membership::NodeStatus;
+use register::paxos::ballot::Clock;
+use register::paxos::proposer::memory::MemoryLimits;
+use register::paxos::proposer::turns::{Began, Turns};
+use register::paxos::proposer::{Coordinator, Limits, Operation};
+
+use crate::event::SimEvent;
+use crate::kind::Kind;
+use crate::ring::{DocumentId, Following, Step};
+use crate::slab::Id;
+use crate::task::Task;
+use crate::time::MAX_SKEW_MS;
+
+/// The common incarnation of all coordinators in worlds with `ballots_meet`. No node has it.
+const SHARED_INCARNATION: u64 = u64::MAX;
+
+/// One simulated coordinator.
+#[derive(Debug)]
+pub(crate) struct Front {
+    pub(crate) coordinator: Coordinator,
+    pub(super) limits: Limits,
+    /// Error of its wall clock.
+    pub(crate) offset_ms: i64,
+    pub(crate) paused: bool,
+    /// Number of its starts.
+    pub(crate) start: u32,
+    /// Whether it knows the clocks of enough nodes to draw ballots.
+    pub(super) serving: bool,
+    /// The nodes whose clocks it knows, one bit each.
+    pub(super) learnt: u32,
+    /// The nodes that its requests do not reach, one bit each.
+    pub(crate) requests_cut: u32,
+    /// The nodes whose answers do not reach it, one bit each.
+    pub(crate) answers_cut: u32,
+    /// Number of its passes that requested the status of all nodes.
+    pub(crate) pass: u32,
+    /// The statuses received in the current pass.
+    pub(crate) seen: Vec<Option<NodeStatus>>,
+    /// The next pass is scheduled already.
+    pub(crate) asks_again: bool,
+    /// Another pass must follow the scheduled one, because something has happened since it was scheduled.
+    pub(crate) and_again: bool,
+    /// Number of background tasks that hold back the next pass over all keys; see `background`.
+    pub(crate) tasks: u32,
+    /// The node that it is refilling.
+    pub(crate) filling: Option<Filling>,
+    /// What it knows of the ring.
+    pub(crate) following: Following,
+    /// Events that arrived while it was paused.
+    pub(crate) deferred: Vec<SimEvent>,
+    /// Calls that wait for their turn.
+    pub(super) turns: Turns<Id>,
+}
+
+impl Front {
+    pub(crate) fn new(coordinator: Coordinator, offset_ms: i64) -> Self {
+        Self {
+            limits: coordinator.limits,
+            coordinator,
+            offset_ms,
+            paused: false,
+            start: 0,
+            // Nothing has been written when the world begins, so any clock is good enough.
+            serving: true,
+            learnt: 0,
+            requests_cut: 0,
+            answers_cut: 0,
+            pass: 0,
+            seen: Vec::new(),
+            asks_again: false,
+            and_again: false,
+            tasks: 0,
+            filling: None,
+            following: Following::default(),
+            deferred: Vec::new(),
+            turns: Turns::default(),
+        }
+    }
+
+    pub(crate) fn clock(&mut self) -> &mut Clock {
+        &mut self.coordinator.clock
+    }
+}
+
+impl Kind {
+    /// A coordinator that has just started.
+    pub(crate) fn coordinator(&self, incarnation: u64, limits: Limits, seed: u64) -> Coordinator {
+        let (incarnation, memory) = if self.ballots_meet {
+            (SHARED_INCARNATION, MemoryLimits::NONE)
+        } else {
+            (incarnation, MemoryLimits::default())
+        };
+        Coordinator::new(incarnation, MAX_SKEW_MS, limits, seed).with_memory(memory)
+    }
+}
+
+/// A state machine that a coordinator runs.
+#[derive(Debug)]
+pub(crate) struct Machine {
+    pub(crate) front: u8,
+    pub(super) key: u16,
+    /// The ring document that its requests are sent under.
+    pub(super) document: DocumentId,
+    /// The document whose lists its ranks refer to.
+    pub(super) ranked_by: DocumentId,
+    pub(super) running: Running,
+}
+
+/// Who waits for the outcome of an operation.
+#[derive(Debug)]
+pub(crate) enum Owner {
+    /// A client's call, with its turn.
+    Call(Id, Option<Began>),
+    /// Nobody: it is background work.
+    Background,
+    /// The driver of a ring change.
+    Driver(Step),
+}
+
+#[derive(Debug)]
+#[expect(
+    clippy::large_enum_variant,
+    reason = "most are operations, and a box for each would cost more than the room"
+)]
+pub(super) enum Running {
+    /// An operation.
+    Operation(Operation, Owner),
+    /// A background task.
+    Task(Task),
+}
+
+/// The refilling of a node.
+#[derive(Debug)]
+pub(crate) struct Filling {
+    /// Identifies this refilling in its tasks, so that tasks of an earlier one are ignored.
+    pub(crate) number: u32,
+    pub(crate) node: usize,
+    pub(crate) incarnation: u64,
+    pub(crate) above: Ballot,
+    /// The nodes that have raised their floors, one bit each.
+    pub(crate) raised: u32,
+    /// Number of keys under way; none if they have not been listed yet.
+    pub(crate) under_way: Option<usize>,
+    /// One of the keys failed, so all have to be processed again.
+    pub(crate) again: bool,
+}

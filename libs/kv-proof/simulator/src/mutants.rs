@@ -1,0 +1,100 @@
+//! Deliberately wrong protocols ("mutants"). They prove that the simulator can find mistakes.
+
+use std::fmt;
+
+use register::mutants::Mutant;
+
+use crate::kind::Kind;
+
+/// Mistakes outside the protocol's own code, in what a node or a coordinator does around it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum ShellMutant {
+    /// A node forgets its promises when it crashes.
+    PromiseNotPersisted,
+    /// A node answers before the change is durable.
+    AckBeforeFsync,
+    /// A node forgets its floor when it crashes.
+    FloorNotPersisted,
+    /// A node answers reads from changes that are not durable yet.
+    ReadsUncommitted,
+    /// A restarted coordinator draws ballots under its previous incarnation.
+    IncarnationReused,
+    /// A node deletes old tombstones by its own clock.
+    SweepByOwnClock,
+    /// The transport reports "not delivered" when it does not know.
+    DeliveryDenied,
+    /// An operation goes on with its old list under a newer ring document.
+    OperationCrossesRings,
+    /// A node takes messages that were sent under an older ring document.
+    OldDocumentTaken,
+}
+
+impl ShellMutant {
+    /// All of these mistakes.
+    pub const ALL: [Self; 9] = [
+        Self::PromiseNotPersisted,
+        Self::AckBeforeFsync,
+        Self::FloorNotPersisted,
+        Self::ReadsUncommitted,
+        Self::IncarnationReused,
+        Self::SweepByOwnClock,
+        Self::DeliveryDenied,
+        Self::OperationCrossesRings,
+        Self::OldDocumentTaken,
+    ];
+}
+
+/// A mistake, either in the protocol or around it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum Wrong {
+    /// A mistake in `libs/kv/register`.
+    Protocol(Mutant),
+    /// A mistake in the simulated node or coordinator.
+    Shell(ShellMutant),
+}
+
+impl Wrong {
+    /// All mistakes.
+    pub fn all() -> impl Iterator<Item = Self> {
+        let protocol = Mutant::ALL.into_iter().map(Self::Protocol);
+        protocol.chain(ShellMutant::ALL.into_iter().map(Self::Shell))
+    }
+
+    /// The mistake with this name.
+    ///
+    /// # Errors
+    /// If there is none.
+    pub fn named(name: &str) -> Result<Self, String> {
+        Self::all()
+            .find(|wrong| wrong.to_string() == name)
+            .ok_or_else(|| format!("unknown mutant {name:?}; see --list"))
+    }
+}
+
+impl fmt::Display for Wrong {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Protocol(mutant) => write!(f, "{mutant:?}"),
+            Self::Shell(mutant) => write!(f, "{mutant:?}"),
+        }
+    }
+}
+
+/// A mutant, and the worlds that reveal it.
+#[derive(Debug, Clone, Copy)]
+pub struct Catalogued {
+    /// The mistake.
+    pub wrong: Wrong,
+    /// The kinds of worlds that reveal it, the best ones first.
+    pub shown_by: &'static [&'static str],
+    /// Whether it shows so often that CI also finds it from fresh seeds.
+    pub often: bool,
+}
+
+impl Catalogued {
+    /// The kinds of worlds that reveal it.
+    #[must_use]
+    pub fn kinds(&self) -> Vec<&'static Kind> {
+        self.shown_by.iter().filter_map(|name| Kind::named(name)).collect()
+    }
+}

@@ -1,0 +1,110 @@
+//! What a coordinator knows of a ring change.
+
+use register::membership::NodeStatus;
+use register::reconfiguration::{Document, Verification};
+use register::{Ballot, HlcTime};
+
+use super::event::Report;
+use super::view::{DocumentId, Ranked, View};
+
+/// What a coordinator knows of the ring.
+#[derive(Debug)]
+pub(crate) struct Following {
+    pub(crate) document: DocumentId,
+    /// Number of its passes.
+    pub(super) pass: u32,
+    /// A pass is scheduled or under way.
+    pub(super) is_passing: bool,
+    /// The nodes that it is asking because of a rejection, one bit each.
+    pub(super) asking: u32,
+    /// The answers of the current pass, by node.
+    pub(super) reports: Vec<Option<Report>>,
+    /// Its work under this document.
+    pub(super) driving: Driving,
+}
+
+impl Default for Following {
+    /// A coordinator starts with the ring of its settings.
+    fn default() -> Self {
+        Self {
+            document: DocumentId::FIRST,
+            pass: 0,
+            is_passing: false,
+            asking: 0,
+            reports: Vec::new(),
+            driving: Driving::default(),
+        }
+    }
+}
+
+/// What an operation of a driver is for.
+#[derive(Debug)]
+pub(crate) enum Step {
+    /// Proposes this as the next document.
+    Propose(Box<Document>),
+    /// Reads the next document.
+    ReadSuccessor,
+    /// Carries a key over by a get.
+    Get,
+    /// Carries a key over by settling it.
+    Settle,
+}
+
+/// A coordinator's work under one document.
+#[derive(Debug, Default)]
+pub(crate) struct Driving {
+    pub(super) passes: u32,
+    /// An operation on the next document's register is under way.
+    pub(super) is_choosing: bool,
+    pub(super) verifying: Verifying,
+}
+
+/// How far a verification has come.
+#[derive(Debug, Default)]
+pub(super) struct Verifying {
+    pub(super) verification: Verification,
+    /// The nodes that have shown their accepted ballots in this pass.
+    pub(super) shown: Vec<(usize, Vec<Ballot>)>,
+    /// The keys that have passed, one bit each.
+    pub(super) passed: u32,
+    /// The keys that an operation is carrying over, one bit each.
+    pub(super) under_way: u32,
+}
+
+impl Verifying {
+    pub(super) fn hear(&mut self, node: usize, clock: HlcTime, status: &NodeStatus) {
+        self.verification.hear(node, clock, status);
+    }
+
+    pub(super) fn show(&mut self, node: usize, ballots: Vec<Ballot>) {
+        self.shown.push((node, ballots));
+    }
+
+    pub(super) fn forget_ballots(&mut self) {
+        self.shown.clear();
+    }
+
+    pub(super) fn ballot(&self, node: usize, key: usize) -> Option<Ballot> {
+        let (_, ballots) = self.shown.iter().find(|(shower, _)| *shower == node)?;
+        Some(ballots[key])
+    }
+
+    /// The document that completes the change, if every list that changes has passed.
+    pub(super) fn completion(&self, view: &View) -> Option<Document> {
+        let has_passed = |(key, ranked, nodes): (usize, &Ranked, Vec<usize>)| {
+            self.passed >> key & 1 == 1 && self.verification.covers(&ranked.lists, &nodes)
+        };
+        if changing(view).all(has_passed) {
+            view.document.complete(&self.verification)
+        } else {
+            None
+        }
+    }
+}
+
+/// The keys whose lists change, each with its nodes by rank.
+pub(super) fn changing(view: &View) -> impl Iterator<Item = (usize, &Ranked, Vec<usize>)> {
+    let keys = view.keys.iter().enumerate();
+    keys.filter(|(_, ranked)| ranked.lists.is_changing())
+        .map(|(key, ranked)| (key, ranked, ranked.nodes.iter().copied().map(usize::from).collect()))
+}

@@ -1,0 +1,30 @@
+//! How a command turns one state into the next: pure, judged at the ballot the change is made at.
+//!
+//! Shared by the proposer, which applies a command to the newest state a quorum knows, and by a kvstore's node-local calls.
+//! Time is the ballot's: an expiry becomes visible only by committing a tombstone whose ballot is at or after it, so two coordinators
+//! never disagree about it.
+
+mod answer;
+mod apply;
+pub mod cas;
+mod context;
+pub mod counter;
+mod exact;
+pub mod fence;
+mod holder;
+pub mod lock;
+pub mod lww;
+mod precondition;
+mod request;
+#[cfg(test)]
+mod tests;
+
+pub use self::answer::{Answer, Applied, RESULT_FORGOTTEN};
+pub(crate) use self::apply::read;
+pub use self::apply::{apply, repeated, timeless_refusal};
+pub use self::cas::json_equal;
+pub use self::exact::ExactJson;
+pub use self::holder::LockHolder;
+pub use self::lww::blind_state;
+pub use self::precondition::{Precondition, VersionSet};
+pub use self::request::{Command, Expect};

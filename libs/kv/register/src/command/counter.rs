@@ -1,0 +1,53 @@
+//! Increments of an integer value.
+//!
+//! The result of an increment depends on the state it was applied to, so the lineage keeps it for retries. For the same reason increments
+//! do not share a turn as blind writes do: each needs the state that the one before it has committed.
+
+use std::sync::Arc;
+
+use super::context::Context;
+use super::{Answer, Applied};
+use crate::mutants::Mutant;
+use crate::paxos::ballot::Ballot;
+use crate::state::State;
+
+impl Context<'_> {
+    pub(super) fn increment(&self, by: i64, ttl_ms: Option<u64>) -> Applied {
+        let current = match self.value() {
+            None => 0,
+            Some((text, _)) => match text.parse::<i64>() {
+                Ok(current) => current,
+                Err(_) => return self.unchanged(Answer::NotAnInteger { current: text }),
+            },
+        };
+        let Some(value) = current.checked_add(by) else {
+            return self.unchanged(Answer::Overflow { current, by });
+        };
+        let expires_at_ms = match self.live {
+            Some(state) => state.expires_at_ms,
+            None => ttl_ms.map(|ttl| self.now_ms.saturating_add(ttl)),
+        };
+        let mut next = self.next(Some(Arc::from(value.to_string())), expires_at_ms);
+        next.lineage.set_last_result(value);
+        Applied {
+            next: Some(next),
+            answer: Answer::Incremented {
+                value,
+                version: self.ballot,
+            },
+        }
+    }
+}
+
+/// The answer that the increment at `made`, which is part of `current`, was given.
+pub(super) fn repeated(current: &State, made: Ballot) -> Answer {
+    let result = if Mutant::RetryReturnsCurrentCount.is_active() {
+        current.value.as_ref().and_then(|text| text.parse().ok())
+    } else {
+        current.lineage.result_of(made)
+    };
+    result.map_or(Answer::ResultForgotten, |value| Answer::Incremented {
+        value,
+        version: made,
+    })
+}

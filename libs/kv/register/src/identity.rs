@@ -1,0 +1,42 @@
+//! Who a node is: its name, and the id of its cluster.
+//!
+//! A quorum is only a quorum if each address leads to the node that the coordinator means. Otherwise one node counts twice, or a healthy
+//! node looks like a lost disk and is [refilled](crate::membership). Two rules prevent that:
+//!
+//! 1. A coordinator uses an address only after it has [identified](identify) the node there. A node without an [`Identity`] gets one then.
+//! 2. Each request names the identity that it is meant for, and any other node [rejects](check_addressee) it.
+//!
+//! Identities travel in HTTP headers, which older releases ignore. A new field in a postcard message would break them.
+
+mod assignment;
+mod card;
+mod id;
+mod survey;
+#[cfg(test)]
+mod tests;
+
+pub use self::assignment::Assignment;
+pub use self::card::{Card, ProcessId};
+pub use self::id::{ClusterId, Identity, ParseError};
+pub use self::survey::{Mismatch, Reached, Survey, Verdict, identify};
+use crate::mutants::IdentityMutant;
+
+/// In a request: the [`Identity`] that it is meant for. In the response to a ring call: the node's own.
+pub const IDENTITY_HEADER: &str = "kv-identity";
+/// In the response to a ring call: the [`ProcessId`].
+pub const PROCESS_HEADER: &str = "kv-process";
+
+/// Whether a node with the identity `own` serves a request for `addressee`.
+///
+/// # Errors
+/// Who the node is instead.
+pub fn check_addressee(own: Option<&Identity>, addressee: &Identity) -> Result<(), Mismatch> {
+    let own = own.ok_or(Mismatch::Unnamed)?;
+    if own.cluster != addressee.cluster && !IdentityMutant::AnyClusterServed.is_active() {
+        return Err(Mismatch::OtherCluster(Some(own.clone())));
+    }
+    if own.name != addressee.name && !IdentityMutant::AnyNameServed.is_active() {
+        return Err(own.name.clone().map_or(Mismatch::Unnamed, Mismatch::OtherNode));
+    }
+    Ok(())
+}

@@ -1,0 +1,31 @@
+//! How a node gets its identity.
+
+use serde::{Deserialize, Serialize};
+
+use super::Identity;
+use crate::membership::NodeStatus;
+use crate::mutants::IdentityMutant;
+
+/// Gives a node its identity: `POST /internal/identity`. It is a compare-and-swap, so it may be late, repeated or concurrent.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Assignment {
+    /// What the node is to store.
+    pub identity: Identity,
+    /// What the sender saw it store.
+    pub replaces: Option<Identity>,
+    /// The incarnation that the sender saw.
+    pub incarnation: u64,
+    /// The sender saw it [unused](NodeStatus::is_unused).
+    pub was_unused: bool,
+}
+
+impl Assignment {
+    /// Whether a node accepts it: it is as the sender saw it, or has this identity already.
+    #[must_use]
+    pub fn fits(&self, own: Option<&Identity>, status: &NodeStatus) -> bool {
+        let is_as_seen = own == self.replaces.as_ref()
+            && status.incarnation == self.incarnation
+            && status.is_unused() == self.was_unused;
+        is_as_seen || own == Some(&self.identity) || IdentityMutant::AssignedBlindly.is_active()
+    }
+}

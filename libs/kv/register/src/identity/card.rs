@@ -1,0 +1,86 @@
+//! What a node says about who it is, and what two such statements have in common.
+
+use std::sync::Arc;
+
+use super::{ClusterId, Identity};
+use crate::membership::NodeStatus;
+use crate::mutants::IdentityMutant;
+use crate::reconfiguration::Document;
+
+/// Drawn at each start of a node, and never stored. It tells two addresses of one node from two nodes with copies of the same files.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ProcessId(pub u64);
+
+/// A node's response to the question who it is.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Card {
+    /// None until a coordinator has assigned one.
+    pub identity: Option<Identity>,
+    /// None if its release knows no identities.
+    pub process: Option<ProcessId>,
+    /// Its incarnation, and those that it remembers.
+    pub status: NodeStatus,
+    /// Its ring document; none until the ring changes.
+    pub document: Option<Document>,
+}
+
+impl Card {
+    /// The id that it stores.
+    #[must_use]
+    pub fn cluster(&self) -> Option<ClusterId> {
+        self.identity.as_ref().map(|identity| identity.cluster)
+    }
+
+    /// The name that it stores.
+    #[must_use]
+    pub fn name(&self) -> Option<&Arc<str>> {
+        self.identity.as_ref()?.name.as_ref()
+    }
+
+    /// Whether it was removed from the ring of its document. Leaving makes a node unused, under a new incarnation.
+    #[must_use]
+    pub fn has_left(&self) -> bool {
+        self.status.is_unused() && self.document.is_some()
+    }
+
+    /// Whether both come from one running node.
+    #[must_use]
+    pub fn is_same_node(&self, other: &Self) -> bool {
+        self.status.incarnation == other.status.incarnation && self.process == other.process
+    }
+
+    /// Whether they come from two processes, of which one has a copy of the other's files.
+    #[must_use]
+    pub fn is_twin_of(&self, other: &Self) -> bool {
+        self.status.incarnation == other.status.incarnation && self.process != other.process
+    }
+
+    /// Whether an operator has separated them, by giving one the id of a copy.
+    #[must_use]
+    pub fn is_separated_from(&self, other: &Self) -> bool {
+        let ids = [self.cluster(), other.cluster()];
+        ids[0] != ids[1]
+            && ids.iter().any(|id| matches!(id, Some(ClusterId::Copied(_))))
+            && !IdentityMutant::CopyIsOriginal.is_active()
+    }
+
+    /// Whether they provably belong to one cluster. Incarnations are random, so nodes that know the same one have met. That recognises
+    /// nodes without an id, and nodes that concurrent coordinators gave different ones.
+    #[must_use]
+    pub fn is_related_to(&self, other: &Self) -> bool {
+        let ring = |card: &Self| card.document.as_ref()?.cluster;
+        let share_id = self.cluster().is_some() && self.cluster() == other.cluster();
+        let share_ring = ring(self).is_some() && ring(self) == ring(other);
+        let have_met = || {
+            self.incarnations()
+                .any(|own| other.incarnations().any(|its| its == own))
+        };
+        !self.is_separated_from(other)
+            && (share_id || share_ring || have_met() || IdentityMutant::StrangerIsMember.is_active())
+    }
+
+    fn incarnations(&self) -> impl Iterator<Item = u64> {
+        let peers = self.status.peers.iter().map(|peer| peer.incarnation);
+        peers.chain([self.status.incarnation])
+    }
+}

@@ -1,0 +1,218 @@
+//! Mutation testing: deliberate bugs in the protocol, to prove that the simulator and the checker would find them.
+//!
+//! They can be injected only with the feature `teeth`, which only the package `register-with-teeth` (the same sources, for the simulator)
+//! turns on. Without it `is_active` is always `false`, so read `Mutant::X.is_active()` as `false` wherever you meet it.
+
+use std::cell::Cell;
+
+/// A rule that can be taken out, or a mistake that can be put in. Mistakes in a node's I/O code (what is durable when) are defined in the
+/// simulator.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub enum Mutant {
+    /// An acceptor promises a ballot that it has promised before. This shows only if two ballots collide; normally each is drawn once.
+    EqualBallotPromised,
+    /// A record handed over is written over newer data.
+    HintOverNewer,
+    /// A spare forgets without raising its floor.
+    ForgetWithoutFloor,
+    /// A spare forgets though a home has not got the record.
+    ForgetBeforeHome,
+    /// A spare that forgot counts as a witness of absence in a read.
+    ForgottenWitnessInRead,
+    /// A spare that forgot counts as a witness of absence in a prepare quorum.
+    ForgottenWitnessInPrepare,
+    /// A node stops reporting its floor once it holds a promise for the key.
+    FloorClearedByPromise,
+    /// A reservation is used though no quorum granted it. To expose this, the nodes grant no reservations, which the protocol allows.
+    /// (Normally a node that takes an accept also promises the ballot asked for, or has promised more: using the reservation without the
+    /// grant would do no harm.)
+    ReservationNotGranted,
+    /// A repeated accept grants a reservation without promising it. To expose this, the nodes grant none with the first accept, which the
+    /// protocol allows, and coordinators send the accept again to ask for one. (Otherwise a node lacks the first accept's reservation only
+    /// if it got the state in another way, and that hardly ever holds for enough nodes.)
+    ReservationByRepetition,
+    /// A refusal is answered from what the coordinator remembers.
+    RefusalFromMemory,
+    /// A read does not write back what only some hold.
+    NoWriteBack,
+    /// A node that tells a digest is taken to hold what another one tells, whatever its digest is.
+    AnyDigestMatches,
+    /// An accept that only some took is sent again at a higher ballot.
+    SilentRetry,
+    /// A partly accepted change is treated as never chosen, though it may have been chosen and collected.
+    LearnIgnoresDropped,
+    /// A tombstone is collected when only a quorum, not everybody, has agreed.
+    CollectedEarly,
+    /// A tombstone is collected before it was chosen.
+    CollectedUnchosen,
+    /// A mere promise is taken for refusal when a tombstone is collected.
+    CollectedOnPromise,
+    /// A tombstone is collected without raising the floor.
+    CollectedWithoutFloor,
+    /// A chosen state is installed below the floor of a record that holds only a promise.
+    InstallBelowFloor,
+    /// A node whose disk is new votes at once.
+    LostDiskVotes,
+    /// A node votes at once after a restart, whatever its disk holds.
+    OldDiskVotes,
+    /// A refilled node votes though the others still take what is below its floor.
+    RefillWithoutFloor,
+    /// A lock's fence does not grow past the one before.
+    FenceStandsStill,
+    /// Copies of blind writes are spread over a fence that they do not know.
+    BlindOverFence,
+    /// A put or CAS with too low a fence is let through.
+    LowFencePasses,
+    /// A retried request takes effect again.
+    RetryTwice,
+    /// An accept below a promise is taken.
+    PromiseIgnored,
+    /// One replica less than a majority is a quorum.
+    SmallQuorum,
+    /// A request that got no answer is assumed never to have arrived.
+    SilenceIsNever,
+    /// A value is reported as expired without a tombstone having been committed.
+    ExpiryByOwnClock,
+    /// While two lists vote, a majority of the old one is enough.
+    OldQuorumWhileJoint,
+    /// A new ring has no bar: the promises of the old one are left behind.
+    PromisesLeftBehind,
+    /// A new ring does not take over the floors of the old one.
+    FloorLeftBehind,
+    /// A change is completed without comparing the keys while joint.
+    SettledWithoutLook,
+    /// Tombstones are collected while a ring is copying.
+    CollectedWhileCopying,
+    /// Spares forget while a ring is copying.
+    ForgottenWhileCopying,
+    /// Spares forget while two lists vote.
+    ForgottenWhileJoint,
+    /// A node keeps the records of partitions that were taken from it.
+    OldPartitionsKept,
+    /// A node that slept through a whole ring votes without being refilled.
+    SleeperVotes,
+    /// A node that slept through a whole ring keeps its memory of the other nodes, though their names may have been given anew.
+    SleeperRemembers,
+    /// An operation that moves to a newer ring document starts over, though a node may have taken its change.
+    MovedWithoutLearning,
+    /// While two lists vote, blind writes, reserved ballots and write-backs go without a prepare.
+    UnpreparedWhileJoint,
+    /// A retried increment returns the counter's present value, and not the one that it made.
+    RetryReturnsCurrentCount,
+    /// An inspection of a lock does not write back what only some hold.
+    InspectionWithoutWriteBack,
+}
+
+impl Mutant {
+    /// All of them.
+    pub const ALL: [Self; 44] = [
+        Self::EqualBallotPromised,
+        Self::HintOverNewer,
+        Self::ForgetWithoutFloor,
+        Self::ForgetBeforeHome,
+        Self::ForgottenWitnessInRead,
+        Self::ForgottenWitnessInPrepare,
+        Self::FloorClearedByPromise,
+        Self::ReservationNotGranted,
+        Self::ReservationByRepetition,
+        Self::RefusalFromMemory,
+        Self::NoWriteBack,
+        Self::AnyDigestMatches,
+        Self::SilentRetry,
+        Self::LearnIgnoresDropped,
+        Self::CollectedEarly,
+        Self::CollectedUnchosen,
+        Self::CollectedOnPromise,
+        Self::CollectedWithoutFloor,
+        Self::InstallBelowFloor,
+        Self::LostDiskVotes,
+        Self::OldDiskVotes,
+        Self::RefillWithoutFloor,
+        Self::FenceStandsStill,
+        Self::BlindOverFence,
+        Self::LowFencePasses,
+        Self::RetryTwice,
+        Self::PromiseIgnored,
+        Self::SmallQuorum,
+        Self::SilenceIsNever,
+        Self::ExpiryByOwnClock,
+        Self::OldQuorumWhileJoint,
+        Self::PromisesLeftBehind,
+        Self::FloorLeftBehind,
+        Self::SettledWithoutLook,
+        Self::CollectedWhileCopying,
+        Self::ForgottenWhileCopying,
+        Self::ForgottenWhileJoint,
+        Self::OldPartitionsKept,
+        Self::SleeperVotes,
+        Self::SleeperRemembers,
+        Self::MovedWithoutLearning,
+        Self::UnpreparedWhileJoint,
+        Self::RetryReturnsCurrentCount,
+        Self::InspectionWithoutWriteBack,
+    ];
+
+    /// Whether this bug is injected on this thread.
+    #[inline]
+    pub(crate) fn is_active(self) -> bool {
+        cfg!(feature = "teeth") && INJECTED.get() == Some(self)
+    }
+}
+
+/// A bug in the rules of [`crate::identity`]. These show only when addresses are wrong.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum IdentityMutant {
+    /// A node serves requests for another name.
+    AnyNameServed,
+    /// A node serves requests for another cluster.
+    AnyClusterServed,
+    /// A node takes an identity that was meant for the node that had its address before.
+    AssignedBlindly,
+    /// An upgraded node gets the name of its address, whatever the others remember.
+    NamedByAddress,
+    /// Any node at one of the addresses counts as part of the cluster.
+    StrangerIsMember,
+    /// A starting coordinator serves the cluster of the first node that responds.
+    MinorityElected,
+    /// An empty node gets a name though two addresses lead to it.
+    DoubledNodeNamed,
+    /// A copy with its own id counts as part of the cluster that it remembers.
+    CopyIsOriginal,
+}
+
+impl IdentityMutant {
+    /// All of them.
+    pub const ALL: &[Self] = &[
+        Self::AnyNameServed,
+        Self::AnyClusterServed,
+        Self::AssignedBlindly,
+        Self::NamedByAddress,
+        Self::StrangerIsMember,
+        Self::MinorityElected,
+        Self::DoubledNodeNamed,
+        Self::CopyIsOriginal,
+    ];
+
+    /// Whether this bug is injected on this thread.
+    pub(crate) fn is_active(self) -> bool {
+        cfg!(feature = "teeth") && INJECTED_IDENTITY.get() == Some(self)
+    }
+}
+
+thread_local! {
+    static INJECTED: Cell<Option<Mutant>> = const { Cell::new(None) };
+    static INJECTED_IDENTITY: Cell<Option<IdentityMutant>> = const { Cell::new(None) };
+}
+
+/// Injects one bug (or none) into everything that this thread does from now on.
+#[cfg(feature = "teeth")]
+pub fn inject(mutant: Option<Mutant>) {
+    INJECTED.set(mutant);
+}
+
+/// Like [`inject`], for the rules of identity.
+#[cfg(feature = "teeth")]
+pub fn inject_identity(mutant: Option<IdentityMutant>) {
+    INJECTED_IDENTITY.set(mutant);
+}

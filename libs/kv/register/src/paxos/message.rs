@@ -1,0 +1,163 @@
+//! The requests of a proposer to an acceptor about one key, and the replies.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use crate::paxos::ballot::{Ballot, HlcTime};
+use crate::state::State;
+
+/// One question to an acceptor about one key. Each is answered from one durable transaction.
+///
+/// Variants are encoded by index. Add new ones at the end, so that an older node rejects them instead of misreading them.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum Request {
+    /// What do you hold?
+    Read,
+    /// Promise to accept nothing below `ballot`.
+    Prepare {
+        /// The ballot to promise.
+        ballot: Ballot,
+    },
+    /// Store `state` at `ballot`.
+    Accept {
+        /// The ballot to store it at.
+        ballot: Ballot,
+        /// What to store.
+        state: State,
+        /// Refuse it when the record has a higher fence than `state`. True for a blind write (put, delete without a read before), whose
+        /// sender knows no fence, and for a copy of a state under its own ballot, which may be a blind write's. An accept that follows a
+        /// prepare carries the highest fence of its quorum, and needs no such check.
+        blind: bool,
+        /// Ask for this ballot to be promised along with the accept (the coordinator's next change in one round trip).
+        reserve: Option<Ballot>,
+        /// The receiver is a spare and keeps this for that home.
+        hint_for: Option<Arc<str>>,
+    },
+    /// Store a state known to be chosen, whatever is promised; the promise stays.
+    Install {
+        /// The ballot it was chosen at.
+        ballot: Ballot,
+        /// The chosen state.
+        state: State,
+    },
+    /// A spare drops what it handed over: both homes hold `ballot` or newer.
+    Forget {
+        /// Nothing newer than this is dropped.
+        ballot: Ballot,
+    },
+    /// First step of collecting the tombstone accepted at `ballot`: a node that holds nothing of the key refuses everything up to it from
+    /// now on.
+    Retire {
+        /// The tombstone's ballot.
+        ballot: Ballot,
+    },
+    /// Second step, once all nodes of the list hold the tombstone or refuse: it is dropped. Also drops a record that is nothing but a
+    /// promise up to `ballot`, which needs no first step.
+    Collect {
+        /// The tombstone's ballot; nothing newer is dropped.
+        ballot: Ballot,
+    },
+    /// Like `Read`, but asks only for a digest. Another node is asked for the full state.
+    ReadDigest,
+    /// Like `Install`, but the floor does not stop it either: other keys may have raised that above any old key. Only while the ring
+    /// changes, to a node of either list, and under the document under which a quorum was seen to hold the state.
+    Copy {
+        /// The ballot it was chosen at.
+        ballot: Ballot,
+        /// The chosen state.
+        state: State,
+    },
+}
+
+impl Request {
+    /// True for a request that changes nothing.
+    #[must_use]
+    pub fn is_read(&self) -> bool {
+        matches!(self, Self::Read | Self::ReadDigest)
+    }
+
+    /// The newest clock reading in the request: zero for a read.
+    #[must_use]
+    pub fn newest(&self) -> HlcTime {
+        match self {
+            Self::Read | Self::ReadDigest => HlcTime::ZERO,
+            Self::Prepare { ballot }
+            | Self::Install { ballot, .. }
+            | Self::Copy { ballot, .. }
+            | Self::Forget { ballot }
+            | Self::Retire { ballot }
+            | Self::Collect { ballot } => ballot.time,
+            Self::Accept { ballot, reserve, .. } => ballot.time.max(reserve.unwrap_or_default().time),
+        }
+    }
+}
+
+/// An acceptor's answer. New ones go to the end here, too.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum Reply {
+    /// To `Read`: what it holds. To `ReadDigest`, when nothing is accepted.
+    Holds(Held),
+    /// To `Prepare`: promised, and what it holds.
+    Promised(Held),
+    /// To `Accept`: stored (now or by an earlier copy of the same message). `reserved` tells whether the reservation was granted.
+    Accepted {
+        /// The asked-for reservation stands.
+        reserved: bool,
+    },
+    /// To `Install` and `Copy`: the node holds this state or a newer one, or has ignored an `Install` that is not above the floor.
+    Installed,
+    /// To `Forget` and `Collect`: nothing at or below the ballot is held any more.
+    Forgotten,
+    /// To `Retire`: where the node stands.
+    Retired(Retired),
+    /// To `Prepare` and `Accept`: `higher` stands in the way.
+    Refused {
+        /// Promised, accepted or floor, whichever refused it.
+        higher: Ballot,
+    },
+    /// To a blind `Accept`: the key has seen this fence, which the writer did not know. Nothing was stored.
+    Fenced {
+        /// The fence seen.
+        fence: u64,
+    },
+    /// The node could not serve this key durably (disk full, I/O error): nothing was changed, and it does not count.
+    Failed {
+        /// What happened, for the log and the 503.
+        reason: String,
+    },
+    /// Two different states under one ballot: corruption. Nothing was changed.
+    Corrupt {
+        /// The ballot that names two states.
+        ballot: Ballot,
+    },
+    /// To `ReadDigest`: the [digest](crate::state::digest_of) of what it holds.
+    Digest(u64),
+}
+
+/// Where a node stands with a tombstone that is to be collected.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum Retired {
+    /// It holds exactly this tombstone.
+    Holds,
+    /// It holds nothing, and refuses everything up to the tombstone for good.
+    Refuses,
+    /// It holds something older: it has to be given the tombstone first.
+    Older,
+    /// It holds something newer: there is nothing to collect.
+    Newer,
+}
+
+/// What a node holds of a key, as told to a coordinator.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Held {
+    /// Ballot of the accepted state; zero when none.
+    pub accepted: Ballot,
+    /// The accepted state.
+    pub state: Option<State>,
+    /// The promise that stands.
+    pub promised: Ballot,
+    /// While nothing is accepted: the floor when the record was made, or the node's floor when there is no record. Zero otherwise. If it is
+    /// above the newest ballot in the other answers, this node may have held something newer and dropped it.
+    pub floor: Ballot,
+}

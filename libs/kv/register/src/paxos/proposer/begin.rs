@@ -1,0 +1,73 @@
+//! How an attempt begins: with which phase, at which ballot, and after what backoff.
+
+use super::operation::{Context, Next, Operation, Phase, Timer};
+use super::preference::goes_before;
+use crate::paxos::ballot::{Ballot, SkewError};
+use crate::paxos::message::Request;
+
+impl Operation {
+    pub(super) fn begin(&mut self, cx: &mut Context<'_>, next: Next) {
+        match next {
+            Next::Begin if self.command.is_read() && !self.by_change => {
+                self.start_round(cx, Phase::Read, Request::Read, self.spares_at_once);
+            }
+            Next::Begin if self.must_prepare() => self.begin_change(cx),
+            Next::Begin => {
+                if self.among_others || !self.propose_remembered(cx) {
+                    self.begin_unremembered(cx);
+                }
+            }
+            Next::Change => self.begin_change(cx),
+            Next::Learn(lost) => self.begin_learn(cx, lost),
+        }
+    }
+
+    fn begin_unremembered(&mut self, cx: &mut Context<'_>) {
+        // A client's request may have been made by another attempt, which a blind write would not see.
+        if self.command.is_blind() && !self.by_change && !self.retry.is_clients() {
+            self.begin_blind(cx);
+        } else {
+            self.begin_change(cx);
+        }
+    }
+
+    /// Draws a ballot above `seen`. A reservation for this key lies below it and is of no use, so it is forgotten.
+    pub(super) fn draw_above(&mut self, cx: &mut Context<'_>, seen: Ballot) -> Result<Ballot, SkewError> {
+        cx.coordinator.memory.take(&self.key);
+        let ballot = cx.coordinator.clock.ballot_above(seen, cx.now_unix_ms)?;
+        self.uses(ballot);
+        Ok(ballot)
+    }
+
+    /// Draws a ballot above everything seen; ends the operation when what was seen lies beyond the skew bound.
+    pub(super) fn draw(&mut self, cx: &mut Context<'_>) -> Option<Ballot> {
+        match self.draw_above(cx, self.seen) {
+            Ok(ballot) => Some(ballot),
+            Err(error) => {
+                self.end(cx, self.unavailable(error.to_string()));
+                None
+            }
+        }
+    }
+
+    /// Records that a ballot is used. From the second ballot on, a client's request must look for other attempts: the client may have sent
+    /// one since the first ballot.
+    pub(super) fn uses(&mut self, ballot: Ballot) {
+        if self.retry.is_clients() {
+            self.other_attempts_from = self.other_attempts_from.or(self.first_ballot);
+            self.first_ballot = self.first_ballot.or(Some(ballot.time));
+        }
+    }
+
+    /// Begins `next` after a random pause, a longer one when the coordinator that was in the way is preferred for this key.
+    pub(super) fn pause(&mut self, cx: &mut Context<'_>, next: Next) {
+        self.seen = self.seen.max(self.round.higher);
+        let (other, own) = (self.round.higher.incarnation, cx.coordinator.clock.incarnation());
+        let after_ms = cx.coordinator.pause_ms(self.tries, goes_before(&self.key, other, own));
+        self.tries += 1;
+        // A number of its own, so that answers and timers of the round before are ignored.
+        self.round.number += 1;
+        self.phase = Phase::Paused(next);
+        cx.wake(Timer::Pause.number(self.round.number), after_ms);
+    }
+}

@@ -1,0 +1,104 @@
+//! A change in one round trip, at the ballot that the previous accept reserved. [`memory`](super::memory) says why that is safe.
+
+use super::Consistency;
+use super::memory::{FRESH_MS, Remembered};
+use super::operation::{Basis, Context, Next, Operation, Phase, Purpose, Settled};
+use crate::command::{self, Applied};
+use crate::mutants::Mutant;
+use crate::paxos::ballot::Ballot;
+use crate::paxos::message::Request;
+use crate::state::State;
+
+impl Operation {
+    /// Applies the command to the remembered state, and proposes the result at the reserved ballot. Where that state refuses the command,
+    /// the nodes are asked, as only they may refuse it. False when nothing usable is remembered: the command goes the ordinary way.
+    pub(super) fn propose_remembered(&mut self, cx: &mut Context<'_>) -> bool {
+        let Some(remembered) = cx.coordinator.memory.take(&self.key) else {
+            return false;
+        };
+        let (state, reserved) = (&remembered.state, remembered.reserved);
+        // A change happens at the time of its ballot, and the reserved one is in the past: nothing that depends on time is made or judged
+        // at it.
+        let timeless = self.command.is_timeless_change() && state.expires_at_ms.is_none();
+        let fresh = reserved.time.unix_ms().saturating_add(FRESH_MS) >= cx.now_unix_ms;
+        let made_before = self.other_attempts_from.is_some() || state.lineage.made_by(self.request()).is_some();
+        if !timeless || !fresh || made_before || self.consistency == Consistency::One {
+            return false;
+        }
+        let Applied { next, answer } = command::apply(&self.command, Some(state), reserved, self.request());
+        match next {
+            Some(next) if answer.tells_of_a_change() => {
+                self.uses(reserved);
+                self.start_accept(cx, reserved, next, Purpose::Change { answer }, Basis::Memory);
+                true
+            }
+            _ if Mutant::RefusalFromMemory.is_active() => {
+                self.answered(cx, answer, self.members.lists.fewest_for_quorum());
+                true
+            }
+            // A read is enough to refuse it. A prepare would void the reservation for the next change.
+            _ if !self.retry.may_be_repetition() => {
+                self.start_round(cx, Phase::Revalidate { remembered }, Request::Read, self.spares_at_once);
+                true
+            }
+            _ => false,
+        }
+    }
+
+    /// The ballot to ask for along with an accept: the next one, where the next change can make use of it.
+    pub(super) fn reservation(&self, cx: &mut Context<'_>, state: &State, purpose: &Purpose) -> Option<Ballot> {
+        let asks_again = Mutant::ReservationByRepetition.is_active() && matches!(purpose, Purpose::Adopt { .. });
+        let useful = (asks_again || matches!(purpose, Purpose::Change { .. }))
+            && self.consistency == Consistency::Quorum
+            && !self.among_others
+            && self.command.is_timeless_change()
+            && state.expires_at_ms.is_none()
+            && !cx.coordinator.memory.is_off();
+        useful.then(|| cx.coordinator.clock.ballot(cx.now_unix_ms))
+    }
+
+    /// Keeps what was just chosen for the next change, if a quorum granted the ballot asked for.
+    pub(super) fn remember(&self, cx: &mut Context<'_>) {
+        if let Request::Accept {
+            state,
+            reserve: Some(reserved),
+            ..
+        } = &self.round.request
+            && (self.members.lists.is_quorum(self.round.reserved()) || Mutant::ReservationNotGranted.is_active())
+        {
+            let remembered = Remembered {
+                state: state.clone(),
+                reserved: *reserved,
+            };
+            cx.coordinator.memory.keep(&self.key, remembered);
+        }
+    }
+
+    /// Refuses the command on the state that a quorum holds. Where that does not refuse it, or is not certain, the command goes the
+    /// ordinary way.
+    pub(super) fn judge_revalidation(&mut self, cx: &mut Context<'_>) {
+        let Some(evidence) = self.evidence(cx, Consistency::Quorum) else {
+            if matches!(self.phase, Phase::Revalidate { .. }) && self.round.waiting() == 0 {
+                self.pause(cx, Next::Change);
+            }
+            return;
+        };
+        let copies = evidence.holders.len();
+        let certain = evidence.doubt.is_empty() && self.is_chosen(&evidence) && !evidence.forgets_a_fence();
+        let found = evidence.state.filter(|_| certain).and_then(|state| {
+            let refusal = command::timeless_refusal(&self.command, &state, self.request())?;
+            Some((state, refusal))
+        });
+        let Some((state, refusal)) = found else {
+            return self.begin_change(cx);
+        };
+        if let Phase::Revalidate { remembered } = &self.phase
+            && remembered.state == state
+        {
+            // The reservation is unused, and no higher ballot is known: it still serves the next change.
+            cx.coordinator.memory.keep(&self.key, remembered.clone());
+        }
+        self.settled = Settled::Found(state);
+        self.answered(cx, refusal, copies);
+    }
+}

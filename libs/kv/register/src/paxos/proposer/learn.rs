@@ -1,0 +1,98 @@
+//! Learns the outcome of a change that only some nodes accepted.
+//!
+//! Another proposer may have completed it, so a plain retry could apply it twice. A prepare at a higher ballot finds the newest state. If
+//! that descends from the change, the change is *adopted*. If not, it is *aborted*, and the operation starts over.
+
+use super::operation::{Basis, Context, LostChange, Next, Operation, Phase, Purpose};
+use super::prepare::{known, nothing};
+use super::{Consistency, Outcome};
+use crate::mutants::Mutant;
+use crate::paxos::ballot::Ballot;
+use crate::paxos::message::Request;
+use crate::state::{Descent, Lineage};
+
+impl Operation {
+    pub(super) fn begin_learn(&mut self, cx: &mut Context<'_>, lost: LostChange) {
+        match self.draw_above(cx, self.seen.max(lost.ballot)) {
+            Ok(ballot) => {
+                let phase = Phase::Learn { lost, ballot };
+                self.start_round(cx, phase, Request::Prepare { ballot }, self.spares_at_once);
+            }
+            Err(error) => self.end(
+                cx,
+                Outcome::Unknown {
+                    reason: error.to_string(),
+                },
+            ),
+        }
+    }
+
+    /// Some nodes took the change at `lost.ballot`, some did not, and this prepare at a higher ballot tells what became of it.
+    pub(super) fn judge_learn(&mut self, cx: &mut Context<'_>, lost: &LostChange, ballot: Ballot) {
+        if self.round.refusals() > 0 {
+            return self.pause(cx, Next::Learn(lost.clone()));
+        }
+        let Some(evidence) = self.evidence(cx, Consistency::Quorum) else {
+            if matches!(self.phase, Phase::Learn { .. }) && self.round.waiting() == 0 {
+                self.pause(cx, Next::Learn(lost.clone()));
+            }
+            return;
+        };
+        if !evidence.doubt.is_empty() && !known(&evidence.doubt, &self.doubt) {
+            // As in a prepare, ask again: a record that a spare has handed over and dropped is on the homes by now.
+            self.doubt = evidence.doubt;
+            self.seen = self.seen.max(ballot);
+            return self.begin_learn(cx, lost.clone());
+        }
+        // The change may have been chosen and then collected everywhere. If a state exists, its lineage tells. If none does, the floors are
+        // the only evidence.
+        let dropped = evidence.floor >= lost.ballot && !Mutant::LearnIgnoresDropped.is_active();
+        if evidence.newest.is_zero() && dropped {
+            return self.unknown(cx, "the key is gone, and a replica may have held the change before");
+        }
+        let newest = evidence.newest;
+        let state = evidence.with_fence().unwrap_or_else(|| nothing(ballot, evidence.floor));
+        let descent = match state.lineage.descent(lost.ballot) {
+            // A state at a lower ballot cannot descend from our change.
+            Descent::Unknown if newest < lost.ballot => Descent::NotPart,
+            descent => descent,
+        };
+        let lost = lost.clone();
+        match descent {
+            // It is in the newest state (maybe with other changes on top): commit that, and it has taken effect.
+            Descent::Part => self.start_accept(cx, ballot, state, Purpose::Adopt { lost }, Basis::Promises),
+            // Had the change been chosen, every later change made through a prepare would descend from it. The lineage rules out a blind
+            // write in between. So it was not chosen. Once the newest state is committed at a higher ballot, it never can be.
+            Descent::NotPart => self.start_accept(cx, ballot, state, Purpose::Abort { lost }, Basis::Promises),
+            Descent::Unknown if self.is_overwritten(&lost, &state.lineage) => {
+                if self.is_chosen(&evidence) {
+                    // Chosen already.
+                    self.answered(cx, lost.answer, evidence.holders.len());
+                } else {
+                    self.start_accept(cx, ballot, state, Purpose::Adopt { lost }, Basis::Promises);
+                }
+            }
+            Descent::Unknown => {
+                self.unknown(
+                    cx,
+                    "another change was made meanwhile, and it is unknown whether it replaced this one",
+                );
+            }
+        }
+    }
+
+    /// Whether a lost blind write may be reported as done because a later blind write of this coordinator has replaced it. That is so once
+    /// a state is chosen that descends from the later write.
+    ///
+    /// The later write drew its ballot after the lost one had, so it takes effect while the lost one is under way, and it reads nothing.
+    /// Whether the lost write was chosen or not, every history in which it took effect right before the later one fits all answers.
+    ///
+    /// That does not hold for a write of another coordinator, nor where the lost write's ballot had been reserved before: the other write
+    /// may have a higher ballot and still have ended before this one was asked for.
+    fn is_overwritten(&self, lost: &LostChange, lineage: &Lineage) -> bool {
+        let root = lineage
+            .blind_root()
+            .filter(|_| self.command.is_blind() && lost.is_drawn);
+        root.is_some_and(|root| root > lost.ballot && root.incarnation == lost.ballot.incarnation)
+    }
+}

@@ -1,0 +1,402 @@
+//! One operation, from start to outcome: its state, and the events that it handles. Each phase has a file beside this one.
+
+use super::evidence::{Doubt, Evidence};
+use super::memory::Remembered;
+use super::retry::Retry;
+use super::round::Round;
+use super::{Action, Consistency, Coordinator, Event, Members, Outcome};
+use crate::command::{self, Answer, Command};
+use crate::paxos::ballot::{Ballot, HlcTime};
+use crate::paxos::message::Request;
+use crate::state::{Key, RequestId, State};
+
+/// Larger values are not used to refuse waiting changes, because comparing them with many changes would be slow.
+const REFUTES_MAX_BYTES: usize = 2_048;
+
+/// The round of requests whose answers do not matter.
+pub(super) const UNWATCHED: u32 = 0;
+
+/// The timers an operation has at once; a timer's number says which it is and for which round.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Timer {
+    Deadline,
+    /// A home has been silent for long: ask the spares, or stop waiting for it where no spare could help.
+    Spare,
+    /// Stop waiting for this round.
+    Phase,
+    /// The pause before a retry is over.
+    Pause,
+}
+
+impl Timer {
+    const KINDS: u32 = 4;
+
+    pub(super) fn number(self, round: u32) -> u32 {
+        round * Self::KINDS + self as u32
+    }
+
+    fn of(number: u32) -> (Self, u32) {
+        let kind = match number % Self::KINDS {
+            0 => Self::Deadline,
+            1 => Self::Spare,
+            2 => Self::Phase,
+            _ => Self::Pause,
+        };
+        (kind, number / Self::KINDS)
+    }
+}
+
+/// A change that some nodes took and some did not.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub(super) struct LostChange {
+    /// The ballot it was sent at.
+    pub(super) ballot: Ballot,
+    /// That ballot was drawn by this operation, and not reserved by one before.
+    pub(super) is_drawn: bool,
+    /// What to say once it is known to have taken effect.
+    pub(super) answer: Answer,
+}
+
+impl LostChange {
+    pub(super) fn new(ballot: Ballot, basis: Basis, answer: Answer) -> Self {
+        Self {
+            ballot,
+            is_drawn: basis != Basis::Memory,
+            answer,
+        }
+    }
+}
+
+/// What an accept round is for.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub(super) enum Purpose {
+    /// The command's own change.
+    Change { answer: Answer },
+    /// The command makes no change. A refusal, a read or a repeated request commits the state that its answer rests on before it answers.
+    Confirm { answer: Answer },
+    /// Settling a lost change: it is part of what is being committed.
+    Adopt { lost: LostChange },
+    /// Settling a lost change: an older state is committed above it, after which the change can never be chosen.
+    Abort { lost: LostChange },
+}
+
+/// What the state of an accept was made of.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub(super) enum Basis {
+    /// Nothing: a blind write.
+    Nothing,
+    /// What is remembered of the last change.
+    Memory,
+    /// What a quorum told with its promises.
+    Promises,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub(super) enum Phase {
+    /// Not begun, or between rounds; the pause timer begins this.
+    Paused(Next),
+    Read,
+    /// The command would be refused on what is remembered: the nodes are asked whether that still stands.
+    Revalidate {
+        remembered: Remembered,
+    },
+    /// The newest state goes to the nodes that lack it.
+    WriteBack {
+        answer: Answer,
+    },
+    Prepare {
+        ballot: Ballot,
+    },
+    Accept {
+        ballot: Ballot,
+        purpose: Purpose,
+        basis: Basis,
+    },
+    /// Prepare at a higher ballot, to see what became of a lost change.
+    Learn {
+        lost: LostChange,
+        ballot: Ballot,
+    },
+    Ended,
+}
+
+/// What a pause ends with.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub(super) enum Next {
+    Begin,
+    Change,
+    Learn(LostChange),
+}
+
+/// One operation on one register. See the [module](super).
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Operation {
+    pub(super) key: Key,
+    pub(super) command: Command,
+    pub(super) retry: Retry,
+    /// The earliest time at which another attempt may have been made. This attempt proceeds only if the lineage reaches back that far.
+    pub(super) other_attempts_from: Option<HlcTime>,
+    /// Time of the first ballot used.
+    pub(super) first_ballot: Option<HlcTime>,
+    pub(super) consistency: Consistency,
+    pub(super) members: Members,
+    pub(super) read_repair: bool,
+    /// Commit the newest state at a new ballot even if everybody agrees on it.
+    pub(super) settle: bool,
+    /// Read the state before changing it, even for a blind command.
+    pub(super) by_change: bool,
+    /// See [`Self::among_others`].
+    pub(super) among_others: bool,
+    pub(super) phase: Phase,
+    pub(super) round: Round,
+    /// The highest ballot heard of in a refusal.
+    pub(super) seen: Ballot,
+    /// The doubt that the last prepare ended in.
+    pub(super) doubt: Doubt,
+    /// A home failed to answer once: from then on the spares are asked together with the homes.
+    pub(super) spares_at_once: bool,
+    pub(super) tries: u32,
+    /// When it is given up, by the coordinator's clock, in Unix milliseconds.
+    pub(super) deadline_unix_ms: u64,
+    pub(super) settled: Settled,
+}
+
+/// A state that a quorum held at some moment of an operation: the one that its answer rests on.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Settled {
+    /// None, or it is not known.
+    Nothing,
+    /// That of the last round's accept.
+    Accepted,
+    /// This one, which was found.
+    Found(State),
+}
+
+/// Whether the state is small enough to be compared with many waiting changes.
+fn is_quick_to_compare(state: &State) -> bool {
+    let length = state.value.as_ref().map_or(0, |value| value.len());
+    length <= REFUTES_MAX_BYTES
+}
+
+pub(super) struct Context<'a> {
+    pub(super) coordinator: &'a mut Coordinator,
+    pub(super) now_unix_ms: u64,
+    pub(super) actions: Vec<Action>,
+}
+
+impl Operation {
+    /// An operation on `key` that has not begun. `retry` names it across all attempts at it.
+    #[must_use]
+    pub fn new(
+        key: Key,
+        command: Command,
+        retry: Retry,
+        consistency: Consistency,
+        members: Members,
+        read_repair: bool,
+    ) -> Self {
+        let may_be_one = match command {
+            Command::Get => true,
+            // With a single ack, a retry cannot tell whether the change was made. So a put that must take effect only once uses a quorum.
+            Command::Put { fence: None, .. } => !retry.is_clients(),
+            _ => false,
+        };
+        let nodes = members.lists.voters();
+        let suspected = members.suspected_home().is_some();
+        Self {
+            key,
+            command,
+            retry,
+            other_attempts_from: retry.not_before(),
+            first_ballot: None,
+            consistency: if may_be_one { consistency } else { Consistency::Quorum },
+            members,
+            read_repair,
+            settle: false,
+            by_change: false,
+            among_others: false,
+            phase: Phase::Paused(Next::Begin),
+            round: Round::new(UNWATCHED, Request::Read, nodes),
+            seen: Ballot::ZERO,
+            doubt: Doubt::new(),
+            spares_at_once: suspected,
+            tries: 0,
+            deadline_unix_ms: u64::MAX,
+            settled: Settled::Nothing,
+        }
+    }
+
+    /// The identity change: commits the newest state again at a new ballot, which supersedes older promises and partial writes. Answers
+    /// what a get would.
+    #[must_use]
+    pub fn settle(key: Key, request: RequestId, members: Members) -> Self {
+        let retry = Retry::Never(request);
+        Self {
+            settle: true,
+            by_change: true,
+            ..Self::new(key, Command::Get, retry, Consistency::Quorum, members, true)
+        }
+    }
+
+    /// Other operations on the same key are under way at the same coordinator. Their ballots may be above an earlier reservation, and above
+    /// one that this operation could make: it neither uses what is remembered nor remembers anything.
+    #[must_use]
+    pub fn among_others(self) -> Self {
+        Self {
+            among_others: true,
+            ..self
+        }
+    }
+
+    pub(super) fn request(&self) -> RequestId {
+        self.retry.request()
+    }
+
+    /// The refusal that another change of the same key gets on the state that this operation's answer rests on. None if the change is not
+    /// refused, if the state is not known, or if the value is too large to be compared with many waiting changes.
+    ///
+    /// A quorum held that state at some moment after this operation was started and before it ended. So the refusal holds for every change
+    /// that was asked for before this one was started and is not answered yet, and for no other.
+    #[must_use]
+    pub fn refutes(&self, change: &Command, request: RequestId) -> Option<Answer> {
+        let state = match &self.settled {
+            Settled::Found(state) => Some(state),
+            _ => self.wrote(),
+        };
+        command::timeless_refusal(change, state.filter(|state| is_quick_to_compare(state))?, request)
+    }
+
+    /// The state that its last round wrote to a quorum, if that state is small enough for [refutes](Self::refutes).
+    #[must_use]
+    pub fn wrote(&self) -> Option<&State> {
+        match (&self.settled, &self.round.request) {
+            (Settled::Accepted, Request::Accept { state, .. }) => {
+                Some(state).filter(|state| is_quick_to_compare(state))
+            }
+            _ => None,
+        }
+    }
+
+    /// The register it is about.
+    #[must_use]
+    pub fn key(&self) -> &Key {
+        &self.key
+    }
+
+    /// Handles one event and returns the actions to take. No actions follow [`Action::Done`].
+    pub fn handle(&mut self, coordinator: &mut Coordinator, now_unix_ms: u64, event: Event) -> Vec<Action> {
+        let mut cx = Context {
+            coordinator,
+            now_unix_ms,
+            actions: Vec::new(),
+        };
+        if matches!(self.phase, Phase::Ended) {
+            return cx.actions;
+        }
+        // A suspended process may resume here after the deadline, when it must not send anything more.
+        if now_unix_ms > self.deadline_unix_ms {
+            self.give_up(&mut cx, "the deadline has passed");
+            return cx.actions;
+        }
+        match event {
+            Event::Start => {
+                self.deadline_unix_ms = now_unix_ms.saturating_add(cx.coordinator.limits.deadline_ms);
+                cx.wake(Timer::Deadline.number(0), cx.coordinator.limits.deadline_ms);
+                self.begin(&mut cx, Next::Begin);
+            }
+            Event::Reply { round, rank, reply } if self.watches(round) => match self.round.answer(rank, reply) {
+                Ok(()) => self.advance(&mut cx),
+                Err(ballot) => self.end(&mut cx, Outcome::Corrupt { ballot }),
+            },
+            Event::Failed {
+                round,
+                rank,
+                delivered,
+                reason,
+            } if self.watches(round) => {
+                self.round.fail(rank, delivered, reason);
+                self.advance(&mut cx);
+            }
+            Event::Wake { timer } => self.wake(&mut cx, timer),
+            Event::Reply { .. } | Event::Failed { .. } => {}
+        }
+        cx.actions
+    }
+
+    fn advance(&mut self, cx: &mut Context<'_>) {
+        // A home that certainly does not answer: no need to wait for the timer.
+        if self.round.home_failed(self.members.lists.homes()) {
+            self.spares_at_once = true;
+            self.ask_spares(cx);
+        }
+        match &self.phase {
+            Phase::Read => self.judge_read(cx),
+            Phase::Revalidate { .. } => self.judge_revalidation(cx),
+            Phase::WriteBack { .. } => self.judge_write_back(cx),
+            Phase::Prepare { ballot } => {
+                let ballot = *ballot;
+                self.judge_prepare(cx, ballot);
+            }
+            Phase::Accept { .. } => self.judge_accept(cx),
+            Phase::Learn { lost, ballot } => {
+                let (lost, ballot) = (lost.clone(), *ballot);
+                self.judge_learn(cx, &lost, ballot);
+            }
+            Phase::Paused(_) | Phase::Ended => {}
+        }
+    }
+
+    /// Weighs the round's answers once there are enough; `None` while there are not, or when they ended the operation.
+    pub(super) fn evidence(&mut self, cx: &mut Context<'_>, consistency: Consistency) -> Option<Evidence> {
+        if !self.is_enough(consistency, self.round.heard()) {
+            return None;
+        }
+        match Evidence::weigh(self.round.held(), self.members.lists.homes()) {
+            Ok(evidence) => Some(evidence),
+            Err(ballot) => {
+                self.end(cx, Outcome::Corrupt { ballot });
+                None
+            }
+        }
+    }
+
+    fn watches(&self, round: u32) -> bool {
+        round == self.round.number && !matches!(self.phase, Phase::Paused(_))
+    }
+
+    fn wake(&mut self, cx: &mut Context<'_>, timer: u32) {
+        match Timer::of(timer) {
+            (Timer::Deadline, _) => self.give_up(cx, "the deadline has passed"),
+            (_, round) if round != self.round.number => {}
+            (Timer::Pause, _) => {
+                if let Phase::Paused(next) = &self.phase {
+                    let next = next.clone();
+                    self.begin(cx, next);
+                }
+            }
+            (Timer::Spare, _) if !matches!(self.phase, Phase::Paused(_)) => {
+                if self.round.waiting() > 0 {
+                    // A node that is silent now will be so in the next round. The spares are asked at once then.
+                    self.round.late = true;
+                    self.spares_at_once = true;
+                    if self.round.refusals() == 0 {
+                        self.ask_spares(cx);
+                    }
+                    self.advance(cx);
+                }
+            }
+            (Timer::Phase, _) if !matches!(self.phase, Phase::Paused(_)) => {
+                self.round.give_up_waiting();
+                self.spares_at_once = true;
+                self.advance(cx);
+            }
+            (Timer::Spare | Timer::Phase, _) => {}
+        }
+    }
+}
+
+impl Context<'_> {
+    pub(super) fn wake(&mut self, timer: u32, after_ms: u64) {
+        self.actions.push(Action::Wake { timer, after_ms });
+    }
+}

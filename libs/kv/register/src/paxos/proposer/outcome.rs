@@ -1,0 +1,103 @@
+//! How an operation ends, and what is known by then.
+
+use super::evidence::Evidence;
+use super::operation::{Context, Next, Operation, Phase, Purpose};
+use super::{Action, Consistency, Outcome};
+use crate::command::Answer;
+
+impl Operation {
+    /// Whether the answers of these ranks are enough for this consistency.
+    pub(super) fn is_enough(&self, consistency: Consistency, mut ranks: impl Iterator<Item = usize> + Clone) -> bool {
+        match consistency {
+            Consistency::Quorum => self.members.lists.is_quorum(ranks),
+            Consistency::One => ranks.next().is_some(),
+        }
+    }
+
+    /// Whether a quorum holds the newest state.
+    pub(super) fn is_chosen(&self, evidence: &Evidence) -> bool {
+        self.members.lists.is_quorum(evidence.holders.iter().copied())
+    }
+
+    /// How many answers are needed at least, for error messages.
+    fn needed(&self) -> usize {
+        match self.consistency {
+            Consistency::Quorum => self.members.lists.fewest_for_quorum(),
+            Consistency::One => 1,
+        }
+    }
+
+    pub(super) fn has_unasked_spares(&self) -> bool {
+        (self.members.lists.homes()..self.members.lists.voters()).any(|rank| self.round.is_unasked(rank))
+    }
+
+    pub(super) fn answered(&mut self, cx: &mut Context<'_>, answer: Answer, copies: usize) {
+        self.end(cx, Outcome::Answered { answer, copies });
+    }
+
+    pub(super) fn unknown(&mut self, cx: &mut Context<'_>, reason: &str) {
+        self.end(
+            cx,
+            Outcome::Unknown {
+                reason: reason.to_owned(),
+            },
+        );
+    }
+
+    /// This attempt changed nothing; an earlier one may have.
+    pub(super) fn unavailable(&self, reason: String) -> Outcome {
+        if self.retry.may_be_repetition() && !self.command.is_read() {
+            return self.not_settled(&format!("an earlier attempt may have taken effect; {reason}"));
+        }
+        Outcome::Unavailable {
+            answered: self.round.answered(),
+            needed: self.needed(),
+            of: self.members.lists.voters(),
+            silent: self.round.silent(),
+            reason,
+        }
+    }
+
+    fn not_settled(&self, reason: &str) -> Outcome {
+        let (answered, of, needed) = (self.round.answered(), self.members.lists.voters(), self.needed());
+        let reason = format!("{answered} of {of} replicas answered, {needed} are needed: {reason}");
+        Outcome::Unknown { reason }
+    }
+
+    /// Ends the operation at its deadline. The outcome is unknown if the change may have taken effect, and unavailable otherwise.
+    pub(super) fn give_up(&mut self, cx: &mut Context<'_>, why: &str) {
+        let reason = match &self.round.trouble {
+            Some(trouble) => format!("{why}; last error: {trouble}"),
+            None => why.to_owned(),
+        };
+        let maybe_done = match &self.phase {
+            // The state being confirmed may contain the change of an earlier attempt.
+            Phase::Accept {
+                purpose: Purpose::Confirm { answer },
+                ..
+            } => answer.tells_of_a_change(),
+            Phase::Accept {
+                purpose: Purpose::Change { .. },
+                ..
+            } => !self.round.as_if_never_sent(),
+            // Settling a lost change.
+            Phase::Accept { .. } => true,
+            Phase::Learn { .. } | Phase::Paused(Next::Learn(_)) => true,
+            _ => false,
+        };
+        let outcome = if maybe_done {
+            self.not_settled(&reason)
+        } else {
+            self.unavailable(reason)
+        };
+        self.end(cx, outcome);
+    }
+
+    pub(super) fn end(&mut self, cx: &mut Context<'_>, outcome: Outcome) {
+        self.phase = Phase::Ended;
+        if matches!(outcome, Outcome::Unknown { .. } | Outcome::Corrupt { .. }) {
+            cx.coordinator.memory.take(&self.key);
+        }
+        cx.actions.push(Action::Done(outcome));
+    }
+}

@@ -1,0 +1,135 @@
+//! Phase 1 of Paxos: a quorum promises to reject lower ballots, and returns its states.
+//!
+//! The command is applied to the newest of them, and the result goes on to [phase 2](super::accept).
+
+use super::Consistency;
+use super::evidence::Doubt;
+use super::operation::{Basis, Context, Next, Operation, Phase, Purpose, Settled};
+use crate::command::{self, Answer, Applied};
+use crate::mutants::Mutant;
+use crate::paxos::ballot::Ballot;
+use crate::paxos::message::Request;
+use crate::state::{Lineage, State};
+
+/// What the newest state says of other attempts at the same request.
+enum EarlierAttempt {
+    /// None is part of it.
+    NotMade,
+    /// One is, made at this ballot.
+    Made(Ballot),
+    /// It does not reach back far enough to tell.
+    CannotTell,
+}
+
+impl Operation {
+    pub(super) fn begin_change(&mut self, cx: &mut Context<'_>) {
+        let Some(ballot) = self.draw(cx) else { return };
+        self.start_round(
+            cx,
+            Phase::Prepare { ballot },
+            Request::Prepare { ballot },
+            self.spares_at_once,
+        );
+    }
+
+    pub(super) fn judge_prepare(&mut self, cx: &mut Context<'_>, ballot: Ballot) {
+        if self.round.refusals() > 0 {
+            // Another coordinator used a higher ballot: pause for a moment, then go above it.
+            return self.pause(cx, Next::Change);
+        }
+        let Some(evidence) = self.evidence(cx, Consistency::Quorum) else {
+            if matches!(self.phase, Phase::Prepare { .. }) && self.round.waiting() == 0 {
+                self.pause(cx, Next::Change);
+            }
+            return;
+        };
+        let doubtful = !evidence.doubt.is_empty() && !Mutant::ForgottenWitnessInPrepare.is_active();
+        if doubtful && !known(&evidence.doubt, &self.doubt) {
+            // A node dropped something before it answered. Ask once more: what it dropped is on the homes by now, or was never chosen.
+            self.doubt = evidence.doubt;
+            self.seen = self.seen.max(ballot);
+            return self.begin_change(cx);
+        }
+        let copies = evidence.holders.len();
+        let agreed = !doubtful && self.is_chosen(&evidence) && !evidence.forgets_a_fence();
+        let state = evidence.with_fence();
+        let earlier = self.earlier_attempt(state.as_ref(), evidence.floor);
+        let Applied { next, answer } = match (&earlier, &state) {
+            (EarlierAttempt::CannotTell, _) => {
+                return self.unknown(
+                    cx,
+                    "an earlier attempt may have taken effect: what the key remembers does not reach back to it",
+                );
+            }
+            (EarlierAttempt::Made(made), Some(state)) => command::repeated(&self.command, state, *made, ballot),
+            _ => command::apply(&self.command, state.as_ref(), ballot, self.request()),
+        };
+        if answer == Answer::ResultForgotten {
+            return self.unknown(cx, command::RESULT_FORGOTTEN);
+        }
+        let is_new = matches!(earlier, EarlierAttempt::NotMade) && answer.tells_of_a_change();
+        // A minority may have accepted an earlier attempt, which could still be chosen. Do not answer until that is ruled out.
+        let may_come_through =
+            self.retry.may_be_repetition() && !self.command.is_read() && !matches!(earlier, EarlierAttempt::Made(_));
+        let next = next.map(|mut next| {
+            if state.is_none() {
+                // There is no previous state. As in `nothing`, changes up to the floor may have been dropped and are unknown.
+                next.lineage.since = next.lineage.since.max(evidence.floor);
+            }
+            next
+        });
+        match next {
+            Some(next) if is_new => self.start_accept(cx, ballot, next, Purpose::Change { answer }, Basis::Promises),
+            // A tombstone for an expired value. Committing it is idempotent.
+            Some(next) => self.start_accept(cx, ballot, next, Purpose::Confirm { answer }, Basis::Promises),
+            None if agreed && !self.settle && !may_come_through => {
+                self.settled = state.map_or(Settled::Nothing, Settled::Found);
+                self.answered(cx, answer, copies);
+            }
+            None => {
+                let state = state.unwrap_or_else(|| nothing(ballot, evidence.floor));
+                self.start_accept(cx, ballot, state, Purpose::Confirm { answer }, Basis::Promises);
+            }
+        }
+    }
+
+    /// Looks for another attempt at this request in `state`. Where there is no state, one may have been dropped up to `floor`.
+    ///
+    /// An attempt at a ballot below this prepare's that is not in the newest state was never chosen, and never will be: the quorum that
+    /// promised no longer takes it. An attempt above it will prepare at this quorum, and find ours. Only blind writes replace a state
+    /// without reading it, and lineages are limited in length; `since` accounts for both.
+    fn earlier_attempt(&self, state: Option<&State>, floor: Ballot) -> EarlierAttempt {
+        if self.command.is_read() || Mutant::RetryTwice.is_active() || Mutant::SilentRetry.is_active() {
+            return EarlierAttempt::NotMade;
+        }
+        if let Some(made) = state.and_then(|state| state.lineage.made_by(self.request())) {
+            return EarlierAttempt::Made(made);
+        }
+        let since = state.map_or(floor, |state| state.lineage.since);
+        match self.other_attempts_from {
+            Some(from) if since.time >= from => EarlierAttempt::CannotTell,
+            _ => EarlierAttempt::NotMade,
+        }
+    }
+}
+
+/// True when each doubtful floor was already the same before the nodes were last asked.
+pub(super) fn known(doubt: &Doubt, before: &Doubt) -> bool {
+    doubt.iter().all(|(rank, floor)| before.get(rank) == Some(floor))
+}
+
+/// The tombstone to commit when no node reported a state. Changes up to `floor` may have been dropped, so its lineage leaves them unknown.
+/// No later change is part of it.
+pub(super) fn nothing(ballot: Ballot, floor: Ballot) -> State {
+    let lineage = Lineage {
+        since: floor,
+        changes: Vec::new(),
+    };
+    State {
+        value: None,
+        version: ballot,
+        fence: 0,
+        expires_at_ms: None,
+        lineage,
+    }
+}

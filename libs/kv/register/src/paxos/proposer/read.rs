@@ -1,0 +1,70 @@
+//! Quorum reads: ask the replicas for their copies, and take the newest.
+//!
+//! A read needs no prepare and no disk write while a quorum agrees. Some homes send only a digest, and are asked for the state if that
+//! differs. Copies that differ lead to [read repair](super::read_repair).
+
+use super::Consistency;
+use super::operation::{Context, Next, Operation, Phase};
+use crate::command;
+use crate::mutants::Mutant;
+use crate::paxos::message::Request;
+
+/// One read in this many asks all homes for their full states: a digest does not show that the state behind it can no longer be read.
+const READS_IN_FULL: u64 = 64;
+
+impl Operation {
+    pub(super) fn judge_read(&mut self, cx: &mut Context<'_>) {
+        let unexplained = self.round.explain_digests(self.tellers());
+        if !unexplained.is_empty() {
+            for rank in unexplained {
+                self.send(cx, rank, Request::Read);
+            }
+            return;
+        }
+        let Some(evidence) = self.evidence(cx, self.consistency) else {
+            if matches!(self.phase, Phase::Read) && self.round.waiting() == 0 {
+                self.pause(cx, Next::Begin);
+            }
+            return;
+        };
+        let expired = evidence
+            .state
+            .as_ref()
+            .is_some_and(|state| state.is_expired(cx.now_unix_ms));
+        let live = evidence.state.as_ref().filter(|_| !expired);
+        let answer = command::read(&self.command, live, cx.now_unix_ms);
+        let copies = evidence.holders.len();
+        if self.consistency == Consistency::One {
+            // A spare holds nothing of most keys: its empty answer counts only when no home can still answer.
+            let home_heard = self.round.held().any(|(rank, _)| rank < self.members.lists.homes());
+            if evidence.newest.is_zero() && !home_heard && self.round.waiting() > 0 {
+                return;
+            }
+            return self.answered(cx, answer, copies);
+        }
+        // A read cannot resolve an expired value, a possibly dropped record or a missing fence. These need a prepare.
+        let ended = expired && !Mutant::ExpiryByOwnClock.is_active();
+        let doubtful = !evidence.doubt.is_empty() && !Mutant::ForgottenWitnessInRead.is_active();
+        if ended || doubtful || evidence.forgets_a_fence() {
+            return self.begin_change(cx);
+        }
+        if evidence.newest.is_zero() {
+            return self.answered(cx, answer, copies);
+        }
+        self.repair_and_answer(cx, evidence, answer);
+    }
+
+    /// How many homes a read asks for their states. The others tell a digest, for which they need neither read nor send the state. Enough
+    /// homes send their states that every quorum of homes includes one, so a read never depends on one particular node.
+    pub(super) fn tellers(&self) -> usize {
+        let homes = self.members.lists.homes();
+        let all_tell = self.request().0.is_multiple_of(READS_IN_FULL) || self.members.lists.is_joint();
+        if all_tell || self.spares_at_once || self.consistency == Consistency::One {
+            homes
+        } else {
+            (homes + 1)
+                .saturating_sub(self.members.lists.fewest_for_quorum())
+                .clamp(1, homes)
+        }
+    }
+}

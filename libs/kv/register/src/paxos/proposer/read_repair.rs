@@ -1,0 +1,100 @@
+//! Read repair: a read that finds stale replicas sends them the newest state.
+//!
+//! A replica that was down or slow has missed writes. A quorum read compares copies anyway, so it sees which are behind. There are two
+//! cases:
+//!
+//! | the newest state is on | repair | the client waits |
+//! | --- | --- | --- |
+//! | a quorum | it is installed on the stale homes, unless read repair is turned off | no |
+//! | fewer nodes | it is *written back* until a quorum has it | yes |
+//!
+//! The first only restores redundancy. The second is needed for linearizability: without it, the next read could ask other nodes and return
+//! an older value. Keys that nobody reads are left to [background repair](crate::repair).
+
+use super::Action;
+use super::evidence::Evidence;
+use super::operation::{Context, Operation, Phase, Timer, UNWATCHED};
+use super::round::Round;
+use crate::command::{Answer, Command};
+use crate::mutants::Mutant;
+use crate::paxos::ballot::Ballot;
+use crate::paxos::message::Request;
+use crate::state::State;
+
+impl Operation {
+    /// Ends a read that has found a state, and repairs the replicas that lack it.
+    pub(super) fn repair_and_answer(&mut self, cx: &mut Context<'_>, evidence: Evidence, answer: Answer) {
+        let is_chosen = self.is_chosen(&evidence);
+        let Some(state) = evidence.state else {
+            return self.begin_change(cx);
+        };
+        let hasty = Mutant::InspectionWithoutWriteBack.is_active() && self.command == Command::Inspect;
+        if is_chosen || hasty || Mutant::NoWriteBack.is_active() {
+            if self.read_repair {
+                self.install_on_stale_homes(cx, &evidence.behind, evidence.newest, state);
+            }
+            return self.answered(cx, answer, evidence.holders.len());
+        }
+        if self.must_prepare() {
+            return self.begin_change(cx);
+        }
+        self.write_back(cx, &evidence.holders, evidence.newest, state, answer);
+    }
+
+    /// A quorum holds the state, so it is chosen, and a stale home may simply be given it. Nobody waits for the replies.
+    fn install_on_stale_homes(&self, cx: &mut Context<'_>, stale: &[usize], ballot: Ballot, state: State) {
+        let request = Request::Install { ballot, state };
+        for &rank in stale.iter().filter(|rank| **rank < self.members.lists.homes()) {
+            cx.actions.push(Action::Send {
+                round: UNWATCHED,
+                rank,
+                request: request.clone(),
+            });
+        }
+    }
+
+    /// Writes back a newest state that only some nodes hold. It must reach a quorum before it is returned, or a later read could return an
+    /// older one.
+    fn write_back(&mut self, cx: &mut Context<'_>, holders: &[usize], ballot: Ballot, state: State, answer: Answer) {
+        let request = Request::Accept {
+            ballot,
+            state,
+            blind: !Mutant::BlindOverFence.is_active(),
+            reserve: None,
+            hint_for: None,
+        };
+        // Where a home did not answer the read, the spare that did takes the write-back too.
+        let spares = self.spares_at_once || self.round.held().any(|(rank, _)| rank >= self.members.lists.homes());
+        self.round = Round::new(self.round.number + 1, request, self.members.lists.voters());
+        // Nodes that hold it already count, and are not asked.
+        for rank in holders {
+            self.round.holds_already(*rank);
+        }
+        self.phase = Phase::WriteBack { answer };
+        for rank in 0..self.members.lists.voters() {
+            if self.round.is_unasked(rank) && (rank < self.members.lists.homes() || spares) {
+                self.ask(cx, rank);
+            }
+        }
+        cx.wake(
+            Timer::Spare.number(self.round.number),
+            cx.coordinator.limits.spare_after_ms,
+        );
+        cx.wake(Timer::Phase.number(self.round.number), cx.coordinator.limits.phase_ms);
+    }
+
+    pub(super) fn judge_write_back(&mut self, cx: &mut Context<'_>) {
+        let Phase::WriteBack { answer } = &self.phase else {
+            return;
+        };
+        if self.members.lists.is_quorum(self.round.acked()) {
+            let (answer, copies) = (answer.clone(), self.round.acked().count());
+            self.send_along(cx);
+            self.answered(cx, answer, copies);
+        } else if self.round.waiting() == 0 || self.round.late && self.round.refusals() > 0 {
+            // A promise stands in the way, or a node is silent: commit it at a ballot of our own.
+            self.seen = self.seen.max(self.round.higher);
+            self.begin_change(cx);
+        }
+    }
+}

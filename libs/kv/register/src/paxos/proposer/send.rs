@@ -1,0 +1,61 @@
+//! Which nodes a round asks: the homes first, and the spares, with a hint, when a home does not respond.
+
+use super::Action;
+use super::operation::{Context, Operation, Phase, Timer};
+use super::round::Round;
+use crate::paxos::message::Request;
+
+impl Operation {
+    pub(super) fn start_round(&mut self, cx: &mut Context<'_>, phase: Phase, request: Request, spares: bool) {
+        self.round = Round::new(self.round.number + 1, request, self.members.lists.voters());
+        self.phase = phase;
+        for rank in 0..self.members.lists.homes() {
+            self.ask(cx, rank);
+        }
+        if spares {
+            self.ask_spares(cx);
+        }
+        cx.wake(
+            Timer::Spare.number(self.round.number),
+            cx.coordinator.limits.spare_after_ms,
+        );
+        cx.wake(Timer::Phase.number(self.round.number), cx.coordinator.limits.phase_ms);
+    }
+
+    pub(super) fn ask_spares(&mut self, cx: &mut Context<'_>) {
+        for rank in self.members.lists.homes()..self.members.lists.voters() {
+            if self.round.is_unasked(rank) {
+                self.ask(cx, rank);
+            }
+        }
+    }
+
+    pub(super) fn ask(&mut self, cx: &mut Context<'_>, rank: usize) {
+        let mut request = self.round.request.clone();
+        if matches!(self.phase, Phase::Read) && (self.tellers()..self.members.lists.homes()).contains(&rank) {
+            request = Request::ReadDigest;
+        }
+        if let Request::Accept { hint_for, .. } = &mut request
+            && !self.members.lists.is_any_home(rank)
+        {
+            let home = self.hinted_home();
+            *hint_for = Some(self.members.names[home].clone());
+        }
+        self.send(cx, rank, request);
+    }
+
+    pub(super) fn send(&mut self, cx: &mut Context<'_>, rank: usize, request: Request) {
+        self.round.ask(rank);
+        cx.actions.push(Action::Send {
+            round: self.round.number,
+            rank,
+            request,
+        });
+    }
+
+    /// The home that a spare stands in for: one suspected to be away, else the first that has not answered.
+    fn hinted_home(&self) -> usize {
+        let suspected = self.members.suspected_home();
+        suspected.unwrap_or_else(|| self.round.missing_home(self.members.lists.homes()))
+    }
+}

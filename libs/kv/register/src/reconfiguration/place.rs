@@ -1,0 +1,173 @@
+//! A node's place in the ring, and how it takes a newer document.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use super::document::Document;
+use crate::membership::{Epoch, NodeStatus, Standing, remember};
+use crate::mutants::Mutant;
+use crate::partition::partition_of;
+use crate::scan::Partitions;
+use crate::state::Key;
+
+/// A chosen document, as it is told to one node.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Adoption {
+    /// The document; never document 1.
+    pub document: Document,
+    /// The receiver's name, whether it is still a member or not.
+    pub name: Arc<str>,
+    /// The partitions whose lists in [`Document::ring`] name the receiver, as a home or as a spare.
+    pub keeps: Partitions,
+}
+
+/// What a node stores durably once the ring has changed for the first time.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Place {
+    /// The newest document that it was told.
+    pub document: Document,
+    /// Its own name.
+    pub name: Arc<str>,
+    /// Partitions that it may still hold records of, though they were taken from it. These records count as nothing: they are in no page,
+    /// scan or hash, and every request for such a partition fails. The node drops them without raising its floor, then empties this set.
+    pub stale: Partitions,
+}
+
+impl Place {
+    /// Whether a record of this key counts as nothing. The ring's own keys belong to no partition.
+    #[must_use]
+    pub fn is_stale(&self, key: &Key) -> bool {
+        !key.is_ring() && self.stale.contains(partition_of(key))
+    }
+
+    /// Whether the document names this node.
+    #[must_use]
+    pub fn is_member(&self) -> bool {
+        self.document.has_member(&self.name)
+    }
+}
+
+/// What a node stores when it takes a document, in one transaction. The same transaction drops all records of the ring's own keys
+/// ([`Key::is_ring`]), which belong to the document before.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Adopted {
+    /// Its new status. The commit number is unchanged.
+    pub status: NodeStatus,
+    /// Its new place.
+    pub place: Place,
+}
+
+/// Why a node does not take a document. Taking it could drop the node's records, so a wrong address must not go unnoticed.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+pub enum AdoptionError {
+    /// The node serves another cluster.
+    #[error("this node belongs to another cluster")]
+    OtherCluster,
+    /// The sender takes it for another node of the same cluster.
+    #[error("this node is {own}, but was addressed as {addressed}; check the URLs")]
+    OtherName {
+        /// Its name.
+        own: Arc<str>,
+        /// The name in the message.
+        addressed: Arc<str>,
+    },
+    /// The node is told that it has left, but was never there.
+    #[error("this node is not the one that left the ring")]
+    Stranger,
+    /// No coordinator sends this.
+    #[error("the document is the first one, or the set of partitions is incomplete")]
+    Malformed,
+}
+
+/// Decides whether a node takes a document, and what that changes. `Ok(None)` when it has this one or a newer one. `fresh_incarnation` is
+/// a random number, used when the node leaves.
+///
+/// # Errors
+/// The document is not meant for this node.
+pub fn adopt(
+    node: &NodeStatus,
+    place: Option<&Place>,
+    adoption: &Adoption,
+    fresh_incarnation: u64,
+) -> Result<Option<Adopted>, AdoptionError> {
+    let Adoption { document, name, keeps } = adoption;
+    if document.number < 2 || !keeps.is_complete() {
+        return Err(AdoptionError::Malformed);
+    }
+    let own_number = match place {
+        Some(own) if own.document.cluster == document.cluster => own.document.number,
+        _ => 1,
+    };
+    check_identity(node, place, adoption)?;
+    if own_number >= document.number {
+        return Ok(None);
+    }
+
+    let mut status = NodeStatus {
+        epoch: Some(document.epoch),
+        floor: node.floor.max(document.floor),
+        ..node.clone()
+    };
+    let mut stale = place.map(|own| own.stale.clone()).unwrap_or_default();
+    if own_number < document.settled_at {
+        if !Mutant::OldPartitionsKept.is_active() {
+            stale.insert_all_but(keeps);
+        }
+        // A name that has left may be given to another node.
+        status.peers.retain(|peer| document.ring.member(&peer.name).is_some());
+    }
+    let has_missed_a_ring = own_number < document.formed_from;
+    if has_missed_a_ring && !Mutant::SleeperRemembers.is_active() {
+        // A name may have left and come back meanwhile. The memory of its former node would make the present one look like a lost disk.
+        status.peers.clear();
+    }
+    if document.has_member(name) {
+        let others = document.peers.iter();
+        let others = others.filter(|peer| peer.name != *name && document.has_member(&peer.name));
+        status.peers = remember(&status.peers, &others.cloned().collect::<Vec<_>>());
+        // It has missed a whole ring, and so cannot tell which of its records it should have dropped. A blank node that once voted is
+        // refilled.
+        if has_missed_a_ring && !Mutant::SleeperVotes.is_active() {
+            status.standing = Standing::Blank;
+        }
+    } else if place.is_none_or(Place::is_member) {
+        // From now on it is a new node, which may join again.
+        (status.standing, status.generation) = (Standing::Blank, 0);
+        status.incarnation = fresh_incarnation;
+        status.peers = Vec::new();
+    }
+    let place = Place {
+        document: document.clone(),
+        name: Arc::clone(name),
+        stale,
+    };
+    Ok(Some(Adopted { status, place }))
+}
+
+fn check_identity(node: &NodeStatus, place: Option<&Place>, adoption: &Adoption) -> Result<(), AdoptionError> {
+    let Adoption { document, name, .. } = adoption;
+    let listed_as = document.peers.iter().find(|peer| peer.incarnation == node.incarnation);
+    let is_same_cluster = |own: &Place| own.document.cluster == document.cluster;
+    let fits = |epoch: Epoch| epoch == document.origin || epoch == document.epoch;
+    let is_foreign = match place {
+        // A node that has left a cluster may join another one.
+        Some(own) => !is_same_cluster(own) && (own.is_member() || listed_as.is_none()),
+        None => node.epoch.is_some_and(|epoch| !fits(epoch)),
+    };
+    if is_foreign {
+        return Err(AdoptionError::OtherCluster);
+    }
+    let own_name = match place.filter(|own| own.is_member()) {
+        Some(own) => Some(&own.name),
+        None => listed_as.map(|peer| &peer.name),
+    };
+    match own_name {
+        Some(own) if own != name => Err(AdoptionError::OtherName {
+            own: Arc::clone(own),
+            addressed: Arc::clone(name),
+        }),
+        None if place.is_none() && !document.has_member(name) => Err(AdoptionError::Stranger),
+        _ => Ok(()),
+    }
+}

@@ -1,0 +1,79 @@
+//! What a ring document adds to the [acceptor](crate::paxos::acceptor)'s rules.
+
+use crate::membership::Standing;
+use crate::mutants::Mutant;
+use crate::paxos::acceptor::{Decision, decide_as};
+use crate::paxos::ballot::Ballot;
+use crate::paxos::message::{Reply, Request};
+use crate::state::Record;
+
+/// A [phase](super::Phase) without its ring.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
+pub enum Stage {
+    /// No change is under way.
+    #[default]
+    Settled,
+    /// The old ring votes, and the new one is being filled.
+    Copying,
+    /// Both rings vote.
+    Joint,
+}
+
+/// The part of a document that every request is decided by. The default is that of document 1.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
+pub struct RingRules {
+    /// The phase.
+    pub stage: Stage,
+    /// See [`Document::bar`](super::Document::bar).
+    pub bar: Ballot,
+    /// See [`Document::floor`](super::Document::floor).
+    pub floor: Ballot,
+}
+
+impl RingRules {
+    /// Decides one request as [`decide_as`] does, under these rules. The request must have been sent under the same document.
+    #[must_use]
+    pub fn decide(&self, standing: Standing, record: Option<&Record>, floor: Ballot, request: &Request) -> Decision {
+        if let Some(reason) = self.forbids(request) {
+            return Decision::failed(reason);
+        }
+        let mut decision = decide_as(standing, record, floor, request);
+        match &mut decision.reply {
+            Reply::Failed { .. } => {}
+            Reply::Refused { higher } => *higher = self.bar.max(*higher),
+            _ if self.bars(record, request) => return Decision::only(Reply::Refused { higher: self.bar }),
+            // A record that is only a promise tells the floor of its creation, which may have been under the ring before.
+            Reply::Holds(held) | Reply::Promised(held) if held.accepted.is_zero() => {
+                held.floor = held.floor.max(self.floor);
+            }
+            _ => {}
+        }
+        decision
+    }
+
+    /// A copy passes the floor, and so would bring back a record that was dropped while the copy was under way. So copies are taken only
+    /// while the ring changes, and records are dropped only while it does not.
+    fn forbids(&self, request: &Request) -> Option<&'static str> {
+        let may_drop = match (request, self.stage) {
+            (Request::Copy { .. }, Stage::Settled) => return Some("copies are taken only while the ring changes"),
+            (_, Stage::Settled) => true,
+            (Request::Forget { .. }, Stage::Copying) => Mutant::ForgottenWhileCopying.is_active(),
+            (Request::Forget { .. }, Stage::Joint) => Mutant::ForgottenWhileJoint.is_active(),
+            (Request::Retire { .. } | Request::Collect { .. }, stage) => {
+                stage == Stage::Copying && Mutant::CollectedWhileCopying.is_active()
+            }
+            _ => true,
+        };
+        (!may_drop).then_some("no record is dropped while the ring changes")
+    }
+
+    fn bars(&self, record: Option<&Record>, request: &Request) -> bool {
+        let ballot = match request {
+            Request::Prepare { ballot } => *ballot,
+            // A repeated accept takes nothing new.
+            Request::Accept { ballot, .. } if record.is_none_or(|record| record.accepted != *ballot) => *ballot,
+            _ => return false,
+        };
+        ballot <= self.bar
+    }
+}

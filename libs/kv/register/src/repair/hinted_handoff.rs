@@ -1,0 +1,280 @@
+//! Hinted handoff: a write for a node that is down waits on another node, and is delivered when the first is back.
+//!
+//! A key normally lives on its *homes*. When a home does not respond, the proposer sends the write to a *spare* instead, with a *hint*
+//! that names the home (`hint_for` in [`Request::Accept`]). The write still has enough copies. Unlike in a sloppy quorum, the spare is a
+//! fixed, voting member of the key's list, so reads find the write meanwhile.
+//!
+//! `kvfront/src/background/hinted_handoff.rs` lists the hints and runs one [`Handoff`] for each:
+//!
+//! 1. Read the key on the homes.
+//! 2. Send the record to those that lag: by `Install` when a quorum is known to hold exactly it (it is chosen, so no promise may stop it),
+//!    otherwise by an ordinary `Accept`.
+//! 3. Once every home holds it or something newer, tell the spare to forget it.
+//!
+//! Every step may be lost, repeated or cut off: the next flush starts over.
+
+use crate::mutants::Mutant;
+use crate::paxos::ballot::Ballot;
+use crate::paxos::message::{Reply, Request};
+use crate::paxos::proposer::Event;
+use crate::repair::maintenance::{Action, Ended, Exchange, Maintenance, end};
+use crate::state::State;
+
+/// How often the homes are asked: before and after they are given the record.
+const MAX_ASKS: u32 = 2;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Phase {
+    New,
+    Reading,
+    Writing,
+    Forgetting,
+}
+
+/// The handoff of one record from a spare to its homes.
+///
+/// The job is done when the spare has dropped the record. It ends with [`Ended::Settle`] when a home rejects the record because of a
+/// promise, a fence or a floor, or when one home knows the record's fence and another has a newer state without it. Settling commits the
+/// key at a new ballot, so the next flush finds newer states on the homes and can drop the record.
+#[derive(Debug, Clone)]
+pub struct Handoff {
+    ballot: Ballot,
+    state: State,
+    homes: usize,
+    spare: usize,
+    quorum: usize,
+    phase: Phase,
+    asks: u32,
+    exchange: Exchange,
+}
+
+impl Handoff {
+    /// Prepares to hand over a record held by the node of rank `spare`. The key's list has `nodes` nodes, and the first `homes` are its
+    /// homes.
+    #[must_use]
+    pub fn new(ballot: Ballot, state: State, homes: usize, spare: usize, nodes: usize) -> Self {
+        Self {
+            ballot,
+            state,
+            homes,
+            spare,
+            quorum: nodes / 2 + 1,
+            phase: Phase::New,
+            asks: 0,
+            exchange: Exchange::new(nodes),
+        }
+    }
+
+    fn ask_homes(&mut self) -> Vec<Action> {
+        self.asks += 1;
+        self.phase = Phase::Reading;
+        self.exchange.send(0..self.homes, &Request::Read)
+    }
+
+    fn judge_homes(&mut self) -> Vec<Action> {
+        let (mut lagging, mut exact) = (Vec::new(), 1); // the spare itself holds it
+        let (mut fence_known, mut fence_missing) = (false, false);
+        for (rank, answer) in self.exchange.answers.iter().take(self.homes).enumerate() {
+            let Some(Reply::Holds(held)) = answer else {
+                return end(Ended::Done(false));
+            };
+            if held.accepted < self.ballot {
+                lagging.push(rank);
+            }
+            exact += usize::from(held.accepted == self.ballot);
+            // A newer state can lack our fence if it stems from a blind write, which does not read the key first.
+            let knows_fence = held.state.as_ref().is_some_and(|state| state.fence >= self.state.fence);
+            fence_known |= held.accepted >= self.ballot && knows_fence;
+            fence_missing |= held.accepted > self.ballot && !knows_fence;
+        }
+        // If only some homes know the fence, dropping the spare's copy could leave a quorum without it. If no home knows it, the copy may
+        // go: the record was never chosen, because every quorum includes a home, and that home would have kept the fence.
+        if fence_known && fence_missing {
+            return end(Ended::Settle);
+        }
+        if lagging.len() <= usize::from(Mutant::ForgetBeforeHome.is_active()) {
+            self.phase = Phase::Forgetting;
+            return self
+                .exchange
+                .send([self.spare], &Request::Forget { ballot: self.ballot });
+        }
+        if self.asks >= MAX_ASKS {
+            // A home was sent the record but did not store it: other keys have raised its floor above the record's ballot. Settling commits
+            // the key at a new ballot, above that floor.
+            return end(Ended::Settle);
+        }
+        self.phase = Phase::Writing;
+        let (ballot, state) = (self.ballot, self.state.clone());
+        let request = if exact >= self.quorum || Mutant::HintOverNewer.is_active() {
+            Request::Install { ballot, state }
+        } else {
+            Request::Accept {
+                ballot,
+                state,
+                blind: true,
+                reserve: None,
+                hint_for: None,
+            }
+        };
+        self.exchange.send(lagging, &request)
+    }
+
+    fn judge_writes(&mut self) -> Vec<Action> {
+        let is_refusal = |answer: &Option<Reply>| matches!(answer, Some(Reply::Refused { .. } | Reply::Fenced { .. }));
+        if self.exchange.answers.iter().any(is_refusal) {
+            return end(Ended::Settle);
+        }
+        // A node also replies `Installed` when it ignores a record below its floor. So read again to check that the record was stored.
+        self.ask_homes()
+    }
+}
+
+impl Maintenance for Handoff {
+    fn handle(&mut self, event: Event) -> Vec<Action> {
+        if !self.exchange.is_completed_by(event) {
+            return Vec::new();
+        }
+        match self.phase {
+            Phase::New => self.ask_homes(),
+            Phase::Reading => self.judge_homes(),
+            Phase::Writing => self.judge_writes(),
+            Phase::Forgetting => end(Ended::Done(self.exchange.answers[self.spare] == Some(Reply::Forgotten))),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::paxos::acceptor::{Change, decide};
+    use crate::paxos::ballot::HlcTime;
+    use crate::repair::maintenance;
+    use crate::state::Record;
+
+    fn ballot(time: u64) -> Ballot {
+        Ballot {
+            time: HlcTime::from_bits(time),
+            incarnation: 1,
+        }
+    }
+
+    fn state(time: u64) -> State {
+        State {
+            value: Some(Arc::from("1")),
+            version: ballot(time),
+            fence: 0,
+            expires_at_ms: None,
+            lineage: crate::state::Lineage::default(),
+        }
+    }
+
+    type Node = (Option<Record>, Ballot);
+
+    fn ask(node: &mut Node, request: &Request) -> Reply {
+        let decision = decide(node.0.as_ref(), node.1, request);
+        match decision.change {
+            Change::Nothing => {}
+            Change::Put(record) => node.0 = Some(record),
+            Change::Remove { floor } => *node = (None, floor),
+        }
+        decision.reply
+    }
+
+    fn accept(time: u64) -> Request {
+        Request::Accept {
+            ballot: ballot(time),
+            state: state(time),
+            blind: false,
+            reserve: None,
+            hint_for: None,
+        }
+    }
+
+    /// Runs a hand-over from node 2 to nodes 0 and 1, of which `dead` does not answer.
+    fn run(nodes: &mut [Node; 3], dead: Option<usize>) -> Ended {
+        let held = nodes[2].0.clone().unwrap();
+        let machine = Handoff::new(held.accepted, held.state.unwrap(), 2, 2, 3);
+        maintenance::run(machine, |rank, request| {
+            (Some(rank) != dead).then(|| ask(&mut nodes[rank], request))
+        })
+    }
+
+    #[test]
+    fn a_chosen_record_passes_a_promise_and_leaves_the_spare() {
+        let mut nodes: [Node; 3] = Default::default();
+        ask(&mut nodes[0], &accept(5));
+        ask(&mut nodes[1], &Request::Prepare { ballot: ballot(9) });
+        ask(&mut nodes[2], &accept(5));
+        assert_eq!(run(&mut nodes, None), Ended::Done(true));
+        assert_eq!(nodes[1].0.as_ref().unwrap().accepted, ballot(5));
+        assert_eq!(nodes[2], (None, ballot(5)));
+    }
+
+    #[test]
+    fn nothing_is_forgotten_while_a_home_is_away() {
+        let mut nodes: [Node; 3] = Default::default();
+        ask(&mut nodes[0], &accept(5));
+        ask(&mut nodes[2], &accept(5));
+        assert_eq!(run(&mut nodes, Some(1)), Ended::Done(false));
+        assert!(nodes[2].0.is_some());
+    }
+
+    #[test]
+    fn a_promise_before_an_unchosen_record_asks_to_settle() {
+        let mut nodes: [Node; 3] = Default::default();
+        ask(&mut nodes[0], &Request::Prepare { ballot: ballot(9) });
+        ask(&mut nodes[2], &accept(5));
+        assert_eq!(run(&mut nodes, None), Ended::Settle);
+        assert!(nodes[2].0.is_some());
+    }
+
+    #[test]
+    fn a_home_whose_floor_is_above_the_record_asks_to_settle() {
+        let mut nodes: [Node; 3] = Default::default();
+        ask(&mut nodes[0], &accept(5));
+        ask(&mut nodes[2], &accept(5));
+        // Node 1 missed the write. Its floor has risen since, because it handed over other keys that it held as a spare.
+        nodes[1].1 = ballot(6);
+        assert_eq!(run(&mut nodes, None), Ended::Settle);
+        assert!(nodes[2].0.is_some());
+    }
+
+    #[test]
+    fn a_fence_is_not_forgotten_before_every_home_knows_it() {
+        let mut nodes: [Node; 3] = Default::default();
+        let mut fenced = state(5);
+        fenced.fence = 3;
+        let accept_fenced = Request::Accept {
+            ballot: ballot(5),
+            state: fenced,
+            blind: false,
+            reserve: None,
+            hint_for: None,
+        };
+        ask(&mut nodes[0], &accept_fenced);
+        ask(&mut nodes[2], &accept_fenced);
+        // Node 1 missed the fenced change, and accepted a blind write that the others refuse.
+        ask(&mut nodes[1], &accept(7));
+        assert_eq!(run(&mut nodes, None), Ended::Settle);
+        assert!(nodes[2].0.is_some());
+        nodes[0] = nodes[1].clone();
+        assert_eq!(
+            run(&mut nodes, None),
+            Ended::Done(true),
+            "no home knows it: never chosen"
+        );
+    }
+
+    #[test]
+    fn newer_homes_are_never_overwritten() {
+        let mut nodes: [Node; 3] = Default::default();
+        for home in [0, 1] {
+            ask(&mut nodes[home], &accept(7));
+        }
+        ask(&mut nodes[2], &accept(5));
+        assert_eq!(run(&mut nodes, None), Ended::Done(true));
+        assert_eq!(nodes[0].0.as_ref().unwrap().accepted, ballot(7));
+    }
+}

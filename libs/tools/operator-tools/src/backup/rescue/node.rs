@@ -1,0 +1,167 @@
+//! Reads one kvstore through the two internal routes that it serves whether it votes or not.
+
+use std::collections::VecDeque;
+
+use anyhow::{Context as _, ensure};
+use http_client::{Client, Response, StatusCode};
+use register::identity::IDENTITY_HEADER;
+use register::membership::NodeStatus;
+use register::message::{List, PageRecord, PageReply, PageRequest, RingReply, RingRequest};
+use register::{Epoch, HlcTime, Key};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::node_url::NodeUrl;
+use super::survivors::Survivor;
+use crate::backup::{Outage, with_retries};
+
+/// Records per request. The node also limits a page's bytes.
+const PAGE_RECORDS: u32 = 1_000;
+/// How much of an error response a message repeats.
+const DETAIL_MAX_BYTES: usize = 400;
+
+#[derive(Debug, thiserror::Error)]
+enum Failure {
+    #[error("{0}. List only nodes that run; with TLS, set TLS_CA, and TLS_CERT and TLS_KEY to those of kvfront")]
+    Unreachable(http_client::Error),
+    #[error(
+        "{0}: {1}. --from-nodes needs the installation's secret (SECRET_FILE), not an API_KEY, and with TLS the certificate of kvfront"
+    )]
+    Denied(StatusCode, String),
+    #[error("it does not respond like a kvstore of 2026-12-28 or later ({0}); expected a node's URL, not kvfront's")]
+    NoKvstore(String),
+    #[error("{0}: {1}")]
+    Rejected(StatusCode, String),
+}
+
+impl Outage for Failure {
+    fn is_outage(&self) -> bool {
+        matches!(
+            self,
+            Self::Unreachable(_) | Self::Rejected(StatusCode::SERVICE_UNAVAILABLE, _)
+        )
+    }
+}
+
+pub(super) struct Node {
+    url: NodeUrl,
+    client: Client,
+    sender: u64,
+}
+
+impl Node {
+    pub(super) fn new(url: NodeUrl, client: Client) -> Self {
+        let sender = rand::random();
+        Self { url, client, sender }
+    }
+
+    /// Asks the node about itself. A wrong address is reported at once, and not waited for like an outage.
+    pub(super) async fn describe(&self) -> anyhow::Result<Survivor> {
+        let request = |clock| RingRequest {
+            clock,
+            sender: self.sender,
+            // No ring has this epoch, so the node includes its document.
+            epoch: Epoch::default(),
+            adoption: None,
+        };
+        let response = self.send("ring", request).await.with_context(|| self.context())?;
+        let identity = response.headers().get(IDENTITY_HEADER);
+        let identity = identity.and_then(|value| value.to_str().ok()?.parse().ok());
+        let reply: RingReply = decode(response).await.with_context(|| self.context())?;
+        Ok(Survivor {
+            url: self.url.clone(),
+            identity,
+            status: reply.status,
+            document: reply.document,
+            records: reply.records,
+        })
+    }
+
+    fn context(&self) -> String {
+        format!("cannot read {} (--from-nodes)", self.url)
+    }
+
+    async fn send<T: Serialize>(&self, route: &str, request: impl Fn(HlcTime) -> T) -> Result<Response, Failure> {
+        let post = async |clock| {
+            let body = postcard::to_stdvec(&request(clock)).expect("a request has no sequence of unknown length");
+            let request = self.client.post(format!("{}/internal/{route}", self.url));
+            request.body(body.into()).send().await.map_err(Failure::Unreachable)
+        };
+        let mut response = post(HlcTime::from_unix_ms(service::clock::system_clock()())).await?;
+        if response.status() == StatusCode::CONFLICT {
+            // A node rejects a clock that is ahead of its own, which does not matter for these reads.
+            response = post(HlcTime::ZERO).await?;
+        }
+        let status = response.status();
+        if status.is_success() {
+            return Ok(response);
+        }
+        let detail = response.beginning(DETAIL_MAX_BYTES).await.unwrap_or_default();
+        let detail = String::from_utf8_lossy(&detail).replace(char::is_control, " ");
+        Err(match status {
+            StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => Failure::Denied(status, detail),
+            StatusCode::NOT_FOUND | StatusCode::METHOD_NOT_ALLOWED => Failure::NoKvstore(status.to_string()),
+            _ => Failure::Rejected(status, detail),
+        })
+    }
+}
+
+async fn decode<T: DeserializeOwned>(response: Response) -> Result<T, Failure> {
+    let body = response.bytes().await.map_err(Failure::Unreachable)?;
+    postcard::from_bytes(&body).map_err(|error| Failure::NoKvstore(error.to_string()))
+}
+
+/// A node's records in key order, with its tombstones and hints.
+pub(super) struct Records<'a> {
+    node: &'a Node,
+    status: &'a NodeStatus,
+    prefix: Key,
+    after: Option<Key>,
+    page: VecDeque<PageRecord>,
+    has_ended: bool,
+}
+
+impl<'a> Records<'a> {
+    pub(super) fn new(node: &'a Node, status: &'a NodeStatus, prefix: &str) -> Self {
+        Self {
+            node,
+            status,
+            prefix: Key::data(prefix),
+            after: None,
+            page: VecDeque::new(),
+            has_ended: false,
+        }
+    }
+
+    /// The next records, for the caller to take. It is empty only at the end.
+    pub(super) async fn page(&mut self) -> anyhow::Result<&mut VecDeque<PageRecord>> {
+        if self.page.is_empty() && !self.has_ended {
+            self.fetch().await.with_context(|| self.node.context())?;
+        }
+        Ok(&mut self.page)
+    }
+
+    async fn fetch(&mut self) -> anyhow::Result<()> {
+        let request = |clock| PageRequest {
+            clock,
+            sender: self.node.sender,
+            // After `ADOPT_RING` it has none and accepts any. It does not vote then, so it does not adopt ours.
+            epoch: self.status.epoch.unwrap_or_default(),
+            list: List::Keys {
+                prefix: self.prefix.as_text().to_owned(),
+                after: self.after.as_ref().map(|key| key.as_text().to_owned()),
+                reverse: false,
+            },
+            limit: PAGE_RECORDS,
+        };
+        let reply: PageReply = with_retries(|| async { decode(self.node.send("page", request).await?).await }).await?;
+        ensure!(
+            reply.incarnation == self.status.incarnation,
+            "the node was replaced or began a refill while it was read; stop all kvfronts, and run the backup again"
+        );
+        let last = reply.records.last().map(|record| record.key.clone());
+        ensure!(reply.end || last > self.after, "its pages do not advance");
+        (self.after, self.has_ended, self.page) = (last, reply.end, reply.records.into());
+        Ok(())
+    }
+}

@@ -1,0 +1,14 @@
+//! What an objective counts: a request or an order that met it or missed it.
+
+use crate::line::Tenths;
+
+/// An event of an objective.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Event {
+    /// Its time in Unix milliseconds. An event without a time counts in every window.
+    pub at_ms: Option<u64>,
+    /// How long it took, if that is known.
+    pub took: Option<Tenths>,
+    /// Whether it met the objective.
+    pub good: bool,
+}

@@ -1,0 +1,83 @@
+//! A cluster of an earlier release is upgraded one program at a time: `scripts/upgrade-check`.
+
+use std::path::PathBuf;
+
+use rand::SeedableRng;
+use rand::rngs::StdRng;
+
+use super::cluster::{Cluster, FRONTS, STORES, built_programs, name};
+use super::rings::{ALL_STORES, Change, Ring};
+use super::{SHORT_FAULT, Scene};
+use crate::process::wait_until;
+use crate::speed::HUNG_AFTER;
+use crate::system::{body, busy_turn, send};
+
+/// Environment variable: the folder with the earlier `kvstore` and `kvfront`.
+const OLD_PROGRAMS: &str = "OLD_PROGRAMS";
+
+#[derive(Debug, Clone, Copy)]
+enum Step {
+    Store(usize),
+    Front(usize),
+    ChangeRing,
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 3)]
+#[ignore = "by hand: scripts/upgrade-check builds the earlier release"]
+async fn programs_are_replaced_one_by_one() {
+    use Step::{ChangeRing, Front, Store};
+    let _turn = busy_turn().await;
+    upgrade(1, &[Store(0), Store(1), Store(2), Front(0), Front(1)]).await;
+    upgrade(2, &[Front(0), Front(1), Store(0), Store(1), Store(2)]).await;
+    upgrade(
+        3,
+        &[
+            ChangeRing,
+            Store(0),
+            Front(1),
+            Store(3),
+            ChangeRing,
+            Store(1),
+            Store(4),
+            ChangeRing,
+            Store(2),
+            Front(0),
+        ],
+    )
+    .await;
+}
+
+async fn upgrade(seed: u64, steps: &[Step]) {
+    let old = PathBuf::from(std::env::var_os(OLD_PROGRAMS).expect(OLD_PROGRAMS));
+    let mut scene = Scene::on(Cluster::start_from(old, &[]).await, "upgrade", seed).await;
+    let mut rng = StdRng::seed_from_u64(seed);
+    scene.cluster.start_spare_stores(ALL_STORES).await;
+    scene.recovers().await;
+    scene.cluster.programs = built_programs();
+    for step in steps {
+        let mut fronts: Vec<_> = (0..FRONTS).collect();
+        scene.load.watch_gaps();
+        match *step {
+            Step::Store(store) => scene.cluster.start_store(store),
+            Step::Front(front) => scene.cluster.start_front(fronts.remove(front)),
+            Step::ChangeRing => {
+                Change::random(Ring::of(&scene.cluster).await, &mut rng)
+                    .begin(&scene.cluster, 0)
+                    .await
+            }
+        }
+        scene.goes_on(&format!("{step:?}"), &fronts, SHORT_FAULT).await;
+        scene.recovers().await;
+    }
+    let (cluster, members) = (&scene.cluster, Ring::of(&scene.cluster).await.stores);
+    assert!(members.len() >= STORES);
+    for store in members {
+        wait_until(HUNG_AFTER, "each node has its name and the cluster's id", async || {
+            let status = body(send(cluster.http.get(format!("{}/status", cluster.store_url(store)))).await).await;
+            let id = &status["cluster_id"];
+            status["name"] == name(store) && id.is_string() && *id == cluster.view(0).await["cluster_id"]
+        })
+        .await;
+    }
+    scene.ends_well().await;
+}

@@ -1,0 +1,76 @@
+//! An installation with a city and a waiting loop, whose stored ring has other ports than it runs on now. Backups of format 2 and 3.
+
+use std::path::Path;
+use std::time::Duration;
+
+use serde_json::Value;
+
+use super::{grow, offset_after_ms, unpack};
+use crate::installation::Installation;
+use crate::process::dronedispatch;
+use crate::system::turn;
+
+const ARCHIVE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/e2e/released/format-6.tar.gz");
+
+fn start(dir: &Path, manifest: &Value, data: &str, flags: &[&str]) -> Installation {
+    let (clock, made_at) = (dir.join("clock"), manifest["made_at"].as_f64().expect("a time"));
+    std::fs::write(&clock, offset_after_ms(Duration::from_secs_f64(made_at)).to_string()).expect("a file");
+    let settings = [
+        ("TEST_CLOCK_OFFSET_FILE", clock.to_str().expect("UTF-8")),
+        ("ENCRYPT_PAYLOADS", "1"),
+    ];
+    Installation::start(&dir.join(data), flags, &settings)
+}
+
+async fn get(system: &Installation, path: &str) -> Value {
+    system.call("", &format!("GET {path}"), &Value::Null).await
+}
+
+async fn compare_notes(system: &Installation, manifest: &Value) {
+    let notes = get(system, "/kv?prefix=note:&limit=1000").await;
+    assert_eq!(notes["items"].as_array().expect("items").len(), manifest["notes"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "long: a change of the ring"]
+async fn its_data_folder_opens_on_other_ports_and_grows() {
+    let _turn = turn().await;
+    let (dir, manifest) = unpack(ARCHIVE);
+    let system = start(dir.path(), &manifest, "data", &[]);
+    let text = |field: &str| manifest[field].as_str().expect(field);
+    system.serves("").await;
+    let _newcomers = grow(dir.path(), &[], async |words| {
+        dronedispatch(&[words, &["--url", &system.kv()]].concat()).await
+    })
+    .await;
+
+    compare_notes(&system, &manifest).await;
+    assert_eq!(get(&system, "/kv/visits").await["value"], manifest["counter"]);
+    assert!(get(&system, "/zones").await.to_string().contains(text("city")));
+    for order in ["order", "open_order"].map(text) {
+        assert_eq!(get(&system, &format!("/deliveries/{order}")).await["id"], order);
+    }
+    system
+        .reaches("", &format!("/api/v1/workflows/{}/status", text("loop")), "running")
+        .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn its_backups_restore() {
+    let _turn = turn().await;
+    let (dir, manifest) = unpack(ARCHIVE);
+    for name in ["all", "notes"] {
+        std::fs::create_dir(dir.path().join(name)).expect("a folder");
+        let [key, copy] = ["data", name].map(|data| dir.path().join(data).join("distributor.key"));
+        std::fs::copy(key, copy).expect("a copy");
+        let system = start(dir.path(), &manifest, name, &["--kv-only"]);
+        let file = dir.path().join(name).with_extension("jsonl");
+        let words = ["restore", file.to_str().expect("UTF-8")];
+        let restored = match name {
+            "all" => system.transfer(&words, "").await,
+            _ => system.run(&[&words[..], &["--url", &system.kv()]].concat(), "").await,
+        };
+        assert!(restored.is_success, "{restored:?}");
+        compare_notes(&system, &manifest).await;
+    }
+}
