@@ -11,7 +11,7 @@ pub(crate) fn time_zone(name: &str) -> Result<TimeZone> {
 
 /// Reads a pattern and the name of its zone.
 pub(crate) fn parse(pattern: &str, zone: &str) -> Result<Schedule> {
-    let schedule = Schedule::new(pattern, ListedTimes::Interval);
+    let schedule = Schedule::new(pattern, ListedTimes::Fixed);
     let schedule = schedule.map_err(|error| Error::invalid("delivery_preferences.schedule", error.to_string()))?;
     Ok(schedule.in_zone(time_zone(zone)?))
 }
@@ -43,5 +43,26 @@ mod tests {
             warning.contains("at 1970-01-01T01:00:00Z, 1970-01-01T02:00:00Z"),
             "{warning}"
         );
+    }
+
+    #[test]
+    fn a_listed_time_has_one_report_when_clocks_change() {
+        let schedule = parse("0 30 2,14 * * *", "Europe/Rome").unwrap();
+        // A late report or a change of the subscription asks for the next time at any moment.
+        for (day, now, next) in [
+            ("03-29", "00:00:00", "01:00:00"),
+            ("03-29", "00:59:59", "01:00:00"),
+            ("03-29", "01:00:00", "12:30:00"),
+            ("10-25", "00:00:00", "00:30:00"),
+            ("10-25", "00:30:00", "13:30:00"),
+            ("10-25", "00:59:59", "13:30:00"),
+            ("10-25", "01:10:00", "13:30:00"),
+        ] {
+            let [now, next] = [now, next].map(|time| {
+                let at: jiff::Timestamp = format!("2026-{day}T{time}Z").parse().unwrap();
+                Timestamp::from_millis(at.as_millisecond())
+            });
+            assert_eq!(schedule.next(now), Some(next), "{now}");
+        }
     }
 }

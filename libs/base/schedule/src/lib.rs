@@ -42,7 +42,7 @@ pub fn time_zone(name: &str) -> Result<TimeZone, InvalidZone> {
 /// What a list or range of times, such as `30 2,14 * * *`, is when clocks change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ListedTimes {
-    /// Fixed times, as in Vixie cron.
+    /// Fixed times, as in Vixie cron. Reports and workflows both use this.
     Fixed,
     /// An interval.
     Interval,
@@ -105,6 +105,13 @@ impl Schedule {
                     "has the step {step} in the {name} field, which has only {values} values, so only the first one matches"
                 ));
             }
+        }
+        let days = &self.cron.pattern;
+        if !(days.is_dom_wildcard() || days.is_dow_wildcard() || days.matches_dom_and_dow()) {
+            let advice = "to require both, put + before the weekday, as in 0 7 1-7 * +MON";
+            doubts.push(format!(
+                "has both a day and a weekday, so it matches whenever either does; {advice}"
+            ));
         }
         doubts
     }
@@ -187,11 +194,23 @@ mod tests {
             ("0 5,*/36 * * *", "step 36 in the hour field"),
             ("0 0 0 */45 * *", "step 45 in the day field"),
             ("0 7 * * * *", "the first means seconds"),
+            ("0 7 1-7 * MON", "both a day and a weekday"),
+            ("0 0 7 */2 * 1-5", "both a day and a weekday"),
         ] {
             let doubts = read(pattern).unwrap().doubts().join("\n");
             assert!(doubts.contains(expected), "{doubts}");
         }
-        for pattern in ["*/15 * * * *", "*/60 */24 * * *", "@daily"] {
+        let first_monday = read("0 7 1-7 * +MON").unwrap().next(at("2026-01-06T00:00:00Z"));
+        assert_eq!(first_monday, Some(at("2026-02-02T07:00:00Z")));
+        for pattern in [
+            "*/15 * * * *",
+            "*/60 */24 * * *",
+            "@daily",
+            "@weekly",
+            "0 7 ? * MON",
+            "0 7 1 * *",
+            "0 7 1-7 * +MON",
+        ] {
             assert!(read(pattern).unwrap().doubts().is_empty(), "{pattern}");
         }
     }
