@@ -61,6 +61,8 @@ def before_call(context, case, kwargs):
         replace_options(body)
     if case.method.upper() == "PATCH" and isinstance(body.get("health_check"), dict):
         body["health_check"].setdefault("endpoint", RECEIVER)  # the destination may have no check yet
+    if case.method.upper() == "PATCH" and isinstance(body.get("rate_limit"), dict):
+        body["rate_limit"].setdefault("requests", 100)  # nor a limit
     options = body.get("options")
     key = options.get("idempotency_key") if isinstance(options, dict) else None
     if isinstance(key, str) and key.isprintable() and 0 < len(key) <= KEY_MAX:

@@ -125,15 +125,26 @@ async fn change(
     caller: Caller,
     Path(id): Path<DestinationId>,
     warnings: Warnings,
-    EditedDestination(change, copies): EditedDestination,
+    EditedDestination(mut change, copies): EditedDestination,
 ) -> Result<Json<DestinationDetails>> {
     let update = if method == Method::PATCH {
         Update::Patch
     } else {
         Update::Put
     };
-    options::reject_misspelt(&change, &warnings)?;
-    if change.secret.is_some() {
+    options::reject_misspelt(&change.fields, &warnings)?;
+    // An empty `transform_config` removes the mapping. One that has only misspelt fields must not.
+    if warnings
+        .unknown_paths()
+        .iter()
+        .any(|path| path.starts_with("transform_config."))
+    {
+        let given = &mut change.fields.transform_config;
+        given.take_if(|given| {
+            given.field_mapping.is_none() && given.template.is_none() && given.masked_fields.is_none()
+        });
+    }
+    if change.fields.secret.is_some() {
         warnings.add("secret is ignored; POST /destinations/ID/rotate-secret changes it");
     }
     let data_types = app.tenants.data_type_names(&caller.tenant);

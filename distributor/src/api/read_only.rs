@@ -17,6 +17,8 @@ use serde_json::Value;
 use service::http::route::{Input, Route};
 use service::http::{ApiError, Json, Warnings};
 
+use crate::model::destinations::edit::DestinationEdit;
+
 type Names = &'static [&'static str];
 
 /// What responses add to a rule or a subscription.
@@ -30,9 +32,12 @@ pub(super) trait Editable: DeserializeOwned {
 
 macro_rules! editable {
     ($type:ty, $read_only:expr) => {
+        editable!($type, fields_of::<$type>(), $read_only);
+    };
+    ($type:ty, $own:expr, $read_only:expr) => {
         impl Editable for $type {
             fn known_fields() -> Names {
-                static KNOWN: LazyLock<Vec<&str>> = LazyLock::new(|| [fields_of::<$type>(), $read_only].concat());
+                static KNOWN: LazyLock<Vec<&str>> = LazyLock::new(|| [$own, $read_only].concat());
                 &KNOWN
             }
         }
@@ -45,7 +50,8 @@ editable!(Rule, LISTED);
 editable!(RuleChange, LISTED);
 editable!(SubscriptionChange, LISTED);
 editable!(
-    DestinationChange,
+    DestinationEdit,
+    fields_of::<DestinationChange>(),
     &[fields_of::<DestinationSummary>(), &["warnings"]].concat()
 );
 
@@ -121,7 +127,7 @@ impl Copies {
 
 /// The body of a request that changes a destination.
 #[derive(Debug)]
-pub(super) struct EditedDestination(pub(super) DestinationChange, pub(super) Copies);
+pub(super) struct EditedDestination(pub(super) DestinationEdit, pub(super) Copies);
 
 impl Input for EditedDestination {
     fn describe<S>(route: Route<S>) -> Route<S> {
@@ -134,7 +140,7 @@ impl<S: Send + Sync> FromRequest<S> for EditedDestination {
 
     async fn from_request(request: Request, _: &S) -> Result<Self, ApiError> {
         let mut copies = Copies::default();
-        let body = Json::<WithReadOnly<DestinationChange>>::checked(request, |_, text, _| {
+        let body = Json::<WithReadOnly<DestinationEdit>>::checked(request, |_, text, _| {
             copies = serde_json::from_slice(text).map_err(|error| ApiError::invalid(error.to_string()))?;
             Ok(())
         });

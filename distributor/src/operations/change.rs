@@ -3,7 +3,7 @@
 use distributor_api::DestinationId;
 use distributor_api::audit::{AuditAction, AuditDetails};
 use distributor_api::change::{RuleChange, SubscriptionChange};
-use distributor_api::destination::{DestinationChange, DestinationStatus};
+use distributor_api::destination::DestinationStatus;
 use distributor_api::rule::Rule;
 use error::{Error, Result};
 use jobs::queue;
@@ -13,6 +13,7 @@ use super::context::Context;
 use super::references::{follow_rename, lock_named};
 use crate::model::destinations::configuration::EndpointCheck;
 use crate::model::destinations::destination::Destination;
+use crate::model::destinations::edit::DestinationEdit;
 use crate::model::routing::change::{changed_rule, changed_subscription};
 use crate::model::routing::subscription::StoredSubscription;
 use crate::model::routing::{rule, subscription};
@@ -26,11 +27,12 @@ pub(crate) fn change_destination(
     cx: &mut Context<'_>,
     caller: &Caller,
     id: &DestinationId,
-    change: DestinationChange,
+    edit: DestinationEdit,
     update: Update,
     endpoints: &dyn EndpointCheck,
 ) -> Result<(Destination, Destination)> {
     let old = destinations::lock(cx.tx, caller, id)?;
+    let change = edit.completed(old.rate_limit.as_deref().copied().filter(|_| update == Update::Patch))?;
     let new = old
         .clone()
         .changed(change, caller, update, endpoints, cx.vault, cx.now)?;

@@ -27,6 +27,7 @@ mod messages;
 mod options;
 mod ordering;
 mod ownership;
+mod patches;
 mod people;
 mod rate_limits;
 mod reach;

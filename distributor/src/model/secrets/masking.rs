@@ -213,9 +213,10 @@ impl Unmasker {
 
         let old_urls: Vec<&str> = old.urls.iter().map(|(_, url)| url.as_str()).collect();
         let mut distance = Distance::Same;
-        // Several URLs may look alike when they are masked, so each stored one is used once.
+        // Several URLs may look alike when they are masked, so each stored one is used once, in its own place if possible.
         let mut unused = old_urls.clone();
-        for (field, url) in new.urls {
+        for (place, (field, url)) in new.urls.into_iter().enumerate() {
+            unused.sort_by_key(|stored| Some(stored) != old_urls.get(place));
             // Another protocol may show what this one hides.
             if protocol != old_protocol && url.contains(MASK) && !is_unchecked {
                 return Err(Error::invalid(field, "a new protocol needs it again, with its secrets"));
@@ -313,15 +314,35 @@ fn merge_headers(
 mod tests {
     use super::*;
 
-    #[test]
-    fn a_session_token_stays_with_its_access_key() {
-        let caller = Caller {
+    fn admin() -> Caller {
+        Caller {
             tenant: "shop".into(),
             creator: Creator::Staff,
             key: None,
             is_admin: true,
             chain: api_common::chain::Chain::default(),
+        }
+    }
+
+    #[test]
+    fn a_new_endpoint_leaves_the_secrets_of_similar_ones_alone() {
+        let url = |token: &str| format!("https://shop.example/hook?token={token}");
+        let stored = Configuration {
+            endpoints: vec![url("b"), url("c")],
+            ..Configuration::new(Protocol::Rest, &url("a"))
         };
+        let change = ConfigurationChange {
+            endpoint: Some(url("new")),
+            ..ConfigurationChange::default()
+        };
+        let changed =
+            Unmasker::new(&admin(), Creator::Staff).configuration(stored, Protocol::Rest, change, Update::Patch);
+        assert_eq!(changed.unwrap().endpoints, [url("b"), url("c")]);
+    }
+
+    #[test]
+    fn a_session_token_stays_with_its_access_key() {
+        let caller = admin();
         let stored = Configuration {
             access_key: Some("old".to_owned()),
             session_token: Some("token".to_owned()),

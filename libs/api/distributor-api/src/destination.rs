@@ -7,11 +7,13 @@ use api_common::object::object_or_null;
 use api_common::{Pagination, TenantId, named_enum};
 use clock::Timestamp;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::health::DeliveryHealth;
-use crate::options::{PEM_MAX, RateLimit, TransformConfig, null_as_empty, removable, removable_object};
+use crate::options::{
+    PEM_MAX, RateLimit, RateLimitChange, TransformConfig, not_null, null_as_empty, removable, removable_object,
+};
 use crate::ownership::{CreatedBy, unnamed_tenant};
 use crate::schema::{Date, Endpoint, FurtherUrls, HeadersChange, Lines, Method, Name, Url, WebhookSecret};
 use crate::values::{Creator, DestinationId, DistributionId, LIMIT_MAX, TEXT_MAX};
@@ -82,13 +84,14 @@ fn with_secret(generator: &mut SchemaGenerator) -> Schema {
     destination.try_into().expect("it is still an object")
 }
 
-// Describes the body of `PATCH`, whose `health_check` may have single fields.
+// Describes the body of `PATCH`, whose `health_check` and `rate_limit` may have single fields.
 #[derive(Debug, JsonSchema)]
-pub struct DestinationPatch(#[schemars(schema_with = "with_partial_check")] pub DestinationChange);
+pub struct DestinationPatch(#[schemars(schema_with = "with_partial_settings")] pub DestinationChange);
 
-fn with_partial_check(generator: &mut SchemaGenerator) -> Schema {
+fn with_partial_settings(generator: &mut SchemaGenerator) -> Schema {
     let mut destination = Value::from(DestinationChange::json_schema(generator));
     destination["properties"]["health_check"] = generator.subschema_for::<Option<HealthCheckChange>>().into();
+    destination["properties"]["rate_limit"]["anyOf"][0] = generator.subschema_for::<RateLimitChange>().into();
     destination.try_into().expect("it is still an object")
 }
 
@@ -240,10 +243,6 @@ pub struct HealthCheckChange {
     #[serde(default, deserialize_with = "not_null", skip_serializing_if = "Option::is_none")]
     #[schemars(with = "u32", range(min = *TIMEOUT_SEC.start(), max = *TIMEOUT_SEC.end()))]
     pub timeout_seconds: Option<u32>,
-}
-
-fn not_null<'a, D: Deserializer<'a>, T: Deserialize<'a>>(field: D) -> Result<Option<T>, D::Error> {
-    T::deserialize(field).map(Some)
 }
 
 fn default_interval_sec() -> u32 {

@@ -28,6 +28,33 @@ pub struct RateLimit {
     pub window_seconds: u32,
 }
 
+/// The fields of a rate limit to change. A new limit needs `requests`.
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct RateLimitChange {
+    #[serde(default, deserialize_with = "not_null", skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "u32", range(min = *REQUESTS.start(), max = *REQUESTS.end()))]
+    pub requests: Option<u32>,
+    #[serde(default, deserialize_with = "not_null", skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "u32", range(min = *WINDOW_SEC.start(), max = *WINDOW_SEC.end()))]
+    pub window_seconds: Option<u32>,
+}
+
+impl RateLimitChange {
+    /// The limit after this change. `None` if neither has `requests`.
+    pub fn applied_to(self, stored: Option<RateLimit>) -> Option<RateLimit> {
+        let (requests, window_seconds) = stored.map(|limit| (limit.requests, limit.window_seconds)).unzip();
+        Some(RateLimit {
+            requests: self.requests.or(requests)?,
+            window_seconds: self
+                .window_seconds
+                .or(window_seconds)
+                .unwrap_or_else(default_window_sec),
+        })
+    }
+}
+
 fn default_window_sec() -> u32 {
     1
 }
@@ -48,6 +75,11 @@ pub struct TransformConfig {
     #[serde(default, deserialize_with = "null_as_empty", skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<MaskedFields>")]
     pub masked_fields: Option<Vec<String>>,
+}
+
+/// For a field that may be missing, but not `null`.
+pub(crate) fn not_null<'a, D: Deserializer<'a>, T: Deserialize<'a>>(field: D) -> Result<Option<T>, D::Error> {
+    T::deserialize(field).map(Some)
 }
 
 /// Tells `null`, which removes a value, from a missing field.

@@ -801,6 +801,13 @@ class RateLimit(TypedDict):
     window_seconds: NotRequired[int]
 
 
+class RateLimitChange(TypedDict):
+    """The fields of a rate limit to change. A new limit needs `requests`."""
+
+    requests: NotRequired[int]
+    window_seconds: NotRequired[int]
+
+
 class RateLimitOutput(TypedDict):
     """At most so many attempts within any window. They are spread evenly over it."""
 
@@ -1266,7 +1273,7 @@ class DestinationPatch(TypedDict):
     ordered: NotRequired[bool | None]
     """Whether an event of an order waits until the earlier ones of that order have ended. The default is false."""
     protocol: NotRequired[Protocol | None]
-    rate_limit: NotRequired[RateLimit | None]
+    rate_limit: NotRequired[RateLimitChange | None]
     """`null` removes the limit."""
     status: NotRequired[DestinationStatus | None]
     """A destination starts as `active`."""
