@@ -196,6 +196,10 @@ def test_rules_subscriptions_and_tenants(programs: Path, start: Start, shop: Sho
     staff.run("rules", "add", "copy", "--set", 'actions.destinations=["ours"]', "--set", "conditions.when=data.a > 5")
     assert "copy" in staff.text("delete", "ours", code=1)
     staff.run("rules", "change", "copy", "--set", "enabled=false", "--set", f'actions.template={{"n":{2**70}}}')
+    staff.run("rules", "change", "copy", "--set", "actions.template.m=1")
+    staff.run("change", "ours", "--set", 'transform_config.template={"a":1,"b":1}')
+    changed = staff.json("change", "ours", "--set", "transform_config.template.b=2")
+    assert changed["transform_config"]["template"] == {"a": 1, "b": 2}
     assert re.search(r"\ncopy +false +0 +- +data.a > 5 +false +ours", staff.text("rules"))
     assert re.search(rf"actions.template.n +{2**70}\n", staff.text("rules", "show", "copy"))
     assert staff.text("rules", "delete", "copy") + staff.text("delete", "ours") == "deleted copy\ndeleted ours\n"

@@ -118,8 +118,8 @@ pub(super) struct Settings {
 }
 
 impl Settings {
-    async fn body(&self) -> anyhow::Result<Body> {
-        let mut body = self.fields.body().await?;
+    async fn body(&self, stored: &Json) -> anyhow::Result<Body> {
+        let mut body = self.fields.body(stored).await?;
         body.set_text("configuration.endpoint", self.endpoint.as_deref());
         body.set_text("protocol", self.protocol.map(Protocol::name));
         body.set_text("status", self.status.as_deref());
@@ -184,7 +184,7 @@ impl Action {
                 settings,
                 secret,
             } => {
-                let mut body = settings.body().await?;
+                let mut body = settings.body(&Json::Null).await?;
                 body.set_text("name", Some(name));
                 body.set_text("configuration.endpoint", address.as_deref());
                 body.set_text("secret", secret.read().await?.as_deref());
@@ -195,10 +195,10 @@ impl Action {
                 name,
                 settings,
             } => {
-                let mut body = settings.body().await?;
+                let path = path_of(api, destination).await?;
+                let mut body = settings.body(&api.get(&path).await?).await?;
                 body.set_text("name", name.as_deref());
-                let (change, path) = (body.into_change(), path_of(api, destination).await?);
-                show(output, &api.send(Method::PATCH, &path, &change).await?)
+                show(output, &api.send(Method::PATCH, &path, &body.into_change()).await?)
             }
             Self::Delete { destination } => {
                 let response: Json = api.delete(&path_of(api, destination).await?).await?;

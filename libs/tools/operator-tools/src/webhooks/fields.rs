@@ -9,6 +9,8 @@ use anyhow::{Context as _, ensure};
 use expr::Json;
 use service::settings::exit_with;
 
+use super::assignment::assign;
+
 /// Largest file; about the largest request that the distributor accepts.
 const FILE_MAX_BYTES: usize = 1024 * 1024;
 /// The file name that stands for standard input.
@@ -30,26 +32,29 @@ pub(super) struct Fields {
 }
 
 impl Fields {
-    pub(super) async fn body(&self) -> anyhow::Result<Body> {
-        let mut body = Body(BTreeMap::new());
+    /// `stored` is what the request changes, or null if it adds something.
+    pub(super) async fn body(&self, stored: &Json) -> anyhow::Result<Body> {
+        let mut body = Json::Object(BTreeMap::new());
         if let Some(file) = &self.file {
-            let json: Json = read("--file", file)
+            body = read("--file", file)
                 .await?
                 .parse()
                 .with_context(|| format!("--file {file:?}"))?;
-            let fields = json.as_object().cloned();
-            body.0 = fields.with_context(|| format!("--file {file:?}: a JSON object is expected"))?;
+            ensure!(body.is_object(), "--file {file:?}: a JSON object is expected");
         }
         for (path, value) in &self.set {
-            body.set(
-                path.split('.'),
-                value.parse().unwrap_or_else(|_| Json::from(value.as_str())),
-            );
+            let value = value.parse().unwrap_or_else(|_| Json::from(value.as_str()));
+            assign(&mut body, stored, path, value).with_context(|| format!("--set {path}"))?;
         }
         for (path, file) in &self.set_file {
-            body.set(path.split('.'), read("--set-file", file.as_ref()).await?.into());
+            let value = read("--set-file", file.as_ref()).await?.into();
+            assign(&mut body, stored, path, value).with_context(|| format!("--set-file {path}"))?;
         }
-        Ok(body)
+        Ok(Body(
+            body.as_object()
+                .cloned()
+                .expect("no path is empty, so it is still an object"),
+        ))
     }
 }
 
@@ -141,7 +146,7 @@ mod tests {
             file: Some(file),
         };
         assert_eq!(
-            fields.body().await.unwrap().into_json().to_string(),
+            fields.body(&Json::Null).await.unwrap().into_json().to_string(),
             r#"{"a":{"b":"x == 1","kept":1},"c":{"d":123456789012345678901234567890},"e":"5","f":"","g":"1234"}"#
         );
         assert!(["a", "=1", "a..b=1"].iter().all(|text| assignment(text).is_err()));

@@ -2,8 +2,9 @@
 //!
 //! - `destinations`, `messages`, `stored` (rules and subscriptions): the subcommands, each with its arguments
 //! - `lists`: paging, and destinations by name
-//! - `fields`: the flags that build a request's body
+//! - `fields`: the flags that build a request's body; `assignment`: the paths of `--set`
 
+mod assignment;
 mod destinations;
 mod fields;
 mod lists;

@@ -130,8 +130,9 @@ impl Args {
             }
             Action::Add { name, fields } => kind.add(api, name, fields).await?,
             Action::Change { name, fields } => {
-                let change = fields.body().await?.into_change();
-                api.send(Method::PATCH, &kind.path_of(name), &change).await?
+                let path = kind.path_of(name);
+                let change = fields.body(&api.get(&path).await?).await?.into_change();
+                api.send(Method::PATCH, &path, &change).await?
             }
             Action::Delete { name } => {
                 let deleted: Json = api.delete(&kind.path_of(name)).await?;
@@ -155,7 +156,7 @@ impl Kind {
     }
 
     async fn add(&self, api: &Gateway, name: &str, fields: &Fields) -> anyhow::Result<Json> {
-        let mut body = fields.body().await?;
+        let mut body = fields.body(&Json::Null).await?;
         body.set_text(self.name_field, Some(name));
         // Subscribing again would replace a subscription.
         match api.get::<Json>(&self.path_of(name)).await {
