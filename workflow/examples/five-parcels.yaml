@@ -11,6 +11,8 @@ steps:
   - id: parcels
     for_each: ${input.parcels}
     max_parallel: 5
+    # A parcel in the air cannot be recalled, so the others fly on if one is rejected or fails.
+    on_failure: continue
     steps:
       - id: approve
         type: human_task
@@ -27,7 +29,7 @@ steps:
           destination: ${item.to}
           weight: ${item.weight}
           reference: ${input.order}
-        # If a parcel is rejected or fails, those that are still under way are cancelled.
+        # Cancelling the workflow cancels its orders. After pickup the gateway refuses that, and an operator decides.
         compensate:
           action: DELETE deliveries/${result.id}
           condition: not steps.arrived.result

@@ -38,6 +38,43 @@ fn bodies(shop: &Shop, path: &str) -> Vec<Value> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_rejected_parcel_of_the_example_leaves_the_others_flying() {
+    let shop = Shop::start().await;
+    let workflows = Workflows::start(&shop).await;
+    let example = include_str!("../../examples/five-parcels.yaml").replace("service: gateway", "service: shop");
+    workflows
+        .call_with_text(Method::POST, "/workflow-definitions", &example)
+        .await;
+    shop.answer("deliveries", [Answer::Done(json!({ "id": "book" }))]);
+    // The gateway refuses to cancel a parcel that was picked up.
+    shop.answer(
+        "deliveries/book",
+        [Answer::Held(json!({ "status": "delivered" })), Answer::Status(409)],
+    );
+    let parcels = [9, 1].map(|weight| json!({ "name": "book", "weight": weight, "to": {} }));
+    let input = json!({ "order": "A", "from": {}, "parcels": parcels });
+    let start = json!({ "workflow_definition_id": "five-parcels", "input": input });
+    let id = workflows.start_workflow(start).await.workflow_id;
+    eventually("the light one flies", async || shop.requests("deliveries/book").pop()).await;
+    let heavy = items(&workflows, &id, "parcels", "").await.items.remove(0);
+    decide(&workflows, &heavy.workflow_id, "approve", "reject").await;
+    eventually("the loop knows of the rejection", async || {
+        workflows.details(&id).await.steps["parcels"]
+            .items
+            .filter(|counts| counts.failed == 1)
+    })
+    .await;
+    shop.release();
+    let counts = workflows.wait(&id, Completed).await.steps["parcels"].items.unwrap();
+    assert_eq!((counts.completed, counts.failed), (1, 1));
+    assert!(
+        shop.requests("deliveries/book")
+            .iter()
+            .all(|request| request.method == "GET")
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn items_read_their_surroundings_keep_their_order_and_are_stored_encrypted() {
     let (shop, keys) = (Shop::start().await, tempfile::tempdir().unwrap());
     let key = format!("--secrets-key-file={}", keys.path().join("key").display());
