@@ -58,7 +58,7 @@ pub(crate) fn put_document(
     document: &Json,
     now: Timestamp,
 ) -> Result<String, DbError> {
-    let hash = Level::CURRENT.key(&hash_of(document));
+    let hash = Level::of_new(document).key(&hash_of(document));
     tx.execute(
         "INSERT INTO workflow_documents (hash, document, used_at) VALUES ($1, $2, $3)
          ON CONFLICT (hash) DO UPDATE SET used_at = excluded.used_at",

@@ -154,6 +154,18 @@ async fn the_schedule_follows_the_default_version_and_mistakes_are_rejected() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_new_version_switches_the_schedule_off_and_on() {
+    let shop = Shop::start().await;
+    let workflows = Workflows::start(&shop).await;
+    for (version, enabled) in (1..).zip([false, true, false]) {
+        let schedule = json!({ "cron": "0 0 0 1 1 * 2999", "enabled": enabled });
+        workflows.define(scheduled(version, &schedule)).await;
+        assert_eq!(patterns(&workflows).await.iter().any(Option::is_some), enabled);
+        assert_eq!(workflows.has_open_jobs(), enabled);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn ticks_that_start_nothing_leave_a_trace() {
     let shop = Shop::start().await;
     let mut workflows = Workflows::start(&shop).await;

@@ -32,6 +32,7 @@ pub struct Definition {
     /// The indexes of all steps, each after those that it depends on.
     pub sorted: Vec<usize>,
     pub trigger: Option<Trigger>,
+    /// `None` also if it is switched off.
     pub schedule: Option<Box<Schedule>>,
     /// The templates of the keys by which a run is found. They read only `input`.
     pub business_key: Option<Template>,

@@ -2,10 +2,12 @@
 //! stands.
 
 use expr::{Condition, Json, Path, Template};
+use workflow_api::inputs::InputType;
 
 use super::fields::Fields;
 use super::findings::{Reported, Result};
 use crate::definition::Source;
+use crate::inputs::Shape;
 use crate::read::{Pointer, is_in_name};
 use crate::wording::{quoted, suggestion};
 
@@ -59,7 +61,37 @@ impl Site<'_> {
         };
         let paths = compiled.map_or_else(|_| self.explain(text, names), |compiled| compiled.paths());
         for path in paths.iter().take_while(|_| !self.fields.has_enough_errors()) {
+            let findings_before = self.fields.finding_count();
             check_path(self, path);
+            if self.fields.finding_count() == findings_before {
+                self.check_length(path.segments());
+            }
+        }
+    }
+
+    /// Warns of `.length` on what may be a list. The evaluation knows for certain, but by then a step has been skipped.
+    fn check_length(&self, path: &[String]) {
+        let [root, between @ .., last] = path else { return };
+        if last != "length" || !self.written.contains(".length") {
+            return;
+        }
+        let context = self.fields.context;
+        let declares = |shape: &Shape| matches!(shape.follow(&path[..path.len() - 1]), Ok(Some(parent)) if parent.kind == InputType::Object);
+        let is_field = match root.as_str() {
+            "input" => between.is_empty() || context.input.get().is_some_and(declares),
+            "item" => between.is_empty() || context.item.borrow().as_ref().is_some_and(declares),
+            "steps" => between.is_empty(),
+            _ => false,
+        };
+        if !is_field {
+            let advice = "write |length, or ['length'] for the field of an object";
+            self.warn(
+                path,
+                format!(
+                    "reads {}, which a list or text does not have; {advice}",
+                    quoted(&path.join("."))
+                ),
+            );
         }
     }
 

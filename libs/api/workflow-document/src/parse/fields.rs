@@ -91,11 +91,12 @@ impl<'a> Fields<'a> {
         let Json::Object(object) = json else {
             return Err(self.unexpected(field, json, "an object"));
         };
+        let path = self.path(field);
         Ok(Self {
             object,
-            prefix: format!("{}.", self.path(field)),
+            prefix: format!("{path}."),
             step: self.step,
-            level_names: self.context.level.names_in(field),
+            level_names: self.context.level.names_in(&path),
             pointer: None,
             context: self.context,
         })
@@ -144,6 +145,10 @@ impl<'a> Fields<'a> {
 
     pub(super) fn error_count(&self) -> usize {
         self.context.errors.borrow().count()
+    }
+
+    pub(super) fn finding_count(&self) -> usize {
+        self.error_count() + self.context.warnings.borrow().count()
     }
 
     /// Whether further errors would not be shown. Long loops stop then.

@@ -132,8 +132,8 @@ fn definition(document: &Json, context: &Context) -> Result<Definition> {
     }
     let [business_key, data_subject] = ["business_key", "data_subject"].map(|field| keys::template(&fields, field));
     let schedule = fields.object("schedule").and_then(|schedule| {
-        let parse = |schedule| schedule::parse(&schedule, &known_inputs(document, context)).map(Box::new);
-        schedule.map(parse).transpose()
+        let parse = |schedule| schedule::parse(&schedule, &known_inputs(document, context));
+        schedule.map_or(Ok(None), parse)
     });
     Ok(Definition {
         id: id?.into(),

@@ -7,6 +7,7 @@ use workflow_api::document::{CommonFields, Document, ForEachFields, StepType, fi
 use super::fields::Fields;
 use super::synonyms::meant_field;
 use crate::definition::Source;
+use crate::level::SECOND_OF_SCHEDULE;
 
 /// Most unknown names of a document that are compared with the known ones.
 const UNKNOWN_MAX: usize = 1_000;
@@ -196,7 +197,8 @@ pub(super) fn check_part<T: DeserializeOwned>(fields: &Fields<'_>) {
 /// Checks that the schedule has only its own fields. Without any one of them, it would start something else or at other times.
 pub(super) fn check_schedule(fields: &Fields<'_>) {
     let known = field_names::<workflow_api::document::Schedule>();
-    check_names(fields, known, known);
+    // Documents with a misspelt `enabled` were valid before it existed, so that stays a warning.
+    check_names(fields, known, SECOND_OF_SCHEDULE);
 }
 
 fn check_names(fields: &Fields<'_>, known: &[&str], guards: &[&str]) {

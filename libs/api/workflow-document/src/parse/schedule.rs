@@ -11,14 +11,14 @@ use super::findings::Result;
 use super::names::check_schedule;
 use crate::definition::{Schedule, Source};
 use crate::inputs::Inputs;
-use crate::wording::quoted;
+use crate::wording::{quoted, shortened};
 
 const DEFAULT_ZONE: &str = "UTC";
 /// No name of a time zone is longer.
 const ZONE_MAX: usize = 64;
 
-/// `inputs` is what the document declares and reads.
-pub(super) fn parse(fields: &Fields<'_>, inputs: &Inputs) -> Result<Schedule> {
+/// `inputs` is what the document declares and reads. A schedule that is switched off is checked too, and yields `None`.
+pub(super) fn parse(fields: &Fields<'_>, inputs: &Inputs) -> Result<Option<Box<Schedule>>> {
     check_schedule(fields);
     let times = times(fields);
     let zone = fields.string("timezone").and_then(|name| {
@@ -43,13 +43,30 @@ pub(super) fn parse(fields: &Fields<'_>, inputs: &Inputs) -> Result<Schedule> {
     for warning in &checked.warnings {
         fields.warn(&warning.field, issue(warning));
     }
+    let is_enabled = is_enabled(fields);
     let (name, zone) = zone?;
-    Ok(Schedule {
+    let schedule = Schedule {
         times: times?.in_zone(zone),
         timezone: name.to_owned(),
         input,
         missed: missed?,
         overlap: overlap?,
+    };
+    Ok(is_enabled.then(|| Box::new(schedule)))
+}
+
+/// Any value was valid before the field existed, so a wrong one is only a warning.
+fn is_enabled(fields: &Fields<'_>) -> bool {
+    let Some(given) = fields.get("enabled") else {
+        return true;
+    };
+    given.as_bool().unwrap_or_else(|| {
+        let given = shortened(&given.to_string());
+        fields.warn(
+            "enabled",
+            format!("is {given}, which is ignored, so the schedule runs; expected true or false"),
+        );
+        true
     })
 }
 

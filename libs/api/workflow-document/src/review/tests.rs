@@ -262,3 +262,62 @@ fn a_document_of_the_first_level_has_no_later_field() {
         "{warnings:#?}"
     );
 }
+
+#[test]
+fn slips_are_warned_of_and_stay_valid() {
+    let inputs = "inputs: {order: object}";
+    for (of_document, of_step, expected) in [
+        ("", "condition: input.lines.length > 1", Some("write |length")),
+        (inputs, "condition: input.order.lines.length > 1", Some("write |length")),
+        ("", "expect: result.length > 1", Some("write |length")),
+        ("", "parameters: {n: '${input.lines.length}'}", Some("write |length")),
+        (
+            "trigger: {event: paid, condition: input.data.lines.length}",
+            "",
+            Some("write |length"),
+        ),
+        (inputs, "condition: input.order.length > 1", None),
+        ("", "condition: input.length and input.lines|length", None),
+        ("", "condition: \"input.box['length']\"", None),
+        ("", "parameters: {weight: 1,5}", Some("a comma ends a value")),
+        ("", "parameters: [{weight: -1,50, n: 2}]", Some("a comma ends a value")),
+        ("schedule: {cron: 0 7 1 * MON}", "", Some("both a day and a weekday")),
+        (
+            "schedule: {cron: '@daily', enabled: 'false'}",
+            "",
+            Some("the schedule runs"),
+        ),
+        (
+            "schedule: {cron: '@daily', enabeld: true}",
+            "",
+            Some("did you mean \"enabled\""),
+        ),
+        ("schedule: {cron: '@daily', enabled: false}", "", None),
+    ] {
+        let text = format!("id: x\n{of_document}\nsteps: [{{id: a, service: s, action: a, {of_step}}}]");
+        let report = check(&text);
+        assert_eq!(
+            (report.valid, report.warnings.len()),
+            (true, usize::from(expected.is_some())),
+            "{text}: {report:?}"
+        );
+        assert!(
+            expected.is_none_or(|part| report.warnings[0].message.contains(part)),
+            "{report:?}"
+        );
+    }
+}
+
+#[test]
+fn only_new_documents_switch_their_schedule_off() {
+    // An input may have the name of the part that the levels differ in.
+    let plain = json!({ "id": "x", "inputs": { "schedule": { "default": 1 } },
+        "schedule": { "cron": "@daily", "enabled": false }, "steps": [{ "id": "a", "type": "human_task" }] });
+    for document in [json!({ "workflow": plain }), plain].map(Json::from) {
+        let new = Definition::stored(&document, Level::of_key(&Level::of_new(&document).key("hash"))).unwrap();
+        assert!(new.schedule.is_none() && new.warnings.is_empty(), "{new:?}");
+        let old = Definition::stored(&document, Level::Second).unwrap();
+        assert!(old.schedule.is_some() && old.warnings.len() == 1, "{old:?}");
+        assert!(old.warnings[0].contains("schedule.enabled is unknown and ignored"));
+    }
+}

@@ -206,11 +206,14 @@ impl<'a> Evaluator<'a> {
         Ok(item)
     }
 
-    /// Like [`item`](Self::item), with a warning if a field that is not optional seems misspelt.
+    /// Like [`item`](Self::item), with a warning if the field cannot exist, or is not optional and seems misspelt.
     fn field(&mut self, value: &Value, key: &Value, is_optional: bool) -> Result<Value, NoValue> {
         let field = self.item(value, key)?;
-        if field.is_undefined() && !is_optional {
-            self.warn_of_typo(value, key)?;
+        if field.is_undefined() {
+            self.warn_of_property(value, key, is_optional);
+            if !is_optional {
+                self.warn_of_typo(value, key)?;
+            }
         }
         Ok(field)
     }

@@ -5,7 +5,7 @@ use text::shorten;
 
 use super::Evaluator;
 use super::budget::VISIT;
-use super::value::{fields, parse_number, rounded};
+use super::value::{fields, items, parse_number, rounded};
 use crate::language::Operator;
 use crate::outcome::quote;
 use crate::syntax::{Comparison, Node, Start, Step};
@@ -21,6 +21,9 @@ const EXAMINED_MAX: usize = 64;
 const NAME_MIN: usize = 3;
 /// Units that one evaluation spends on the search for similar names, so that absent fields cannot use up its budget.
 pub(super) const SEARCH_MAX: usize = 64 * 1024;
+
+/// What other languages call the length of a list or text.
+const LENGTHS: [&str; 4] = ["length", "len", "size", "count"];
 
 const CONVERT: &str = "convert it with |float or |int";
 
@@ -88,6 +91,22 @@ impl Evaluator<'_> {
                 self.warn(|| format!("the text {text} is not equal to the boolean {other}; compare it with {text}"));
             }
         }
+    }
+
+    /// For a `key` that `value` does not have. Lists and texts have properties in other languages, but not here.
+    pub(super) fn warn_of_property(&mut self, value: &Value, key: &Value, is_optional: bool) {
+        let Some(name) = key.as_str() else { return };
+        let is_length = LENGTHS.iter().any(|length| name.eq_ignore_ascii_case(length));
+        let is_list = items(value).is_some();
+        let advice = if is_length && (is_list || value.as_str().is_some()) {
+            "write |length"
+        } else if is_list && !is_optional {
+            "choose an item, as in [0], or use a filter such as |first or |map"
+        } else {
+            return;
+        };
+        let kind = if is_list { "list" } else { "text" };
+        self.warn(|| format!("a {kind} has no field {}; {advice}", quote(name)));
     }
 
     /// For a `key` that `object` does not have.

@@ -23,6 +23,14 @@ fn a_likely_mistake_keeps_its_result_and_warns() {
         ("data['naem'].first", false, r#""name""#),
         ("data.items|selectattr('prize')", false, r#""price""#),
         ("data.items|map(attribute='prize')|first", false, r#""price""#),
+        (
+            "data.items.length > 1",
+            false,
+            r#"a list has no field "length"; write |length"#,
+        ),
+        ("data.items.Count|default(0) > 1", false, "write |length"),
+        ("data.name.size > 1", false, "a text has no field"),
+        ("data.items.price > 1", false, "choose an item"),
         ("data.p == 12", false, "not equal to the number 12"),
         ("12 != data.p", true, "not equal to the number 12"),
         ("data.p in [11, 12]", false, "not equal to the number 12"),
@@ -47,6 +55,7 @@ fn what_is_intended_does_not_warn() {
     for text in [
         "data.p|int * data.q == 36 and '0' * 3 ~ '-' * 2 and data.name + data.p and data.p ~ data.p",
         "data.items|map(attribute='price')|map('int')|max == 10 and ['b', 'a']|min == 'a'",
+        "{'length': 2}.length == 2 and not data.length and not data.items[5] and data.items.price is undefined",
         "not data.discount and not data.line2 and not data.ix",
         "data.nme is not defined and data.nme.first is none and data.nme|default(1) and data.nme == none",
         "data.items|selectattr('prize', 'undefined') and data.items|map(attribute='prize', default=1)",
