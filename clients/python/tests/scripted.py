@@ -22,11 +22,13 @@ class Request:
 
 @dataclass
 class Reply:
-    """`body` is sent as JSON unless it is bytes."""
+    """`body` is sent as JSON unless it is bytes. `late` ends it, after a silence of `late_sec`."""
 
     body: Any = None
     status: int = 200
     headers: dict[str, str] = field(default_factory=dict)
+    late: bytes = b""
+    late_sec: float = 0
 
 
 # Instead of a reply: close the connection, or keep it open without a word.
@@ -72,11 +74,13 @@ class _Handler(BaseHTTPRequestHandler):
             return
         body = reply.body if isinstance(reply.body, bytes) else json.dumps(reply.body).encode()
         self.send_response_only(reply.status)
-        for name, value in ({"Content-Length": str(len(body))} | reply.headers).items():
+        for name, value in ({"Content-Length": str(len(body + reply.late))} | reply.headers).items():
             self.send_header(name, value)
         with contextlib.suppress(ConnectionError):
             self.end_headers()
             self.wfile.write(body)
+            if reply.late and not self.server.stopped.wait(reply.late_sec):
+                self.wfile.write(reply.late)
 
     do_GET = do_PUT = do_POST = do_DELETE = respond
 

@@ -59,6 +59,18 @@ def test_a_watch_resumes_and_reports_a_useless_position_as_a_gap() -> None:
     assert [request.query.get("after") for request in server.requests] == [None, "1", "1", None]
 
 
+def test_a_quiet_watch_outlasts_the_attempt_timeout_behind_a_proxy_that_closes_connections() -> None:
+    quiet = events(BEGUN)
+    quiet.headers["Connection"] = "close"
+    quiet.late, quiet.late_sec = events(change("1", "a", 1, "1")).body, 0.6
+
+    def respond(request: Request) -> Reply:
+        return events(("1", "gap", {"reason": "it has reconnected"})) if "after" in request.query else quiet
+
+    with serving(respond) as server, KV(server.url, attempt_timeout=0.3).watch("a") as watch:
+        assert next(watch) == Change("a", 1, "1", False)
+
+
 def test_follow_never_goes_back_and_reads_again_after_a_gap() -> None:
     stream = events(
         BEGUN,

@@ -107,14 +107,12 @@ class _Connection(HTTPConnection):
             super().connect()
         except (OSError, HTTPError) as error:
             raise NotConnected from error
+        # After `Connection: close`, http.client clears `sock` although the body is still read from it.
+        self.response_sock = self.sock
 
 
-class _TlsConnection(HTTPSConnection):
-    def connect(self) -> None:
-        try:
-            super().connect()
-        except (OSError, HTTPError) as error:
-            raise NotConnected from error
+class _TlsConnection(_Connection, HTTPSConnection):
+    pass
 
 
 class _Incoming:
@@ -129,7 +127,7 @@ class _Incoming:
 
     async def read(self, timeout: float) -> bytes:
         try:
-            if sock := getattr(self._raw.connection, "sock", None):
+            if not self.is_complete and (sock := getattr(self._raw.connection, "response_sock", None)):
                 sock.settimeout(timeout)
             return self._raw.read1(CHUNK_BYTES)
         except (HTTPError, OSError) as error:
