@@ -4,8 +4,9 @@
 THIS HAS NEVER FLOWN A REAL VEHICLE. It is tested only against a scripted one, not even against an autopilot's
 simulator. Try it in a simulator first, and keep a pilot in command.
 
-It never arms, takes off, lands or changes the flight mode, and it steers only while the vehicle is armed and in
-GUIDED. Press Enter to confirm loading or unloading. With SECURE=1, API_KEY holds a key with the role drone:NAME.
+It never arms, takes off, lands or changes the flight mode, and it steers only while the vehicle is in GUIDED and has
+finished its take-off. Press Enter to confirm loading or unloading. With SECURE=1, API_KEY holds a key with the role
+drone:NAME.
 """
 
 import argparse
@@ -13,6 +14,7 @@ import http.client
 import json
 import math
 import os
+import signal
 import sys
 import threading
 import time
@@ -29,6 +31,12 @@ REPORT_EVERY_SEC = 0.25
 HEARTBEAT_EVERY_SEC = 1.0
 # The vehicle flies on while a request waits, so this is short.
 REQUEST_TIMEOUT_SEC = 2.5
+# For reading the messages that arrived during a request.
+CATCH_UP_SEC = 0.02
+# Our system id until we know the vehicle's. pymavlink's default is the ground station's, 255, and heartbeats with that
+# id would hide the station's loss from the autopilot's failsafe.
+FIRST_SYSTEM = 1
+STOP_SIGNALS = [number for number in signal.Signals if number.name in ("SIGINT", "SIGTERM", "SIGHUP", "SIGQUIT")]
 # A waypoint counts as passed within this distance. Routes turn farther than this from a no-fly zone.
 PASSED_M = 2.0
 METRES_PER_DEGREE = 111_195
@@ -38,6 +46,7 @@ TELEMETRY = {
     "GPS_RAW_INT": mavlink.MAVLINK_MSG_ID_GPS_RAW_INT,
     "SYS_STATUS": mavlink.MAVLINK_MSG_ID_SYS_STATUS,
 }
+REQUESTED = TELEMETRY | {"EXTENDED_SYS_STATE": mavlink.MAVLINK_MSG_ID_EXTENDED_SYS_STATE}
 
 # A target's mask names the fields that the vehicle ignores.
 POSITION = (
@@ -70,19 +79,24 @@ class Vehicle:
 
     def __init__(self, connection: str, baud: int, timeout_sec: float) -> None:
         self.link = mavutil.mavlink_connection(
-            connection, baud=baud, source_component=mavlink.MAV_COMP_ID_ONBOARD_COMPUTER, autoreconnect=True
+            connection,
+            baud=baud,
+            source_system=FIRST_SYSTEM,
+            source_component=mavlink.MAV_COMP_ID_ONBOARD_COMPUTER,
+            autoreconnect=True,
         )
         self.timeout_sec = timeout_sec
         self.address: tuple[int, int] | None = None
         self.received: dict[str, tuple[float, Any]] = {}
         self.heartbeat_at = -math.inf
+        self.is_steered = False
 
     def listen(self, sec: float) -> None:
         """Receives messages for this long, and keeps the newest of each type."""
         until = time.monotonic() + sec
         while (left_sec := until - time.monotonic()) > 0:
             try:
-                message = self.link.recv_match(type=["HEARTBEAT", *TELEMETRY], blocking=True, timeout=left_sec)
+                message = self.link.recv_match(type=["HEARTBEAT", *REQUESTED], blocking=True, timeout=left_sec)
             except OSError:
                 # A TCP or serial link is down. pymavlink reconnects, and meanwhile the telemetry expires.
                 time.sleep(left_sec)
@@ -93,6 +107,8 @@ class Vehicle:
             # Ground stations, cameras and gimbals send heartbeats too.
             if message.get_type() == "HEARTBEAT" and message.autopilot != mavlink.MAV_AUTOPILOT_INVALID:
                 self.address = self.address or sender
+                # An onboard computer is a component of its vehicle's system.
+                self.link.mav.srcSystem = self.address[0]
             if sender == self.address:
                 self.received[message.get_type()] = time.monotonic(), message
 
@@ -109,7 +125,7 @@ class Vehicle:
         self.link.mav.heartbeat_send(
             mavlink.MAV_TYPE_ONBOARD_CONTROLLER, mavlink.MAV_AUTOPILOT_INVALID, 0, 0, mavlink.MAV_STATE_ACTIVE
         )
-        for kind, message_id in TELEMETRY.items():
+        for kind, message_id in REQUESTED.items():
             if self.address and not self.recent(kind):
                 parameters = message_id, REPORT_EVERY_SEC * 1e6, 0, 0, 0, 0, 0
                 self.link.mav.command_long_send(*self.address, mavlink.MAV_CMD_SET_MESSAGE_INTERVAL, 0, *parameters)
@@ -132,9 +148,23 @@ class Vehicle:
         is_armed = heartbeat and heartbeat.base_mode & mavlink.MAV_MODE_FLAG_SAFETY_ARMED
         return bool(is_armed) and mavutil.mode_string_v10(heartbeat) == "GUIDED"
 
+    def is_in_air(self) -> bool:
+        """False during take-off and landing, which any target would interrupt, even a stop."""
+        state = self.recent("EXTENDED_SYS_STATE")
+        return bool(state and state.landed_state == mavlink.MAV_LANDED_STATE_IN_AIR)
+
     def steer(self, target: Point | None, altitude_m: float) -> None:
+        """Sends the target if the vehicle may be steered. If its state becomes unknown on the way, it is stopped."""
+        if self.recent("EXTENDED_SYS_STATE"):
+            self.is_steered = self.is_in_air()
+        else:
+            target = None
+        self.is_steered &= self.is_guided()
+        self.send_target(target, altitude_m)
+
+    def send_target(self, target: Point | None, altitude_m: float) -> None:
         """Flies to the target. Without one it stops, by a velocity of zero, which needs no position."""
-        if not self.address or not self.is_guided():
+        if not self.address or not self.is_steered:
             return
         self.link.mav.set_position_target_global_int_send(
             time_boot_ms=0,
@@ -195,6 +225,8 @@ class Bridge:
             words.append("land and charge" if response["may_charge"] else "wait for a slot")
         if not self.vehicle.is_guided():
             words.append("not steering until the vehicle is armed and in GUIDED")
+        elif not self.vehicle.is_in_air():
+            words.append("not steering until EXTENDED_SYS_STATE says that the vehicle is in the air")
         return target, "; ".join(filter(None, words))
 
     def target(self, pos: Point, goal: Any) -> Point | None:
@@ -231,12 +263,23 @@ def arguments() -> argparse.Namespace:
     return parser.parse_args()
 
 
+def interrupt(*_: object) -> None:
+    # A closing terminal can send SIGHUP twice, and the second must not prevent the stop.
+    for number in STOP_SIGNALS:
+        signal.signal(number, lambda *_: None)
+    raise KeyboardInterrupt
+
+
 def main() -> None:
     args = arguments()
     print("This bridge has never flown a real vehicle. Keep a pilot in command.", flush=True)
     vehicle = Vehicle(args.connection, args.baud, args.timeout_sec)
     bridge = Bridge(vehicle, args.url, args.name, args.type)
     threading.Thread(target=bridge.read_confirmations, daemon=True).start()
+    for number in STOP_SIGNALS:
+        # Under nohup it flies on.
+        if signal.getsignal(number) != signal.SIG_IGN:
+            signal.signal(number, interrupt)
     printed = None
     try:
         while True:
@@ -246,14 +289,16 @@ def main() -> None:
                 target, line = bridge.step()
             except HoldError as reason:
                 target, line = None, f"holding: {reason}"
+            vehicle.listen(CATCH_UP_SEC)
             vehicle.steer(target, args.altitude_m)
             if line != printed:
                 printed = line
                 print(line, flush=True)
     except KeyboardInterrupt:
-        print("Stopped. The pilot must take over.", flush=True)
+        pass
     finally:
-        vehicle.steer(None, args.altitude_m)
+        vehicle.send_target(None, args.altitude_m)
+    print("Stopped. The pilot must take over.", flush=True)
 
 
 if __name__ == "__main__":

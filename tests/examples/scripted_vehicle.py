@@ -25,6 +25,8 @@ class ScriptedVehicle:
         self.port = self.link.port.getsockname()[1]
         self.pos, self.battery, self.fix_type = (lat, lon), 90, mavlink.GPS_FIX_TYPE_3D_FIX
         self.mode, self.is_heard, self.moves = "GUIDED", True, True
+        self.landed_state: int | None = mavlink.MAV_LANDED_STATE_IN_AIR
+        self.heartbeat_systems: list[int] = []
         self.target: tuple[float, float] | None = None
         self.commands: list[Any] = []
         self.track: list[tuple[float, float]] = []
@@ -55,6 +57,8 @@ class ScriptedVehicle:
                 self.send()
 
     def receive(self, message: Any) -> None:
+        if message.get_type() == "HEARTBEAT":
+            self.heartbeat_systems.append(message.get_srcSystem())
         if getattr(message, "target_system", None) != SYSTEM:
             return
         if message.get_type() == "COMMAND_LONG" and message.command == mavlink.MAV_CMD_SET_MESSAGE_INTERVAL:
@@ -78,3 +82,5 @@ class ScriptedVehicle:
         ):
             if message.get_msgId() in self.requested:
                 mav.send(message)
+        if (state := self.landed_state) is not None and mavlink.MAVLINK_MSG_ID_EXTENDED_SYS_STATE in self.requested:
+            mav.extended_sys_state_send(mavlink.MAV_VTOL_STATE_MC, state)
