@@ -10,7 +10,7 @@ build      | 3600 | cargo | programs and tests, in the dev profile that all late
 clippy     | 1500 | cargo | lints of the whole workspace; warnings are errors
 unit       | 2700 | cargo + python3 rabbitmq-server psql openssl etcd etcdctl sftp-server sshd pgbouncer | the tests of each crate; with --all also on real servers
 recorded   |  900 | python3 psql | responses, messages and rows of distributor and workflow against recorded ones, on both databases
-channels   |  900 | python3 psql | the channels of the distributor against servers and clients that others wrote, on both databases
+channels   |  900 | python3 psql pgbouncer | the channels of the distributor against servers and clients that others wrote, on both databases
 e2e        | 2700 | + python3 go rabbitmq-server strace psql etcd etcdctl | the whole system over real processes; with --all also real servers and long fault runs
 python     |  600 | python3 git | the Python package against real programs; its models, its installation and its manual
 examples   |  600 | python3 | the example drones of the manual; the MAVLink bridge with a scripted vehicle

@@ -49,6 +49,13 @@ def postgres_programs() -> Path:
 
 
 @pytest.fixture(scope="session")
+def pgbouncer() -> str:
+    program = shutil.which("pgbouncer") or shutil.which("/usr/sbin/pgbouncer")
+    require(program, "PgBouncer")
+    return str(program)
+
+
+@pytest.fixture(scope="session")
 def postgres_url(postgres_programs: Path) -> Iterator[str]:
     with running_postgres(postgres_programs) as url:
         yield url

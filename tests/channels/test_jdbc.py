@@ -1,6 +1,7 @@
 """Rows in a real PostgreSQL server that asks for a password and offers TLS."""
 
 import datetime
+import os
 import uuid
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -11,7 +12,7 @@ from urllib.parse import quote
 import psycopg
 import pytest
 from processes import running_postgres
-from servers import free_ports, self_signed
+from servers import free_ports, running_server, self_signed
 
 from distributor import Distributor, Start
 
@@ -82,6 +83,40 @@ def test_messages_become_rows_over_one_connection(distributor: Distributor, ware
 
     warehouse.owner.execute(f"SELECT pg_terminate_backend({backend}, 10000)")
     assert deliver(distributor, "rows", "after the connection was closed")["response_status"] == 201
+
+
+@pytest.mark.parametrize(("mode", "limit"), [("transaction", "25s"), ("statement", "0")])
+def test_other_clients_of_a_pooler_inherit_no_timeout(
+    distributor: Distributor, warehouse: Warehouse, pgbouncer: str, mode: str, limit: str
+) -> None:
+    [port], folder = free_ports(1), distributor.log.parent
+    (folder / "pgbouncer.ini").write_text(
+        f"[databases]\npostgres = host=127.0.0.1 port={warehouse.port} user=shop password='{PASSWORD}'\n"
+        f"[pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = {port}\nunix_socket_dir =\n"
+        f"auth_type = any\npool_mode = {mode}\ndefault_pool_size = 1\n"
+    )
+    # PgBouncer refuses to run as root.
+    user = ["--user", "postgres"] if os.getuid() == 0 else []
+    table = warehouse.create(COLUMNS[:-1] + ", timeout text DEFAULT current_setting('statement_timeout'))")
+    with running_server([pgbouncer, *user, "pgbouncer.ini"], folder, port) as address:
+        url = f"postgres://shop@{address}/postgres"
+        distributor.register("rows", "JDBC", f"{url}?table={table}")
+        # The lock fills the pipeline, in which a rejected row must roll back no other.
+        with warehouse.owner.transaction():
+            warehouse.owner.execute(f"LOCK {table}")
+            sent = [distributor.submit("rows", text, options={"max_retries": 0}) for text in "ab\0cd"]
+        assert [distributor.ended(one)["status"] == "completed" for one in sent] == [True, True, False, True, True]
+        with psycopg.connect(url, autocommit=True) as other:
+            assert other.execute("SHOW statement_timeout").fetchall() == [("0",)]
+    rows = warehouse.rows(f"SELECT body->'data', timeout FROM {table}")
+    assert sorted(rows) == [(text, limit) for text in "abcd"]
+
+
+def test_a_row_that_fails_at_the_commit_is_not_delivered(distributor: Distributor, warehouse: Warehouse) -> None:
+    table = warehouse.create(COLUMNS[:-1] + ", UNIQUE (type) INITIALLY DEFERRED)")
+    distributor.register("rows", "JDBC", warehouse.url(table), password=PASSWORD)
+    deliver(distributor, "rows", 1)
+    assert "duplicate key" in distributor.first_error(distributor.submit("rows", 2))
 
 
 def test_a_message_that_is_sent_again_adds_no_row(distributor: Distributor, warehouse: Warehouse) -> None:

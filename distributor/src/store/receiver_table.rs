@@ -5,8 +5,11 @@ use std::fmt;
 /// Longest identifier, in bytes. PostgreSQL would shorten a longer one in silence.
 pub(crate) const IDENTIFIER_MAX: usize = 63;
 
-/// Ends a statement that waits for a lock. The server would not notice that the attempt has given up and closed its connection.
-pub(crate) const LIMIT_STATEMENTS: &str = "SET statement_timeout = '25s'";
+/// The timeout ends a statement that waits for a lock: the server would not notice that the attempt has given up. It is local,
+/// because a pooler passes a session's settings on to its other clients.
+pub(crate) const BEGIN_LIMITED: &str = "BEGIN; SET LOCAL statement_timeout = '25s'";
+/// After an error, it rolls back.
+pub(crate) const COMMIT: &str = "COMMIT";
 
 /// A table's name as quoted SQL.
 #[derive(Debug, Clone, PartialEq, Eq)]

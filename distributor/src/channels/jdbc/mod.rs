@@ -5,7 +5,10 @@ mod endpoint;
 use std::error::Error as _;
 use std::future::poll_fn;
 use std::io;
+use std::pin::pin;
+use std::sync::Mutex;
 
+use futures_util::future::join3;
 use http::StatusCode;
 use outbound::{Outbound, Reply, SendError};
 use rustls::ClientConfig;
@@ -27,7 +30,7 @@ use super::failure::Failure;
 use super::message::{ATTEMPT_TIMEOUT, Message, done};
 use super::server::Transport;
 use crate::model::destinations::configuration::Configuration;
-use crate::store::receiver_table::{LIMIT_STATEMENTS, ReceiverTable};
+use crate::store::receiver_table::{BEGIN_LIMITED, COMMIT, ReceiverTable};
 
 /// Most connections that are kept. Each receiver has one, on which its messages are pipelined.
 const CONNECTIONS_MAX: usize = 128;
@@ -42,6 +45,9 @@ pub(crate) struct Jdbc(Cache<Connection, CONNECTIONS_MAX>);
 
 struct Connection {
     client: Client,
+    allows_transactions: bool,
+    /// Keeps the statements of one transaction together in the pipeline.
+    queueing: Mutex<()>,
     /// Reads and writes the socket. Dropping it closes the connection.
     _driver: JoinSet<()>,
 }
@@ -84,8 +90,25 @@ impl Jdbc {
 }
 
 impl Connection {
-    /// Connects and logs in. tokio-postgres limits the iterations of SCRAM, so customers' servers may use it too.
+    /// Connects, and tries a transaction. PgBouncer in statement mode responds to one by closing the connection.
     async fn open(http: &Outbound, endpoint: &Endpoint, password: Option<&str>) -> Result<Self, Failure> {
+        let connection = Self::log_in(http, endpoint, password).await?;
+        let tried = async {
+            connection.client.batch_execute(BEGIN_LIMITED).await?;
+            connection.client.batch_execute(COMMIT).await
+        };
+        match tried.await {
+            Ok(()) => Ok(connection),
+            Err(error) if error.code() == Some(&SqlState::PROTOCOL_VIOLATION) => Ok(Self {
+                allows_transactions: false,
+                ..Self::log_in(http, endpoint, password).await?
+            }),
+            Err(error) => Err(Failure::Outage(describe(&error))),
+        }
+    }
+
+    /// Connects and logs in. tokio-postgres limits the iterations of SCRAM, so customers' servers may use it too.
+    async fn log_in(http: &Outbound, endpoint: &Endpoint, password: Option<&str>) -> Result<Self, Failure> {
         let (socket, mode) = connect(http, endpoint).await?;
         let (reader, writer) = socket.into_split();
         let stream: Stream = join(reader.take(RECEIVED_MAX_BYTES), writer);
@@ -102,9 +125,10 @@ impl Connection {
         let mut driver = JoinSet::new();
         // Awaiting the connection instead would copy the server's notices into our log.
         driver.spawn(async move { while let Some(Ok(_)) = poll_fn(|cx| connection.poll_message(cx)).await {} });
-        client.batch_execute(LIMIT_STATEMENTS).await.map_err(failed)?;
         Ok(Self {
             client,
+            allows_transactions: true,
+            queueing: Mutex::default(),
             _driver: driver,
         })
     }
@@ -114,7 +138,24 @@ impl Connection {
         let created_at = message.created_at.to_string();
         let texts = [message.id.as_str(), &message.kind, &created_at, &message.body];
         let values = texts.each_ref().map(|text| (text as &(dyn ToSql + Sync), Type::TEXT));
-        self.client.execute_typed(&table.insert(), &values).await
+        let (client, statement) = (&self.client, table.insert());
+        let insert = client.execute_typed(&statement, &values);
+        if !self.allows_transactions {
+            return insert.await;
+        }
+        // The first poll queues all three in order. So they take one round trip, and a cancelled attempt leaves nothing open.
+        let mut transaction = pin!(join3(
+            client.batch_execute(BEGIN_LIMITED),
+            insert,
+            client.batch_execute(COMMIT)
+        ));
+        let together = poll_fn(|cx| {
+            let _queueing = self.queueing.lock();
+            transaction.as_mut().poll(cx)
+        });
+        let (begun, inserted, committed) = together.await;
+        let rows = begun.and(inserted)?;
+        committed.map(|()| rows)
     }
 }
 
