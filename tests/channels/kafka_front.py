@@ -1,4 +1,4 @@
-"""TLS and SASL in front of librdkafka's mock broker, which has neither."""
+"""TLS, SASL and throttling in front of librdkafka's mock broker."""
 
 import base64
 import contextlib
@@ -19,6 +19,7 @@ MECHANISMS = ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"]
 PRODUCE, METADATA, SASL_HANDSHAKE, API_VERSIONS, SASL_AUTHENTICATE = 0, 3, 17, 18, 36
 VERSIONS = {PRODUCE: (3, 7), METADATA: (0, 4), SASL_HANDSHAKE: (1, 1), API_VERSIONS: (0, 3), SASL_AUTHENTICATE: (0, 0)}
 SASL_AUTHENTICATION_FAILED = 58
+NOT_LEADER = 6
 
 # Receives the client's messages and yields the responses. None rejects the login.
 Login = Generator[bytes | None, bytes, None]
@@ -30,6 +31,12 @@ def string(text: str) -> bytes:
 
 def framed(content: bytes) -> bytes:
     return struct.pack(">i", len(content)) + content
+
+
+def refusal(request: bytes, code: int) -> bytes:
+    """The response to a Produce request of version 7, whose one topic and partition it repeats."""
+    name_size = int.from_bytes(request[12:14])
+    return request[8 : 22 + name_size] + struct.pack(">hqqqi", code, -1, -1, -1, 0)
 
 
 def plain() -> Login:
@@ -61,6 +68,9 @@ class Front(socketserver.ThreadingTCPServer):
         self.tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         self.tls.load_cert_chain(certificate, key)
         self.mechanisms_used: set[str] = set()
+        self.throttle_ms = 0
+        # The error codes with which the next records are refused.
+        self.refusals: list[int] = []
 
 
 class Handler(socketserver.BaseRequestHandler):
@@ -81,9 +91,15 @@ class Handler(socketserver.BaseRequestHandler):
             while size := requests.read(4):
                 request = requests.read(int.from_bytes(size))
                 api, _, correlation, client_id_size = struct.unpack_from(">hh4sh", request)
-                if api in (PRODUCE, METADATA):
+                if api == PRODUCE and self.server.refusals:
+                    body = request[10 + client_id_size :]
+                    client.sendall(framed(correlation + refusal(body, self.server.refusals.pop())))
+                elif api in (PRODUCE, METADATA):
                     broker.sendall(framed(request))
-                    client.sendall(framed(responses.read(int.from_bytes(responses.read(4))).replace(real, own)))
+                    response = responses.read(int.from_bytes(responses.read(4))).replace(real, own)
+                    if api == PRODUCE:
+                        response = response[:-4] + struct.pack(">i", self.server.throttle_ms)
+                    client.sendall(framed(response))
                 else:
                     client.sendall(framed(correlation + self.respond(api, request[10 + client_id_size :])))
 

@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import socket
 import ssl
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -9,7 +10,7 @@ from pathlib import Path
 
 import confluent_kafka
 import pytest
-from kafka_front import MECHANISMS, PASSWORD, running_front
+from kafka_front import MECHANISMS, NOT_LEADER, PASSWORD, running_front
 from processes import POLL_SEC, TIMEOUT_SEC, running, status_of, wait_for
 from servers import free_ports, self_signed
 
@@ -121,6 +122,26 @@ def test_messages_wait_while_the_cluster_is_down(distributor: Distributor, clust
     distributor.call("PUT", destination, {"configuration": {"endpoint": f"kafka://{cluster.brokers}/orders"}})
     assert distributor.ended(sent)["status"] == "completed"
     assert [record.value["data"] for record in cluster.records("orders", 1)] == [2]
+
+
+def test_frozen_brokers_do_not_hold_up_a_healthy_one(distributor: Distributor, cluster: Cluster) -> None:
+    # The kernel accepts connections, and nobody reads them.
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        frozen = f"127.0.0.1:{listener.getsockname()[1]}," * 9
+        distributor.register("bus", "KAFKA", f"kafka://{frozen}127.0.0.1:{cluster.ports[0]}")
+        for topic in ("one", "two"):
+            assert distributor.first_attempt(distributor.submit("bus", 1, data_type=topic))["error_message"] is None
+
+
+def test_records_are_written_once_under_throttling_and_a_change_of_leader(start: Start, tmp_path: Path) -> None:
+    cluster, (certificate, key) = Cluster(1), self_signed(tmp_path)
+    with running_front(cluster.ports[0], certificate, key) as front:
+        front.throttle_ms, front.refusals = 20, [NOT_LEADER]
+        distributor = start(CA_FILE=str(certificate))
+        distributor.register("bus", "KAFKA", f"kafkas://127.0.0.1:{front.port}/throttled")
+        for sent in [distributor.submit("bus", number) for number in range(10)]:
+            assert distributor.first_attempt(sent)["error_message"] is None
+        assert sorted(record.value["data"] for record in cluster.records("throttled", 10)) == list(range(10))
 
 
 def test_tls_and_logins(start: Start, tmp_path: Path) -> None:

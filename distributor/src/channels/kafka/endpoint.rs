@@ -73,7 +73,7 @@ impl Endpoint {
     }
 }
 
-/// Parses `HOST` or `HOST:PORT`. rskafka cannot use IPv6 literals.
+/// Parses `HOST` or `HOST:PORT`. The host is no IPv6 literal.
 fn broker(text: &str) -> Option<Server> {
     match text.split_once(':') {
         Some((host, port)) => Server::new(host, port.parse().ok()?),
