@@ -3,10 +3,12 @@
 In a transcript, `>` is a request, `<` its response, `sent` what the service sent to others, and `row` what it stored.
 """
 
+import base64
 import contextlib
 import copy
 import email
 import email.policy
+import hashlib
 import http.client
 import json
 import re
@@ -195,6 +197,8 @@ class Scenario:
         if "webhook-signature" in request.headers:
             for secret in self.transcript.numbers["secret"]:
                 headers = headers.replace(signature(secret, request.headers, request.body), f"signed({secret})")
+        checksum = base64.b64encode(hashlib.md5(request.body.encode()).digest()).decode()
+        headers = headers.replace(checksum, "<md5 of the body>")
         path = re.sub(r"(?<=X-Amz-Signature=)[0-9a-f]{64}", "<signature>", request.path)
         path = re.sub(r"(?<=X-Amz-Date=)\d{8}T\d{6}Z|(?<=%2F)\d{8}(?=%2F)", "<date>", path)
         return f"\nsent {request.method} {path} {headers}\n{request.body}".rstrip()

@@ -2,9 +2,11 @@
 
 use std::time::Duration;
 
+use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
 use http::header::CONTENT_TYPE;
-use http::{HeaderMap, HeaderValue, Method};
+use http::{HeaderMap, HeaderName, HeaderValue, Method};
+use md5::{Digest, Md5};
 use outbound::{Outbound, Reply, Request, SHORT_REPLY_BYTES};
 use percent_encoding::percent_decode_str;
 use rusty_s3::actions::{PutObject, S3Action};
@@ -19,6 +21,8 @@ use crate::model::destinations::configuration::Configuration;
 const SIGNED_FOR: Duration = Duration::from_mins(5);
 /// Longest session token. It becomes part of a URL.
 const TOKEN_MAX_BYTES: usize = 8 * 1024;
+/// Object Lock requires a checksum. Compatible stores know this one, but not all know `x-amz-checksum-*`.
+const CONTENT_MD5: &str = "content-md5";
 
 /// Puts a message into the bucket. Repetitions write the same object.
 pub(super) async fn send(http: &Outbound, message: &Message) -> Result<Reply, Failure> {
@@ -32,13 +36,18 @@ pub(super) async fn send(http: &Outbound, message: &Message) -> Result<Reply, Fa
     };
     let file = report::upload(message);
     let name = format!("{folder}{}", file.name);
-    let url = PutObject::new(&bucket, Some(&credentials), &name).sign(SIGNED_FOR);
-    let content_type =
-        HeaderValue::try_from(file.content_type).map_err(|error| Failure::Permanent(error.to_string()))?;
+    let checksum = BASE64_STANDARD.encode(Md5::digest(&file.bytes));
+    let mut put = PutObject::new(&bucket, Some(&credentials), &name);
+    put.headers_mut().insert(CONTENT_MD5, checksum.as_str());
+    let url = put.sign(SIGNED_FOR);
+    let value = |text: &str| HeaderValue::try_from(text).map_err(|error| Failure::Permanent(error.to_string()));
     let request = Request {
         method: Method::PUT,
         url: url.as_str(),
-        headers: HeaderMap::from_iter([(CONTENT_TYPE, content_type)]),
+        headers: HeaderMap::from_iter([
+            (CONTENT_TYPE, value(&file.content_type)?),
+            (HeaderName::from_static(CONTENT_MD5), value(&checksum)?),
+        ]),
         body: Bytes::from(file.bytes),
         timeout: ATTEMPT_TIMEOUT,
         reply_max_bytes: SHORT_REPLY_BYTES,

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use reqwest::Method;
 use russh::keys::{Algorithm, PrivateKey};
-use russh::server::{self, Auth, ChannelOpenHandle, Handler, Msg, Session};
+use russh::server::{self, Auth, ChannelOpenHandle, Handler, Msg, Response, Session};
 use russh::{Channel, ChannelId};
 use serde_json::{Value, json};
 use tokio::io::copy_bidirectional;
@@ -34,6 +34,26 @@ impl Handler for Client {
             Auth::Accept
         } else {
             Auth::reject()
+        })
+    }
+
+    /// Like PAM, it ends with a round without prompts. The user `two-factor` is asked for a code instead.
+    async fn auth_keyboard_interactive<'a>(
+        &'a mut self,
+        user: &str,
+        _: &str,
+        response: Option<Response<'a>>,
+    ) -> Result<Auth, Self::Error> {
+        let ask = |prompt: Option<&'static str>| Auth::Partial {
+            name: "".into(),
+            instructions: "".into(),
+            prompts: prompt.into_iter().map(|text| (text.into(), false)).collect(),
+        };
+        Ok(match response.map(Vec::from_iter).as_deref() {
+            None => ask(Some("Password: ")),
+            Some([answer]) if answer == "secret" => ask((user == "two-factor").then_some("Code: ")),
+            Some([]) => Auth::Accept,
+            Some(_) => Auth::reject(),
         })
     }
 
@@ -168,6 +188,26 @@ async fn a_file_has_its_name_only_when_it_is_complete() {
         .await;
     }
     assert_eq!(files(inbox.path()).len(), 5);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs OpenSSH"]
+async fn a_password_is_also_given_at_a_prompt() {
+    let (port, host_key) = ssh_server().await;
+    let distributor = Distributor::start().await;
+    let inbox = tempfile::tempdir().unwrap();
+    let send_as = async |user: &str| {
+        let endpoint = format!("sftp://{user}@127.0.0.1:{port}{}", inbox.path().display());
+        let body = json!({ "name": user, "protocol": "SFTP",
+            "configuration": { "endpoint": endpoint, "host_key": host_key, "password": "secret" } });
+        let (status, response) = distributor.call(Method::POST, "/destinations/register", body).await;
+        assert_eq!(status, 201, "{response}");
+        distributor.submit(user, json!(1), json!({})).await
+    };
+    distributor.status(&send_as("prompted").await, "completed").await;
+    let error = distributor.error_of(&send_as("two-factor").await).await;
+    assert!(error.contains("asks for more than one password"), "{error}");
+    assert_eq!(files(inbox.path()).len(), 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -91,3 +91,25 @@ async fn unusable_keys_and_folders_say_why() {
     }
     assert_eq!(server.files().len(), 1);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs OpenSSH"]
+async fn servers_without_curve25519_are_reached() {
+    let server = Sshd::start().await;
+    let distributor = Distributor::start().await;
+    let kind = ["-t", "ed25519"];
+    let body = server.destination("lake", "/~", &server.scan(&kind).await, &server.user_key(&kind).await);
+    assert_eq!(distributor.call(Method::POST, REGISTER, body).await.0, 201);
+    for (exchange, cipher) in [
+        ("ecdh-sha2-nistp256", "aes128-gcm@openssh.com"),
+        ("ecdh-sha2-nistp384", "aes256-gcm@openssh.com"),
+        ("ecdh-sha2-nistp521", "aes128-ctr"),
+        ("diffie-hellman-group14-sha256", "aes256-ctr"),
+        ("diffie-hellman-group-exchange-sha256", "aes256-ctr"),
+        ("diffie-hellman-group16-sha512", "aes256-ctr"),
+    ] {
+        server.configure(&format!("KexAlgorithms {exchange}\nCiphers {cipher}"));
+        let id = distributor.submit("lake", json!(exchange), json!({})).await;
+        distributor.status(&id, "completed").await;
+    }
+}

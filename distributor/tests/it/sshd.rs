@@ -64,6 +64,13 @@ impl Sshd {
         server
     }
 
+    /// Applies lines of `sshd_config` to later connections. They go first, because the first value counts.
+    pub(crate) fn configure(&self, lines: &str) {
+        let file = self.dir.path().join("config");
+        let earlier = std::fs::read_to_string(&file).unwrap();
+        std::fs::write(file, format!("{lines}\n{earlier}")).unwrap();
+    }
+
     async fn keygen(&self, name: &str, options: &[&str]) -> PathBuf {
         let file = self.dir.path().join(name);
         output(

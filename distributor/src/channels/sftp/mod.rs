@@ -1,15 +1,15 @@
 //! Files on a server, over SFTP.
 
 mod keys;
+mod login;
 
 use std::sync::Arc;
 use std::time::Instant;
 
 use http::StatusCode;
 use outbound::{Outbound, Reply};
-use russh::client::{self, AuthResult, Handle};
-use russh::keys::{HashAlg, PrivateKey, PrivateKeyWithHashAlg};
-use russh::{AlgorithmKind, Disconnect};
+use russh::client::{self, GexParams, Handle};
+use russh::{AlgorithmKind, Disconnect, cipher, kex};
 use russh_sftp::client::SftpSession;
 use russh_sftp::client::fs::File;
 use tokio::io::AsyncWriteExt;
@@ -17,6 +17,7 @@ use tokio::time::timeout;
 use url::Url;
 
 use self::keys::{HostKeys, private_key};
+use self::login::{Login, Verdict};
 use super::failure::{Failure, bad_endpoint};
 use super::message::{ATTEMPT_TIMEOUT, Message, done};
 use super::report;
@@ -24,6 +25,21 @@ use crate::model::destinations::configuration::Configuration;
 
 /// The port of SSH.
 const PORT: u16 = 22;
+/// The key exchanges, cheapest first, and two extensions that are announced among them. russh's default lacks the NIST curves.
+const KEY_EXCHANGES: &[kex::Name] = &[
+    kex::CURVE25519,
+    kex::CURVE25519_PRE_RFC_8731,
+    kex::ECDH_SHA2_NISTP256,
+    kex::ECDH_SHA2_NISTP384,
+    kex::ECDH_SHA2_NISTP521,
+    kex::DH_G14_SHA256,
+    kex::DH_GEX_SHA256,
+    kex::DH_G16_SHA512,
+    kex::EXTENSION_SUPPORT_AS_CLIENT,
+    kex::EXTENSION_OPENSSH_STRICT_KEX_AS_CLIENT,
+];
+/// The smallest, preferred and largest Diffie-Hellman group. The server chooses it, and with it our CPU time.
+const GROUP_BITS: [usize; 3] = [2048, 3072, 4096];
 
 /// The server, folder and login for an upload.
 pub(super) struct Target {
@@ -34,11 +50,6 @@ pub(super) struct Target {
     folder: String,
     host_keys: HostKeys,
     login: Login,
-}
-
-enum Login {
-    Password(String),
-    Key(Arc<PrivateKey>),
 }
 
 impl Target {
@@ -100,6 +111,10 @@ async fn connect(http: &Outbound, target: &Target) -> Result<(Handle<HostKeys>, 
     let broken = |error: &dyn std::fmt::Display| Failure::Outage(format!("SFTP: {error}"));
     let mut config = client::Config::default();
     config.preferred.key = target.host_keys.algorithms().into();
+    config.preferred.kex = KEY_EXCHANGES.into();
+    config.preferred.cipher.to_mut().push(cipher::AES_128_GCM);
+    let [min, preferred, max] = GROUP_BITS;
+    config.gex = GexParams::new(min, preferred, max).map_err(|error| broken(&error))?;
     let session = client::connect_stream(Arc::new(config), stream, target.host_keys.clone()).await;
     let mut session = session.map_err(|error| match error {
         russh::Error::UnknownKey
@@ -109,27 +124,12 @@ async fn connect(http: &Outbound, target: &Target) -> Result<(Handle<HostKeys>, 
         } => Failure::Outage("the server's key does not match host_key".to_owned()),
         error => broken(&error),
     })?;
-    let login = match &target.login {
-        Login::Key(key) => {
-            let mut hash = None;
-            if key.algorithm().is_rsa() {
-                // Without a hash, RSA would sign with SHA-1, which servers reject.
-                let offered = session
-                    .best_supported_rsa_hash()
-                    .await
-                    .map_err(|error| broken(&error))?;
-                hash = offered.flatten().or(Some(HashAlg::Sha256));
-            }
-            let key = PrivateKeyWithHashAlg::new(Arc::clone(key), hash);
-            session.authenticate_publickey(&target.user, key).await
-        }
-        Login::Password(password) => session.authenticate_password(&target.user, password).await,
-    };
-    if !matches!(login.map_err(|error| broken(&error))?, AuthResult::Success) {
-        return Err(Failure::Outage(format!(
-            "the server refuses the login of {:?}",
-            target.user
-        )));
+    let refused = |why: &str| Failure::Outage(format!("the server refuses the login of {:?}{why}", target.user));
+    let verdict = target.login.attempt(&mut session, &target.user).await;
+    match verdict.map_err(|error| broken(&error))? {
+        Verdict::Accepted => {}
+        Verdict::Refused => return Err(refused("")),
+        Verdict::NeedsMore => return Err(refused(": it asks for more than one password or key")),
     }
     let channel = session.channel_open_session().await.map_err(|error| broken(&error))?;
     channel
