@@ -1,7 +1,7 @@
 //! The entries of idempotency keys in the KV, and the removal of those that are more than a day old.
 //!
 //! An expired entry counts as absent (see [`super::submit`]), so removal is not urgent. Every gateway goes
-//! through the entries page by page, again and again, and removes the expired ones. This way a key's expiry
+//! through the entries page by page, about once an hour, and removes the expired ones. This way a key's expiry
 //! costs an order no write of its own. The sweep is slow, and speeds up only while it finds expired entries.
 
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -25,6 +25,8 @@ const SWEEP_PAGE: usize = 500;
 const SWEEP_EVERY: Duration = Duration::from_secs(2);
 /// Mean pause after a page with expired entries.
 const SWEEP_ON: Duration = Duration::from_millis(100);
+/// Mean pause after the last page. Each pass reads the entries of a whole day.
+const SWEEP_REST: Duration = Duration::from_hours(1);
 /// Extra time before an expired entry is removed, so that gateways with different clocks agree that it has
 /// expired.
 const SWEEP_AFTER: Duration = Duration::from_secs(10 * 60);
@@ -118,8 +120,12 @@ pub(crate) async fn sweep(kv: Kv, clock: Clock, beat: Heartbeat, shutdown: Shutd
         }
         match sweep_page(&kv, after.as_deref(), clock()).await {
             Ok((next, removed)) => {
+                pause = match next {
+                    None => SWEEP_REST,
+                    Some(_) if removed > 0 => SWEEP_ON,
+                    Some(_) => SWEEP_EVERY,
+                };
                 after = next;
-                pause = if removed > 0 { SWEEP_ON } else { SWEEP_EVERY };
                 beat.ok();
             }
             Err(error) => {

@@ -1,8 +1,8 @@
 //! `deliveries_index`: the newest 1,000 delivery ids, each at most once, for scripts that read them.
 //!
 //! Promises:
-//! - An accepted order is in the index within 100 ms while the KV answers at its usual pace. Orders never
-//!   wait for the index.
+//! - An accepted order is in the index within 100 ms while the KV answers at its usual pace, or within about
+//!   a second once the gateway has used up its [`WRITES`]. Orders never wait for the index.
 //! - Several gateways add to the one list without losing each other's ids.
 //! - The list never has more than 1,000 ids, however many orders there are.
 //! - A killed gateway loses the ids that it has not written yet. The next gateway that starts adds them from
@@ -20,6 +20,7 @@ use kv_client::{Kv, KvError, Swap, Version};
 use rand::RngExt;
 use serde::de::IgnoredAny;
 use serde_json::Value;
+use service::bucket::{Bucket, Limit};
 use service::clock::backoff::Backoff;
 use service::{Heartbeat, Shutdown};
 use tokio::sync::Notify;
@@ -32,6 +33,11 @@ const GATHER: Duration = Duration::from_millis(20);
 const REST: u32 = 9;
 /// ... but no longer than this.
 const GATHER_MAX: Duration = Duration::from_millis(60);
+/// How often a gateway may write the list. A script that places a few orders sees them at once.
+const WRITES: Limit = Limit {
+    rate_per_sec: 1.0,
+    burst: 10.0,
+};
 /// Middle of the first pause after a failed write; doubles each time, with ±50 % of jitter.
 const FIRST_PAUSE: Duration = Duration::from_millis(5);
 /// Longest pause between attempts.
@@ -85,6 +91,7 @@ pub(crate) async fn run(kv: Kv, queue: IndexQueue, beat: Heartbeat, drained: Shu
     let mut caught_up = false;
     let mut backoff = Backoff::new(FIRST_PAUSE, PAUSE_MAX);
     let mut not_before = Instant::now();
+    let mut writes = Bucket::full(WRITES, not_before.into_std());
     beat.ok();
     loop {
         tokio::select! {
@@ -105,10 +112,11 @@ pub(crate) async fn run(kv: Kv, queue: IndexQueue, beat: Heartbeat, drained: Shu
                 beat.ok();
                 break;
             }
+            let ration = spend(&mut writes);
             match writer.add(&ids).await {
                 Ok(true) => {
                     queue.remove(&ids);
-                    not_before = Instant::now() + rest_after(begun.elapsed());
+                    not_before = Instant::now() + rest_after(begun.elapsed()).max(ration);
                     backoff.reset();
                     beat.ok();
                     // Ids that arrived meanwhile have left a notification, so the next round writes them.
@@ -155,10 +163,25 @@ fn rest_after(took: Duration) -> Duration {
     (took * REST).min(GATHER_MAX)
 }
 
+/// Counts an attempt, because one that loses costs as much. Returns how long to rest after the write. Debts are
+/// forgiven, so that lost races do not delay later ids.
+fn spend(writes: &mut Bucket) -> Duration {
+    writes.refill(WRITES, Instant::now().into_std());
+    if writes.has_token() {
+        writes.take();
+    }
+    if writes.has_token() {
+        Duration::ZERO
+    } else {
+        Duration::from_secs(writes.wait_sec(1.0, WRITES))
+    }
+}
+
 /// Adds ids by compare-and-swap.
 struct Writer {
     kv: Kv,
-    /// The list and its version as last seen. The outer `None` means unknown: read it first.
+    /// The list and its version from a swap that was just refused. Otherwise the list is read first: another gateway
+    /// has usually changed it, and a refused swap costs the nodes a write of the whole list.
     known: Option<(Vec<String>, Option<Version>)>,
 }
 
@@ -198,7 +221,6 @@ impl Writer {
         };
         let merged = merge(&list, ids);
         if merged == list && version.is_some() {
-            self.known = Some((list, version));
             return Ok(true);
         }
         // After an unknown outcome `known` stays empty, so the next attempt reads the list to see whether this write took effect.
@@ -207,10 +229,7 @@ impl Writer {
             .cas_version(DELIVERIES_INDEX, version.as_ref(), &merged, None)
             .await?
         {
-            Swap::Done(version) => {
-                self.known = Some((merged, Some(version)));
-                Ok(true)
-            }
+            Swap::Done(_) => Ok(true),
             refused => {
                 let found = refused.found::<Value>(DELIVERIES_INDEX)?;
                 self.known = Some(read(found.map(|item| (item.value, item.version))));
@@ -291,7 +310,6 @@ mod tests {
                 sleep(Duration::from_millis(1)).await;
             }
         };
-        // The writer knows the list after the first id, so each further id costs one write.
         queue.push(ids([0])[0].clone());
         seen(0).await;
         fake.delay(took);

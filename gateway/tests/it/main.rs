@@ -20,4 +20,5 @@ mod playback;
 mod reads;
 mod references;
 mod reports;
+mod work;
 mod world;
