@@ -4,7 +4,7 @@
 use clap::ValueEnum;
 use dispatcher::hints::Hints;
 use dispatcher::policy::Policy;
-use dispatcher::rules::Rules;
+use dispatcher::rules::{Autoscale, Rules};
 use domain::delivery::DeliveryStatus;
 use domain::geo::Point;
 use domain::keys;
@@ -19,7 +19,7 @@ const ORDERS_FOR_SEC: f64 = 600.0;
 /// How long after that the last one may take, seconds of clock.
 const END_WITHIN_SEC: f64 = 3_000.0;
 
-/// The demo's fleet, all of it awake.
+/// The demo's fleet.
 const DRONES: u32 = 18;
 
 /// Times from acceptance to delivery, in seconds of clock.
@@ -30,12 +30,17 @@ struct Times {
     max: f64,
     to_pickup: f64,
     orders: usize,
+    /// Writes of drones' records per order.
+    drone_writes: f64,
     /// The mean and the maximum number of swaps per order.
     swaps: (f64, u32),
 }
 
+/// Second, origin, destination and weight.
+type Order = (f64, Point, Point, f64);
+
 /// Orders at random (Poisson), `per_sec` on the average, uniform places and weights.
-fn draw(per_sec: f64, seed: u64) -> Vec<(f64, Point, Point, f64)> {
+fn draw(per_sec: f64, seed: u64) -> Vec<Order> {
     let mut random = StdRng::seed_from_u64(seed);
     let place = |random: &mut StdRng| Point::new(random.random_range(41.80..41.98), random.random_range(12.37..12.60));
     let mut orders = Vec::new();
@@ -70,10 +75,10 @@ const USUAL: Charging = Charging {
 
 /// Plays the orders until the last one has arrived.
 async fn play(policy: Policy, per_sec: f64, seed: u64, charging: Charging) -> Times {
-    play_by(rules(), policy, per_sec, seed, charging).await
+    play_by(rules(), policy, draw(per_sec, seed), charging).await
 }
 
-async fn play_by(rules: Rules, policy: Policy, per_sec: f64, seed: u64, charging: Charging) -> Times {
+async fn play_by(rules: Rules, policy: Policy, orders: Vec<Order>, charging: Charging) -> Times {
     let mut world = World::under(policy, DRONES, rules);
     // 120 km/h, 28 times as fast as the clock; 5% a tick of 0.375 s.
     world.by_class = true;
@@ -89,7 +94,7 @@ async fn play_by(rules: Rules, policy: Policy, per_sec: f64, seed: u64, charging
     world.restart();
     let begin = world.now();
     let mut ids = Vec::new();
-    let mut coming = draw(per_sec, seed).into_iter().peekable();
+    let mut coming = orders.into_iter().peekable();
     while coming.peek().is_some() || !world.kv.keys(keys::OPEN_PREFIX).is_empty() {
         let now = world.now() - begin;
         assert!(
@@ -124,6 +129,7 @@ async fn play_by(rules: Rules, policy: Policy, per_sec: f64, seed: u64, charging
                 .sum(),
         ),
         orders: took.len(),
+        drone_writes: mean(f64::from(u32::try_from(world.kv.writes(keys::DRONE_PREFIX)).unwrap())),
         swaps: (
             mean(records.iter().map(|record| f64::from(record.swaps)).sum()),
             records.iter().map(|record| record.swaps).max().unwrap_or(0),
@@ -148,7 +154,7 @@ async fn what_swaps_bring() {
                     swap_gain_min,
                     ..rules()
                 };
-                runs.push(play_by(rules, Policy::Optimal, per_sec, seed, USUAL).await);
+                runs.push(play_by(rules, Policy::Optimal, draw(per_sec, seed), USUAL).await);
             }
             let mean = |of: fn(&Times) -> f64| {
                 runs.iter().map(of).sum::<f64>() / f64::from(u32::try_from(runs.len()).unwrap())
@@ -165,6 +171,35 @@ async fn what_swaps_bring() {
                 most(|run| f64::from(run.swaps.1)),
             );
         }
+    }
+}
+
+/// `cargo test -p dispatcher --test dispatch -- --ignored --nocapture the_demo`
+#[tokio::test]
+#[ignore = "a measurement: it prints a table"]
+async fn the_demo() {
+    const PEAK_PER_SEC: f64 = 2.0;
+    let per_sec = |at: f64| match at % 117.0 {
+        30.0..37.0 => PEAK_PER_SEC,
+        ..57.0 => 0.2,
+        _ => 0.0,
+    };
+    let autoscale = Some(Autoscale {
+        base_active: 6,
+        pool_max: DRONES as usize,
+        scale_ratio: 1.0,
+    });
+    println!(
+        "| seed | orders | mean s | p95 s | swaps per order | drone writes per order |\n|---|---|---|---|---|---|"
+    );
+    for seed in 1..=10 {
+        let (mut orders, mut random) = (draw(PEAK_PER_SEC, seed), StdRng::seed_from_u64(!seed));
+        orders.retain(|(at, ..)| random.random_bool(per_sec(*at) / PEAK_PER_SEC));
+        let times = play_by(Rules { autoscale, ..rules() }, Policy::Optimal, orders, USUAL).await;
+        println!(
+            "| {seed} | {} | {:.2} | {:.1} | {:.2} | {:.1} |",
+            times.orders, times.mean, times.p95, times.swaps.0, times.drone_writes
+        );
     }
 }
 
