@@ -78,6 +78,12 @@ pub struct Config {
         help_heading = "Assignment")]
     pub max_assign_per_round: usize,
 
+    /// 0 assigns without locking order and drone. That is as safe and saves four writes, but several dispatchers
+    /// collide more often
+    #[arg(long, env = "ASSIGN_LOCKS", default_value = "1", value_parser = switch, action = clap::ArgAction::Set,
+        help_heading = "Assignment")]
+    pub assign_locks: bool,
+
     /// Battery consumption, percent per km
     #[arg(long, env = "BATTERY_PER_KM", default_value = "2", value_parser = non_negative, help_heading = "Batteries")]
     pub battery_per_km: f64,
@@ -385,6 +391,14 @@ mod tests {
         let greedy = parse(&["--reposition", "1", "--policy", "greedy"]).unwrap();
         assert!(greedy.validate().unwrap_err().to_string().contains("REPOSITION"));
         assert!(parse(&["--reposition", "2"]).is_err());
+    }
+
+    #[test]
+    fn assignments_take_locks_by_default() {
+        let parse = |args: &[&str]| try_parse_from::<Config>(["dispatcher"].iter().chain(args));
+        assert!(parse(&[]).unwrap().assign_locks);
+        assert!(!parse(&["--assign-locks", "0"]).unwrap().assign_locks);
+        assert!(parse(&["--assign-locks", "2"]).is_err());
     }
 
     #[test]

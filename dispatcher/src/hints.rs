@@ -4,6 +4,7 @@
 //! for the next sweep.
 
 use std::collections::{BTreeSet, HashMap};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use domain::events::DroneUpdate;
@@ -44,6 +45,7 @@ pub struct Watch {
 pub struct Inbox {
     hints: Mutex<Hints>,
     watches: Mutex<HashMap<String, Watch>>,
+    defers_orders: AtomicBool,
     notify: Notify,
 }
 
@@ -54,7 +56,10 @@ impl Inbox {
             return;
         }
         let mut hints = locked(&self.hints);
-        if hints.orders.len() < HINTS_MAX && hints.orders.insert(id.to_owned()) {
+        if hints.orders.len() < HINTS_MAX
+            && hints.orders.insert(id.to_owned())
+            && !self.defers_orders.load(Ordering::Relaxed)
+        {
             drop(hints);
             self.notify.notify_one();
         }
@@ -90,6 +95,11 @@ impl Inbox {
     /// Sets which drone updates become hints from now on.
     pub fn watch(&self, watches: HashMap<String, Watch>) {
         *locked(&self.watches) = watches;
+    }
+
+    /// Sets whether new orders wait for the next round instead of starting one.
+    pub(crate) fn defer_orders(&self, is_on: bool) {
+        self.defers_orders.store(is_on, Ordering::Relaxed);
     }
 
     /// Waits for a hint that has not been taken yet. Cancel safe.

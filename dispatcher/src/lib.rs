@@ -56,7 +56,9 @@ use crate::bus_loops::{Source, Topics, consume_orders, consume_updates, publish_
 use crate::clock::SystemClock;
 use crate::engine::{Engine, Parts};
 use crate::hints::Inbox;
-use crate::limits::{BEAT_EVERY, BODY_MAX_BYTES, OUTBOX_MAX, ROUND_GAP, ROUND_GAP_MAX, ROUND_MAX_SILENCE, ROUND_REST};
+use crate::limits::{
+    BEAT_EVERY, BODY_MAX_BYTES, DEFERRING_TICK_MAX, OUTBOX_MAX, ROUND_GAP, ROUND_GAP_MAX, ROUND_MAX_SILENCE, ROUND_REST,
+};
 use crate::metrics::DispatchMetrics;
 
 /// Runs a standalone dispatcher, over the RabbitMQ that its settings name.
@@ -103,6 +105,7 @@ async fn serve(config: Config, listener: TcpListener, bus: Arc<dyn Bus>, shutdow
         metrics: dispatch_metrics.clone(),
     })
     .repositioning(config.reposition)
+    .locking(config.assign_locks)
     .traced(tracer.clone());
     let tick = Duration::from_millis(config.assigner_tick_ms);
     let silence = ROUND_MAX_SILENCE.max(tick * 3);
@@ -155,6 +158,7 @@ async fn rounds(mut engine: Engine, inbox: Arc<Inbox>, tick: Duration, beat: Hea
                 }
                 beat.ok();
                 inbox.watch(engine.watches());
+                inbox.defer_orders(tick <= DEFERRING_TICK_MAX && engine.is_saturated());
                 report.again
             }
             Err(error) => {
@@ -188,7 +192,8 @@ mod tests {
     use std::sync::atomic::{AtomicU64, Ordering};
 
     use async_trait::async_trait;
-    use domain::keys::{ZONES_CONFIG, ZONES_FALLBACK};
+    use domain::geo::Point;
+    use domain::keys::{ZONES_CONFIG, ZONES_FALLBACK, delivery_id};
     use kv_client::{BatchOp, KvError, OpResult, Page, Version, Versioned};
     use serde_json::Value;
     use tokio::time::{Instant, sleep};
@@ -197,7 +202,7 @@ mod tests {
     use crate::policy::Policy;
     use crate::store::Store;
 
-    /// A KV with only a city, in which every call lasts `call`.
+    /// A KV with a city, no drones, and every order whose id begins with `stored`, in which every call lasts `call`.
     struct SlowKv {
         call: Duration,
         calls: Arc<AtomicU64>,
@@ -208,15 +213,23 @@ mod tests {
         async fn batch(&self, ops: Vec<BatchOp>, _: bool) -> Result<Vec<OpResult>, KvError> {
             self.calls.fetch_add(1, Ordering::Relaxed);
             sleep(self.call).await;
-            let city = |op: BatchOp| match op {
+            let found = |op: BatchOp| match op {
                 BatchOp::Get { key } if [ZONES_CONFIG, ZONES_FALLBACK].contains(&key.as_str()) => Some(Versioned {
                     value: serde_json::to_value(testing::zones()).unwrap(),
                     version: Version("1".to_owned()),
                     key,
                 }),
+                BatchOp::Get { key } if key.starts_with("delivery:stored") => {
+                    let order = testing::order(delivery_id(&key)?, Point::new(41.9, 12.5), 1.0);
+                    Some(Versioned {
+                        value: serde_json::to_value(order).unwrap(),
+                        version: Version("1".to_owned()),
+                        key,
+                    })
+                }
                 _ => None,
             };
-            Ok(ops.into_iter().map(city).map(OpResult::Got).collect())
+            Ok(ops.into_iter().map(found).map(OpResult::Got).collect())
         }
 
         async fn scan(&self, _: &str, _: Option<&str>, _: usize) -> Result<Page<Value>, KvError> {
@@ -237,6 +250,11 @@ mod tests {
 
     /// Calls of the KV in a minute in which there is a new order every millisecond.
     async fn calls_in_a_minute(call: Duration) -> u32 {
+        calls_for(call, (0..60_000).map(|number| number.to_string())).await
+    }
+
+    /// Calls of the KV while one of these orders is announced every millisecond.
+    async fn calls_for(call: Duration, ids: impl Iterator<Item = String>) -> u32 {
         let calls = Arc::new(AtomicU64::new(0));
         let engine = Engine::new(Parts {
             store: Arc::new(SlowKv {
@@ -254,13 +272,20 @@ mod tests {
         let beat = Tasks::new(Shutdown::new()).check("rounds", Duration::MAX);
         let tick = Duration::from_millis(200);
         let running = tokio::spawn(rounds(engine, Arc::clone(&inbox), tick, beat, shutdown.clone()));
-        for number in 0..60_000 {
-            inbox.order(&number.to_string());
+        for id in ids {
+            inbox.order(&id);
             sleep(Duration::from_millis(1)).await;
         }
         shutdown.stop();
         running.await.unwrap();
         u32::try_from(calls.load(Ordering::Relaxed)).unwrap()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn orders_start_no_rounds_while_no_drone_is_free() {
+        let calls = calls_for(Duration::ZERO, (0..1_000).map(|number| format!("stored-{number}"))).await;
+        // Five ticks and the start, with two scans and two reads each. A round for each hint would make 200.
+        assert!((20..=35).contains(&calls), "{calls}");
     }
 
     #[tokio::test(start_paused = true)]

@@ -110,6 +110,9 @@ pub const ROUND_REST: u32 = 2;
 /// It grows no further than this, so that a slow KV does not make the dispatcher slower still.
 pub const ROUND_GAP_MAX: Duration = Duration::from_millis(500);
 
+/// Longest tick to which new orders are left while no drone is free. An urgent one may still take another order's drone.
+pub(crate) const DEFERRING_TICK_MAX: Duration = Duration::from_millis(250);
+
 /// `/ready` fails when no round has succeeded for this long.
 pub const ROUND_MAX_SILENCE: Duration = Duration::from_secs(10);
 

@@ -4,7 +4,8 @@
 //! 2. CAS the drone idle → busy, then the delivery pending → assigned. If the second fails, undo the first.
 //! 3. Release the locks in every case.
 //!
-//! The two compare-and-swaps ensure correctness. The locks only avoid wasted work. [`super::take_back`] does the reverse.
+//! The two compare-and-swaps ensure correctness. The locks only avoid wasted work, and `ASSIGN_LOCKS=0` omits them.
+//! [`super::take_back`] does the reverse.
 
 use std::sync::Arc;
 
@@ -86,10 +87,18 @@ pub(super) struct Context<'a> {
     pub(super) rules: &'a Rules,
     zones: &'a ZonesConfig,
     owner: &'a str,
+    takes_locks: bool,
     pub(super) now: f64,
 }
 
 impl Engine {
+    /// The same engine, which locks order and drone during an assignment only if `is_on`: the setting `ASSIGN_LOCKS`.
+    #[must_use]
+    pub const fn locking(mut self, is_on: bool) -> Self {
+        self.takes_locks = is_on;
+        self
+    }
+
     /// Carries out these assignments and updates the mirror with the records seen. A failure affects only its own order and drone. Returns
     /// true if another round should follow at once.
     pub(super) async fn assign(&mut self, assignments: Vec<Assignment>, step: Step) -> bool {
@@ -111,6 +120,7 @@ impl Engine {
             rules: &self.parts.rules,
             zones: &self.zones,
             owner: &self.parts.owner,
+            takes_locks: self.takes_locks,
             now,
         };
         let context = &context;
@@ -188,6 +198,7 @@ impl Context<'_> {
 
     async fn attempt(&self, pair: &Assignment, step: Step, span: &Span) -> Attempt {
         let locks = [keys::delivery_lock(&pair.delivery_id), keys::drone_lock(&pair.drone_id)];
+        let locks: &[String] = if self.takes_locks { &locks } else { &[] };
         let mut ops: Vec<BatchOp> = locks.iter().map(|name| self.lock(name)).collect();
         ops.push(op::get(keys::delivery(&pair.delivery_id)));
         ops.push(op::get(keys::drone(&pair.drone_id)));

@@ -106,6 +106,7 @@ pub struct Engine {
     /// The stop of the whole fleet, as this round has read it.
     fleet_stop: Option<OutOfService>,
     surplus_since: Option<f64>,
+    takes_locks: bool,
     swaps_due: Timer,
     /// What [`Mirror::changes`] was when swaps were last looked for.
     swaps_seen: Option<u64>,
@@ -149,6 +150,7 @@ impl Engine {
             hold_off: HashMap::new(),
             fleet_stop: None,
             surplus_since: None,
+            takes_locks: true,
             swaps_due: Timer::default(),
             swaps_seen: None,
             repositioning: None,
@@ -216,6 +218,14 @@ impl Engine {
     #[must_use]
     pub fn status_of(&self, id: &str) -> Option<DeliveryStatus> {
         self.mirror.orders.get(id).map(|order| order.stored.record.status)
+    }
+
+    /// Whether a new order could only join the queue: others wait already, and no drone is free or can be woken.
+    pub(crate) fn is_saturated(&self) -> bool {
+        let is_spare = |drone: &Drone| {
+            drone.is_available() || matches!(drone.status, DroneStatus::Inactive | DroneStatus::Retiring)
+        };
+        self.mirror.pending().next().is_some() && !self.scalable().into_iter().any(is_spare)
     }
 
     fn now(&self) -> f64 {

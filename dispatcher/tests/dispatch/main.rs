@@ -29,3 +29,4 @@ mod scheduled;
 mod starvation;
 mod support;
 mod swaps;
+mod work;

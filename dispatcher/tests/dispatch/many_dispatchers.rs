@@ -8,10 +8,15 @@ use domain::keys;
 
 use crate::support::{LateKv, NEAR_A, NEAR_B, World, rules};
 
+fn with_and_without_locks() -> impl Iterator<Item = (Policy, bool)> {
+    (Policy::value_variants().iter()).flat_map(|policy| [(*policy, true), (*policy, false)])
+}
+
 #[tokio::test]
 async fn two_dispatchers_never_give_one_order_two_drones() {
-    for policy in Policy::value_variants() {
-        let mut world = World::under(*policy, 12, rules());
+    for (policy, takes_locks) in with_and_without_locks() {
+        let mut world = World::under(policy, 12, rules());
+        world.engine = world.another_engine().locking(takes_locks);
         let orders: Vec<String> = (0..40)
             .map(|number| {
                 let shift = f64::from(number % 7) * 0.01;
@@ -22,7 +27,7 @@ async fn two_dispatchers_never_give_one_order_two_drones() {
                 )
             })
             .collect();
-        let mut other = world.another_engine();
+        let mut other = world.another_engine().locking(takes_locks);
         let all = |world: &World| orders.iter().all(|id| world.status(id) == DeliveryStatus::Delivered);
         for _ in 0..3_000 {
             world.simulate();
