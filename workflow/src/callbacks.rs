@@ -26,7 +26,13 @@ impl CallbackTokens {
         Ok(Self { key })
     }
 
-    /// The token for the job id of a call.
+    /// A value that differs between installations, and that a restore brings back.
+    pub(crate) fn installation(&self) -> String {
+        // No call has this id.
+        self.sign("installation")
+    }
+
+    /// The token for the public id of a call.
     pub(crate) fn sign(&self, call: &str) -> String {
         hex(hmac::sign(&self.key, call.as_bytes()).as_ref())
     }

@@ -1,4 +1,5 @@
 //! Crash tests: the program dies between any two transactions. The final effects on services must equal those of a run without faults.
+//! The same holds if a snapshot from between any two transactions is restored later.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, mpsc};
@@ -19,12 +20,13 @@ use workflow_document::definition::Definition;
 
 use crate::callbacks::CallbackTokens;
 use crate::client::ServiceClient;
-use crate::engine::{Engine, start, versions};
+use crate::engine::{Engine, events, start, versions};
 use crate::model::attempt::AttemptResult;
 use crate::model::event::Purpose;
+use crate::model::external::ExternalEvent;
 use crate::model::start_request::StartRequest;
 use crate::store::queue::{CallTask, Task};
-use crate::store::{MIGRATIONS, testing};
+use crate::store::testing;
 use crate::worker::{Attempt, Worker};
 
 /// Mistakes that this test has to find.
@@ -45,6 +47,8 @@ enum Story {
     Calls,
     Items,
     Child,
+    /// No request starts it, but a tick and an event do. Their ends trigger a third document, and nothing is refused.
+    Triggers,
 }
 
 /// How often each step was done and undone, and the statuses of the workflows, the root first.
@@ -119,12 +123,14 @@ impl Program<'_> {
             for job in claimed.jobs {
                 let task: Task = job.task().unwrap();
                 let result = match &task {
-                    Task::Call(call) => Some(match self.services.call(&job.id, call) {
-                        AttemptResult::Unclear(error) if self.mistake == Mistake::UndoesTooEarly => {
-                            AttemptResult::Rejected(error)
-                        }
-                        result => result,
-                    }),
+                    Task::Call(call) => Some(
+                        match self.services.call(&call.idempotency_key(&job.id, job.run), call) {
+                            AttemptResult::Unclear(error) if self.mistake == Mistake::UndoesTooEarly => {
+                                AttemptResult::Rejected(error)
+                            }
+                            result => result,
+                        },
+                    ),
                     _ => None,
                 };
                 let (worker, run) = (Arc::clone(&self.worker), Arc::new((task, result.map(Attempt::from))));
@@ -181,15 +187,30 @@ fn start(engine: &Engine, tx: &mut dyn Transaction, story: Story) -> Result<bool
                 "action": "${item}", "compensate": { "action": "undo-${item}" } });
             json!([each, step("ship", &["each"])])
         }
-        Story::Child => {
-            let child = json!({ "id": "child", "steps": [step("a", &[]), step("b", &["a"])] }).into();
-            versions::add(
+        Story::Triggers => {
+            let (schedule, trigger) = (json!({ "cron": "0 5 0 1 1 * 1970" }), |event| json!({ "event": event }));
+            define(
                 engine,
                 tx,
-                &"o".into(),
-                &Definition::new(&child)?,
-                &child,
-                Timestamp::EPOCH,
+                json!({ "id": "a", "schedule": schedule, "steps": [{ "id": "pay", "service": "shop", "action": "pay" }] }),
+            )?;
+            define(
+                engine,
+                tx,
+                json!({ "id": "b", "trigger": trigger("due"), "steps": [step("b", &[])] }),
+            )?;
+            define(
+                engine,
+                tx,
+                json!({ "id": "c", "trigger": trigger("workflow_completed"), "steps": [step("c", &[])] }),
+            )?;
+            return send_event(engine, tx, Json::Null);
+        }
+        Story::Child => {
+            define(
+                engine,
+                tx,
+                json!({ "id": "child", "steps": [step("a", &[]), step("b", &["a"])] }),
             )?;
             json!([{ "id": "child", "type": "workflow", "workflow": "child" }, step("ship", &["child"])])
         }
@@ -200,19 +221,53 @@ fn start(engine: &Engine, tx: &mut dyn Transaction, story: Story) -> Result<bool
     Ok(is_new)
 }
 
+pub(crate) fn define(engine: &Engine, tx: &mut dyn Transaction, document: serde_json::Value) -> Result<()> {
+    let document = document.into();
+    versions::add(
+        engine,
+        tx,
+        &"o".into(),
+        &Definition::new(&document)?,
+        &document,
+        Timestamp::EPOCH,
+    )
+    .map(drop)
+}
+
+/// Sends the event `due` under one id. True if it is new.
+pub(crate) fn send_event(engine: &Engine, tx: &mut dyn Transaction, data: Json) -> Result<bool> {
+    let event = ExternalEvent {
+        id: "1".into(),
+        name: "due".to_owned(),
+        key: String::new(),
+        data,
+        data_subject: None,
+    };
+    let (owner, now) = ("o".into(), Timestamp::EPOCH);
+    let is_new = events::publish(tx, &engine.vault, &owner, &event, now)?;
+    if is_new {
+        events::trigger(tx, &engine.vault, &owner, &event, &Chain::default(), None, now)?;
+    }
+    Ok(is_new)
+}
+
+pub(crate) async fn worker(db: &Database, engine: Engine) -> Arc<Worker> {
+    let http = Outbound::new(Rules::default(), None).unwrap();
+    Arc::new(Worker {
+        client: ServiceClient::new(db.clone(), http, &access::Access::default(), Arc::default()),
+        engine: Arc::new(engine),
+        tokens: CallbackTokens::open(db).await.unwrap(),
+        clock: Clock::system(),
+    })
+}
+
 /// Injects `fault` into transaction `at`, then lets a second program finish. Returns the outcome, and whether the first
 /// program ended before it reached the fault.
 async fn outcome_after(story: Story, fault: Option<Fault>, at: usize, mistake: Mistake) -> (Outcome, bool) {
     let dir = tempfile::tempdir().unwrap();
-    let db = Database::sqlite(&dir.path().join("a.db"), MIGRATIONS).await.unwrap();
+    let db = testing::database(Some(dir.path())).await;
     let mut services = Shop::default();
-    let http = Outbound::new(Rules::default(), None).unwrap();
-    let worker = Arc::new(Worker {
-        client: ServiceClient::new(db.clone(), http, &access::Access::default(), Arc::default()),
-        engine: Arc::new(Engine::for_tests()),
-        tokens: CallbackTokens::open(&db).await.unwrap(),
-        clock: Clock::system(),
-    });
+    let worker = worker(&db, Engine::for_tests()).await;
     let (mut reached_the_end, mut now) = (false, Timestamp::EPOCH);
     for fault in [fault, None] {
         let mut program = Program {
@@ -267,6 +322,54 @@ async fn items_have_done_the_same_wherever_the_program_dies() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_child_has_done_the_same_wherever_the_program_dies() {
     survives_each_crash(Story::Child, &["a", "b"], 1).await;
+}
+
+/// Takes a snapshot after each job, lets the program finish, and restores the snapshot. The services remember all of that.
+async fn survives_each_restore(is_postgres: bool) {
+    for (story, effects) in [
+        (Story::Calls, 4),
+        (Story::Items, 6),
+        (Story::Child, 4),
+        (Story::Triggers, 4),
+    ] {
+        let dir = tempfile::tempdir().unwrap();
+        let db = testing::database((!is_postgres).then(|| dir.path())).await;
+        let (mut services, mut saved_at) = (Shop::default(), Timestamp::EPOCH);
+        let worker = worker(&db, Engine::for_tests()).await;
+        for snapshot in 0.. {
+            let mut now = saved_at;
+            // Two transactions begin a run, and two more claim and record a job.
+            let (left, fault) = (if snapshot == 0 { 2 } else { 4 }, Some(Fault::DiesBefore));
+            let mut program = Program {
+                transactions: Transactions { db: &db, left, fault },
+                worker: Arc::clone(&worker),
+                services: &mut services,
+                story,
+                mistake: Mistake::None,
+                now: &mut now,
+            };
+            if program.run().await.is_ok() {
+                assert!(snapshot > 4, "{story:?} {snapshot}");
+                break;
+            }
+            saved_at = *program.now;
+            db.write(|tx| testing::copy_tables(tx, "", "saved_")).await.unwrap();
+            program.run().await.unwrap();
+            assert_eq!(services.done.len(), effects, "{story:?} {snapshot}: {services:?}");
+            db.write(|tx| testing::copy_tables(tx, "saved_", "")).await.unwrap();
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn each_effect_has_one_key_whichever_snapshot_is_restored() {
+    survives_each_restore(false).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL"]
+async fn each_effect_has_one_key_whichever_snapshot_is_restored_on_postgres() {
+    survives_each_restore(true).await;
 }
 
 /// Whether a crash in one of the first transactions shows a mistake.

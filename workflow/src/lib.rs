@@ -2,7 +2,7 @@
 //! to undo each step if a later one fails.
 //!
 //! Promises:
-//! - A call is retried until it has a clear response, always under the same idempotency key, whatever crashes in between.
+//! - A call is retried until it has a clear response, always under the same idempotency key, whatever crashes or is restored in between.
 //! - When a workflow fails or is cancelled, what was done is undone, the last thing first, each exactly once.
 //! - No service is called before the call is committed to the database.
 //! - Each tick of a schedule starts at most one workflow, and one that starts none is recorded.
@@ -35,6 +35,8 @@ mod run;
 mod schedule_crashes;
 mod sealed_jobs;
 mod store;
+#[cfg(test)]
+mod tree_limits;
 mod worker;
 
 pub use config::Config;

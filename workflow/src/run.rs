@@ -64,11 +64,11 @@ async fn serve(config: Config, listener: TcpListener, shutdown: Shutdown) -> any
     let key_path = config.secrets_key_file.as_deref();
     let vault = key_file::open(key_path, &runtime.store.db, config.encrypt_payloads).await?;
     let metrics = Arc::new(WorkflowMetrics::new(&runtime.metrics));
-    let mut engine = Engine::new(Arc::clone(&configured), metrics, vault);
+    let tokens = CallbackTokens::open(&runtime.store.db).await?;
+    let mut engine = Engine::new(Arc::clone(&configured), metrics, vault, tokens.installation());
     engine.has_room = runtime.has_room();
     let engine = Arc::new(engine);
     let client = ServiceClient::new(runtime.store.db.clone(), http, &access, configured);
-    let tokens = CallbackTokens::open(&runtime.store.db).await?;
 
     let worker = Worker {
         engine: Arc::clone(&engine),

@@ -24,7 +24,7 @@ use crate::engine::transition::LockedWorkflow;
 use crate::engine::{Engine, schedules, start};
 use crate::model::attempt::{AttemptResult, History, KEY_LIFETIME, NextAttempt, decide};
 use crate::model::children::messages::ChildEvent;
-use crate::model::event::{CallPlan, Event, Purpose};
+use crate::model::event::{Event, Purpose};
 use crate::model::history::{AttemptRecord, shown_request, shown_response};
 use crate::model::services::{DISTRIBUTOR, WORKFLOW};
 use crate::store;
@@ -65,7 +65,8 @@ impl From<AttemptResult> for Attempt {
 
 impl Attempt {
     /// What is kept of it, unless no attempt was made. `is_last`: the call ends with it.
-    fn record(&self, job: &Job, plan: &CallPlan, is_last: bool) -> Option<AttemptRecord> {
+    fn record(&self, job: &Job, call: &CallTask, is_last: bool) -> Option<AttemptRecord> {
+        let plan = &call.plan;
         let (started_at, took) = self.timing.filter(|_| self.result != AttemptResult::Expired)?;
         let has_result = matches!(&self.result, AttemptResult::Done(result) if !result.is_null());
         let gave_result = has_result && is_last && !matches!(plan.job.purpose, Purpose::Undo(_));
@@ -77,7 +78,7 @@ impl Attempt {
             job: plan.job,
             started_at,
             duration_ms: took.as_millis().try_into().unwrap_or(u64::MAX),
-            request: shown_request(&plan.request, plan.job.idempotency_key(&job.id, job.run)),
+            request: shown_request(&plan.request, call.idempotency_key(&job.id, job.run)),
             response,
             gave_result,
             error: self.result.error().map(str::to_owned),
@@ -218,7 +219,7 @@ impl Worker {
         if purpose != Purpose::Poll && job.interrupted_at().is_some_and(is_key_expired) {
             return Err(AttemptResult::Expired);
         }
-        let key = call.plan.job.idempotency_key(&job.id, job.run);
+        let key = call.idempotency_key(&job.id, job.run);
         let mut headers = HeaderMap::new();
         for (name, value) in &request.headers {
             let header = HeaderName::try_from(name)
@@ -260,9 +261,9 @@ impl Worker {
             let error = format!("callbacks need this service's own URL as service {WORKFLOW:?}");
             return Err(AttemptResult::unavailable(error));
         };
-        let (base, token) = (own.url.trim_end_matches('/'), self.tokens.sign(&job.id));
-        HeaderValue::try_from(format!("{base}/workflows/callbacks/{}/{token}", job.id))
-            .map_err(AttemptResult::unavailable)
+        let id = call.public_id(&job.id);
+        let (base, token) = (own.url.trim_end_matches('/'), self.tokens.sign(&id));
+        HeaderValue::try_from(format!("{base}/workflows/callbacks/{id}/{token}")).map_err(AttemptResult::unavailable)
     }
 
     /// Sends the starts and steps of a batch, without those whose workflow has been deleted.
@@ -328,7 +329,7 @@ impl Worker {
             interrupted_at: job.interrupted_at(),
         };
         let decision = decide(&workflow.definition, state, &call.plan, history, result, now);
-        let record = attempt.record(job, &call.plan, decision.next == NextAttempt::None);
+        let record = attempt.record(job, call, decision.next == NextAttempt::None);
         let outcome = self.seal_error(call_outcome(decision.next))?;
         let settled = settle_with_lane(tx, job, &outcome, lane_health(result), now)?;
         if let Some(record) = record {

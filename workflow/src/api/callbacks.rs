@@ -9,6 +9,7 @@ use workflow_document::size::{INPUT_MAX, check_size};
 use super::app::{AppState, JsonResult, no_workflow};
 use crate::engine::transition::LockedWorkflow;
 use crate::model::event::{CallResult, Event, JobKey, Purpose};
+use crate::store::workflows;
 
 /// Receives a callback. The secret token in the URL authenticates the service.
 pub(super) async fn receive(
@@ -19,7 +20,7 @@ pub(super) async fn receive(
 ) -> JsonResult<CallbackReceipt> {
     let unknown = || Error::not_found("no such call");
     let parts = split_call(&call).filter(|_| app.tokens.is_valid(&call, &token));
-    let (id, step, run) = parts.ok_or_else(unknown)?;
+    let (prefix, step, run) = parts.ok_or_else(unknown)?;
     let result = match body.status {
         CallbackStatus::Completed => {
             check_size("result", &body.result, INPUT_MAX)?;
@@ -39,6 +40,7 @@ pub(super) async fn receive(
         }
     };
     app.write(move |engine, tx, now| {
+        let id = workflows::find_by_callback(tx, &prefix)?.unwrap_or_else(|| WorkflowId::new(&prefix));
         let workflow = LockedWorkflow::lock(engine, tx, &id)?.ok_or_else(|| no_workflow(&id))?;
         let (step, purpose) = (workflow.definition.step(&step).ok_or_else(unknown)?, Purpose::Call);
         workflow.apply_events(
@@ -52,8 +54,8 @@ pub(super) async fn receive(
     Ok(Json(CallbackReceipt { status }))
 }
 
-/// Reads the job id of a call: `WORKFLOW.STEP.RUN`.
-fn split_call(call: &str) -> Option<(WorkflowId, String, u32)> {
+/// Reads the public id of a call: `PREFIX.STEP.RUN`.
+fn split_call(call: &str) -> Option<(String, String, u32)> {
     let mut parts = call.split('.');
     Some((
         parts.next()?.into(),

@@ -25,11 +25,11 @@ pub(super) async fn receive(
 ) -> Result<Accepted<EventReceipt>, ApiError> {
     app.need_room()?;
     let cause = Chain::from_headers(&headers)?;
-    let event = read_event(body, &headers, &warnings)?;
+    let event = read_event(body, &headers, &cause, &warnings)?;
     let id = event.id.clone();
     let differs = app.write(move |engine, tx, now| {
         if events::publish(tx, &engine.vault, &owner, &event, now)? {
-            events::trigger(tx, &engine.vault, &owner, &event, &cause, false, now)?;
+            events::trigger(tx, &engine.vault, &owner, &event, &cause, None, now)?;
             return Ok(false);
         }
         let earlier = store::events::find(tx, &engine.vault, &owner, &event.name, &event.id)?;
@@ -44,7 +44,7 @@ pub(super) async fn receive(
     Ok(Accepted(EventReceipt { id, status }))
 }
 
-fn read_event(body: NewEvent, headers: &HeaderMap, warnings: &Warnings) -> error::Result<ExternalEvent> {
+fn read_event(body: NewEvent, headers: &HeaderMap, cause: &Chain, warnings: &Warnings) -> error::Result<ExternalEvent> {
     if body.event.is_some() && body.r#type.is_some() && body.event != body.r#type {
         warnings.add("type is ignored, because event names the event");
     }
@@ -64,7 +64,10 @@ fn read_event(body: NewEvent, headers: &HeaderMap, warnings: &Warnings) -> error
         expr::Json::Number(key) => key.to_string(),
         other => return Err(Error::invalid("key", format!("{other}; expected a text"))),
     };
-    let id = body.id.or_else(|| Some(headers.get(WEBHOOK_ID)?.to_str().ok()?.into()));
+    let header = |name: &str| Some(headers.get(name)?.to_str().ok()?.into());
+    // A step sends its request again after a crash or a restore. That must not become a second event.
+    let step_key = || cause.origin().and_then(|_| header("idempotency-key"));
+    let id = body.id.or_else(|| header(WEBHOOK_ID)).or_else(step_key);
     let (id, data) = (id.unwrap_or_else(|| Uuid::now_v7().to_string().into()), body.data);
     let data_subject = optional_key("data_subject", &body.data_subject)?;
     let event = ExternalEvent {

@@ -55,7 +55,7 @@ impl Calls<'_> {
         else {
             return Ok(None);
         };
-        let idempotency_key = key.idempotency_key(&id, i64::from(job.ended_runs()) + 1);
+        let idempotency_key = call.idempotency_key(&id, i64::from(job.ended_runs()) + 1);
         Ok(Some(shown_request(&call.plan.request, idempotency_key)))
     }
 

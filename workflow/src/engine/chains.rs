@@ -44,7 +44,11 @@ impl ChainLimit {
     pub(super) fn report(&self, cause: &Chain, definition: &str) -> String {
         let origin = cause.origin().unwrap_or_default();
         tracing::warn!(definition, origin, "a workflow was not run: {self}");
-        format!("{self}; it began with workflow {origin}")
+        self.reason(cause)
+    }
+
+    pub(super) fn reason(&self, cause: &Chain) -> String {
+        format!("{self}; it began with workflow {}", cause.origin().unwrap_or_default())
     }
 }
 
@@ -124,7 +128,7 @@ pub(super) fn grow_tree(
     count: usize,
     now: Timestamp,
 ) -> Result<Result<(), ChainLimit>, DbError> {
-    let (origin, count) = (format!("tree {root}"), i64::try_from(count).unwrap_or(TREE_MAX + 1));
+    let (origin, count) = (chains::tree_origin(root), i64::try_from(count).unwrap_or(TREE_MAX + 1));
     let mut add = |descendants| {
         chains::add(
             tx,

@@ -10,14 +10,16 @@ use workflow_document::inputs::Prepared;
 
 use super::chains::{self, Link};
 use super::context::{Engine, item_document_key};
-use super::definitions;
 use super::unstarted::new_state;
+use super::{definitions, trees};
 use crate::model::children::messages::{
     Action, ChildCommand, ChildEvent, Order, ParentLink, Report, Standing, StartedChild,
 };
 use crate::model::children::scope::Scope;
+use crate::model::key_prefix::KeyPrefix;
 use crate::model::start_request::StartPlan;
 use crate::model::state::State;
+use crate::store::chains::predates_tree_limits;
 use crate::store::children::{self, Siblings};
 use crate::store::queue::{OrderTask, ReportTask, Task};
 use crate::store::workflows::{self, WorkflowRow};
@@ -47,7 +49,7 @@ impl Family<'_> {
         let mut executed = Executed::default();
         match command {
             ChildCommand::StoreScope { step, scope } => {
-                executed.answer = Some(ChildEvent::ScopeStored(step, self.store_scope(tx, step, &scope)?));
+                executed.answer = Some(self.store_scope(tx, step, &scope)?);
             }
             ChildCommand::StartItem { step, index, turn } => {
                 let child = match self.find(tx, step, index)? {
@@ -57,17 +59,17 @@ impl Family<'_> {
                 executed.job = Some(self.send_order(tx, child, run(turn))?);
             }
             ChildCommand::StartWorkflow { step, input, turn } => {
-                let child = match self.find(tx, step, 0)? {
-                    Some(id) => Ok(StartedChild {
-                        id,
-                        warnings: Vec::new(),
-                    }),
+                let answer = match self.find(tx, step, 0)? {
+                    Some(id) => {
+                        let warnings = Vec::new();
+                        ChildEvent::WorkflowStarted(step, Ok(StartedChild { id, warnings }))
+                    }
                     None => self.create_workflow(tx, step, input)?,
                 };
-                if let Ok(child) = &child {
+                if let ChildEvent::WorkflowStarted(_, Ok(child)) = &answer {
                     executed.job = Some(self.send_order(tx, child.id.clone(), run(turn))?);
                 }
-                executed.answer = Some(ChildEvent::WorkflowStarted(step, child));
+                executed.answer = Some(answer);
             }
             ChildCommand::Order { step, index, order } => {
                 // A child workflow that was refused earlier in this transaction does not exist.
@@ -99,18 +101,42 @@ impl Family<'_> {
     }
 
     fn root(&self) -> &WorkflowId {
+        self.row.state.root()
+    }
+
+    fn key_prefix(&self, step: usize) -> KeyPrefix {
         let state = &self.row.state;
-        state.parent.as_ref().map_or(&state.id, |parent| &parent.root)
+        state
+            .key_prefix()
+            .of_step(&self.definition.steps[step].id, state.steps[step].run)
+    }
+
+    /// The answer to a step that has reached a limit. With a document of an earlier release it is `failure`, which fails only the step.
+    fn refuse(
+        &self,
+        tx: &mut dyn Transaction,
+        step: usize,
+        reason: String,
+        failure: impl FnOnce(String) -> ChildEvent,
+    ) -> Result<ChildEvent> {
+        trees::log_limit(tx, &self.row.owner, self.root(), &reason)?;
+        Ok(if predates_tree_limits(tx, self.root())? {
+            failure(reason)
+        } else {
+            ChildEvent::Refused(step, reason)
+        })
     }
 
     /// Returns the number of items, or why they may not start.
-    fn store_scope(&self, tx: &mut dyn Transaction, step: usize, scope: &Scope) -> Result<Result<usize, String>> {
+    fn store_scope(&self, tx: &mut dyn Transaction, step: usize, scope: &Scope) -> Result<ChildEvent> {
         let (state, total) = (&self.row.state, scope.list.len());
         if let Err(limit) = chains::grow_tree(tx, &self.row.owner, self.root(), total, self.now)? {
-            return Ok(Err(limit.to_string()));
+            return self.refuse(tx, step, limit.to_string(), |error| {
+                ChildEvent::ScopeStored(step, Err(error))
+            });
         }
         children::insert_scope(tx, &self.engine.vault, &state.id, step, state.steps[step].run, scope)?;
-        Ok(Ok(total))
+        Ok(ChildEvent::ScopeStored(step, Ok(total)))
     }
 
     /// An item is a part of its parent: it has the same definition id and the same place in a chain.
@@ -125,12 +151,8 @@ impl Family<'_> {
     }
 
     /// Returns the new workflow, or why it may not start.
-    fn create_workflow(
-        &self,
-        tx: &mut dyn Transaction,
-        step: usize,
-        input: Json,
-    ) -> Result<Result<StartedChild, String>> {
+    fn create_workflow(&self, tx: &mut dyn Transaction, step: usize, input: Json) -> Result<ChildEvent> {
+        let failure = |error| ChildEvent::WorkflowStarted(step, Err(error));
         let Kind::Workflow(child) = &self.definition.steps[step].kind else {
             return Err(Error::internal("a step without a workflow has started one"));
         };
@@ -142,15 +164,16 @@ impl Family<'_> {
         ) = (&self.row.owner, &**child);
         let stored = match definitions::lookup(tx, owner, id, version.as_deref())? {
             Ok(stored) => stored,
-            Err(issue) => return Ok(Err(issue)),
+            Err(issue) => return Ok(failure(issue)),
         };
         let definition = self.engine.definition(tx, &stored.document_hash)?;
         let Prepared { input, mut warnings } = match definition.prepare_input(input) {
             Ok(prepared) => prepared,
-            Err(error) => return Ok(Err(error.to_string())),
+            Err(error) => return Ok(failure(error.to_string())),
         };
         let plan = self.plan(&definition, stored.document_hash, input, self.key(step, 0));
         let mut state = new_state(&plan, &definition);
+        state.derived_prefix = Some(self.key_prefix(step));
         warnings.extend(state.override_keys(&definition));
         let link = Link {
             owner,
@@ -160,14 +183,14 @@ impl Family<'_> {
         };
         state.chain = match link.admit_child(tx, self.root(), self.now)? {
             Ok(chain) => chain,
-            Err(limit) => return Ok(Err(limit.report(&plan.cause, id))),
+            Err(limit) => return self.refuse(tx, step, limit.reason(&plan.cause), failure),
         };
         let link = ParentLink {
             timeout_ms: timeout.and_then(|timeout| timeout.as_millis().try_into().ok()),
             ..self.link(step, None)
         };
         let id = self.insert(tx, &plan, state, &link)?;
-        Ok(Ok(StartedChild { id, warnings }))
+        Ok(ChildEvent::WorkflowStarted(step, Ok(StartedChild { id, warnings })))
     }
 
     fn plan(&self, definition: &Definition, document_hash: String, input: Json, key: String) -> StartPlan {
@@ -194,6 +217,7 @@ impl Family<'_> {
             index,
             timeout_ms: None,
             turn: 0,
+            list_prefix: index.map(|_| self.key_prefix(step)),
         }
     }
 

@@ -23,6 +23,8 @@ use crate::store::workflows::WorkflowRow;
 
 /// Capacity of the cache of parsed documents.
 const CACHE_MAX: NonZeroUsize = NonZeroUsize::new(1_000).unwrap();
+/// Most data of a workflow together with its items and children, in bytes.
+const TREE_MAX_BYTES: i64 = 256 * 1024 * 1024;
 
 /// What an item has in place of a document's hash: that of its parent, and its step.
 pub(super) fn item_document_key(hash: &str, step: &StepId) -> String {
@@ -34,6 +36,10 @@ pub(crate) struct Engine {
     pub(crate) configured: Arc<ConfiguredServices>,
     pub(crate) metrics: Arc<WorkflowMetrics>,
     pub(crate) vault: Vault,
+    /// Is part of derived idempotency keys.
+    pub(super) installation: String,
+    /// [`TREE_MAX_BYTES`], which tests lower.
+    pub(crate) tree_max_bytes: i64,
     /// False while the database is full.
     pub(crate) has_room: watch::Receiver<bool>,
     /// Parsed documents by hash.
@@ -43,12 +49,19 @@ pub(crate) struct Engine {
 }
 
 impl Engine {
-    pub(crate) fn new(configured: Arc<ConfiguredServices>, metrics: Arc<WorkflowMetrics>, vault: Vault) -> Self {
+    pub(crate) fn new(
+        configured: Arc<ConfiguredServices>,
+        metrics: Arc<WorkflowMetrics>,
+        vault: Vault,
+        installation: String,
+    ) -> Self {
         let cache = Mutex::new(LruCache::new(CACHE_MAX));
         Self {
             configured,
             metrics,
             vault,
+            installation,
+            tree_max_bytes: TREE_MAX_BYTES,
             has_room: watch::channel(true).1,
             cache,
             states: Mutex::new(StateCache::new()),
@@ -59,7 +72,7 @@ impl Engine {
     #[cfg(test)]
     pub(crate) fn for_tests() -> Self {
         let metrics = WorkflowMetrics::new(&service::metrics::Metrics::new("test"));
-        Self::new(Arc::default(), Arc::new(metrics), Vault::default())
+        Self::new(Arc::default(), Arc::new(metrics), Vault::default(), "test".to_owned())
     }
 
     pub(super) fn states(&self) -> MutexGuard<'_, StateCache> {

@@ -13,6 +13,7 @@ use db_service::vault::Vault;
 use crate::model::external::ExternalEvent;
 use crate::model::keys::Keys;
 use crate::model::start_request::StartPlan;
+use crate::model::state::State;
 use crate::store;
 use crate::store::events::{self, NewWait};
 use crate::store::queue::{ArrivalTask, StartTask, Task};
@@ -75,19 +76,29 @@ pub(crate) fn publish(
     Ok(true)
 }
 
-/// Enqueues a start for each definition that an event triggers. `follows`: the event is the end of a workflow.
+/// Enqueues a start for each definition that an event triggers. `ended`: the workflow whose end the event is.
 pub(crate) fn trigger(
     tx: &mut dyn Transaction,
     vault: &Vault,
     owner: &TenantId,
     event: &ExternalEvent,
     cause: &Chain,
-    follows: bool,
+    ended: Option<&State>,
     now: Timestamp,
 ) -> Result<(), DbError> {
     for triggered in store::definitions::triggered_by(tx, owner, &event.name)? {
         let key = format!("trigger {} {} {}", event.name, event.id, triggered.id);
         let job_id = format!("{owner} {key}");
+        let lasting_key = ended.map(|state| {
+            let prefix = state.key_prefix();
+            format!(
+                "end {} {} {} {}",
+                event.name,
+                prefix.as_str(),
+                state.restarts,
+                triggered.id
+            )
+        });
         let plan = StartPlan {
             definition_id: triggered.id,
             version: triggered.version,
@@ -95,7 +106,7 @@ pub(crate) fn trigger(
             input: event.to_input(),
             key,
             body_hash: String::new(),
-            follows,
+            follows: ended.is_some(),
             cause: cause.clone(),
             keys: Keys {
                 business_key: None,
@@ -106,6 +117,7 @@ pub(crate) fn trigger(
             owner: owner.clone(),
             plan,
             triggered_at: Some(now),
+            lasting_key,
         };
         Task::Start(Json(start)).enqueue(tx, vault, &job_id, now)?;
     }

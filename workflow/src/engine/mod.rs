@@ -4,6 +4,7 @@
 //! - `start`: how workflows start; `chains`: the limits of workflows that start workflows; `definitions`: what may be started
 //! - `versions`: stores definitions; `dry_run`: how a workflow would begin; `unstarted`: its state until then
 //! - `children`: what parents and children ask of each other; `scopes`, `scope_cache`: what items read of their parent
+//! - `trees`: the limit of the data that a workflow holds with its items and children
 //! - `schedules`: starts at recurring times; `trigger_log`: what became of events and ticks; `progress`: publishes starts and steps
 //! - `events`: external events, and the steps that wait for them; `approvals`: the steps that wait for people
 //! - `cache`: large states between their transitions; `attempts`: how the calls of a workflow fare
@@ -24,6 +25,7 @@ mod scope_cache;
 mod scopes;
 pub(crate) mod start;
 pub(crate) mod transition;
+mod trees;
 pub(crate) mod trigger_log;
 mod unstarted;
 pub(crate) mod versions;

@@ -103,7 +103,7 @@ pub(super) fn notify(
                 data_subject: state.keys.data_subject.clone(),
             };
             if events::publish(tx, vault, owner, &event, now)? && !state.follows {
-                events::trigger(tx, vault, owner, &event, &state.chain, true, now)?;
+                events::trigger(tx, vault, owner, &event, &state.chain, Some(state), now)?;
             }
         }
     }

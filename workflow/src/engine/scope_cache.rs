@@ -1,6 +1,6 @@
 //! All items of a step share one stored scope, which never changes. So it is parsed once, and then cached.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use db::{DbError, Transaction};
 use db_service::vault::Vault;
@@ -10,15 +10,20 @@ use workflow_api::WorkflowId;
 
 use crate::model::children::messages::ParentLink;
 use crate::model::children::scope::Scope;
+use crate::model::key_prefix::KeyPrefix;
 use crate::store;
 
 /// Most memory for cached scopes, in bytes. The one that was used last is kept whatever its size.
 const CACHE_MAX_BYTES: usize = 64 * 1024 * 1024;
+/// The memory of an item's key prefix, in bytes.
+const PREFIX_BYTES: usize = 64;
 
 #[derive(Debug)]
 pub(super) struct Entry {
     pub(super) scope: Scope,
     pub(super) values: Values,
+    /// Those of the items, once the first has asked.
+    pub(super) prefixes: OnceLock<Vec<KeyPrefix>>,
     bytes: usize,
 }
 
@@ -52,8 +57,16 @@ impl ScopeCache {
         }
         let scope = store::children::scope(tx, vault, link)?;
         // It is there twice: as JSON, and as values.
-        let (values, bytes) = (scope.values(&link.workflow), 2 * scope.memory_bytes());
-        let entry = Arc::new(Entry { scope, values, bytes });
+        let (values, bytes) = (
+            scope.values(&link.workflow),
+            2 * scope.memory_bytes() + scope.list.len() * PREFIX_BYTES,
+        );
+        let entry = Arc::new(Entry {
+            scope,
+            values,
+            prefixes: OnceLock::new(),
+            bytes,
+        });
         let mut cache = cache();
         let replaced = cache.entries.put(key, Arc::clone(&entry));
         cache.bytes = cache.bytes + bytes - replaced.map_or(0, |entry| entry.bytes);

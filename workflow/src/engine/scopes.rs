@@ -11,10 +11,14 @@ use crate::model::children::messages::ParentLink;
 use crate::model::state::State;
 
 impl Engine {
-    /// Lets the expressions of an item read its surroundings. Other workflows are left as they are.
+    /// Lets the expressions of an item read its surroundings, and gives a new one its key prefix. Other workflows are left as they are.
     pub(super) fn attach_scope(&self, tx: &mut dyn Transaction, state: &mut State) -> Result<(), DbError> {
         if let Some((entry, index)) = self.scope_of(tx, state)? {
             state.outer = entry.scope.outer(&entry.values, index);
+            if let Some(list) = state.parent.as_mut().and_then(|link| link.list_prefix.take()) {
+                let prefixes = entry.prefixes.get_or_init(|| list.of_items(&entry.scope.list));
+                state.derived_prefix = Some(prefixes[index].clone());
+            }
         }
         Ok(())
     }

@@ -19,6 +19,7 @@ use super::transition::LockedWorkflow;
 use super::trigger_log::NewEntry;
 use super::unstarted::new_state;
 use crate::model::event::Event;
+use crate::model::key_prefix::KeyPrefix;
 use crate::model::keys::Keys;
 use crate::model::start_request::{StartPlan, StartRequest, Target};
 use crate::model::state::State;
@@ -178,6 +179,7 @@ pub(super) fn scheduled(
     let mut state = new_state(&plan, &definition);
     state.chain = link(owner, &plan, &state).admit_or_reject(tx, now)?;
     state.scheduled_at = Some(tick);
+    state.derived_prefix = Some(KeyPrefix::of_start(&engine.installation, owner, &plan.key));
     let (id, warnings) = (state.id.clone(), state.fill_keys(&definition));
     let row = workflows::insert(tx, &engine.vault, owner, &plan, state, now)?;
     LockedWorkflow::new(engine, row, definition).apply_events(tx, started_with(&warnings), now)?;
@@ -224,9 +226,11 @@ fn insert_triggered(
     engine: &Engine,
     tx: &mut dyn Transaction,
     task: &StartTask,
-    state: State,
+    mut state: State,
     now: Timestamp,
 ) -> Result<WorkflowRow> {
+    let cause = task.lasting_key.as_ref().unwrap_or(&task.plan.key);
+    state.derived_prefix = Some(KeyPrefix::of_start(&engine.installation, &task.owner, cause));
     let row = workflows::insert(tx, &engine.vault, &task.owner, &task.plan, state, now)?;
     let field = |name: &str| task.plan.input[name].as_str().unwrap_or_default();
     store::events::consume(tx, &row.state.id, field("event"), field("id"))?;

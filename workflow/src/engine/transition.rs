@@ -18,7 +18,7 @@ use super::children::Family;
 use super::context::Engine;
 use super::notify::{Snapshot, notify};
 use super::progress;
-use super::{approvals, events};
+use super::{approvals, events, trees};
 use crate::model::apply::apply;
 use crate::model::attempt::KEY_LIFETIME;
 use crate::model::event::{Command, Event, JobKey};
@@ -94,8 +94,14 @@ impl<'a> LockedWorkflow<'a> {
         let mut events: VecDeque<Event> = events.into_iter().collect();
         while let Some(event) = events.pop_front() {
             let line = Line::about(&event);
-            let commands = apply(&self.definition, &mut self.row.state, event, now)?;
+            let had_completed = self.row.state.status == WorkflowStatus::Completed;
+            let mut commands = apply(&self.definition, &mut self.row.state, event, now)?;
             self.log(tx, line, now)?;
+            let excess = trees::count_data(self.engine, tx, &mut self.row, &self.definition, now)?;
+            // The parent of a child that had completed relies on that.
+            if let Some(reason) = excess.filter(|_| !had_completed) {
+                events = trees::refuse(&mut commands, reason).into_iter().chain(events).collect();
+            }
             for command in commands {
                 approvals::track(tx, &self.row, &self.definition, &command, now)?;
                 events.extend(self.execute(tx, command, now)?);
@@ -153,11 +159,15 @@ impl<'a> LockedWorkflow<'a> {
         match command {
             Command::Call(plan) => {
                 let job_id = id_of(plan.job);
+                if let Some(prefix) = state.derived_prefix.as_ref().filter(|_| plan.request.calls_back) {
+                    workflows::set_callback_prefix(tx, &state.id, prefix)?;
+                }
                 let call = CallTask {
                     workflow: state.id.clone(),
                     owner: owner.clone(),
                     plan,
                     chain: state.chain.clone(),
+                    derived_prefix: state.derived_prefix.clone(),
                 };
                 Task::Call(Json(call)).enqueue(tx, vault, &job_id, now)?;
                 self.add_due_job(job_id);

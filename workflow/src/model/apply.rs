@@ -107,7 +107,7 @@ impl Machine<'_> {
             let failed = self.summary().graph.failed.first();
             if let Some(failed) = failed {
                 let error = self.state.steps[failed].error.clone().unwrap_or_default();
-                let reason = format!("step {:?} failed: {error}", self.definition.steps[failed].id);
+                let reason = self.failure_reason(failed, &error);
                 self.begin_compensation(WorkflowStatus::Failed, &reason);
                 break;
             }

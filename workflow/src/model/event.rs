@@ -77,14 +77,6 @@ pub(crate) struct JobKey {
 }
 
 impl JobKey {
-    /// The idempotency key of an attempt of the job with this `id`. Each poll has its own, so that it gets a fresh response.
-    pub(crate) fn idempotency_key(self, id: &str, attempt: i64) -> String {
-        match self.purpose {
-            Purpose::Poll => format!("{id}{attempt}"),
-            _ => id.to_owned(),
-        }
-    }
-
     /// The id of the job.
     pub(crate) fn id(self, workflow: &WorkflowId, definition: &Definition) -> String {
         let step = format!("{workflow}.{}.{}", definition.steps[self.step].id, self.run);
@@ -187,4 +179,12 @@ pub(crate) struct Request {
     /// Whether the service may answer 202 and report the result later by callback.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub(crate) calls_back: bool,
+}
+
+impl Request {
+    /// The size of the parts that templates fill in.
+    pub(super) fn bytes(&self) -> usize {
+        let parameters = self.parameters.as_ref().map_or(0, |json| json.to_string().len());
+        self.path.len() + parameters + self.headers.values().map(String::len).sum::<usize>()
+    }
 }

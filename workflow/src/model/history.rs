@@ -10,9 +10,8 @@ use workflow_api::attempts::{Attempt, AttemptPurpose, ReceivedResponse, SentRequ
 use workflow_document::headers::is_credential;
 
 use super::event::{JobKey, Purpose, Request};
+use super::step_state::BODY_MAX;
 
-/// Most bytes that are kept of a body.
-const BODY_MAX: usize = 8 * 1024;
 /// Most bytes that are kept of a path, and of the value of a header.
 const LINE_MAX: usize = 2 * 1024;
 

@@ -95,9 +95,10 @@ impl Line {
             ChildEvent::WorkflowStarted(step, Ok(child)) => {
                 Self::new(LogEvent::Begun, Some(*step), Some(&format!("workflow {}", child.id)))
             }
-            ChildEvent::ScopeStored(step, Err(error)) | ChildEvent::WorkflowStarted(step, Err(error)) => {
-                Self::new(LogEvent::NotDone, Some(*step), Some(error))
-            }
+            ChildEvent::ScopeStored(step, Err(error))
+            | ChildEvent::WorkflowStarted(step, Err(error))
+            | ChildEvent::Refused(step, error) => Self::new(LogEvent::NotDone, Some(*step), Some(error)),
+            ChildEvent::Overfilled(reason) => Self::new(LogEvent::Warning, None, Some(reason)),
             ChildEvent::Collected(step, _) => Self::new(LogEvent::Done, Some(*step), None),
         })
     }

@@ -86,6 +86,11 @@ impl<'a> Machine<'a> {
         self.end_step(step, StepStatus::Failed);
     }
 
+    /// The reason of a workflow that fails because of a step.
+    pub(super) fn failure_reason(&self, step: usize, error: &str) -> String {
+        format!("step {:?} failed: {error}", self.definition.steps[step].id)
+    }
+
     pub(super) fn end_step(&mut self, step: usize, status: StepStatus) {
         let state = &mut self.state.steps[step];
         (state.status, state.ended_at) = (status, Some(self.now));

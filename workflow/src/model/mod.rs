@@ -8,7 +8,7 @@
 //! - `steps`: records which steps change; `summary`, `graph`, `step_set`: what holds for all steps, kept up to date from that
 //! - `apply`: the transition function; `machine`: its basic changes; `start`: how steps start; `undo`: compensation
 //! - `race`: the branches that lose a `join: any`; `retry`: what runs again when a person retries
-//! - `children`: `for_each` and child workflows
+//! - `children`: `for_each` and child workflows; `key_prefix`: idempotency keys that outlast a restore
 //! - `evaluate`: the errors and warnings of expressions
 //! - `attempt`: when a call is retried; `history`: what is kept of each attempt
 //! - `schedule`: which ticks start a workflow; `progress`: which starts and steps are published
@@ -23,6 +23,7 @@ pub(crate) mod event;
 pub(crate) mod external;
 mod graph;
 pub(crate) mod history;
+pub(crate) mod key_prefix;
 pub(crate) mod keys;
 pub(crate) mod log;
 mod machine;

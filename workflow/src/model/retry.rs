@@ -62,6 +62,7 @@ impl Machine<'_> {
                 let children = state.children.take().filter(|_| !has_outdated_values[number]);
                 *state = StepState {
                     run: state.run + u32::from(has_run && children.is_none()),
+                    held_bytes: children.as_ref().map_or(0, |_| state.held_bytes),
                     children,
                     // An earlier event may be about the effect that was undone.
                     events_since: Some(if outdated[number] { self.now } else { since[number] }),
@@ -72,6 +73,7 @@ impl Machine<'_> {
             }
         }
         (self.state.ended_at, self.state.ends_as, self.state.reason) = (None, None, None);
+        (self.state.restarts, self.state.is_over_limit) = (self.state.restarts + 1, false);
         self.begin();
     }
 

@@ -93,6 +93,7 @@ impl Machine<'_> {
             None => (Purpose::Call, CALL_TIMEOUT),
         };
         let request = self.request(number, "", &work.call, values)?;
+        self.hold(number, || request.bytes());
         self.commands.push(Command::Call(CallPlan {
             job: JobKey {
                 step: number,

@@ -13,7 +13,9 @@ use workflow_document::definition::Definition;
 
 use super::children::messages::ParentLink;
 use super::children::scope::{Outer, workflow_values};
+use super::key_prefix::KeyPrefix;
 use super::keys::Keys;
+use super::step_state::is_zero;
 pub(crate) use super::step_state::{StepState, WARNINGS_MAX};
 use super::steps::Steps;
 
@@ -30,6 +32,18 @@ pub(crate) struct State {
     pub(crate) chain: Chain,
     #[serde(default, skip_serializing_if = "Keys::is_empty")]
     pub(crate) keys: Keys,
+    /// What its idempotency keys have in place of its id. `None` if a request or an earlier release has started it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) derived_prefix: Option<KeyPrefix>,
+    /// How often it was retried after its end.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub(crate) restarts: u32,
+    /// Its share in the stored count of its tree's data.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub(crate) counted_bytes: i64,
+    /// It fails because its tree has reached a limit.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub(crate) is_over_limit: bool,
     /// The final status once compensation has finished.
     pub(crate) ends_as: Option<WorkflowStatus>,
     /// Why it failed or was cancelled.
@@ -100,6 +114,10 @@ impl State {
             follows: false,
             chain: Chain::default(),
             keys: Keys::default(),
+            derived_prefix: None,
+            restarts: 0,
+            counted_bytes: 0,
+            is_over_limit: false,
             ends_as: None,
             reason: None,
             input: Input {
@@ -126,6 +144,15 @@ impl State {
 
     pub(crate) fn input(&self) -> &Json {
         &self.input.json
+    }
+
+    pub(crate) fn key_prefix(&self) -> KeyPrefix {
+        self.derived_prefix.clone().unwrap_or_else(|| (&self.id).into())
+    }
+
+    /// The ancestor that has no parent, or else itself.
+    pub(crate) fn root(&self) -> &WorkflowId {
+        self.parent.as_ref().map_or(&self.id, |parent| &parent.root)
     }
 
     /// Fills in the missing keys from the document's templates, and returns warnings.

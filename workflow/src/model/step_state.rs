@@ -12,6 +12,8 @@ use super::children::roster::Roster;
 
 /// Most warnings that are kept for one run of a step.
 pub(crate) const WARNINGS_MAX: usize = 5;
+/// Most bytes that the record of an attempt keeps of a body.
+pub(super) const BODY_MAX: usize = 8 * 1024;
 
 /// The state of one step.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -67,9 +69,24 @@ pub(crate) struct StepState {
     /// Its items or its child workflow.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) children: Option<Box<Roster>>,
+    /// The size of its request, or of what its children were given. Only trees count it.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub(crate) held_bytes: usize,
 }
 
 impl StepState {
+    /// The size of its data other than the result. Of a request that has ended, only the record of the attempt remains.
+    pub(super) fn other_bytes(&self) -> usize {
+        let is_released = self.status.has_ended() && self.children.is_none();
+        let held = if is_released {
+            self.held_bytes.min(BODY_MAX)
+        } else {
+            self.held_bytes
+        };
+        let texts = self.warnings.iter().chain(&self.error).chain(&self.question);
+        held + texts.map(String::len).sum::<usize>()
+    }
+
     /// Whether a warning is new, and there is room for it.
     pub(crate) fn takes_warning(&self, text: &str) -> bool {
         self.warnings.len() < WARNINGS_MAX && self.warnings.iter().all(|known| known != text)
@@ -98,6 +115,6 @@ impl StepState {
     }
 }
 
-fn is_zero(number: &u32) -> bool {
-    *number == 0
+pub(super) fn is_zero<T: Default + PartialEq>(number: &T) -> bool {
+    *number == T::default()
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use workflow_api::StepStatus;
-use workflow_document::definition::Definition;
+use workflow_document::definition::{Definition, Kind};
 
 use super::graph::Graph;
 use super::step_set::StepSet;
@@ -30,6 +30,11 @@ pub(super) struct Summary {
     /// The length of all results as JSON.
     pub(super) results_bytes: usize,
     result_bytes: Vec<usize>,
+    /// The size of all data of the steps, including their results.
+    pub(super) data_bytes: usize,
+    step_bytes: Vec<usize>,
+    /// Whether the document has a `for_each` or a child workflow.
+    pub(super) has_children: bool,
 }
 
 impl Summary {
@@ -38,6 +43,11 @@ impl Summary {
         Self {
             graph: Graph::new(definition),
             result_bytes: vec![0; definition.steps.len()],
+            step_bytes: vec![0; definition.steps.len()],
+            has_children: definition
+                .steps
+                .iter()
+                .any(|step| matches!(step.kind, Kind::ForEach(_) | Kind::Workflow(_))),
             ..Self::default()
         }
     }
@@ -58,6 +68,9 @@ impl Summary {
             let bytes = state.result.to_string().len();
             self.results_bytes = self.results_bytes + bytes - self.result_bytes[number];
             self.result_bytes[number] = bytes;
+            let bytes = bytes + state.other_bytes();
+            self.data_bytes = self.data_bytes + bytes - self.step_bytes[number];
+            self.step_bytes[number] = bytes;
         }
         self.graph.update(definition, states, stale);
     }

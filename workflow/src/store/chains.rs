@@ -1,4 +1,4 @@
-//! The counts of the workflows that chains have started.
+//! The counts of the workflows that chains have started, and of what trees of items and child workflows hold.
 
 use std::time::Duration;
 
@@ -27,6 +27,42 @@ pub(crate) fn add(
              looping = chains.looping + excluded.looping, used_at = excluded.used_at
          RETURNING descendants, looping",
         params![owner, origin, counts.descendants, counts.looping, now],
+    )
+}
+
+/// What the row of a tree has in place of an origin.
+pub(crate) fn tree_origin(root: &str) -> String {
+    format!("tree {root}")
+}
+
+/// Adds to the bytes that a tree holds, and returns the sum.
+pub(crate) fn add_data(
+    tx: &mut dyn Transaction,
+    owner: &TenantId,
+    root: &str,
+    bytes: i64,
+    now: Timestamp,
+) -> Result<i64, DbError> {
+    tx.query_one(
+        "INSERT INTO chains (owner, origin, descendants, looping, data_bytes, used_at) VALUES ($1, $2, 0, 0, $3, $4)
+         ON CONFLICT (owner, origin) DO UPDATE SET data_bytes = coalesce(chains.data_bytes, 0) + excluded.data_bytes,
+             used_at = excluded.used_at
+         RETURNING data_bytes",
+        params![owner, tree_origin(root), bytes, now],
+    )
+}
+
+/// Notes that a tree has reached a limit. False if it has done so before.
+pub(crate) fn mark_limit(tx: &mut dyn Transaction, owner: &TenantId, root: &str) -> Result<bool, DbError> {
+    let sql = "UPDATE chains SET has_reached_limit = 1 WHERE owner = $1 AND origin = $2 AND has_reached_limit IS NULL";
+    Ok(tx.execute(sql, params![owner, tree_origin(root)])? > 0)
+}
+
+/// Whether the root's document was stored by a release in which no limit stopped a whole tree.
+pub(crate) fn predates_tree_limits(tx: &mut dyn Transaction, root: &str) -> Result<bool, DbError> {
+    tx.query_one(
+        "SELECT count(*) FROM workflows JOIN unlimited_documents ON hash = document_hash WHERE id = $1",
+        params![root],
     )
 }
 

@@ -153,6 +153,7 @@ fn delete_document(tx: &mut dyn Transaction, hash: &str) -> Result<(), DbError> 
         .is_some()
     {
         tx.send(db::sql!("DELETE {UNUSED}"), params![hash])?;
+        tx.send("DELETE FROM unlimited_documents WHERE hash = $1", params![hash])?;
     }
     Ok(())
 }

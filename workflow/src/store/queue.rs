@@ -13,7 +13,8 @@ use serde::{Deserialize, Serialize};
 use workflow_api::{DefinitionId, EventId, WorkflowId};
 
 use crate::model::children::messages::{Order, Report};
-use crate::model::event::{CallPlan, JobKey};
+use crate::model::event::{CallPlan, JobKey, Purpose};
+use crate::model::key_prefix::KeyPrefix;
 use crate::model::start_request::StartPlan;
 
 /// The stored kind of [`Task::Arrival`].
@@ -71,6 +72,28 @@ pub(crate) struct CallTask {
     /// The workflows that led to the call.
     #[serde(default, skip_serializing_if = "Chain::is_empty")]
     pub(crate) chain: Chain,
+    /// What its key has in place of the workflow's id.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) derived_prefix: Option<KeyPrefix>,
+}
+
+impl CallTask {
+    /// What its service knows the job with this id by.
+    pub(crate) fn public_id(&self, job_id: &str) -> String {
+        match &self.derived_prefix {
+            Some(prefix) => job_id.replacen(self.workflow.as_str(), prefix.as_str(), 1),
+            None => job_id.to_owned(),
+        }
+    }
+
+    /// The idempotency key of an attempt. Each poll has its own, so that it gets a fresh response.
+    pub(crate) fn idempotency_key(&self, job_id: &str, attempt: i64) -> String {
+        let id = self.public_id(job_id);
+        match self.plan.job.purpose {
+            Purpose::Poll => format!("{id}{attempt}"),
+            _ => id,
+        }
+    }
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -97,6 +120,9 @@ pub(crate) struct StartTask {
     /// When the event arrived.
     #[serde(default, with = "clock::millis::option")]
     pub(crate) triggered_at: Option<Timestamp>,
+    /// For the end of a workflow, whose event has another id after a restore: the plan's key without that id.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) lasting_key: Option<String>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]

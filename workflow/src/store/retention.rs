@@ -81,6 +81,11 @@ pub(crate) fn delete_documents(tx: &mut dyn Transaction, unused_since: Timestamp
              AND NOT EXISTS (SELECT 1 FROM workflows WHERE document_hash = hash)
              AND NOT EXISTS (SELECT 1 FROM workflow_definitions WHERE document_hash = hash)",
         params![unused_since],
+    )?;
+    tx.send(
+        "DELETE FROM unlimited_documents
+         WHERE NOT EXISTS (SELECT 1 FROM workflow_documents AS kept WHERE kept.hash = unlimited_documents.hash)",
+        &[],
     )
 }
 

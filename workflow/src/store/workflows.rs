@@ -10,6 +10,7 @@ use workflow_api::{DefinitionId, StepId, WorkflowId, WorkflowStatus};
 use workflow_document::definition::Definition;
 
 use super::parts::{Loaded, Parts};
+use crate::model::key_prefix::KeyPrefix;
 use crate::model::start_request::StartPlan;
 use crate::model::state::State;
 use crate::model::steps::Changes;
@@ -228,6 +229,22 @@ pub(crate) fn find_by_key(
         "FROM workflows WHERE owner = $1 AND idempotency_key = $2"
     );
     tx.query_opt(sql, params![owner, key])
+}
+
+/// Lets [`find_by_callback`] find a workflow.
+pub(crate) fn set_callback_prefix(
+    tx: &mut dyn Transaction,
+    id: &WorkflowId,
+    prefix: &KeyPrefix,
+) -> Result<(), DbError> {
+    let sql = "UPDATE workflows SET callback_prefix = $2 WHERE id = $1 AND callback_prefix IS NULL";
+    tx.send(sql, params![id, prefix])
+}
+
+/// The workflow whose callback URLs have this prefix. The items of a deleted workflow may still have it too, but are older.
+pub(crate) fn find_by_callback(tx: &mut dyn Transaction, prefix: &str) -> Result<Option<WorkflowId>, DbError> {
+    let found: Vec<WorkflowId> = tx.query_as("SELECT id FROM workflows WHERE callback_prefix = $1", params![prefix])?;
+    Ok(found.into_iter().max())
 }
 
 pub(crate) fn append_log(tx: &mut dyn Transaction, entry: &NewLogEntry<'_>) -> Result<(), DbError> {

@@ -202,6 +202,66 @@ async fn with_continue_the_other_items_go_on() {
     assert_eq!(bodies(&shop, "tell"), [json!([null, "two"])]);
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn with_continue_all_items_run_although_their_results_are_too_large() {
+    let shop = Shop::start().await;
+    let workflows = Workflows::start(&shop).await;
+    shop.answer("book", [Answer::Status(422)]);
+    let steps = json!([
+        { "id": "book", "for_each": "${range(9)}", "max_parallel": 1, "on_failure": "continue", "output": "${input.text}",
+          "service": "shop", "action": "book", "compensate": { "action": "release" } },
+        { "id": "sign", "depends_on": ["book"], "type": "human_task" }]);
+    let id = workflows.begin(steps, json!({ "text": "x".repeat(200_000) })).await;
+    wait_for_step(&workflows, &id, "sign").await;
+    let counts = || ["book", "release"].map(|path| shop.requests(path).len());
+    assert_eq!(counts(), [9, 0]);
+    let error = workflows.details(&id).await.steps["book"].error.clone().unwrap();
+    assert!(
+        error.starts_with("1 of 9 items failed") && error.ends_with("keep less with output"),
+        "{error}"
+    );
+    decide(&workflows, &id, "sign", "reject").await;
+    workflows.wait(&id, Failed).await;
+    assert_eq!(counts(), [9, 8]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_callback_finds_an_item_that_was_started_again() {
+    let shop = Shop::start().await;
+    let workflows = Workflows::start(&shop).await;
+    workflows.register_itself().await;
+    shop.answer("pay", [Answer::Status(202), Answer::Status(202)]);
+    let pay = json!({ "id": "pay", "for_each": [1], "service": "shop", "action": "pay", "callback": true });
+    workflows
+        .define(json!({ "id": "pay", "trigger": { "event": "due" }, "steps": [pay] }))
+        .await;
+    let tell = json!({ "id": "tell", "service": "workflow", "action": "events", "parameters": { "event": "due" } });
+    let teller = workflows.begin(json!([tell]), json!({})).await;
+    let first = eventually("the item calls", async || shop.requests("pay").pop()).await;
+    let event = workflows.wait(&teller, Completed).await.steps["tell"].result.to_value()["id"].take();
+    assert_eq!(
+        event,
+        format!("{teller}.tell.1"),
+        "a step's event has the same id whenever it is sent"
+    );
+
+    // As in a backup from before the event.
+    for table in ["workflows", "jobs", "events"] {
+        workflows.execute(&format!("DELETE FROM {table}"));
+    }
+    workflows
+        .call(Method::POST, "/events", json!({ "event": "due", "id": event }))
+        .await;
+    let second = eventually("it calls again", async || shop.requests("pay").into_iter().nth(1)).await;
+    assert_eq!((&first.key, &first.callback), (&second.key, &second.callback));
+    let path = first.callback.unwrap().replace(&workflows.url(), "");
+    workflows
+        .call_with_text(Method::POST, &path, r#"{"status":"completed"}"#)
+        .await;
+    let root = workflows.list("definition=pay").await.items.remove(0);
+    workflows.wait(&root.workflow_id, Completed).await;
+}
+
 async fn child_of(workflows: &Workflows, id: &str, step: &str) -> WorkflowId {
     eventually("the child exists", async || {
         workflows.details(id).await.steps[step].child.clone()

@@ -9,6 +9,7 @@ mod attempts;
 mod chains;
 mod checks;
 mod children;
+mod combinations;
 mod customers;
 mod deletion;
 mod documents;

@@ -185,6 +185,7 @@ impl Machine<'_> {
             index: parent.index.unwrap_or(0),
             turn: parent.turn,
             standing,
+            is_over_limit: self.state.is_over_limit,
         };
         let result = self.state.output.clone();
         self.command(ChildCommand::Report { report, result });

@@ -1,11 +1,14 @@
 //! What parents, children and the engine exchange. The serialized names are stored.
 
+use std::ops::Not;
+
 use expr::Json;
 use serde::{Deserialize, Serialize};
 use workflow_api::children::Parent;
 use workflow_api::{StepId, WorkflowId};
 
 use super::scope::Scope;
+use crate::model::key_prefix::KeyPrefix;
 
 /// What a child knows of the step that started it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -22,6 +25,9 @@ pub(crate) struct ParentLink {
     pub(crate) timeout_ms: Option<u64>,
     /// The turn of the latest order; 0 before the first.
     pub(crate) turn: u32,
+    /// The prefix of the step, until an item has read its list and derived its own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) list_prefix: Option<KeyPrefix>,
 }
 
 impl From<&ParentLink> for Parent {
@@ -65,6 +71,9 @@ pub(crate) struct Report {
     pub(crate) index: usize,
     pub(crate) turn: u32,
     pub(crate) standing: Standing,
+    /// It fails because the tree has reached a limit.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub(crate) is_over_limit: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -99,6 +108,10 @@ pub(crate) enum ChildEvent {
     WorkflowStarted(usize, Result<StartedChild, String>),
     /// The answer to [`ChildCommand::Collect`]: a result for each child in order, null for one that failed.
     Collected(usize, Vec<Json>),
+    /// In place of an answer or a call: a limit of the tree keeps this step from starting.
+    Refused(usize, String),
+    /// The previous event has taken the data of the tree over its limit.
+    Overfilled(String),
 }
 
 #[derive(Debug, Clone, PartialEq)]

@@ -10,9 +10,10 @@
 //! ```
 //!
 //! - `messages`: what the two exchange; `roster`: what a step knows of its children; `scope`: what items know of their parent
-//! - `parent`, `child`: the rules of each side
+//! - `parent`, `child`: the rules of each side; `limits`: what they may hold together
 
 mod child;
+mod limits;
 pub(crate) mod messages;
 mod parent;
 #[cfg(test)]

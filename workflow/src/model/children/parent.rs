@@ -7,6 +7,7 @@ use workflow_api::{StepStatus, WorkflowId};
 use workflow_document::definition::{ChildWorkflow, ForEach, Kind};
 use workflow_document::size::{INPUT_MAX, check_size, memory_bytes};
 
+use super::limits::STEP_BYTES;
 use super::messages::{Action, ChildCommand, ChildEvent, Order, Report, Standing};
 use super::roster::{Phase, Roster, Stage};
 use super::scope::Scope;
@@ -37,7 +38,9 @@ impl Machine<'_> {
                 self.child_failed(step, format!("its workflow did not start: {error}"));
                 self.advance_children(step);
             }
-            ChildEvent::Collected(step, results) => self.collected(step, results),
+            ChildEvent::Collected(step, results) => self.collected(step, Some(results)),
+            ChildEvent::Refused(step, error) => self.refused(step, &error),
+            ChildEvent::Overfilled(reason) => self.overfilled(&reason),
         }
     }
 
@@ -99,6 +102,9 @@ impl Machine<'_> {
             steps,
         };
         self.reserve("for_each", scope.memory_bytes())?;
+        self.hold(step, || {
+            scope.stored_bytes() + scope.list.len() * each.body.steps.len() * STEP_BYTES
+        });
         self.command(ChildCommand::StoreScope { step, scope });
         Ok(())
     }
@@ -112,6 +118,7 @@ impl Machine<'_> {
         let input = self.evaluate(step, "input", || child.input.render(values))?;
         check_size("input", &input, INPUT_MAX)?;
         self.reserve("input", memory_bytes(&input))?;
+        self.hold(step, || input.to_string().len());
         let roster = self.begin_run(step, 1);
         roster.phases.0.push(Phase::Open);
         let turn = roster.turn;
@@ -171,17 +178,25 @@ impl Machine<'_> {
             Standing::Failed(reason) | Standing::Cancelled(reason) => (Phase::Failed, Some(reason)),
         };
         roster.phases.0[index] = phase;
-        let (needs, result_bytes) = (roster.needs(), roster.result_bytes);
-        self.state.steps[step].needs = needs;
+        self.state.steps[step].needs = roster.needs();
         if let Some(reason) = failure {
-            self.child_failed(step, format!("{name}: {}", shortened(&reason)));
-        } else if is_running && result_bytes + self.summary().results_bytes > RESULTS_MAX {
+            let error = format!("{name}: {}", shortened(&reason));
+            if report.is_over_limit && is_running {
+                self.fail_children(step, error.clone());
+                self.fail_tree(&self.failure_reason(step, &error));
+            } else {
+                self.child_failed(step, error);
+            }
+        } else if is_running && !self.definition.steps[step].may_fail && !self.results_fit(step) {
             // Further items would only add to what has to be undone.
-            let error =
-                format!("the results of this workflow have more than {RESULTS_MAX} bytes; keep less with output");
-            self.fail_children(step, error);
+            self.fail_children(step, results_too_large());
         }
         self.advance_children(step);
+    }
+
+    /// Whether there is room for the results that the children of a step have reported.
+    fn results_fit(&mut self, step: usize) -> bool {
+        self.roster(step).result_bytes + self.summary().results_bytes <= RESULTS_MAX
     }
 
     fn child_name(&self, step: usize, index: usize, child: &WorkflowId) -> String {
@@ -201,7 +216,7 @@ impl Machine<'_> {
     }
 
     /// The step has failed from now on, but it ends only when its children have.
-    fn fail_children(&mut self, step: usize, error: String) {
+    pub(super) fn fail_children(&mut self, step: usize, error: String) {
         if self.cancel_open_children(step) {
             let state = &mut self.state.steps[step];
             (state.seeks_outcome, state.error) = (true, Some(error));
@@ -241,7 +256,7 @@ impl Machine<'_> {
     }
 
     /// Gives the orders that are due, or ends the stage.
-    fn advance_children(&mut self, step: usize) {
+    pub(super) fn advance_children(&mut self, step: usize) {
         let max_parallel = match &self.definition.steps[step].kind {
             Kind::ForEach(each) => each.max_parallel,
             _ => 1,
@@ -249,7 +264,13 @@ impl Machine<'_> {
         let roster = self.roster(step);
         let (open, started, turn) = (roster.count(Phase::Open), roster.phases.0.len(), roster.turn);
         match roster.stage {
-            Stage::Run if open == 0 && started == roster.total => self.command(ChildCommand::Collect { step }),
+            Stage::Run if open == 0 && started == roster.total => {
+                if self.results_fit(step) {
+                    self.command(ChildCommand::Collect { step });
+                } else {
+                    self.collected(step, None);
+                }
+            }
             Stage::Run => {
                 let end = roster.total.min(started + max_parallel - open);
                 roster.phases.0.resize(end, Phase::Open);
@@ -287,7 +308,8 @@ impl Machine<'_> {
         }
     }
 
-    fn collected(&mut self, step: usize, mut results: Vec<Json>) {
+    /// Ends a step whose children have all ended. `None`: their results are too large to be read.
+    fn collected(&mut self, step: usize, results: Option<Vec<Json>>) {
         let roster = self.roster(step);
         // An earlier event of the same transaction may have stopped the step.
         if roster.stage != Stage::Run {
@@ -299,14 +321,23 @@ impl Machine<'_> {
             roster.count(Phase::Undoable) > 0,
         );
         let failure = roster.failure.take();
-        let result = match self.definition.steps[step].kind {
-            Kind::ForEach(_) => Json::Array(results),
-            _ => results.pop().unwrap_or_default(),
-        };
-        self.complete_if_expected(step, result);
+        match (results, &self.definition.steps[step].kind) {
+            (Some(results), Kind::ForEach(_)) => self.complete_if_expected(step, Json::Array(results)),
+            (Some(mut results), _) => self.complete_if_expected(step, results.pop().unwrap_or_default()),
+            (None, _) => {
+                // This gives the step its place among those to undo.
+                self.complete(step, Json::Null);
+                self.fail(step, &results_too_large());
+            }
+        }
         self.state.steps[step].has_effect = has_effect;
-        if let Some(first) = failure.filter(|_| self.state.steps[step].status == StepStatus::Completed) {
-            self.fail(step, &format!("{failed} of {total} items failed; first {first}"));
+        if let Some(first) = failure {
+            let also = self.state.steps[step]
+                .error
+                .as_ref()
+                .map(|error| format!("; {error}"))
+                .unwrap_or_default();
+            self.fail(step, &format!("{failed} of {total} items failed; first {first}{also}"));
         }
     }
 
@@ -323,6 +354,10 @@ impl Machine<'_> {
         }
         true
     }
+}
+
+fn results_too_large() -> String {
+    format!("the results of this workflow have more than {RESULTS_MAX} bytes; keep less with output")
 }
 
 /// Leaves out the middle, because a reason that has passed through many parents has its cause at the end.

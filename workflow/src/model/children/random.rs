@@ -137,6 +137,11 @@ impl World<'_> {
     fn execute(&mut self, member: usize, command: ChildCommand) -> Checked<Option<ChildEvent>> {
         let runs: Vec<u32> = self.members[member].state.steps.iter().map(|step| step.run).collect();
         match command {
+            ChildCommand::StoreScope { step, .. } | ChildCommand::StartWorkflow { step, .. }
+                if self.tape.choose(30) == 29 =>
+            {
+                return Ok(Some(ChildEvent::Refused(step, "too large".to_owned())));
+            }
             ChildCommand::StoreScope { step, scope } => {
                 let total = scope.list.len();
                 prop_assert!(self.scopes.insert((member, step, runs[step]), scope).is_none());
@@ -204,6 +209,7 @@ impl World<'_> {
                 index,
                 timeout_ms: None,
                 turn: 0,
+                list_prefix: None,
             };
             let definition = Arc::clone(match &definition.steps[step].kind {
                 Kind::ForEach(each) => &each.body,

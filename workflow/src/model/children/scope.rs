@@ -36,13 +36,16 @@ impl Scope {
     }
 
     pub(crate) fn memory_bytes(&self) -> usize {
+        self.data().map(memory_bytes).sum()
+    }
+
+    pub(super) fn stored_bytes(&self) -> usize {
+        self.data().map(|json| json.to_string().len()).sum()
+    }
+
+    fn data(&self) -> impl Iterator<Item = &Json> {
         let results = self.steps.iter().map(|(_, step)| &step.result);
-        self.list
-            .iter()
-            .chain(results)
-            .chain([&self.input])
-            .map(memory_bytes)
-            .sum()
+        self.list.iter().chain(results).chain([&self.input])
     }
 }
 
