@@ -369,6 +369,7 @@ services:
       DRONE_TICK_SEC: ${DRONE_TICK_SEC:-0.375}
       BATTERY_PER_KM: ${BATTERY_PER_KM:-2}
       DRONE_UPDATES_QUEUE:
+      DRONE_REPORT_SEC:
       SHARD: # several processes that fly the fleet: docs/operations/operations.md
       CHARGE_PER_TICK:
       CHARGER_SLOTS:

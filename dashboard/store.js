@@ -21,6 +21,7 @@ export const DRONE_STATUSES = ["idle", "busy", "charging", "retiring", "inactive
 export const ORDERS_AT_ONCE = 1000; // in a snapshot of the stream, and in a list of the API
 const FETCHED_MAX_AGE_MS = 5000;
 const BEHIND_MAX_MS = 10_000; // a smaller count of delivered orders is accepted after this long
+const REPORT_MAX_SEC = 10; // the limit of DRONE_REPORT_SEC
 const ENDED_MAX = 3000; // most ended orders kept; the oldest are dropped
 
 export class Store {
@@ -78,7 +79,9 @@ export class Store {
   }
 
   track({ id, pos }, at) {
-    if (pos && Number.isFinite(pos.lat) && Number.isFinite(pos.lon)) this.tracks.put(id, pos.lat, pos.lon, at);
+    const { report_sec: sec, self_reporting: isReal } = this.drones.get(id);
+    const reportSec = !isReal && sec > 0 ? Math.min(sec, REPORT_MAX_SEC) : 0;
+    if (pos && Number.isFinite(pos.lat) && Number.isFinite(pos.lon)) this.tracks.put(id, pos.lat, pos.lon, at, reportSec);
   }
 
   removeDrone(id) {

@@ -2,7 +2,7 @@
 //
 // Drones have slots in typed arrays, so ten thousand of them need little memory and create no garbage per frame.
 // Positions are drawn DELAY_SEC late. Then there is nearly always a later sample too, and the movement is smooth
-// without guessing.
+// without guessing. A drone with a report interval is drawn that much later.
 
 export const DELAY_SEC = 0.6;
 export const TRAIL = 40; // points of a trail
@@ -56,6 +56,7 @@ export class Tracks {
     this.sampleLat = wider(Float64Array, this.sampleLat, SAMPLES);
     this.sampleLon = wider(Float64Array, this.sampleLon, SAMPLES);
     this.samples = wider(Uint8Array, this.samples, 1);
+    this.reportSec = wider(Float32Array, this.reportSec, 1);
     this.lat = wider(Float64Array, this.lat, 1);
     this.lon = wider(Float64Array, this.lon, 1);
     this.north = wider(Float32Array, this.north, 1); // the last step
@@ -69,7 +70,7 @@ export class Tracks {
   }
 
   /** Adds a sample: the drone's position at that time (Unix seconds). Returns its slot. */
-  put(id, lat, lon, at) {
+  put(id, lat, lon, at, reportSec = 0) {
     let slot = this.slots.get(id);
     if (slot === undefined) {
       if (!this.free.length) this.grow(this.capacity * 2);
@@ -81,13 +82,14 @@ export class Tracks {
       this.lat[slot] = lat;
       this.lon[slot] = lon;
     }
+    this.reportSec[slot] = reportSec;
     const last = slot * SAMPLES + this.samples[slot] - 1;
     if (this.samples[slot]) {
       if (at <= this.at[last]) return slot;
-      if (Math.max(Math.abs(this.sampleLat[last] - lat), Math.abs(this.sampleLon[last] - lon)) > JUMP_DEG) {
+      if (Math.max(Math.abs(this.sampleLat[last] - lat), Math.abs(this.sampleLon[last] - lon)) > JUMP_DEG * (1 + reportSec)) {
         this.samples[slot] = 0;
         this.trailLength[slot] = 0;
-      } else if (at - this.at[last] > HOLD_SEC) {
+      } else if (at - this.at[last] > HOLD_SEC + reportSec) {
         this.push(slot, this.sampleLat[last], this.sampleLon[last], at - STEP_SEC);
       }
     }
@@ -125,11 +127,11 @@ export class Tracks {
     for (const id of [...this.slots.keys()]) this.remove(id);
   }
 
-  /** Moves every drone to where it was at `now` minus DELAY_SEC. True when one of them moved. */
+  /** Moves every drone to where it was at `now` minus its delay. True when one of them moved. */
   advance(now) {
-    const time = now - DELAY_SEC;
     let moved = false;
     for (const slot of this.slots.values()) {
+      const time = now - DELAY_SEC - this.reportSec[slot];
       const first = slot * SAMPLES;
       let after = first + this.samples[slot] - 1;
       while (after > first && this.at[after - 1] > time) after -= 1;

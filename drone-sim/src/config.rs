@@ -6,6 +6,7 @@ use std::time::Duration;
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Parser, ValueEnum};
 use domain::chargers::{DEFAULT_CHARGER_SLOTS, MAX_CHARGER_SLOTS};
+use domain::drone::HEARTBEAT_SEC;
 use domain::keys;
 use service::door::DoorArgs;
 use service::program::Program;
@@ -18,11 +19,17 @@ use crate::shard::{Part, Shard};
 /// Port unless `LISTEN` says otherwise.
 pub const DEFAULT_PORT: u16 = 8200;
 
-/// Most drones of one fleet: bounds the scan of each tick.
+/// Most drones of one fleet: bounds the work of each tick.
 pub const DRONE_POOL_LIMIT: u32 = 5_000;
 
 /// Shortest and longest `DRONE_TICK_SEC`, seconds.
 pub const TICK_RANGE_SEC: std::ops::RangeInclusive<f64> = 0.005..=60.0;
+
+/// The largest fleet that reports in every tick by default.
+const SMALL_FLEET_MAX: u32 = 1_000;
+
+/// `DRONE_REPORT_SEC` of larger fleets. Much less saves little, because a CAS takes two rounds once its key has rested for a second.
+const LARGE_FLEET_REPORT_SEC: f64 = 5.0;
 
 /// How drones move.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -70,6 +77,10 @@ pub struct Config {
     /// Seconds between two ticks, 0.005 to 60
     #[arg(long, env = "DRONE_TICK_SEC", default_value = "0.05", value_parser = tick, value_name = "SEC")]
     pub drone_tick_sec: f64,
+
+    /// Seconds between two reports of a drone in straight flight, at most 10; 0 = every tick [default: 0, or 5 above 1000 drones]
+    #[arg(long, env = "DRONE_REPORT_SEC", value_parser = report_interval, value_name = "SEC")]
+    pub drone_report_sec: Option<f64>,
 
     /// Battery gained per tick at a charge point, percent
     #[arg(long, env = "CHARGE_PER_TICK", default_value = "5", value_parser = percent, value_name = "PCT",
@@ -141,7 +152,20 @@ fn tick(text: &str) -> Result<f64, String> {
     })
 }
 
+fn report_interval(text: &str) -> Result<f64, String> {
+    let sec = non_negative(text).ok().filter(|sec| *sec <= HEARTBEAT_SEC);
+    sec.ok_or_else(|| format!("a number from 0 to {HEARTBEAT_SEC} is expected"))
+}
+
 impl Config {
+    /// `DRONE_REPORT_SEC`, or its default for this fleet.
+    #[must_use]
+    pub fn report_sec(&self) -> f64 {
+        let is_large = self.drone_pool_max > SMALL_FLEET_MAX;
+        self.drone_report_sec
+            .unwrap_or(if is_large { LARGE_FLEET_REPORT_SEC } else { 0.0 })
+    }
+
     /// The part of the fleet that is flown.
     #[must_use]
     pub fn part(&self) -> Part {
@@ -227,11 +251,24 @@ mod tests {
     }
 
     #[test]
+    fn only_large_fleets_have_a_report_interval_by_default() {
+        for (args, sec) in [
+            ("drone-sim --drone-pool-max 1000", 0.0),
+            ("drone-sim --drone-pool-max 1001", 5.0),
+            ("drone-sim --drone-pool-max 1001 --drone-report-sec 0", 0.0),
+        ] {
+            let config: Config = try_parse_from(args.split(' ')).unwrap();
+            assert!((config.report_sec() - sec).abs() < 1e-9, "{args}");
+        }
+    }
+
+    #[test]
     fn bad_values_are_named() {
         for (flag, value, expected) in [
             ("--drone-pool-max", "0", "DRONE_POOL_MAX"),
             ("--shard", "3/2", "SHARD"),
             ("--drone-tick-sec", "0.001", "DRONE_TICK_SEC"),
+            ("--drone-report-sec", "11", "DRONE_REPORT_SEC"),
             ("--charge-per-tick", "101", "CHARGE_PER_TICK"),
             ("--charger-slots", "10001", "CHARGER_SLOTS"),
             ("--charger-slots=-1", "", "CHARGER_SLOTS"),

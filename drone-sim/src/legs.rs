@@ -1,11 +1,11 @@
 //! Targets of busy drones, from the records of their deliveries.
 //!
-//! Records are read rarely, but a target is at most [`REFRESH_SEC`] old. It is read in every tick while the
+//! Records are read rarely, but no drone is moved towards a target older than [`REFRESH_SEC`]. It is read in every tick while the
 //! drone stands at it (waiting for the dispatcher to begin the next leg), and whenever another process has
 //! changed the drone's record. If the delivery is missing, unreadable or not assigned to this drone, there is
 //! no target and the drone waits.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use domain::delivery::Delivery;
 use domain::drone::Drone;
@@ -47,11 +47,24 @@ impl Legs {
         changed: impl Fn(&Drone) -> bool,
         steady_sec: f64,
     ) -> Result<(), KvError> {
-        let wanted: BTreeSet<&str> = busy
-            .clone()
-            .filter_map(|drone| drone.current_delivery.as_deref())
-            .collect();
+        self.keep(busy.clone());
+        self.read(kv, busy, changed, steady_sec).await
+    }
+
+    /// Forgets the deliveries that none of `drones` has.
+    pub(crate) fn keep<'a>(&mut self, drones: impl Iterator<Item = &'a Drone>) {
+        let wanted: HashSet<&str> = drones.filter_map(|drone| drone.current_delivery.as_deref()).collect();
         self.known.retain(|id, _| wanted.contains(id.as_str()));
+    }
+
+    /// [`Self::refresh`] for a part of the busy drones: it forgets nothing.
+    pub(crate) async fn read<'a>(
+        &mut self,
+        kv: &Kv,
+        busy: impl Iterator<Item = &'a Drone>,
+        changed: impl Fn(&Drone) -> bool,
+        steady_sec: f64,
+    ) -> Result<(), KvError> {
         let due: BTreeSet<&str> = busy
             .filter(|drone| changed(drone) || self.is_due(drone, steady_sec))
             .filter_map(|drone| drone.current_delivery.as_deref())

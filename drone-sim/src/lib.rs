@@ -5,12 +5,13 @@
 //! - Drones with a delivery fly to the end of its current leg. Drones told to charge fly to their charge
 //!   point and charge there. All others stand still.
 //! - The dispatcher assigns deliveries and notices arrivals. After registration, this service writes only
-//!   `pos`, `battery`, `at_charge`, `charge_since`, `charge_queue` and `seen_at` of a record.
+//!   `pos`, `battery`, `at_charge`, `charge_since`, `charge_queue` and the times of its reports.
 //! - Several processes may fly the fleet together, each its part ([`Shard`]).
 //! - Without the broker, drones fly on. Without the KV they wait, and then continue from its state.
 //!
 //! Modules:
 //! - [`simulator`]: the tick over the fleet; [`motion`]: how a record changes with time, as pure functions
+//! - [`schedule`]: when a drone is written; `roster`: the copy of the records
 //! - [`shard`]: which part of the fleet this process flies; [`slots`]: charging slots shared with the other
 //!   processes
 //! - [`legs`]: targets of busy drones; [`flights`]: trace spans of flights
@@ -53,6 +54,8 @@ pub mod legs;
 mod metrics;
 pub mod motion;
 mod pulse;
+mod roster;
+pub mod schedule;
 pub mod shard;
 pub mod simulator;
 pub mod slots;
@@ -171,6 +174,7 @@ impl Ticker {
         let mut simulator = Simulator::new(kv, part, flight, zones, telemetry, metrics, self.clock.now())
             .following(city)
             .with_pulse()
+            .reporting_every(self.config.report_sec())
             .traced(self.tracer.clone());
         let tick = self.config.tick();
         let mut outage = KvOutage::new();
@@ -183,6 +187,7 @@ impl Ticker {
             let outcome = simulator.tick(now).await;
             let ended_sec = self.clock.now().steady_sec;
             self.metrics.tick_seconds.observe(ended_sec - now.steady_sec);
+            simulator.measure_reports(ended_sec);
             match outcome {
                 Ok(_) => {
                     beat.ok();

@@ -10,6 +10,8 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::Histogram;
 use service::metrics::Metrics;
 
+use crate::schedule::catch_up_ticks;
+
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct StatusLabel {
     status: &'static str,
@@ -55,6 +57,8 @@ pub struct FleetMetrics {
     pub empty_in_air: Counter,
     /// Seconds between arrival at a charge point and getting a slot there.
     pub charge_wait_seconds: Histogram,
+    report_lag_seconds: Histogram,
+    reports_late: Counter,
     chargers: Family<StateLabel, Gauge>,
     drones: Family<StatusLabel, Gauge>,
 }
@@ -98,6 +102,15 @@ impl FleetMetrics {
                 "Seconds between arrival at a charge point and getting a slot there",
                 Histogram::new(CHARGE_WAIT_BOUNDS_SEC),
             ),
+            report_lag_seconds: metrics.latency(
+                "report_lag_seconds",
+                "Seconds from when a drone's report was due until it was stored",
+            ),
+            reports_late: metrics.register(
+                "reports_late",
+                "Reports stored more than a second, and more than three ticks, after they were due",
+                Counter::default(),
+            ),
             chargers: metrics.register(
                 "chargers",
                 "Drones that charge, wait for a slot, or are on their way to a charge point",
@@ -105,6 +118,13 @@ impl FleetMetrics {
             ),
             drones: metrics.register("drones", "Drones by status", Family::default()),
         }
+    }
+
+    /// Counts a report that was stored `lag_sec` after it was due. It is late beyond the delay that a drone catches up.
+    pub(crate) fn note_report(&self, lag_sec: f64, tick_sec: f64) {
+        self.report_lag_seconds.observe(lag_sec);
+        self.reports_late
+            .inc_by(u64::from(lag_sec > catch_up_ticks(tick_sec) * tick_sec));
     }
 
     /// Sets how many drones charge, wait for a slot, and are on their way to a charge point.

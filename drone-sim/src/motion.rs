@@ -33,6 +33,20 @@ pub const SNAP_KM: f64 = 0.001;
 /// The least cost of flying that [`Flight::relocated`] reckons with, percent of battery per kilometre.
 const RELOCATION_PCT_PER_KM: f64 = 1.0;
 
+/// A [`Course`] at a charger ends after this gain, because the dispatcher may take the drone with the battery of its record. Percent.
+const CHARGE_STEP_PCT: f64 = 20.0;
+
+/// A stretch in which a drone changes steadily: a straight flight, or charging.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct Course {
+    from: Point,
+    battery: f64,
+    /// The next corner or the target; `from` while it charges.
+    to: Point,
+    /// How long it lasts.
+    pub(crate) ticks: f64,
+}
+
 /// How the distance flown in a tick is computed.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Model {
@@ -124,6 +138,44 @@ impl Flight {
             None => self.stand(drone, zones, ticks),
         };
         (next != *drone).then_some(next)
+    }
+
+    /// What `drone` does next on the way to `target`; `None` if it rests.
+    #[must_use]
+    pub fn course(&self, drone: &Drone, target: Option<Point>, zones: &ZonesConfig) -> Option<Course> {
+        let (from, battery) = (drone.pos, drone.battery);
+        let (to, ticks) = if let Some(target) = target.filter(|target| *target != from) {
+            let way = zones.way(from, target);
+            let (_, to) = way.pieces().find(|(_, to)| *to != from)?;
+            (to, self.ticks_for(drone, from.distance_km(to), way.flown_km()))
+        } else if self.stand(drone, zones, 1.0).battery > battery {
+            (
+                from,
+                (FULL_PCT - battery).min(CHARGE_STEP_PCT) / self.charge_per_tick_pct,
+            )
+        } else {
+            return None;
+        };
+        Some(Course {
+            from,
+            battery,
+            to,
+            ticks,
+        })
+    }
+
+    /// The ticks needed for the first `km` of a way of `way_km`.
+    fn ticks_for(&self, drone: &Drone, km: f64, way_km: f64) -> f64 {
+        let tick_km = self.step_km(
+            drone,
+            way_km,
+            if drone.battery < EMPTY_PCT { RESERVE_SPEED } else { 1.0 },
+        );
+        match self.model {
+            Model::Cruise { .. } => km / tick_km,
+            Model::Fraction if tick_km >= km => 0.0,
+            Model::Fraction => ((way_km - km).max(SNAP_KM) / way_km).log(1.0 - tick_km / way_km),
+        }
     }
 
     /// A simulated drone that a change of the city has left outside the area and beyond the reach of any charger, put at one with a full
@@ -317,6 +369,15 @@ mod tests {
                     drone = next;
                 }
                 prop_assert!((100.0 - drone.battery - whole_km).abs() < 1e-3, "{whole_km} km cost {} %", 100.0 - drone.battery);
+            }
+
+            #[test]
+            fn a_course_ends_with_the_arrival(flight in flights(), from in place(), to in place()) {
+                prop_assume!(from.distance_km(to) > 0.1);
+                let (flight, drone) = (Flight { battery_per_km: 1.0, ..flight }, busy(from, 100.0));
+                let ticks = flight.course(&drone, Some(to), &zones()).unwrap().ticks;
+                let left_km = |ticks| flight.step(&drone, Some(to), &zones(), ticks, 0.0).unwrap().pos.distance_km(to);
+                prop_assert!(left_km(ticks) < SNAP_KM * 1.1 && left_km(ticks * 0.9) > SNAP_KM * 1.1);
             }
 
             #[test]

@@ -2,41 +2,46 @@
 //! publishes events.
 //!
 //! Promises:
-//! - Each tick needs one scan, at most one batch of reads, and one batch of writes (plus one per merge
+//! - Each tick needs at most one scan, one batch of reads, and one batch of writes (plus one per merge
 //!   round). For a drone that does not change, only its sign of life is written. Limited charging slots that
 //!   are shared with other processes need the additional requests of [`crate::slots`].
+//! - With a report interval, a watch replaces the scan. A drone is looked at only when its [`Schedule`] says so, or when its record, its
+//!   place at a charger or the city has changed.
 //! - A drone that stands still shows now and then that it is alive, in its record (`seen_at`) and on the bus.
 //!   A frozen one does not.
 //! - A drone that reports by itself, or whose telemetry is invalid, is never written.
 //! - A drone flies where [`domain::mission`] says. Its status changes only if that takes it off its order.
-//! - Otherwise only `pos`, `battery`, `at_charge`, `charge_since`, `charge_queue` and `seen_at` are changed, by CAS. If
+//! - Otherwise only `pos`, `battery`, `at_charge`, `charge_since`, `charge_queue` and the times of reports are changed, by CAS. If
 //!   another process changed the record first, the step is computed again from the new record, up to
 //!   [`MERGE_ROUNDS`] times a tick. So neither change is lost.
-//! - A drone moves for the time since it last moved, but for at most [`catch_up_ticks`]. So a slow KV makes the steps
+//! - A drone moves for the time since it last moved, but makes up for a delay of at most [`catch_up_ticks`]. So a slow KV makes the steps
 //!   longer without slowing the flight, and after an outage drones do not jump across the city.
 //! - A write of unknown outcome counts as done when the elapsed time is computed. So no interval of time is flown
 //!   twice.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use city_store::Follower;
 use domain::chargers::{self, Place};
-use domain::drone::{Drone, DroneStatus, HEARTBEAT_SEC, number_of};
+use domain::drone::{Drone, DroneStatus, HEARTBEAT_SEC};
 use domain::events::DroneUpdate;
-use domain::keys;
+use domain::geo::Point;
 use domain::zones::ZonesConfig;
 use kv_api::MAX_BATCH_OPS;
-use kv_client::{Kv, KvError, OpResult, Swap, Version, Versioned, key_of, op};
+use kv_client::{Kv, KvError, OpResult, Swap, Version, Versioned, op};
 use trace::Tracer;
 
 use crate::clock::Now;
-use crate::fleet::{self, MAX_RECORDS};
+use crate::fleet;
 use crate::flights::Flights;
 use crate::legs::Legs;
 use crate::metrics::FleetMetrics;
-use crate::motion::{self, Flight};
+use crate::motion::{self, Course, Flight};
 use crate::pulse::Pulse;
+use crate::roster::Roster;
+use crate::schedule::Schedule;
+pub use crate::schedule::catch_up_ticks;
 use crate::shard::Part;
 use crate::slots::Slots;
 use crate::telemetry::Telemetry;
@@ -51,14 +56,14 @@ const ZONES_REFRESH_SEC: f64 = 1.0;
 const REGISTER_AGAIN_SEC: f64 = 5.0;
 
 /// A busy drone that stands still shows that it is alive this often, seconds, in case the dispatcher missed
-/// its event. Other drones do so every [`HEARTBEAT_SEC`].
+/// its event. With a longer report interval it repeats only the event that often. Other drones do so every [`HEARTBEAT_SEC`].
 const BUSY_REPEAT_SEC: f64 = 1.0;
 
-/// Most ticks of movement that a drone catches up in one step: those of a second, but at least three.
-#[must_use]
-pub fn catch_up_ticks(tick_sec: f64) -> f64 {
-    (1.0 / tick_sec).max(3.0)
-}
+/// A drone that rests without an order is looked at this often, seconds, because time alone can end a freeze or close a zone.
+const REST_SEC: f64 = 1.0;
+
+/// The field of a record that tells the dashboard the report interval.
+const REPORT_SEC_FIELD: &str = "report_sec";
 
 /// What a tick did.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -86,26 +91,41 @@ pub struct Simulator {
     registered_sec: f64,
     legs: Legs,
     flights: Flights,
-    tracks: BTreeMap<String, Track>,
+    /// `None`: every tick.
+    report_sec: Option<f64>,
+    roster: Roster,
+    tracks: HashMap<String, Track>,
+    /// When each report that the last tick stored was due, steady seconds.
+    stored_due_sec: Vec<f64>,
     /// Places at charge points in this tick, by drone.
     places: BTreeMap<String, Place>,
     /// Set when charging slots are shared with other processes.
     slots: Option<Slots>,
     pulse: Option<Pulse>,
-    unreadable: BTreeSet<String>,
     telemetry: Arc<Telemetry>,
     metrics: FleetMetrics,
 }
 
 /// State of a drone between ticks.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct Track {
-    /// The time up to which it has moved, steady seconds.
-    moved_sec: f64,
+    schedule: Schedule,
+    /// When it is looked at again even if nothing changes, steady seconds.
+    look_sec: f64,
     /// When its last event was published, steady seconds.
     published_sec: Option<f64>,
+    /// When that event was last repeated without a write, steady seconds.
+    repeated_sec: f64,
     /// The last version that was written or read.
     version: Option<Version>,
+}
+
+/// What has become of a drone since it was last written.
+enum Progress {
+    Changed(Box<Drone>),
+    AtRest,
+    /// It flies or charges, and reports that later.
+    NotDue,
 }
 
 /// A drone's change in this tick.
@@ -129,6 +149,7 @@ impl Simulator {
         Self {
             kv,
             slots: None,
+            roster: Roster::new(part.clone()),
             part,
             flight,
             zones: Arc::new(zones.in_force(now.unix_sec)),
@@ -137,10 +158,11 @@ impl Simulator {
             registered_sec: now.steady_sec,
             legs: Legs::default(),
             flights: Flights::default(),
-            tracks: BTreeMap::new(),
+            report_sec: None,
+            tracks: HashMap::new(),
+            stored_due_sec: Vec::new(),
             places: BTreeMap::new(),
             pulse: None,
-            unreadable: BTreeSet::new(),
             telemetry,
             metrics,
         }
@@ -171,56 +193,40 @@ impl Simulator {
         }
     }
 
+    /// The same, writing a drone in straight flight only every `report_sec` seconds. An interval of at most a tick changes nothing.
+    ///
+    /// # Panics
+    /// Outside a Tokio runtime.
+    #[must_use]
+    pub fn reporting_every(mut self, report_sec: f64) -> Self {
+        // Where every flying drone is written in every tick, a watch would carry as many records as a scan.
+        if report_sec > self.flight.tick_sec {
+            self.report_sec = Some(report_sec);
+            self.roster.watch(&self.kv);
+        }
+        self
+    }
+
     /// One tick at the time `now`.
     ///
     /// # Errors
     /// When the KV does not answer. The next tick continues from the KV's state.
     pub async fn tick(&mut self, now: Now) -> Result<TickReport, KvError> {
+        self.stored_due_sec.clear();
         self.refresh_zones(now).await?;
-        let fleet = self.read_fleet(now).await?;
+        self.read_fleet(now).await?;
+        self.allot_places(now).await?;
+        let due = self.due_drones(now);
+        self.read_orders(&due, now).await?;
+
         let mut report = TickReport {
-            drones: fleet.len(),
+            drones: self.roster.drones().len(),
             ..TickReport::default()
         };
-
-        // Once set, it stays, so that slots are given back when a city no longer has queues.
-        if self.slots.is_none() && !self.part.is_whole() && self.zones.has_queues(self.flight.charger_slots) {
-            self.slots = Some(Slots::new(self.part.clone(), self.flight.charger_slots));
+        let mut steps: Vec<Step> = due.into_iter().filter_map(|found| self.look_at(found, now)).collect();
+        if steps.is_empty() {
+            steps.extend(self.early_report(now).await?);
         }
-        self.places = match &mut self.slots {
-            Some(slots) => slots.settle(&self.kv, fleet.values(), &self.zones, now).await?,
-            None => {
-                let drones = fleet.values().map(|found| &found.value);
-                chargers::places(drones, &self.zones, self.flight.charger_slots, now.unix_sec)
-            }
-        };
-        self.count_chargers(fleet.values().map(|found| &found.value));
-
-        let tracks = &self.tracks;
-        let changed = |drone: &Drone| {
-            let version = fleet.get(&drone.id).map(|found| &found.version);
-            tracks.get(&drone.id).and_then(|track| track.version.as_ref()) != version
-        };
-        let busy = fleet
-            .values()
-            .map(|found| &found.value)
-            .filter(|drone| drone.status == DroneStatus::Busy);
-        self.legs.refresh(&self.kv, busy, changed, now.steady_sec).await?;
-        if self.flights.is_on() {
-            let drones = fleet.values().map(|found| &found.value);
-            self.flights.follow(drones, &self.zones, |drone| self.legs.way(drone));
-        }
-
-        let early = self.early_report(&fleet, now);
-        let mut steps = Vec::new();
-        for found in fleet.into_values() {
-            let ticks = self.due_ticks(&found.value.id, now);
-            match self.step(&found.value, ticks, now) {
-                Some(to) => steps.push(Step { from: found, to }),
-                None => steps.extend(self.unmoved(found, now)),
-            }
-        }
-        steps.extend(early.filter(|_| steps.is_empty()));
         for _ in 0..MERGE_ROUNDS {
             if steps.is_empty() {
                 break;
@@ -232,83 +238,148 @@ impl Simulator {
         Ok(report)
     }
 
+    /// Records in the metrics how late the reports of the last tick were, which ended at `ended_sec` of the steady clock.
+    pub fn measure_reports(&mut self, ended_sec: f64) {
+        for due_sec in self.stored_due_sec.drain(..) {
+            self.metrics.note_report(ended_sec - due_sec, self.flight.tick_sec);
+        }
+    }
+
+    async fn allot_places(&mut self, now: Now) -> Result<(), KvError> {
+        // Once set, it stays, so that slots are given back when a city no longer has queues.
+        if self.slots.is_none() && !self.part.is_whole() && self.zones.has_queues(self.flight.charger_slots) {
+            self.slots = Some(Slots::new(self.part.clone(), self.flight.charger_slots));
+        }
+        self.places = match &mut self.slots {
+            Some(slots) => slots.settle(&self.kv, self.roster.records(), &self.zones, now).await?,
+            None => chargers::places(
+                self.roster.drones(),
+                &self.zones,
+                self.flight.charger_slots,
+                now.unix_sec,
+            ),
+        };
+        self.count_chargers(self.roster.drones());
+        Ok(())
+    }
+
+    /// The drones to look at in this tick.
+    fn due_drones(&self, now: Now) -> Vec<Versioned<Drone>> {
+        let may_wait = |found: &Versioned<Drone>| {
+            let drone = &found.value;
+            let is_quiet =
+                |track: &Track| now.steady_sec < track.look_sec && track.version.as_ref() == Some(&found.version);
+            self.report_sec.is_some()
+                && self.tracks.get(&drone.id).is_some_and(is_quiet)
+                && self.places.get(&drone.id).map(|place| place.queue) == drone.charge_queue
+        };
+        self.roster
+            .records()
+            .filter(|found| !may_wait(found))
+            .cloned()
+            .collect()
+    }
+
+    async fn read_orders(&mut self, due: &[Versioned<Drone>], now: Now) -> Result<(), KvError> {
+        let changed = |drone: &Drone| {
+            let version = self.roster.get(&drone.id).map(|found| &found.version);
+            self.tracks.get(&drone.id).and_then(|track| track.version.as_ref()) != version
+        };
+        let is_busy = |drone: &&Drone| drone.status == DroneStatus::Busy;
+        self.legs.keep(self.roster.drones().filter(is_busy));
+        let busy: Vec<&Drone> = due.iter().map(|found| &found.value).filter(is_busy).collect();
+        self.legs
+            .read(&self.kv, busy.into_iter(), changed, now.steady_sec)
+            .await?;
+        if self.flights.is_on() {
+            self.flights
+                .follow(self.roster.drones(), &self.zones, |drone| self.legs.way(drone));
+        }
+        Ok(())
+    }
+
     async fn refresh_zones(&mut self, now: Now) -> Result<(), KvError> {
         if now.steady_sec - self.zones_read_sec < ZONES_REFRESH_SEC {
             return Ok(());
         }
         self.city.refresh(&self.kv, now.unix_sec).await?;
         self.city.snapshot().require_known()?;
-        self.zones = Arc::clone(&self.city.snapshot().in_force);
+        if !Arc::ptr_eq(&self.zones, &self.city.snapshot().in_force) {
+            self.zones = Arc::clone(&self.city.snapshot().in_force);
+            for track in self.tracks.values_mut() {
+                track.look_sec = track.look_sec.min(now.steady_sec);
+            }
+        }
         self.zones_read_sec = now.steady_sec;
         Ok(())
     }
 
-    /// All drones of this part, by id.
-    async fn read_fleet(&mut self, now: Now) -> Result<BTreeMap<String, Versioned<Drone>>, KvError> {
-        let expected = if self.part.is_whole() {
-            MAX_RECORDS
-        } else {
-            // Records beyond the pool are kept, so the last tick's number of drones counts too.
-            self.part.numbers().len().max(self.tracks.len())
-        };
-        let range = self.part.range();
-        let page = self
-            .kv
-            .scan_range::<Drone>(keys::DRONE_PREFIX, range, expected, MAX_RECORDS)
-            .await?;
-        let mut fleet = BTreeMap::new();
-        let mut of_pool = 0;
-        for item in page.items {
-            // Unreadable records count as existing, because registration would not replace them.
-            let number = keys::drone_id(key_of(&item)).and_then(number_of);
-            of_pool += usize::from(number.is_some_and(|number| self.part.numbers().binary_search(&number).is_ok()));
-            match item {
-                // A record under another drone's key would be written to the wrong key.
-                Ok(found) if keys::drone_id(&found.key) == Some(found.value.id.as_str()) => {
-                    self.unreadable.remove(&found.key);
-                    fleet.insert(found.value.id.clone(), found);
-                }
-                Ok(found) => self.warn_once(&found.key, &format!("its id is {:?}", found.value.id)),
-                Err(bad) => self.warn_once(&bad.key, &bad.reason),
-            }
+    async fn read_fleet(&mut self, now: Now) -> Result<(), KvError> {
+        self.roster.refresh(&self.kv, now.steady_sec).await?;
+        if self.tracks.len() > self.roster.drones().len() {
+            self.tracks.retain(|id, _| self.roster.get(id).is_some());
         }
-        self.tracks.retain(|id, _| fleet.contains_key(id));
-        self.metrics.set_drones(fleet.values().map(|found| found.value.status));
+        self.metrics.set_drones(self.roster.drones().map(|drone| drone.status));
         self.metrics
             .battery_mean_pct
-            .set(mean(fleet.values().map(|found| found.value.battery)));
-        if of_pool < self.part.numbers().len() && now.steady_sec - self.registered_sec >= REGISTER_AGAIN_SEC {
+            .set(mean(self.roster.drones().map(|drone| drone.battery)));
+        if now.steady_sec - self.registered_sec >= REGISTER_AGAIN_SEC && self.roster.lacks_drones() {
             let made = fleet::register(&self.kv, self.part.numbers(), &self.zones).await?;
             self.registered_sec = now.steady_sec;
             tracing::warn!(made, "drones were missing and were registered again");
         }
-        Ok(fleet)
+        Ok(())
     }
 
-    fn warn_once(&mut self, key: &str, reason: &str) {
-        if self.unreadable.len() < MAX_RECORDS && self.unreadable.insert(key.to_owned()) {
-            tracing::warn!(key, reason, "ignoring a record that is not a drone");
+    /// What has to be written for a drone now, if anything.
+    fn look_at(&mut self, found: Versioned<Drone>, now: Now) -> Option<Step> {
+        match self.progress(&found.value, now) {
+            Progress::Changed(to) => Some(Step { from: found, to: *to }),
+            Progress::AtRest => self.unmoved(found, now),
+            Progress::NotDue => {
+                let track = self.track(&found.value.id, now);
+                (track.version, track.look_sec) = (Some(found.version), track.schedule.due_sec());
+                None
+            }
         }
     }
 
-    /// How many ticks a drone has to move for.
-    fn due_ticks(&mut self, id: &str, now: Now) -> f64 {
-        let tick_sec = self.flight.tick_sec;
-        let track = self.tracks.entry(id.to_owned()).or_insert_with(|| Track {
-            // A new drone moves for one tick.
-            moved_sec: now.steady_sec - tick_sec,
-            ..Track::default()
-        });
-        ((now.steady_sec - track.moved_sec) / tick_sec).clamp(0.0, catch_up_ticks(tick_sec))
-    }
-
-    fn step(&self, drone: &Drone, ticks: f64, now: Now) -> Option<Drone> {
+    fn progress(&mut self, drone: &Drone, now: Now) -> Progress {
         if !drone.is_simulated(now.unix_sec) {
-            return None;
+            return Progress::AtRest;
         }
         if let Some(relocated) = self.flight.relocated(drone, &self.zones) {
-            return Some(self.stamped(relocated, now));
+            return Progress::Changed(Box::new(self.stamped(relocated, now)));
         }
+        let (steered, target) = self.steered(drone, now);
+        let course = self
+            .report_sec
+            .and_then(|_| self.flight.course(&steered, target, &self.zones));
+        let schedule = &mut self.track(&drone.id, now).schedule;
+        if steered != *drone {
+            schedule.hasten(now.steady_sec);
+        }
+        let Some(ticks) = schedule.ticks(course, now.steady_sec) else {
+            return Progress::NotDue;
+        };
+        let next = self.flight.step(&steered, target, &self.zones, ticks, now.unix_sec);
+        match next.unwrap_or(steered) {
+            next if next == *drone => Progress::AtRest,
+            next => Progress::Changed(Box::new(self.stamped(next, now))),
+        }
+    }
+
+    /// What a drone goes on with after it was written; `None` if the next tick has to look at it.
+    fn onward_course(&self, drone: &Drone, now: Now) -> Option<Course> {
+        self.report_sec?;
+        let (steered, target) = self.steered(drone, now);
+        self.flight
+            .course(drone, target, &self.zones)
+            .filter(|_| steered == *drone)
+    }
+
+    /// The record after the mission rule and the queue at its charger, and where the drone flies.
+    fn steered(&self, drone: &Drone, now: Now) -> (Drone, Option<Point>) {
         // Checked again below, because the drone may have been sent elsewhere since.
         let place = self.places.get(&drone.id).copied();
         // A shared slot belongs to one stay of a drone at the point. A drone that was sent elsewhere or came
@@ -319,9 +390,7 @@ impl Simulator {
             .steer(drone, self.legs.order(drone), &self.zones, now.unix_sec);
         let placed =
             diverted.unwrap_or_else(|| drone.placed(place.filter(|_| chargers::stands_at_charger(drone, &self.zones))));
-        let next = self.flight.step(&placed, target, &self.zones, ticks, now.unix_sec);
-        let next = next.unwrap_or(placed);
-        (next != *drone).then(|| self.stamped(next, now))
+        (placed, target)
     }
 
     /// Counts the drones that charge, wait for a slot, or are on their way.
@@ -359,14 +428,14 @@ impl Simulator {
                 }
             };
             for (step, result) in chunk.into_iter().zip(results) {
-                again.extend(self.settle(&step, result, now, report));
+                again.extend(self.settle(step, result, now, report));
             }
         }
         Ok(again)
     }
 
     /// Processes the result of one write. Returns the step to try again after a conflict.
-    fn settle(&mut self, step: &Step, result: OpResult, now: Now, report: &mut TickReport) -> Option<Step> {
+    fn settle(&mut self, step: Step, result: OpResult, now: Now, report: &mut TickReport) -> Option<Step> {
         let swap = match result.into_swap() {
             Ok(swap) => swap,
             Err(error) => {
@@ -374,43 +443,61 @@ impl Simulator {
                 report.lost += 1;
                 self.metrics.writes_lost.inc();
                 if error.is_outcome_unknown() {
-                    self.note_unknown(step, now);
+                    self.note_unknown(&step, now);
                 }
                 return None;
             }
         };
         if let Swap::Done(version) = swap {
             report.written += 1;
-            self.metrics.writes.inc();
-            if let Some(pulse) = &mut self.pulse {
-                pulse.note_write(now);
-            }
-            self.note_slot(step, now);
-            self.note_empty(step);
-            let track = self.track(&step.to.id);
-            track.moved_sec = now.steady_sec;
-            track.version = Some(version);
-            self.publish(&step.to, now);
+            self.note_written(step, version, now);
             return None;
         }
         report.conflicts += 1;
         self.metrics.conflicts.inc();
-        let from = match swap.found::<Drone>(&step.from.key) {
-            Ok(from) => from?,
-            Err(error) => {
-                self.warn_once(&step.from.key, &error.to_string());
-                return None;
-            }
-        };
+        let key = &step.from.key;
+        match swap.found::<Drone>(key) {
+            Ok(Some(found)) => self.roster.put(found),
+            Ok(None) if matches!(swap, Swap::FenceTooLow { .. }) => return None,
+            Ok(None) => self.roster.remove(key),
+            Err(error) => self.roster.put_unreadable(key, &error.to_string()),
+        }
         // The step is computed again, because the other process may have frozen, freed or moved the drone.
-        let ticks = self.due_ticks(&from.value.id, now);
-        let to = self.step(&from.value, ticks, now)?;
-        Some(Step { from, to })
+        let from = self.roster.get(&step.to.id)?.clone();
+        match self.progress(&from.value, now) {
+            Progress::Changed(to) => Some(Step { from, to: *to }),
+            Progress::AtRest | Progress::NotDue => None,
+        }
+    }
+
+    fn note_written(&mut self, step: Step, version: Version, now: Now) {
+        self.metrics.writes.inc();
+        if let Some(pulse) = &mut self.pulse {
+            pulse.note_write(now);
+        }
+        self.note_slot(&step, now);
+        self.note_empty(&step);
+        let (course, tick_sec) = (self.onward_course(&step.to, now), self.flight.tick_sec);
+        let track = self.track(&step.to.id, now);
+        // No report is due before the tick that follows the last one.
+        let earliest_sec = track.published_sec.map_or(now.steady_sec, |sec| sec + tick_sec);
+        let due_sec = track.look_sec.max(earliest_sec).min(now.steady_sec);
+        track.schedule.begin(course, now.steady_sec);
+        (track.version, track.look_sec) = (Some(version.clone()), track.schedule.due_sec());
+        self.stored_due_sec.push(due_sec);
+        self.publish(&step.to, now);
+        self.roster.put(Versioned {
+            value: step.to,
+            version,
+            key: step.from.key,
+        });
     }
 
     /// Records a write of unknown outcome.
     fn note_unknown(&mut self, step: &Step, now: Now) {
-        self.track(&step.to.id).moved_sec = now.steady_sec;
+        let track = self.track(&step.to.id, now);
+        track.schedule.begin(None, now.steady_sec);
+        track.look_sec = track.look_sec.min(now.steady_sec);
         if let Some(slots) = self.slots.as_mut().filter(|_| step.to.charge_queue == Some(0)) {
             slots.doubt(&step.to.id, &step.from.version);
         }
@@ -421,28 +508,37 @@ impl Simulator {
         let drone = &found.value;
         let is_simulated = drone.is_simulated(now.unix_sec);
         let busy = drone.status == DroneStatus::Busy;
-        let repeat_sec = if busy { BUSY_REPEAT_SEC } else { HEARTBEAT_SEC };
-        let track = self.track(&drone.id);
-        track.moved_sec = now.steady_sec;
+        let (repeat_sec, rest_sec) = if busy {
+            (self.report_sec.unwrap_or(0.0).max(BUSY_REPEAT_SEC), 0.0)
+        } else {
+            (HEARTBEAT_SEC, REST_SEC)
+        };
+        let track = self.track(&drone.id, now);
+        track.schedule.begin(None, now.steady_sec);
         // A drone may get an order that begins where it stands. The event tells the dispatcher at once that
         // it is there.
         let new_order = busy && track.version.as_ref() != Some(&found.version);
         track.version = Some(found.version.clone());
         if !is_simulated {
+            track.look_sec = now.steady_sec + REST_SEC;
             return None;
         }
         let published_sec = track.published_sec;
         // After a restart, the record says when the drone was last seen.
-        let silent_sec = published_sec.map_or_else(
-            || drone.seen_at.map(|seen_at| (now.unix_sec - seen_at).abs()),
-            |published_sec| Some(now.steady_sec - published_sec),
-        );
-        if silent_sec.is_some_and(|silent_sec| silent_sec >= repeat_sec) {
+        let seen_sec = published_sec.or_else(|| Some(now.steady_sec - (now.unix_sec - drone.seen_at?).abs()));
+        let beat_sec = track.schedule.next_turn(seen_sec.unwrap_or(now.steady_sec), repeat_sec);
+        if now.steady_sec >= beat_sec {
             let to = self.stamped(drone.clone(), now);
             return Some(Step { from: found, to });
         }
+        track.look_sec = beat_sec.min(now.steady_sec + rest_sec);
         if new_order || published_sec.is_none() {
             self.publish(drone, now);
+        } else if busy
+            && published_sec.is_some_and(|sec| now.steady_sec - sec.max(track.repeated_sec) >= BUSY_REPEAT_SEC)
+        {
+            track.repeated_sec = now.steady_sec;
+            self.telemetry.push(&DroneUpdate::of(drone));
         }
         None
     }
@@ -472,25 +568,48 @@ impl Simulator {
             Some(flight) => flight.run(|| self.telemetry.push(&update)),
             None => self.telemetry.push(&update),
         }
-        self.track(&drone.id).published_sec = Some(now.steady_sec);
+        self.track(&drone.id, now).published_sec = Some(now.steady_sec);
     }
 
-    fn track(&mut self, id: &str) -> &mut Track {
-        self.tracks.entry(id.to_owned()).or_default()
-    }
-
-    /// The report that the pulse asks for, if one is due.
-    fn early_report(&self, fleet: &BTreeMap<String, Versioned<Drone>>, now: Now) -> Option<Step> {
-        let drones = fleet.values().map(|found| &found.value);
-        let drone = self.pulse.as_ref()?.choose(drones, now)?;
-        Some(Step {
-            from: fleet.get(&drone.id)?.clone(),
-            to: self.stamped(drone.clone(), now),
+    fn track(&mut self, id: &str, now: Now) -> &mut Track {
+        let tick_sec = self.flight.tick_sec;
+        self.tracks.entry(id.to_owned()).or_insert_with(|| Track {
+            // A new drone moves for one tick.
+            schedule: Schedule::new(id, tick_sec, self.report_sec, now.steady_sec - tick_sec),
+            look_sec: now.steady_sec,
+            published_sec: None,
+            repeated_sec: now.steady_sec,
+            version: None,
         })
     }
 
+    /// The report that the pulse asks for, if one is due.
+    async fn early_report(&mut self, now: Now) -> Result<Option<Step>, KvError> {
+        let chosen = self
+            .pulse
+            .as_ref()
+            .and_then(|pulse| pulse.choose(self.roster.drones(), now));
+        let Some(from) = chosen.and_then(|drone| self.roster.get(&drone.id)).cloned() else {
+            return Ok(None);
+        };
+        // Between two reports it may be under way, and its order may have changed.
+        if self.report_sec.is_some() {
+            self.read_orders(std::slice::from_ref(&from), now).await?;
+        }
+        self.track(&from.value.id, now).schedule.hasten(now.steady_sec);
+        let to = match self.progress(&from.value, now) {
+            Progress::Changed(to) => *to,
+            Progress::AtRest | Progress::NotDue => self.stamped(from.value.clone(), now),
+        };
+        Ok(Some(Step { from, to }))
+    }
+
     /// The record as it is written at `now`.
-    fn stamped(&self, drone: Drone, now: Now) -> Drone {
+    fn stamped(&self, mut drone: Drone, now: Now) -> Drone {
+        match self.report_sec {
+            Some(sec) => drone.extra.insert(REPORT_SEC_FIELD.to_owned(), sec.into()),
+            None => drone.extra.remove(REPORT_SEC_FIELD),
+        };
         Drone {
             seen_at: Some(now.unix_sec),
             next_report_at: self.pulse.as_ref().map(|pulse| pulse.next_report_at(now)),

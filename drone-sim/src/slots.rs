@@ -158,7 +158,7 @@ impl Slots {
         }
     }
 
-    /// The place of each drone in `fleet` (this part, as just read) that stands at its charge point, by id.
+    /// The place of each drone in `fleet` (this part, with all own confirmed writes) that stands at its charge point, by id.
     /// Takes and gives back slots as needed.
     ///
     /// # Errors

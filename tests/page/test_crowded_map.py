@@ -114,3 +114,14 @@ def test_trouble_comes_first_with_its_reason_and_severity(page: Page, gateway: G
     send_alerts(gateway, *(alert("of_a_later_release", "warning", drone, message=f"Ice {drone}") for drone in (1, 2)))
     expect(banner).to_have_text("Ice 1, Ice 2")
     expect(rows.first.get_by_role("button")).to_have_text("drone-1")
+
+
+def test_a_drone_with_a_report_interval_glides_between_its_reports(page: Page, gateway: Gateway) -> None:
+    open_map(page, gateway)
+    latitudes = page.evaluate("""async () => {
+      const store = new (await import("/dashboard/store.js")).Store();
+      store.patchDrone({ id: "a", report_sec: 5, pos: { lat: 41, lon: 12 } }, 100);
+      store.patchDrone({ id: "a", pos: { lat: 41.1, lon: 12 } }, 105);
+      return [106.6, 109.6].map((now) => store.tracks.advance(now) && store.tracks.lat[0]);
+    }""")
+    assert latitudes == pytest.approx([41.02, 41.08])

@@ -22,6 +22,8 @@ use service::Shutdown;
 use service::metrics::Metrics;
 use tokio::net::TcpListener;
 
+mod reports;
+
 /// Kilometres a medium drone flies per second here.
 const KM_PER_SEC: f64 = 1.0;
 const TICK_SEC: f64 = 0.1;
@@ -44,6 +46,7 @@ struct World {
     simulator: Simulator,
     telemetry: Arc<Telemetry>,
     metrics: FleetMetrics,
+    registry: Metrics,
     now: Now,
 }
 
@@ -58,7 +61,8 @@ impl World {
         for drone in drones {
             kv.set(&keys::drone(&drone.id), drone);
         }
-        let metrics = FleetMetrics::new(&Metrics::new("test"));
+        let registry = Metrics::new("test");
+        let metrics = FleetMetrics::new(&registry);
         let telemetry = Telemetry::new(10_000, metrics.clone());
         let model = Model::Cruise {
             base_km_per_sec: KM_PER_SEC,
@@ -94,6 +98,7 @@ impl World {
             simulator,
             telemetry,
             metrics,
+            registry,
             now: start(),
         }
     }
