@@ -57,6 +57,10 @@ struct Progress {
 }
 
 fn apply(delivery: &Delivery, progress: Progress, now: f64) -> Option<(Delivery, Vec<DeliveryEvent>)> {
+    // Every round asks this of every flight, and nearly all are under way.
+    if !(progress.loaded || progress.unloaded || progress.started && delivery.status == DeliveryStatus::Assigned) {
+        return None;
+    }
     let mut next = delivery.clone();
     let mut events = Vec::new();
     // A drone that is at the origin already when it is chosen need not move before it picks up.

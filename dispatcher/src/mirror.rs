@@ -47,7 +47,7 @@ pub(crate) struct Mirror {
     /// Drones whose record is invalid. They are not in `drones`, so nothing is planned for them.
     pub(crate) invalid: BTreeMap<String, InvalidDrone>,
     pub(crate) orders: BTreeMap<String, Order>,
-    /// Where each flying drone stood when it took its order: (order, place).
+    /// Where the drone of each `assigned` order stood when it took it: (order, place).
     baselines: HashMap<String, (String, Point)>,
     /// How long each drone has been silent.
     pub(crate) silence: Silence,
@@ -174,10 +174,20 @@ impl Mirror {
 
     /// Drones with the order that each flies, where both agree.
     pub(crate) fn flights(&self) -> impl Iterator<Item = (&Stored<Delivery>, &Drone)> {
-        self.given().filter_map(|(order, id)| {
-            let drone = &self.drones.get(id)?.record;
-            holds(drone, &order.record.id).then_some((order, drone))
-        })
+        self.flights_of(|_| true)
+    }
+
+    /// The flights of the orders that are `wanted`. In a large fleet, looking up each drone is what takes the time.
+    pub(crate) fn flights_of(
+        &self,
+        wanted: impl Fn(&Delivery) -> bool,
+    ) -> impl Iterator<Item = (&Stored<Delivery>, &Drone)> {
+        self.given()
+            .filter(move |(order, _)| wanted(&order.record))
+            .filter_map(|(order, id)| {
+                let drone = &self.drones.get(id)?.record;
+                holds(drone, &order.record.id).then_some((order, drone))
+            })
     }
 
     /// Drones that carry a parcel but are no longer busy with its order, because another writer changed their records. Each comes with that
@@ -205,10 +215,10 @@ impl Mirror {
             .collect()
     }
 
-    /// Notes where drones stand that have just taken an order, and forgets those that no longer fly one.
+    /// Notes where drones stand that have just taken an order, until their first movement is recorded.
     pub(crate) fn update_baselines(&mut self) {
         let mut baselines = HashMap::new();
-        for (delivery, drone) in self.flights() {
+        for (delivery, drone) in self.flights_of(|order| order.status == DeliveryStatus::Assigned) {
             let known = self
                 .baselines
                 .get(&drone.id)
@@ -219,7 +229,7 @@ impl Mirror {
         self.baselines = baselines;
     }
 
-    /// True when `drone` has moved since it was first seen with its order.
+    /// True when `drone` has moved since it was first seen with its order, which is still `assigned`.
     pub(crate) fn has_moved(&self, drone: &Drone) -> bool {
         let known = self.baselines.get(&drone.id);
         known.is_some_and(|(id, from)| drone.current_delivery.as_ref() == Some(id) && *from != drone.pos)

@@ -167,7 +167,7 @@ impl Engine {
             Outcome::Overtaken => {
                 self.parts.metrics.lost_race(what);
                 self.reread.insert(pair.delivery_id.clone());
-                self.fleet_due.again();
+                self.reread_drones.insert(pair.drone_id.clone());
                 return;
             }
             Outcome::Failed(error) => {

@@ -97,6 +97,8 @@ pub struct Engine {
     swept: usize,
     /// Orders whose record must be read again before anything is decided about them.
     reread: BTreeSet<String>,
+    /// The same for drones. A large fleet loses a race in most rounds, and cannot afford a scan for each.
+    reread_drones: BTreeSet<String>,
     /// Open entries without a readable record, and when each was first seen.
     orphans: HashMap<String, f64>,
     /// Contradictions between drones and deliveries, and when each was first seen.
@@ -145,6 +147,7 @@ impl Engine {
             sweep_after: None,
             swept: 0,
             reread: BTreeSet::new(),
+            reread_drones: BTreeSet::new(),
             orphans: HashMap::new(),
             suspects: HashMap::new(),
             hold_off: HashMap::new(),

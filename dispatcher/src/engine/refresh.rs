@@ -45,8 +45,9 @@ impl Engine {
         Ok(false)
     }
 
-    /// Scans the fleet when due; else reads the drones that were hinted at.
-    pub(super) async fn refresh_fleet(&mut self, hinted: BTreeSet<String>) -> Result<(), KvError> {
+    /// Scans the fleet when due; else reads the drones that were hinted at, or that a lost race has shown to be outdated.
+    pub(super) async fn refresh_fleet(&mut self, mut hinted: BTreeSet<String>) -> Result<(), KvError> {
+        hinted.append(&mut self.reread_drones);
         let now = self.now();
         if self.fleet_due.is_due(now, interval_sec(self.mirror.drones.len())) {
             let mut after: Option<String> = None;

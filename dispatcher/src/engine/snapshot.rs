@@ -2,6 +2,7 @@
 
 use std::collections::HashSet;
 
+use domain::delivery::Leg;
 use domain::drone::DroneStatus;
 
 use super::Engine;
@@ -31,14 +32,16 @@ impl Engine {
         if pending.iter().any(|order| order.not_before.is_some()) {
             pending.sort_by(|a, b| a.due_at().total_cmp(&b.due_at()));
         }
-        let flights = || mirror.flights().map(|(stored, drone)| (&stored.record, drone));
-        let swappable = flights().filter(|(order, drone)| {
-            wants_swaps
-                && free_to_touch(&order.id)
-                && free_to_touch(&drone.id)
-                && !self.withholds(drone)
-                && may_be_taken_back(order, drone, now, rules)
-        });
+        let flights = mirror.flights().map(|(stored, drone)| (&stored.record, drone));
+        let to_fetch = mirror.flights_of(|order| wants_swaps && order.leg != Some(Leg::ToDestination));
+        let swappable = to_fetch
+            .map(|(stored, drone)| (&stored.record, drone))
+            .filter(|(order, drone)| {
+                free_to_touch(&order.id)
+                    && free_to_touch(&drone.id)
+                    && !self.withholds(drone)
+                    && may_be_taken_back(order, drone, now, rules)
+            });
         Snapshot {
             now,
             zones: &self.zones,
@@ -47,7 +50,7 @@ impl Engine {
                 .filter(|drone| !drone.stranded || drone.status == DroneStatus::Busy)
                 .filter(|drone| free_to_touch(&drone.id) && !claimed.contains(drone.id.as_str()))
                 .collect(),
-            flights: flights().map(|(order, drone)| (drone.id.as_str(), order)).collect(),
+            flights: flights.map(|(order, drone)| (drone.id.as_str(), order)).collect(),
             swappable: swappable.map(|(order, _)| order).collect(),
         }
     }

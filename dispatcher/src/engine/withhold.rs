@@ -86,8 +86,10 @@ impl Engine {
     }
 
     fn withdrawable(&self) -> impl Iterator<Item = (&Delivery, &Drone)> {
-        let flights = self.mirror.flights().map(|(stored, drone)| (&stored.record, drone));
-        flights.filter(|(order, drone)| self.withholds(drone) && !order.is_on_board())
+        let flights = self.mirror.flights_of(|order| !order.is_on_board());
+        flights
+            .map(|(stored, drone)| (&stored.record, drone))
+            .filter(|(_, drone)| self.withholds(drone))
     }
 
     /// A drone that has taken off flies to a charger, so that it is not left in the air. A recalled one gets its charger next.

@@ -1,8 +1,10 @@
 //! Orders from their acceptance to their end.
 
 use clap::ValueEnum;
+use dispatcher::hints::Hints;
 use dispatcher::policy::Policy;
 use domain::delivery::{DeliveryStatus, REASON_OUT_OF_AREA, REASON_OUT_OF_RANGE};
+use domain::drone::Drone;
 use domain::geo::Point;
 use domain::keys;
 
@@ -147,4 +149,26 @@ async fn a_round_that_reaches_its_limit_of_assignments_asks_for_another() {
         let has_drone = ids.iter().filter(|id| world.status(id).has_drone());
         assert_eq!((has_drone.count(), report.again), (assigned, again));
     }
+}
+
+#[tokio::test]
+async fn a_lost_race_rereads_its_drone_and_not_the_fleet() {
+    let mut world = World::under(Policy::Greedy, 4, rules());
+    world.edit_drone(1, |drone| drone.pos = NEAR_A);
+    world.edit_drone(4, |drone| drone.pos = NEAR_B);
+    world.engine.round(Hints::default()).await.unwrap();
+    // The clock stands still, so no scan is due. Only a scan would find drone-7.
+    world.kv.set_drone(Drone {
+        id: "drone-7".to_owned(),
+        ..world.drone(1)
+    });
+    world.kv.delete(&keys::drone("drone-1"));
+    let id = world.order(NEAR_A, NEAR_B, 1.0);
+    let hints = Hints {
+        orders: [id.clone()].into(),
+        ..Hints::default()
+    };
+    assert!(world.engine.round(hints).await.unwrap().again);
+    world.engine.round(Hints::default()).await.unwrap();
+    assert_eq!(world.delivery(&id).drone_id.as_deref(), Some("drone-4"));
 }
