@@ -45,10 +45,10 @@ struct Trial {
 }
 
 impl Trial {
-    fn new(fleet: Fleet, utilisation: f64, orders: usize, seed: u64) -> Self {
+    fn new(fleet: Fleet, drones: u32, utilisation: f64, orders: usize, seed: u64) -> Self {
         let reference = Reference {
             orders,
-            ..Reference::new(DRONES as usize, utilisation, seed)
+            ..Reference::new(drones as usize, utilisation, seed)
         };
         let (orders, starts) = reference.draw();
         let mut rules = try_parse_from::<Config>(["dispatcher"]).unwrap().rules();
@@ -118,7 +118,10 @@ impl Trial {
 
     /// The same with the dispatcher's engine, and drones that follow their goals.
     async fn flown_min(&self, repositions: bool) -> f64 {
-        let mut flights = Simulation::new(self.world(repositions), STEP_SEC);
+        self.mean_min(Simulation::new(self.world(repositions), STEP_SEC)).await
+    }
+
+    async fn mean_min(&self, mut flights: Simulation) -> f64 {
         let (begin, pace) = (flights.world.now(), self.rules.pace);
         let limit_min = 2.0 * self.orders.last().unwrap().placed_min;
         let mut coming = self.orders.iter().zip(&self.weights_kg).peekable();
@@ -139,7 +142,11 @@ impl Trial {
     }
 
     fn world(&self, repositions: bool) -> World {
-        let mut world = World::under(Policy::Optimal, DRONES, self.rules.clone());
+        let mut world = World::under(
+            Policy::Optimal,
+            u32::try_from(self.starts.len()).unwrap(),
+            self.rules.clone(),
+        );
         let (low, high) = (place(Point::default()), place(Point::new(SQUARE_KM, SQUARE_KM)));
         let bounds = Bounds {
             lat_min: low.lat,
@@ -171,7 +178,7 @@ fn place(point: Point) -> geo::Point {
 /// Prints a row for each value of `REPOSITION`. Returns whether both means agree.
 #[expect(clippy::print_stdout, reason = "the rows are the output")]
 async fn agrees(fleet: Fleet, utilisation: f64, orders: usize) -> bool {
-    let trial = Trial::new(fleet, utilisation, orders, 1);
+    let trial = Trial::new(fleet, DRONES, utilisation, orders, 1);
     let mut is_close = true;
     for repositions in [false, true] {
         let (simulated, flown) = (trial.simulated_min(repositions), trial.flown_min(repositions).await);
@@ -201,4 +208,22 @@ async fn the_means_of_long_runs() {
         is_close &= agrees(fleet, utilisation, 1_000).await;
     }
     assert!(is_close);
+}
+
+/// `cargo test -p dispatcher --test dispatch -- --ignored --nocapture report_intervals`
+#[tokio::test]
+#[ignore = "a measurement: it prints a table and takes some minutes"]
+async fn the_means_under_report_intervals() {
+    println!("| drones | flight seconds between reports | minutes to deliver |\n|---|---|---|");
+    for (drones, orders) in [(DRONES, 300), (150, 900)] {
+        let mut trial = Trial::new(Fleet::ClassesAndBatteries, drones, 0.5, orders, 1);
+        trial.rules.charger_slots = 0;
+        // Every step, and 5 s at the `TIME_SCALE` of the fleet benchmark and at the default one.
+        for flight_sec in [0.0, 38.0, 140.0] {
+            let mut flights = Simulation::new(trial.world(false), STEP_SEC);
+            flights.simulate_all();
+            flights.set_drone_report_sec(flight_sec / trial.rules.pace.time_scale);
+            println!("| {drones} | {flight_sec} | {:.2} |", trial.mean_min(flights).await);
+        }
+    }
 }

@@ -7,8 +7,10 @@ use domain::geo::Point;
 use domain::mission::GoalAction;
 use domain::parcel::Confirmation;
 use domain::zones::ZonesConfig;
+use drone_sim::motion::Course;
 
 use super::bounds::HOVER_PCT_PER_MIN;
+use super::reporting::Reporting;
 
 /// Who flies an aircraft. Real ones land at their tasks, and hover while they hold.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -37,6 +39,8 @@ pub(super) struct Response {
     pub(super) delivery_id: Option<String>,
     pub(super) confirm: Option<Confirmation>,
     pub(super) may_charge: bool,
+    /// Only for a simulated drone.
+    pub(super) course: Option<Course>,
 }
 
 #[derive(Debug)]
@@ -54,6 +58,8 @@ pub(super) struct Craft {
     pub(super) silent_until: f64,
     pub(super) response: Response,
     pub(super) answered_at: f64,
+    /// `None` if it moves in every step.
+    pub(super) reporting: Option<Reporting>,
 }
 
 impl Craft {
@@ -74,8 +80,10 @@ impl Craft {
                 delivery_id: None,
                 confirm: None,
                 may_charge: false,
+                course: None,
             },
             answered_at: now,
+            reporting: None,
         }
     }
 

@@ -6,6 +6,7 @@
 //! | `city`, `operator` | what happens to zones and chargers, and what people do |
 //! | `simulation` | one step: reports, a round of the dispatcher, flight |
 //! | `craft` | an aircraft as it really is, whatever its record says |
+//! | `reporting` | when a simulated drone with a report interval moves |
 //! | `judge`, `airspace` | the invariants, which never ask the rule |
 //! | `bounds` | the faults within which they hold |
 //! | `mutants` | planted faults, which the judge must find |
@@ -18,6 +19,7 @@ mod judge;
 mod mutants;
 mod operator;
 mod regressions;
+mod reporting;
 mod scenario;
 mod simulation;
 mod tally;

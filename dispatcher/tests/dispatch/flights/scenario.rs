@@ -26,6 +26,8 @@ const END_WITHIN_SEC: f64 = 2_000.0;
 pub(super) struct Options {
     /// Seconds between two reports of a drone; by default the seed decides.
     pub(super) report_sec: Option<f64>,
+    /// `DRONE_REPORT_SEC` of the simulated drones.
+    pub(super) drone_report_sec: Option<f64>,
     pub(super) mutant: Option<Mutant>,
     pub(super) traces: bool,
 }
@@ -108,6 +110,7 @@ impl Scenario {
         (sim.mutant, sim.traces) = (options.mutant, options.traces);
         sim.store_city();
         draw_crafts(&mut sim, &mut random);
+        sim.set_drone_report_sec(options.drone_report_sec.unwrap_or(0.0));
         let rates = Rates {
             orders: pick(&mut random, &[0.15, 0.3, 0.6]),
             city_changes: pick(&mut random, &[0.0, 0.03, 0.06, 0.15]),

@@ -11,10 +11,13 @@ use domain::mission::{Action, Goal, GoalAction, Rule};
 use domain::parcel::Confirmation;
 use domain::zones::ZonesConfig;
 use drone_sim::motion::{Flight, Model};
+use drone_sim::schedule::Schedule;
 
 use super::craft::{Craft, Link, Pilot, Response};
 use super::judge::{Judge, Violation};
 use super::mutants::Mutant;
+use super::reporting::Reporting;
+use super::tally::STEPS_UNREPORTED;
 use crate::support::World;
 
 /// How long a crew takes to recover an empty drone, seconds. It is lost by then.
@@ -68,6 +71,21 @@ impl Simulation {
             bases: fleet.iter().map(|_| None).collect(),
             began_at: now,
             world,
+        }
+    }
+
+    /// Lets drone-sim fly all drones.
+    pub(crate) fn simulate_all(&mut self) {
+        for craft in &mut self.crafts {
+            craft.pilot = Pilot::Simulated;
+        }
+    }
+
+    /// Sets `DRONE_REPORT_SEC` for the simulated drones, whose tick is a step.
+    pub(crate) fn set_drone_report_sec(&mut self, sec: f64) {
+        for craft in self.crafts.iter_mut().filter(|craft| craft.pilot == Pilot::Simulated) {
+            let schedule = Schedule::new(&craft.id, self.report_sec, Some(sec), self.world.now());
+            craft.reporting = (sec > self.report_sec).then(|| Reporting::new(schedule));
         }
     }
 
@@ -167,6 +185,9 @@ impl Simulation {
             return Ok(());
         }
         let craft = &mut self.crafts[index];
+        if let Some(reporting) = &mut craft.reporting {
+            reporting.steer(response.course, now);
+        }
         craft.response = response;
         // A simulated drone's flight to its waiting place ends only when the dispatcher has seen it arrive.
         craft.is_landed &= craft.pilot != Pilot::Simulated || stored.wait_at() != Some(craft.pos);
@@ -212,6 +233,7 @@ impl Simulation {
             waypoints: goal.waypoints,
             delivery_id: goal.delivery_id,
             confirm: confirm.map(|(state, delivery_id)| Confirmation { delivery_id, state }),
+            course: None,
             may_charge: self.may_charge(&drone),
         };
         (drone, response)
@@ -219,12 +241,14 @@ impl Simulation {
 
     /// How drone-sim steers a drone, in the terms of a response.
     fn ask_drone_sim(&self, reported: &Drone, order: Option<&Delivery>) -> (Drone, Response) {
-        // Steering depends only on the consumption.
+        let pace = self.world.rules.pace;
         let flight = Flight {
-            model: Model::Fraction,
+            model: Model::Cruise {
+                base_km_per_sec: pace.speed_base_kmh * pace.time_scale / 3_600.0,
+            },
             tick_sec: self.report_sec,
             battery_per_km: self.world.rules.energy.battery_per_km,
-            charge_per_tick_pct: 0.0,
+            charge_per_tick_pct: pace.charge_pct_per_sec * self.report_sec,
             charger_slots: self.slots(),
         };
         let order =
@@ -246,6 +270,7 @@ impl Simulation {
                 .unwrap_or_default(),
             delivery_id: order.map(|order| order.id.clone()),
             confirm: None,
+            course: flight.course(&drone, target, &self.in_force),
             may_charge: self.may_charge(&drone),
         };
         (drone, response)
@@ -287,7 +312,15 @@ impl Simulation {
         self.world.clock.advance(self.report_sec);
         let minutes = self.world.rules.pace.minutes(self.report_sec);
         for craft in &mut self.crafts {
-            craft.fly(minutes, &self.world.rules, &self.in_force);
+            let Some(steps) = craft
+                .reporting
+                .as_mut()
+                .map_or(Some(1.0), |reporting| reporting.advance(self.world.now()))
+            else {
+                self.judge.tally.count(STEPS_UNREPORTED);
+                continue;
+            };
+            craft.fly(minutes * steps, &self.world.rules, &self.in_force);
             if craft.is_empty() {
                 self.judge.check_empty(craft, &self.world, &self.in_force)?;
                 craft.recover(self.in_force.charge_point(0).unwrap());

@@ -6,6 +6,9 @@ use std::fmt;
 /// Orders that got a drone.
 pub(super) const MISSIONS: &str = "missions";
 
+/// Steps in which a simulated drone was not written because of its report interval.
+pub(super) const STEPS_UNREPORTED: &str = "steps between reports";
+
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Tally(BTreeMap<String, u64>);
 

@@ -6,12 +6,14 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::{env, panic, thread};
 
+use domain::drone::HEARTBEAT_SEC;
+
 use super::Simulation;
 use super::bounds::GAP_MAX_MIN;
 use super::judge::Breach;
 use super::mutants::Mutant;
 use super::scenario::{Options, run};
-use super::tally::{MISSIONS, Tally};
+use super::tally::{MISSIONS, STEPS_UNREPORTED, Tally};
 use crate::support::{NEAR_A, NEAR_B, World, delivered, rules};
 
 /// A planted fault must be found within this many seeds.
@@ -36,9 +38,11 @@ pub(super) fn clean(seed: u64, options: Options) -> Tally {
 
 fn replay(seed: u64, options: Options) -> String {
     let interval = options.report_sec.map(|sec| format!(" --report-sec {sec}"));
+    let simulated = options.drone_report_sec.map(|sec| format!(" --drone-report-sec {sec}"));
     format!(
-        "scripts/simulate-flights --trace {seed}{}",
-        interval.unwrap_or_default()
+        "scripts/simulate-flights --trace {seed}{}{}",
+        interval.unwrap_or_default(),
+        simulated.unwrap_or_default()
     )
 }
 
@@ -67,6 +71,16 @@ fn a_short_run_is_clean_and_meets_the_hard_cases() {
     ] {
         assert!(tally.of(case) > 0, "no {case} in\n{tally}");
     }
+}
+
+#[test]
+fn a_short_run_is_clean_with_the_report_interval_of_large_fleets() {
+    let options = Options {
+        drone_report_sec: Some(5.0),
+        ..Options::default()
+    };
+    let unreported: u64 = (4..8).map(|seed| clean(seed, options).of(STEPS_UNREPORTED)).sum();
+    assert!(unreported > 100, "{unreported}");
 }
 
 #[test]
@@ -110,6 +124,7 @@ fn from_fresh_seeds() {
     let traced = setting("FLIGHTS_TRACE", "a seed");
     let options = Options {
         report_sec: setting("FLIGHTS_REPORT_SEC", "seconds"),
+        drone_report_sec: setting("FLIGHTS_DRONE_REPORT_SEC", "seconds"),
         mutant: None,
         traces: traced.is_some(),
     };
@@ -118,6 +133,12 @@ fn from_fresh_seeds() {
         assert!(
             (0.01..=max_sec).contains(&sec),
             "FLIGHTS_REPORT_SEC: got {sec}; expected 0.01 to {max_sec:.1}"
+        );
+    }
+    if let Some(sec) = options.drone_report_sec {
+        assert!(
+            (0.0..=HEARTBEAT_SEC).contains(&sec),
+            "FLIGHTS_DRONE_REPORT_SEC: got {sec}; expected 0 to {HEARTBEAT_SEC}"
         );
     }
     if let Some(seed) = traced {
