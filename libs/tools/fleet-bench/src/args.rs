@@ -19,7 +19,7 @@ const BUSY_SHARE: f64 = 0.9;
 /// Longest window and warm-up, seconds.
 const SECONDS_MAX: f64 = 3_600.0;
 
-/// Benchmark a fleet under steady orders: tick lateness, and the resource usage of each program
+/// Benchmark a fleet under steady orders: late ticks and reports, and the resource usage of each program
 ///
 /// Starts three kvstores, a kvfront, a gateway, a dispatcher, drone-sim, lb and a RabbitMQ on free ports, places orders
 /// through lb, and reads the programs' metrics. See docs/reference/benchmarks.md.
@@ -37,6 +37,10 @@ pub(crate) struct Args {
     /// Seconds between two ticks of the fleet
     #[arg(long, default_value_t = 0.375, value_name = "SEC")]
     pub(crate) tick_sec: f64,
+
+    /// Seconds between two reports of a drone in straight flight; 0 = every tick [default: as in drone-sim]
+    #[arg(long, value_name = "SEC")]
+    pub(crate) report_sec: Option<f64>,
 
     /// Simulated flight seconds per real second [default: chosen to keep nearly all drones flying]
     #[arg(long, value_name = "FACTOR")]
@@ -102,6 +106,7 @@ impl Args {
         }
         within("rate", self.rate, 0.1, 1_000.0)?;
         within("tick-sec", self.tick_sec, 0.005, 10.0)?;
+        within("report-sec", self.report_sec.unwrap_or(0.0), 0.0, 10.0)?;
         within("time-scale", self.time_scale(), 0.01, 10_000.0)?;
         within("warm-up-sec", self.warm_up_sec, 0.0, SECONDS_MAX)?;
         within("seconds", self.seconds, 1.0, SECONDS_MAX)
@@ -145,7 +150,12 @@ mod tests {
         // A mission takes 45 s then, at 20 orders a second 900 drones.
         let mission_sec = 11.2 * 1.028 / (120.0 / 3_600.0 * args.time_scale());
         assert!((mission_sec - 45.0).abs() < 0.1, "{mission_sec}");
-        for (flag, value) in [("--rate", "0"), ("--seconds", "NaN"), ("--tick-sec", "99")] {
+        for (flag, value) in [
+            ("--rate", "0"),
+            ("--seconds", "NaN"),
+            ("--tick-sec", "99"),
+            ("--report-sec", "11"),
+        ] {
             let args = Args::parse_from(["fleet-bench", flag, value]);
             let error = args.validate().unwrap_err().to_string();
             assert!(error.contains(flag), "{error}");

@@ -1,5 +1,5 @@
 //! The program behind `scripts/bench fleet`. It runs the whole system as separate programs, with a fleet under steady
-//! orders, and prints one table: whether ticks are on time, what each program uses, and the calls of the KV.
+//! orders, and prints one table: whether ticks and reports are on time, what each program uses, and the calls of the KV.
 //! docs/reference/benchmarks.md explains the table.
 //!
 //! - `args`: settings.
@@ -27,7 +27,7 @@ use kv_bench::cpu;
 use crate::args::Args;
 use crate::metrics::Scrape;
 use crate::orders::Counts;
-use crate::report::{Drones, Orders, Report, Rounds, Ticks};
+use crate::report::{Drones, Orders, Report, Reports, Rounds, Ticks};
 use crate::system::System;
 
 /// How often drones are counted within the window.
@@ -185,20 +185,6 @@ fn report(args: Args, drones: Drones, before: &Snapshot, after: &Snapshot) -> Re
     );
     // Each process has its own ticks for its part of the fleet.
     let fleet_ticks = done / f64::from(args.shards);
-    let kv = after.kv.since(&before.kv);
-    let mut kv_calls_per_tick: BTreeMap<String, f64> = BTreeMap::new();
-    for (labels, count) in kv
-        .labelled("kvfront_http_requests_total")
-        .filter(|(_, count)| *count > 0.0)
-    {
-        let label = |name: &str| {
-            let pair = labels.split(',').find_map(|label| label.strip_prefix(name));
-            pair.map_or("", |value| value.trim_matches(['=', '"'])).to_owned()
-        };
-        *kv_calls_per_tick
-            .entry(format!("{} {}", label("method"), label("route")))
-            .or_default() += count / fleet_ticks;
-    }
     // Keep the dispatchers separate: percentiles are those of the slowest one, which an average would hide.
     let dispatchers: Vec<Scrape> = after
         .dispatchers
@@ -236,11 +222,16 @@ fn report(args: Args, drones: Drones, before: &Snapshot, after: &Snapshot) -> Re
             took_p50_sec: took.quantile(0.5),
             took_p99_sec: took.quantile(0.99),
         },
+        reports: reports(&sim),
         drones,
         orders: Orders {
             accepted: after.accepted - before.accepted,
             refused: after.refused - before.refused,
             assigned: sum("dispatcher_transitions_total", "delivery_assigned"),
+            started: dispatchers
+                .iter()
+                .map(|scrape| scrape.sum("dispatcher_assign_seconds_count"))
+                .sum(),
             delivered: sum("dispatcher_transitions_total", "delivery_completed"),
             pending: after
                 .dispatchers
@@ -250,7 +241,7 @@ fn report(args: Args, drones: Drones, before: &Snapshot, after: &Snapshot) -> Re
             to_assign_p50_sec: worst("dispatcher_assign_seconds", 0.5),
             to_assign_p99_sec: worst("dispatcher_assign_seconds", 0.99),
         },
-        kv_calls_per_tick,
+        kv_calls_per_tick: kv_calls_per_tick(&after.kv.since(&before.kv), fleet_ticks),
         writes_per_tick: sim.sum("drone_sim_writes_total") / fleet_ticks,
         cores: cores(&before.cpu_sec, &after.cpu_sec),
         cores_of_others: cores(&before.cpu_of_others_sec, &after.cpu_of_others_sec),
@@ -269,6 +260,34 @@ fn report(args: Args, drones: Drones, before: &Snapshot, after: &Snapshot) -> Re
         },
         args,
     }
+}
+
+fn reports(sim: &Scrape) -> Reports {
+    let lag = sim.histogram("drone_sim_report_lag_seconds", 0.0);
+    Reports {
+        stored: sim.sum("drone_sim_report_lag_seconds_count"),
+        late: sim.sum("drone_sim_reports_late_total"),
+        abandoned: sim.sum("drone_sim_writes_lost_total"),
+        lag_p50_sec: lag.quantile(0.5),
+        lag_p99_sec: lag.quantile(0.99),
+    }
+}
+
+fn kv_calls_per_tick(kv: &Scrape, ticks: f64) -> BTreeMap<String, f64> {
+    let mut calls = BTreeMap::new();
+    for (labels, count) in kv
+        .labelled("kvfront_http_requests_total")
+        .filter(|(_, count)| *count > 0.0)
+    {
+        let label = |name: &str| {
+            let pair = labels.split(',').find_map(|label| label.strip_prefix(name));
+            pair.map_or("", |value| value.trim_matches(['=', '"'])).to_owned()
+        };
+        *calls
+            .entry(format!("{} {}", label("method"), label("route")))
+            .or_default() += count / ticks;
+    }
+    calls
 }
 
 #[expect(clippy::cast_precision_loss, reason = "orders are counted in thousands")]

@@ -7,6 +7,9 @@ use serde::Serialize;
 
 use crate::args::Args;
 
+/// The fleet keeps up if it starts this share of the orders of the window. The number that wait varies a little.
+const STARTED_SHARE_MIN: f64 = 0.95;
+
 /// The results of one window.
 #[derive(Debug, Serialize)]
 pub(crate) struct Report {
@@ -15,6 +18,7 @@ pub(crate) struct Report {
     /// Length of the window, seconds.
     pub(crate) seconds: f64,
     pub(crate) ticks: Ticks,
+    pub(crate) reports: Reports,
     pub(crate) drones: Drones,
     pub(crate) orders: Orders,
     /// Calls of the KV per tick of the whole fleet, by method and route.
@@ -44,6 +48,36 @@ pub(crate) struct Ticks {
     pub(crate) took_p99_sec: f64,
 }
 
+/// The reports of all drones.
+#[derive(Debug, Default, Serialize)]
+pub(crate) struct Reports {
+    pub(crate) stored: f64,
+    /// Stored more than a second, and more than three ticks, after they were due.
+    pub(crate) late: f64,
+    /// Given up in their tick.
+    pub(crate) abandoned: f64,
+    /// Seconds from due to stored.
+    pub(crate) lag_p50_sec: f64,
+    pub(crate) lag_p99_sec: f64,
+}
+
+impl Reports {
+    fn are_on_time(&self) -> bool {
+        self.stored > 0.0 && self.late + self.abandoned <= 0.0
+    }
+
+    fn figures(&self) -> String {
+        format!(
+            "{:.0} stored, {:.0} late, {:.0} abandoned; from due to stored p50 {}, p99 {}",
+            self.stored,
+            self.late,
+            self.abandoned,
+            ms(self.lag_p50_sec),
+            ms(self.lag_p99_sec)
+        )
+    }
+}
+
 /// The average number of drones in each state.
 #[derive(Debug, Serialize)]
 pub(crate) struct Drones {
@@ -56,17 +90,26 @@ pub(crate) struct Drones {
 }
 
 /// Orders in the window.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Default, Serialize)]
 pub(crate) struct Orders {
     pub(crate) accepted: f64,
     /// Not accepted, for any reason.
     pub(crate) refused: f64,
     pub(crate) assigned: f64,
+    /// Assigned for the first time.
+    pub(crate) started: f64,
     pub(crate) delivered: f64,
     /// Waiting for a drone at the end.
     pub(crate) pending: f64,
     pub(crate) to_assign_p50_sec: f64,
     pub(crate) to_assign_p99_sec: f64,
+}
+
+impl Orders {
+    /// Without this, a fleet that stays on the ground would have no late report.
+    fn are_served(&self) -> bool {
+        self.refused <= 0.0 && self.started > 0.0 && self.started >= self.accepted * STARTED_SHARE_MIN
+    }
 }
 
 /// Rounds of the dispatchers.
@@ -116,6 +159,7 @@ impl Report {
             "  took",
             format!("p50 {}, p99 {}", ms(ticks.took_p50_sec), ms(ticks.took_p99_sec)),
         );
+        line("reports", self.reports.figures());
         line(
             "drones",
             format!(
@@ -130,8 +174,8 @@ impl Report {
         line(
             "orders",
             format!(
-                "{:.0} accepted, {:.0} refused, {:.0} assigned, {:.0} delivered, {:.0} waiting in the end",
-                orders.accepted, orders.refused, orders.assigned, orders.delivered, orders.pending
+                "{:.0} accepted, {:.0} refused, {:.0} assigned ({:.0} for the first time), {:.0} delivered, {:.0} waiting in the end",
+                orders.accepted, orders.refused, orders.assigned, orders.started, orders.delivered, orders.pending
             ),
         );
         line(
@@ -161,16 +205,18 @@ impl Report {
         let cores: f64 = self.cores.values().sum();
         line("cores", format!("{cores:.2}: {}", listed(&self.cores, 2)));
         line("  beside", listed(&self.cores_of_others, 2));
-        let verdict = if ticks.late_p99_sec < args.tick_sec {
-            "held"
-        } else {
-            "NOT held"
-        };
-        line(
-            "verdict",
-            format!("ticks {verdict} (p99 lateness under one tick), servers use {cores:.2} cores"),
-        );
+        line("verdict", format!("{}, servers use {cores:.2} cores", self.verdict()));
         text
+    }
+
+    fn verdict(&self) -> String {
+        let not = |holds| if holds { "" } else { "NOT " };
+        format!(
+            "ticks {}held (p99 lateness under one tick), reports {}on time, orders {}served",
+            not(self.ticks.late_p99_sec < self.args.tick_sec),
+            not(self.reports.are_on_time() && self.ticks.failed <= 0.0),
+            not(self.orders.are_served()),
+        )
     }
 }
 
@@ -192,5 +238,41 @@ fn ms(seconds: f64) -> String {
         "beyond all bounds".to_owned()
     } else {
         format!("{:.0} ms", seconds * 1e3)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Orders, Reports};
+
+    #[test]
+    fn one_late_report_or_a_growing_backlog_fails() {
+        let on_time = |(stored, late, abandoned)| {
+            Reports {
+                stored,
+                late,
+                abandoned,
+                ..Reports::default()
+            }
+            .are_on_time()
+        };
+        let cases = [(1e5, 0.0, 0.0), (1e5, 1.0, 0.0), (1e5, 0.0, 1.0), (0.0, 0.0, 0.0)];
+        assert_eq!(cases.map(on_time), [true, false, false, false]);
+        let served = |(accepted, refused, started)| {
+            Orders {
+                accepted,
+                refused,
+                started,
+                ..Orders::default()
+            }
+            .are_served()
+        };
+        let cases = [
+            (100.0, 0.0, 98.0),
+            (100.0, 0.0, 90.0),
+            (99.0, 1.0, 99.0),
+            (0.0, 0.0, 0.0),
+        ];
+        assert_eq!(cases.map(served), [true, false, false, false]);
     }
 }

@@ -83,7 +83,8 @@ impl System {
         for number in 1..=args.shards {
             let name = format!("drone-sim-{number}");
             let shard = [("SHARD", format!("{number}/{}", args.shards))];
-            let settings = [&settings[..], &shard].concat();
+            let interval = args.report_sec.map(|sec| ("DRONE_REPORT_SEC", sec.to_string()));
+            let settings = [&settings[..], &shard, interval.as_slice()].concat();
             system.run(args, data, "drone-sim", &name, &settings).await?;
         }
         let settings = [("TARGET_URL", gateway)];
