@@ -156,6 +156,11 @@ pub struct Args {
     #[arg(long, value_parser = gain, value_name = "MIN")]
     pub swap_gain_min: Option<f64>,
 
+    /// Minutes between decisions, at most 60. With 0, policies plan at every event; 0.1 is much faster for thousands of
+    /// drones
+    #[arg(long, default_value = "0", value_parser = interval, value_name = "MIN")]
+    pub decision_every_min: f64,
+
     /// Print one JSON object per policy and line, instead of a table
     #[arg(long)]
     pub json: bool,
@@ -298,9 +303,20 @@ fn size(text: &str) -> Result<f64, String> {
 const GAIN_MAX_MIN: f64 = 10_000.0;
 
 fn gain(text: &str) -> Result<f64, String> {
+    from_zero_to(text, GAIN_MAX_MIN)
+}
+
+/// The longest time between decisions, in minutes.
+const INTERVAL_MAX_MIN: f64 = 60.0;
+
+fn interval(text: &str) -> Result<f64, String> {
+    from_zero_to(text, INTERVAL_MAX_MIN)
+}
+
+fn from_zero_to(text: &str, max: f64) -> Result<f64, String> {
     match text.trim().parse::<f64>() {
-        Ok(minutes) if (0.0..=GAIN_MAX_MIN).contains(&minutes) => Ok(minutes),
-        _ => Err(format!("a number from 0 to {GAIN_MAX_MIN} is expected")),
+        Ok(n) if (0.0..=max).contains(&n) => Ok(n),
+        _ => Err(format!("a number from 0 to {max} is expected")),
     }
 }
 

@@ -52,6 +52,7 @@ pub(crate) fn main(args: &Args, instance: &Instance, path: &Path) -> anyhow::Res
         let demand = demand(instance);
         let settings = Settings {
             doors: &online.doors,
+            decision_every_min: args.decision_every_min,
             ..Settings::plain(instance.speed, &demand)
         };
         let before = requests * solved.len();

@@ -264,7 +264,10 @@ fn play(
             let _ = tell.send(Progress::Delivered(TELL_EVERY));
         }
     };
-    let settings = scenario.settings();
+    let settings = world::Settings {
+        decision_every_min: args.decision_every_min,
+        ..scenario.settings()
+    };
     let top_up_below_pct = if matches!(*name, "optimal" | "unmoved") {
         f64::from(args.top_up_below)
     } else {

@@ -216,6 +216,9 @@ pub(crate) fn about(args: &Args, scenario: &Scenario) -> String {
     if zones > 0 {
         let _ = write!(text, ", {zones} no-fly zone{}", if zones == 1 { "" } else { "s" });
     }
+    if args.decision_every_min > 0.0 {
+        let _ = write!(text, ", decisions every {} min", args.decision_every_min);
+    }
     let last = args.seed.wrapping_add(args.seeds - 1);
     let _ = if args.seeds == 1 {
         write!(text, ", seed {}", args.seed)

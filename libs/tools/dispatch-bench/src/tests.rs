@@ -102,6 +102,7 @@ fn what_cannot_be_had_is_refused_by_name() {
         ("--seeds", "0", "1..=1000"),
         ("--policy", "best", "greedy"),
         ("--top-up-below", "101", "0..=100"),
+        ("--decision-every-min", "61", "from 0 to 60"),
         ("--charger-slots", "0", "from 1 to 10000"),
     ] {
         let error = parse(&[flag, value]).unwrap_err();
@@ -199,6 +200,16 @@ fn repositioning_without_top_ups_parks_no_drone_nearly_empty() {
     let flags = "--orders 300 --utilisation 0.3 --battery on --top-up-below 0 --policy unmoved,optimal";
     let summaries = summaries(&run(&args(flags)));
     assert!(summaries[1].to_deliver_min.mean < 0.95 * summaries[0].to_deliver_min.mean);
+}
+
+#[test]
+fn batched_decisions_delay_an_assignment_by_at_most_their_interval() {
+    let flags = "--orders 50 --utilisation 0.1 --policy greedy";
+    let batched = args(&format!("{flags} --decision-every-min 0.1"));
+    let longest_wait_min = |args: &Args| summaries(&run(args))[0].to_assign_min.max;
+    assert!(longest_wait_min(&args(flags)) < 1e-9);
+    assert!((0.05..=0.1).contains(&longest_wait_min(&batched)));
+    assert!(output(&batched).unwrap().contains(", decisions every 0.1 min, seed 1"));
 }
 
 #[test]
