@@ -51,16 +51,17 @@ impl<T: Clone> Coalesced<T> {
         }
     }
 
-    /// Returns the last result if it is younger than the interval, and otherwise calls `read`. It never waits
-    /// for the interval to end.
+    /// Returns the last result if it is younger than the interval or arrived during this call, and otherwise calls
+    /// `read`. It never waits for the interval to end.
     pub(crate) async fn recent<F, Fut>(&self, read: F) -> Result<T, ApiError>
     where
         F: FnOnce() -> Fut,
         Fut: Future<Output = Result<T, ApiError>>,
     {
+        let asked = Instant::now();
         let mut last = self.last.lock().await;
         if let Some(last) = &*last
-            && last.started.elapsed() < self.min_interval
+            && (last.started.elapsed() < self.min_interval || last.started + last.took > asked)
         {
             return last.result.clone();
         }
@@ -170,6 +171,17 @@ mod tests {
             tokio::time::advance(Duration::from_millis(after_ms)).await;
             assert_eq!(look().await.unwrap(), expected, "after {after_ms} ms more");
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_read_that_outlasts_the_interval_serves_all_who_waited_for_it() {
+        let (shared, start) = (Coalesced::new(Duration::from_millis(250)), Instant::now());
+        let slow = || async {
+            tokio::time::sleep(Duration::from_millis(400)).await;
+            Ok(())
+        };
+        futures_util::future::join_all((0..100).map(|_| shared.recent(slow))).await;
+        assert_eq!(start.elapsed(), Duration::from_millis(400));
     }
 
     #[tokio::test]

@@ -9,6 +9,7 @@ use futures_util::future::BoxFuture;
 use kv_client::KvError;
 use rand::RngExt;
 use service::clock::backoff;
+use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, timeout_at};
 
 /// No attempt starts later than this after the request began.
@@ -23,6 +24,10 @@ const FIRST_PAUSE: Duration = Duration::from_millis(20);
 const PAUSE_MAX: Duration = Duration::from_millis(200);
 /// Longest pause after [`ANSWER_WITHIN`], when many requests may wait for a busy KV.
 const PATIENT_PAUSE_MAX: Duration = Duration::from_millis(500);
+/// Attempts in progress in this process. Each needs a connection to kvfront, which doubles the memory of a waiting request.
+const ATTEMPTS_MAX: usize = 512;
+
+static ATTEMPTS: Semaphore = Semaphore::const_new(ATTEMPTS_MAX);
 
 /// Tells whether the KV is alive, even if slow. As long as it is, waiting can help.
 pub(crate) type IsAlive<'a> = dyn Fn() -> BoxFuture<'a, bool> + Send + Sync + 'a;
@@ -78,13 +83,9 @@ impl<'a> Budget<'a> {
             self.start + ANSWER_WITHIN
         };
         loop {
-            let result = timeout_at(until, attempt()).await;
-            let error = match result {
-                Ok(Ok(value)) => return Ok(value),
-                Ok(Err(error)) => error,
-                Err(_) => KvError::Unknown {
-                    detail: format!("the KV did not answer within {} ms", ANSWER_WITHIN.as_millis()),
-                },
+            let error = match attempt_once(&ATTEMPTS, until, &mut attempt).await {
+                Ok(value) => return Ok(value),
+                Err(error) => error,
             };
             outcome_unknown |= error.is_outcome_unknown();
             let may_pass = error.is_outage();
@@ -115,6 +116,22 @@ impl<'a> Budget<'a> {
     fn at_most(&self, until: Instant) -> Instant {
         until.min(self.start + PATIENT_ANSWER_WITHIN)
     }
+}
+
+/// Makes one attempt that ends by `until`, if it gets a permit early enough.
+async fn attempt_once<T, Fut>(permits: &Semaphore, until: Instant, attempt: impl FnOnce() -> Fut) -> Result<T, KvError>
+where
+    Fut: Future<Output = Result<T, KvError>>,
+{
+    let Ok(_permit) = timeout_at(until - (ANSWER_WITHIN - RETRY_FOR), permits.acquire()).await else {
+        let detail = format!("{ATTEMPTS_MAX} earlier calls are still waiting for the KV");
+        return Err(KvError::Unavailable { detail });
+    };
+    // Boxed, so that a request without a permit keeps no room for it.
+    timeout_at(until, Box::pin(attempt())).await.unwrap_or_else(|_| {
+        let detail = format!("the KV did not answer within {} ms", ANSWER_WITHIN.as_millis());
+        Err(KvError::Unknown { detail })
+    })
 }
 
 #[cfg(test)]
@@ -179,6 +196,15 @@ mod tests {
             .unwrap_err();
         assert_eq!(tries.get(), 1);
         assert!(!failure.outcome_unknown);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_attempt_without_a_permit_is_not_sent() {
+        let (permits, until) = (Semaphore::new(1), Instant::now() + ANSWER_WITHIN);
+        let hang = || attempt_once(&permits, until, std::future::pending::<Result<(), KvError>>);
+        let (sent, queued) = tokio::join!(hang(), hang());
+        assert!(matches!(sent, Err(KvError::Unknown { .. })));
+        assert!(matches!(queued, Err(KvError::Unavailable { .. })));
     }
 
     /// Sends a patient request to a KV that is alive for `alive_for` and works again after `well_after`.
