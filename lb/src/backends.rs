@@ -288,6 +288,13 @@ impl Backends {
         }
     }
 
+    /// Notes a rejection because of load. It is no error: ejecting a busy gateway would overload the others.
+    pub(crate) fn overloaded(&self, backend: &Backend, took: Duration, now: Instant) {
+        backend.counters.answered(took);
+        backend.health.responded(now);
+        self.failed(backend, took, now);
+    }
+
     /// Notes that the gateway broke off or did not answer in time. This counts like an error status.
     pub(crate) fn broke_off(&self, backend: &Backend, took: Duration, now: Instant) {
         self.eject_if_failing(backend, backend.health.erred(), now);

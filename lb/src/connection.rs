@@ -21,7 +21,7 @@ use crate::error::{BodyError, ProxyError};
 use crate::exchange::Outcome;
 use crate::head::Framing;
 use crate::head::request::{self, Method, Origin, Request};
-use crate::limits::{LINGER, LINGER_MAX};
+use crate::limits::{BUFFER_BYTES, LINGER, LINGER_MAX};
 use crate::outage;
 use crate::permit::Permit;
 use crate::shared::{Shared, Worker};
@@ -170,6 +170,7 @@ impl Connection {
         let (clock, timeouts, limits) = (&worker.clock, &worker.shared.timeouts, &worker.shared.limits);
         let mut began_ms = clock.now_ms();
         let mut seen = 0;
+        let mut reserved = None;
         loop {
             if may_be_complete(self.input.data(), seen) {
                 self.entry.begin(Instant::now());
@@ -202,6 +203,11 @@ impl Connection {
                 self.forget_memory();
                 timeouts.keep_alive
             } else {
+                // An incomplete head keeps its buffer.
+                if reserved.is_none() {
+                    let reservation = worker.shared.budget.requests.reserve(BUFFER_BYTES);
+                    reserved = Some(reservation.ok_or(ProxyError::Overloaded)?);
+                }
                 // The limit is for the whole head, so that sending a byte now and then does not extend it.
                 let spent = Duration::from_millis(clock.now_ms().saturating_sub(began_ms));
                 timeouts.request_head.saturating_sub(spent)
@@ -284,6 +290,7 @@ impl Connection {
         rest.check(shared.limits.body_bytes).map_err(ProxyError::RequestBody)?;
         let _slot =
             Permit::take(&shared.forwarding, shared.limits.requests).ok_or(ProxyError::Busy(shared.limits.requests))?;
+        let _buffers = shared.reserve_request(self.head.len(), request.framing)?;
         request.framing.finish(&mut self.head);
         self.body.clear();
         let mut reserved = None;
@@ -422,6 +429,7 @@ impl Connection {
     /// Closes the connection. If `unread` bytes were left on it, the kernel would reset the connection and the client
     /// could lose the answer (RFC 9112, section 9.6). So they are read and dropped for a while first.
     async fn close(&mut self, unread: bool) {
+        self.forget_memory();
         let _ = shut_down(&self.watch, Direction::Down, LINGER, &mut self.stream.half()).await;
         let begun = Instant::now();
         while unread && begun.elapsed() < LINGER_MAX {

@@ -10,7 +10,7 @@ use crate::access_entry::Entry;
 use crate::buffer::Buffer;
 use crate::chunked::Chunked;
 use crate::head::{Framing, answer, answer::Answer, request::Request};
-use crate::limits::{SILENCE_LOOK_EVERY, Timeouts};
+use crate::limits::{SILENCE_LOOK_EVERY, SMALL_MESSAGE_BYTES, Timeouts};
 use crate::socket::Half;
 use crate::transfer::{append, fill, recode, write_all};
 use crate::upload::Progress;
@@ -159,6 +159,10 @@ impl Sink<'_, '_, '_> {
             self.write(0).await?;
             if ended {
                 return Ok(End::Whole);
+            }
+            if answer.is_event_stream && self.out.capacity() > SMALL_MESSAGE_BYTES {
+                // Otherwise each stream would keep room for its largest event.
+                *self.out = Vec::new();
             }
             let end = match self.read(answer.is_event_stream).await {
                 Ok(1..) => continue,

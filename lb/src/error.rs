@@ -85,6 +85,8 @@ pub(crate) enum ProxyError {
     RateLimited(Refusal),
     #[error("more than {0} requests are in flight; try again soon")]
     Busy(usize),
+    #[error("{}", service::memory::OVERLOADED_DETAIL)]
+    Overloaded,
     #[error("more than {0} event streams are open; try again soon")]
     TooManyStreams(usize),
     #[error("more than {0} connections from one client")]
@@ -126,7 +128,9 @@ impl ProxyError {
             Self::TooManyHeaders | Self::HeadersTooLarge { .. } => StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE,
             Self::MethodNotAllowed { .. } => StatusCode::METHOD_NOT_ALLOWED,
             Self::RateLimited(_) | Self::TooManyConnections(_) => StatusCode::TOO_MANY_REQUESTS,
-            Self::Busy(_) | Self::TooManyStreams(_) | Self::NoBackend(_) => StatusCode::SERVICE_UNAVAILABLE,
+            Self::Busy(_) | Self::Overloaded | Self::TooManyStreams(_) | Self::NoBackend(_) => {
+                StatusCode::SERVICE_UNAVAILABLE
+            }
             Self::Unreachable { .. } | Self::BrokenOff { .. } => StatusCode::BAD_GATEWAY,
             Self::Timeout { .. } => StatusCode::GATEWAY_TIMEOUT,
         }
@@ -142,7 +146,11 @@ impl ProxyError {
                 ("ratelimit-remaining", 0),
                 ("ratelimit-reset", refusal.full_after_sec),
             ],
-            Self::Busy(_) | Self::TooManyStreams(_) | Self::NoBackend(_) | Self::TooManyConnections(_) => {
+            Self::Busy(_)
+            | Self::Overloaded
+            | Self::TooManyStreams(_)
+            | Self::NoBackend(_)
+            | Self::TooManyConnections(_) => {
                 vec![("retry-after", 1)]
             }
             _ => Vec::new(),
@@ -229,6 +237,7 @@ mod tests {
                 full_after_sec: 1,
             }),
             ProxyError::Busy(1),
+            ProxyError::Overloaded,
             ProxyError::TooManyConnections(1),
             ProxyError::NoBackend(reason.clone()),
             ProxyError::RequestBody(BodyError::TooLarge(1)),

@@ -294,11 +294,21 @@ impl Connection {
             let now = Instant::now();
             let took = now - started;
             shared.metrics.upstream_seconds.observe(took.as_secs_f64());
-            backends.answered(&backend, answer.status, took, now);
+            if answer.is_overloaded {
+                backends.overloaded(&backend, took, now);
+            } else {
+                backends.answered(&backend, answer.status, took, now);
+            }
             self.entry.upstream = Some((backend.addr, took));
             let is_stream = answer.is_event_stream || answer.status == 101;
             _stream_permit = match shared.admit_answer(&self.entry, answer.status, is_stream, now) {
                 Ok(permit) => permit,
+                Err(error) => return SendOutcome::Ended(Outcome::Refused(error)),
+            };
+            // Streams have their own limit, and the result of a change must reach its client.
+            let may_reject = !is_stream && request.is_harmless();
+            let _buffer = match may_reject.then(|| shared.reserve_response(answer.framing)).transpose() {
+                Ok(reservation) => reservation,
                 Err(error) => return SendOutcome::Ended(Outcome::Refused(error)),
             };
             self.entry.status = answer.status;

@@ -120,9 +120,14 @@ impl Health {
 
     /// Notes an answer with an error. Returns the number of errors in a row.
     pub(crate) fn answered_badly(&self, now: Instant) -> u32 {
+        self.responded(now);
+        self.erred()
+    }
+
+    /// Notes an answer that shows only that the gateway is alive.
+    pub(crate) fn responded(&self, now: Instant) {
         self.silent_since_ms.store(0, Ordering::Relaxed);
         self.connected(now);
-        self.erred()
     }
 
     /// Notes a failed request. Returns the number of errors in a row.

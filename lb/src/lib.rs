@@ -67,6 +67,7 @@ use std::time::Duration;
 use access::{Access, KeySource};
 use anyhow::Context;
 use service::door::Door;
+use service::memory::Budget;
 use service::metrics::Metrics;
 use service::program::Program;
 use service::{Running, Shutdown, Tasks};
@@ -207,6 +208,7 @@ async fn balance(config: Config, listener: TcpListener, shutdown: Shutdown, part
         wrong_keys: RateLimiter::new(None, Some(limits::WRONG_KEYS)),
         access,
         entrance,
+        budget: Budget::of_process(),
         replay_memory: Arc::new(ReplayMemory::new(config.limits.lb_replay_memory_bytes)),
         log: log.clone(),
         tracer,

@@ -19,6 +19,9 @@ pub(crate) const BUFFER_BYTES: usize = 72 * 1024;
 /// its separators.
 pub(crate) const HEAD_AND_URI_MAX_BYTES: usize = 64 * 1024;
 
+/// A message up to this size reserves no memory, because `LB_MAX_REQUESTS` of them fit.
+pub(crate) const SMALL_MESSAGE_BYTES: usize = 8 * 1024;
+
 /// Unused buffers that a worker keeps.
 pub(crate) const BUFFERS_KEPT: usize = 128;
 

@@ -10,6 +10,7 @@ use std::time::Instant;
 use access::Access;
 use service::Tasks;
 use service::door::Door;
+use service::memory::{Budget, Reservation};
 use service::metrics::Metrics;
 use service::tls::Entrance;
 use trace::Tracer;
@@ -19,7 +20,8 @@ use crate::access_log::AccessLog;
 use crate::buffer::Memory;
 use crate::clients::{ConnectionLimit, Proxies};
 use crate::error::ProxyError;
-use crate::limits::{Limits, Timeouts};
+use crate::head::Framing;
+use crate::limits::{BUFFER_BYTES, Limits, SMALL_MESSAGE_BYTES, Timeouts};
 use crate::metrics::LbMetrics;
 use crate::permit::Permit;
 use crate::rate_limit::{RateLimiter, Refusal, Scope};
@@ -46,6 +48,8 @@ pub(crate) struct Shared {
     pub(crate) forwarding: AtomicUsize,
     /// Event streams and tunnels among them.
     pub(crate) streams: AtomicUsize,
+    /// Memory for the buffers of slow or large messages.
+    pub(crate) budget: Budget,
     pub(crate) replay_memory: Arc<ReplayMemory>,
     pub(crate) log: AccessLog,
     /// Off unless traces are exported.
@@ -56,6 +60,22 @@ pub(crate) struct Shared {
 }
 
 impl Shared {
+    /// Reserves what a request holds while it is forwarded: its head, the first piece of its body, and the current piece.
+    pub(crate) fn reserve_request(&self, head_bytes: usize, body: Framing) -> Result<Option<Reservation>, ProxyError> {
+        let bytes = head_bytes + 2 * buffered_bytes(body);
+        (bytes > SMALL_MESSAGE_BYTES)
+            .then(|| self.budget.requests.reserve(bytes).ok_or(ProxyError::Overloaded))
+            .transpose()
+    }
+
+    /// Reserves the buffer that a response holds while its client is slow.
+    pub(crate) fn reserve_response(&self, body: Framing) -> Result<Option<Reservation>, ProxyError> {
+        let bytes = buffered_bytes(body);
+        (bytes > SMALL_MESSAGE_BYTES)
+            .then(|| self.budget.responses.reserve(bytes).ok_or(ProxyError::Overloaded))
+            .transpose()
+    }
+
     /// The limits that depend on the answer. A stream gets a permit to hold while it lasts.
     ///
     /// A client with too many wrong keys gets 429 in the place of 401. Its valid keys still pass, because many clients may share an address.
@@ -77,6 +97,15 @@ impl Shared {
         is_stream
             .then(|| Permit::take(&self.streams, most).ok_or(ProxyError::TooManyStreams(most)))
             .transpose()
+    }
+}
+
+/// The most of a body that one buffer holds.
+fn buffered_bytes(body: Framing) -> usize {
+    match body {
+        Framing::None => 0,
+        Framing::Length(bytes) => usize::try_from(bytes).unwrap_or(usize::MAX).min(BUFFER_BYTES),
+        Framing::Chunked | Framing::UntilClose => BUFFER_BYTES,
     }
 }
 

@@ -25,9 +25,11 @@
 //! - `examples`: the example programs of the manual.
 //! - `workflows`: the example workflows, from the command line.
 //! - `overload`: far more requests at once than a kvfront accepts.
+//! - `bursts`: every server stays within its memory limit of Compose.
 //! - `register`: the KV alone. A checker verifies every answer while one node after the other has a fault.
 
 mod backup;
+mod bursts;
 mod city_files;
 mod contract;
 mod examples;

@@ -186,11 +186,20 @@ impl Process {
 
     /// Physical memory in use, in KiB.
     pub(crate) fn memory_kib(&self) -> u64 {
+        self.status_kib("VmRSS:")
+    }
+
+    /// The most physical memory that it has used, in KiB. Its code does not count, because the kernel can evict that.
+    pub(crate) fn peak_memory_kib(&self) -> u64 {
+        self.status_kib("VmHWM:") - self.status_kib("RssFile:")
+    }
+
+    fn status_kib(&self, field: &str) -> u64 {
         let path = format!("/proc/{}/status", self.child.0.id());
         let status = std::fs::read_to_string(&path).expect("it runs, on Linux");
-        let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
+        let line = status.lines().find_map(|line| line.strip_prefix(field));
         let number = line.and_then(|line| line.split_whitespace().next()?.parse().ok());
-        number.unwrap_or_else(|| panic!("{path} has no VmRSS: {status}"))
+        number.unwrap_or_else(|| panic!("{path} has no {field} {status}"))
     }
 
     /// Starts the program again on its previous port, after a kill or a stop.

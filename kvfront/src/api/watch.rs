@@ -9,7 +9,7 @@ use axum::response::{IntoResponse, Response};
 use kv_api::WatchQuery;
 use kv_http::{Call, Checks, NoBody};
 use service::auth::Principal;
-use service::http::{ApiError, Query, event_stream};
+use service::http::{ApiError, Query, event_stream, release_admission};
 
 use super::errors::not_started;
 use super::rights::{self, Action};
@@ -84,6 +84,7 @@ async fn stream(
                 Ok(ends) => ends,
                 Err(limit) => return Ok(too_many(limit)),
             };
+            release_admission();
             etcd.watch(client, space, &query.prefix, position).await?;
             events
         }

@@ -9,6 +9,7 @@ use kv_api::{AnswerError, LockAnswer};
 use register::HlcTime;
 use register::command::{Answer, Command};
 use register::paxos::proposer::Retry;
+use service::http::release_admission;
 use tokio::sync::{OwnedMutexGuard, oneshot};
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -65,7 +66,10 @@ impl Waiters {
         let (client, response) = oneshot::channel();
         // In a task, so that a client that hangs up cancels no attempt.
         match self.enter(acquisition.command.key.clone(), acquisition.retry.request()) {
-            Some(place) => tokio::spawn(Waiter::new(place, acquisition).serve(client)),
+            Some(place) => {
+                release_admission();
+                tokio::spawn(Waiter::new(place, acquisition).serve(client))
+            }
             None => {
                 let waiters = Arc::clone(self);
                 tokio::spawn(async move { drop(client.send(waiters.without_waiting(acquisition.command).await)) })

@@ -3,6 +3,7 @@
 use std::mem::MaybeUninit;
 
 use httparse::{Header, Status};
+use service::memory::OVERLOADED_HEADER;
 
 use super::read::{Fault, Lengths, Options, is, is_hop_by_hop, lines_end_with_crlf};
 use super::request::{Method, Request};
@@ -22,6 +23,8 @@ pub(crate) struct Answer {
     /// The client's connection can carry another request.
     pub(crate) keep_alive: bool,
     pub(crate) is_event_stream: bool,
+    /// The gateway rejected the request because of its load.
+    pub(crate) is_overloaded: bool,
 }
 
 /// Reads an answer's head from the beginning of `input`. Returns `None` while the head is incomplete, otherwise its
@@ -63,6 +66,7 @@ pub(crate) fn read(
         reusable: !options.close && (!is_http10 || options.keep_alive),
         keep_alive: request.keep_alive && !closing,
         is_event_stream: false,
+        is_overloaded: false,
     };
     for &Header { name, value } in head.headers.iter() {
         match name.len() {
@@ -72,6 +76,7 @@ pub(crate) fn read(
                 continue;
             }
             17 if is(name, "transfer-encoding") => lengths.transfer_encoding(value)?,
+            _ if status == 503 && is(name, OVERLOADED_HEADER) => answer.is_overloaded = true,
             _ => {}
         }
         if status == 101 && is(name, "upgrade") {

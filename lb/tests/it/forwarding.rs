@@ -404,6 +404,21 @@ async fn the_access_log_has_one_line_per_request() {
 }
 
 #[tokio::test]
+async fn an_overloaded_gateway_is_not_ejected() {
+    let headers = [("retry-after", "1"), (service::memory::OVERLOADED_HEADER, "1")];
+    let reject = move || async move { (http::StatusCode::SERVICE_UNAVAILABLE, headers) };
+    let busy = Gateway::start(Router::new().fallback(reject)).await;
+    let idle = Gateway::start(Router::new().fallback(async || "ok")).await;
+    let lb = Lb::start(&[busy.addr, idle.addr], &[]).await;
+    let mut rejected = 0;
+    for _ in 0..20 {
+        let answer = lb.get("/drones").await;
+        rejected += usize::from(answer.status() == 503 && answer.headers()["retry-after"] == "1");
+    }
+    assert_eq!((rejected, lb.metric("lb_ejections_total").await), (10, 0));
+}
+
+#[tokio::test]
 async fn too_many_at_once_are_refused() {
     let gateway = raw_gateway(|_, mut stream| async move {
         read_head(&mut stream).await;

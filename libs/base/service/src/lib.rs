@@ -14,6 +14,7 @@
 //! - [`logging`]: text or JSON lines on standard error.
 //! - [`net`]: opens ports, with helpful errors.
 //! - [`http`]: serving with limits, JSON in and out, errors as `{"detail": …}`.
+//! - [`memory`]: how much memory a server may spend on its clients.
 //! - [`tasks`]: named background loops, whose state `/ready` shows.
 //! - [`metrics`]: a Prometheus registry per service, for `/metrics`.
 //! - [`traces`]: sends spans to an OpenTelemetry collector.
@@ -26,6 +27,7 @@ pub mod bucket;
 pub mod door;
 pub mod files;
 pub mod http;
+pub mod memory;
 pub mod metrics;
 pub mod net;
 pub mod program;

@@ -14,7 +14,7 @@ use tokio::net::TcpListener;
 use crate::door::DoorArgs;
 use crate::secrets::hide_passwords;
 use crate::settings::{CommonArgs, SettingError};
-use crate::{Shutdown, logging, net, settings, wrap};
+use crate::{Shutdown, logging, memory, net, settings, wrap};
 
 /// How long a health check may take in all.
 const HEALTH_TIMEOUT: Duration = Duration::from_secs(3);
@@ -106,6 +106,7 @@ where
     let security = config.door().map_or(Ok(()), |door| door.security.validate());
     if let Err(error) = security
         .and_then(|()| config.validate())
+        .and_then(|()| memory::configured_limit().map(drop))
         .and_then(|()| logging::init(config.common()))
     {
         settings::exit_with(&error.to_string());

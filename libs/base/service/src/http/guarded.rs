@@ -14,6 +14,7 @@ use http_body_util::Either;
 use hyper::body::{Body, Incoming};
 use hyper::service::{Service, service_fn};
 
+use super::admission::Surplus;
 use super::error::ApiError;
 use super::upgrade::Upgrade;
 use crate::auth::Peer;
@@ -27,12 +28,13 @@ const PRIVATE_NETWORK: HeaderName = HeaderName::from_static("access-control-requ
 type GuardedBody<B> = Either<B, axum::body::Body>;
 
 /// Wraps `inner` in the check, for the connection of `peer`. An answer that changes the protocol leaves its [`Upgrade`] in
-/// `upgrade`. `for_guard` is added to each request.
+/// `upgrade`. `for_guard` and `surplus` are added to each request.
 pub(super) fn guarded<S, B>(
     inner: S,
     door: Arc<Door>,
     peer: IpAddr,
     for_guard: Option<Peer>,
+    surplus: Option<Surplus>,
     upgrade: Arc<OnceLock<Upgrade>>,
 ) -> impl Service<Request<Incoming>, Response = Response<GuardedBody<B>>, Error = Infallible, Future: Send + 'static>
 where
@@ -43,6 +45,9 @@ where
     service_fn(move |mut request: Request<Incoming>| {
         if let Some(peer) = for_guard {
             request.extensions_mut().insert(peer);
+        }
+        if let Some(surplus) = surplus {
+            request.extensions_mut().insert(surplus);
         }
         let asked = asked(&request, is_local);
         let origin = || request.headers().get(ORIGIN).cloned();

@@ -1,5 +1,6 @@
 //! HTTP for all servers: JSON in and out, errors as `{"detail": …}`, limits, and a graceful stop.
 
+mod admission;
 mod coded_errors;
 mod error;
 mod event_stream;
@@ -19,6 +20,7 @@ mod warnings;
 mod write_timeout;
 
 pub use crate::auth::Answer;
+pub use admission::release_admission;
 pub use api_common::nearest;
 pub use coded_errors::with_coded_errors;
 pub use error::ApiError;

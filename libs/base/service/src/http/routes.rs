@@ -15,6 +15,7 @@ use futures_util::future::BoxFuture;
 use http::StatusCode;
 use tokio::runtime::Handle;
 
+use super::admission::{Admission, current_ticket, is_exempt};
 use super::error::ApiError;
 use super::measured::{RequestMetrics, Route, died, label_of};
 use super::openapi::SERVICE_TAG;
@@ -23,17 +24,20 @@ use super::short_cut::{ShortCut, ShortCuts};
 use super::table::{Routes, Table};
 use super::traced::Traced;
 use super::warnings::Warnings;
-use crate::auth::{Guard, Right};
+use crate::auth::{Answer, Guard, Right};
+use crate::memory::Gauge;
 use crate::metrics::Metrics;
 use crate::tasks::Tasks;
 
 /// What every server has around its own routes: `/ready`, `/metrics`, the check of rights, JSON answers for unknown paths and methods,
-/// a body limit, request metrics, [`Warnings`], and answers for handlers that panic. `/health` is left to the service.
+/// a body limit, admission by [memory](crate::memory), request metrics, [`Warnings`], and answers for handlers that panic.
+/// `/health` is left to the service.
 #[derive(Debug)]
 pub struct Server {
     tasks: Tasks,
     metrics: Metrics,
     requests: RequestMetrics,
+    admission: Arc<Admission>,
     body_limit_bytes: usize,
     guard: Option<Arc<dyn Guard>>,
 }
@@ -44,6 +48,7 @@ impl Server {
     pub fn new(tasks: Tasks, metrics: Metrics, body_limit_bytes: usize, guard: Option<Arc<dyn Guard>>) -> Self {
         let requests = RequestMetrics::register(&metrics);
         Self {
+            admission: Admission::new(Gauge::of_process(), &metrics),
             tasks,
             metrics,
             requests,
@@ -72,6 +77,7 @@ impl Server {
         }
         let checks = Arc::new(Checks {
             requests: self.requests,
+            admission: self.admission,
             table: routes.table,
             guard: self.guard,
         });
@@ -90,14 +96,17 @@ impl Server {
     /// Like [`Self::router`], with short cuts in front, the busiest first. Each short cut requires the right of its route.
     #[must_use]
     pub fn with_short_cuts(self, routes: Routes, short_cuts: Vec<ShortCut>) -> ShortCuts {
-        let guarded = |short_cut: ShortCut| match &self.guard {
-            Some(guard) => {
-                let right = routes.table.right_of(&short_cut.method, short_cut.route);
-                short_cut.guarded(Arc::clone(guard), right)
+        let checked = |mut short_cut: ShortCut| {
+            let right = routes.table.right_of(&short_cut.method, short_cut.route);
+            if let Some(guard) = &self.guard {
+                short_cut = short_cut.guarded(Arc::clone(guard), right);
             }
-            None => short_cut,
+            if is_exempt(short_cut.route, right) {
+                return short_cut;
+            }
+            short_cut.admitted(Arc::clone(&self.admission))
         };
-        let short_cuts = short_cuts.into_iter().map(guarded).collect();
+        let short_cuts = short_cuts.into_iter().map(checked).collect();
         let requests = self.requests.clone();
         ShortCuts::new(self.router(routes), short_cuts, requests)
     }
@@ -106,6 +115,7 @@ impl Server {
 /// What each request passes between the router and its handler.
 struct Checks {
     requests: RequestMetrics,
+    admission: Arc<Admission>,
     table: Table,
     guard: Option<Arc<dyn Guard>>,
 }
@@ -118,17 +128,21 @@ impl Checks {
         let matched = request.extensions().get::<MatchedPath>().cloned();
         let route = Route::of(matched.as_ref());
         let answering = self.requests.begin(method, &route, request.headers());
-        let answer = async {
-            let Some(guard) = self.guard.clone() else {
-                return next.run(request).await;
-            };
-            let right = matched.map_or(Right::AnyKey, |route| {
-                self.table.right_of(request.method(), route.as_str())
-            });
-            guard
-                .protect(right, request, Box::new(|request| Box::pin(next.run(request))))
-                .await
+        let path = matched.as_ref().map(MatchedPath::as_str);
+        let right = path.map_or(Right::AnyKey, |path| self.table.right_of(request.method(), path));
+        let handle = |request| -> Answer { Box::pin(next.run(request)) };
+        let guarded = |request| match self.guard.clone() {
+            Some(guard) => guard.protect(right, request, Box::new(handle)),
+            None => handle(request),
         };
+        // Boxed, or each layer of `measure` would keep room for the request.
+        let answer = Box::pin(async {
+            if path.is_some_and(|path| is_exempt(path, right)) {
+                guarded(request).await
+            } else {
+                self.admission.admit(request, guarded).await
+            }
+        });
         let response = self.requests.measure(method, route, answering, answer).await;
         warnings.finish(response).await
     }
@@ -149,6 +163,7 @@ pub fn with_measured_routes(
     body_limit_bytes: usize,
 ) -> Router {
     let server = Server {
+        admission: Admission::new(Gauge::of_process(), &metrics),
         tasks,
         metrics,
         requests,
@@ -166,20 +181,29 @@ pub async fn health() -> Response {
 /// Runs `work` to its end even if the client disconnects, because a half-finished write is worse than an unread answer.
 ///
 /// It runs in the current task, and becomes a separate task only if the caller stops waiting. It keeps its
-/// [`trace::Scope`] in both cases.
+/// [`trace::Scope`] and its reserved memory in both cases.
 ///
 /// # Errors
 /// 500 if the work panicked, otherwise the error of the work.
-pub async fn detached<T, F>(work: F) -> Result<T, ApiError>
+pub fn detached<T, F>(work: F) -> impl Future<Output = Result<T, ApiError>> + Send
 where
     T: Send + 'static,
     F: Future<Output = Result<T, ApiError>> + Send + 'static,
 {
-    let work = AssertUnwindSafe(trace::carried(work)).catch_unwind();
-    Detached(Some(Box::pin(work))).await.unwrap_or_else(|_| {
-        tracing::error!("a request handler panicked");
-        Err(died())
-    })
+    // Boxed before anything wraps it: each `async` layer keeps room for another copy of the future that it was given.
+    let work = Box::pin(work);
+    async move {
+        let ticket = current_ticket();
+        let work = Box::pin(
+            AssertUnwindSafe(trace::carried(work))
+                .catch_unwind()
+                .inspect(move |_| drop(ticket)),
+        );
+        Detached(Some(work)).await.unwrap_or_else(|_| {
+            tracing::error!("a request handler panicked");
+            Err(died())
+        })
+    }
 }
 
 /// A future that continues as a task if it is dropped before its end.
@@ -224,6 +248,12 @@ mod tests {
     use tokio::sync::Notify;
 
     use super::*;
+
+    #[test]
+    fn detached_work_is_not_copied_into_its_caller() {
+        let state = [0_u8; 8_192];
+        assert!(size_of_val(&detached(async move { Ok(state.len()) })) < 1_024);
+    }
 
     #[tokio::test]
     async fn what_nobody_waits_for_any_more_is_done_all_the_same() {

@@ -15,8 +15,9 @@ use hyper::service::Service;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tls::{ClientCertificate, Tls};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 
+use super::admission::Surplus;
 use super::guarded::guarded;
 use super::refusals::RefusalRewriter;
 use super::short_cut::ShortCuts;
@@ -24,7 +25,15 @@ use super::write_timeout::WriteTimeout;
 use crate::auth::{COORDINATOR, Peer};
 use crate::door::{Door, DoorArgs};
 use crate::files;
+use crate::memory::Gauge;
 use crate::shutdown::Shutdown;
+
+/// Connections that are served however full the memory is.
+const ASSURED_CONNECTIONS: usize = 512;
+/// Connections beyond the limits that are open at once, for a health check or a rejection. Further ones wait in the listener's backlog.
+const SURPLUS_CONNECTIONS: usize = 256;
+/// How long such a connection may take to send its request's head.
+const SURPLUS_HEADER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The limits of a server.
 #[derive(Debug, Clone)]
@@ -33,7 +42,7 @@ pub struct Limits {
     pub door: DoorArgs,
     /// With a certificate, the server speaks only TLS, and only with clients that have one too.
     pub tls: Tls,
-    /// Connections served at once; further ones wait in the listener's backlog.
+    /// Connections served at once. A further one carries a single request, which a [`super::Server`] rejects unless it is a health check.
     pub max_connections: usize,
     /// How long a client may take to send a request's head; also the longest a kept-alive connection may idle.
     pub header_timeout: Duration,
@@ -105,13 +114,11 @@ where
     let (stop, stopping) = watch::channel(());
     let port = listener.local_addr().map_or(0, |addr| addr.port());
     let door = Arc::new(Door::new(&limits.door, port));
-    let slots = Arc::new(Semaphore::new(limits.max_connections));
+    let slots = Slots::new(limits.max_connections, Gauge::of_process());
     let mut builder = http1::Builder::new();
     // `pipeline_flush` stays off: it removes the limit of the write buffer, so a client that never reads could fill the
     // memory.
-    builder
-        .timer(TokioTimer::new())
-        .header_read_timeout(limits.header_timeout);
+    builder.timer(TokioTimer::new());
     loop {
         let accepted = tokio::select! {
             () = shutdown.stopped() => break,
@@ -128,8 +135,12 @@ where
         // Small answers must not wait for the client's delayed ACK.
         let _ = stream.set_nodelay(true);
         let (service, door, tls) = (make(peer), Arc::clone(&door), limits.tls.clone());
-        let (builder, mut stopping) = (builder.clone(), stopping.clone());
-        let (patience, write_timeout) = (limits.header_timeout, limits.write_timeout);
+        let (mut builder, mut stopping) = (builder.clone(), stopping.clone());
+        let patience = slot
+            .surplus
+            .map_or(limits.header_timeout, |Surplus| SURPLUS_HEADER_TIMEOUT);
+        builder.header_read_timeout(patience).keep_alive(slot.surplus.is_none());
+        let write_timeout = limits.write_timeout;
         let has_guard = limits.door.security.is_on() || tls.is_mutual();
         tokio::spawn(async move {
             let accepted = tokio::select! {
@@ -147,7 +158,7 @@ where
             });
             let stream = RefusalRewriter::new(WriteTimeout::new(stream, write_timeout));
             let upgrade = Arc::new(OnceLock::new());
-            let service = guarded(service, door, peer.ip(), for_guard, Arc::clone(&upgrade));
+            let service = guarded(service, door, peer.ip(), for_guard, slot.surplus, Arc::clone(&upgrade));
             let mut connection = builder.serve_connection(TokioIo::new(stream), service);
             let mut distrusted = Box::pin(distrusted(certificate));
             let (ended, is_stopping) = tokio::select! {
@@ -172,6 +183,7 @@ where
                     .await;
                 return;
             }
+            drop(left.read_buf);
             stream.close(is_stopping).await;
             drop(slot);
         });
@@ -194,13 +206,48 @@ async fn distrusted(certificate: Option<ClientCertificate>) {
     }
 }
 
-async fn accept(
-    listener: &TcpListener,
-    slots: &Arc<Semaphore>,
-) -> std::io::Result<(TcpStream, SocketAddr, tokio::sync::OwnedSemaphorePermit)> {
-    let slot = Arc::clone(slots).acquire_owned().await.map_err(std::io::Error::other)?;
+async fn accept(listener: &TcpListener, slots: &Slots) -> std::io::Result<(TcpStream, SocketAddr, Slot)> {
     let (stream, peer) = listener.accept().await?;
-    Ok((stream, peer, slot))
+    Ok((stream, peer, slots.take().await?))
+}
+
+/// Counts the open connections.
+struct Slots {
+    max: usize,
+    regular: Arc<Semaphore>,
+    surplus: Arc<Semaphore>,
+    gauge: Gauge,
+}
+
+struct Slot {
+    _permit: OwnedSemaphorePermit,
+    surplus: Option<Surplus>,
+}
+
+impl Slots {
+    fn new(max: usize, gauge: Gauge) -> Self {
+        Self {
+            max,
+            regular: Arc::new(Semaphore::new(max)),
+            surplus: Arc::new(Semaphore::new(SURPLUS_CONNECTIONS)),
+            gauge,
+        }
+    }
+
+    async fn take(&self) -> std::io::Result<Slot> {
+        let has_room = self.max - self.regular.available_permits() < ASSURED_CONNECTIONS || !self.gauge.is_full();
+        if has_room && let Ok(permit) = Arc::clone(&self.regular).try_acquire_owned() {
+            return Ok(Slot {
+                _permit: permit,
+                surplus: None,
+            });
+        }
+        let permit = Arc::clone(&self.surplus).acquire_owned().await;
+        Ok(Slot {
+            _permit: permit.map_err(std::io::Error::other)?,
+            surplus: Some(Surplus),
+        })
+    }
 }
 
 #[cfg(test)]
@@ -353,6 +400,44 @@ mod tests {
         let router = Router::new().fallback(echo);
         tokio::spawn(serve_router(listener, router, limits, shutdown.clone()));
         addr
+    }
+
+    #[tokio::test]
+    async fn a_surplus_connection_gets_a_health_check_or_a_rejection() {
+        let shutdown = Shutdown::new();
+        let router = with_common_routes(Router::new(), Tasks::new(shutdown.child()), Metrics::new("test"), 64);
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let addr = listener.local_addr().unwrap();
+        let limits = Limits {
+            max_connections: 1,
+            ..Limits::default()
+        };
+        tokio::spawn(serve_router(listener, router, limits, shutdown.clone()));
+        let _idle = TcpStream::connect(addr).await.unwrap();
+        let rejected = raw(addr, b"GET /x HTTP/1.1\r\nhost: x\r\n\r\n").await;
+        assert!(
+            rejected.starts_with("HTTP/1.1 503 ") && rejected.contains("retry-after: 1"),
+            "{rejected}"
+        );
+        let ready = raw(addr, b"GET /ready HTTP/1.1\r\nhost: x\r\n\r\n").await;
+        assert!(ready.starts_with("HTTP/1.1 200 "), "{ready}");
+        shutdown.stop();
+    }
+
+    #[tokio::test]
+    async fn a_full_process_keeps_only_the_assured_connections() {
+        let full = Gauge {
+            limit_bytes: 1_600,
+            resident_bytes: || 1_500,
+        };
+        let (slots, mut taken) = (Slots::new(8_192, full), Vec::new());
+        for _ in 0..=ASSURED_CONNECTIONS {
+            taken.push(slots.take().await.unwrap());
+        }
+        assert_eq!(
+            taken.iter().position(|slot| slot.surplus.is_some()),
+            Some(ASSURED_CONNECTIONS)
+        );
     }
 
     #[tokio::test]

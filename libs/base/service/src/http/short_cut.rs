@@ -18,6 +18,7 @@ use http::Method;
 use hyper::body::Incoming;
 use hyper_util::service::TowerToHyperService;
 
+use super::admission::Admission;
 use super::measured::{RequestMetrics, Route, label_of};
 use super::warnings::Warnings;
 use crate::auth::{Answer, Guard, Right};
@@ -92,6 +93,13 @@ impl ShortCut {
             let inner = Arc::clone(&inner);
             Arc::clone(&guard).protect(right, request, Box::new(move |request| inner(request)))
         });
+        Self { handler, ..self }
+    }
+
+    /// The same short cut for the requests that fit the server's memory.
+    pub(super) fn admitted(self, admission: Arc<Admission>) -> Self {
+        let inner = self.handler;
+        let handler = Box::new(move |request| admission.admit(request, &inner));
         Self { handler, ..self }
     }
 

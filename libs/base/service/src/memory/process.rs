@@ -1,0 +1,158 @@
+//! The memory limit and the memory use of this process.
+
+use std::path::Path;
+use std::sync::LazyLock;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::time::Instant;
+
+use crate::settings::SettingError;
+
+const VARIABLE: &str = "SERVICE_MEMORY";
+/// Docker's lowest limit. A smaller number has probably lost its unit.
+const LIMIT_MIN_BYTES: usize = 6 << 20;
+/// Without a limit, a process assumes that it shares the machine with so many others, itself included.
+const PROCESSES_PER_MACHINE: usize = 4;
+/// The machine's memory on systems without `/proc`, in KiB.
+const ASSUMED_MACHINE_KIB: usize = 8 << 20;
+/// Age at which the memory use is measured again.
+const SAMPLE_EVERY_MS: u64 = 5;
+
+/// The limit in `SERVICE_MEMORY`, unless that is unset or 0.
+pub(crate) fn configured_limit() -> Result<Option<usize>, SettingError> {
+    let text = std::env::var_os(VARIABLE).unwrap_or_default();
+    match parse_size(&text.to_string_lossy()) {
+        _ if text.is_empty() => Ok(None),
+        Some(0) => Ok(None),
+        Some(bytes @ LIMIT_MIN_BYTES..) => Ok(Some(bytes)),
+        _ => Err(SettingError::new(
+            VARIABLE,
+            format_args!("{text:?}"),
+            "a size of at least 6m, such as 256m or 2g",
+        )),
+    }
+}
+
+/// Parses a size as Compose does: a number and a binary unit.
+#[expect(
+    clippy::cast_possible_truncation,
+    clippy::cast_sign_loss,
+    reason = "not negative, and the cast saturates"
+)]
+fn parse_size(text: &str) -> Option<usize> {
+    let text = text.trim().to_ascii_lowercase();
+    let (number, unit) = text.split_at(text.find(char::is_alphabetic).unwrap_or(text.len()));
+    let power = match unit.strip_suffix('b').unwrap_or(unit) {
+        "" => 0,
+        "k" | "ki" => 1,
+        "m" | "mi" => 2,
+        "g" | "gi" => 3,
+        _ => return None,
+    };
+    let number = number.trim().parse::<f64>().ok().filter(|number| *number >= 0.0)?;
+    Some((number * 1024_f64.powi(power)) as usize)
+}
+
+pub(super) fn limit_bytes() -> usize {
+    static LIMIT: LazyLock<usize> = LazyLock::new(|| {
+        let configured = configured_limit().inspect_err(|error| tracing::warn!(%error, "ignoring a setting"));
+        configured.ok().flatten().unwrap_or_else(|| system_limit(read))
+    });
+    *LIMIT
+}
+
+fn read(path: &Path) -> Option<String> {
+    std::fs::read_to_string(path).ok()
+}
+
+/// The lowest limit of the process's cgroup and its ancestors, or else a share of the machine.
+fn system_limit(read: impl Fn(&Path) -> Option<String>) -> usize {
+    let machine_kib = read(Path::new("/proc/meminfo")).and_then(|text| field_kib(&text, "MemTotal:"));
+    let machine_bytes = machine_kib.unwrap_or(ASSUMED_MACHINE_KIB).saturating_mul(1024);
+    let groups = read(Path::new("/proc/self/cgroup")).unwrap_or_default();
+    let limits = groups.lines().filter_map(|line| {
+        let (controllers, group) = line.split_once(':')?.1.split_once(":/")?;
+        let (root, file) = match controllers {
+            "" => ("/sys/fs/cgroup", "memory.max"),
+            "memory" => ("/sys/fs/cgroup/memory", "memory.limit_in_bytes"),
+            _ => return None,
+        };
+        // A container has its own group mounted at the root, which is the last ancestor.
+        let files = Path::new(group)
+            .ancestors()
+            .map(|group| Path::new(root).join(group).join(file));
+        files.filter_map(|file| read(&file)?.trim().parse::<usize>().ok()).min()
+    });
+    // Version 1 shows "unlimited" as a huge number.
+    let limit = limits.filter(|bytes| *bytes < machine_bytes).min();
+    limit.unwrap_or(machine_bytes / PROCESSES_PER_MACHINE)
+}
+
+/// Resident memory without mapped files, which the kernel can evict. 0 on systems without `/proc`.
+pub(super) fn resident_bytes() -> usize {
+    static START: LazyLock<Instant> = LazyLock::new(Instant::now);
+    static DUE_MS: AtomicU64 = AtomicU64::new(0);
+    static BYTES: AtomicUsize = AtomicUsize::new(0);
+    let now_ms = u64::try_from(START.elapsed().as_millis()).unwrap_or_default();
+    if now_ms >= DUE_MS.load(Ordering::Relaxed) {
+        DUE_MS.store(now_ms + SAMPLE_EVERY_MS, Ordering::Relaxed);
+        if let Some(kib) = read(Path::new("/proc/self/status")).and_then(|text| field_kib(&text, "RssAnon:")) {
+            BYTES.store(kib.saturating_mul(1024), Ordering::Relaxed);
+        }
+    }
+    BYTES.load(Ordering::Relaxed)
+}
+
+fn field_kib(text: &str, name: &str) -> Option<usize> {
+    let value = text.lines().find_map(|line| line.strip_prefix(name))?;
+    value.split_whitespace().next()?.parse().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sizes_have_the_units_of_compose() {
+        for text in ["512m", "512MB", "512Mi", "0.5g", " 524288 kb", "536870912"] {
+            assert_eq!(parse_size(text), Some(512 << 20), "{text}");
+        }
+        for text in ["m", "-1g", "1x", "inf", "1,5g"] {
+            assert_eq!(parse_size(text), None, "{text}");
+        }
+    }
+
+    #[test]
+    fn the_limit_comes_from_the_cgroup_or_the_machine() {
+        for (groups, file, content, expected) in [
+            ("0::/", "memory.max", "500\n", 500),
+            ("0::/system.slice/lb.service", "system.slice/memory.max", "500\n", 500),
+            (
+                "4:memory:/docker/1f\n0::/",
+                "memory/memory.limit_in_bytes",
+                "500\n",
+                500,
+            ),
+            ("0::/", "memory.max", "max\n", 2048),
+            (
+                "4:memory:/",
+                "memory/memory.limit_in_bytes",
+                "9223372036854771712\n",
+                2048,
+            ),
+        ] {
+            let limit = system_limit(|path| match path.to_str()? {
+                "/proc/meminfo" => Some("MemTotal:   8 kB\n".to_owned()),
+                "/proc/self/cgroup" => Some(groups.to_owned()),
+                path => (path.strip_prefix("/sys/fs/cgroup/")? == file).then(|| content.to_owned()),
+            });
+            assert_eq!(limit, expected, "{groups} {content}");
+        }
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn the_kernel_reports_resident_memory() {
+        let status = read(Path::new("/proc/self/status")).unwrap();
+        assert!(field_kib(&status, "RssAnon:") > Some(0));
+    }
+}
