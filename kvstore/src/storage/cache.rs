@@ -6,8 +6,12 @@
 //! Once the cache is full, a record is admitted only at its second read within a short time (the doorkeeper of `TinyLFU`; Einziger,
 //! Friedman & Manes, ACM Transactions on Storage 2017). So one pass over all records does not evict the ones that are in frequent use, and
 //! does not pay for insertions either.
+//!
+//! Every written record enters the cache, and most are never read again. So idle records are evicted even while there is room, and the
+//! cache's size follows the records in use.
 
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use lru::LruCache;
 use register::Key;
@@ -30,10 +34,24 @@ pub struct CacheLimits {
 /// Number of recent reads that are remembered: about as many as the cache holds records by default.
 const DOORKEEPER_MARKS: usize = if cfg!(test) { 8 } else { 16_384 };
 
+/// A record is idle once it has not been used during a whole period of at least this length.
+const PERIOD: Duration = Duration::from_secs(120);
+/// Most idle records evicted at a time, because readers wait meanwhile.
+const MAX_IDLE_EVICTIONS: usize = 64;
+
+#[derive(Debug)]
+struct Entry {
+    stored: Arc<Stored>,
+    /// The period of its last use. Reading the clock would cost more than the look-up.
+    used_in: u64,
+}
+
 /// The cache. It is not synchronised; see [`super::view::View`].
 #[derive(Debug)]
 pub(crate) struct Cache {
-    entries: LruCache<Key, Arc<Stored>>,
+    entries: LruCache<Key, Entry>,
+    period: u64,
+    period_began: Instant,
     bytes: usize,
     limits: CacheLimits,
     /// Recently read keys. One part of a key's hash selects the place, the rest is stored there. A new key overwrites the old one.
@@ -44,6 +62,8 @@ impl Cache {
     pub(crate) fn new(limits: CacheLimits) -> Self {
         Self {
             entries: LruCache::unbounded(),
+            period: 0,
+            period_began: Instant::now(),
             bytes: 0,
             limits,
             doorkeeper: vec![0; DOORKEEPER_MARKS].into(),
@@ -52,12 +72,14 @@ impl Cache {
 
     /// The record. It becomes the most recently used.
     pub(crate) fn get(&mut self, key: &Key) -> Option<Arc<Stored>> {
-        self.entries.get(key).cloned()
+        let entry = self.entries.get_mut(key)?;
+        entry.used_in = self.period;
+        Some(Arc::clone(&entry.stored))
     }
 
     /// The record; does not count as a use.
     pub(crate) fn peek(&self, key: &Key) -> Option<&Stored> {
-        self.entries.peek(key).map(|stored| &**stored)
+        self.entries.peek(key).map(|entry| &*entry.stored)
     }
 
     /// Inserts or replaces a record, then evicts the least recently used records until the limits hold. A record larger than the whole
@@ -68,14 +90,28 @@ impl Cache {
             self.remove(&key);
             return;
         }
-        let old_weight = self.entries.peek(&key).map_or(0, |old| self::weight(&key, old));
-        self.entries.put(key, stored);
+        let old_weight = self.peek(&key).map_or(0, |old| self::weight(&key, old));
+        let used_in = self.period;
+        self.entries.put(key, Entry { stored, used_in });
         self.bytes = self.bytes - old_weight + weight;
         while self.entries.len() > self.limits.items || self.bytes > self.limits.bytes {
             let Some((key, evicted)) = self.entries.pop_lru() else {
                 break;
             };
-            self.bytes -= self::weight(&key, &evicted);
+            self.bytes -= self::weight(&key, &evicted.stored);
+        }
+    }
+
+    /// Evicts some of the idle records.
+    pub(crate) fn evict_idle(&mut self, now: Instant) {
+        if now.duration_since(self.period_began) >= PERIOD {
+            (self.period, self.period_began) = (self.period + 1, now);
+        }
+        for _ in 0..MAX_IDLE_EVICTIONS {
+            match self.entries.peek_lru() {
+                Some((key, entry)) if entry.used_in + 1 < self.period => self.remove(&key.clone()),
+                _ => break,
+            }
         }
     }
 
@@ -90,7 +126,7 @@ impl Cache {
     /// Drops a record.
     pub(crate) fn remove(&mut self, key: &Key) {
         if let Some(old) = self.entries.pop(key) {
-            self.bytes -= weight(key, &old);
+            self.bytes -= weight(key, &old.stored);
         }
     }
 
@@ -98,7 +134,7 @@ impl Cache {
     pub(crate) fn retain(&mut self, keep: impl Fn(&Stored) -> bool) {
         let entries = self.entries.iter();
         let dropped: Vec<Key> = entries
-            .filter(|(_, stored)| !keep(stored))
+            .filter(|(_, entry)| !keep(&entry.stored))
             .map(|(key, _)| key.clone())
             .collect();
         for key in &dropped {
@@ -189,11 +225,11 @@ mod tests {
                     Step::Retain(size) => {
                         let small = |stored: &Stored| stored.record.size_bytes() <= size;
                         cache.retain(small);
-                        prop_assert!(cache.entries.iter().all(|(_, stored)| small(stored)));
+                        prop_assert!(cache.entries.iter().all(|(_, entry)| small(&entry.stored)));
                     }
                     Step::Clear => cache.clear(),
                 }
-                let sum: usize = cache.entries.iter().map(|(key, stored)| weight(key, stored)).sum();
+                let sum: usize = cache.entries.iter().map(|(key, entry)| weight(key, &entry.stored)).sum();
                 prop_assert_eq!(cache.bytes(), sum);
                 prop_assert!(cache.bytes() <= bytes && cache.items() <= items);
             }
@@ -250,5 +286,22 @@ mod tests {
         cache.put(key.clone(), stored(5_000));
         assert!(cache.peek(&key).is_none());
         assert_eq!(cache.bytes(), 0);
+    }
+
+    #[test]
+    fn idle_records_are_evicted_although_there_is_room() {
+        let mut cache = Cache::new(CacheLimits {
+            items: 10,
+            bytes: usize::MAX,
+        });
+        let (used, idle, start) = (Key::data("used"), Key::data("idle"), Instant::now());
+        cache.put(used.clone(), stored(1));
+        cache.put(idle, stored(1));
+        cache.evict_idle(start + 10 * PERIOD);
+        assert_eq!(cache.items(), 2, "both may have been used a moment ago");
+        cache.get(&used);
+        cache.evict_idle(start + 11 * PERIOD);
+        assert!(cache.peek(&used).is_some());
+        assert_eq!((cache.items(), cache.bytes()), (1, weight(&used, &stored(1))));
     }
 }

@@ -22,6 +22,10 @@ use super::rows::Stored;
 pub(crate) const MAX_FEED_CHANGES: usize = 65_536;
 /// Most bytes kept, before compression.
 pub(crate) const MAX_FEED_BYTES: usize = 32 * 1024 * 1024;
+/// Changes older than this are kept only within [`OLD_FEED_BYTES`]. Otherwise a lightly loaded node would grow for hours.
+const RECENT_FOR: Duration = Duration::from_secs(300);
+/// Bytes kept whatever their age, before compression, so that a watcher of a quiet cluster can resume much later.
+const OLD_FEED_BYTES: usize = 4 * 1024 * 1024;
 /// An answer ends early once its states exceed this many bytes.
 const MAX_ANSWER_BYTES: usize = 4 * 1024 * 1024;
 /// Most watchers that may wait for a change at once. Every commit wakes all of them.
@@ -78,9 +82,16 @@ struct Ring {
 }
 
 impl Ring {
+    fn is_over_limits(&self, now: Instant) -> bool {
+        let is_expired = |block: &Block| {
+            now.duration_since(block.packed_at) > RECENT_FOR && self.bytes - block.bytes >= OLD_FEED_BYTES
+        };
+        self.changes > self.max_changes || self.bytes > self.max_bytes || self.blocks.front().is_some_and(is_expired)
+    }
+
     /// Drops the oldest changes until the rest is within the limits.
-    fn trim(&mut self) {
-        while self.changes > self.max_changes || self.bytes > self.max_bytes {
+    fn trim(&mut self, now: Instant) {
+        while self.is_over_limits(now) {
             let (changes, bytes, last_commit) = if let Some(block) = self.blocks.pop_front() {
                 (block.changes, block.bytes, block.last_commit)
             } else if let Some(entry) = self.entries.pop_front() {
@@ -110,7 +121,7 @@ impl Ring {
             bytes += weight(entry);
         }
         if !changes.is_empty()
-            && let Some(block) = Block::pack(&changes, bytes)
+            && let Some(block) = Block::pack(&changes, bytes, now)
         {
             self.entries.drain(..block.changes);
             self.blocks.push_back(block);
@@ -174,7 +185,7 @@ impl Feed {
         ring.bytes += accepted.iter().map(weight).sum::<usize>();
         ring.entries.extend(accepted);
         ring.commit = commit;
-        ring.trim();
+        ring.trim(now);
         ring.compress(now);
         drop(ring);
         self.moved.send_modify(|_| ());
@@ -374,5 +385,20 @@ mod tests {
         let page = feed.page_after(1, 0, 100);
         assert_eq!((page.changes.len(), page.commit), (4, 4));
         assert_eq!(feed.page_after(1, 4, 100).commit, 9);
+    }
+
+    #[test]
+    fn only_recent_changes_may_fill_the_feed() {
+        let feed = Feed::new(1, 0);
+        let mut now = Instant::now();
+        for commit in 1..=8 {
+            now += PLAIN_FOR;
+            feed.append_at(vec![entry(commit, OLD_FEED_BYTES / 4)], commit, now);
+        }
+        let oldest_position = || (0..=8).find(|after| !feed.page_after(1, *after, 1).lost);
+        feed.append_at(Vec::new(), 8, now + RECENT_FOR / 2);
+        assert_eq!(oldest_position(), Some(0));
+        feed.append_at(Vec::new(), 8, now + 100 * RECENT_FOR);
+        assert_eq!(oldest_position(), Some(4));
     }
 }

@@ -36,9 +36,11 @@ const CHECK_TIMEOUT: Duration = Duration::from_millis(500);
 /// Prepared statements cached per connection: more than there are.
 const STATEMENT_CACHE: usize = 32;
 
-/// Size of the writer's page cache. SQLite reads a negative number as KiB. It holds the upper levels of the B-trees for millions of
-/// records.
-const WRITER_CACHE: i64 = -12 * 1024;
+/// Size of the writer's page cache. SQLite reads a negative number as KiB. It holds the upper levels of the B-trees for a million
+/// records. A larger one would fill with pages of the commit log and with leaves, which the operating system caches too.
+const WRITER_CACHE: i64 = -2 * 1024;
+/// The size to which a large transaction may grow that cache before SQLite writes its pages early, and perhaps twice.
+const WRITER_SPILL: i64 = -12 * 1024;
 /// Size of each reader's page cache. SQLite empties it after every commit of the writer, so a large one would only take memory.
 const READER_CACHE: i64 = -256;
 
@@ -193,6 +195,7 @@ pub(crate) fn open_writer(path: &Path) -> rusqlite::Result<Connection> {
 /// Configures the writer's connection, once the database is known to be a kvstore's.
 pub(crate) fn prepare_writer(connection: &Connection) -> rusqlite::Result<()> {
     sqlite::make_durable(connection)?;
+    connection.pragma_update(None, "cache_spill", WRITER_SPILL)?;
     connection.pragma_update(None, "cache_size", WRITER_CACHE)
 }
 

@@ -13,6 +13,7 @@
 mod tests;
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
 
 use register::membership::DropRecords;
 use register::message::Request;
@@ -209,6 +210,7 @@ impl View {
                 None => inner.cache.remove(&key),
             }
         }
+        inner.cache.evict_idle(Instant::now());
     }
 
     /// Publishes a commit that changed the node's status and perhaps dropped records. All dropped records were in the heap.

@@ -1,5 +1,7 @@
 //! Consecutive changes of the feed, compressed. Versions of one record differ little, so they shrink to a fraction.
 
+use std::time::Instant;
+
 use register::message::AcceptedChange;
 
 /// See the [module](self).
@@ -11,17 +13,20 @@ pub(super) struct Block {
     pub(super) changes: usize,
     /// What its changes weighed before. The feed's limit counts this, so its reach does not depend on the values.
     pub(super) bytes: usize,
+    /// When it was made. All its changes are older.
+    pub(super) packed_at: Instant,
     compressed: Box<[u8]>,
 }
 
 impl Block {
     /// None if there are no changes, or they cannot be encoded.
-    pub(super) fn pack(changes: &[AcceptedChange], bytes: usize) -> Option<Self> {
+    pub(super) fn pack(changes: &[AcceptedChange], bytes: usize, now: Instant) -> Option<Self> {
         let encoded = postcard::to_stdvec(changes).ok()?;
         Some(Self {
             last_commit: changes.last()?.commit,
             changes: changes.len(),
             bytes,
+            packed_at: now,
             compressed: lz4_flex::block::compress_prepend_size(&encoded).as_slice().into(),
         })
     }
