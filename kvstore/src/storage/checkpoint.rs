@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::mpsc::{SyncSender, sync_channel};
 use std::thread::JoinHandle;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use prometheus_client::metrics::histogram::Histogram;
 use rusqlite::Connection;
@@ -27,6 +27,11 @@ use super::space::Space;
 
 /// Length of the log, in frames (pages of 4 KiB), from which a checkpoint is worthwhile.
 const FRAMES: u32 = 1_000;
+/// The same on a quiet node. Its frames are mostly the 1,024 pages of the commit log in rotation, and a checkpoint copies each page only
+/// once. The log stays below the 16 MiB that its file keeps.
+const QUIET_FRAMES: u32 = 4 * FRAMES;
+/// A node is quiet if it takes longer than this to write [`FRAMES`].
+const QUIET_AFTER: Duration = Duration::from_secs(30);
 /// Most remaining frames that the writer copies itself. If there are more, the thread makes another round.
 const LITTLE_FRAMES: u32 = 200;
 /// Most rounds of the thread for one checkpoint. If the writer is faster than the thread, the writer copies the rest, however much that is.
@@ -42,6 +47,8 @@ pub(crate) struct Checkpoints {
     frames: Arc<AtomicU32>,
     /// Length of the log at which the next checkpoint is due.
     due_at: u32,
+    /// When the log last started again.
+    began: Instant,
     /// Length of the log when the writer last looked at it.
     seen: u32,
     /// The round that the thread was asked for.
@@ -116,6 +123,7 @@ impl Checkpoints {
         Ok(Self {
             frames,
             due_at: FRAMES,
+            began: Instant::now(),
             seen: 0,
             round: None,
             usual_file_bytes: None,
@@ -130,15 +138,16 @@ impl Checkpoints {
     }
 
     /// Keeps the log short. The writer calls this between two batches.
-    fn look(&mut self, writer: &Connection) {
+    fn look(&mut self, writer: &Connection, now: Instant) {
         let frames = self.frames.load(Ordering::Relaxed);
         if frames < self.seen {
             // The log has started again.
-            self.due_at = FRAMES;
+            (self.due_at, self.began) = (FRAMES, now);
         }
         self.seen = frames;
         match self.round {
             None if frames < self.due_at => {}
+            None if frames < QUIET_FRAMES && now.duration_since(self.began) > QUIET_AFTER => {}
             None => self.ask(1, frames),
             Some(_) if self.is_busy() => {}
             Some(round) if frames.saturating_sub(round.frames) > LITTLE_FRAMES && round.number < ROUNDS => {
@@ -158,7 +167,7 @@ impl Checkpoints {
             tracing::warn!(%error, "cannot limit the size of the write-ahead log");
         }
         if !space.is_tight() {
-            return self.look(writer);
+            return self.look(writer, Instant::now());
         }
         if self.frames.load(Ordering::Relaxed) >= TIGHT_FRAMES && !self.is_busy() {
             while self.work.checkpoint(writer) == Attempt::OutOfSpace && space.release() {}
@@ -273,6 +282,11 @@ mod tests {
                 .unwrap();
         }
 
+        /// Looks at the log this long after it began.
+        fn look_after(&mut self, elapsed: Duration) {
+            self.checkpoints.look(&self.writer, self.checkpoints.began + elapsed);
+        }
+
         fn frames(&self) -> u32 {
             self.checkpoints.frames.load(Ordering::Relaxed)
         }
@@ -291,7 +305,7 @@ mod tests {
             bench.commit(number);
             again += u32::from(bench.frames() < before);
             most = most.max(bench.frames());
-            bench.checkpoints.look(&bench.writer);
+            bench.look_after(Duration::ZERO);
         }
         assert!(again >= 2, "{again} times in {} commits", 20 * FRAMES);
         assert!(most < 10 * FRAMES, "the log had {most} frames");
@@ -312,7 +326,7 @@ mod tests {
         assert_eq!(count(&reader), 1);
         for number in 1..3 * FRAMES {
             bench.commit(number);
-            bench.checkpoints.look(&bench.writer);
+            bench.look_after(Duration::ZERO);
         }
         assert_eq!(count(&reader), 1, "its snapshot stays");
         assert!(bench.frames() > 3 * FRAMES, "it could not begin again");
@@ -321,7 +335,7 @@ mod tests {
         let enough = (0..10 * FRAMES).any(|number| {
             let before = bench.frames();
             bench.commit(number);
-            bench.checkpoints.look(&bench.writer);
+            bench.look_after(Duration::ZERO);
             bench.frames() < before
         });
         assert!(enough, "it has begun again once the reader had gone");
@@ -339,8 +353,22 @@ mod tests {
             let before = bench.frames();
             bench.commit(number);
             again |= bench.frames() < before;
-            bench.checkpoints.look(&bench.writer);
+            bench.look_after(Duration::ZERO);
         }
         assert!(again);
+    }
+
+    #[test]
+    fn a_quiet_node_waits_for_a_longer_log() {
+        let is_due = |frames, elapsed| {
+            let mut bench = Bench::new();
+            bench.checkpoints.end();
+            bench.checkpoints.frames.store(frames, Ordering::Relaxed);
+            bench.look_after(elapsed);
+            bench.checkpoints.round.is_some()
+        };
+        assert!(is_due(FRAMES, QUIET_AFTER));
+        assert!(!is_due(QUIET_FRAMES - 1, 2 * QUIET_AFTER));
+        assert!(is_due(QUIET_FRAMES, 2 * QUIET_AFTER));
     }
 }

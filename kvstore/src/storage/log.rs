@@ -47,6 +47,9 @@ const MAX_ENTRY_SLOTS: u64 = if cfg!(test) { 4 } else { 32 };
 /// Bytes of the largest entry.
 #[expect(clippy::cast_possible_truncation, reason = "a small constant")]
 const MAX_ENTRY_BYTES: usize = MAX_ENTRY_SLOTS as usize * PAYLOAD_BYTES;
+/// Records of a generation that are applied together, as late as possible. They share pages of table `keys`, which a lightly loaded node
+/// would otherwise write once for each record.
+const LAST_SHARE: usize = if cfg!(test) { 2 } else { 256 };
 /// The format version of an entry, stored in its first byte. A new format gets a new number, so that no log is ever misread.
 const FORM: u8 = 1;
 
@@ -118,8 +121,10 @@ impl CommitLog {
                 begins: true,
             };
         }
-        // Its share, chosen so that nothing is left when the generation is full.
-        let share = (left as u64).saturating_mul(slots).div_ceil(room);
+        // Its share, chosen so that only the last share is left when the generation is full.
+        let share = (left.saturating_sub(LAST_SHARE) as u64)
+            .saturating_mul(slots)
+            .div_ceil(room);
         Pace {
             apply: usize::try_from(share).unwrap_or(left).min(left),
             begins: false,
@@ -467,4 +472,23 @@ impl Unapplied {
 
 fn is_among(changes: &[(Key, KeyChange)], key: &Key) -> bool {
     changes.binary_search_by(|(changed, _)| changed.cmp(key)).is_ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn few_records_are_applied_in_one_commit_and_many_are_spread() {
+        let shares = |mut left: usize| -> Vec<usize> {
+            let commit = |next| {
+                let share = CommitLog::new(next).pace(0, left, 1).apply;
+                left -= share;
+                share
+            };
+            (1..=GENERATION_SLOTS).map(commit).collect()
+        };
+        assert_eq!(shares(LAST_SHARE), [0, 0, 0, 0, 0, 0, 0, LAST_SHARE]);
+        assert_eq!(shares(35 + LAST_SHARE), [5, 5, 5, 5, 5, 5, 5, LAST_SHARE]);
+    }
 }
