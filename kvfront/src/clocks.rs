@@ -50,7 +50,10 @@ impl Clocks {
     #[must_use]
     pub fn tick(&self) -> HlcTime {
         let now = self.now_unix_ms();
-        self.lock().clock.tick(now)
+        let mut coordinator = self.lock();
+        // Envelopes are frequent enough to free a few states at a time, and far rarer than steps.
+        coordinator.drop_stale(now);
+        coordinator.clock.tick(now)
     }
 
     /// Merges a node's reading.

@@ -119,6 +119,11 @@ impl Coordinator {
         (self.memory.len(), self.memory.bytes())
     }
 
+    /// Frees the remembered states whose reservations are too old to be used. Without this call they stay until the limits are reached.
+    pub fn drop_stale(&mut self, now_unix_ms: u64) {
+        self.memory.drop_stale(now_unix_ms);
+    }
+
     /// A random pause for the given try (0 for the first repetition), in milliseconds, longer when giving way to a preferred coordinator.
     fn pause_ms(&mut self, tries: u32, give_way: bool) -> u64 {
         let longest = self.limits.backoff_ms << tries.min(MAX_DOUBLINGS);

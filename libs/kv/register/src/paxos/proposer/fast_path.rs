@@ -1,7 +1,7 @@
 //! A change in one round trip, at the ballot that the previous accept reserved. [`memory`](super::memory) says why that is safe.
 
 use super::Consistency;
-use super::memory::{FRESH_MS, Remembered};
+use super::memory::Remembered;
 use super::operation::{Basis, Context, Next, Operation, Phase, Purpose, Settled};
 use crate::command::{self, Applied};
 use crate::mutants::Mutant;
@@ -20,7 +20,7 @@ impl Operation {
         // A change happens at the time of its ballot, and the reserved one is in the past: nothing that depends on time is made or judged
         // at it.
         let timeless = self.command.is_timeless_change() && state.expires_at_ms.is_none();
-        let fresh = reserved.time.unix_ms().saturating_add(FRESH_MS) >= cx.now_unix_ms;
+        let fresh = remembered.is_fresh(cx.now_unix_ms);
         let made_before = self.other_attempts_from.is_some() || state.lineage.made_by(self.request()).is_some();
         if !timeless || !fresh || made_before || self.consistency == Consistency::One {
             return false;

@@ -52,6 +52,13 @@ pub(super) struct Remembered {
     pub(super) reserved: Ballot,
 }
 
+impl Remembered {
+    /// Whether the reservation may still be used.
+    pub(super) fn is_fresh(&self, now_unix_ms: u64) -> bool {
+        self.reserved.time.unix_ms().saturating_add(FRESH_MS) >= now_unix_ms
+    }
+}
+
 /// The keys changed last, in the order of their changes. An entry is taken out to be used, so that is the order of use as well.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct Memory {
@@ -103,6 +110,18 @@ impl Memory {
             };
             let oldest = oldest.clone();
             self.take(&oldest);
+        }
+    }
+
+    /// Drops the oldest entries up to the first fresh one.
+    pub(super) fn drop_stale(&mut self, now_unix_ms: u64) {
+        while let Some((_, oldest)) = self.order.first_key_value()
+            && self
+                .entries
+                .get(oldest)
+                .is_some_and(|(_, held)| !held.is_fresh(now_unix_ms))
+        {
+            self.take(&oldest.clone());
         }
     }
 

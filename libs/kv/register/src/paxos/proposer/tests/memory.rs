@@ -315,3 +315,14 @@ fn entries_and_bytes_are_bounded_and_counted_exactly() {
         "too large to keep anything else"
     );
 }
+
+#[test]
+fn a_state_is_freed_once_its_reservation_is_stale() {
+    let (mut cluster, mut one) = (Cluster::new(), coordinator(1));
+    cluster.run(&mut one, cas(json!(null), "1"), never(1));
+    let fresh_until = cluster.record(0).promised.time.unix_ms() + FRESH_MS;
+    one.drop_stale(fresh_until);
+    assert_eq!(one.remembered().0, 1);
+    one.drop_stale(fresh_until + 1);
+    assert_eq!(one.remembered(), (0, 0));
+}
