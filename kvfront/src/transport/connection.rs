@@ -11,8 +11,8 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use http::{HeaderValue, Method, Request, Response, header};
 use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
-use http_client::{Credentials, with_causes};
-use hyper::client::conn::http1::{SendRequest, handshake};
+use http_client::{Credentials, MAX_BUFFER_BYTES, with_causes};
+use hyper::client::conn::http1::{Builder, SendRequest};
 use hyper_util::rt::TokioIo;
 use register::identity::IDENTITY_HEADER;
 use tokio::net::TcpStream;
@@ -106,7 +106,9 @@ impl Connection {
         let host = authority.rsplit_once(':').map_or(authority, |(host, _)| host);
         let stream = timeout(TLS_TIMEOUT, credentials.tls.connect_internal(socket, host)).await;
         let stream = stream.map_err(|_| late(TLS_TIMEOUT))?.map_err(|e| cannot(&e))?;
-        let (sender, connection) = handshake(TokioIo::new(stream)).await.map_err(|e| cannot(&e))?;
+        let mut builder = Builder::new();
+        let handshake = builder.max_buf_size(MAX_BUFFER_BYTES).handshake(TokioIo::new(stream));
+        let (sender, connection) = handshake.await.map_err(|e| cannot(&e))?;
         // Ends when the sender is dropped or the peer closes; its error reaches the request that was under way.
         let running = async move {
             if let Err(error) = connection.await {

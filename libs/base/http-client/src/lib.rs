@@ -40,6 +40,9 @@ pub use crate::response::Response;
 const IDLE_TIMEOUT: Duration = Duration::from_secs(20);
 /// The same for the servers of users. Many servers close idle connections after a minute.
 const RESTRICTED_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
+/// The largest read buffer of a connection to one of our services, and so the longest head of a response. An idle connection keeps its
+/// buffer, which hyper would let grow to 408 KiB.
+pub const MAX_BUFFER_BYTES: usize = 64 << 10;
 
 /// How a program proves who it is. The default proves nothing, which is enough for an open installation.
 #[derive(Debug, Clone, Default)]
@@ -159,7 +162,11 @@ impl Client {
     }
 
     fn for_peers(peers: Peers, idle_timeout: Duration, options: Options) -> Self {
-        let pool = legacy::Client::builder(TokioExecutor::new())
+        let mut builder = legacy::Client::builder(TokioExecutor::new());
+        if matches!(peers, Peers::Configured { is_foreign: false, .. }) {
+            builder.http1_max_buf_size(MAX_BUFFER_BYTES);
+        }
+        let pool = builder
             .pool_timer(TokioTimer::new())
             .pool_idle_timeout(idle_timeout)
             .pool_max_idle_per_host(options.max_idle_connections)
@@ -196,6 +203,19 @@ mod tests {
             let proxies = Matcher::builder().http(format!("http://a:b@{addr}")).no(exempt).build();
             let response = Client::with_proxy(&proxies, &url, options).get(&url).send().await;
             assert_eq!(response.unwrap().bytes().await.unwrap(), expected.as_bytes());
+        }
+    }
+
+    #[tokio::test]
+    async fn only_connections_to_foreign_servers_get_a_large_buffer() {
+        let long_head = async || [("x-long", "x".repeat(5 * MAX_BUFFER_BYTES))];
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = Url::parse(&format!("http://{}/", listener.local_addr().unwrap())).unwrap();
+        tokio::spawn(axum::serve(listener, axum::Router::new().fallback(long_head)).into_future());
+        let options = Options::new(Duration::from_secs(60), Duration::from_secs(60));
+        for is_foreign in [false, true] {
+            let client = Client::new(&Credentials::default(), Options { is_foreign, ..options });
+            assert_eq!(client.get(&url).send().await.is_ok(), is_foreign);
         }
     }
 }
