@@ -26,7 +26,7 @@ use service::{Heartbeat, Shutdown};
 use crate::clock::Clock;
 use crate::kv::coalesce::Coalesced;
 use crate::kv::error::api_error;
-use tally::Tally;
+use tally::{Freshness, Tally};
 
 /// Refreshes start at least this far apart.
 const REFRESH_INTERVAL: Duration = Duration::from_millis(250);
@@ -126,13 +126,20 @@ impl Stats {
     /// # Errors
     /// 503.
     pub(crate) async fn counts(&self) -> Result<Counts, ApiError> {
-        self.shared.get(|| self.refresh()).await
+        self.shared.get(|| self.refresh_to(Freshness::Accepted)).await
     }
 
-    /// Like [`Self::counts`], for background loops. It does not start a refresh interval, so the next request need not wait.
+    /// The counts as the feed has reported them, for background loops. It does not start a refresh interval, so the next request
+    /// need not wait.
     pub(crate) async fn refresh(&self) -> Result<Counts, ApiError> {
+        self.refresh_to(Freshness::Reported).await
+    }
+
+    async fn refresh_to(&self, freshness: Freshness) -> Result<Counts, ApiError> {
         let mut tally = self.tally.lock().await;
-        let refreshed = tally.refresh(&self.kv, (self.clock)(), || self.take_changes()).await;
+        let refreshed = tally
+            .refresh(&self.kv, (self.clock)(), freshness, || self.take_changes())
+            .await;
         refreshed.map_err(|error| api_error(&error))?;
         Ok(tally.counts())
     }

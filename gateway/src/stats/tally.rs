@@ -3,7 +3,7 @@
 //! `recent` has the status of every delivery after the last part, and of open deliveries in the range of the
 //! parts. `parts` count the rest. Deliveries that ended long ago move from `recent` into the parts.
 //!
-//! - Each refresh also scans the newest ids for new records, so that an accepted order is counted at once
+//! - A refresh for a request also scans the newest ids for new records, so that an accepted order is counted at once
 //!   even if the feed is late.
 //! - When a record in the range of a part is added late, changed or deleted, that part is counted again.
 //! - The parts are saved in the KV ([`CHECKPOINT`]) for the next start. To find changes made while no gateway
@@ -50,6 +50,15 @@ const RECENT_MAX: usize = 200_000;
 /// A sweep that has been silent this long has died.
 const SWEEP_SILENCE_SEC: f64 = 30.0;
 
+/// How current the counts have to be.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Freshness {
+    /// They include every order that was accepted before the refresh.
+    Accepted,
+    /// They include what the feed has reported. Records are read only if it may have missed some.
+    Reported,
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Tally {
     parts: Parts,
@@ -83,6 +92,7 @@ impl Tally {
         &mut self,
         kv: &Kv,
         now_sec: f64,
+        freshness: Freshness,
         take_changes: impl FnOnce() -> Changes,
     ) -> Result<(), KvError> {
         if !self.is_loaded {
@@ -93,7 +103,9 @@ impl Tally {
         let followed = self.follow_removals(kv, now_sec).await;
         self.apply(changes);
         followed?;
-        self.read_new(kv, now_sec).await?;
+        if freshness == Freshness::Accepted || self.unread_after.is_some() {
+            self.read_new(kv, now_sec).await?;
+        }
         if self.swept_through.is_some() {
             return Ok(());
         }

@@ -107,7 +107,9 @@ impl World {
     async fn refresh(&mut self, tally: &mut Tally, second: u32) -> Result<Counts, KvError> {
         let changes = self.changes();
         let now_sec = START_SEC + f64::from(second);
-        tally.refresh(&self.kv, now_sec, || changes).await?;
+        tally
+            .refresh(&self.kv, now_sec, Freshness::Accepted, || changes)
+            .await?;
         Ok(tally.counts())
     }
 }
@@ -145,7 +147,7 @@ async fn without_the_feed_everything_young_is_read_each_time() {
     for (second, status) in [(100, "pending"), (3, "pending"), (100, "assigned")] {
         world.put(second, DeliveryStatus::from_name(status).unwrap());
         tally
-            .refresh(&world.kv, START_SEC + 200.0, Changes::default)
+            .refresh(&world.kv, START_SEC + 200.0, Freshness::Reported, Changes::default)
             .await
             .unwrap();
         assert_eq!(tally.counts(), world.listed());
@@ -194,7 +196,10 @@ async fn what_changed_while_no_gateway_was_there_is_found() {
     for second in 0..100 {
         let changes = std::mem::replace(&mut changes, world.changes());
         let now_sec = START_SEC + 5_010.0 + f64::from(second);
-        tally.refresh(&world.kv, now_sec, || changes).await.unwrap();
+        tally
+            .refresh(&world.kv, now_sec, Freshness::Reported, || changes)
+            .await
+            .unwrap();
     }
     assert_eq!(tally.counts(), world.listed());
 }
@@ -236,4 +241,25 @@ async fn whatever_happens_the_counts_are_those_of_the_list() {
             gateways[dice.random_range(0..3)] = Tally::default();
         }
     }
+}
+
+#[tokio::test]
+async fn only_requests_and_gaps_cause_scans() {
+    let mut world = World::start().await;
+    let stats = Stats::new(world.kv.clone(), Arc::new(|| START_SEC));
+    stats.set_followed(true);
+    stats.refresh().await.unwrap();
+    let scans = world.fake.count(Call::Scan);
+    world.put(1, DeliveryStatus::Pending);
+    stats.set_status(&id(1), Some(DeliveryStatus::Pending));
+    assert_eq!(stats.refresh().await.unwrap(), world.listed());
+    assert_eq!(world.fake.count(Call::Scan), scans);
+
+    // The feed reports neither of these.
+    world.put(2, DeliveryStatus::Pending);
+    assert_eq!(stats.counts().await.unwrap(), world.listed());
+    world.put(3, DeliveryStatus::Pending);
+    stats.feed_restarted();
+    stats.set_followed(true);
+    assert_eq!(stats.refresh().await.unwrap(), world.listed());
 }
