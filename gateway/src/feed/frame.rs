@@ -50,7 +50,8 @@ pub(super) fn changes(changes: &Changes, at: f64, before: &str, id: &str) -> Opt
         event(&mut out, kind, data, before);
     }
     event(&mut out, last.0, &last.1, id);
-    Some(Bytes::from(out))
+    // The ring counts lengths, and the buffer may have twice that capacity.
+    Some(Bytes::copy_from_slice(&out))
 }
 
 /// The event with all drones, deliveries and the cluster's state.

@@ -16,7 +16,7 @@ use schemars::JsonSchema;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 
-use super::sample::{SampleKey, micros, sample_key};
+use super::sample::{SampleKey, drop_before, sample_key};
 
 /// Most orders in the computation; with more in the window, the newest. It takes some milliseconds for all of
 /// them.
@@ -94,6 +94,11 @@ impl Trips {
         }
     }
 
+    /// Drops the deliveries that have left the window at `now` (Unix seconds).
+    pub(super) fn trim(&mut self, now: f64) {
+        drop_before(&mut self.by_end, now - self.window.as_secs_f64());
+    }
+
     /// The gap for the window before `now` (Unix seconds), for a fleet of these drone types.
     pub(super) fn gap(&mut self, now: f64, fleet: impl Iterator<Item = DroneType>) -> Gap {
         if let Some((at, gap)) = self.last
@@ -101,8 +106,7 @@ impl Trips {
         {
             return gap;
         }
-        let since = micros(now - self.window.as_secs_f64());
-        self.by_end = self.by_end.split_off(&(since, 0));
+        self.trim(now);
         let gap = self.compute(fleet.map(|class| self.speed(class)).sum());
         self.last = Some((now, gap));
         gap

@@ -10,7 +10,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::gap::{Gap, Trip, Trips};
-use super::sample::{SampleKey, micros, sample_key};
+use super::sample::{SampleKey, drop_before, micros, sample_key};
 
 /// Most samples per figure. With more in the window, the oldest are dropped.
 const SAMPLES_MAX: usize = 50_000;
@@ -103,14 +103,22 @@ impl Latencies {
         }
     }
 
+    /// Drops the samples that have left the window at `now` (Unix seconds).
+    pub(super) fn trim(&mut self, now: f64) {
+        for samples in [&mut self.assign, &mut self.pick_up, &mut self.deliver] {
+            drop_before(&mut samples.0, now - self.window.as_secs_f64());
+        }
+        self.trips.trim(now);
+    }
+
     /// The figures of the window before `now` (Unix seconds), with a fleet of these drone types.
     pub(super) fn summary(&mut self, now: f64, fleet: impl Iterator<Item = DroneType>) -> LatencySummary {
-        let since = micros(now - self.window.as_secs_f64());
+        self.trim(now);
         LatencySummary {
             window_sec: self.window.as_secs_f64(),
-            assign: self.assign.percentiles(since),
-            pick_up: self.pick_up.percentiles(since),
-            deliver: self.deliver.percentiles(since),
+            assign: self.assign.percentiles(),
+            pick_up: self.pick_up.percentiles(),
+            deliver: self.deliver.percentiles(),
             bound: self.trips.gap(now, fleet),
         }
     }
@@ -130,8 +138,7 @@ impl Samples {
         }
     }
 
-    fn percentiles(&mut self, since: u64) -> Percentiles {
-        self.0 = self.0.split_off(&(since, 0));
+    fn percentiles(&self) -> Percentiles {
         let mut sorted: Vec<u32> = self.0.values().copied().collect();
         sorted.sort_unstable();
         let seconds = |percent| percentile::of_sorted(&sorted, percent).map(|ms| f64::from(ms) / 1_000.0);

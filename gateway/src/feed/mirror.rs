@@ -152,6 +152,11 @@ impl Mirror {
         self.latencies.summary(now, self.drones.values().map(class))
     }
 
+    /// Drops old samples, which would accumulate while nobody asks for [`Self::latencies`].
+    pub(super) fn trim_latencies(&mut self, now: f64) {
+        self.latencies.trim(now);
+    }
+
     /// Replaces all drones.
     pub(super) fn load_drones(&mut self, drones: impl Iterator<Item = (String, Version, Map<String, Value>)>) {
         self.drones.clear();

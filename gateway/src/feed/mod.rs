@@ -58,6 +58,8 @@ pub(crate) struct Feed {
 struct Inner {
     mirror: Mirror,
     ring: Ring,
+    /// The newest position that any viewer was given. Once the ring has lost it, no viewer can use the ring's frames.
+    served: u64,
 }
 
 #[derive(Debug)]
@@ -83,6 +85,7 @@ impl Feed {
             inner: Mutex::new(Inner {
                 mirror: Mirror::new(window, km_per_min),
                 ring: Ring::new(rand::random()),
+                served: 0,
             }),
             head: watch::Sender::new(0),
             viewers_max,
@@ -161,6 +164,7 @@ impl Feed {
         if !inner.mirror.is_whole() {
             return false;
         }
+        inner.mirror.trim_latencies(now);
         let changes = inner.mirror.take_changes();
         let number = inner.ring.next();
         let (before, id) = (inner.ring.id(inner.ring.head()), inner.ring.id(number));
@@ -170,6 +174,7 @@ impl Feed {
             None => return false,
         };
         inner.ring.push(frame);
+        inner.ring.clear_unless_complete_after(inner.served);
         self.head.send_replace(number);
         true
     }
@@ -181,6 +186,7 @@ impl Feed {
         if !inner.mirror.is_whole() {
             return None;
         }
+        inner.served = inner.ring.head();
         let place = after.and_then(|id| inner.ring.place_of(id));
         let missed = place.and_then(|place| inner.ring.after(place));
         Some(match missed {
@@ -196,6 +202,7 @@ impl Feed {
     fn next(&self, place: u64, now: f64) -> Batch {
         let mut inner = self.lock();
         let at = inner.ring.head();
+        inner.served = at;
         if at.saturating_sub(place) <= LAG_MAX_FRAMES
             && let Some(frames) = inner.ring.after(place)
         {

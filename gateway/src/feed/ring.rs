@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 
 /// Frames kept: a minute's worth at the default interval.
-const FRAMES_MAX: usize = 600;
+pub(super) const FRAMES_MAX: usize = 600;
 /// Most bytes of frames kept. Above this the oldest are dropped, and viewers that need them get a snapshot.
 const BYTES_MAX: usize = 8 << 20;
 
@@ -70,6 +70,14 @@ impl Ring {
         let missing = usize::try_from(self.head.checked_sub(place)?).ok()?;
         let skip = self.frames.len().checked_sub(missing)?;
         Some(self.frames.iter().skip(skip).cloned().collect())
+    }
+
+    /// Drops all frames if some after number `place` are gone.
+    pub(super) fn clear_unless_complete_after(&mut self, place: u64) {
+        if self.head.saturating_sub(place) > self.frames.len() as u64 {
+            self.frames.clear();
+            self.bytes = 0;
+        }
     }
 
     /// Drops all frames, so that no viewer can continue from an earlier one.

@@ -1,5 +1,6 @@
 //! Keys of samples, so that an event of a delivery counts once however often it is reported.
 
+use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 /// Time of an event (Unix microseconds) and hash of the delivery's id. It identifies a sample, so that an
@@ -11,6 +12,13 @@ pub(super) fn sample_key(id: &str, at: f64) -> SampleKey {
     let mut hasher = DefaultHasher::new();
     id.hash(&mut hasher);
     (micros(at), hasher.finish())
+}
+
+/// Drops the samples of events before `since` (Unix seconds).
+pub(super) fn drop_before<T>(samples: &mut BTreeMap<SampleKey, T>, since: f64) {
+    while let Some(oldest) = samples.first_entry().filter(|oldest| oldest.key().0 < micros(since)) {
+        oldest.remove();
+    }
 }
 
 /// Unix microseconds; times before 1970 become 0.

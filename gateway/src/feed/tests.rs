@@ -258,3 +258,26 @@ fn the_mirror_keeps_what_flies_and_the_newest_others() {
     feed.flush(NOW, false);
     assert_eq!(ids(&events(&feed.next(at, NOW))[0].1["items"]), ["000001"]);
 }
+
+#[test]
+fn frames_are_kept_only_while_a_viewer_could_resume() {
+    let feed = feed();
+    let pass = |frames| (0..frames).for_each(|_| assert!(feed.flush(NOW, true)));
+    pass(ring::FRAMES_MAX + 1);
+    let at = feed.begin(None, NOW).unwrap().at;
+    assert_eq!(feed.lock().ring.after(at - 1), None);
+    pass(ring::FRAMES_MAX);
+    let id = feed.lock().ring.id(at);
+    assert_eq!(feed.begin(Some(&id), NOW).unwrap().frames.len(), ring::FRAMES_MAX);
+}
+
+#[test]
+fn old_samples_are_dropped_without_a_request() {
+    let (feed, empty) = (feed(), feed().latencies(NOW));
+    let record = json!({"id": "a", "status": "assigned", "timestamp": NOW, "assigned_at": NOW});
+    feed.change_delivery(change("delivery:a", 1, Some(&record)));
+    feed.flush(NOW + 899.0, false);
+    assert_ne!(feed.latencies(NOW), empty);
+    feed.flush(NOW + 901.0, false);
+    assert_eq!(feed.latencies(NOW), empty);
+}
