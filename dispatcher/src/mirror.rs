@@ -46,7 +46,8 @@ pub(crate) struct Mirror {
     pub(crate) drones: BTreeMap<String, Stored<Drone>>,
     /// Drones whose record is invalid. They are not in `drones`, so nothing is planned for them.
     pub(crate) invalid: BTreeMap<String, InvalidDrone>,
-    pub(crate) orders: BTreeMap<String, Order>,
+    /// Boxed, because ascending ids leave half of the map's slots empty, and an order is large.
+    pub(crate) orders: BTreeMap<String, Box<Order>>,
     /// Where the drone of each `assigned` order stood when it took it: (order, place).
     baselines: HashMap<String, (String, Point)>,
     /// How long each drone has been silent.
@@ -71,12 +72,12 @@ impl Mirror {
         let flyable = known.map_or(stored.record.status.has_drone(), |order| order.flyable);
         self.orders.insert(
             id,
-            Order {
+            Box::new(Order {
                 stored,
                 read_at: now,
                 flyable,
                 told_at,
-            },
+            }),
         );
     }
 
