@@ -2,8 +2,7 @@
 
 use std::process::ExitCode;
 
-use allocator as _;
-
 fn main() -> ExitCode {
+    allocator::disable_huge_pages();
     service::program::serve::<drone_sim::Config, _, _>(drone_sim::run_with_rabbit)
 }

@@ -2,8 +2,7 @@
 
 use std::process::ExitCode;
 
-use allocator as _;
-
 fn main() -> ExitCode {
+    allocator::disable_huge_pages();
     service::program::work(ordergen::run_and_report)
 }

@@ -7,9 +7,9 @@ use mimalloc::MiMalloc;
 #[global_allocator]
 static ALLOCATOR: MiMalloc = MiMalloc;
 
-/// Disables transparent huge pages for this process and its children, for programs that hold a kvstore's records.
+/// Disables transparent huge pages for this process and its children.
 ///
-/// One live record keeps a whole huge page resident, so memory would stay at its peak after many deletes.
+/// One live object keeps a whole huge page resident, so an idle program would take several times its data, and stay at its peak.
 pub fn disable_huge_pages() {
     // If the call fails, the only cost is memory.
     #[cfg(target_os = "linux")]
