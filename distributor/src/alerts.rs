@@ -82,6 +82,7 @@ fn create_events(cx: &mut Context<'_>, stored: &[Stored]) -> Result<usize> {
         for (kind, at) in &new {
             let event = Event {
                 admitted_as: start_type(alert).unwrap_or(kind),
+                alert_id: Some(&alert.id.0),
                 ..Event::new(kind, *at, record.get(), Creator::Staff, &chain)
             };
             routers.iter().try_for_each(|router| router.publish(cx, &event, None))?;

@@ -26,5 +26,8 @@ def test_messages(s: Scenario) -> None:
     page = s.get("/messages?limit=1")
     s.post(f"/messages/{page['messages'][0]['webhook_id']}/resend")
     s.get(f"/messages?before={page['next']}")
+    s.note("it is cancelled, once")
+    for _ in range(2):
+        s.post(f"/messages/{page['messages'][0]['webhook_id']}/cancel")
     s.get("/messages/none")
     s.queries("/messages", "status=sent", "before=1", "limit=1001", "to_date=never", "destination=shop")

@@ -56,7 +56,7 @@ TABLES = {
         (r"GET /api/v1/(distribution|destinations|reporting)/.*", f"customer {STAFF}"),
         (r"POST /api/v1/distribution/(export|erase)", ""),
         (r"GET /api/v1/messages.*", f"customer {STAFF}"),
-        (r"POST /api/v1/messages/x/resend", "customer operator"),
+        (r"POST /api/v1/messages/x/(resend|cancel)", "customer operator"),
         (r"\w+ /api/v1/distribution/.*|POST /api/v1/reporting/files", "operator"),
         (r"\w+ /api/v1/(destinations|reporting)/.*", "customer operator"),
     ],

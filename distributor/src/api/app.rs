@@ -9,7 +9,7 @@ use http::request::Parts;
 use service::Tasks;
 use service::auth::{Principal, Right};
 use service::http::route::{Input, Route};
-use service::http::{ApiError, detached};
+use service::http::{ApiError, Warnings, detached};
 use tokio::sync::watch;
 
 use crate::channels::Channels;
@@ -74,6 +74,21 @@ impl App {
             tracing::warn!(%error, "cannot read the tenants; a change will apply late");
         }
         Ok(written)
+    }
+
+    /// Adds the warnings that depend on other rows. The request's change is committed, so a failure is only one more warning.
+    pub(super) async fn warn(
+        &self,
+        warnings: &Warnings,
+        find: impl FnMut(&mut Context<'_>) -> error::Result<Vec<String>> + Send + 'static,
+    ) {
+        match self.storage.read(find).await {
+            Ok(found) => found.into_iter().for_each(|warning| warnings.add(warning)),
+            Err(error) => {
+                tracing::warn!(%error, "cannot compare masks and filters with the rules");
+                warnings.add("masks and filters were not compared with the rules; the distributor's log says why");
+            }
+        }
     }
 
     /// Starts or stops following the orders.

@@ -27,7 +27,7 @@ use crate::model::tenants::ownership::{Selection, readable_tenant};
 use crate::operations::change::change_destination;
 use crate::operations::configure::save_destination;
 use crate::operations::delete::delete_destination;
-use crate::operations::{Context, control};
+use crate::operations::{Context, control, expected};
 use crate::store::{catalog, creators, delivery_health, destinations};
 
 pub(super) fn routes() -> [AppRoute; 9] {
@@ -90,12 +90,16 @@ async fn register(
         &data_types,
         &warnings,
     );
-    let registered = app.write_subscribers(move |cx| {
+    let (reader, new) = (caller.creator, destination.clone());
+    let registered = Arc::clone(&app).write_subscribers(move |cx| {
         save_destination(cx, &destination, AuditAction::Register)?;
         destinations::check_quota(cx.tx, &caller)?;
         destination.with_secret(cx.vault)
     });
-    registered.await.map(Created)
+    let registered = registered.await?;
+    app.warn(&warnings, move |cx| expected::warnings_of_destination(cx, reader, &new))
+        .await;
+    Ok(Created(registered))
 }
 
 async fn show(
@@ -149,7 +153,8 @@ async fn change(
     }
     let data_types = app.tenants.data_type_names(&caller.tenant);
     let (channels, vault) = (app.channels.clone(), Arc::clone(&app.storage.vault));
-    let changed = app.write_subscribers(move |cx| {
+    let reader = caller.creator;
+    let changed = Arc::clone(&app).write_subscribers(move |cx| {
         let (old, new) = change_destination(cx, &caller, &id, change.clone(), update, &channels)?;
         Ok((
             old.summary(&caller, cx.vault),
@@ -160,6 +165,8 @@ async fn change(
     let (old, new, details) = changed.await?;
     warnings::of_destination(&new, &vault.open(&new.configuration)?, &data_types, &warnings);
     copies.warn_if_edited([&old, &details.summary], &warnings);
+    app.warn(&warnings, move |cx| expected::warnings_of_destination(cx, reader, &new))
+        .await;
     Ok(Json(details))
 }
 
@@ -210,9 +217,14 @@ async fn replay(
 
 async fn test(State(app): AppState, caller: Caller, Path(id): Path<DestinationId>) -> Result<Json<AcceptedTest>> {
     app.require_room()?;
+    let (reader, of) = (caller.clone(), id.clone());
+    let sample = app
+        .storage
+        .read(move |cx| expected::sample_for(cx, &reader, &of))
+        .await?;
     let distribution_id = app
         .storage
-        .write(move |cx| control::send_test(cx, &caller, &id))
+        .write(move |cx| control::send_test(cx, &caller, &id, sample.as_ref()))
         .await?;
     Ok(Json(AcceptedTest {
         tracking_url: distribution_id.tracking_url(),

@@ -15,7 +15,7 @@ use crate::model::page::Page;
 use crate::model::tenants::caller::Caller;
 use crate::{operations, store};
 
-pub(super) fn routes() -> [AppRoute; 3] {
+pub(super) fn routes() -> [AppRoute; 4] {
     [
         get("/messages", Right::ReadOwn, list).doc("listMessages", "List messages, newest first"),
         get("/messages/{webhook_id}", Right::ReadOwn, open)
@@ -26,6 +26,9 @@ pub(super) fn routes() -> [AppRoute; 3] {
                 "resendMessage",
                 "Send a message that has ended again, with the same `webhook-id`",
             )
+            .errors(&[404, 409]),
+        post("/messages/{webhook_id}/cancel", Right::ChangeOwn, cancel)
+            .doc("cancelMessage", "Cancel a message that waits, for its receiver alone")
             .errors(&[404, 409]),
     ]
 }
@@ -65,5 +68,12 @@ async fn resend(State(app): AppState, caller: Caller, Path(id): Path<DeliveryId>
     let message = app
         .storage
         .write(move |cx| operations::messages::resend(cx, &caller, &id));
+    message.await.map(Json)
+}
+
+async fn cancel(State(app): AppState, caller: Caller, Path(id): Path<DeliveryId>) -> Result<Json<Message>> {
+    let message = app
+        .storage
+        .write(move |cx| operations::messages::cancel(cx, &caller, &id));
     message.await.map(Json)
 }

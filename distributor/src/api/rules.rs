@@ -1,5 +1,7 @@
 //! `/distribution/rules`
 
+use std::sync::Arc;
+
 use axum::extract::State;
 use distributor_api::audit::AuditAction;
 use distributor_api::change::RuleChange;
@@ -17,6 +19,7 @@ use crate::model::tenants::ownership::{Selection, readable_tenant};
 use crate::operations::change::change_rule;
 use crate::operations::configure::save_rule;
 use crate::operations::delete::delete_rule;
+use crate::operations::expected::warnings_of_rule;
 use crate::store::catalog;
 
 pub(super) fn routes() -> [AppRoute; 6] {
@@ -80,11 +83,13 @@ async fn save(app: AppState, caller: Caller, warnings: &Warnings, rule: Rule, ac
     misspelt::CONDITIONS.reject(warnings)?;
     misspelt::ENABLED.reject(warnings)?;
     let data_types = app.tenants.data_type_names(&caller.tenant);
-    let stored = rule.clone();
-    app.0
+    let (owner, stored, compared) = (caller.tenant.clone(), rule.clone(), rule.clone());
+    Arc::clone(&app)
         .write_subscribers(move |cx| save_rule(cx, &caller, &stored, action))
         .await?;
     warnings::of_rule(&rule, &data_types, warnings);
+    app.warn(warnings, move |cx| warnings_of_rule(cx, &owner, &compared))
+        .await;
     Ok(rule)
 }
 
@@ -99,12 +104,14 @@ async fn change(
     misspelt::CONDITIONS.reject(&warnings)?;
     misspelt::ENABLED.reject(&warnings)?;
     let data_types = app.tenants.data_type_names(&caller.tenant);
-    let changed = app.write_subscribers(move |cx| {
+    let changed = Arc::clone(&app).write_subscribers(move |cx| {
         let rule = change_rule(cx, &caller, &name, change.clone())?;
         catalog::rule(cx.tx, cx.vault, &caller, &caller.tenant, &rule.name)
     });
     let changed = changed.await?;
     warnings::of_rule(&changed.item, &data_types, &warnings);
+    let (owner, rule) = (changed.tenant.clone(), changed.item.clone());
+    app.warn(&warnings, move |cx| warnings_of_rule(cx, &owner, &rule)).await;
     Ok(Json(changed))
 }
 

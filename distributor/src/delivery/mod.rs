@@ -238,8 +238,12 @@ fn load(cx: &mut Context<'_>, id: &DeliveryId) -> Result<Loaded> {
         _ => Placement::default(),
     };
     let mut diagnostics = Diagnostics::default();
-    let body = match transform.body(envelope, payload, &renamed, &mut diagnostics) {
+    let rule_input = delivery.rule_input.filter(|_| !transform.masked_fields.is_empty());
+    let rule_input = rule_input.map(|input| cx.vault.open_json(input)).transpose()?;
+    let body = match transform.body(envelope, payload, rule_input, &renamed, &mut diagnostics) {
         Ok(body) => body,
+        // The fault may be the sample's, so it does not count against the destination's health.
+        Err(error) if delivery.is_test => return Ok(Loaded::Skipped(dead(storable(&error.to_string())))),
         Err(error) => return Ok(Loaded::Misconfigured(storable(&error.to_string()))),
     };
     let message = Box::new(Message {

@@ -36,7 +36,12 @@ pub(super) fn refresh_alone(cx: &mut Context<'_>, id: &DistributionId) -> Result
     let Some(watchers) = watchers.filter(|watchers| status.has_ended() && !watchers.is_notified) else {
         return Ok(None);
     };
-    if watchers.callback_url.is_none() && watchers.subscription_id.is_none() && watchers.batch_id.is_none() {
+    // A report that has failed or was cancelled is announced when a replay delivers it.
+    let delivered_report = watchers
+        .subscription_id
+        .as_ref()
+        .filter(|_| status == DistributionStatus::Completed);
+    if watchers.callback_url.is_none() && delivered_report.is_none() && watchers.batch_id.is_none() {
         return Ok(None);
     }
     distributions::mark_notified(cx.tx, id)?;
@@ -56,9 +61,7 @@ pub(super) fn refresh_alone(cx: &mut Context<'_>, id: &DistributionId) -> Result
         };
         send_callback(cx, id, url, callback)?;
     }
-    if status == DistributionStatus::Completed
-        && let Some(subscription_id) = &watchers.subscription_id
-    {
+    if let Some(subscription_id) = delivered_report {
         announce_report(cx, id, subscription_id, &watchers)?;
     }
     Ok(watchers.batch_id)

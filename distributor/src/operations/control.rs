@@ -8,11 +8,13 @@ use clock::Timestamp;
 use distributor_api::audit::{AuditAction, AuditDetails};
 use distributor_api::{DestinationId, DistributionId, Priority};
 use error::{Error, Result};
+use serde_json::{Map, Value};
 
 use super::completion::refresh;
 use super::context::Context;
 use super::messages::obstacle;
 use crate::model::events::event::Event;
+use crate::model::events::sample;
 use crate::model::messages::distribution::{Address, NewDistribution, Receiver};
 use crate::model::tenants::caller::Caller;
 use crate::store::audit::Resource;
@@ -59,6 +61,9 @@ pub(crate) fn replay_distribution(
             obstacles.first().map_or("no delivery has failed", String::as_str),
         ));
     }
+    if distributions::content(cx.tx, id)?.is_none() {
+        return Err(Error::conflict("the payload was erased, so it cannot be sent again"));
+    }
     Ok((replay(cx, &caller.tenant, &failed)?, obstacles))
 }
 
@@ -102,21 +107,26 @@ fn replay(cx: &mut Context<'_>, owner: &TenantId, failed: &[FailedDelivery]) -> 
 }
 
 /// Sends a distribution of the type `test` to one destination.
-pub(crate) fn send_test(cx: &mut Context<'_>, caller: &Caller, id: &DestinationId) -> Result<DistributionId> {
+pub(crate) fn send_test(
+    cx: &mut Context<'_>,
+    caller: &Caller,
+    id: &DestinationId,
+    data: Option<&Value>,
+) -> Result<DistributionId> {
     let destination = destinations::lock(cx.tx, caller, id)?;
     // A test shows whether the receiver works now, so it does not wait for the pause after an earlier failure.
     jobs::queue::resume(cx.tx, id, cx.now)?;
-    let event = Event::new(
-        "test",
-        cx.now,
-        r#"{"message":"This is a test."}"#,
-        caller.creator,
-        &caller.chain,
-    );
+    let payload = sample::labelled(data.cloned().unwrap_or_else(|| Map::new().into()));
+    let event = Event {
+        sequence: data.map(|_| sample::SEQUENCE),
+        ..Event::new(sample::TEST, cx.now, &payload, caller.creator, &caller.chain)
+    };
     let test = NewDistribution {
         priority: Priority::High,
         max_retries: Some(0),
         is_test: true,
+        // A search for an order must not find a sample.
+        reference: None,
         ..NewDistribution::new(&caller.tenant, &event, cx.now)
     };
     let receiver = Receiver {

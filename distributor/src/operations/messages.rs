@@ -1,4 +1,4 @@
-//! Opens a message, and sends it again.
+//! Opens a message, cancels it, and sends it again.
 
 use distributor_api::audit::{AuditAction, AuditDetails};
 use distributor_api::destination::DestinationStatus;
@@ -47,13 +47,44 @@ pub(crate) fn resend(cx: &mut Context<'_>, caller: &Caller, id: &DeliveryId) -> 
     if !deliveries::resend(cx.tx, id, &lane, route.priority, cx.now)? {
         return Err(Error::conflict("the message is being sent again already"));
     }
+    conclude(cx, caller, &message, AuditAction::Replay)
+}
+
+/// Cancels a message that waits, and no other of its distribution. Returns its new state.
+pub(crate) fn cancel(cx: &mut Context<'_>, caller: &Caller, id: &DeliveryId) -> Result<Message> {
+    let message = messages::get(cx.tx, caller, id, cx.now)?;
+    if message.status.has_ended() {
+        return Err(Error::conflict(format!(
+            "the message has ended; its status is {}",
+            message.status
+        )));
+    }
+    // The destination may have changed hands since the message was stored.
+    if let Some(destination) = &message.destination_id
+        && destinations::find(cx.tx, destination)?.is_some_and(|found| !caller.creator.sees(found.creator))
+    {
+        return Err(Error::conflict(
+            "the message's destination belongs to the staff, so only they can cancel it",
+        ));
+    }
+    if deliveries::cancel(cx.tx, &message.distribution_id, std::slice::from_ref(id), cx.now)? == 0 {
+        return Err(Error::conflict(
+            "the message is being sent and may arrive; cancel it when this attempt has failed",
+        ));
+    }
+    conclude(cx, caller, &message, AuditAction::Cancel)
+}
+
+/// Logs what was done with a message, and updates its distribution. Returns its new state.
+fn conclude(cx: &mut Context<'_>, caller: &Caller, message: &Message, action: AuditAction) -> Result<Message> {
+    let id = &message.webhook_id;
     let details = AuditDetails::Resend { webhook_id: id.clone() };
     // A customer finds its own action in the log.
-    let resource = match &route.destination_id {
+    let resource = match &message.destination_id {
         Some(destination) if caller.creator.is_customer() => Resource::DestinationOf(destination, caller.creator),
         _ => Resource::Distribution(&message.distribution_id),
     };
-    cx.audit(&caller.tenant, AuditAction::Replay, resource, details)?;
+    cx.audit(&caller.tenant, action, resource, details)?;
     refresh(cx, &message.distribution_id)?;
     messages::get(cx.tx, caller, id, cx.now)
 }

@@ -9,8 +9,8 @@
 //! - `change`, `delete`: change and delete those; `references`: what names a destination
 //! - `callbacks`: the secret that signs them; `privacy`: exports and erases
 //! - `tenants`, `data_types`: change a tenant's settings and schemas
-//! - `messages`: opens and resends a message; `notices`: reports a destination's trouble
-//! - `progress`: publishes the starts and steps of workflows
+//! - `messages`: opens, cancels and resends a message; `notices`: reports a destination's trouble
+//! - `progress`: publishes the starts and steps of workflows; `expected`: the payloads that a receiver can expect
 
 pub(crate) mod callbacks;
 pub(crate) mod change;
@@ -20,6 +20,7 @@ mod context;
 pub(crate) mod control;
 pub(crate) mod data_types;
 pub(crate) mod delete;
+pub(crate) mod expected;
 pub(crate) mod messages;
 pub(crate) mod notices;
 pub(crate) mod privacy;

@@ -17,6 +17,7 @@ use crate::model::events::generation::family_of;
 use crate::model::messages::distribution::{NewDistribution, Receiver};
 use crate::model::reports::due::TRIGGER_DELAY;
 use crate::model::routing::diagnostics::Diagnostics;
+use crate::model::routing::replacement::Replacement;
 use crate::model::routing::rule::{ParsedRule, Routing};
 use crate::model::routing::subscription::{Listener, StoredSubscription};
 use crate::store::warnings::{self, Subject};
@@ -72,6 +73,10 @@ impl Router {
         if routing.is_dropped {
             return Ok(Routing::default());
         }
+        let replaced = routing
+            .payload
+            .as_deref()
+            .map(|after| Replacement::new(event.payload, after));
         let event = &Event {
             payload: routing.payload.as_deref().unwrap_or(event.payload),
             ..*event
@@ -79,8 +84,12 @@ impl Router {
         if self.stream_since.is_some_and(|since| since <= event.at) {
             streams::add(cx.tx, cx.vault, &self.owner, None, event, cx.now)?;
         }
-        routing.receivers.splice(..0, self.subscribers(cx, event)?);
-        routing.receivers.extend(self.notify_listeners(cx, event)?);
+        routing
+            .receivers
+            .splice(..0, self.subscribers(cx, event, replaced.as_ref())?);
+        routing
+            .receivers
+            .extend(self.notify_listeners(cx, event, replaced.as_ref())?);
         // A destination may be named in several places.
         let mut known = HashSet::new();
         let is_first = |receiver: &Receiver| receiver.destination_id().is_none_or(|id| known.insert(id.clone()));
@@ -89,10 +98,18 @@ impl Router {
     }
 
     /// The destinations whose patterns and filter match the event.
-    fn subscribers(&self, cx: &mut Context<'_>, event: &Event<'_>) -> Result<Vec<Receiver>> {
+    fn subscribers(
+        &self,
+        cx: &mut Context<'_>,
+        event: &Event<'_>,
+        replaced: Option<&Replacement<'_>>,
+    ) -> Result<Vec<Receiver>> {
         let (mut receivers, inputs) = (Vec::new(), LazyCell::new(|| event.inputs()));
         for known in self.destinations.iter().filter(|known| known.wants(event)) {
             let (filter, mut diagnostics) = (self.filters.get(&known.id), Diagnostics::default());
+            if let Some((replaced, filter)) = replaced.zip(filter) {
+                replaced.check("filter", &filter.condition, &mut diagnostics);
+            }
             if filter.is_none_or(|filter| filter.holds(&inputs, &mut diagnostics)) {
                 receivers.push(known.into());
             }
@@ -104,14 +121,19 @@ impl Router {
     fn apply_rules(&self, cx: &mut Context<'_>, event: &Event<'_>) -> Result<Routing> {
         let (mut routing, inputs) = (Routing::default(), LazyCell::new(|| event.inputs()));
         for rule in self.rules.iter().filter(|rule| rule.covers(event)) {
-            let diagnostics = rule.apply(event.at, &inputs, &self.destinations, &mut routing);
+            let diagnostics = rule.apply(event, &inputs, &self.destinations, &mut routing);
             warnings::record(cx.tx, cx.vault, Subject::Rule(&rule.id), &diagnostics, cx.now)?;
         }
         Ok(routing)
     }
 
     /// Triggers the reports that the event asks for. Returns the receivers of the real-time subscriptions that want it.
-    fn notify_listeners(&self, cx: &mut Context<'_>, event: &Event<'_>) -> Result<Vec<Receiver>> {
+    fn notify_listeners(
+        &self,
+        cx: &mut Context<'_>,
+        event: &Event<'_>,
+        replaced: Option<&Replacement<'_>>,
+    ) -> Result<Vec<Receiver>> {
         let (mut receivers, inputs) = (Vec::new(), LazyCell::new(|| event.inputs()));
         for Listener {
             stored,
@@ -120,6 +142,9 @@ impl Router {
         } in self.listeners.iter().filter(|each| each.covers(event))
         {
             let mut diagnostics = Diagnostics::default();
+            if let Some((replaced, condition)) = replaced.zip(filter.condition.as_ref()) {
+                replaced.check("when", condition, &mut diagnostics);
+            }
             // Asking for the condition first avoids parsing the payload.
             let is_wanted = !filter.has_condition() || filter.holds_within(allowance, &inputs, &mut diagnostics);
             warnings::record(cx.tx, cx.vault, Subject::Subscription(&stored.id), &diagnostics, cx.now)?;
@@ -162,6 +187,7 @@ impl Router {
                 creator,
                 priority: routing.priority.unwrap_or_default(),
                 payload: routing.payload.as_deref().unwrap_or(event.payload),
+                rule_input: routing.rule_input.as_ref(),
                 max_retries,
                 ..NewDistribution::new(&self.owner, event, cx.now)
             };

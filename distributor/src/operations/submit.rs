@@ -164,6 +164,7 @@ fn store(
         tenant_id: submission.tenant_id.as_deref().unwrap_or(owner),
         priority: routing.priority.unwrap_or(submission.priority),
         payload: routing.payload.as_deref().unwrap_or(payload),
+        rule_input: routing.rule_input.as_ref(),
         expires_at: cx.now + timeout.unwrap_or(TIMEOUT_DEFAULT),
         max_retries: options.max_retries.or(Some(RETRIES_DEFAULT)),
         callback_url: callback_url.transpose()?,

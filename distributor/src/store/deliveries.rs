@@ -15,7 +15,8 @@ use super::{Result, ordering};
 use crate::model::destinations::configuration::Configuration;
 use crate::model::messages::distribution::{Address, NewDistribution, Receiver, TIMEOUT_DEFAULT};
 use crate::model::messages::presentation::Presentation;
-use crate::model::secrets::vault::{Sealed, StoredPayload};
+use crate::model::routing::rule_input::RuleInput;
+use crate::model::secrets::vault::{Sealed, StoredJson, StoredPayload};
 use crate::model::stored::{new_id, null_as_default};
 use crate::model::task::Task;
 
@@ -43,8 +44,9 @@ pub(super) fn insert(tx: &mut dyn Transaction, of: &NewDistribution<'_>, to: &Re
         Address::Registered(id) => (None, id.as_str()),
         Address::Inline { target, lane } => (Some(target), &*inline_lane(of.owner, lane)),
     };
-    let delivery = NewDelivery {
-        id: &new_id(),
+    let (derived, fresh) = (of.derived_id(to), new_id());
+    let mut delivery = NewDelivery {
+        id: derived.as_ref().unwrap_or(&fresh),
         distribution_id: &of.id,
         destination_id: to.destination_id(),
         destination_name: &to.name,
@@ -55,7 +57,11 @@ pub(super) fn insert(tx: &mut dyn Transaction, of: &NewDistribution<'_>, to: &Re
         creator: to.creator,
         ordering_key: of.order_id.filter(|_| to.is_ordered && of.sequence.is_some()),
     };
-    tx.insert("distribution_deliveries", &delivery)?;
+    // A derived id can be taken, for example by another subscription with the same address.
+    if derived.is_none() || !tx.insert_new("distribution_deliveries", &delivery)? {
+        delivery.id = &fresh;
+        tx.insert("distribution_deliveries", &delivery)?;
+    }
     let job = NewTask {
         id: delivery.id,
         task: &Task::Deliver,
@@ -103,6 +109,7 @@ pub(crate) struct Outgoing {
     #[serde(with = "null_as_default")]
     pub(crate) chain: Chain,
     pub(crate) payload: StoredPayload,
+    pub(crate) rule_input: Option<StoredJson<RuleInput>>,
     /// Of its tenant.
     pub(crate) suspended_at: Option<Timestamp>,
 }
@@ -110,7 +117,7 @@ pub(crate) struct Outgoing {
 pub(crate) fn outgoing(tx: &mut dyn Transaction, id: &DeliveryId) -> Result<Option<Outgoing>> {
     tx.query_opt(
         "SELECT destination_id, target, d.creator, is_test, data_type, created_at, sequence, max_retries, chain, payload,
-             j.priority, order_id, d.distribution_id, presentation, reached,
+             j.priority, order_id, d.distribution_id, presentation, reached, rule_input,
              (SELECT suspended_at FROM tenant_settings WHERE tenant = j.owner) AS suspended_at
          FROM distribution_deliveries AS d
          JOIN distribution_jobs AS j ON j.id = d.distribution_id
@@ -205,7 +212,7 @@ pub(crate) fn set_reached(tx: &mut dyn Transaction, id: &DeliveryId, recipients:
     )
 }
 
-/// The deliveries of a distribution, in the order of its receivers.
+/// The deliveries of a distribution, by id.
 pub(crate) fn ids(tx: &mut dyn Transaction, of: &DistributionId) -> Result<Vec<DeliveryId>> {
     tx.query_as(
         "SELECT id FROM distribution_deliveries WHERE distribution_id = $1 ORDER BY id",
@@ -223,9 +230,15 @@ pub(crate) fn statuses(tx: &mut dyn Transaction, of: &DistributionId) -> Result<
 
 /// Cancels the waiting deliveries of a distribution and returns their number. Attempts in flight continue, because they may arrive.
 pub(crate) fn cancel_waiting(tx: &mut dyn Transaction, of: &DistributionId, now: Timestamp) -> Result<u64> {
+    let all = ids(tx, of)?;
+    cancel(tx, of, &all, now)
+}
+
+/// Like [`cancel_waiting`], for some of its deliveries.
+pub(crate) fn cancel(tx: &mut dyn Transaction, of: &DistributionId, ids: &[DeliveryId], now: Timestamp) -> Result<u64> {
     let mut cancelled = 0;
-    for id in ids(tx, of)? {
-        if queue::cancel(tx, &id)? {
+    for id in ids {
+        if queue::cancel(tx, id)? {
             let update = "UPDATE distribution_deliveries SET status = $2, completed_at = $3 WHERE id = $1";
             cancelled += tx.execute(update, params![id, DeliveryStatus::Cancelled, now])?;
         }
@@ -268,7 +281,7 @@ pub(crate) fn failed_of(tx: &mut dyn Transaction, of: &DistributionId) -> Result
     )
 }
 
-/// The deliveries to a destination that failed in a period, at most [`REPLAY_MAX`].
+/// The deliveries to a destination that failed in a period, at most [`REPLAY_MAX`]. Erased ones have no job, and are left out.
 pub(crate) fn failed_to(
     tx: &mut dyn Transaction,
     to: &DestinationId,
@@ -278,6 +291,7 @@ pub(crate) fn failed_to(
     let query = select!(
         FailedDelivery,
         "FROM distribution_deliveries WHERE destination_id = $1 AND status = 'failed' AND completed_at >= $2 AND completed_at < $3
+             AND EXISTS (SELECT 1 FROM jobs WHERE jobs.id = distribution_deliveries.id)
          ORDER BY completed_at LIMIT $4"
     );
     tx.query_as(query, params![to, period.start, period.end, REPLAY_MAX])

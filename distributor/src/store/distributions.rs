@@ -28,10 +28,14 @@ pub(crate) fn insert(
     }
     tx.insert("distribution_jobs", &distribution)?;
     lists::note_change(tx, &distribution.id)?;
-    let payload = "INSERT INTO distribution_payloads (distribution_id, payload) VALUES ($1, $2)";
+    // Only registered destinations can have masks.
+    let may_be_masked = |_: &_| receivers.iter().any(|to| to.destination_id().is_some());
+    let rule_input = distribution.rule_input.filter(may_be_masked);
+    let rule_input = rule_input.map(|input| vault.seal_json(input)).transpose()?;
+    let payload = "INSERT INTO distribution_payloads (distribution_id, payload, rule_input) VALUES ($1, $2, $3)";
     tx.send(
         payload,
-        params![distribution.id, vault.seal_payload(distribution.payload)?],
+        params![distribution.id, vault.seal_payload(distribution.payload)?, rule_input],
     )?;
     for receiver in receivers {
         deliveries::insert(tx, &distribution, receiver, now)?;

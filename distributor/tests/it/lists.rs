@@ -75,7 +75,7 @@ impl Stored {
             "INSERT INTO distribution_jobs
                  (id, owner, tenant_id, status, priority, data_type, callback_told, created_at, completed_at, expires_at)
              VALUES ('d{number}', 'default', 'default', '{status}', 'normal', '{kind}', 0, {created_at}, {created_at} + {number}, 0);
-             INSERT INTO distribution_payloads VALUES ('d{number}', '{payload}');
+             INSERT INTO distribution_payloads (distribution_id, payload) VALUES ('d{number}', '{payload}');
              INSERT INTO distribution_deliveries (id, distribution_id, destination_id, destination_name, status, attempts, response_time_ms)
              VALUES ('m{number}', 'd{number}', 'shop', 'shop', '{sent}', 1, {number});"
         )

@@ -318,3 +318,50 @@ async fn likely_mistakes_in_options_are_warned_of_at_once() {
         );
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_test_message_suits_a_correct_template() {
+    let (distributor, receiver) = (Distributor::start().await, Receiver::start().await);
+    let path = register(&distributor, &receiver.url(), json!({})).await;
+    let lines = json!({ "type": "array", "items": { "properties": { "price": { "type": "number" } } } });
+    distributor
+        .post_ok(
+            "/data-types",
+            json!({ "name": "invoice", "schema": { "properties": { "lines": lines } } }),
+        )
+        .await;
+    for (events, template, status) in [
+        (
+            &["delivery_completed"][..],
+            "${type} ${data.status} ${data.weight * 1000} ${data.origin.lat|round(2)}",
+            "completed",
+        ),
+        (
+            &["delivery_*"],
+            "${sequence + 1} ${60 / (data.delivered_at - data.timestamp)}",
+            "completed",
+        ),
+        (&["*"], "${data.position.lat + 1}", "completed"),
+        (
+            &["invoice"],
+            "${1 / data.lines|map(attribute='price')|sum}",
+            "completed",
+        ),
+        (&["parcel"], "${data.box.sides[1] / 2} ${data.parts|sum}", "completed"),
+        (&[], "${data.total / 100}", "completed"),
+        (&["delivery_*"], "${data.kilos / 2}", "failed"),
+    ] {
+        let change = json!({ "configuration": { "events": events }, "transform_config": { "template": template } });
+        patch(&distributor, &path, change).await;
+        let test = distributor.post_ok(&format!("{path}/test"), Value::Null).await;
+        distributor
+            .status(test["distribution_id"].as_str().unwrap(), status)
+            .await;
+        assert_eq!(
+            distributor.get(&path).await["delivery_health"]["state"],
+            "ok",
+            "{template}"
+        );
+    }
+    assert!(receiver.received()[0].text.contains("test delivered"));
+}

@@ -292,6 +292,24 @@ impl Distributor {
         answer["distribution_id"].as_str().unwrap().to_owned()
     }
 
+    /// Cancels a message, which is refused during one of its attempts.
+    pub(crate) async fn cancel_message(&self, message: &Value) {
+        let path = format!("/messages/{}/cancel", message["webhook_id"].as_str().unwrap());
+        let cancel =
+            async || (self.call(Method::POST, &path, Value::Null).await.1["status"] == "cancelled").then_some(());
+        eventually("it is cancelled", cancel).await;
+    }
+
+    /// Waits until a query finds this many messages. Returns them, oldest first.
+    pub(crate) async fn messages(&self, query: &str, count: usize) -> Vec<Value> {
+        eventually(&format!("{count} messages have {query}"), async || {
+            let list = self.get(&format!("/messages?limit=1000&{query}")).await;
+            let messages = list["messages"].as_array().unwrap();
+            (messages.len() == count).then(|| messages.iter().rev().cloned().collect())
+        })
+        .await
+    }
+
     /// Waits until the first delivery of a distribution has an error. Returns it.
     pub(crate) async fn error_of(&self, id: &str) -> String {
         let path = format!("/distribution/{id}/status");

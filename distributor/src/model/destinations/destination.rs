@@ -370,7 +370,7 @@ pub(crate) struct Subscriber {
     #[serde(with = "null_as_default")]
     pub(crate) creator: Creator,
     pub(crate) created_at: Timestamp,
-    events: Json<Vec<String>>,
+    pub(crate) events: Json<Vec<String>>,
     #[serde(with = "null_as_default")]
     event_generation: Generation,
     pub(crate) event_filter: Option<String>,

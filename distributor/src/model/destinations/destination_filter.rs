@@ -10,7 +10,7 @@ use crate::model::routing::diagnostics::Diagnostics;
 /// A stored filter, parsed for one transaction.
 #[derive(Debug)]
 pub(crate) struct DestinationFilter {
-    condition: Condition,
+    pub(crate) condition: Condition,
     allowance: Allowance,
 }
 

@@ -4,13 +4,14 @@
 //! item, and a number for one item.
 
 use api_common::checks::check_texts;
+use distributor_api::subscription::ReportType;
 use error::{Error, Result};
 use expr::Json;
 
 /// What a receiver gets instead of the value.
-const MASK: &str = "********";
+pub(crate) const MASK: &str = "********";
 /// How every path begins.
-const ROOT: &str = "data.";
+pub(crate) const ROOT: &str = "data.";
 
 /// Rejects paths that would mask nothing although their author expects them to.
 pub(crate) fn check(field: &str, paths: &[String]) -> Result<()> {
@@ -25,6 +26,35 @@ pub(crate) fn check(field: &str, paths: &[String]) -> Result<()> {
             format!("{field}[{index}]"),
             format!("{path:?}; expected `data` and names or * after dots, such as data.items.price, also for lists"),
         )),
+    }
+}
+
+/// Adds the paths at which messages of the type `kind` repeat the masked fields of an order.
+pub(crate) fn with_copies(paths: &[String], kind: &str) -> Vec<String> {
+    let (mut all, report) = (paths.to_vec(), ReportType::from_name(kind));
+    for field in paths.iter().filter_map(|path| path.strip_prefix(ROOT)) {
+        all.push(match (report, field) {
+            (Some(ReportType::Risk), "drone_id") => "data.lost_drones.*".to_owned(),
+            (Some(ReportType::Risk), _) => format!("data.orders.*.{field}"),
+            (Some(ReportType::Collected), _) => format!("data.events.*.{field}"),
+            (Some(ReportType::Compliance), "tenant") => "data.entries.tenant".to_owned(),
+            (Some(ReportType::Performance), "tenant") => "data.tenants".to_owned(),
+            (None, "drone_id") if kind.starts_with("delivery_") => "data.history.drone_id".to_owned(),
+            _ => continue,
+        });
+    }
+    all
+}
+
+/// Replaces the warnings of a report's filter, which can quote any field of an order.
+pub(crate) fn hide_quotes(report: &mut Json) {
+    let warnings = report
+        .as_object_mut()
+        .and_then(|fields| fields.get_mut("warnings")?.as_array_mut());
+    for warning in warnings.into_iter().flatten() {
+        if warning.as_str().is_some_and(|text| text.starts_with("when")) {
+            *warning = "when has a warning that may quote a masked value; the subscription shows it".into();
+        }
     }
 }
 

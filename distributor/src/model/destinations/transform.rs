@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 
 use distributor_api::options::TransformConfig;
+use distributor_api::subscription::ReportType;
 use error::{Error, Result};
 use expr::{Json, Template};
 use serde::{Deserialize, Serialize};
@@ -13,6 +14,7 @@ use super::masked_fields;
 use crate::model::events::event::{Inputs, NAMES};
 use crate::model::messages::webhook::{self, Envelope};
 use crate::model::routing::diagnostics::Diagnostics;
+use crate::model::routing::rule_input::RuleInput;
 
 /// Longest template, in bytes of JSON.
 const TEMPLATE_MAX: usize = 16 * 1024;
@@ -68,10 +70,13 @@ impl Transform {
         &self,
         envelope: Envelope<'_>,
         payload: String,
+        rule_input: Option<RuleInput>,
         renamed: &BTreeMap<String, String>,
         diagnostics: &mut Diagnostics,
     ) -> Result<String, TransformError> {
-        let payload = self.masked(payload).map_err(TransformError::Mask)?;
+        let payload = self
+            .masked(envelope, payload, rule_input)
+            .map_err(TransformError::Mask)?;
         let Some(template) = &self.template else {
             return webhook::body(envelope, &payload, renamed).map_err(TransformError::Rename);
         };
@@ -90,12 +95,20 @@ impl Transform {
         Ok(body.to_string())
     }
 
-    fn masked(&self, payload: String) -> serde_json::Result<String> {
+    /// Masks before and after the template of a rule.
+    fn masked(&self, envelope: Envelope<'_>, payload: String, input: Option<RuleInput>) -> serde_json::Result<String> {
         if self.masked_fields.is_empty() {
             return Ok(payload);
         }
-        let mut data = payload.parse()?;
-        masked_fields::apply(&mut data, &self.masked_fields);
+        let masks = masked_fields::with_copies(&self.masked_fields, envelope.kind);
+        let mut data = match input {
+            Some(input) => input.render_masked(&masks, envelope)?,
+            None => payload.parse()?,
+        };
+        masked_fields::apply(&mut data, &masks);
+        if ReportType::from_name(envelope.kind).is_some_and(|kind| kind != ReportType::Generated) {
+            masked_fields::hide_quotes(&mut data);
+        }
         Ok(data.to_string())
     }
 }

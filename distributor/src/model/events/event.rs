@@ -28,6 +28,8 @@ pub(crate) struct Event<'a> {
     pub(crate) data_subject: Option<&'a str>,
     /// The order whose step it is.
     pub(crate) order_id: Option<&'a str>,
+    /// The alert whose start or end it is.
+    pub(crate) alert_id: Option<&'a str>,
     pub(crate) creator: Creator,
     /// What led to it.
     pub(crate) chain: &'a Chain,
@@ -44,6 +46,7 @@ impl<'a> Event<'a> {
             payload,
             data_subject: None,
             order_id: None,
+            alert_id: None,
             creator,
             chain,
         }

@@ -85,7 +85,7 @@ pub(crate) struct BuiltIn {
     pub(crate) name: &'static str,
     description: &'static str,
     pub(crate) reach: Reach,
-    schema: Schema,
+    pub(crate) schema: Schema,
 }
 
 /// A message as receivers of webhooks get it.

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use api_common::TenantId;
 use api_common::chain::Chain;
+use api_common::checks::hash_of;
 use clock::Timestamp;
 use distributor_api::destination::DestinationStatus;
 use distributor_api::distribution::{
@@ -11,7 +12,7 @@ use distributor_api::distribution::{
     DistributionSummary,
 };
 use distributor_api::submission::RETRIES_DEFAULT;
-use distributor_api::{BatchId, Creator, DestinationId, DistributionId, Priority};
+use distributor_api::{BatchId, Creator, DeliveryId, DestinationId, DistributionId, Priority};
 use error::{Error, Result};
 use serde::{Deserialize, Serialize};
 
@@ -20,6 +21,7 @@ use super::presentation::Presentation;
 use crate::model::destinations::configuration::Configuration;
 use crate::model::destinations::destination::Subscriber;
 use crate::model::events::event::Event;
+use crate::model::routing::rule_input::RuleInput;
 use crate::model::secrets::vault::{Sealed, SealedText, Vault};
 use crate::model::stored::{new_id, null_as_default, unless_default};
 
@@ -66,6 +68,11 @@ pub(crate) struct NewDistribution<'a> {
     /// JSON
     #[serde(skip)]
     pub(crate) payload: &'a str,
+    #[serde(skip)]
+    pub(crate) rule_input: Option<&'a RuleInput>,
+    /// The order or alert in the KV from which it was made.
+    #[serde(skip)]
+    pub(crate) record_id: Option<&'a str>,
     /// Its deliveries wait until the earlier distributions of its batch have ended.
     #[serde(skip)]
     pub(crate) is_held: bool,
@@ -100,8 +107,26 @@ impl<'a> NewDistribution<'a> {
             chain: unless_default(event.chain),
             sequence: event.sequence,
             payload: event.payload,
+            rule_input: None,
+            record_id: event.order_id.or(event.alert_id),
             is_held: false,
         }
+    }
+
+    /// The id of the message to a receiver, if the event comes from the KV.
+    ///
+    /// After a restore the events since the backup are created again, and receivers must recognise them. Like other ids, these
+    /// sort by time. The steps of an order follow in their sequence, and the receivers of each event in one order.
+    pub(crate) fn derived_id(&self, to: &Receiver) -> Option<DeliveryId> {
+        let address = match &to.address {
+            Address::Registered(id) => id.as_str(),
+            Address::Inline { lane, .. } => lane,
+        };
+        let cause = hash_of(&(self.owner, self.record_id?, self.data_type, self.sequence, address));
+        let (step, name) = (self.sequence.unwrap_or(0).min(0xfff), hash_of(&to.name));
+        let time = format!("{:012x}", self.created_at.as_millis());
+        // The layout of a UUID of version 7.
+        Some(format!("{}-{}-7{step:03x}-8{name:.3}-{cause:.12}", &time[..8], &time[8..12]).into())
     }
 }
 

@@ -13,7 +13,7 @@ use crate::model::events::event::{Inputs, NAMES, matches};
 #[derive(Debug, Default)]
 pub(crate) struct Filter {
     events: Vec<String>,
-    condition: Option<Condition>,
+    pub(crate) condition: Option<Condition>,
 }
 
 impl Filter {

@@ -14,6 +14,7 @@ use expr::Template;
 use super::allowance::Allowance;
 use super::diagnostics::Diagnostics;
 use super::filter::Filter;
+use super::rule_input::RuleInput;
 use crate::model::destinations::configuration::check_length;
 use crate::model::destinations::destination::Subscriber;
 use crate::model::destinations::transform::check_template;
@@ -61,6 +62,7 @@ pub(crate) struct Routing {
     pub(crate) priority: Option<Priority>,
     /// JSON from a rule's template.
     pub(crate) payload: Option<String>,
+    pub(crate) rule_input: Option<RuleInput>,
 }
 
 /// A stored rule with its filter and template parsed.
@@ -102,7 +104,7 @@ impl ParsedRule {
     /// Adds what this rule decides about an event that it covers.
     pub(crate) fn apply(
         &self,
-        at: Timestamp,
+        event: &Event<'_>,
         inputs: &Inputs,
         registered: &[Subscriber],
         routing: &mut Routing,
@@ -117,7 +119,7 @@ impl ParsedRule {
         let actions = &self.rule.actions;
         routing.is_dropped |= actions.drop;
         for name in &actions.destinations {
-            let is_newer = |known: &Subscriber| known.name == *name && known.created_at > at;
+            let is_newer = |known: &Subscriber| known.name == *name && known.created_at > event.at;
             match Receiver::named(registered, name) {
                 Ok(_) if registered.iter().any(is_newer) => {}
                 Ok(receiver) => routing.receivers.push(receiver),
@@ -131,6 +133,9 @@ impl ParsedRule {
         routing.priority = routing.priority.or(actions.priority);
         if routing.payload.is_none() {
             routing.payload = self.render(inputs, &mut diagnostics);
+            if let (Some(_), Some(template), Some(parsed)) = (&routing.payload, &actions.template, &self.template) {
+                routing.rule_input = RuleInput::new(template, parsed, event.payload);
+            }
         }
         diagnostics
     }
