@@ -69,9 +69,10 @@ export class MessageDialog {
       this.payload,
     );
     [this.unread, this.alert] = [el("p", { role: "alert" }), el("p", { role: "alert" })];
-    this.resend = action("resend", () => this.sendAgain(), { class: "small strong", hidden: true });
-    const close = action("close", () => this.dialog.close(), { class: "small", autofocus: true });
-    const foot = el("div", { class: "hook-foot" }, this.unread, this.alert, el("div", { class: "actions" }, close, this.resend));
+    this.resend = action("resend", () => this.change("resend"), { class: "small strong", hidden: true });
+    this.cancel = action("cancelMessage", () => this.change("cancel"), { class: "small", hidden: true });
+    this.close = action("close", () => this.dialog.close(), { class: "small", autofocus: true });
+    const foot = el("div", { class: "hook-foot" }, this.unread, this.alert, el("div", { class: "actions" }, this.close, this.cancel, this.resend));
     this.dialog = openDialog(word("message"), this.body, foot);
     this.dialog.classList.add("wide");
     this.dialog.addEventListener("close", onClose);
@@ -89,10 +90,10 @@ export class MessageDialog {
     }
   }
 
-  async sendAgain() {
+  async change(verb) {
     setText(this.alert, "");
     try {
-      await send("POST", `${pathOf(this.id)}/resend`);
+      await send("POST", `${pathOf(this.id)}/${verb}`);
     } catch (error) {
       setText(this.alert, failure(error));
     }
@@ -123,6 +124,8 @@ export class MessageDialog {
     setText(this.payload, message.payload === null ? word("noPayload") : pretty(message.payload));
     // It stays while it has the focus, which would otherwise be lost.
     this.resend.hidden = !mayOperate() || (waiting !== null && this.resend !== document.activeElement);
+    if (waiting === null && this.cancel === document.activeElement) this.close.focus();
+    this.cancel.hidden = !mayOperate() || waiting === null;
     this.onRead(message);
   }
 }

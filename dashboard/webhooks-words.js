@@ -130,6 +130,7 @@ addViewWords({
   noAttempts: ["None yet, or none in the last 30 days.", "Ancora nessuno, o nessuno negli ultimi 30 giorni."],
   payload: ["Payload", "Contenuto"],
   noPayload: ["It is empty, or was erased.", "È vuoto, o è stato cancellato."],
+  cancelMessage: ["Cancel message", "Annulla il messaggio"],
   resend: ["Send again", "Invia di nuovo"],
   "is.pending": ["waiting", "in attesa"],
   "is.retry": ["retrying", "da ritentare"],

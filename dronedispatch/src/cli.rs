@@ -46,7 +46,7 @@ pub const COMMAND_GROUPS: &[CommandGroup] = &[
     CommandGroup::new(
         "dronedispatch webhooks",
         "Messages",
-        &["test", "messages", "message", "resend", "replay"],
+        &["test", "messages", "message", "cancel", "resend", "replay"],
     ),
     CommandGroup::new("dronedispatch webhooks", "Other", &["rules", "subscriptions", "help"]),
     CommandGroup::new(

@@ -129,6 +129,15 @@ def test_a_failing_shop_is_found_fixed_and_replayed(webhooks: Webhooks, shop: Sh
     assert (deleted["failed_messages"], webhooks.ids(deleted["destination_id"])) == (1, [waiting, failed])
 
 
+def test_a_waiting_message_is_cancelled(webhooks: Webhooks, shop: Shop) -> None:
+    webhooks.run("add", "shop", f"{shop.url}/hook", "--set", 'rate_limit={"requests":1,"window_seconds":3600}')
+    webhooks.run("test", "shop")
+    webhooks.run("test", "shop", "--wait", "0")
+    [waiting] = webhooks.ids("--status", "waiting")
+    assert webhooks.text("cancel", waiting) == f"{waiting} to shop is cancelled\n"
+    assert "its status is cancelled" in webhooks.text("cancel", waiting, code=1)
+
+
 def test_secrets_come_from_files_and_survive_changes(webhooks: Webhooks, shop: Shop, tmp_path: Path) -> None:
     (tmp_path / "token").write_text("Bearer hunter2\r\n")
     flags = ["--set-file", "configuration.headers.Authorization=token", "--signing-secret-file", "-"]

@@ -263,6 +263,20 @@ def test_a_backlog_says_why_it_waits_in_every_layout(page: Page, system: System,
     assert not serious_faults(page)
 
 
+def test_a_waiting_message_is_cancelled(page: Page, system: System, shop: Shop) -> None:
+    chosen = register(system, "florist", f"{shop.url}/204")
+    system.call("PATCH", f"{API}/destinations/{chosen}", {"rate_limit": {"requests": 1, "window_seconds": 3600}})
+    submit(system, "florist", 1, 2)
+    query = f"destination_id={chosen}&status="
+    assert wait_for(lambda: system.call("GET", f"{API}/messages?{query}success")["messages"], WAIT_SEC)
+    page.goto(f"{system.lb}/dashboard#webhooks?{query}waiting")
+    page.get_by_test_id("message").get_by_role("button").click()
+    button(page, "Cancel message").click()
+    expect(dialog(page).get_by_role("status")).to_contain_text("cancelled")
+    expect(button(page, "Cancel message")).to_be_hidden()
+    expect(button(dialog(page), "Close")).to_be_focused()
+
+
 def test_rules_and_subscriptions_are_added_changed_and_deleted(page: Page, system: System, shop: Shop) -> None:
     register(system, "depot", f"{shop.url}/204")
     actions = {"destinations": ["depot"], "template": {"account": LONG_NUMBER}}

@@ -1,4 +1,4 @@
-//! Lists and opens messages, and sends them: a test, one again, or all that failed.
+//! Lists, opens and cancels messages, and sends them: a test, one again, or all that failed.
 
 use std::time::{Duration, Instant};
 
@@ -78,6 +78,12 @@ pub(super) enum Action {
         #[arg(required = true, value_parser = name, value_name = "ID")]
         ids: Vec<String>,
     },
+    /// Cancel waiting messages; other receivers still get theirs
+    Cancel {
+        /// Their webhook-ids
+        #[arg(required = true, value_parser = name, value_name = "ID")]
+        ids: Vec<String>,
+    },
 }
 
 #[derive(Debug, clap::Args)]
@@ -119,7 +125,7 @@ impl Action {
     pub(super) fn effect(&self) -> Effect {
         match self {
             Self::Test { .. } | Self::Messages(_) | Self::Message { .. } => Effect::Harmless,
-            Self::Replay { .. } | Self::Resend { .. } => Effect::Destructive,
+            Self::Replay { .. } | Self::Resend { .. } | Self::Cancel { .. } => Effect::Destructive,
         }
     }
 
@@ -135,17 +141,29 @@ impl Action {
             Self::Messages(filter) => list(api, output, filter).await,
             Self::Message { id } => show(output, &api.get(&format!("/messages/{}", encode_key(id))).await?),
             Self::Resend { ids } => {
-                for id in ids {
-                    let path = format!("/messages/{}/resend", encode_key(id));
-                    let sent = api.request(Method::POST, &path).send::<Json>().await;
-                    let sent = sent.with_context(|| visible_in_line(id).into_owned())?;
-                    let (id, to) = (inline(&sent["webhook_id"]), inline(&sent["destination"]));
-                    output.print(&sent, &format!("{id} is sent to {to} again"))?;
-                }
-                Ok(())
+                change_each(api, output, ids, "resend", |to| format!("is sent to {to} again")).await
             }
+            Self::Cancel { ids } => change_each(api, output, ids, "cancel", |to| format!("to {to} is cancelled")).await,
         }
     }
+}
+
+/// Applies `action` to messages until one fails. `done` words the result, given the destination.
+async fn change_each(
+    api: &Gateway,
+    output: Output,
+    ids: &[String],
+    action: &str,
+    done: fn(&str) -> String,
+) -> anyhow::Result<()> {
+    for id in ids {
+        let path = format!("/messages/{}/{action}", encode_key(id));
+        let changed = api.request(Method::POST, &path).send::<Json>().await;
+        let changed = changed.with_context(|| visible_in_line(id).into_owned())?;
+        let (id, to) = (inline(&changed["webhook_id"]), inline(&changed["destination"]));
+        output.print(&changed, &format!("{id} {}", done(&to)))?;
+    }
+    Ok(())
 }
 
 async fn list(api: &Gateway, output: Output, filter: &Filter) -> anyhow::Result<()> {
