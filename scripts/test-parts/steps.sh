@@ -66,13 +66,19 @@ step_clippy() {
   cargo build "${WORKSPACE[@]}" --all-targets 2>&1 | awk '{ print } /^warning: .* generated [0-9]+ warning/ { code = 1 } END { exit code }'
 }
 step_unit() {
-  local code=0
+  local code=0 clusters=$'/kvfront/Cargo.toml\tit\t'
   # The same cases each time, so that a failure comes from the change. Plain `cargo test` takes fresh ones.
   export PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:-1}
+  # Linux shares the CPU among process sessions, and each PostgreSQL connection is one. Tests beside these would starve.
+  if [ -n "$TEST_ALL" ]; then
+    awk -F'\t' '$1 ~ /\/(distributor|workflow)\/Cargo.toml$/ && $2 == "it" { print $0 "\tTEST_POSTGRES=1" }' "$TEST_PROGRAMS" |
+      scripts/test-parts/run-programs "$LOGS/unit-postgres" || code=$?
+  fi
+  # Each of these tests runs a whole cluster, which misses the KV's 2 s deadline with less than about a tenth of a core.
+  grep -F "$clusters" "$TEST_PROGRAMS" | scripts/test-parts/run-programs "$LOGS/unit-clusters" || code=$?
   {
-    [ -z "$TEST_ALL" ] || awk -F'\t' '$1 ~ /\/(distributor|workflow)\/Cargo.toml$/ && $2 == "it" { print $0 "\tTEST_POSTGRES=1" }' "$TEST_PROGRAMS"
     # Integration tests take longest, so they start first.
-    awk -F'\t' '$2 == "it"' "$TEST_PROGRAMS"
+    awk -F'\t' '$2 == "it"' "$TEST_PROGRAMS" | grep -vF "$clusters"
     awk -F'\t' '$2 != "it" && $2 != "e2e"' "$TEST_PROGRAMS"
   } | scripts/test-parts/run-programs "$LOGS/unit" || code=$?
   cargo test "${WORKSPACE[@]}" --doc --no-fail-fast --quiet | grep -vE '^$|^running|^test result: ok. 0 passed' || code=$?
