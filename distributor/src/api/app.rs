@@ -1,10 +1,12 @@
 //! What the handlers share.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use api_common::chain::Chain;
 use axum::extract::{FromRequestParts, State};
 use distributor_api::Creator;
+use distributor_api::submission::Target;
 use http::request::Parts;
 use service::Tasks;
 use service::auth::{Principal, Right};
@@ -15,6 +17,7 @@ use tokio::sync::watch;
 use crate::channels::Channels;
 use crate::model::tenants::caller::Caller;
 use crate::model::tenants::caller::Key;
+use crate::operations::addresses::{self, DirectAddress};
 use crate::operations::{Context, Storage};
 use crate::orders::Interest;
 use crate::reporting::Generator;
@@ -76,7 +79,7 @@ impl App {
         Ok(written)
     }
 
-    /// Adds the warnings that depend on other rows. The request's change is committed, so a failure is only one more warning.
+    /// Adds the warnings that depend on other rows. They never decide a request, so a failure is only one more warning.
     pub(super) async fn warn(
         &self,
         warnings: &Warnings,
@@ -85,9 +88,21 @@ impl App {
         match self.storage.read(find).await {
             Ok(found) => found.into_iter().for_each(|warning| warnings.add(warning)),
             Err(error) => {
-                tracing::warn!(%error, "cannot compare masks and filters with the rules");
-                warnings.add("masks and filters were not compared with the rules; the distributor's log says why");
+                tracing::warn!(%error, "cannot compare a request with the stored rules and receivers");
+                warnings.add(
+                    "the request was not compared with the stored rules and receivers; the distributor's log says why",
+                );
             }
+        }
+    }
+
+    /// Warns of the targets that bypass the masks of a registered destination. Only those with an endpoint cost a read.
+    pub(super) async fn warn_of_targets(&self, warnings: &Warnings, caller: &Caller, targets: &[Target]) {
+        let direct: BTreeSet<_> = targets.iter().filter_map(DirectAddress::of_target).collect();
+        if !direct.is_empty() {
+            let caller = caller.clone();
+            self.warn(warnings, move |cx| addresses::bypassed_masks(cx, &caller, &direct))
+                .await;
         }
     }
 

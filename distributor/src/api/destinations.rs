@@ -8,7 +8,7 @@ use distributor_api::DestinationId;
 use distributor_api::audit::AuditAction;
 use distributor_api::destination::{
     AcceptedTest, DeletedDestination, DestinationDetails, DestinationList, DestinationPatch, DestinationQuery,
-    DestinationWithSecret, NewDestination, Protocol, ReplayPeriod, WithoutCreator,
+    DestinationWithSecret, Protocol, ReplayPeriod, WithoutCreator,
 };
 use distributor_api::distribution::Replayed;
 use distributor_api::ownership::{ListQuery, TenantQuery};
@@ -18,8 +18,9 @@ use service::http::route::{delete, get, patch, post, put};
 use service::http::{Created, Json, Path, Query, Warnings};
 
 use super::app::{AppRoute, AppState, Result};
+use super::options::Registration;
 use super::read_only::EditedDestination;
-use super::{misspelt, options, warnings};
+use super::{misspelt, warnings};
 use crate::model::destinations::destination::Destination;
 use crate::model::secrets::masking::Update;
 use crate::model::tenants::caller::Caller;
@@ -75,10 +76,9 @@ async fn register(
     State(app): AppState,
     caller: Caller,
     warnings: Warnings,
-    Json(fields): Json<NewDestination>,
+    Registration(fields): Registration,
 ) -> Result<Created<DestinationWithSecret>> {
     let (vault, now) = (&app.storage.vault, app.storage.clock.timestamp());
-    options::reject_misspelt(&fields.0, &warnings)?;
     if fields.0.secret.is_some() && fields.0.protocol != Some(Protocol::Rest) {
         warnings.add("secret has no effect; only the protocol REST is signed");
     }
@@ -136,7 +136,6 @@ async fn change(
     } else {
         Update::Put
     };
-    options::reject_misspelt(&change.fields, &warnings)?;
     // An empty `transform_config` removes the mapping. One that has only misspelt fields must not.
     if warnings
         .unknown_paths()

@@ -3,6 +3,7 @@
 //! Other unknown fields only get a warning.
 
 use api_common::nearest;
+use serde_json::Value;
 use service::http::{ApiError, Warnings};
 
 /// A field or parameter without which a request does more.
@@ -54,7 +55,7 @@ pub(super) const FILTERS: LimitingField = LimitingField {
 };
 pub(super) const FILTER: LimitingField = LimitingField {
     field: "filter",
-    synonyms: &["condition", "when"],
+    synonyms: &["condition", "when", "where", "if", "eventfilter"],
     otherwise: "the destination would get more events",
 };
 pub(super) const MASKED_FIELDS: LimitingField = LimitingField {
@@ -69,6 +70,21 @@ pub(super) const MASKED_FIELDS: LimitingField = LimitingField {
         "hiddenfield",
     ],
     otherwise: "the values would be sent unmasked",
+};
+pub(super) const TRANSFORM_CONFIG: LimitingField = LimitingField {
+    field: "transform_config",
+    synonyms: &["transform", "transformation"],
+    otherwise: "the whole payload would be sent unmasked",
+};
+pub(super) const TEMPLATE: LimitingField = LimitingField {
+    field: "transform_config.template",
+    synonyms: &["bodytemplate", "payloadtemplate"],
+    otherwise: "the whole payload would be sent",
+};
+pub(super) const DATA_SUBJECT: LimitingField = LimitingField {
+    field: "metadata.data_subject",
+    synonyms: &[],
+    otherwise: "the person's export and erasure would miss the data",
 };
 pub(super) const SCHEDULE: LimitingField = LimitingField {
     field: "delivery_preferences.schedule",
@@ -129,7 +145,28 @@ impl LimitingField {
         warnings.parameters(&[]);
         // Rejects a request whose unknown names are too many to be listed.
         warnings.reject_misspelt(&[])?;
-        let Some(path) = warnings.unknown_paths().into_iter().find(|path| self.is_meant_by(path)) else {
+        self.reject_first(warnings, |path| self.is_meant_by(path))
+    }
+
+    /// Rejects a request that has this field inside an unknown one, whatever that is called.
+    pub(super) fn reject_nested(self, body: &Value, warnings: &Warnings) -> Result<(), ApiError> {
+        self.reject_first(warnings, |path| {
+            self.is_in(path.split('.').fold(body, |part, name| &part[name]))
+        })
+    }
+
+    fn is_in(self, value: &Value) -> bool {
+        match value {
+            Value::Object(fields) => fields
+                .iter()
+                .any(|(name, value)| self.resembles(name) || self.is_in(value)),
+            Value::Array(items) => items.iter().any(|item| self.is_in(item)),
+            _ => false,
+        }
+    }
+
+    fn reject_first(self, warnings: &Warnings, is_meant: impl Fn(&str) -> bool) -> Result<(), ApiError> {
+        let Some(path) = warnings.unknown_paths().into_iter().find(|path| is_meant(path)) else {
             return Ok(());
         };
         let Self { field, otherwise, .. } = self;
@@ -139,13 +176,21 @@ impl LimitingField {
 
     fn is_meant_by(self, path: &str) -> bool {
         let (parent, name) = path.rsplit_once('.').unwrap_or(("", path));
+        // Senders have metadata of their own, such as `data`, so only a typo counts there.
+        if let Some(own_name) = self.field.strip_prefix("metadata.") {
+            return self.resembles(name) && name.len().abs_diff(own_name.len()) <= 1;
+        }
         // Metadata describe the payload, which may have a destination of its own.
         if parent.ends_with("metadata") || parent.contains("destinations[") {
             return false;
         }
-        let own_name = self.field.rsplit('.').next().unwrap_or(self.field);
         let plain = name.to_lowercase().replace(['_', '-'], "");
-        nearest(name, &[own_name]).is_some() || self.synonyms.contains(&plain.trim_end_matches('s'))
+        self.resembles(name) || self.synonyms.contains(&plain.trim_end_matches('s'))
+    }
+
+    fn resembles(self, name: &str) -> bool {
+        let own_name = self.field.rsplit('.').next().unwrap_or(self.field);
+        nearest(name, &[own_name]).is_some()
     }
 }
 
@@ -168,6 +213,9 @@ mod tests {
             (FILTERS, "subscriber_type", false),
             (SCHEDULE, "schedule", true),
             (TO, "to_date", true),
+            (DATA_SUBJECT, "distributions[1].metadata.dataSubject", true),
+            (DATA_SUBJECT, "metadata.data", false),
+            (DATA_SUBJECT, "metadata.data_source", false),
         ] {
             assert_eq!(limiting.is_meant_by(path), is_meant, "{path}");
         }

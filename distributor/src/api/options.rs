@@ -1,8 +1,10 @@
 //! Warns of a destination's options that have no effect, and rejects misspelt ones whose absence would reveal data.
 
-use distributor_api::destination::DestinationChange;
+use axum::extract::{FromRequest, Request};
+use distributor_api::destination::{DestinationChange, NewDestination};
 use expr::Json;
-use service::http::Warnings;
+use service::http::route::{Input, Route};
+use service::http::{self, ApiError, Warnings};
 
 use super::app::Result;
 use super::{misspelt, order_fields};
@@ -12,11 +14,44 @@ use crate::model::destinations::destination::Destination;
 use crate::model::events::event::matches;
 use crate::model::events::event_types::order_events;
 
-pub(super) fn reject_misspelt(change: &DestinationChange, warnings: &Warnings) -> Result<()> {
+/// The body of a request that registers a destination.
+#[derive(Debug)]
+pub(super) struct Registration(pub(super) NewDestination);
+
+impl Input for Registration {
+    fn describe<S>(route: Route<S>) -> Route<S> {
+        http::Json::<NewDestination>::describe(route)
+    }
+}
+
+impl<S: Send + Sync> FromRequest<S> for Registration {
+    type Rejection = ApiError;
+
+    async fn from_request(request: Request, _: &S) -> Result<Self> {
+        let body = http::Json::<NewDestination>::checked(request, |new, text, warnings| {
+            reject_misspelt(&new.0, text, warnings)
+        });
+        Ok(Self(body.await?.0))
+    }
+}
+
+/// `text` is the JSON of `change`.
+pub(super) fn reject_misspelt(change: &DestinationChange, text: &[u8], warnings: &Warnings) -> Result<()> {
+    // A template can have numbers that `Value` cannot hold. Then only the unknown names themselves are checked.
+    let body = serde_json::from_slice(text).unwrap_or_default();
+    let transform = change.transform_config.as_ref();
+    if transform.is_none() {
+        misspelt::TRANSFORM_CONFIG.reject(warnings)?;
+    }
+    if transform.is_none_or(|transform| transform.template.is_none()) {
+        misspelt::TEMPLATE.reject(warnings)?;
+    }
     if change.filter.is_none() {
         misspelt::FILTER.reject(warnings)?;
+        misspelt::FILTER.reject_nested(&body, warnings)?;
     }
-    misspelt::MASKED_FIELDS.reject(warnings)
+    misspelt::MASKED_FIELDS.reject(warnings)?;
+    misspelt::MASKED_FIELDS.reject_nested(&body, warnings)
 }
 
 pub(super) fn warn(destination: &Destination, configuration: &Configuration, warnings: &Warnings) {

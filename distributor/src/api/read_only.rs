@@ -17,6 +17,7 @@ use serde_json::Value;
 use service::http::route::{Input, Route};
 use service::http::{ApiError, Json, Warnings};
 
+use super::options;
 use crate::model::destinations::edit::DestinationEdit;
 
 type Names = &'static [&'static str];
@@ -140,9 +141,9 @@ impl<S: Send + Sync> FromRequest<S> for EditedDestination {
 
     async fn from_request(request: Request, _: &S) -> Result<Self, ApiError> {
         let mut copies = Copies::default();
-        let body = Json::<WithReadOnly<DestinationEdit>>::checked(request, |_, text, _| {
+        let body = Json::<WithReadOnly<DestinationEdit>>::checked(request, |edit, text, warnings| {
             copies = serde_json::from_slice(text).map_err(|error| ApiError::invalid(error.to_string()))?;
-            Ok(())
+            options::reject_misspelt(&edit.0.fields, text, warnings)
         });
         let Json(WithReadOnly(change)) = body.await?;
         Ok(Self(change, copies))

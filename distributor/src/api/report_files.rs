@@ -65,6 +65,9 @@ async fn submit(
         misspelt::DESTINATIONS.reject(&warnings)?;
         misspelt::FILE_SUBSCRIPTION.reject(&warnings)?;
     }
+    if request.metadata.data_subject.is_none() {
+        misspelt::DATA_SUBJECT.reject(&warnings)?;
+    }
     let file = File::submitted(&request, &app.channels)?;
     if file.bytes.len() > FILE_MAX_BYTES {
         let size = file.bytes.len();
@@ -72,6 +75,8 @@ async fn submit(
             format!("content_base64: the file has {size} bytes; at most {FILE_MAX_BYTES} (10 MiB) are allowed");
         return Err(ApiError::too_large(detail).with_field("content_base64"));
     }
+    app.warn_of_targets(&warnings, &caller, request.destinations.as_deref().unwrap_or_default())
+        .await;
     let mut idempotency = Idempotency {
         key: None,
         hash: hash_of(&request),

@@ -1,6 +1,7 @@
 //! `/reporting/…`, except the stream.
 
 use std::ops::Range;
+use std::sync::Arc;
 
 use axum::extract::State;
 use clock::Timestamp;
@@ -25,7 +26,7 @@ use crate::model::routing::subscription;
 use crate::model::stored::new_id;
 use crate::model::tenants::caller::Caller;
 use crate::operations::configure::save_subscription;
-use crate::operations::reports;
+use crate::operations::{addresses, reports};
 use crate::store::{catalog, deliveries, listings, subscriptions};
 
 pub(super) fn routes() -> [AppRoute; 4] {
@@ -65,11 +66,16 @@ async fn subscribe(
     // The creator has a column of its own, and only lists show it.
     let (requested, stored, channels) = (spec.creator.take(), spec.clone(), app.channels.clone());
     let data_types = app.tenants.data_type_names(&caller.tenant);
-    let saved = app.write_subscribers(move |cx| {
+    let (reader, name) = (caller.clone(), spec.subscription_id.clone());
+    let saved = Arc::clone(&app).write_subscribers(move |cx| {
         save_subscription(cx, &caller, &stored, requested, AuditAction::Subscribe, &channels)
     });
     let (creator, is_new) = saved.await?;
     warnings::of_subscription(&spec, creator, now, &data_types, &warnings);
+    app.warn(&warnings, move |cx| {
+        addresses::warnings_of_subscription(cx, &reader, &name)
+    })
+    .await;
     Ok((if is_new { StatusCode::CREATED } else { StatusCode::OK }, Json(spec)))
 }
 

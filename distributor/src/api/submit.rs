@@ -52,9 +52,13 @@ async fn submit(
     if submission.is_published() {
         misspelt::DESTINATIONS.reject(&warnings)?;
     }
+    if submission.metadata.data_subject.is_none() {
+        misspelt::DATA_SUBJECT.reject(&warnings)?;
+    }
     submission::check(&submission, &app.channels)?;
     warnings::of_submission("", &submission, &warnings);
     check_tenant_id(&principal, &submission)?;
+    app.warn_of_targets(&warnings, &caller, submission.targets()).await;
     let mut idempotency = Idempotency::of_submission(&mut submission);
     let submissions = std::slice::from_ref(&submission);
     patterns::warn_of_near_types(submissions, &app.tenants.data_type_names(&caller.tenant), &warnings);
@@ -102,11 +106,25 @@ async fn submit_batch(
     if batch.distributions.iter().any(Submission::is_published) {
         misspelt::DESTINATIONS.reject(&warnings)?;
     }
+    if batch
+        .distributions
+        .iter()
+        .any(|each| each.metadata.data_subject.is_none())
+    {
+        misspelt::DATA_SUBJECT.reject(&warnings)?;
+    }
     submission::check_batch(&mut batch, &app.channels)?;
     for (index, submission) in batch.distributions.iter().enumerate() {
         warnings::of_submission(&format!("distributions[{index}]."), submission, &warnings);
         check_tenant_id(&principal, submission)?;
     }
+    let targets: Vec<_> = batch
+        .distributions
+        .iter()
+        .flat_map(Submission::targets)
+        .cloned()
+        .collect();
+    app.warn_of_targets(&warnings, &caller, &targets).await;
     let (id, idempotency) = (new_id(), Idempotency::of_batch(&mut batch));
     patterns::warn_of_near_types(
         &batch.distributions,

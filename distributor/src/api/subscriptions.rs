@@ -1,5 +1,7 @@
 //! Lists, reads, changes and deletes subscriptions. `reporting` creates them.
 
+use std::sync::Arc;
+
 use axum::extract::State;
 use distributor_api::change::SubscriptionChange;
 use distributor_api::ownership::{ListQuery, TenantQuery};
@@ -14,6 +16,7 @@ use super::read_only::WithReadOnly;
 use super::{misspelt, warnings};
 use crate::model::tenants::caller::Caller;
 use crate::model::tenants::ownership::{Selection, readable_tenant};
+use crate::operations::addresses;
 use crate::operations::change::change_subscription;
 use crate::operations::delete::delete_subscription;
 use crate::store::catalog;
@@ -66,7 +69,8 @@ async fn change(
     }
     let (channels, now) = (app.channels.clone(), app.storage.clock.timestamp());
     let data_types = app.tenants.data_type_names(&caller.tenant);
-    let changed = app.write_subscribers(move |cx| {
+    let reader = caller.clone();
+    let changed = Arc::clone(&app).write_subscribers(move |cx| {
         let stored = change_subscription(cx, &caller, &name, change.clone(), &channels)?;
         Ok((
             stored,
@@ -75,6 +79,11 @@ async fn change(
     });
     let (stored, shown) = changed.await?;
     warnings::of_subscription(&stored.spec, stored.creator, now, &data_types, &warnings);
+    let name = stored.spec.subscription_id;
+    app.warn(&warnings, move |cx| {
+        addresses::warnings_of_subscription(cx, &reader, &name)
+    })
+    .await;
     Ok(Json(shown))
 }
 

@@ -2,7 +2,6 @@
 
 use distributor_api::Creator;
 use distributor_api::destination::Protocol;
-use distributor_api::subscription::Format;
 use error::Result;
 
 use crate::channels::Presented;
@@ -17,12 +16,13 @@ pub(super) fn load(cx: &mut Context<'_>, delivery: &Outgoing, protocol: Protocol
     let Some(presentation) = delivery.presentation.as_deref() else {
         return Ok(None);
     };
-    let is_upload = matches!(protocol, Protocol::S3 | Protocol::Sftp);
     let needs_file = match presentation.source {
         Source::Event => false,
-        Source::Report if is_upload => presentation.has_order_table() && presentation.formats[0] == Format::Csv,
-        Source::Report => protocol == Protocol::Email && presentation.has_order_table(),
-        Source::File => is_upload || matches!(protocol, Protocol::Email | Protocol::Rest),
+        Source::Report => presentation.sends_order_table(protocol),
+        Source::File => matches!(
+            protocol,
+            Protocol::S3 | Protocol::Sftp | Protocol::Email | Protocol::Rest
+        ),
     };
     let file = needs_file.then(|| report_files::find(cx.tx, cx.vault, &delivery.distribution_id));
     Ok(Some(Box::new(Presented {

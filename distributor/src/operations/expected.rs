@@ -1,13 +1,14 @@
-//! The payloads that a receiver can expect. They show which masks and filters miss their fields, and what a test should send.
+//! The payloads that a receiver can expect. They show which masks, filters and templates miss their fields, and what a test should send.
 
 use api_common::TenantId;
 use distributor_api::rule::Rule;
 use distributor_api::subscription::ReportType;
 use distributor_api::{Creator, DestinationId};
 use error::Result;
-use expr::{Condition, Json};
+use expr::{Condition, Json, Path, Template};
 use serde_json::Value;
 
+use super::addresses;
 use super::context::Context;
 use crate::model::destinations::destination::Destination;
 use crate::model::destinations::masked_fields::ROOT;
@@ -16,6 +17,7 @@ use crate::model::events::event_types::{self, Reach};
 use crate::model::events::fields::{json_has, schema_has};
 use crate::model::events::sample::{self, Trial};
 use crate::model::routing::replacement::{left_out, warning};
+use crate::model::routing::rule::ParsedRule;
 use crate::model::tenants::caller::Caller;
 use crate::store::{catalog, data_types, destinations, rules, subscriptions};
 
@@ -31,15 +33,9 @@ struct Expected {
 
 impl Expected {
     fn load(cx: &mut Context<'_>, reader: Creator, destination: &Destination) -> Result<Self> {
-        let Destination {
-            owner, name, creator, ..
-        } = destination;
-        let (rules, mut patterns) = (rules::enabled(cx.tx, owner)?, destination.events.0.clone());
-        let rules = rules.iter().map(|parsed| &parsed.rule);
-        for rule in rules.clone().filter(|rule| rule.actions.destinations.contains(name)) {
-            patterns.extend_from_slice(&rule.conditions.events);
-            patterns.extend(rule.conditions.events.is_empty().then(|| "*".to_owned()));
-        }
+        let Destination { owner, creator, .. } = destination;
+        let rules = rules::enabled(cx.tx, owner)?;
+        let patterns = patterns_of(destination, &rules);
         let is_wanted = |kind: &str| patterns.iter().any(|pattern| matches(pattern, kind));
         let mut types: Vec<(String, Value)> = event_types::visible_to(*creator)
             .filter(|each| matches!(each.reach, Reach::Published | Reach::PublishedToStaff) && is_wanted(each.name))
@@ -60,12 +56,28 @@ impl Expected {
         Ok(Self {
             is_open: patterns.is_empty() || patterns.iter().any(is_open),
             templates: rules
-                .filter_map(|rule| template_for(rule, &patterns))
+                .iter()
+                .filter_map(|parsed| template_for(&parsed.rule, &patterns))
                 .cloned()
                 .collect(),
             types,
         })
     }
+}
+
+/// The events that a destination subscribes to, and those that rules send to it.
+fn patterns_of(destination: &Destination, rules: &[ParsedRule]) -> Vec<String> {
+    let (rules, mut patterns) = (rules.iter().map(|parsed| &parsed.rule), destination.events.0.clone());
+    for rule in rules.filter(|rule| rule.actions.destinations.contains(&destination.name)) {
+        patterns.extend_from_slice(&rule.conditions.events);
+        patterns.extend(rule.conditions.events.is_empty().then(|| "*".to_owned()));
+    }
+    patterns
+}
+
+/// What the destination's template reads, if it has one.
+fn read_by_template(destination: &Destination) -> Option<Vec<Path>> {
+    Some(Template::stored(destination.transform.as_ref()?.template.as_ref()?).paths())
 }
 
 /// A rule's template, if it may apply to events with these patterns.
@@ -84,9 +96,9 @@ fn template_for<'a>(rule: &'a Rule, patterns: &[String]) -> Option<&'a Json> {
         .then_some(template)
 }
 
-/// A warning for each field that a rule's template takes from the filter `field`.
-fn defeats(rule: &Rule, reader: Creator, field: &str, filter: &str, patterns: &[String]) -> Vec<String> {
-    let paths = template_for(rule, patterns).map(|template| left_out(&Condition::stored(filter), template));
+/// A warning for each field that a rule's template takes from the filter or template `field`.
+fn defeats(rule: &Rule, reader: Creator, field: &str, read: &[Path], patterns: &[String]) -> Vec<String> {
+    let paths = template_for(rule, patterns).map(|template| left_out(read, template));
     let rule = if reader.is_customer() {
         "a rule".to_owned()
     } else {
@@ -95,7 +107,7 @@ fn defeats(rule: &Rule, reader: Creator, field: &str, filter: &str, patterns: &[
     paths.iter().flatten().map(|path| warning(field, path, &rule)).collect()
 }
 
-/// Warns of the filters that this rule's template defeats.
+/// Warns of the filters and templates that this rule's template defeats.
 pub(crate) fn warnings_of_rule(cx: &mut Context<'_>, owner: &TenantId, rule: &Rule) -> Result<Vec<String>> {
     let mut warnings = Vec::new();
     if rule.actions.template.is_none() {
@@ -104,7 +116,16 @@ pub(crate) fn warnings_of_rule(cx: &mut Context<'_>, owner: &TenantId, rule: &Ru
     for known in destinations::subscribers(cx.tx, owner)? {
         if let Some(filter) = &known.event_filter {
             let field = format!("actions.template: the filter of the destination {:?}", known.name);
-            warnings.extend(defeats(rule, Creator::Staff, &field, filter, &known.events));
+            let read = Condition::stored(filter).paths();
+            warnings.extend(defeats(rule, Creator::Staff, &field, &read, &known.events));
+        }
+    }
+    let rules = rules::enabled(cx.tx, owner)?;
+    for known in destinations::with_transform(cx.tx, owner)? {
+        if let Some(read) = read_by_template(&known) {
+            let field = format!("actions.template: the template of the destination {:?}", known.name);
+            let patterns = patterns_of(&known, &rules);
+            warnings.extend(defeats(rule, Creator::Staff, &field, &read, &patterns));
         }
     }
     for listener in subscriptions::listeners(cx.tx, cx.vault, owner)? {
@@ -114,22 +135,31 @@ pub(crate) fn warnings_of_rule(cx: &mut Context<'_>, owner: &TenantId, rule: &Ru
                 "actions.template: the filter of the subscription {:?}",
                 spec.subscription_id
             );
-            warnings.extend(defeats(rule, Creator::Staff, &field, when, &spec.filters.events));
+            let read = Condition::stored(when).paths();
+            warnings.extend(defeats(rule, Creator::Staff, &field, &read, &spec.filters.events));
         }
     }
     Ok(warnings)
 }
 
-/// Warns of a filter that a rule's template defeats, and of masks that cannot match.
+/// Warns of a filter or template that a rule's template defeats, of masks that cannot match, and of unsuitable subscriptions.
 pub(crate) fn warnings_of_destination(
     cx: &mut Context<'_>,
     reader: Creator,
     destination: &Destination,
 ) -> Result<Vec<String>> {
-    let mut warnings = Vec::new();
+    let mut warnings = addresses::warnings_of_destination(cx, reader, destination)?;
+    let rules = rules::enabled(cx.tx, &destination.owner)?;
     if let Some(filter) = &destination.event_filter {
-        for parsed in rules::enabled(cx.tx, &destination.owner)? {
-            warnings.extend(defeats(&parsed.rule, reader, "filter", filter, &destination.events));
+        let read = Condition::stored(filter).paths();
+        for parsed in &rules {
+            warnings.extend(defeats(&parsed.rule, reader, "filter", &read, &destination.events));
+        }
+    }
+    if let Some(read) = read_by_template(destination) {
+        let (field, patterns) = ("transform_config.template", patterns_of(destination, &rules));
+        for parsed in &rules {
+            warnings.extend(defeats(&parsed.rule, reader, field, &read, &patterns));
         }
     }
     let Some(transform) = &destination.transform else {

@@ -11,7 +11,9 @@
 //! - `tenants`, `data_types`: change a tenant's settings and schemas
 //! - `messages`: opens, cancels and resends a message; `notices`: reports a destination's trouble
 //! - `progress`: publishes the starts and steps of workflows; `expected`: the payloads that a receiver can expect
+//! - `addresses`: warns of addresses that bypass a destination's masks or do not suit it
 
+pub(crate) mod addresses;
 pub(crate) mod callbacks;
 pub(crate) mod change;
 pub(crate) mod completion;

@@ -21,20 +21,24 @@ const PAGE_BYTES: usize = 16 * 1024 * 1024;
 pub(crate) fn export(cx: &mut Context<'_>, owner: &TenantId, person: &Person) -> Result<Export> {
     let mentions = privacy::mentions(cx.tx, owner, person, PAGE + 1)?;
     let (found, mut exported, mut bytes) = (mentions.len(), Vec::new(), 0);
+    let parsed = |text: String| text.parse().unwrap_or(Json::String(text));
     for mention in mentions.into_iter().take(PAGE) {
         if bytes > PAGE_BYTES {
             break;
         }
-        let payload = distributions::content(cx.tx, &mention.id)?;
-        let payload = payload
+        let mut content = distributions::content(cx.tx, &mention.id)?;
+        let input = content.as_mut().and_then(|content| content.rule_input.take());
+        let input = input.map(|input| cx.vault.open_json(input)).transpose()?;
+        let payload = content
             .map(|content| cx.vault.open_payload(content.payload))
             .transpose()?;
-        bytes += payload.as_ref().map_or(0, String::len);
+        bytes += payload.as_ref().map_or(0, String::len) + input.as_ref().map_or(0, |input| input.data.len());
         exported.push(ExportedDistribution {
             distribution_id: mention.id,
             data_type: mention.data_type,
             submitted_at: mention.created_at,
-            payload: payload.map_or(Json::Null, |text| text.parse().unwrap_or(Json::String(text))),
+            payload: payload.map_or(Json::Null, parsed),
+            rule_input: input.map(|input| parsed(input.data)),
         });
     }
     let last = exported.last().filter(|_| exported.len() < found);

@@ -57,6 +57,20 @@ pub(crate) fn find(tx: &mut dyn Transaction, id: &DestinationId) -> Result<Optio
     tx.query_opt(select!(Destination, "FROM destinations WHERE id = $1"), params![id])
 }
 
+pub(crate) fn find_by_name(tx: &mut dyn Transaction, owner: &TenantId, name: &str) -> Result<Option<Destination>> {
+    let query = select!(Destination, "FROM destinations WHERE owner = $1 AND name = $2");
+    tx.query_opt(query, params![owner, name])
+}
+
+/// The destinations of `owner` that have masks or a template, by name.
+pub(crate) fn with_transform(tx: &mut dyn Transaction, owner: &TenantId) -> Result<Vec<Destination>> {
+    let query = select!(
+        Destination,
+        "FROM destinations WHERE owner = $1 AND transform IS NOT NULL ORDER BY name"
+    );
+    tx.query_as(query, params![owner])
+}
+
 /// Like [`find`], for an attempt.
 pub(crate) fn find_for_sending(tx: &mut dyn Transaction, id: &DestinationId) -> Result<Option<Sending>> {
     tx.query_opt(select!(Sending, "FROM destinations WHERE id = $1"), params![id])

@@ -12,7 +12,8 @@ use serde::Deserialize;
 use super::creators::hidden_from;
 use super::{Result, deliveries, lists};
 use crate::model::messages::distribution::{Distribution, NewDistribution, Receiver};
-use crate::model::secrets::vault::{SealedText, StoredPayload, Vault};
+use crate::model::routing::rule_input::RuleInput;
+use crate::model::secrets::vault::{SealedText, StoredJson, StoredPayload, Vault};
 use crate::model::stored::null_as_default;
 
 /// Stores a distribution with a delivery and a job for each receiver. Without receivers it is completed at once.
@@ -128,6 +129,7 @@ pub(crate) fn mark_notified(tx: &mut dyn Transaction, id: &DistributionId) -> Re
 pub(crate) struct Content {
     pub(crate) data_type: String,
     pub(crate) payload: StoredPayload,
+    pub(crate) rule_input: Option<StoredJson<RuleInput>>,
 }
 
 /// None if the payload was erased.

@@ -8,9 +8,9 @@ use serde_json::{Value, json};
 use uuid::Uuid;
 
 use super::events::order;
-use super::options::{patch, register};
+use super::options::{assert_rejected, patch, register, shop};
 use super::receiver::Receiver;
-use super::reporting::{SUBSCRIBE, subscription};
+use super::reporting::{SUBSCRIBE, subscription, with_mail};
 use super::service::Distributor;
 
 const RULES: &str = "/distribution/rules";
@@ -152,7 +152,7 @@ async fn filters_and_masks_on_a_rules_result_work_and_those_that_miss_are_warned
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_input_of_a_template_is_encrypted_and_erased() {
+async fn the_input_of_a_template_is_exported_encrypted_and_erased() {
     let (mut distributor, receiver) = (Distributor::start().await, Receiver::start().await);
     let fields =
         json!({ "configuration": { "events": ["note"] }, "transform_config": { "masked_fields": ["data.name"] } });
@@ -168,11 +168,113 @@ async fn the_input_of_a_template_is_encrypted_and_erased() {
     distributor.post_ok("/distribution/submit", note.clone()).await;
     distributor.messages("status=success", 1).await;
     assert!(distributor.stores("marker-anna"));
-    distributor.post_ok("/distribution/erase", anna).await;
+    distributor.post_ok("/distribution/erase", anna.clone()).await;
     distributor
         .restart_with(&["--allow-nets=127.0.0.0/8", "--encrypt-payloads=1"])
         .await;
     distributor.post_ok("/distribution/submit", note).await;
     assert_eq!(receiver.wait_for(2).await[1].body["data"], "********");
     assert!(!distributor.stores("marker-anna"));
+    let export = distributor.post_ok("/distribution/export", anna).await;
+    assert_eq!(
+        export["distributions"][0]["rule_input"],
+        json!({ "name": "marker-anna" })
+    );
+}
+
+fn masks() -> Value {
+    json!({ "masked_fields": ["data.reference"] })
+}
+
+#[track_caller]
+fn assert_warns(response: &Value, text: &str, is_expected: bool) {
+    assert_eq!(
+        response["warnings"].to_string().contains(text),
+        is_expected,
+        "{response}"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn misplaced_masks_templates_and_filters_are_rejected() {
+    let (distributor, receiver) = (Distributor::start().await, Receiver::start().await);
+    let path = register(&distributor, &receiver.url(), json!({ "retry": { "when": "always" } })).await;
+    for fields in [
+        json!({ "transform_confg": masks() }),
+        json!({ "transformConfig": masks() }),
+        json!({ "transform": { "template": "x" } }),
+        json!({ "transform_config": { "templte": "x" } }),
+        json!({ "transform_config": {}, "privacy": [masks()] }),
+        json!({ "configuration": { "options": { "filter": "false" } } }),
+        json!({ "event_filter": "false" }),
+    ] {
+        let body = shop(&receiver.url(), fields);
+        for (method, path) in [
+            (Method::POST, "/destinations/register"),
+            (Method::PUT, &path),
+            (Method::PATCH, &path),
+        ] {
+            assert_rejected(&distributor, method, path, body.clone(), "Nothing was done").await;
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_address_that_bypasses_masks_is_warned_of() {
+    let (distributor, receiver) = (Distributor::start().await, Receiver::start().await);
+    let (url, other) = (receiver.url(), format!("{}/other", receiver.url()));
+    register(&distributor, &url, json!({ "transform_config": masks() })).await;
+    for (target, bypasses) in [
+        (json!({ "name": "shop", "endpoint": other }), true),
+        (json!({ "name": "other", "endpoint": format!("{url}?a=1") }), true),
+        (json!({ "name": "other", "endpoint": other }), false),
+        (json!({ "name": "shop" }), false),
+    ] {
+        let note = json!({ "data_type": "note", "payload": {}, "destinations": [target] });
+        let file = json!({ "file_name": "a.txt", "content_base64": "YQ==", "destinations": [target] });
+        for (path, body) in [
+            ("/distribution/bulk-submit", json!({ "distributions": [note] })),
+            ("/distribution/submit", note),
+            ("/reporting/files", file),
+        ] {
+            assert_warns(&distributor.post_ok(path, body).await, "unmasked", bypasses);
+        }
+    }
+    let direct = subscription("daily", &json!({ "API_WEBHOOK": url }), &[]);
+    assert_warns(&distributor.post_ok(SUBSCRIBE, direct).await, "unmasked", true);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_subscription_that_does_not_suit_its_destination_is_warned_of() {
+    let (distributor, _server) = with_mail().await;
+    let fields = json!({ "protocol": "EMAIL", "transform_config": masks() });
+    let path = register(&distributor, "ops@shop.example", fields).await;
+    for (channel, format) in [("EMAIL", "CSV"), ("EMAIL", "JSON"), ("S3", "JSON")] {
+        let daily = subscription("daily", &json!({ channel: "shop" }), &["HTML", format]);
+        for response in [
+            distributor.post_ok(SUBSCRIBE, daily).await,
+            patch(&distributor, "/reporting/subscription/daily", json!({})).await,
+            patch(&distributor, &path, json!({})).await,
+        ] {
+            assert_warns(&response, "remove CSV", format == "CSV");
+            assert_warns(&response, "sends by EMAIL", channel == "S3");
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_rule_that_blanks_a_destinations_template_is_warned_of() {
+    let (distributor, receiver) = (Distributor::start().await, Receiver::start().await);
+    let fields = json!({ "transform_config": { "template": "${data.reference} ${data.kilos}" } });
+    let path = register(&distributor, &receiver.url(), fields).await;
+    let actions = json!({ "destinations": ["shop"], "template": { "kilos": "${data.weight}" } });
+    for response in [
+        distributor
+            .post_ok(RULES, json!({ "name": "short", "actions": actions }))
+            .await,
+        patch(&distributor, &path, json!({})).await,
+    ] {
+        assert_warns(&response, "reads data.reference", true);
+        assert_warns(&response, "reads data.kilos", false);
+    }
 }

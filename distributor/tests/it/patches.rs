@@ -83,7 +83,7 @@ async fn each_field_of_a_destination_changes_alone() {
     let misspelt = patch(
         &distributor,
         &path,
-        json!({ "transform_config": { "templat": 1 }, "rate_limt": 1 }),
+        json!({ "transform_config": { "field_maping": 1 }, "rate_limt": 1 }),
     )
     .await;
     assert_eq!(misspelt["transform_config"]["field_mapping"], json!({ "v2": "to" }));

@@ -77,6 +77,12 @@ pub(crate) struct Destination {
 }
 
 impl Destination {
+    pub(crate) fn has_masks(&self) -> bool {
+        self.transform
+            .as_ref()
+            .is_some_and(|transform| !transform.masked_fields.is_empty())
+    }
+
     /// Validates a registration, and gives it an id, and a secret unless it has its own.
     pub(crate) fn new(
         NewDestination(fields): NewDestination,

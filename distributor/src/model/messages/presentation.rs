@@ -1,5 +1,6 @@
 //! How a delivery is shown to people. It is stored with the delivery, so that retries have the same format and path.
 
+use distributor_api::destination::Protocol;
 use distributor_api::subscription::Format;
 use jiff::tz::TimeZone;
 use serde::{Deserialize, Serialize};
@@ -58,6 +59,12 @@ impl Presentation {
 
     pub(crate) fn has_order_table(&self) -> bool {
         self.layout == Layout::Dated && self.formats.contains(&Format::Csv)
+    }
+
+    /// Whether this protocol carries a report's CSV of orders.
+    pub(crate) fn sends_order_table(&self, protocol: Protocol) -> bool {
+        let is_upload = matches!(protocol, Protocol::S3 | Protocol::Sftp);
+        self.has_order_table() && (protocol == Protocol::Email || (is_upload && self.formats[0] == Format::Csv))
     }
 }
 

@@ -1,6 +1,7 @@
 //! The CSV of a report about orders: one row for each.
 
 use distributor_api::report_file::FILE_MAX_BYTES;
+use distributor_api::subscription::ReportType;
 use domain::delivery::{DeliveryStatus, HistoryEntry};
 use domain::order::due_at;
 use jiff::tz::TimeZone;
@@ -84,6 +85,10 @@ pub(crate) struct OrderTable {
 }
 
 impl OrderTable {
+    pub(crate) fn is_part_of(kind: ReportType) -> bool {
+        matches!(kind, ReportType::Performance | ReportType::Risk | ReportType::Collected)
+    }
+
     pub(super) fn new(zone: TimeZone) -> Self {
         Self {
             sheet: Spreadsheet::new(COLUMNS),

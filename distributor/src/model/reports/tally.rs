@@ -96,10 +96,12 @@ impl<'a> Tally<'a> {
 
     /// Lists the orders of each of these reports that is about orders.
     pub(crate) fn list_orders(&mut self, kinds: &[ReportType], zone: &TimeZone) {
-        let is_about_orders =
-            |kind: &&ReportType| matches!(kind, ReportType::Performance | ReportType::Risk | ReportType::Collected);
         let table = |kind: &ReportType| (*kind, OrderTable::new(zone.clone()));
-        self.tables = kinds.iter().filter(is_about_orders).map(table).collect();
+        self.tables = kinds
+            .iter()
+            .filter(|kind| OrderTable::is_part_of(**kind))
+            .map(table)
+            .collect();
     }
 
     /// The CSV of a report's orders. If some are left out, the diagnostics say so.

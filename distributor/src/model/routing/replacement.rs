@@ -1,23 +1,22 @@
-//! Filters see what a rule's template has made of a payload. This finds those that read a field which it leaves out.
+//! Filters and destinations' templates see what a rule's template has made of a payload. This finds the fields that they miss.
 
 use std::cell::OnceCell;
 
-use expr::{Condition, Json};
+use expr::{Condition, Json, Path};
 
 use super::diagnostics::Diagnostics;
 use crate::model::events::fields::{in_payload, json_has};
 
-/// The fields that a condition reads, and that a template or its result lacks.
-pub(crate) fn left_out(condition: &Condition, result: &Json) -> Vec<String> {
-    let paths = condition.paths();
-    let read = in_payload(&paths).map(|names| names.join("."));
+/// The fields among an expression's `paths` that a template or its result lacks.
+pub(crate) fn left_out(paths: &[Path], result: &Json) -> Vec<String> {
+    let read = in_payload(paths).map(|names| names.join("."));
     read.filter(|path| !json_has(result, path)).collect()
 }
 
 /// The warning for a field that is [`left_out`].
-pub(crate) fn warning(filter: &str, path: &str, rule: &str) -> String {
+pub(crate) fn warning(field: &str, path: &str, rule: &str) -> String {
     format!(
-        "{filter} reads data.{path}, but sees the result of the template of {rule}, which has no such field; add it to that template"
+        "{field} reads data.{path}, but sees the result of the template of {rule}, which has no such field; add it to that template"
     )
 }
 
@@ -35,7 +34,7 @@ impl<'a> Replacement<'a> {
             .0
             .each_ref()
             .map(|(payload, parsed)| move || parsed.get_or_init(|| payload.parse().unwrap_or(Json::Null)));
-        for path in left_out(condition, after())
+        for path in left_out(&condition.paths(), after())
             .iter()
             .filter(|path| json_has(before(), path))
         {

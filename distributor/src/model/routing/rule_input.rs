@@ -23,7 +23,7 @@ const UNITS_MAX: usize = 48 * 1024 * 1024;
 pub(crate) struct RuleInput {
     template: Json,
     /// JSON. It has only the top-level fields that the template reads, so a rule still keeps the others out of the database.
-    data: String,
+    pub(crate) data: String,
 }
 
 impl RuleInput {

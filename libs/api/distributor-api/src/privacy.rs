@@ -35,6 +35,10 @@ pub struct ExportedDistribution {
     /// Any JSON. A payload that is nested too deeply for most parsers is exported as a string.
     #[schemars(with = "serde_json::Value")]
     pub payload: Json,
+    /// What is stored of the submitted payload, if a rule's template has replaced it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<serde_json::Value>")]
+    pub rule_input: Option<Json>,
 }
 
 #[derive(Debug, Clone, Copy, Serialize, Deserialize, JsonSchema)]

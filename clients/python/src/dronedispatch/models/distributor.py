@@ -573,6 +573,8 @@ class ExportedDistribution(TypedDict):
     distribution_id: str
     payload: Any
     """Any JSON. A payload that is nested too deeply for most parsers is exported as a string."""
+    rule_input: NotRequired[Any]
+    """What is stored of the submitted payload, if a rule's template has replaced it."""
     submitted_at: str
 
 
