@@ -94,18 +94,25 @@ pub(super) async fn triggers(
 pub(super) async fn set_status(
     app: AppState,
     Owner(owner): Owner,
+    warnings: Warnings,
     Path((id, version)): Path<(DefinitionId, String)>,
     Json(StatusChange { status }): Json<StatusChange>,
 ) -> JsonResult<ChangedDefinition> {
-    app.write(move |engine, tx, now| {
+    let change = app.write(move |engine, tx, now| {
+        let default = store::definitions::find(tx, &owner, &id, "")?;
         if !store::definitions::set_status(tx, &owner, &id, &version, status)? {
             return Err(Error::not_found(format!("no version {version:?} of a workflow {id:?}")));
         }
         schedules::follow(engine, tx, &owner, &id, &version, now)?;
+        let warning = versions::fallback_warning(engine, tx, &owner, default, &version)?;
         let (id, version) = (id.clone(), version.clone());
-        Ok(Json(ChangedDefinition { id, version, status }))
-    })
-    .await
+        Ok((ChangedDefinition { id, version, status }, warning))
+    });
+    let (changed, warning) = change.await?;
+    if let Some(warning) = warning {
+        warnings.add(warning);
+    }
+    Ok(Json(changed))
 }
 
 /// Deletes a version. Its workflows keep their document.
@@ -116,17 +123,20 @@ pub(super) async fn remove(
     Path((id, version)): Path<(DefinitionId, String)>,
 ) -> JsonResult<ChangedDefinition> {
     reject_ignored_limits(&warnings, &["dry_run"])?;
-    app.write(move |engine, tx, now| {
+    let change = app.write(move |engine, tx, now| {
+        let default = store::definitions::find(tx, &owner, &id, "")?;
         let stored = definitions::find(tx, &owner, &id, Some(&version))?;
         if !store::definitions::delete(tx, &owner, &stored, now)? {
             return Err(Error::conflict("the version was changed meanwhile; try again"));
         }
         schedules::follow(engine, tx, &owner, &id, &version, now)?;
-        Ok(Json(ChangedDefinition {
-            id: stored.id,
-            version: stored.version,
-            status: stored.status,
-        }))
-    })
-    .await
+        let warning = versions::fallback_warning(engine, tx, &owner, default, &version)?;
+        let (id, version, status) = (stored.id, stored.version, stored.status);
+        Ok((ChangedDefinition { id, version, status }, warning))
+    });
+    let (changed, warning) = change.await?;
+    if let Some(warning) = warning {
+        warnings.add(warning);
+    }
+    Ok(Json(changed))
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use api_common::TenantId;
 use api_common::chain::Chain;
+use api_common::checks::hash_of;
 use clock::Timestamp;
 use db::{DbError, Json, Transaction};
 use db_service::vault::Vault;
@@ -89,16 +90,7 @@ pub(crate) fn trigger(
     for triggered in store::definitions::triggered_by(tx, owner, &event.name)? {
         let key = format!("trigger {} {} {}", event.name, event.id, triggered.id);
         let job_id = format!("{owner} {key}");
-        let lasting_key = ended.map(|state| {
-            let prefix = state.key_prefix();
-            format!(
-                "end {} {} {} {}",
-                event.name,
-                prefix.as_str(),
-                state.restarts,
-                triggered.id
-            )
-        });
+        let lasting_key = lasting_key(event, cause, ended, &triggered.id);
         let plan = StartPlan {
             definition_id: triggered.id,
             version: triggered.version,
@@ -122,4 +114,20 @@ pub(crate) fn trigger(
         Task::Start(Json(start)).enqueue(tx, vault, &job_id, now)?;
     }
     Ok(())
+}
+
+/// What the idempotency keys of a triggered workflow come from. `None`: the event's name and id, as in the key of the start.
+///
+/// The document is no part of it, because a restore can bring back an earlier version.
+fn lasting_key(event: &ExternalEvent, cause: &Chain, ended: Option<&State>, definition: &str) -> Option<String> {
+    if let Some(state) = ended {
+        // The event of an end has another id after a restore.
+        let (name, prefix, restarts) = (&event.name, state.key_prefix(), state.restarts);
+        return Some(format!("end {name} {} {restarts} {definition}", prefix.as_str()));
+    }
+    // A client may use the id of an erased or expired event for another one. But workflows and the distributor make the same
+    // event anew after a restore, with other times and ids in its data.
+    cause
+        .is_empty()
+        .then(|| format!("event {} {definition}", hash_of(&event.to_input())))
 }

@@ -74,6 +74,34 @@ pub(crate) fn check(
     added(engine, tx, owner, definition, status, now)
 }
 
+/// Warns if retiring the default version has put another one's schedule or trigger into effect.
+pub(crate) fn fallback_warning(
+    engine: &Engine,
+    tx: &mut dyn Transaction,
+    owner: &TenantId,
+    earlier_default: Option<VersionRow>,
+    changed_version: &str,
+) -> Result<Option<String>> {
+    let Some(earlier) = earlier_default.filter(|earlier| earlier.version == changed_version) else {
+        return Ok(None);
+    };
+    let default = store::definitions::find(tx, owner, &earlier.id, "")?;
+    let Some(default) = default.filter(|default| default.version != changed_version) else {
+        return Ok(None);
+    };
+    let definition = engine.definition(tx, &default.document_hash)?;
+    let effect = match (&definition.schedule, &definition.trigger) {
+        (Some(_), Some(_)) => "schedule and trigger run",
+        (Some(_), None) => "schedule runs",
+        (None, Some(_)) => "trigger runs",
+        (None, None) => return Ok(None),
+    };
+    Ok(Some(format!(
+        "version {:?} is now the default, so its {effect}; archive it to stop that",
+        default.version
+    )))
+}
+
 /// The status of a draft once `document` has replaced it. `None` if the version has this document already.
 fn replacing_status(
     existing: &VersionRow,

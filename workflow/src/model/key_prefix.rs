@@ -4,7 +4,7 @@
 //! ones. Their keys must not change, so they are derived from the cause of the start. A backup can be restored by a later release,
 //! so the derivations never change.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 
 use api_common::TenantId;
 use api_common::checks::hash_of;
@@ -30,16 +30,21 @@ impl KeyPrefix {
     }
 
     /// For each item of a list. A list that is fetched again may have other items or another order, so an item is known by its
-    /// `id` or else by its value. Equal ones are numbered.
+    /// `id` or else by its value. Those that share it are numbered in the order of their JSON texts.
     pub(crate) fn of_items(&self, list: &[Json]) -> Vec<Self> {
-        let mut counts: HashMap<String, usize> = HashMap::new();
-        let of_item = |item: &Json| {
-            let identity = item.get("id").filter(|id| !id.is_null()).unwrap_or(item).to_string();
-            let count = counts.entry(identity.clone()).or_default();
-            *count += 1;
-            Self::derive(&(self, identity, *count))
-        };
-        list.iter().map(of_item).collect()
+        let mut groups: HashMap<String, Vec<usize>> = HashMap::new();
+        for (index, item) in list.iter().enumerate() {
+            let identity = item.get("id").filter(|id| !id.is_null()).unwrap_or(item);
+            groups.entry(identity.to_string()).or_default().push(index);
+        }
+        let mut prefixes = BTreeMap::new();
+        for (identity, mut indexes) in groups {
+            indexes.sort_by_cached_key(|index| list[*index].to_string());
+            for (number, index) in (1_usize..).zip(indexes) {
+                prefixes.insert(index, Self::derive(&(self, &identity, number)));
+            }
+        }
+        prefixes.into_values().collect()
     }
 
     fn derive(cause: &impl Serialize) -> Self {
@@ -71,6 +76,15 @@ mod tests {
             step.of_items(&[7.into()])[0].as_str(),
             "08d48ad6-da3f-8dd3-ac82-d098d9a376d3"
         );
+    }
+
+    #[test]
+    fn items_that_share_an_id_keep_their_prefixes_in_any_order() {
+        let item = |n: &u32| Json::from(json!({ "id": 7, "n": n }));
+        let of = |list: &[u32]| KeyPrefix("step".to_owned()).of_items(&list.iter().map(item).collect::<Vec<_>>());
+        let (before, after) = (of(&[3, 4]), of(&[4, 3]));
+        assert_ne!(before[0], before[1]);
+        assert_eq!((&before[0], &before[1]), (&after[1], &after[0]));
     }
 
     #[test]

@@ -21,6 +21,15 @@ impl Machine<'_> {
             return Ok(());
         }
         if !matches!(self.state.status, WorkflowStatus::Failed | WorkflowStatus::Cancelled) {
+            let is_tolerated = |step: &usize| {
+                self.definition.steps[*step].may_fail && self.state.steps[*step].status == StepStatus::Failed
+            };
+            if let Some(step) = only.filter(is_tolerated) {
+                return Err(Error::conflict(format!(
+                    "step {:?} has failed, but the workflow went on (on_failure: continue) and is {}; start a new workflow for what has failed",
+                    self.definition.steps[step].id, self.state.status
+                )));
+            }
             return Err(Error::conflict(format!(
                 "it is {}; only what has failed, was cancelled or needs a decision runs again",
                 self.state.status

@@ -465,3 +465,11 @@ fn after_a_dead_job_a_person_decides_before_anything_is_undone() {
         (WorkflowStatus::Failed, StepStatus::Compensated)
     );
 }
+
+#[test]
+fn a_retry_of_a_tolerated_failure_says_why_it_is_refused() {
+    let mut run = Run::new(json!([{ "id": "a", "service": "shop", "action": "a", "on_failure": "continue" }]));
+    run.rejected("a");
+    let error = apply(&run.definition, &mut run.state, Event::Retried(Some(0)), run.now).unwrap_err();
+    assert!(error.message().contains("on_failure: continue"), "{error}");
+}

@@ -120,7 +120,7 @@ pub(crate) struct StartTask {
     /// When the event arrived.
     #[serde(default, with = "clock::millis::option")]
     pub(crate) triggered_at: Option<Timestamp>,
-    /// For the end of a workflow, whose event has another id after a restore: the plan's key without that id.
+    /// What the workflow's idempotency keys are derived from, if not from the plan's key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) lasting_key: Option<String>,
 }

@@ -249,9 +249,9 @@ async fn a_callback_finds_an_item_that_was_started_again() {
     for table in ["workflows", "jobs", "events"] {
         workflows.execute(&format!("DELETE FROM {table}"));
     }
-    workflows
-        .call(Method::POST, "/events", json!({ "event": "due", "id": event }))
-        .await;
+    let mut again = tell;
+    again["parameters"]["id"] = event;
+    workflows.begin(json!([again]), json!({})).await;
     let second = eventually("it calls again", async || shop.requests("pay").into_iter().nth(1)).await;
     assert_eq!((&first.key, &first.callback), (&second.key, &second.callback));
     let path = first.callback.unwrap().replace(&workflows.url(), "");
@@ -326,4 +326,25 @@ async fn a_step_that_cannot_have_its_children_says_why() {
     workflows
         .wait_for_failure(&id, "more than 50000 items and child workflows")
         .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_loop_shows_a_warning_of_its_items_once_and_before_they_end() {
+    let shop = Shop::start().await;
+    let workflows = Workflows::start(&shop).await;
+    let steps = json!([{ "id": "each", "for_each": [{ "amount": 1 }, { "amount": 2 }], "steps": [
+        { "id": "charge", "service": "shop", "action": "charge", "parameters": { "sum": "${item.amout}" } },
+        { "id": "sign", "type": "human_task" }] }]);
+    let id = workflows.begin(steps, json!({})).await;
+    let warning = eventually("the loop warns", async || {
+        workflows.details(&id).await.steps["each"].warnings.first().cloned()
+    })
+    .await;
+    assert!(warning.starts_with("item ") && warning.contains("amout"), "{warning}");
+    for item in items(&workflows, &id, "each", "").await.items {
+        decide(&workflows, &item.workflow_id, "sign", "approve").await;
+    }
+    assert_eq!(workflows.wait(&id, Completed).await.steps["each"].warnings.len(), 1);
+    let log = workflows.details(&id).await.log;
+    assert!(log.iter().any(|line| line.details.as_ref() == Some(&warning)));
 }

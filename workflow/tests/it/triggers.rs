@@ -163,6 +163,45 @@ async fn a_new_version_switches_the_schedule_off_and_on() {
         assert_eq!(patterns(&workflows).await.iter().any(Option::is_some), enabled);
         assert_eq!(workflows.has_open_jobs(), enabled);
     }
+    let (path, status) = ("/workflow-definitions/patrol/3", |status| json!({ "status": status }));
+    for (method, body, resumes) in [
+        (Method::PUT, status("archived"), true),
+        (Method::PUT, status("deprecated"), false),
+        (Method::PUT, status("active"), false),
+        (Method::DELETE, Value::Null, true),
+    ] {
+        let (_, answer) = workflows.call(method, path, body).await;
+        assert_eq!(
+            answer["warnings"].to_string().contains("its schedule runs"),
+            resumes,
+            "{answer}"
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_forgotten_event_id_has_new_keys_only_if_a_client_sends_other_data() {
+    let shop = Shop::start().await;
+    let workflows = Workflows::start(&shop).await;
+    workflows.register_itself().await;
+    let cases = [(false, 5, 1), (false, 5, 1), (false, 6, 2), (true, 7, 3), (true, 8, 3)];
+    for (version, (is_from_step, data, charges)) in (1..).zip(cases) {
+        let document = json!({ "id": "bill", "version": version, "data_subject": "q", "trigger": { "event": "due" },
+            "steps": [{ "id": "charge", "service": "shop", "action": "charge" }] });
+        workflows.define(document).await;
+        let event = json!({ "event": "due", "id": "r1", "data": data });
+        if is_from_step {
+            let steps = json!([{ "id": "tell", "service": "workflow", "action": "events", "parameters": event }]);
+            workflows.begin(steps, json!({})).await;
+        } else {
+            assert_eq!(workflows.call(Method::POST, "/events", event).await.0, 202);
+        }
+        let started = entry(&workflows, "bill", TriggerOutcome::Started).await;
+        workflows.wait(&started.workflow_id.unwrap(), Completed).await;
+        assert_eq!((shop.requests("charge").len(), shop.done().len()), (version, charges));
+        let erase = workflows.call(Method::POST, "/workflows/erase", json!({ "data_subject": "q" }));
+        assert_eq!(erase.await.1["erased"], 1);
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -8,8 +8,9 @@ use workflow_document::size::check_size;
 
 use super::messages::{Action, ChildCommand, ChildEvent, Order, Report, Standing};
 use crate::model::evaluate::StepError;
-use crate::model::event::Event;
+use crate::model::event::{Command, Event};
 use crate::model::machine::{Machine, RESULTS_MAX};
+use crate::model::step_state::WARNINGS_MAX;
 
 impl Machine<'_> {
     /// How long the workflow may run.
@@ -170,12 +171,25 @@ impl Machine<'_> {
         })
     }
 
+    /// As many warnings as the parent's step can keep.
+    fn first_warnings(&self) -> Vec<String> {
+        let steps = self.definition.steps.iter().zip(&self.state.steps);
+        let all =
+            steps.flat_map(|(step, state)| state.warnings.iter().map(|text| format!("step {:?}: {text}", step.id)));
+        all.take(WARNINGS_MAX).collect()
+    }
+
     /// Tells the parent what it does not know yet.
     pub(in crate::model) fn report(&mut self, known: Option<&Standing>) {
         let (Some(parent), Some(standing)) = (&self.state.parent, self.standing()) else {
             return;
         };
-        if known == Some(&standing) {
+        // A child may wait for days, so a warning does not wait for its end.
+        let has_warned = self
+            .commands
+            .iter()
+            .any(|command| matches!(command, Command::Warn { .. }));
+        if known == Some(&standing) && !(has_warned && matches!(standing, Standing::Open { .. })) {
             return;
         }
         let report = Report {
@@ -186,6 +200,7 @@ impl Machine<'_> {
             turn: parent.turn,
             standing,
             is_over_limit: self.state.is_over_limit,
+            warnings: self.first_warnings(),
         };
         let result = self.state.output.clone();
         self.command(ChildCommand::Report { report, result });

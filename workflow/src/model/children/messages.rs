@@ -74,6 +74,9 @@ pub(crate) struct Report {
     /// It fails because the tree has reached a limit.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub(crate) is_over_limit: bool,
+    /// The first warnings of its steps.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) warnings: Vec<String>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -161,6 +161,16 @@ impl Machine<'_> {
             return;
         }
         let name = self.child_name(step, index, &report.child);
+        for text in report.warnings.iter().map(|text| shortened(text)) {
+            // Items share their mistakes, so only the first one with each is named.
+            if !self.state.steps[step]
+                .warnings
+                .iter()
+                .any(|known| known.ends_with(&text))
+            {
+                self.warn(step, format!("{name}: {text}"));
+            }
+        }
         let roster = self.roster(step);
         let is_running = roster.stage == Stage::Run;
         roster.blocked.remove(&index);

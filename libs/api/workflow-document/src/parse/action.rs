@@ -51,5 +51,13 @@ pub(super) fn parse<'a>(fields: &Fields<'a>) -> Result<(&'static str, &'a str)> 
     {
         warn(&format!("is sent as a {method} with a space in its path"));
     }
+    let is_own_service = fields.get("service").and_then(|name| name.as_str()) == Some("workflow");
+    let is_start = matches!(path.trim_matches('/'), "workflows" | "workflows/bulk/start");
+    // A compensation cannot be a child workflow.
+    if is_own_service && method == "POST" && is_start && fields.part() != "compensate" {
+        warn(
+            "starts an independent workflow, whose effects can repeat after a restore; a step with type: workflow keeps its idempotency keys",
+        );
+    }
     Ok((method, path))
 }

@@ -114,6 +114,11 @@ impl<'a> Fields<'a> {
         self.context.source
     }
 
+    /// The name of the field whose value it is; empty for the document.
+    pub(super) fn part(&self) -> &str {
+        self.prefix.rsplit('.').nth(1).unwrap_or_default()
+    }
+
     /// The names of all its fields, known or not.
     pub(super) fn names(&self) -> impl Iterator<Item = &'a str> + use<'a> {
         self.object.keys().map(String::as_str)

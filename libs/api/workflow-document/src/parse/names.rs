@@ -212,10 +212,15 @@ fn check_names(fields: &Fields<'_>, known: &[&str], guards: &[&str]) {
 
 /// Warns of an unknown field. Rejects it if it stands for one of `guards`.
 fn check_unknown(fields: &Fields<'_>, name: &str, known: &[&str], guards: &[&str]) {
+    // Its author may have meant to switch the part off, with whatever word.
+    let ignored = match fields.part() {
+        part @ ("trigger" | "schedule") => &format!("is unknown and ignored, and the {part} still runs"),
+        _ => "is unknown and ignored",
+    };
     if known.contains(&name) {
         return fields.warn(
             name,
-            "is unknown and ignored; the release that stored this document did not have it",
+            format!("{ignored}; the release that stored this document did not have it"),
         );
     }
     let earlier = fields
@@ -231,12 +236,12 @@ fn check_unknown(fields: &Fields<'_>, name: &str, known: &[&str], guards: &[&str
     }
     let known: Vec<&str> = known.iter().copied().filter(|known| fields.level_has(known)).collect();
     let Some(meant) = meant_field(name, &known) else {
-        return fields.warn(name, "is unknown and ignored");
+        return fields.warn(name, ignored);
     };
     // Beside the real field, a similar name is a note. But dependencies and conditions add up, so one would be lost.
     let is_lost = fields.get(meant).is_none() || matches!(meant, "depends_on" | "condition" | "dry_run");
     if guards.contains(&meant) && is_lost && fields.is_written(name) {
         return fields.reject(name, format!("is unknown; did you mean {meant:?}?"));
     }
-    fields.warn(name, format!("is unknown and ignored; did you mean {meant:?}?"));
+    fields.warn(name, format!("{ignored}; did you mean {meant:?}?"));
 }

@@ -293,6 +293,18 @@ fn slips_are_warned_of_and_stay_valid() {
             Some("did you mean \"enabled\""),
         ),
         ("schedule: {cron: '@daily', enabled: false}", "", None),
+        (
+            "schedule: {cron: '@daily', enable: false}",
+            "",
+            Some("the schedule still runs"),
+        ),
+        (
+            "trigger: {event: z, enabled: false}",
+            "",
+            Some("the trigger still runs"),
+        ),
+        ("trigger: {event: z, paused: true}", "", Some("the trigger still runs")),
+        ("", "compensate: {service: workflow, action: workflows}", None),
     ] {
         let text = format!("id: x\n{of_document}\nsteps: [{{id: a, service: s, action: a, {of_step}}}]");
         let report = check(&text);
@@ -319,5 +331,27 @@ fn only_new_documents_switch_their_schedule_off() {
         let old = Definition::stored(&document, Level::Second).unwrap();
         assert!(old.schedule.is_some() && old.warnings.len() == 1, "{old:?}");
         assert!(old.warnings[0].contains("schedule.enabled is unknown and ignored"));
+    }
+}
+
+#[test]
+fn a_step_that_starts_a_workflow_by_request_is_told_of_children() {
+    for (service, action, count) in [
+        ("workflow", "POST workflows", 1),
+        ("workflow", "/workflows", 1),
+        ("workflow", "GET workflows", 0),
+        ("workflow", "POST workflows/7/cancel", 0),
+        ("shop", "POST workflows", 0),
+    ] {
+        let report = check(&format!(
+            "id: x\nsteps: [{{id: a, service: {service}, action: {action}}}]"
+        ));
+        assert_eq!((report.valid, report.warnings.len()), (true, count), "{action}");
+        assert!(
+            report
+                .warnings
+                .iter()
+                .all(|warning| warning.message.contains("type: workflow"))
+        );
     }
 }
