@@ -4,7 +4,8 @@
 mod tests;
 mod ticket;
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
 
 use axum::body::{Body, to_bytes};
 use axum::extract::Request;
@@ -23,6 +24,8 @@ use crate::metrics::Metrics;
 
 /// How the routes of health checks and metrics end.
 const PROBES: [&str; 5] = ["/health", "/health/live", "/ready", "/ready/voting", "/metrics"];
+/// Shortest time between two warnings of overload.
+const WARN_EVERY: Duration = Duration::from_secs(60);
 
 tokio::task_local! {
     static TICKET: Arc<Ticket>;
@@ -55,6 +58,7 @@ pub(super) struct Admission {
     gauge: Gauge,
     budget: Budget,
     rejected: Counter,
+    warned_at: Mutex<Option<Instant>>,
 }
 
 impl Admission {
@@ -73,6 +77,7 @@ impl Admission {
                 "Requests rejected for lack of memory or connections",
                 Counter::default(),
             ),
+            warned_at: Mutex::default(),
         })
     }
 
@@ -112,6 +117,7 @@ impl Admission {
 
     fn reject(&self) -> Response {
         self.rejected.inc();
+        self.warn();
         let mut response = ApiError::unavailable(OVERLOADED_DETAIL)
             .retry_after_sec(1)
             .with_header(
@@ -121,6 +127,18 @@ impl Admission {
             .into_response();
         self.close_if_short(&mut response);
         response
+    }
+
+    fn warn(&self) {
+        let mut warned_at = self.warned_at.lock().unwrap_or_else(PoisonError::into_inner);
+        if warned_at.is_none_or(|at| at.elapsed() >= WARN_EVERY) {
+            *warned_at = Some(Instant::now());
+            tracing::warn!(
+                limit_bytes = self.gauge.limit_bytes,
+                rejected = self.rejected.get(),
+                "rejecting requests at the limit of memory (SERVICE_MEMORY) or connections"
+            );
+        }
     }
 
     /// An idle connection keeps its buffers, which a large body grows to 400 KiB. Only closing it frees them.
