@@ -23,7 +23,7 @@ use tokio::time::{Instant, timeout_at};
 
 use self::kv::KvListeners;
 use self::layer::{Layer, stop_layers};
-use self::wiring::{Services, door, settings};
+use self::wiring::{Services, door, fit_reports, settings};
 use crate::chaos::bus::SwitchedBus;
 use crate::chaos::control::{Control, Switches};
 use crate::chaos::growth::Growth;
@@ -283,6 +283,7 @@ impl Services<'_> {
         let (flag, kv_url, bus) = self.connections(board.as_deref(), switch_of.as_ref()).await?;
         let mut config: dispatcher::Config = settings("dispatcher", [(flag, kv_url), drones()])?;
         config.door = door(args, switch_of.as_ref());
+        let lost_sec = config.drone_lost_sec;
         workers.start_switched("dispatcher", listeners.dispatcher, switch_of, move |listener, stop| {
             dispatcher::run(config.clone(), listener, Arc::clone(&bus), stop)
         });
@@ -293,6 +294,7 @@ impl Services<'_> {
             // There is only one simulator here, so a SHARD in the environment must not restrict it.
             let whole = ("--shard", OsString::from(drone_sim::Shard::WHOLE.to_string()));
             let mut config: drone_sim::Config = settings("drone-sim", [(flag, kv_url), drones(), whole])?;
+            fit_reports(&mut config, lost_sec)?;
             config.door = door(args, switch_of.as_ref());
             workers.start_switched("drone", listeners.drone, switch_of, move |listener, stop| {
                 drone_sim::run(config.clone(), listener, Arc::clone(&bus), stop)

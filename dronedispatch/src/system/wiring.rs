@@ -73,3 +73,31 @@ where
     // Users can set only the variables here, so the error names no flags.
     config.map_err(|error| error.without_flags())
 }
+
+/// Makes simulated drones report often enough for the dispatcher's `DRONE_LOST_SEC`. A default is shortened, and a setting is rejected.
+pub(crate) fn fit_reports(drones: &mut drone_sim::Config, lost_sec: f64) -> Result<(), SettingError> {
+    let max_sec = lost_sec / 3.0;
+    if let Some(sec) = drones.drone_report_sec.filter(|sec| *sec > max_sec) {
+        let expected = format!("at most a third of DRONE_LOST_SEC ({lost_sec})");
+        return Err(SettingError::new("DRONE_REPORT_SEC", sec, expected));
+    }
+    drones.drone_report_sec = Some(drones.report_sec().min(max_sec));
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn drones_report_three_times_before_they_count_as_lost() {
+        let fitted = |flag, lost_sec| {
+            let mut drones = try_parse_from(["drone-sim", flag]).unwrap();
+            fit_reports(&mut drones, lost_sec).map(|()| drones.drone_report_sec)
+        };
+        assert_eq!(fitted("--drone-report-sec=10", 30.0).unwrap(), Some(10.0));
+        assert_eq!(fitted("--drone-pool-max=5000", 6.0).unwrap(), Some(2.0));
+        let error = fitted("--drone-report-sec=10", 3.0).unwrap_err().to_string();
+        assert!(error.contains("DRONE_LOST_SEC (3)"), "{error}");
+    }
+}
