@@ -38,6 +38,8 @@ use crate::zones::{self, Zones};
 
 /// Longest wait for one KV call: a request has two seconds in all.
 const KV_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long each silent kvfront may delay the start.
+const URL_CHECK_TIMEOUT: Duration = Duration::from_millis(300);
 /// After this long without a written index the gateway is not ready. It is longer than the limit of
 /// the check `kv`, because the index fails only when the KV does.
 const INDEX_MAX_SILENCE: Duration = Duration::from_secs(60);
@@ -96,6 +98,8 @@ async fn serve(config: Config, listener: TcpListener, bus: Arc<dyn Bus>, shutdow
     };
     let access = Access::new(Config::NAME, &config.door, KeySource::Required(&config.kv_url))?;
     let kv = access.kv(&config.kv_url, options).context("KV_URL (--kv-url)")?;
+    // A kvstore would acknowledge orders with a single copy.
+    kv.check_urls(URL_CHECK_TIMEOUT).await.context("KV_URL (--kv-url)")?;
     let metrics = Metrics::new("gateway");
     let tasks = Tasks::new(shutdown.clone());
     let tracer = config.traces.start(Config::NAME, &metrics, &tasks)?;

@@ -166,6 +166,7 @@ async fn the_client_rejects_a_kvstore_for_locks_elections_and_counters() {
     for error in [
         kv.lock("job", "ann", ttl).await.err(),
         failing_over.lock("job", "ann", ttl).await.err(),
+        failing_over.check_urls(ttl).await.err(),
         kv.batch(vec![lock], false).await.err(),
         kv.leader("job").await.err(),
         kv.watch_leader("job").next().await.err(),

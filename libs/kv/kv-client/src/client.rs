@@ -467,6 +467,14 @@ impl Kv {
         answer.ok_or_else(|| no_such_call("GET /cluster"))
     }
 
+    /// Checks each URL whose server responds within `limit`.
+    ///
+    /// # Errors
+    /// [`KvError::Invalid`] if one is certainly not a kvfront's.
+    pub async fn check_urls(&self, limit: Duration) -> Result<(), KvError> {
+        self.transport.probe_all(limit).await
+    }
+
     /// Checks that a kvfront is alive.
     ///
     /// # Errors

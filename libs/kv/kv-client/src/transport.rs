@@ -352,6 +352,16 @@ impl Transport {
         .into())
     }
 
+    /// Probes each server. One that is silent for `limit` passes.
+    pub(crate) async fn probe_all(&self, limit: Duration) -> Result<(), KvError> {
+        for (_, base) in self.fronts.in_order() {
+            if let Ok(probed) = tokio::time::timeout(limit, probe(&self.http, base)).await {
+                probed?;
+            }
+        }
+        Ok(())
+    }
+
     /// Probes a server unless that has been done, and leaves it if it is a kvstore or silent.
     async fn reject_kvstore(&self, front: usize, base: &str) -> Result<Probe, KvError> {
         if self.fronts.is_probed(front) {
