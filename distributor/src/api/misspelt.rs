@@ -81,11 +81,6 @@ pub(super) const TEMPLATE: LimitingField = LimitingField {
     synonyms: &["bodytemplate", "payloadtemplate"],
     otherwise: "the whole payload would be sent",
 };
-pub(super) const DATA_SUBJECT: LimitingField = LimitingField {
-    field: "metadata.data_subject",
-    synonyms: &[],
-    otherwise: "the person's export and erasure would miss the data",
-};
 pub(super) const SCHEDULE: LimitingField = LimitingField {
     field: "delivery_preferences.schedule",
     synonyms: &["cron"],
@@ -176,10 +171,6 @@ impl LimitingField {
 
     fn is_meant_by(self, path: &str) -> bool {
         let (parent, name) = path.rsplit_once('.').unwrap_or(("", path));
-        // Senders have metadata of their own, such as `data`, so only a typo counts there.
-        if let Some(own_name) = self.field.strip_prefix("metadata.") {
-            return self.resembles(name) && name.len().abs_diff(own_name.len()) <= 1;
-        }
         // Metadata describe the payload, which may have a destination of its own.
         if parent.ends_with("metadata") || parent.contains("destinations[") {
             return false;
@@ -213,9 +204,6 @@ mod tests {
             (FILTERS, "subscriber_type", false),
             (SCHEDULE, "schedule", true),
             (TO, "to_date", true),
-            (DATA_SUBJECT, "distributions[1].metadata.dataSubject", true),
-            (DATA_SUBJECT, "metadata.data", false),
-            (DATA_SUBJECT, "metadata.data_source", false),
         ] {
             assert_eq!(limiting.is_meant_by(path), is_meant, "{path}");
         }

@@ -65,9 +65,6 @@ async fn submit(
         misspelt::DESTINATIONS.reject(&warnings)?;
         misspelt::FILE_SUBSCRIPTION.reject(&warnings)?;
     }
-    if request.metadata.data_subject.is_none() {
-        misspelt::DATA_SUBJECT.reject(&warnings)?;
-    }
     let file = File::submitted(&request, &app.channels)?;
     if file.bytes.len() > FILE_MAX_BYTES {
         let size = file.bytes.len();

@@ -52,9 +52,6 @@ async fn submit(
     if submission.is_published() {
         misspelt::DESTINATIONS.reject(&warnings)?;
     }
-    if submission.metadata.data_subject.is_none() {
-        misspelt::DATA_SUBJECT.reject(&warnings)?;
-    }
     submission::check(&submission, &app.channels)?;
     warnings::of_submission("", &submission, &warnings);
     check_tenant_id(&principal, &submission)?;
@@ -105,13 +102,6 @@ async fn submit_batch(
     take_key(&headers, &mut batch.options.idempotency_key)?;
     if batch.distributions.iter().any(Submission::is_published) {
         misspelt::DESTINATIONS.reject(&warnings)?;
-    }
-    if batch
-        .distributions
-        .iter()
-        .any(|each| each.metadata.data_subject.is_none())
-    {
-        misspelt::DATA_SUBJECT.reject(&warnings)?;
     }
     submission::check_batch(&mut batch, &app.channels)?;
     for (index, submission) in batch.distributions.iter().enumerate() {

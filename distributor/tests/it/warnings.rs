@@ -45,8 +45,6 @@ async fn a_misspelling_that_would_widen_the_effect_is_rejected() {
         (SUBMIT, &invoice, "destination", &shop),
         (SUBMIT, &invoice, "recipients", &shop),
         (SUBMIT, &invoice, "options.destinations", &shop),
-        (SUBMIT, &invoice, "metadata.data_subjet", &json!("anna")),
-        (SUBMIT, &invoice, "data_subject", &json!("anna")),
         (BULK_SUBMIT, &batch, "destinations", &shop),
         (RULES, &rule, "condition", &events),
         (RULES, &rule, "filter", &events),
