@@ -142,8 +142,8 @@ pub struct Schedule {
     pub missed: Option<MissedTicks>,
     /// Whether a tick starts while the previous tick's workflow is open; by default `allow`.
     pub overlap: Option<Overlap>,
-    /// With `false`, the schedule starts nothing; by default `true`.
-    pub enabled: Option<bool>,
+    /// With `false`, the schedule starts nothing; by default `true`. A value of another type is ignored with a warning.
+    pub enabled: Option<Json>,
 }
 
 named_enum! {

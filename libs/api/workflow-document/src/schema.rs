@@ -29,6 +29,8 @@ fn schema() -> Value {
     wrapper["properties"]["workflow"] =
         json!({ "description": "The document.", "allOf": [{ "$ref": "#/definitions/Document" }] });
     definitions["Step"]["allOf"] = StepType::ALL.iter().copied().map(fields_of_other_types).collect();
+    // The server only warns of another value, as of an unknown field. An editor marks both.
+    definitions["Schedule"]["properties"]["enabled"]["type"] = json!(["boolean", "null"]);
     (definitions["Document"], definitions["Wrapper"]) = (document, wrapper);
     for definition in definitions.as_object_mut().unwrap().values_mut() {
         if definition.get("properties").is_some() {
@@ -110,6 +112,7 @@ fn examples_match_the_schema_and_mistakes_do_not() {
     for wrong in [
         "{steps: [{id: a, type: human_task}]}",
         "{id: x, timout: 5, steps: [{id: a, type: human_task}]}",
+        "{id: x, schedule: {cron: '@daily', enabled: 0}, steps: [{id: a, type: human_task}]}",
         "{id: x, inputs: {n: float}, steps: [{id: a, type: human_task}]}",
         "{id: x, steps: [{id: a, type: human_task, depend_on: []}]}",
         "{id: x, steps: [{id: a, service: s, action: a, for: 5m}]}",

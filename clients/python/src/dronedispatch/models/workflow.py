@@ -444,8 +444,8 @@ class Schedule(TypedDict):
 
     cron: str
     """Minute, hour, day, month and weekday, or a name such as `@daily`. With six fields, the first is the second."""
-    enabled: NotRequired[bool | None]
-    """With `false`, the schedule starts nothing; by default `true`."""
+    enabled: NotRequired[Any]
+    """With `false`, the schedule starts nothing; by default `true`. A value of another type is ignored with a warning."""
     input: NotRequired[Any]
     """The input of each workflow."""
     missed: NotRequired[MissedTicks | None]
