@@ -27,3 +27,12 @@ fn drain_during_lost_reports_counts_towards_the_bound() {
 fn a_recovered_simulated_drone_is_not_known_to_be_parked() {
     clean(3_150_571_674, Options::default());
 }
+
+#[test]
+fn the_way_out_does_not_lead_through_the_margin_into_another_zone() {
+    let options = Options {
+        drone_report_sec: Some(5.0),
+        ..Options::default()
+    };
+    clean(671_537_609, options);
+}

@@ -6,6 +6,7 @@
 use super::corner::Place;
 use super::field::Field;
 use super::geometry::EPS_KM;
+use super::limits::APART_KM;
 use super::obstacle::EdgePoint;
 use super::search;
 use crate::geo::Point;
@@ -75,9 +76,12 @@ fn gates(field: &Field, end: Place, may_cross_zones: impl FnOnce() -> bool) -> V
         }
     }
     let place = |gate: EdgePoint| Some(Place::on_map(&field.walls.plane, gate.at));
-    // A drone that has got out of the zones, if only into a hole, must not enter them again.
-    let is_direct =
-        |(rank, gate): &(usize, EdgePoint)| *rank == 0 || !may_cross_zones || !obstacle.is_left_before(end.at, gate);
+    // A drone that has got out of the zones, if only into a hole or the margin, must not enter them again. The tightest margin has no
+    // other to fall back on, so it keeps its nearest gate.
+    let is_tightest = field.margin.clearance_km < APART_KM;
+    let is_direct = |(rank, gate): &(usize, EdgePoint)| {
+        !may_cross_zones || (is_tightest && *rank == 0) || !field.walls.is_entered_again(end.at, gate.at)
+    };
     found
         .into_iter()
         .enumerate()

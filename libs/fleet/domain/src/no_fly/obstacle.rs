@@ -6,7 +6,7 @@ use geo::{BooleanOps, ConvexHull, LineString, Polygon};
 
 use super::area::{Area, Run};
 use super::corner::{Corner, Place};
-use super::geometry::{EPS_KM, Xy, apart_km, edges, nearest_on};
+use super::geometry::{EPS_KM, Xy, edges, nearest_on};
 use super::index::Rect;
 use super::limits::APART_KM;
 use super::outline::{Margin, corners};
@@ -106,12 +106,6 @@ impl Obstacle {
         let corners = self.hull.corners.iter().map(|corner| corner.place.at);
         let mut edges = corners.clone().zip(corners.cycle().skip(1));
         self.rect.meets(&Rect::at(p)) && edges.all(|(a, b)| (b - a).cross(p - a) >= 0.0)
-    }
-
-    /// Whether the straight way from `p` to `gate` crosses another ring, and so leaves the obstacle and enters it again.
-    pub(super) fn is_left_before(&self, p: Xy, gate: &EdgePoint) -> bool {
-        let mut others = self.outline.rings().enumerate().filter(|(ring, _)| *ring != gate.ring);
-        others.any(|(_, line)| edges(&corners(line)[1..]).any(|edge| apart_km(edge, (p, gate.at)) <= 0.0))
     }
 
     /// For each edge of the outline, its point nearest to `p`; the nearest first.

@@ -1,6 +1,6 @@
 //! The zones exactly as they were given, on one flat map.
 
-use super::area::{Area, crosses};
+use super::area::{Area, Run, crosses};
 use super::check::bounds_of;
 use super::error::NoFlyError;
 use super::geometry::{EPS_KM, Xy};
@@ -14,6 +14,9 @@ const SCALE_LAT_MAX: f64 = 85.0;
 
 /// Most runs of edges that are compared with an edge to count crossings: a fraction of a second.
 const COMPARISONS_MAX: usize = 10_000_000;
+
+/// A flight this short between two zones has not left them, km: rounded coordinates leave such slivers between touching zones.
+const SLIVER_KM: f64 = 0.003;
 
 /// The zones, in their order.
 #[derive(Debug)]
@@ -102,6 +105,25 @@ impl Walls {
         let middle = (a + b) * 0.5;
         let mut areas = self.index.along(a, b).map(|zone| &self.areas[zone]);
         !areas.any(|area| area.crossed(a, b).is_some() || area.contains(middle))
+    }
+
+    /// Whether the straight way from `a`, in a zone, to `b` leaves the zones and then enters one.
+    pub(super) fn is_entered_again(&self, a: Xy, b: Xy) -> bool {
+        let along = b - a;
+        let runs = self
+            .index
+            .along(a, b)
+            .flat_map(|zone| self.areas[zone].runs_along(a, b));
+        let crossed = runs.flat_map(Run::edges).filter(|edge| crosses((a, b), *edge));
+        let mut shares = vec![0.0];
+        shares.extend(crossed.map(|(c, d)| (c - a).cross(d - c) / along.cross(d - c)));
+        shares.sort_by(f64::total_cmp);
+        shares.windows(2).any(|piece| {
+            let middle = a + along * piece[0].midpoint(piece[1]);
+            (piece[1] - piece[0]) * along.length() > SLIVER_KM
+                && !self.is_on_edge(middle)
+                && !self.is_inside(middle.point(&self.plane))
+        })
     }
 
     /// Whether the straight way passes behind the globe, where the map is cut and has no zones.

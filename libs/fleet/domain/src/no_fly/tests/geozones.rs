@@ -226,6 +226,22 @@ fn the_way_out_of_a_zone_does_not_cross_a_hole() {
 }
 
 #[test]
+fn the_way_out_of_a_zone_does_not_cross_a_street_within_the_clearance() {
+    let zones = NoFly::new(vec![
+        block((-1_000.0, -30.0), (0.0, 30.0)),
+        block((6.0, -30.0), (10.0, 30.0)),
+    ])
+    .unwrap();
+    let way = zones.way_with_clearance(at(-2.0, 0.0), at(500.0, 0.0));
+    let beyond_the_street = NoFly::new(zones.zones()[1..].to_vec()).unwrap();
+    assert!(way.exists());
+    for metres in 0..100 {
+        let (here, _) = way.after(f64::from(metres) / 1_000.0);
+        assert_eq!(beyond_the_street.zone_of(here), None, "{way:?}");
+    }
+}
+
+#[test]
 fn a_drone_without_a_way_still_leaves_the_zone_that_it_is_in() {
     let mut zones = vec![block((5_000.0, 0.0), (6_000.0, 1_000.0))];
     for side in [-500.0, 400.0] {
