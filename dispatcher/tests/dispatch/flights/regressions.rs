@@ -36,3 +36,8 @@ fn the_way_out_does_not_lead_through_the_margin_into_another_zone() {
     };
     clean(671_537_609, options);
 }
+
+#[test]
+fn a_delivery_on_the_way_does_not_put_the_charger_out_of_reach() {
+    clean(3_969_137_252, Options::default());
+}

@@ -11,17 +11,22 @@ const LAST_SHARE: f64 = 0.5;
 /// Route lengths differ slightly from one position to the next. Even without a safety margin, that must not end a flight. Percent.
 const ROUNDING_PCT: f64 = 0.05;
 
+/// A detour, however short, is flown only if the battery lasts at this many times the planned drain.
+const DETOUR_DRAIN: f64 = 1.2;
+
 /// An ample battery lasts if flying costs this many times what is planned.
 const AMPLE_DRAIN: f64 = 1.5;
 
 /// What an ample battery has beyond that and the safety margin, for hovering while reports are lost. Percent.
 const AMPLE_SPARE_PCT: f64 = 5.0;
 
-/// How much battery must be left after a flight, from least to most.
+/// How much battery must be left after a flight.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Reserve {
-    /// To finish a delivery on the way to the charger.
+    /// To land at the destination when no charger is in reach.
     Last,
+    /// To finish a delivery on the way to the charger.
+    Detour,
     /// To go on.
     InFlight,
     /// To start: the safety margin.
@@ -39,6 +44,7 @@ impl Reserve {
         let (flight_pct, margin_pct) = (km * energy.battery_per_km, energy.safety_margin_pct);
         match self {
             Self::Last => flight_pct + margin_pct * LAST_SHARE - ROUNDING_PCT,
+            Self::Detour => Self::Last.needed_pct(km, energy).max(flight_pct * DETOUR_DRAIN),
             Self::InFlight => flight_pct + margin_pct * IN_FLIGHT_SHARE - ROUNDING_PCT,
             Self::Planned => energy.needed_pct(km),
             Self::Ample => flight_pct * AMPLE_DRAIN + margin_pct + AMPLE_SPARE_PCT,

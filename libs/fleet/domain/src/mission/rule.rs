@@ -262,7 +262,7 @@ impl Case<'_> {
     /// Whether a drone that is short of battery for the `rest_km` of its mission still does its next step before it charges.
     fn finishes_leg(&self, order: &Delivery, rest_km: f64, home: Home) -> bool {
         if order.is_on_board() {
-            return rest_km <= home.km + ON_THE_WAY_KM && self.has(Reserve::Last, rest_km);
+            return rest_km <= home.km + ON_THE_WAY_KM && self.has(Reserve::Detour, rest_km);
         }
         // Every drone would give back an order at the limit of the range, so this one fetches the parcel and charges with it.
         self.zones
