@@ -41,3 +41,12 @@ fn the_way_out_does_not_lead_through_the_margin_into_another_zone() {
 fn a_delivery_on_the_way_does_not_put_the_charger_out_of_reach() {
     clean(3_969_137_252, Options::default());
 }
+
+#[test]
+fn a_drone_that_became_inactive_after_take_off_does_not_hover_until_empty() {
+    let options = Options {
+        drone_report_sec: Some(5.0),
+        ..Options::default()
+    };
+    clean(2_495_987_490, options);
+}

@@ -409,7 +409,10 @@ impl Case<'_> {
         let has_no_task = matches!(drone.status, DroneStatus::Idle | DroneStatus::Lost) && !self.did(Action::Hold);
         let rests =
             !drone.self_reporting && drone.wait_at().is_none() && (has_no_task || self.did(Action::StayOnGround));
-        (drone.landed()).unwrap_or(drone.at_charge || drone.status == DroneStatus::Inactive || rests)
+        // A real drone can become inactive between its take-off and its next report. In a zone, a take-off is the greater risk.
+        let is_parked = drone.status == DroneStatus::Inactive
+            && (!drone.self_reporting || self.zones.no_fly.zone_of(drone.pos).is_some());
+        (drone.landed()).unwrap_or(drone.at_charge || is_parked || rests)
     }
 
     /// Whether it has loaded or unloaded the parcel, and `order` does not show that yet.
