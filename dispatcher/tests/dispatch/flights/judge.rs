@@ -89,15 +89,24 @@ struct OrderLog {
 pub(super) struct Judge {
     crafts: BTreeMap<String, CraftLog>,
     orders: BTreeMap<String, OrderLog>,
-    city_changed_at: f64,
+    /// By when the dispatcher has read the latest city.
+    city_read_at: f64,
+    stalled_until: f64,
     pub(super) tally: Tally,
 }
 
 impl Judge {
     pub(super) fn note_city_change(&mut self, now: f64) {
-        self.city_changed_at = now;
+        self.city_read_at = now.max(self.stalled_until) + ZONES_EVERY_SEC;
         for log in self.crafts.values_mut() {
             log.has_missed_change = true;
+        }
+    }
+
+    pub(super) fn note_stall(&mut self, now: f64, until: f64) {
+        self.stalled_until = until;
+        if now <= self.city_read_at {
+            self.city_read_at = until + ZONES_EVERY_SEC;
         }
     }
 
@@ -118,7 +127,7 @@ impl Judge {
                 // A crew has carried it here, which drone-sim never does, so its record still shows it in flight.
                 Pilot::Simulated if craft.answered_at < craft.silent_until => false,
                 // It counts as flying once it has a task, which a dispatcher can give it until it has read the new city.
-                Pilot::Simulated => now - self.city_changed_at >= ZONES_EVERY_SEC,
+                Pilot::Simulated => now >= self.city_read_at,
             };
             let is_parked = craft.is_landed && (is_known || craft.is_at_charger(in_force));
             Breach::TookOffInZone.unless(!(is_parked && airspace::is_closed(zones, craft.pos, now)), evidence)?;

@@ -3,6 +3,13 @@
 use super::scenario::Options;
 use super::tests::clean;
 
+fn large_fleet() -> Options {
+    Options {
+        drone_report_sec: Some(5.0),
+        ..Options::default()
+    }
+}
+
 #[test]
 fn the_way_out_of_zones_does_not_enter_them_again() {
     clean(50, Options::default());
@@ -30,11 +37,7 @@ fn a_recovered_simulated_drone_is_not_known_to_be_parked() {
 
 #[test]
 fn the_way_out_does_not_lead_through_the_margin_into_another_zone() {
-    let options = Options {
-        drone_report_sec: Some(5.0),
-        ..Options::default()
-    };
-    clean(671_537_609, options);
+    clean(671_537_609, large_fleet());
 }
 
 #[test]
@@ -44,9 +47,15 @@ fn a_delivery_on_the_way_does_not_put_the_charger_out_of_reach() {
 
 #[test]
 fn a_drone_that_became_inactive_after_take_off_does_not_hover_until_empty() {
-    let options = Options {
-        drone_report_sec: Some(5.0),
-        ..Options::default()
-    };
-    clean(2_495_987_490, options);
+    clean(2_495_987_490, large_fleet());
+}
+
+#[test]
+fn a_stranded_drone_does_not_hover_beside_a_charger_in_reach() {
+    clean(1_673_030_814, large_fleet());
+}
+
+#[test]
+fn a_stalled_dispatcher_has_not_read_a_new_zone() {
+    clean(1_673_030_643, large_fleet());
 }

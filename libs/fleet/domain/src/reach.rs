@@ -54,10 +54,12 @@ impl EnergyModel {
         !nearest.is_some_and(gets_to) && !zones.charge_points().any(gets_to)
     }
 
-    /// As [`Self::strands`], but a drone that is marked as stranded stays so until it has some battery to spare.
+    /// As [`Self::strands`], but a drone that is marked as stranded stays so until it has some battery to spare. One that may be
+    /// hovering cannot wait for that.
     #[must_use]
     pub fn is_stranded(&self, drone: &Drone, zones: &ZonesConfig) -> bool {
-        if !drone.stranded {
+        let may_be_hovering = drone.self_reporting && !drone.landed().unwrap_or(drone.at_charge);
+        if !drone.stranded || may_be_hovering {
             return self.strands(drone, zones);
         }
         self.strands(
