@@ -1,7 +1,7 @@
 //! Changes deliveries: fails those that no drone can fly, advances those whose drone has made progress, and cleans up after ended ones.
 
 use domain::delivery::{Delivery, DeliveryStatus, REASON_NO_FLY_ZONE, REASON_OUT_OF_AREA, REASON_OUT_OF_RANGE};
-use domain::drone::Drone;
+use domain::drone::{Drone, DroneStatus};
 use domain::energy::loaded_and_home_km;
 use domain::events::DeliveryEvent;
 use domain::keys;
@@ -26,15 +26,12 @@ impl Transition {
     /// What becomes of a delivery that `drone` no longer holds. Where batteries drain faster than planned, an order at the limit of the
     /// range would be started and given back for ever.
     pub(super) fn given_back(record: &Delivery, drone: Option<&Drone>, now: f64) -> Option<Self> {
-        let ran_low = drone
-            .and_then(Drone::trouble)
-            .is_some_and(|trouble| trouble.reason == Reason::LowBattery);
         let attempts = record
             .history
             .iter()
             .filter(|entry| entry.status == DeliveryStatus::Assigned)
             .count();
-        if !ran_low || record.is_on_board() || attempts < PICKUP_ATTEMPTS_MAX {
+        if !drone.is_some_and(ran_low) || record.is_on_board() || attempts < PICKUP_ATTEMPTS_MAX {
             return Self::drone_lost(record, now);
         }
         Some(Self {
@@ -55,6 +52,14 @@ impl Transition {
             next,
             events: vec![event],
         })
+    }
+}
+
+/// Whether its battery made `drone` give back an order. Its trouble ends at the charger, where it may have arrived by now.
+fn ran_low(drone: &Drone) -> bool {
+    match drone.trouble() {
+        Some(trouble) => trouble.reason == Reason::LowBattery,
+        None => drone.at_charge && drone.status != DroneStatus::Lost && !drone.is_withheld(),
     }
 }
 
