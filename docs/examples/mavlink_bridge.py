@@ -153,6 +153,13 @@ class Vehicle:
         state = self.recent("EXTENDED_SYS_STATE")
         return bool(state and state.landed_state == mavlink.MAV_LANDED_STATE_IN_AIR)
 
+    def landed(self) -> bool | None:
+        """Whether it is on the ground; None if that is unknown."""
+        state = self.recent("EXTENDED_SYS_STATE")
+        if not state or state.landed_state == mavlink.MAV_LANDED_STATE_UNDEFINED:
+            return None
+        return bool(state.landed_state == mavlink.MAV_LANDED_STATE_ON_GROUND)
+
     def steer(self, target: Point | None, altitude_m: float) -> None:
         """Sends the target if the vehicle may be steered. If its state becomes unknown on the way, it is stopped."""
         if self.recent("EXTENDED_SYS_STATE"):
@@ -197,6 +204,8 @@ class Bridge:
     def report(self, pos: Point, battery: int) -> Any:
         confirmation = self.given
         body = {"pos": pos, "battery": battery, "type": self.kind, "confirms": True, **confirmation}
+        if (landed := self.vehicle.landed()) is not None:
+            body["landed"] = landed
         headers = {"X-API-Key": os.environ.get("API_KEY", "")}
         request = urllib.request.Request(self.url, json.dumps(body).encode(), headers)
         try:

@@ -35,6 +35,10 @@ def bridge(start_bridge: Callable[..., Example]) -> Example:
     return start_bridge("--timeout-sec", "1")
 
 
+def wait_for_landed(system: System, landed: bool | None) -> None:
+    assert wait_for(lambda: system.call("GET", "/drones/copter").get("landed") is landed, WAIT_SEC, 0.02)
+
+
 def test_it_delivers_around_a_zone_when_the_crew_confirms(
     system: System, vehicle: ScriptedVehicle, bridge: Example
 ) -> None:
@@ -94,6 +98,7 @@ def test_it_stops_the_vehicle_and_stays_silent_while_something_is_unknown(
         wait_for_flight()
 
     vehicle.landed_state = None
+    wait_for_landed(system, None)
     wait_for_stops(1)
     vehicle.landed_state = mavlink.MAV_LANDED_STATE_IN_AIR
     wait_for_flight()
@@ -119,6 +124,7 @@ def test_it_steers_only_after_the_take_off_and_stops_the_vehicle_when_it_is_ende
         bridge = start_bridge("--timeout-sec", str(WAIT_SEC))
         signal.signal(ending, inherited)
         bridge.wait_for_line("pick_up")
+        wait_for_landed(system, state == mavlink.MAV_LANDED_STATE_ON_GROUND)
         assert vehicle.commands == []
         vehicle.landed_state = mavlink.MAV_LANDED_STATE_IN_AIR
         assert wait_for(lambda: vehicle.target, WAIT_SEC, 0.02)
