@@ -11,7 +11,7 @@
 //!   A frozen one does not.
 //! - A drone that reports by itself, or whose telemetry is invalid, is never written.
 //! - A drone flies where [`domain::mission`] says. Its status changes only if that takes it off its order.
-//! - Otherwise only `pos`, `battery`, `at_charge`, `charge_since`, `charge_queue` and the times of reports are changed, by CAS. If
+//! - Otherwise only `pos`, `battery`, `at_charge`, `parked_at`, `charge_since`, `charge_queue` and the times of reports are changed, by CAS. If
 //!   another process changed the record first, the step is computed again from the new record, up to
 //!   [`MERGE_ROUNDS`] times a tick. So neither change is lost.
 //! - A drone moves for the time since it last moved, but makes up for a delay of at most [`catch_up_ticks`]. So a slow KV makes the steps
@@ -363,10 +363,12 @@ impl Simulator {
             return Progress::NotDue;
         };
         let next = self.flight.step(&steered, target, &self.zones, ticks, now.unix_sec);
-        match next.unwrap_or(steered) {
-            next if next == *drone => Progress::AtRest,
-            next => Progress::Changed(Box::new(self.stamped(next, now))),
+        let mut next = next.unwrap_or(steered);
+        next.note_parking(drone, &self.zones);
+        if next == *drone {
+            return Progress::AtRest;
         }
+        Progress::Changed(Box::new(self.stamped(next, now)))
     }
 
     /// What a drone goes on with after it was written; `None` if the next tick has to look at it.

@@ -39,6 +39,7 @@ pub(super) struct Response {
     pub(super) delivery_id: Option<String>,
     pub(super) confirm: Option<Confirmation>,
     pub(super) may_charge: bool,
+    pub(super) is_repositioning: bool,
     /// Only for a simulated drone.
     pub(super) course: Option<Course>,
 }
@@ -80,6 +81,7 @@ impl Craft {
                 delivery_id: None,
                 confirm: None,
                 may_charge: false,
+                is_repositioning: false,
                 course: None,
             },
             answered_at: now,
@@ -93,6 +95,9 @@ impl Craft {
         (drone.pos, drone.battery) = (self.pos, self.battery);
         drone.at_charge = self.is_at_charger(zones) || stored.charge_at.is_some_and(|at| self.pos.is_at_charge(at));
         drone.self_reporting = self.pilot != Pilot::Simulated;
+        if !drone.self_reporting {
+            drone.note_parking(stored, zones);
+        }
         if let Some(step) = &self.response.confirm
             && drone.current_delivery.as_ref() == Some(&step.delivery_id)
         {
@@ -149,6 +154,8 @@ impl Craft {
     fn lands_here(&self, zones: &ZonesConfig) -> bool {
         let lands = match self.response.action {
             GoalAction::PickUp | GoalAction::Deliver | GoalAction::Charge => self.pilot != Pilot::Simulated,
+            // Its flight to a waiting place ends only when the dispatcher has seen it arrive.
+            GoalAction::Stay if self.pilot == Pilot::Simulated => !self.response.is_repositioning,
             GoalAction::Stay => self.pilot != Pilot::Hovering,
             GoalAction::Hold => false,
         };

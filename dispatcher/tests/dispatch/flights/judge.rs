@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 
-use dispatcher::limits::ZONES_EVERY_SEC;
 use domain::delivery::{Delivery, DeliveryStatus};
 use domain::drone::Drone;
 use domain::mission::GoalAction;
@@ -89,24 +88,13 @@ struct OrderLog {
 pub(super) struct Judge {
     crafts: BTreeMap<String, CraftLog>,
     orders: BTreeMap<String, OrderLog>,
-    /// By when the dispatcher has read the latest city.
-    city_read_at: f64,
-    stalled_until: f64,
     pub(super) tally: Tally,
 }
 
 impl Judge {
-    pub(super) fn note_city_change(&mut self, now: f64) {
-        self.city_read_at = now.max(self.stalled_until) + ZONES_EVERY_SEC;
+    pub(super) fn note_city_change(&mut self) {
         for log in self.crafts.values_mut() {
             log.has_missed_change = true;
-        }
-    }
-
-    pub(super) fn note_stall(&mut self, now: f64, until: f64) {
-        self.stalled_until = until;
-        if now <= self.city_read_at {
-            self.city_read_at = until + ZONES_EVERY_SEC;
         }
     }
 
@@ -120,16 +108,9 @@ impl Judge {
     ) -> Result<(), Violation> {
         let (zones, now, evidence) = (world.zones.no_fly.zones(), world.now(), &(craft, drone));
         if craft.is_under_way() {
-            let is_known = match craft.pilot {
-                Pilot::Landing => true,
-                // Its record does not show that it is on the ground.
-                Pilot::Hovering => false,
-                // A crew has carried it here, which drone-sim never does, so its record still shows it in flight.
-                Pilot::Simulated if craft.answered_at < craft.silent_until => false,
-                // It counts as flying once it has a task, which a dispatcher can give it until it has read the new city.
-                Pilot::Simulated => now >= self.city_read_at,
-            };
-            let is_parked = craft.is_landed && (is_known || craft.is_at_charger(in_force));
+            // The record of a drone that does not report `landed` shows it on the ground only at a charger.
+            let is_known = craft.pilot != Pilot::Hovering || craft.is_at_charger(in_force);
+            let is_parked = craft.is_landed && is_known;
             Breach::TookOffInZone.unless(!(is_parked && airspace::is_closed(zones, craft.pos, now)), evidence)?;
             Breach::SentIntoZone.unless(
                 !airspace::enters(zones, craft.pos, &craft.response.waypoints, now),

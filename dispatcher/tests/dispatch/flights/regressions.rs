@@ -23,6 +23,7 @@ fn a_drone_does_not_leave_a_zone_into_an_enclosure() {
 #[test]
 fn an_order_is_not_given_back_for_ever() {
     clean(146, Options::default());
+    clean(3_131_120_091, large_fleet());
 }
 
 #[test]
@@ -31,8 +32,9 @@ fn drain_during_lost_reports_counts_towards_the_bound() {
 }
 
 #[test]
-fn a_recovered_simulated_drone_is_not_known_to_be_parked() {
+fn a_recovered_simulated_drone_stays_parked_in_a_zone() {
     clean(3_150_571_674, Options::default());
+    clean(3_131_120_730, large_fleet());
 }
 
 #[test]
@@ -56,6 +58,7 @@ fn a_stranded_drone_does_not_hover_beside_a_charger_in_reach() {
 }
 
 #[test]
-fn a_stalled_dispatcher_has_not_read_a_new_zone() {
+fn a_simulated_drone_stays_parked_in_a_zone_that_the_dispatcher_has_not_read() {
     clean(1_673_030_643, large_fleet());
+    clean(3_445_381_429, Options::default());
 }

@@ -179,7 +179,6 @@ impl Scenario {
             let mode = pick(&mut self.random, &[CrashMode::Before, CrashMode::After]);
             self.sim.world.kv.crash_at(self.random.random_range(0..30), mode);
             self.sim.dispatcher_down_until = now + self.random.random_range(0.0..3.0);
-            self.sim.judge.note_stall(now, self.sim.dispatcher_down_until);
             self.sim.trace(format_args!("the dispatcher stalls"));
         }
         if self.happens(self.rates.radio_outages) {

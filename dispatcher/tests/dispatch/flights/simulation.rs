@@ -126,7 +126,7 @@ impl Simulation {
         let (city, now) = (&self.world.zones, self.world.now());
         if city.no_fly.in_force(now) != self.in_force.no_fly || city.chargers != self.in_force.chargers {
             self.in_force = city.in_force(now);
-            self.judge.note_city_change(now);
+            self.judge.note_city_change();
             self.bases.fill_with(|| None);
             self.trace(format_args!(
                 "chargers {:?}, zones {:?}",
@@ -189,8 +189,6 @@ impl Simulation {
             reporting.steer(response.course, now);
         }
         craft.response = response;
-        // A simulated drone's flight to its waiting place ends only when the dispatcher has seen it arrive.
-        craft.is_landed &= craft.pilot != Pilot::Simulated || stored.wait_at() != Some(craft.pos);
         if let Some(to) = self
             .mutant
             .and_then(|mutant| mutant.target(craft, &drone, order, zones))
@@ -234,6 +232,7 @@ impl Simulation {
             delivery_id: goal.delivery_id,
             confirm: confirm.map(|(state, delivery_id)| Confirmation { delivery_id, state }),
             course: None,
+            is_repositioning: drone.wait_at().is_some(),
             may_charge: self.may_charge(&drone),
         };
         (drone, response)
@@ -271,6 +270,7 @@ impl Simulation {
             delivery_id: order.map(|order| order.id.clone()),
             confirm: None,
             course: flight.course(&drone, target, &self.in_force),
+            is_repositioning: drone.wait_at().is_some(),
             may_charge: self.may_charge(&drone),
         };
         (drone, response)
@@ -325,6 +325,14 @@ impl Simulation {
                 self.judge.check_empty(craft, &self.world, &self.in_force)?;
                 craft.recover(self.in_force.charge_point(0).unwrap());
                 craft.silent_until = self.world.now() + RECOVERY_SEC;
+            }
+            // drone-sim moves a drone by writing its record, so nothing happens between the two.
+            if craft.pilot == Pilot::Simulated {
+                let stored = self.world.kv.drone(&craft.id);
+                let moved = craft.reported(&stored, &self.in_force);
+                if moved != stored {
+                    self.world.kv.set_drone(moved);
+                }
             }
         }
         Ok(())

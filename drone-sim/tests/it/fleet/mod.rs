@@ -733,3 +733,27 @@ async fn a_low_drone_takes_its_parcel_to_a_charger_without_a_dispatcher() {
         "{drone:?}"
     );
 }
+
+#[tokio::test]
+async fn a_parked_drone_that_gets_a_task_together_with_a_zone_stays_on_the_ground() {
+    let place = Point::new(41.895, 12.48);
+    let mut world = World::with(&[medium(place)]).await;
+    assert_eq!((world.tick().await.written, world.tick().await.written), (1, 0));
+    let zone = "41.87,12.46 41.87,12.50 41.90,12.50 41.90,12.46".parse().unwrap();
+    world.kv.set(keys::ZONES_CONFIG, &zones().with_no_fly(zone).unwrap());
+    world
+        .kv
+        .set(&keys::drone("drone-1"), &world.drone(1).charge(None).unwrap());
+    for _ in 0..3 {
+        world.tick_after(1.5).await.unwrap();
+    }
+    assert_eq!(world.drone(1).pos, place);
+
+    world.kv.set(keys::ZONES_CONFIG, &zones());
+    world.tick_after(1.5).await.unwrap();
+    let drone = world.drone(1);
+    assert!(
+        drone.pos != place && !drone.extra.contains_key("parked_at"),
+        "{drone:?}"
+    );
+}

@@ -58,7 +58,7 @@ impl EnergyModel {
     /// hovering cannot wait for that.
     #[must_use]
     pub fn is_stranded(&self, drone: &Drone, zones: &ZonesConfig) -> bool {
-        let may_be_hovering = drone.self_reporting && !drone.landed().unwrap_or(drone.at_charge);
+        let may_be_hovering = drone.self_reporting && !drone.is_on_ground(zones);
         if !drone.stranded || may_be_hovering {
             return self.strands(drone, zones);
         }

@@ -10,6 +10,7 @@
 //! | module | job |
 //! |---|---|
 //! | `rule` | decides |
+//! | `ground` | whether a drone is on the ground |
 //! | `reserve` | the battery levels at which decisions change |
 //! | `stopover` | the chargers over which a parcel reaches its destination |
 //! | `waiting` | where an idle drone may fly to wait for orders |
@@ -19,6 +20,7 @@
 
 mod decision;
 mod goal;
+mod ground;
 mod record;
 mod reserve;
 mod rule;

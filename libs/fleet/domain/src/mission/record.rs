@@ -3,7 +3,7 @@
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::trouble::{DIVERSIONS_FIELD, LANDED_FIELD, TROUBLE_FIELD, Trouble};
+use super::trouble::{DIVERSIONS_FIELD, TROUBLE_FIELD, Trouble};
 use crate::drone::Drone;
 
 impl Drone {
@@ -30,18 +30,6 @@ impl Drone {
     #[must_use]
     pub fn keeps_parcel(&self) -> bool {
         self.current_delivery.is_none() && self.order_id().is_some()
-    }
-
-    /// Whether it is on the ground; `None` if it does not report that.
-    #[must_use]
-    pub fn landed(&self) -> Option<bool> {
-        self.extra.get(LANDED_FIELD)?.as_bool()
-    }
-
-    /// The record with this value of `landed`.
-    #[must_use]
-    pub fn with_landed(&self, landed: Option<bool>) -> Self {
-        self.with_field(LANDED_FIELD, landed.map(Value::from))
     }
 
     /// How often a low battery has turned it away with its latest parcel.

@@ -56,6 +56,7 @@ impl Rule {
             zones,
             now,
             before: drone.trouble(),
+            is_on_ground: drone.is_on_ground(zones),
         };
         let Choice { task, mut trouble } = case.choose(order);
         let parcel = order.filter(|order| order.is_on_board());
@@ -68,7 +69,7 @@ impl Rule {
             trouble,
             delivery_id: served.map(|order| order.id.clone()),
             arrived: case.is_at(task),
-            is_on_ground: case.is_on_ground(),
+            is_on_ground: case.is_on_ground,
             range_km: (drone.self_reporting && self.energy.battery_per_km > 0.0)
                 .then(|| drone.battery / self.energy.battery_per_km),
             keeps_status: drone.status == DroneStatus::Lost || order.is_some_and(|order| case.has_done_step(order)),
@@ -137,6 +138,7 @@ struct Case<'a> {
     now: f64,
     /// The trouble in its record.
     before: Option<Trouble>,
+    is_on_ground: bool,
 }
 
 impl Case<'_> {
@@ -144,7 +146,7 @@ impl Case<'_> {
         let task = order.map_or(Task::Stay, task_of);
         // Unloading needs no take-off.
         let unloads = matches!(task, Task::Deliver(_)) && self.is_at(task);
-        if self.is_on_ground() && is_in_closed_airspace(self.drone.pos, self.zones, self.now) {
+        if self.is_on_ground && is_in_closed_airspace(self.drone.pos, self.zones, self.now) {
             return if unloads {
                 Choice::go_on(task)
             } else {
@@ -172,7 +174,7 @@ impl Case<'_> {
         if let Some(place) = wait_at.filter(|place| self.drone.may_wait_at(*place, self.zones, self.rule.energy)) {
             return Choice::go_on(Task::WaitAt(place));
         }
-        if self.is_on_ground() {
+        if self.is_on_ground {
             // Without its trouble it would be sent to charge again.
             let obstacle = self.did(Action::StayOnGround).then(|| self.home().err()).flatten();
             return obstacle.map_or(Choice::go_on(Task::Stay), |reason| self.stop(reason, Task::Stay));
@@ -371,7 +373,7 @@ impl Case<'_> {
         let nearest = self.zones.nearest_charge(self.drone.pos);
         let (at, km) = nearest.filter(|(_, km)| km.is_finite()).ok_or(Reason::NoRoute)?;
         // A drone at a closed charger is safe, so it does not leave on its last reserve.
-        let is_safe = || self.is_on_ground() && self.zones.charge_points().any(|at| self.drone.pos.is_at_charge(at));
+        let is_safe = || self.is_on_ground && self.zones.charge_points().any(|at| self.drone.pos.is_at_charge(at));
         let gets_there = self.drone.pos.is_at_charge(at)
             || self.has(Reserve::InFlight, km) && !self.drone.stranded
             || !is_safe() && !self.rule.energy.is_stranded(self.drone, self.zones);
@@ -395,24 +397,12 @@ impl Case<'_> {
 
     /// It has nowhere to fly.
     fn stop(&self, reason: Reason, task: Task) -> Choice {
-        let action = if self.is_on_ground() {
+        let action = if self.is_on_ground {
             Action::StayOnGround
         } else {
             Action::Hold
         };
         Choice::instead(action, reason, task)
-    }
-
-    /// A real drone that does not say so may be hovering anywhere but at a charger. A simulated one lands when it has no task.
-    fn is_on_ground(&self) -> bool {
-        let drone = self.drone;
-        let has_no_task = matches!(drone.status, DroneStatus::Idle | DroneStatus::Lost) && !self.did(Action::Hold);
-        let rests =
-            !drone.self_reporting && drone.wait_at().is_none() && (has_no_task || self.did(Action::StayOnGround));
-        // A real drone can become inactive between its take-off and its next report. In a zone, a take-off is the greater risk.
-        let is_parked = drone.status == DroneStatus::Inactive
-            && (!drone.self_reporting || self.zones.no_fly.zone_of(drone.pos).is_some());
-        (drone.landed()).unwrap_or(drone.at_charge || is_parked || rests)
     }
 
     /// Whether it has loaded or unloaded the parcel, and `order` does not show that yet.

@@ -284,3 +284,15 @@ fn a_low_drone_that_hovers_over_its_charger_is_in_trouble() {
         );
     }
 }
+
+#[test]
+fn a_parking_place_does_not_count_once_another_writer_flies_the_drone() {
+    let zones = ZonesConfig::rome(1, 1).unwrap();
+    let idle = Drone::new(1, &zones).moved(at(1.0), 90.0, false);
+    let mut drone = idle.take("a").unwrap();
+    drone.note_parking(&idle, &zones);
+    assert!(drone.is_on_ground(&zones));
+    assert!(!drone.moved(at(1.1), 90.0, false).is_on_ground(&zones));
+    drone.self_reporting = true;
+    assert!(!drone.is_on_ground(&zones));
+}

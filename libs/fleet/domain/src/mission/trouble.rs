@@ -6,7 +6,6 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 pub(super) const TROUBLE_FIELD: &str = "trouble";
-pub(super) const LANDED_FIELD: &str = "landed";
 pub(crate) const DIVERSIONS_FIELD: &str = "diversions";
 
 /// What a drone does instead of going on.
