@@ -397,12 +397,12 @@ impl Case<'_> {
 
     /// It has nowhere to fly.
     fn stop(&self, reason: Reason, task: Task) -> Choice {
-        let action = if self.is_on_ground {
-            Action::StayOnGround
-        } else {
-            Action::Hold
-        };
-        Choice::instead(action, reason, task)
+        if self.is_on_ground {
+            return Choice::instead(Action::StayOnGround, reason, task);
+        }
+        // This reason tells a real drone to land, before it has spent its last battery waiting for a route.
+        let must_land = self.drone.self_reporting && !self.has(Reserve::Ample, 0.0);
+        Choice::instead(Action::Hold, if must_land { Reason::LowBattery } else { reason }, task)
     }
 
     /// Whether it has loaded or unloaded the parcel, and `order` does not show that yet.

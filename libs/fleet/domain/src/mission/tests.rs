@@ -296,3 +296,14 @@ fn a_parking_place_does_not_count_once_another_writer_flies_the_drone() {
     drone.self_reporting = true;
     assert!(!drone.is_on_ground(&zones));
 }
+
+#[test]
+fn a_drone_that_zones_cut_off_from_all_chargers_is_told_to_land_before_it_is_empty() {
+    let mut flight = Flight::loaded(0.0, 30.0, &[-3.0]);
+    flight.close(-3.0, 1.0, Period::default());
+    for (battery, reason) in [(11.0, Reason::NoRoute), (9.0, Reason::LowBattery)] {
+        flight.drone.battery = battery;
+        let goal = flight.report();
+        assert_eq!((goal.action, goal.reason), (GoalAction::Hold, Some(reason)));
+    }
+}
