@@ -62,3 +62,8 @@ fn a_simulated_drone_stays_parked_in_a_zone_that_the_dispatcher_has_not_read() {
     clean(1_673_030_643, large_fleet());
     clean(3_445_381_429, Options::default());
 }
+
+#[test]
+fn the_way_back_into_the_area_is_no_dead_end() {
+    clean(4_207_605_084, Options::default());
+}

@@ -131,16 +131,31 @@ impl FencedRouter {
         // The free space beyond the surroundings exists only for the router.
         let is_usable = |way: &Way| way.exists() && way.bends().iter().all(|bend| fence.vicinity.contains(*bend));
         let inside_from = |start| Some(routing(self.inside(zones), start, to)).filter(is_usable);
+        // Once a drone is in the area it keeps inside, so it would be stopped over a part that is cut off from its goal.
+        let is_dead_end = |back: &Way| {
+            let mut places = back
+                .pieces()
+                .flat_map(|(a, b)| self.inside(zones).walls.free_places(a, b));
+            let first_inside = places.find(|place| fence.contains(*place));
+            first_inside.is_some_and(|place| inside_from(place).is_none())
+        };
+        let returning = |bends: &[Point]| {
+            let entry = bends.first().copied().unwrap_or(to);
+            let back = unfenced.map_or_else(|| Way::straight(from, entry), |router| routing(router, from, entry));
+            (back.exists() && !is_dead_end(&back)).then(|| Way::through(from, [back.bends(), bends].concat(), to))
+        };
         let way = if !fence.contains(to) {
             None
         } else if fence.contains(exit) {
             inside_from(from)
         } else {
-            inside_from(fence.clamp(exit)).and_then(|onward| {
-                let entry = onward.bends().first().copied().unwrap_or(to);
-                let back = unfenced.map_or_else(|| Way::straight(from, entry), |router| routing(router, from, entry));
-                back.exists()
-                    .then(|| Way::through(from, [back.bends(), onward.bends()].concat(), to))
+            let start = fence.clamp(exit);
+            let by_nearest_border = inside_from(start).and_then(|onward| returning(onward.bends()));
+            // A part that is cut off may lie in front of the one that leads on.
+            by_nearest_border.or_else(|| {
+                let entries = self.inside(zones).hole_edges(start).into_iter();
+                let ways = entries.filter_map(|entry| returning(&[&[entry], inside_from(entry)?.bends()].concat()));
+                ways.min_by(|a, b| a.km().total_cmp(&b.km()))
             })
         };
         way.unwrap_or_else(|| Way::none(from, exit))

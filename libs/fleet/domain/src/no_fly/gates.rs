@@ -3,6 +3,8 @@
 //! Such an end is joined to a *gate*, a near point of the outline, and the search runs between the gates. From the margin the gate must be
 //! in sight, so that the way keeps out of the real zones.
 
+use std::collections::HashMap;
+
 use super::corner::Place;
 use super::field::Field;
 use super::geometry::EPS_KM;
@@ -14,6 +16,9 @@ use crate::way::Way;
 
 /// Most holes that are tried as the way out of an obstacle, beside its outer edge.
 const HOLES_MAX: usize = 3;
+
+/// Most points of one hole that [`hole_edges`] returns.
+const HOLE_EDGES_MAX: usize = 4;
 
 /// Most points of an outline that are tried for one in sight.
 const SIGHT_TRIES_MAX: usize = 256;
@@ -57,6 +62,24 @@ pub(super) fn nearest_outside(field: &Field, point: Point) -> Point {
     }
     let gates = gates(field, Place::of(&field.walls.plane, point), || true);
     gates.into_iter().flatten().next().map_or(point, |gate| gate.point)
+}
+
+/// The nearest points of the edges of the nearest holes in the obstacle that holds `point`, whatever lies between.
+pub(super) fn hole_edges(field: &Field, point: Point) -> Vec<Point> {
+    let plane = &field.walls.plane;
+    let at = Place::of(plane, point).at;
+    let mut counts: HashMap<usize, usize> = HashMap::new();
+    let is_wanted = |edge: &EdgePoint| {
+        let count = counts.entry(edge.ring).or_default();
+        *count += 1;
+        edge.ring != 0 && *count <= HOLE_EDGES_MAX
+    };
+    let edges = field
+        .holding(at)
+        .into_iter()
+        .flat_map(|obstacle| obstacle.edge_points(at));
+    let wanted = edges.filter(is_wanted).take(HOLES_MAX * HOLE_EDGES_MAX);
+    wanted.map(|edge| edge.at.point(plane)).collect()
 }
 
 /// The gates of `end`, the nearest first. Each ring has at most one, because each borders on another part of the free space. An end

@@ -313,7 +313,13 @@ impl NoFly {
     /// Where that would add more than [`CLEARANCE_DETOUR_MAX_KM`], it keeps 3 m, or else is the shortest way. It exists if that one does.
     #[must_use]
     pub fn way_with_clearance(&self, from: Point, to: Point) -> Way {
-        self.route(Router::way_with_clearance, from, to)
+        let way = self.route(Router::way_with_clearance, from, to);
+        // From outside a fence, the two ways can enter different parts of the area.
+        if self.has_fence() && !way.exists() {
+            self.way(from, to)
+        } else {
+            way
+        }
     }
 
     fn route(&self, routing: Routing, from: Point, to: Point) -> Way {

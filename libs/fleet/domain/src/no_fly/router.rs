@@ -90,6 +90,14 @@ impl Router {
         }
     }
 
+    /// Near places at the edges of the holes in the zones that hold `point`.
+    pub(super) fn hole_edges(&self, point: Point) -> Vec<Point> {
+        match &self.method {
+            Method::Few(_) => Vec::new(),
+            Method::Many(field) => gates::hole_edges(field, point),
+        }
+    }
+
     pub(super) fn way(&self, from: Point, to: Point) -> Way {
         let field = match &self.method {
             Method::Few(few) => return few.way(from, to),

@@ -109,6 +109,19 @@ impl Walls {
 
     /// Whether the straight way from `a`, in a zone, to `b` leaves the zones and then enters one.
     pub(super) fn is_entered_again(&self, a: Xy, b: Xy) -> bool {
+        !self.free_stretches(a, b, &self.stretch_starts(a, b)).is_empty()
+    }
+
+    /// One place from each stretch of the straight way that lies outside all zones, in the order of flight.
+    pub(super) fn free_places(&self, from: Point, to: Point) -> Vec<Point> {
+        let (a, b) = (Xy::of(&self.plane, from), Xy::of(&self.plane, to));
+        let mut shares = self.stretch_starts(a, b);
+        shares.push(1.0);
+        self.free_stretches(a, b, &shares)
+    }
+
+    /// Edges cut the way from `a` to `b` into stretches. Returns the shares of the way at which they begin, ascending.
+    fn stretch_starts(&self, a: Xy, b: Xy) -> Vec<f64> {
         let along = b - a;
         let runs = self
             .index
@@ -118,12 +131,18 @@ impl Walls {
         let mut shares = vec![0.0];
         shares.extend(crossed.map(|(c, d)| (c - a).cross(d - c) / along.cross(d - c)));
         shares.sort_by(f64::total_cmp);
-        shares.windows(2).any(|piece| {
-            let middle = a + along * piece[0].midpoint(piece[1]);
-            (piece[1] - piece[0]) * along.length() > SLIVER_KM
-                && !self.is_on_edge(middle)
-                && !self.is_inside(middle.point(&self.plane))
-        })
+        shares
+    }
+
+    /// The middle of each stretch between two `shares` of the way from `a` to `b` that lies outside all zones.
+    fn free_stretches(&self, a: Xy, b: Xy, shares: &[f64]) -> Vec<Point> {
+        let along = b - a;
+        let middles = (shares.windows(2))
+            .filter(|stretch| (stretch[1] - stretch[0]) * along.length() > SLIVER_KM)
+            .map(|stretch| a + along * stretch[0].midpoint(stretch[1]))
+            .filter(|middle| !self.is_on_edge(*middle))
+            .map(|middle| middle.point(&self.plane));
+        middles.filter(|middle| !self.is_inside(*middle)).collect()
     }
 
     /// Whether the straight way passes behind the globe, where the map is cut and has no zones.

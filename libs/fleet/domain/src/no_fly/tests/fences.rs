@@ -86,6 +86,18 @@ fn a_drone_outside_returns_around_the_zones() {
 }
 
 #[test]
+fn the_way_back_passes_a_part_that_is_cut_off() {
+    let (area, goal) = (block((0.0, 0.0), (5e3, 5e3)), at(2e3, 2e3));
+    let island = city(vec![area.clone(), block((-2e3, 0.0), (-1e3, 1e3))], vec![]);
+    assert!(km_outside(&island, at(-3e3, 500.0), goal) < 5.0);
+    let wall = [(1e3, -500.0), (5_500.0, 1e3), (5_500.0, 1_200.0), (1e3, -300.0)];
+    let corner = city(vec![area], vec![NoFlyZone::new(wall.map(|(x, y)| at(x, y)).into())]);
+    for east_m in [2e3, 3e3, 4e3, 5e3] {
+        assert!(km_outside(&corner, at(east_m, -400.0), goal) < 6.0, "{east_m}");
+    }
+}
+
+#[test]
 fn a_place_outside_has_no_route_and_is_no_zone() {
     let city = city(horseshoe(), vec![]);
     for outside in [at(2_500.0, 2_500.0), at(90e3, 0.0)] {
