@@ -148,6 +148,11 @@ async fn set(
     body: Body,
 ) -> Result<Json<Report>, ApiError> {
     warnings.reject_misspelt(&["dry_run"])?;
+    // Ignoring it would replace all zones.
+    if warnings.unknown_paths().iter().any(|name| name == "add") {
+        let detail = r#"add is not a query parameter; expected it in the body: [{"add": true}, ZONES]"#;
+        return Err(ApiError::malformed(detail).with_field("add"));
+    }
     // Rejects other compressions than gzip, which `city_file` unpacks itself.
     body_text(packed(&headers), &[], CITY_BODY.max_bytes)?;
     let options = Options {

@@ -34,12 +34,10 @@ const CELLS: &str = "the cells of the grid as `GET /zones` returns them; no-fly 
 
 pub(super) fn read(reader: &mut Reader, city: &Object<'_>, place: &Place) -> Result<(), Error> {
     let at = |reason: Reason| reason.at(place);
-    if let Some((got, _)) = city
-        .unknown(&FIELDS)
-        .into_iter()
-        .find(|(name, _)| name.starts_with("no_fly"))
-    {
-        return Err(at(Reason::Misspelt { got, meant: "no_fly" }));
+    for (got, _) in city.unknown(&FIELDS) {
+        if let Some(meant) = field_for_zones(&got) {
+            return Err(at(Reason::Misspelt { got, meant }));
+        }
     }
     reader.check_members(city, &FIELDS, &FIELDS, place).map_err(at)?;
     if !FIELDS.iter().any(|field| city.has(field)) {
@@ -76,6 +74,14 @@ pub(super) fn read(reader: &mut Reader, city: &Object<'_>, place: &Place) -> Res
         }
     }
     Ok(())
+}
+
+/// The field that an `unknown` one stands for, where ignoring it would lose zones and the usual check of spelling misses it.
+fn field_for_zones(unknown: &str) -> Option<&'static str> {
+    if unknown.starts_with("no_fly") {
+        return Some("no_fly");
+    }
+    (strsim::osa_distance(unknown, "add") <= 1).then_some("add")
 }
 
 fn read_settings(settings: &mut Settings, city: &Object<'_>, place: &Place) -> Result<(), Reason> {
