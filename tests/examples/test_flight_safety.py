@@ -117,6 +117,17 @@ def test_a_parked_drone_stays_on_the_ground_in_a_zone(town: Town, drone: Drone) 
     drone.fly_until(lambda: order()["status"] == "delivered")
 
 
+def test_a_drone_stays_parked_in_a_zone_when_its_charger_is_removed(town: Town, drone: Drone) -> None:
+    drone.report()
+    town.build(chargers=[3])
+    town.set_zones(OVER_DEPOT)
+    for jitter_km in (0.002, -0.003):
+        drone.place = jitter_km
+        assert drone.report()["waypoints"] == []
+    drone.place = 0.2
+    assert drone.report()["waypoints"]
+
+
 def test_a_permanent_zone_closes_a_charger(town: Town, drone: Drone) -> None:
     town.build(chargers=[0, 5])
     drone.place, drone.battery = 2, 25

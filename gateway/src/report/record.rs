@@ -34,7 +34,7 @@ pub(super) fn merge(
     let before = Drone::from_fields(id, stored).or_else(|_| repair(stored, zones))?;
     let mut charge_points = before.charge_at.into_iter().chain(zones.charge_points());
     let new_kind = report.kind.filter(|kind| *kind != before.kind);
-    Ok(Drone {
+    let mut drone = Drone {
         id: id.to_owned(),
         kind: new_kind.unwrap_or(before.kind),
         speed: new_kind.map_or(before.speed, DroneType::fraction),
@@ -46,7 +46,9 @@ pub(super) fn merge(
         self_reporting: true,
         confirms: report.confirms.unwrap_or(before.confirms),
         ..before.with_landed(report.landed)
-    })
+    };
+    drone.note_parking(&before, zones);
+    Ok(drone)
 }
 
 /// An idle, light drone with the valid fields of `stored`. The caller replaces its id and telemetry.

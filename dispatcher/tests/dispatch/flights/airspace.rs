@@ -9,11 +9,14 @@ const EDGE_DEG: f64 = 1e-7;
 /// Zones that are closer than about 4 m may be merged, so a drone between them has not left yet.
 const GAP_DEG: f64 = 5e-5;
 
-/// Whether a zone applies at `pos`.
-pub(super) fn is_closed(zones: &[NoFlyZone], pos: Point, now: f64) -> bool {
-    zones
-        .iter()
-        .any(|zone| applies(zone, now, 0.0) && clip(zone, pos, pos).is_some())
+/// Whether the route begins in, or passes through, a zone that applies.
+pub(super) fn meets_closed(zones: &[NoFlyZone], from: Point, waypoints: &[Point], now: f64) -> bool {
+    let mut pieces = std::iter::once(&from).chain(waypoints).zip(waypoints);
+    pieces.any(|(from, to)| {
+        zones
+            .iter()
+            .any(|zone| applies(zone, now, 0.0) && clip(zone, *from, *to).is_some())
+    })
 }
 
 /// Whether the route enters a zone in force, or ends in one. It may begin with the way out of zones.

@@ -95,9 +95,7 @@ impl Craft {
         (drone.pos, drone.battery) = (self.pos, self.battery);
         drone.at_charge = self.is_at_charger(zones) || stored.charge_at.is_some_and(|at| self.pos.is_at_charge(at));
         drone.self_reporting = self.pilot != Pilot::Simulated;
-        if !drone.self_reporting {
-            drone.note_parking(stored, zones);
-        }
+        drone.note_parking(stored, zones);
         if let Some(step) = &self.response.confirm
             && drone.current_delivery.as_ref() == Some(&step.delivery_id)
         {

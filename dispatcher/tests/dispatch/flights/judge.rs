@@ -111,7 +111,8 @@ impl Judge {
             // The record of a drone that does not report `landed` shows it on the ground only at a charger.
             let is_known = craft.pilot != Pilot::Hovering || craft.is_at_charger(in_force);
             let is_parked = craft.is_landed && is_known;
-            Breach::TookOffInZone.unless(!(is_parked && airspace::is_closed(zones, craft.pos, now)), evidence)?;
+            let meets_closed = || airspace::meets_closed(zones, craft.pos, &craft.response.waypoints, now);
+            Breach::TookOffInZone.unless(!(is_parked && meets_closed()), evidence)?;
             Breach::SentIntoZone.unless(
                 !airspace::enters(zones, craft.pos, &craft.response.waypoints, now),
                 evidence,

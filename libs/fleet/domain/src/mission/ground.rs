@@ -1,8 +1,8 @@
 //! Whether a drone is on the ground.
 //!
-//! A real drone can report that as `landed`. For a simulated one, drone-sim writes `parked_at`, so that a task which arrives together
-//! with a new zone does not make it count as flying. That is a position and not a flag, because writers that do not know the field
-//! preserve it when they move the drone.
+//! A real drone can report that as `landed`. For others, `parked_at` remembers it, so that a new task or the removal of a charger does not
+//! make them count as flying. That is a position and not a flag, because writers that do not know the field preserve it when they move
+//! the drone.
 
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -28,26 +28,39 @@ impl Drone {
         self.with_field(LANDED_FIELD, landed.map(Value::from))
     }
 
-    /// Updates `parked_at` after a simulated step from `before`: a drone on the ground remains there until it moves. At a charger,
-    /// `at_charge` already says so.
+    /// Updates `parked_at` after a step or report that followed `before`: a drone on the ground remains there until it moves. The
+    /// field is left out where `at_charge` or `landed` says enough.
     pub fn note_parking(&mut self, before: &Self, zones: &ZonesConfig) {
-        if self.pos == before.pos && !self.at_charge && before.is_on_ground(zones) {
-            self.extra.insert(PARKED_AT_FIELD.to_owned(), json!(self.pos));
+        let place = if self.at_charge || self.landed().is_some() {
+            None
+        } else if self.self_reporting {
+            let has_lost_charger = before.at_charge && !zones.charge_points().any(|at| before.pos.is_at_charge(at));
+            has_lost_charger.then_some(before.pos).or_else(|| before.parked_at())
         } else {
-            self.extra.remove(PARKED_AT_FIELD);
-        }
+            before.is_on_ground(zones).then_some(before.pos)
+        };
+        match place.filter(|place| self.has_stayed_at(*place)) {
+            Some(place) => self.extra.insert(PARKED_AT_FIELD.to_owned(), json!(place)),
+            None => self.extra.remove(PARKED_AT_FIELD),
+        };
     }
 
     /// A real drone that does not say so may be hovering anywhere but at a charger.
     pub(crate) fn is_on_ground(&self, zones: &ZonesConfig) -> bool {
-        let is_inactive = self.status == DroneStatus::Inactive;
+        let is_parked =
+            self.status == DroneStatus::Inactive || self.parked_at().is_some_and(|at| self.has_stayed_at(at));
         match self.landed() {
             Some(landed) => landed,
             None if self.at_charge => true,
-            // It can become inactive between its take-off and its next report. In a zone, a take-off is the greater risk.
-            None if self.self_reporting => is_inactive && zones.no_fly.zone_of(self.pos).is_some(),
-            None => is_inactive || self.parked_at() == Some(self.pos) || self.has_nowhere_to_fly(),
+            // It may have taken off all the same. In a zone, a take-off is the greater risk.
+            None if self.self_reporting => is_parked && zones.no_fly.zone_of(self.pos).is_some(),
+            None => is_parked || self.has_nowhere_to_fly(),
         }
+    }
+
+    /// A real drone's position jitters, so it has the tolerance of a charger.
+    fn has_stayed_at(&self, place: Point) -> bool {
+        self.pos == place || (self.self_reporting && self.pos.is_at_charge(place))
     }
 
     fn parked_at(&self) -> Option<Point> {

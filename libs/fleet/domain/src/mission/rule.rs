@@ -153,9 +153,21 @@ impl Case<'_> {
                 Choice::instead(Action::StayOnGround, Reason::NoFlyZone, task)
             };
         }
-        if let Some(order) = order {
-            return self.with_order(order, unloads);
+        let choice = order.map_or_else(|| self.without_order(), |order| self.with_order(order, unloads));
+        if self.is_on_ground && self.is_shut_in(choice.task) {
+            return Choice::instead(Action::StayOnGround, Reason::NoRoute, task);
         }
+        choice
+    }
+
+    /// Whether it is in a zone that does not apply yet, and could leave for `task`, or else for a charger, only through one that does.
+    fn is_shut_in(&self, task: Task) -> bool {
+        let (pos, no_fly) = (self.drone.pos, &self.zones.no_fly);
+        let to = || task.pos().unwrap_or_else(|| self.drone.charge_target(self.zones));
+        no_fly.zone_of(pos).is_some() && !self.is_at(task) && no_fly.is_exit_closed(pos, to(), self.now)
+    }
+
+    fn without_order(&self) -> Choice {
         let choice = if self.drone.is_sent_to_charge() {
             self.sent_to_charge()
         } else {
@@ -188,6 +200,9 @@ impl Case<'_> {
             // A busy drone only waits for its order's record.
             Ok(home) if !self.may_hover(home) && self.drone.status != DroneStatus::Busy => {
                 Choice::go_on(Task::Charge(home.at))
+            }
+            Err(reason) if self.drone.landed() == Some(false) => {
+                self.stop(reason, Task::Charge(self.drone.charge_target(self.zones)))
             }
             _ if is_in_closed_airspace(self.drone.pos, self.zones, self.now) => {
                 Choice::instead(Action::Hold, Reason::NoFlyZone, Task::Stay)

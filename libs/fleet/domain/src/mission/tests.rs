@@ -307,3 +307,41 @@ fn a_drone_that_zones_cut_off_from_all_chargers_is_told_to_land_before_it_is_emp
         assert_eq!((goal.action, goal.reason), (GoalAction::Hold, Some(reason)));
     }
 }
+
+#[test]
+fn an_idle_drone_in_the_air_that_reaches_no_charger_is_told_to_land() {
+    let mut flight = Flight::fetching(20.0, 10.0, &[15.0]);
+    flight.drone = flight.drone.release("a").unwrap().with_landed(Some(false));
+    assert_eq!(flight.report().reason, Some(Reason::LowBattery));
+    flight.drone = flight.drone.with_landed(Some(true));
+    assert_eq!((flight.report().action, flight.trouble()), (GoalAction::Stay, None));
+}
+
+#[test]
+fn a_landed_drone_does_not_leave_an_announced_zone_through_one_that_applies() {
+    let mut flight = Flight::loaded(90.0, 10.0, &[12.0]);
+    flight.drone = flight.drone.with_landed(Some(true));
+    flight.close(
+        1.0,
+        0.5,
+        Period {
+            from: Some(NOW + 600.0),
+            ..Period::default()
+        },
+    );
+    let square = |km: f64| {
+        [(-km, -km), (km, -km), (km, km), (-km, km)]
+            .map(|(x, y)| place(1.0 + x, y))
+            .to_vec()
+    };
+    let around = NoFlyZone {
+        holes: vec![square(0.3)],
+        ..NoFlyZone::new(square(1.0))
+    };
+    flight.zones.no_fly = NoFly::new([flight.zones.no_fly.zones(), &[around]].concat()).unwrap();
+    for _ in 0..2 {
+        assert_eq!(flight.report().waypoints, []);
+        assert_eq!(flight.trouble(), Some((Action::StayOnGround, Reason::NoRoute)));
+        assert_eq!(flight.drone.order_id(), Some("a"));
+    }
+}

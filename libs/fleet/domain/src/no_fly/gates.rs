@@ -7,7 +7,7 @@ use std::collections::HashMap;
 
 use super::corner::Place;
 use super::field::Field;
-use super::geometry::EPS_KM;
+use super::geometry::{EPS_KM, Xy};
 use super::limits::APART_KM;
 use super::obstacle::EdgePoint;
 use super::search;
@@ -22,6 +22,9 @@ const HOLE_EDGES_MAX: usize = 4;
 
 /// Most points of an outline that are tried for one in sight.
 const SIGHT_TRIES_MAX: usize = 256;
+
+/// Most points of an outline that are tried for an exit that enters no further zone.
+const EXIT_TRIES_MAX: usize = 2_048;
 
 /// A corner this near to the start has been reached, km. It allows for positions that are rounded to seven decimals.
 const REACHED_KM: f64 = 0.000_02;
@@ -55,7 +58,7 @@ pub(super) fn way(field: &Field, from: Point, to: Point) -> Option<Way> {
     })
 }
 
-/// The nearest point of the outline around `point`, or itself if it is in no zone.
+/// The first gate of `point`, or itself if it is in no zone.
 pub(super) fn nearest_outside(field: &Field, point: Point) -> Point {
     if !field.walls.is_inside(point) {
         return point;
@@ -82,21 +85,33 @@ pub(super) fn hole_edges(field: &Field, point: Point) -> Vec<Point> {
     wanted.map(|edge| edge.at.point(plane)).collect()
 }
 
-/// The gates of `end`, the nearest first. Each ring has at most one, because each borders on another part of the free space. An end
+/// The gates of `end`: first those that are reached without entering a further zone, and otherwise the nearest first.
+///
+/// Each ring has at most one, because each borders on another part of the free space. An end
 /// outside the obstacles needs no gate, and gets one `None`. The list is empty for an end deep in a gap that the margin has closed.
 fn gates(field: &Field, end: Place, may_cross_zones: impl FnOnce() -> bool) -> Vec<Option<Place>> {
     let Some(obstacle) = field.holding(end.at) else {
         return vec![None];
     };
     let may_cross_zones = may_cross_zones();
-    let tries = if may_cross_zones { usize::MAX } else { SIGHT_TRIES_MAX };
     let mut found: Vec<EdgePoint> = Vec::new();
-    for point in obstacle.edge_points(end.at).into_iter().take(tries) {
-        let is_wanted =
-            (point.ring == 0 || found.len() < HOLES_MAX) && found.iter().all(|gate| gate.ring != point.ring);
-        if is_wanted && (may_cross_zones || field.walls.is_free(end.at, point.at)) {
-            found.push(point);
+    let (walls, points) = (&field.walls, obstacle.edge_points(end.at));
+    let mut add = |tries: usize, is_usable: &dyn Fn(Xy) -> bool| {
+        for point in points.iter().take(tries) {
+            let is_wanted =
+                (point.ring == 0 || found.len() < HOLES_MAX) && found.iter().all(|gate| gate.ring != point.ring);
+            if is_wanted && is_usable(point.at) {
+                found.push(*point);
+            }
         }
+    };
+    if may_cross_zones {
+        add(EXIT_TRIES_MAX, &|at| {
+            walls.zones_entered(end.at, at).next().is_none() && !walls.is_entered_again(end.at, at)
+        });
+        add(usize::MAX, &|_| true);
+    } else {
+        add(SIGHT_TRIES_MAX, &|at| walls.is_free(end.at, at));
     }
     let place = |gate: EdgePoint| Some(Place::on_map(&field.walls.plane, gate.at));
     // A drone that has got out of the zones, if only into a hole or the margin, must not enter them again. The tightest margin has no

@@ -2,7 +2,8 @@
 //!
 //! - A way between two places outside the zones never crosses the inside of one. It is never shorter than the straight line, and is the straight line where
 //!   nothing blocks it. Where zones enclose one of its ends, there is no way: see [`Way::exists`].
-//! - A drone inside a zone, because the zone was drawn over it, leaves by the nearest edge first. A way that ends inside enters by the edge nearest to its end.
+//! - A drone inside a zone, because the zone was drawn over it, leaves by the nearest edge first, if possible without entering a
+//!   further zone. A way that ends inside enters likewise.
 //! - Zones may overlap, touch, cross themselves and have holes. All that a ring winds around belongs to the zone.
 //! - With a fence, a way also keeps inside the city's area. A drone outside returns first, and there is no way to a place outside.
 //! - Without zones or a fence nothing is computed.
@@ -272,7 +273,16 @@ impl NoFly {
         holding.filter(|zone| zones[*zone].applies(at, at + LEAD_SEC)).min()
     }
 
-    /// The place nearest to `point` that no zone holds: itself, or one at the edge of the zones that it is in.
+    /// Whether the way from `from` to `to` leaves the zones at `from` through a further one that applies at `now`, Unix seconds.
+    pub(crate) fn is_exit_closed(&self, from: Point, to: Point, now: f64) -> bool {
+        self.router().is_some_and(|router| {
+            let crossed = router.zones_on_exit(&self.way(from, to));
+            crossed.iter().any(|zone| self.zones()[*zone].applies(now, now))
+        })
+    }
+
+    /// The place nearest to `point` that no zone holds: itself, or one at the edge of the zones that it is in. A place behind a further
+    /// zone is chosen only if there is no other.
     #[must_use]
     pub fn nearest_outside(&self, point: Point) -> Point {
         self.router().map_or(point, |router| router.nearest_outside(point))

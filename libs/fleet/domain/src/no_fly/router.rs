@@ -1,5 +1,6 @@
 //! Ways round one set of zones, by the method that suits them.
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 
 use super::error::NoFlyError;
@@ -130,7 +131,17 @@ impl Router {
             )
         });
         // The detour cannot grow while a drone follows the way. A limit on it therefore never makes the drone turn back.
-        let affordable = ways.find(|way| way.km() <= shortest.km() + CLEARANCE_DETOUR_MAX_KM);
-        affordable.unwrap_or(shortest)
+        let is_affordable = |way: &Way| way.km() <= shortest.km() + CLEARANCE_DETOUR_MAX_KM;
+        let crosses_no_more = |way: &Way| self.zones_on_exit(way).is_subset(&self.zones_on_exit(&shortest));
+        let chosen = ways.find(|way| is_affordable(way) && crosses_no_more(way));
+        chosen.unwrap_or(shortest)
+    }
+
+    /// The further zones that `way` crosses to leave those in which it begins.
+    pub(super) fn zones_on_exit(&self, way: &Way) -> BTreeSet<usize> {
+        let on_map = |point| Xy::of(&self.walls.plane, point);
+        let exit = way.pieces().take(1).filter(|(from, _)| self.walls.is_inside(*from));
+        exit.flat_map(|(from, to)| self.walls.zones_entered(on_map(from), on_map(to)))
+            .collect()
     }
 }

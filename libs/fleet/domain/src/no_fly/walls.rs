@@ -112,6 +112,14 @@ impl Walls {
         !self.free_stretches(a, b, &self.stretch_starts(a, b)).is_empty()
     }
 
+    /// The zones that the straight way from `a` to `b` enters, and that `a` is not in.
+    pub(super) fn zones_entered(&self, a: Xy, b: Xy) -> impl Iterator<Item = usize> + '_ {
+        self.index.along(a, b).filter(move |zone| {
+            let area = &self.areas[*zone];
+            area.crossed(a, b).is_some() && !area.contains(a)
+        })
+    }
+
     /// One place from each stretch of the straight way that lies outside all zones, in the order of flight.
     pub(super) fn free_places(&self, from: Point, to: Point) -> Vec<Point> {
         let (a, b) = (Xy::of(&self.plane, from), Xy::of(&self.plane, to));

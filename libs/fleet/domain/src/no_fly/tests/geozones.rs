@@ -221,8 +221,10 @@ fn the_way_out_of_a_zone_does_not_cross_a_hole() {
         ..block((-1_000.0, -1_000.0), (1_000.0, 1_000.0))
     }]);
     let outside = at(2_000.0, 0.0);
-    assert!(!zones.way(at(600.0, 0.0), outside).exists());
-    assert!(zones.way(at(600.0, 200.0), outside).exists());
+    let exit_km = |from: Point| from.distance_km(zones.way(from, outside).bends()[0]);
+    // The hole lies before the eastern edge, so it leaves to the north or south.
+    assert!((exit_km(at(600.0, 0.0)) - 1.0).abs() < 0.01);
+    assert!((exit_km(at(600.0, 200.0)) - 0.4).abs() < 0.01);
 }
 
 #[test]
@@ -469,4 +471,21 @@ fn a_way_keeps_off_the_edge_of_a_zone_with_a_name() {
     let way = NoFly::new(vec![named]).unwrap().way(at(-500.0, 10.0), at(500.0, 10.0));
     assert!(!way.bends().is_empty());
     assert!(way.bends().iter().all(|bend| bend.lat > at(0.0, 100.4).lat), "{way:?}");
+}
+
+#[test]
+fn the_way_out_avoids_a_further_zone_where_it_can() {
+    let further = block((-1_500.0, -500.0), (-500.0, 500.0));
+    let alone = NoFly::new(vec![further.clone()]).unwrap();
+    for west_m in [-2e3, -1e3] {
+        let zones = grown(vec![further.clone(), block((west_m, -4e3), (6e3, 4e3))]);
+        for route in [NoFly::way, NoFly::way_with_clearance] {
+            let (mut here, goal) = (at(0.0, 0.0), at(-5e3, 0.0));
+            for _ in 0..200 {
+                here = route(&zones, here, goal).after(0.1).0;
+                assert!(!is_inside(&alone, here), "{west_m}: {here:?}");
+            }
+            assert_eq!(here, goal);
+        }
+    }
 }
