@@ -160,6 +160,11 @@ async fn a_misplaced_or_misspelt_add_does_not_replace_the_zones() {
         ("?add=true", json!({"no_fly": []}), 400),
         ("", json!({"ad": true, "no_fly": []}), 422),
         ("", feature, 422),
+        (
+            "",
+            json!({"add": true, "role": "zones", "document": {"no_fly": []}}),
+            422,
+        ),
     ] {
         let (status, error) = send(put(&world, query, &body)).await;
         assert!(

@@ -113,6 +113,8 @@ impl Judge {
             let is_parked = craft.is_landed && is_known;
             let meets_closed = || airspace::meets_closed(zones, craft.pos, &craft.response.waypoints, now);
             Breach::TookOffInZone.unless(!(is_parked && meets_closed()), evidence)?;
+            let is_in_closed = airspace::meets_closed(zones, craft.pos, &[craft.pos], now);
+            Breach::SentIntoZone.unless(is_in_closed || !meets_closed(), evidence)?;
             Breach::SentIntoZone.unless(
                 !airspace::enters(zones, craft.pos, &craft.response.waypoints, now),
                 evidence,

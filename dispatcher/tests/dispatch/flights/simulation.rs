@@ -124,7 +124,7 @@ impl Simulation {
 
     fn follow_city(&mut self) {
         let (city, now) = (&self.world.zones, self.world.now());
-        if city.no_fly.in_force(now) != self.in_force.no_fly || city.chargers != self.in_force.chargers {
+        if !city.no_fly.in_force(now).routes_like(&self.in_force.no_fly) || city.chargers != self.in_force.chargers {
             self.in_force = city.in_force(now);
             self.judge.note_city_change();
             self.bases.fill_with(|| None);

@@ -86,7 +86,7 @@ impl Snapshot {
     /// The city with the no-fly zones in force at `now`, Unix seconds. It is `in_force` unless those differ.
     #[must_use]
     pub fn in_force_at(&self, now: f64) -> Arc<ZonesConfig> {
-        if self.city.no_fly.in_force(now) == self.in_force.no_fly {
+        if self.city.no_fly.in_force(now).routes_like(&self.in_force.no_fly) {
             Arc::clone(&self.in_force)
         } else {
             Arc::new(self.city.in_force(now))

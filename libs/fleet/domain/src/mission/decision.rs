@@ -127,7 +127,7 @@ impl Decision {
     }
 
     /// Where a drone at `pos` leaves the zone that it flies in: beyond the nearest edge if there is room, so that it does not hover on it.
-    /// `None` also if it would run empty on the way, because landing is safer then.
+    /// `None` also if it would run empty on the way, because landing is safer then, or leave an announced zone through one that applies.
     pub(super) fn exit(&self, pos: Point, zones: &ZonesConfig) -> Option<Point> {
         if self.is_on_ground || self.arrived {
             return None;
@@ -139,9 +139,8 @@ impl Decision {
         let beyond = plane.point((edge_x + (edge_x - x) * scale, edge_y + (edge_y - y) * scale));
         let is_clear = beyond.is_on_globe() && zones.no_fly.zone_of(beyond).is_none();
         let exit = if is_clear { beyond } else { edge };
-        self.range_km
-            .is_none_or(|km| pos.distance_km(exit) < km)
-            .then_some(exit)
+        let is_in_range = self.range_km.is_none_or(|km| pos.distance_km(exit) < km);
+        (is_in_range && !zones.no_fly.is_exit_closed(pos, exit)).then_some(exit)
     }
 }
 

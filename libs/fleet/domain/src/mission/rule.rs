@@ -153,21 +153,9 @@ impl Case<'_> {
                 Choice::instead(Action::StayOnGround, Reason::NoFlyZone, task)
             };
         }
-        let choice = order.map_or_else(|| self.without_order(), |order| self.with_order(order, unloads));
-        if self.is_on_ground && self.is_shut_in(choice.task) {
-            return Choice::instead(Action::StayOnGround, Reason::NoRoute, task);
+        if let Some(order) = order {
+            return self.with_order(order, unloads);
         }
-        choice
-    }
-
-    /// Whether it is in a zone that does not apply yet, and could leave for `task`, or else for a charger, only through one that does.
-    fn is_shut_in(&self, task: Task) -> bool {
-        let (pos, no_fly) = (self.drone.pos, &self.zones.no_fly);
-        let to = || task.pos().unwrap_or_else(|| self.drone.charge_target(self.zones));
-        no_fly.zone_of(pos).is_some() && !self.is_at(task) && no_fly.is_exit_closed(pos, to(), self.now)
-    }
-
-    fn without_order(&self) -> Choice {
         let choice = if self.drone.is_sent_to_charge() {
             self.sent_to_charge()
         } else {
@@ -248,7 +236,7 @@ impl Case<'_> {
             Ok(home) => home,
             Err(_) if unloads || self.can_land_at_destination(order) => return Choice::go_on(task),
             Err(_) if rest.is_ok() && self.simulates_former_city() => return Choice::go_on(task),
-            Err(Reason::LowBattery) => return self.stop(Reason::LowBattery, task),
+            Err(reason) if reason == Reason::LowBattery || self.is_on_ground => return self.stop(reason, task),
             Err(reason) => return self.stop(rest.err().unwrap_or(reason), task),
         };
         match rest {
@@ -365,7 +353,9 @@ impl Case<'_> {
         let pos = self.drone.pos;
         let edge = self.zones.no_fly.nearest_outside(pos);
         let lasts = |(_, km): (Point, f64)| self.has(Reserve::Ample, pos.distance_km(edge) + km);
-        self.has(Reserve::Ample, home.km) && (edge == pos || self.zones.nearest_charge(edge).is_some_and(lasts))
+        let may_leave =
+            || !self.zones.no_fly.is_exit_closed(pos, edge) && self.zones.nearest_charge(edge).is_some_and(lasts);
+        self.has(Reserve::Ample, home.km) && (edge == pos || may_leave())
     }
 
     /// Whether a drone that was diverted may begin a flight of `km`.

@@ -338,7 +338,9 @@ fn a_landed_drone_does_not_leave_an_announced_zone_through_one_that_applies() {
         holes: vec![square(0.3)],
         ..NoFlyZone::new(square(1.0))
     };
-    flight.zones.no_fly = NoFly::new([flight.zones.no_fly.zones(), &[around]].concat()).unwrap();
+    flight.zones.no_fly = NoFly::new([flight.zones.no_fly.zones(), &[around]].concat())
+        .unwrap()
+        .in_force(NOW);
     for _ in 0..2 {
         assert_eq!(flight.report().waypoints, []);
         assert_eq!(flight.trouble(), Some((Action::StayOnGround, Reason::NoRoute)));

@@ -23,8 +23,8 @@ const HOLE_EDGES_MAX: usize = 4;
 /// Most points of an outline that are tried for one in sight.
 const SIGHT_TRIES_MAX: usize = 256;
 
-/// Most points of an outline that are tried for an exit that enters no further zone.
-const EXIT_TRIES_MAX: usize = 2_048;
+/// An exit that enters no further zone is preferred to the nearest if it is at most this much farther, km.
+const EXIT_DETOUR_MAX_KM: f64 = 0.5;
 
 /// A corner this near to the start has been reached, km. It allows for positions that are rounded to seven decimals.
 const REACHED_KM: f64 = 0.000_02;
@@ -85,7 +85,7 @@ pub(super) fn hole_edges(field: &Field, point: Point) -> Vec<Point> {
     wanted.map(|edge| edge.at.point(plane)).collect()
 }
 
-/// The gates of `end`: first those that are reached without entering a further zone, and otherwise the nearest first.
+/// The gates of `end`: first the near ones that are reached without entering a further zone, and otherwise the nearest first.
 ///
 /// Each ring has at most one, because each borders on another part of the free space. An end
 /// outside the obstacles needs no gate, and gets one `None`. The list is empty for an end deep in a gap that the margin has closed.
@@ -106,7 +106,8 @@ fn gates(field: &Field, end: Place, may_cross_zones: impl FnOnce() -> bool) -> V
         }
     };
     if may_cross_zones {
-        add(EXIT_TRIES_MAX, &|at| {
+        let near = points.partition_point(|point| point.km <= points[0].km + EXIT_DETOUR_MAX_KM);
+        add(near.min(SIGHT_TRIES_MAX), &|at| {
             walls.zones_entered(end.at, at).next().is_none() && !walls.is_entered_again(end.at, at)
         });
         add(usize::MAX, &|_| true);

@@ -2,11 +2,10 @@
 
 use std::sync::{Mutex, PoisonError};
 
-use super::limits::LEAD_SEC;
 use super::zone::NoFlyZone;
 
 /// Most sets that are kept. Each holds its own outlines and cached lengths.
-const SETS_MAX: usize = 4;
+const SETS_MAX: usize = 6;
 
 /// What was built for the sets of zones that were in force lately.
 pub(super) struct InForce<T> {
@@ -24,9 +23,15 @@ impl<T: Clone> InForce<T> {
         }
     }
 
-    /// What `build` makes of the indices of the zones in force at `now`, Unix seconds. `None` if all zones are in force.
-    pub(super) fn subset(&self, zones: &[NoFlyZone], now: f64, build: impl FnOnce(&[usize]) -> T) -> Option<T> {
-        let is_left_out = |zone: &usize| !zones[*zone].applies(now, now + LEAD_SEC);
+    /// What `build` makes of the indices of the zones that apply between `now` and `until`, Unix seconds. `None` if all do.
+    pub(super) fn subset(
+        &self,
+        zones: &[NoFlyZone],
+        now: f64,
+        until: f64,
+        build: impl FnOnce(&[usize]) -> T,
+    ) -> Option<T> {
+        let is_left_out = |zone: &usize| !zones[*zone].applies(now, until);
         let left_out: Vec<usize> = self.timed.iter().copied().filter(is_left_out).collect();
         if left_out.is_empty() {
             return None;

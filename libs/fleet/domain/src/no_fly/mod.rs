@@ -2,7 +2,7 @@
 //!
 //! - A way between two places outside the zones never crosses the inside of one. It is never shorter than the straight line, and is the straight line where
 //!   nothing blocks it. Where zones enclose one of its ends, there is no way: see [`Way::exists`].
-//! - A drone inside a zone, because the zone was drawn over it, leaves by the nearest edge first, if possible without entering a
+//! - A drone inside a zone, because the zone was drawn over it, leaves by the nearest edge first, or by a slightly farther one to avoid a
 //!   further zone. A way that ends inside enters likewise.
 //! - Zones may overlap, touch, cross themselves and have holes. All that a ring winds around belongs to the zone.
 //! - With a fence, a way also keeps inside the city's area. A drone outside returns first, and there is no way to a place outside.
@@ -18,8 +18,10 @@
 //! | `outline`, `obstacle`, `field`, `search`, `gates` | ways round any other zones, which are merged and grown by about a metre; ways with a clearance |
 //! | `router` | chooses between the two, and caches lengths |
 //! | `fence` | ways that also keep inside an area |
+//! | `announced` | ways out of zones that do not apply yet, around those that do |
 //! | `validity`, `in_force` | which zones apply when |
 
+mod announced;
 mod area;
 #[cfg(feature = "args")]
 mod args;
@@ -68,7 +70,11 @@ pub use zone::NoFlyZone;
 /// the list of zones.
 #[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(try_from = "Vec<NoFlyZone>", into = "Vec<NoFlyZone>")]
-pub struct NoFly(Option<Arc<Checked>>);
+pub struct NoFly {
+    checked: Option<Arc<Checked>>,
+    /// In the result of [`in_force`](Self::in_force): the zones that apply already, if others do not yet.
+    applying: Option<Arc<Checked>>,
+}
 
 struct Checked {
     zones: Vec<NoFlyZone>,
@@ -102,7 +108,7 @@ impl NoFly {
     }
 
     fn of_checked(zones: Vec<NoFlyZone>, city_indices: Vec<usize>, envelope: Envelope) -> Self {
-        Self((!zones.is_empty() || envelope != Envelope::default()).then(|| {
+        let checked = (!zones.is_empty() || envelope != Envelope::default()).then(|| {
             Arc::new(Checked {
                 router: (!zones.is_empty()).then(|| Router::new(&zones)),
                 fenced: envelope.fence.map(FencedRouter::new),
@@ -111,15 +117,19 @@ impl NoFly {
                 zones,
                 city_indices,
             })
-        }))
+        });
+        Self {
+            checked,
+            applying: None,
+        }
     }
 
     fn router(&self) -> Option<&Router> {
-        self.0.as_deref()?.router.as_ref()
+        self.checked.as_deref()?.router.as_ref()
     }
 
     fn fenced(&self) -> Option<&FencedRouter> {
-        self.0.as_deref()?.fenced.as_ref()
+        self.checked.as_deref()?.fenced.as_ref()
     }
 
     fn envelope(&self) -> Envelope {
@@ -163,7 +173,7 @@ impl NoFly {
     }
 
     pub(crate) fn ceiling_m(&self) -> Option<f64> {
-        self.0.as_deref()?.ceiling_m
+        self.checked.as_deref()?.ceiling_m
     }
 
     /// Checks that latitude and longitude are not exchanged, for zones over the places in `area`.
@@ -207,8 +217,17 @@ impl NoFly {
     /// the result is a clone of the former one.
     #[must_use]
     pub fn in_force(&self, now: f64) -> Self {
-        let subset = self.0.as_deref().and_then(|checked| {
-            checked.in_force.subset(&checked.zones, now, |indices| {
+        let (in_force, applying) = (self.between(now, now + LEAD_SEC), self.between(now, now));
+        let is_mixed = (1..in_force.zones().len()).contains(&applying.zones().len());
+        Self {
+            applying: applying.checked.filter(|_| is_mixed),
+            ..in_force
+        }
+    }
+
+    fn between(&self, now: f64, until: f64) -> Self {
+        let subset = self.checked.as_deref().and_then(|checked| {
+            checked.in_force.subset(&checked.zones, now, until, |indices| {
                 let zones = indices.iter().map(|index| checked.zones[*index].clone());
                 let city_indices = indices.iter().map(|index| checked.city_indices[*index]);
                 Self::of_checked(zones.collect(), city_indices.collect(), self.envelope())
@@ -242,13 +261,16 @@ impl NoFly {
     /// The zones as they were given.
     #[must_use]
     pub fn zones(&self) -> &[NoFlyZone] {
-        self.0.as_deref().map_or(&[], |checked| &checked.zones)
+        self.checked.as_deref().map_or(&[], |checked| &checked.zones)
     }
 
     /// The index among all zones of the city of the one at `zone` here. The two differ in the result of [`in_force`](Self::in_force).
     #[must_use]
     pub fn city_index(&self, zone: usize) -> usize {
-        let index = self.0.as_deref().and_then(|checked| checked.city_indices.get(zone));
+        let index = self
+            .checked
+            .as_deref()
+            .and_then(|checked| checked.city_indices.get(zone));
         index.copied().unwrap_or(zone)
     }
 
@@ -273,16 +295,8 @@ impl NoFly {
         holding.filter(|zone| zones[*zone].applies(at, at + LEAD_SEC)).min()
     }
 
-    /// Whether the way from `from` to `to` leaves the zones at `from` through a further one that applies at `now`, Unix seconds.
-    pub(crate) fn is_exit_closed(&self, from: Point, to: Point, now: f64) -> bool {
-        self.router().is_some_and(|router| {
-            let crossed = router.zones_on_exit(&self.way(from, to));
-            crossed.iter().any(|zone| self.zones()[*zone].applies(now, now))
-        })
-    }
-
     /// The place nearest to `point` that no zone holds: itself, or one at the edge of the zones that it is in. A place behind a further
-    /// zone is chosen only if there is no other.
+    /// zone is chosen only if all others are much farther.
     #[must_use]
     pub fn nearest_outside(&self, point: Point) -> Point {
         self.router().map_or(point, |router| router.nearest_outside(point))
@@ -313,6 +327,10 @@ impl NoFly {
     /// The length of that way, kilometres; infinite if there is none.
     #[must_use]
     pub fn way_km(&self, from: Point, to: Point) -> f64 {
+        // Cached lengths do not depend on which zones apply already.
+        if self.applying_around(from).is_some() {
+            return self.way(from, to).km();
+        }
         if let Some(fenced) = self.fenced() {
             return fenced.lengths.get_or(from, to, || self.way(from, to).km());
         }
@@ -324,8 +342,8 @@ impl NoFly {
     #[must_use]
     pub fn way_with_clearance(&self, from: Point, to: Point) -> Way {
         let way = self.route(Router::way_with_clearance, from, to);
-        // From outside a fence, the two ways can enter different parts of the area.
-        if self.has_fence() && !way.exists() {
+        // From outside a fence or inside an announced zone, the two ways can lead into different parts of the free space.
+        if !way.exists() && (self.has_fence() || self.applying.is_some()) {
             self.way(from, to)
         } else {
             way
@@ -333,11 +351,12 @@ impl NoFly {
     }
 
     fn route(&self, routing: Routing, from: Point, to: Point) -> Way {
-        match (self.fenced(), self.router()) {
+        let way = match (self.fenced(), self.router()) {
             (Some(fenced), unfenced) => fenced.way(self.zones(), unfenced, routing, (from, to)),
             (None, Some(router)) => routing(router, from, to),
             (None, None) => Way::straight(from, to),
-        }
+        };
+        self.around_applying(routing, &way, to).unwrap_or(way)
     }
 }
 

@@ -60,7 +60,7 @@ pub(super) struct EdgePoint {
     pub(super) at: Xy,
     /// Its ring: 0 for the outer one, then the holes.
     pub(super) ring: usize,
-    km: f64,
+    pub(super) km: f64,
 }
 
 /// Zones that overlap or nearly touch, grown into one.

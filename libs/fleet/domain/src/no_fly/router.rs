@@ -138,7 +138,7 @@ impl Router {
     }
 
     /// The further zones that `way` crosses to leave those in which it begins.
-    pub(super) fn zones_on_exit(&self, way: &Way) -> BTreeSet<usize> {
+    fn zones_on_exit(&self, way: &Way) -> BTreeSet<usize> {
         let on_map = |point| Xy::of(&self.walls.plane, point);
         let exit = way.pieces().take(1).filter(|(from, _)| self.walls.is_inside(*from));
         exit.flat_map(|(from, to)| self.walls.zones_entered(on_map(from), on_map(to)))

@@ -80,6 +80,7 @@ fn a_drone_outside_returns_around_the_zones() {
     let (city, goal) = (city(horseshoe(), zones), at(4_500.0, 4_500.0));
     assert!(km_outside(&city, at(-1e3, 2_400.0), goal) < 1.4);
     assert!(km_outside(&city, at(-20e3, 2_400.0), goal) < 20.4);
+    assert!(city.way_km(at(-1e3, 2_400.0), at(500.0, 2_400.0)) < 2.0);
     let in_zone = at(2_500.0, 50.0);
     assert!(city.no_fly.zone_of(city.way(in_zone, goal).after(0.16).0).is_none());
     assert!(km_outside(&city, in_zone, goal) < 0.9);

@@ -221,10 +221,8 @@ fn the_way_out_of_a_zone_does_not_cross_a_hole() {
         ..block((-1_000.0, -1_000.0), (1_000.0, 1_000.0))
     }]);
     let outside = at(2_000.0, 0.0);
-    let exit_km = |from: Point| from.distance_km(zones.way(from, outside).bends()[0]);
-    // The hole lies before the eastern edge, so it leaves to the north or south.
-    assert!((exit_km(at(600.0, 0.0)) - 1.0).abs() < 0.01);
-    assert!((exit_km(at(600.0, 200.0)) - 0.4).abs() < 0.01);
+    assert!(!zones.way(at(600.0, 0.0), outside).exists());
+    assert!(zones.way(at(600.0, 200.0), outside).exists());
 }
 
 #[test]
@@ -474,18 +472,40 @@ fn a_way_keeps_off_the_edge_of_a_zone_with_a_name() {
 }
 
 #[test]
-fn the_way_out_avoids_a_further_zone_where_it_can() {
-    let further = block((-1_500.0, -500.0), (-500.0, 500.0));
-    let alone = NoFly::new(vec![further.clone()]).unwrap();
-    for west_m in [-2e3, -1e3] {
-        let zones = grown(vec![further.clone(), block((west_m, -4e3), (6e3, 4e3))]);
+fn the_way_out_avoids_a_further_zone_if_that_is_a_short_detour() {
+    for (north_m, exit) in [(1_400.0, at(0.0, 1_400.0)), (1_600.0, at(-1e3, 0.0))] {
+        let zones = grown(vec![
+            block((-600.0, -100.0), (-400.0, 100.0)),
+            block((-1e3, -4e3), (6e3, north_m)),
+        ]);
         for route in [NoFly::way, NoFly::way_with_clearance] {
-            let (mut here, goal) = (at(0.0, 0.0), at(-5e3, 0.0));
-            for _ in 0..200 {
-                here = route(&zones, here, goal).after(0.1).0;
-                assert!(!is_inside(&alone, here), "{west_m}: {here:?}");
-            }
-            assert_eq!(here, goal);
+            let way = route(&zones, at(0.0, 0.0), at(-5e3, 0.0));
+            assert!(way.bends()[0].distance_km(exit) < 0.02, "{north_m}: {way:?}");
         }
     }
+}
+
+#[test]
+fn an_announced_zone_is_left_around_those_that_apply() {
+    let maze = vec![
+        block((-600.0, -600.0), (-400.0, 600.0)),
+        block((-600.0, 400.0), (600.0, 600.0)),
+        block((-600.0, -600.0), (600.0, -400.0)),
+        block((800.0, -1e3), (1e3, 1e3)),
+    ];
+    let applying = NoFly::new(maze.clone()).unwrap();
+    let mut announced = NoFlyZone::new(ring(32, (0.0, 0.0), |_| 1_500.0));
+    announced.valid = serde_json::from_str(r#"[{"from": 900}]"#).unwrap();
+    let all = grown([maze, vec![announced]].concat());
+    let (zones, start, goal) = (all.in_force(0.0), at(0.0, 0.0), at(-2_500.0, 0.0));
+    for route in [NoFly::way, NoFly::way_with_clearance] {
+        let mut here = start;
+        for _ in 0..200 {
+            here = route(&zones, here, goal).after(0.05).0;
+            assert!(!is_inside(&applying, here), "{here:?}");
+        }
+        assert_eq!(here, goal);
+    }
+    assert!(zones.way_km(start, goal) >= applying.way_km(start, goal) - 0.001);
+    assert!(zones.routes_like(&all.in_force(899.0)) && !zones.routes_like(&all.in_force(901.0)));
 }

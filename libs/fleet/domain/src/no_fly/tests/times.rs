@@ -58,7 +58,7 @@ fn zones_are_avoided_ahead_of_time_and_reported_on_time() {
     assert!(zones.in_force(MONDAY - LEAD_SEC - 1.0).is_empty() && zones.in_force(MONDAY + HOUR + 1.0).is_empty());
     let soon = zones.in_force(MONDAY - LEAD_SEC + 1.0);
     assert_eq!(soon.zone_of(INSIDE).map(|zone| soon.city_index(zone)), Some(1));
-    let is_shared = |a: &NoFly, b: &NoFly| Arc::ptr_eq(a.0.as_ref().unwrap(), b.0.as_ref().unwrap());
+    let is_shared = |a: &NoFly, b: &NoFly| Arc::ptr_eq(a.checked.as_ref().unwrap(), b.checked.as_ref().unwrap());
     assert!(is_shared(&soon, &zones.in_force(MONDAY + 1.0)) && is_shared(&soon, &soon.in_force(MONDAY)));
 }
 
