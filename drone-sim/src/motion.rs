@@ -30,6 +30,9 @@ pub const RESERVE_SPEED: f64 = 0.1;
 /// it would never end. Kilometres.
 pub const SNAP_KM: f64 = 0.001;
 
+/// Covers what the mission rule allows for rounding, which would otherwise end a flight some metres before the charger. Percent.
+const STEERING_MARGIN_PCT: f64 = 0.1;
+
 /// The least cost of flying that [`Flight::relocated`] reckons with, percent of battery per kilometre.
 const RELOCATION_PCT_PER_KM: f64 = 1.0;
 
@@ -97,8 +100,8 @@ pub fn ran_out(from: &Drone, to: &Drone) -> bool {
 impl Flight {
     /// Where `drone` flies under [`domain::mission`], and its next record if that takes it off `order`.
     ///
-    /// The simulator knows its consumption exactly and keeps no margin, so it never interrupts a mission that the dispatcher would
-    /// continue. It leaves resuming to the dispatcher, whose settings may ask for more battery.
+    /// The simulator knows its consumption exactly and keeps next to no margin, so it interrupts only a mission that would empty
+    /// the battery. It leaves resuming to the dispatcher, whose settings may ask for more.
     #[must_use]
     pub fn steer(
         &self,
@@ -109,7 +112,7 @@ impl Flight {
     ) -> (Option<Point>, Option<Drone>) {
         let energy = EnergyModel {
             battery_per_km: self.battery_per_km,
-            safety_margin_pct: 0.0,
+            safety_margin_pct: STEERING_MARGIN_PCT,
         };
         let decision = Rule::new(energy, SNAP_KM).decide(drone, order, zones, now);
         let next = order.and_then(|_| decision.apply(drone));

@@ -67,3 +67,8 @@ fn a_simulated_drone_stays_parked_in_a_zone_that_the_dispatcher_has_not_read() {
 fn the_way_back_into_the_area_is_no_dead_end() {
     clean(4_207_605_084, Options::default());
 }
+
+#[test]
+fn the_allowance_for_rounding_does_not_empty_a_simulated_drone() {
+    clean(974_688_950, large_fleet());
+}
