@@ -189,7 +189,8 @@ impl Case<'_> {
             Ok(home) if !self.may_hover(home) && self.drone.status != DroneStatus::Busy => {
                 Choice::go_on(Task::Charge(home.at))
             }
-            Err(reason) if self.drone.landed() == Some(false) => {
+            // Any other hold would keep a drone in the air that lands when it has no task.
+            Err(reason) if self.drone.landed() == Some(false) && self.must_land(reason) => {
                 self.stop(reason, Task::Charge(self.drone.charge_target(self.zones)))
             }
             _ if is_in_closed_airspace(self.drone.pos, self.zones, self.now) => {
@@ -405,9 +406,17 @@ impl Case<'_> {
         if self.is_on_ground {
             return Choice::instead(Action::StayOnGround, reason, task);
         }
-        // This reason tells a real drone to land, before it has spent its last battery waiting for a route.
-        let must_land = self.drone.self_reporting && !self.has(Reserve::Ample, 0.0);
-        Choice::instead(Action::Hold, if must_land { Reason::LowBattery } else { reason }, task)
+        let reason = if self.must_land(reason) {
+            Reason::LowBattery
+        } else {
+            reason
+        };
+        Choice::instead(Action::Hold, reason, task)
+    }
+
+    /// Whether a drone that gets to no charger for `reason` has to come down. A real one must not spend its last battery waiting for a route.
+    fn must_land(&self, reason: Reason) -> bool {
+        reason == Reason::LowBattery || (self.drone.self_reporting && !self.has(Reserve::Ample, 0.0))
     }
 
     /// Whether it has loaded or unloaded the parcel, and `order` does not show that yet.

@@ -313,6 +313,10 @@ fn an_idle_drone_in_the_air_that_reaches_no_charger_is_told_to_land() {
     let mut flight = Flight::fetching(20.0, 10.0, &[15.0]);
     flight.drone = flight.drone.release("a").unwrap().with_landed(Some(false));
     assert_eq!(flight.report().reason, Some(Reason::LowBattery));
+    flight.close(15.0, 1.0, Period::default());
+    assert_eq!(flight.report().action, GoalAction::Stay);
+    flight.drone.battery = 9.0;
+    assert_eq!(flight.report().reason, Some(Reason::LowBattery));
     flight.drone = flight.drone.with_landed(Some(true));
     assert_eq!((flight.report().action, flight.trouble()), (GoalAction::Stay, None));
 }
