@@ -99,12 +99,13 @@ async fn each_order_becomes_one_row_and_no_key_and_is_answered_as_before() {
     for kill in 1..=KILLS {
         // In turn: when a page has just been counted, and while it is being deleted.
         let reached = kill * ORDERS / (KILLS + 1);
-        wait_until(WITHIN, "the sweep goes on", async || match kill % 2 {
-            0 => cluster.get(&format!("delivery:{}", id(reached))).await.is_none(),
-            _ => {
-                cluster.get("stats:deliveries:removed").await.unwrap_or_default()["delivered"].as_u64()
-                    >= Some(reached.into())
+        // The sweep can keep the nodes too busy to respond, so a failed read is repeated.
+        wait_until(WITHIN, "the sweep goes on", async || {
+            if kill % 2 == 0 {
+                return matches!(kv.get::<Value>(&format!("delivery:{}", id(reached))).await, Ok(None));
             }
+            let removed = kv.get::<Value>("stats:deliveries:removed").await;
+            matches!(removed, Ok(Some(found)) if found.value["delivered"].as_u64() >= Some(reached.into()))
         })
         .await;
         gateway.start_again();
