@@ -99,6 +99,7 @@
 
 pub mod command;
 mod compat;
+pub mod damage;
 pub mod expiry;
 pub mod hash;
 pub mod identity;

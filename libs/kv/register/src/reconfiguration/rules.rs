@@ -1,5 +1,6 @@
 //! What a ring document adds to the [acceptor](crate::paxos::acceptor)'s rules.
 
+use crate::damage::ABSTAINS;
 use crate::membership::Standing;
 use crate::mutants::Mutant;
 use crate::paxos::acceptor::{Decision, decide_as};
@@ -49,6 +50,17 @@ impl RingRules {
             _ => {}
         }
         decision
+    }
+
+    /// Decides one request for a key whose record is [damaged](crate::damage). Any change replaces that record, and ends the abstention.
+    #[must_use]
+    pub fn decide_damaged(&self, standing: Standing, above: Ballot, floor: Ballot, request: &Request) -> Decision {
+        match request {
+            Request::Install { ballot, .. } | Request::Copy { ballot, .. } if *ballot > above => {
+                self.decide(standing, None, floor.max(above), request)
+            }
+            _ => Decision::failed(ABSTAINS),
+        }
     }
 
     /// A copy passes the floor, and so would bring back a record that was dropped while the copy was under way. So copies are taken only
