@@ -152,6 +152,7 @@ pub(super) fn status(front: &Front, progress: Progress) -> RingStatus {
             standing: health.standing.map(Into::into),
             records: front.transport.ring_report(node).map(|report| report.reply.records),
             disk: front.transport.disk(node),
+            damage: None,
             share: share(&homes, node),
             next_share: next_homes.as_deref().map(|homes| share(homes, node)),
         }

@@ -6,6 +6,7 @@ mod answers;
 mod batch_op;
 mod bodies;
 mod counter;
+mod damage;
 mod disk;
 mod export;
 mod holders;
@@ -24,6 +25,7 @@ pub use answers::{AnswerError, stored_value};
 pub use batch_op::{BatchAnswer, BatchBody, BatchOp, NamedBatchBody, NamedOp};
 pub use bodies::*;
 pub use counter::{DEFAULT_INCREMENT, IncrAnswer, IncrRequest};
+pub use damage::{DamageReport, DamagedKey, KeyKind, MAX_DAMAGE_REPORT_KEYS, NodeDamage, RescueAnswer, RescueBody};
 pub use disk::{DiskState, DiskStatus, MAX_COUNTER_BYTES, is_growth};
 pub use export::{ExportItem, ExportPage, ExportQuery};
 pub use lock::{

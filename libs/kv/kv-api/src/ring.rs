@@ -7,6 +7,7 @@ use serde::de::value::MapAccessDeserializer;
 use serde::de::{Error, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 
+use crate::damage::NodeDamage;
 use crate::disk::DiskStatus;
 
 /// Most nodes of a ring that `PUT /ring` accepts.
@@ -152,6 +153,10 @@ pub struct RingNode {
     /// The space on its disk; null if it has not told.
     #[serde(default)]
     pub disk: Option<DiskStatus>,
+    /// The damage on its disk; missing if it has reported none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "NodeDamage")]
+    pub damage: Option<NodeDamage>,
     /// The part of all copies that the settled ring gives it, from 0 to 1. The shares of all nodes add up to 1.
     pub share: f64,
     /// The same in the next ring; null while settled.

@@ -20,6 +20,7 @@ pub(crate) fn ring(number: u64, nodes: &str) -> RingStatus {
             error: None,
             standing: Some(NodeStanding::Voting),
             disk: None,
+            damage: None,
             records: Some(100),
             share: 0.25,
             next_share: is_changing.then_some(0.2),
