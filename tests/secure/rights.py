@@ -38,7 +38,7 @@ TABLES = {
     ],
     "kvfront": [
         (r"GET /(cluster|ring|ring/change)", STAFF),
-        (r"PUT /ring|DELETE /ring/change", ""),
+        (r"PUT /ring|DELETE /ring/change|GET /damage|POST /damage/rescue", ""),
         (r"(GET|PUT|DELETE) /kv/(cas|incr|batch)", ""),
         (r"GET /lock/(acquire|release|renew)/x", ""),  # reads a lock named `acquire/x`, outside the prefix
         (r"GET /(count|export)", "kv"),

@@ -92,7 +92,11 @@ pub(super) async fn cluster(State(api): State<Api>) -> Json<Cluster> {
                 standing: status.standing.map(Into::into),
                 filling: refills[node],
                 generation: members[node].as_ref().map(|status| status.generation),
-                error: status.error,
+                error: front
+                    .transport
+                    .why_not_refillable(node)
+                    .filter(|_| !status.suspected)
+                    .or(status.error),
                 last_answer_ms_ago: status.last_answer_ms_ago,
                 clock_ahead_ms: status.clock_ahead_ms,
                 clock_refusals: status.clock_refusals,
@@ -101,6 +105,7 @@ pub(super) async fn cluster(State(api): State<Api>) -> Json<Cluster> {
                 floor: status.floor.map(|f| f.to_string()),
                 hints_waiting: hints[node],
                 disk: front.transport.disk(node),
+                damage: front.transport.damage(node),
                 queued,
                 home_partitions: home_partitions[node],
             }
@@ -120,7 +125,7 @@ pub(super) async fn cluster(State(api): State<Api>) -> Json<Cluster> {
         incarnation: format!("{:016x}", front.clocks.incarnation()),
         hints_waiting: hints.iter().flatten().sum(),
         counters: front.metrics.totals(),
-        nodes: nodes.into_iter().map(Member::Node).collect(),
+        nodes: nodes.into_iter().map(Box::new).map(Member::Node).collect(),
         alarms: None,
         own: Some(OwnEngine {
             cluster_id: front.transport.own_cluster().id().map(|id| id.to_string()),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use kv_api::{DiskStatus, RingPhase, RingStatus};
+use kv_api::{DiskStatus, NodeDamage, RingPhase, RingStatus};
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -94,7 +94,7 @@ pub(crate) enum Phase {
 #[serde(untagged)]
 #[schemars(inline)]
 pub(crate) enum Member {
-    Node(Node),
+    Node(Box<Node>),
     Etcd(EtcdMember),
 }
 
@@ -133,6 +133,10 @@ pub(crate) struct Node {
     pub(crate) hints_waiting: Option<usize>,
     /// The space on its disk; null if it has not told.
     pub(crate) disk: Option<DiskStatus>,
+    /// The damage on its disk; missing if it has reported none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "NodeDamage")]
+    pub(crate) damage: Option<NodeDamage>,
     /// Messages of this kvfront that wait to be sent to it.
     pub(crate) queued: usize,
     /// Partitions that it is a home of in the settled ring.

@@ -204,8 +204,11 @@ async fn held(front: &Front, key: &Key, node: usize) -> Result<Option<PageRecord
         after: None,
         reverse: false,
     };
-    let page = front.transport.page(node, list, 1).await.map_err(|e| e.reason)?;
-    Ok(page.records.into_iter().find(|record| record.key == *key))
+    let page = front.transport.key_page(node, list, 1).await.map_err(|e| e.reason)?;
+    if page.damaged.contains(key) {
+        return Err(register::damage::ABSTAINS.to_owned());
+    }
+    Ok(page.readable.records.into_iter().find(|record| record.key == *key))
 }
 
 impl NodeCopy {

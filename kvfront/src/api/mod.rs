@@ -6,6 +6,7 @@ mod admin;
 mod batch;
 pub(crate) mod cluster_report;
 mod counter;
+mod damage;
 mod errors;
 mod explain;
 mod kv;

@@ -25,6 +25,8 @@ const FIRST_ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 const STORE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Why the nodes that have left are still needed.
 const NOT_STORED: &str = "most members have not stored the new ring yet; keep the nodes that have left running";
+/// Ends the rejection of a condition.
+const USE_IF_NUMBER: &str = "; PUT /ring has if_number in its body";
 
 type Accepted = (StatusCode, Json<RingStatus>);
 
@@ -38,7 +40,7 @@ pub(super) async fn begin(
     headers: HeaderMap,
     Json(body): Json<RingBody>,
 ) -> Result<Accepted, ApiError> {
-    reject_options(&uri, &headers)?;
+    reject_options(&uri, &headers, USE_IF_NUMBER)?;
     run(api, async move |fronts| request::begin(&fronts, &body).await).await
 }
 
@@ -49,15 +51,15 @@ pub(super) async fn abandon(
     warnings: Warnings,
     _: NoBody,
 ) -> Result<Accepted, ApiError> {
-    reject_options(&uri, &headers)?;
+    reject_options(&uri, &headers, USE_IF_NUMBER)?;
     if let Some(field) = warnings.unknown_paths().first() {
         return Err(ApiError::invalid(format!("{field}: this route takes no fields")).with_field(field));
     }
     run(api, async |fronts| request::abandon(&fronts).await).await
 }
 
-/// Ignoring `?dry_run=1` or a condition would change the ring against the sender's will.
-fn reject_options(uri: &Uri, headers: &HeaderMap) -> Result<(), ApiError> {
+/// Ignoring `?dry_run=1` or a condition would act against the sender's will.
+pub(super) fn reject_options(uri: &Uri, headers: &HeaderMap, advice: &str) -> Result<(), ApiError> {
     let parameter = uri
         .query()
         .and_then(|query| query.split(['&', '=']).find(|name| !name.is_empty()));
@@ -65,7 +67,7 @@ fn reject_options(uri: &Uri, headers: &HeaderMap) -> Result<(), ApiError> {
     let condition = conditions.iter().find(|name| headers.contains_key(*name));
     match parameter.or(condition.map(header::HeaderName::as_str)) {
         Some(name) => Err(ApiError::invalid(format!(
-            "{name}: this route takes no parameters and no conditional headers; PUT /ring has if_number in its body"
+            "{name}: this route takes no parameters and no conditional headers{advice}"
         ))
         .with_field(name)),
         None => Ok(()),
@@ -148,11 +150,14 @@ pub(super) fn status(front: &Front, progress: Progress) -> RingStatus {
             role: role(ring, node),
             replaces: replaced.map(|holder| holder.name.to_string()),
             up: !health.suspected,
-            error: health.error.filter(|_| health.suspected),
+            error: health
+                .error
+                .filter(|_| health.suspected)
+                .or_else(|| front.transport.why_not_refillable(node)),
             standing: health.standing.map(Into::into),
             records: front.transport.ring_report(node).map(|report| report.reply.records),
             disk: front.transport.disk(node),
-            damage: None,
+            damage: front.transport.damage(node),
             share: share(&homes, node),
             next_share: next_homes.as_deref().map(|homes| share(homes, node)),
         }

@@ -19,7 +19,7 @@ use service::traces::Tracer;
 
 use super::batch::{self, BATCH_BODY_MAX_BYTES};
 use super::state::Api;
-use super::{admin, counter, explain, kv, lock, lock_status, overload, prefix, ring_change, watch};
+use super::{admin, counter, damage, explain, kv, lock, lock_status, overload, prefix, ring_change, watch};
 use crate::locks::MAX_LOCK_WAITERS;
 
 const DOCUMENT: &str = include_str!("../../../docs/kv-openapi.json");
@@ -204,7 +204,7 @@ fn odd_lock_names() -> impl Iterator<Item = Route<Api>> {
         .map(|path| get(&path, Right::Kv, lock_status::show))
 }
 
-fn cluster() -> [Route<Api>; 6] {
+fn cluster() -> [Route<Api>; 8] {
     [
         get("/cluster", Right::View, admin::cluster).doc("getCluster", "Get the state of the nodes"),
         get("/ring", Right::View, admin::ring)
@@ -225,6 +225,14 @@ fn cluster() -> [Route<Api>; 6] {
             .doc("abandonRingChange", "Abandon the change that is under way")
             .response::<RingStatus>(202, "The old ring stays")
             .errors(&[404, 409, 422]),
+        get("/damage", Right::Admin, damage::list)
+            .doc("listDamage", "List the keys that a node cannot read")
+            .description("Nodes that do not respond are left out.")
+            .errors(&[404]),
+        post("/damage/rescue", Right::Admin, damage::rescue)
+            .doc("rescueKey", "Accept the newest surviving copy of an unrestorable key")
+            .description("Writes that reached only the damaged nodes are lost. All nodes of the key must respond.")
+            .errors(&[404, 409]),
         get("/explain/{*key}", Right::Kv, explain::explain)
             .doc("explainKey", "Show each node's copy of a key")
             .description("This is not a quorum read: a version that fewer than `quorum` nodes hold may be discarded.")

@@ -26,7 +26,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use futures_util::stream::{self, StreamExt};
-use register::message::{Held, List, PageReply, Reply};
+use register::message::{Held, List, Reply};
 use register::partition::PARTITIONS;
 use register::paxos::proposer::Outcome;
 use register::reconfiguration::Stage;
@@ -48,6 +48,7 @@ use crate::coordinator::Front;
 use crate::model::command::KeyCommand;
 use crate::rebalance::Board;
 use crate::ring::Preference;
+use crate::transport::KeyPage;
 
 /// The pause before differing partitions are compared again: far longer than a change takes.
 const RECHECK_AFTER: Duration = Duration::from_secs(1);
@@ -232,11 +233,12 @@ impl AntiEntropy {
         loop {
             let pages = self.pages(&leaves, after.as_deref()).await;
             // A page says nothing about keys behind its last record.
-            let open = pages.iter().flatten().filter(|page| !page.end);
-            let bound = open
-                .filter_map(|page| page.records.last())
-                .map(|record| record.key.clone())
-                .min();
+            let bound = pages
+                .iter()
+                .flatten()
+                .filter_map(KeyPage::continues_after)
+                .min()
+                .cloned();
             let answered: Vec<bool> = pages.iter().map(Option::is_some).collect();
             let copies = copies(pages, bound.as_ref());
             let repairs: Vec<(bool, usize)> = stream::iter(copies)
@@ -257,7 +259,7 @@ impl AntiEntropy {
         }
     }
 
-    async fn pages(&self, leaves: &[u32], after: Option<&str>) -> Vec<Option<PageReply>> {
+    async fn pages(&self, leaves: &[u32], after: Option<&str>) -> Vec<Option<KeyPage>> {
         self.beat.ok();
         let front = &self.front;
         join_all((0..front.transport.len()).map(|node| async move {
@@ -268,8 +270,8 @@ impl AntiEntropy {
                 leaves: leaves.to_vec(),
                 after: after.map(str::to_owned),
             };
-            let page = front.transport.page(node, list, PAGE_RECORDS).await.ok()?;
-            (page.standing == Standing::Voting).then_some(page)
+            let page = front.transport.key_page(node, list, PAGE_RECORDS).await.ok()?;
+            (page.readable.standing == Standing::Voting).then_some(page)
         }))
         .await
     }
@@ -349,17 +351,24 @@ impl AntiEntropy {
     }
 }
 
-/// What each node holds of each key up to the bound: the accepted ballot, zero for nothing.
-fn copies(pages: Vec<Option<PageReply>>, bound: Option<&Key>) -> BTreeMap<Key, Vec<Ballot>> {
+/// What each node holds of each key up to the bound: the accepted ballot, zero for nothing. Damaged keys are left to
+/// [their own worker](super::damage).
+fn copies(pages: Vec<Option<KeyPage>>, bound: Option<&Key>) -> BTreeMap<Key, Vec<Ballot>> {
     let nodes = pages.len();
     let mut copies: BTreeMap<Key, Vec<Ballot>> = BTreeMap::new();
+    let mut damaged = Vec::new();
     for (node, page) in pages.into_iter().enumerate() {
-        for record in page.into_iter().flat_map(|page| page.records) {
+        let Some(page) = page else { continue };
+        damaged.extend(page.damaged);
+        for record in page.readable.records {
             if bound.is_none_or(|bound| record.key <= *bound) {
                 let by_node = copies.entry(record.key).or_insert_with(|| vec![Ballot::ZERO; nodes]);
                 by_node[node] = record.held.accepted;
             }
         }
+    }
+    for key in &damaged {
+        copies.remove(key);
     }
     copies
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use register::command::Answer;
 use register::paxos::proposer::{Event, Outcome};
 use register::repair::maintenance::{Action, Ended, Maintenance};
+use register::repair::refill::Refill;
 use register::{Key, Reply, Request};
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -15,6 +16,8 @@ use crate::transport::{Mailbox, Ticket};
 
 /// Steps of one protocol run before it is given up: far more than any needs.
 const STEPS_MAX: usize = 64;
+/// A refill settles a key this often before it leaves it for later.
+const SETTLES_PER_KEY: usize = 4;
 /// A protocol run that takes longer is given up, and so is a single request.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -45,22 +48,28 @@ async fn steps(front: &Front, key: &Key, preference: &Preference, mut protocol: 
     Ended::Done(false)
 }
 
-/// Runs a protocol, again after each time that it wants the key settled first, at most `settles` times; true when it was done.
-pub(super) async fn run_settling<M: Maintenance>(
-    front: &Front,
-    key: &Key,
-    preference: &Preference,
-    settles: usize,
-    new: impl Fn() -> M,
-) -> bool {
-    for settled in 0..=settles {
-        match run(front, key, preference, new()).await {
-            Ended::Done(done) => return done,
-            Ended::Settle if settled == settles || !settle(front, key).await => return false,
-            Ended::Settle => {}
+/// How the refill of one key ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Refilled {
+    Done,
+    /// A later attempt may succeed.
+    NotYet,
+    /// See [`Refill::is_blocked_by_damage`].
+    Unrestorable,
+}
+
+/// Runs a refill, again after each time that it wants the key settled first.
+pub(super) async fn refill(front: &Front, key: &Key, preference: &Preference, job: Refill) -> Refilled {
+    for settled in 0..=SETTLES_PER_KEY {
+        let mut job = job.clone();
+        match run(front, key, preference, &mut job).await {
+            Ended::Done(true) => return Refilled::Done,
+            Ended::Done(false) if job.is_blocked_by_damage() => return Refilled::Unrestorable,
+            Ended::Settle if settled < SETTLES_PER_KEY && settle(front, key).await => {}
+            _ => break,
         }
     }
-    false
+    Refilled::NotYet
 }
 
 /// Settles a key; true when that came to an end.

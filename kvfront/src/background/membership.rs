@@ -146,7 +146,13 @@ fn above_all(front: &Front) -> Ballot {
 fn missing_votes(front: &Front, statuses: &[Option<NodeStatus>]) -> Option<String> {
     let why = |(node, status): (usize, &Option<NodeStatus>)| {
         let why = match status {
-            Some(status) => why_not_voting(status.standing)?.to_owned(),
+            Some(status) => {
+                let why = why_not_voting(status.standing)?;
+                front
+                    .transport
+                    .why_not_refillable(node)
+                    .unwrap_or_else(|| why.to_owned())
+            }
             None => front
                 .transport
                 .status(node)

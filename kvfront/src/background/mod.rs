@@ -8,6 +8,7 @@
 //! | [`membership`] | `membership` | decide with the nodes who votes |
 //! | [`hinted_handoff`] | `hint_flush` | move records that spares keep for a home back to it |
 //! | [`refill`] | `refill` | fill a node whose disk was lost |
+//! | [`damage`] | `damage` | restore records that a node cannot read |
 //! | [`expiry`] | `expiry` | replace expired values with tombstones |
 //! | [`tombstone_gc`] | `collect` | drop tombstones and mere promises |
 //! | [`anti_entropy`] | `repair` | compare replicas, and repair those that differ |
@@ -18,6 +19,7 @@
 //! ring has one driver, to save work. Each worker works under one ring document, and is replaced with the next.
 
 mod anti_entropy;
+pub(crate) mod damage;
 mod discovery;
 mod disks;
 mod expiry;
@@ -41,6 +43,7 @@ use service::Tasks;
 
 use self::anti_entropy::AntiEntropy;
 pub(crate) use self::anti_entropy::RepairCounts;
+use self::damage::DamageRepair;
 use self::discovery::Discovery;
 use self::disks::DiskWatch;
 use self::expiry::Expiry;
@@ -175,6 +178,10 @@ impl Workers {
         worker::start(tasks, fronts, MAX_SILENCE, move |front, beat| {
             let refills = reports(&front).refills.clone();
             Refilling::new(front, refills, Arc::clone(&throttle), beat)
+        });
+        let throttle = Arc::clone(&shared_throttle);
+        worker::start(tasks, fronts, MAX_SILENCE, move |front, beat| {
+            DamageRepair::new(front, Arc::clone(&throttle), beat)
         });
         worker::start(tasks, fronts, MAX_SILENCE, Expiry::new);
         worker::start(tasks, fronts, MAX_SILENCE, DiskWatch::new);

@@ -5,6 +5,7 @@
 //! 2. All other nodes raise their floors to it: nothing that counted on answers of the lost disk can be chosen any more.
 //! 3. Every key of every other node goes through [`Refill`]. A key that is being changed meanwhile is tried again; a pass counts only when
 //!    none is left. Others that are being filled themselves are left out, as long as not more have lost their disks than may be missing.
+//!    If damaged records leave a key without a quorum, the node is told to abstain for it.
 //! 4. The others are told to remember the node, then it votes.
 //!
 //! "The others" are the nodes of the settled ring, which hold all that is chosen. While the ring is copying, the node is also given the keys
@@ -19,6 +20,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use futures_util::stream::{self, StreamExt};
 use register::command::Answer;
+use register::damage::Abstain;
 use register::membership::{NodeRequest, NodeStatus, Peer};
 use register::message::List;
 use register::reconfiguration::Stage;
@@ -30,7 +32,7 @@ use service::Heartbeat;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-use super::maintenance;
+use super::maintenance::{self, Refilled};
 use super::report::Report;
 use super::throttle::Throttle;
 use super::worker::{Worker, WorkerState, pause_or_news};
@@ -46,8 +48,6 @@ const RETRY_AFTER: Duration = Duration::from_millis(500);
 const PARALLEL_KEYS: usize = 64;
 /// Records listed at a time.
 const PAGE_RECORDS: u32 = 512;
-/// A key is settled this often before it is left for later in the pass.
-const SETTLES_PER_KEY: usize = 4;
 /// Keys that failed and are tried again at the end of a pass; with more of them, something else is wrong.
 const LEFT_OVER_MAX: usize = 1_024;
 /// How often those are tried.
@@ -158,6 +158,7 @@ impl Refilling {
         let Standing::Filling { above } = status.standing else {
             return Ok(false);
         };
+        front.transport.check_refillable(node).await?;
         while front.clocks.now_unix_ms() <= above.time.unix_ms() {
             let left_ms = above.time.unix_ms().saturating_sub(front.clocks.now_unix_ms());
             self.beat.ok();
@@ -173,6 +174,7 @@ impl Refilling {
         let pass = Pass {
             worker: self,
             node,
+            incarnation: status.incarnation,
             above,
         };
         let mut left_over = Vec::new();
@@ -256,6 +258,7 @@ struct Pass<'a> {
     worker: &'a Refilling,
     /// The node that is being filled.
     node: usize,
+    incarnation: u64,
     /// Its new floor.
     above: Ballot,
 }
@@ -275,54 +278,71 @@ impl Pass<'_> {
                 after,
                 reverse: false,
             };
-            let page = front.transport.page(other, list, PAGE_RECORDS).await;
+            let page = front.transport.key_page(other, list, PAGE_RECORDS).await;
             let page = page.map_err(|e| format!("{backend}: {}", e.reason))?;
-            if matches!(page.standing, Standing::Filling { .. }) {
+            if matches!(page.readable.standing, Standing::Filling { .. }) {
                 return Ok(false);
             }
-            if let Some(why) = why_not_voting(page.standing) {
+            if let Some(why) = why_not_voting(page.readable.standing) {
                 return Err(format!("{backend}: {why}"));
             }
-            after = page.records.last().map(|record| record.key.as_text().to_owned());
+            after = page.continues_after().map(|key| key.as_text().to_owned());
             let held = page
+                .readable
                 .records
                 .into_iter()
                 .filter(|record| !record.held.accepted.is_zero());
-            self.fill_keys(held.map(|record| record.key), left_over).await;
+            self.fill_keys(held.map(|record| record.key).chain(page.damaged), left_over)
+                .await?;
             if left_over.len() > LEFT_OVER_MAX {
                 return Err(format!("{} keys could not be filled", left_over.len()));
             }
-            if page.end || after.is_none() {
+            if after.is_none() {
                 return Ok(true);
             }
         }
     }
 
-    async fn fill_keys(&self, keys: impl Iterator<Item = Key>, left_over: &mut Vec<Key>) {
-        let mut failed: Vec<Key> = stream::iter(keys)
-            .map(|key| async move { (!self.fill_key(&key).await).then_some(key) })
+    async fn fill_keys(&self, keys: impl Iterator<Item = Key>, left_over: &mut Vec<Key>) -> Result<(), String> {
+        let results: Vec<(Refilled, Key)> = stream::iter(keys)
+            .map(|key| async move { (self.fill_key(&key).await, key) })
             .buffer_unordered(PARALLEL_KEYS)
-            .filter_map(std::future::ready)
             .collect()
             .await;
-        left_over.append(&mut failed);
+        let mut unrestorable = Vec::new();
+        for (result, key) in results {
+            match result {
+                Refilled::Done => {}
+                Refilled::NotYet => left_over.push(key),
+                Refilled::Unrestorable => unrestorable.push(key),
+            }
+        }
         let failed = u64::try_from(left_over.len()).unwrap_or(u64::MAX);
         self.update(|progress| progress.failed = failed);
+        if unrestorable.is_empty() {
+            return Ok(());
+        }
+        let abstain = Abstain {
+            incarnation: self.incarnation,
+            keys: unrestorable,
+        };
+        let told = self.worker.front.transport.abstain(self.node, abstain).await;
+        told.map_err(|why| format!("it cannot abstain for keys whose other copies are damaged: {why}"))
     }
 
-    async fn fill_key(&self, key: &Key) -> bool {
+    async fn fill_key(&self, key: &Key) -> Refilled {
         let front = &self.worker.front;
         if key.is_ring() && !has_no_successor(front, key).await {
-            return false;
+            return Refilled::NotYet;
         }
         let preference = front.ring.preference(key);
         let Some(rank) = preference.rank_of(self.node) else {
-            return true;
+            return Refilled::Done;
         };
         self.worker.throttle.turn(&self.worker.beat).await;
-        let refill = || Refill::in_lists(self.above, preference.lists.clone(), rank);
-        let filled = maintenance::run_settling(front, key, preference, SETTLES_PER_KEY, refill).await;
-        if filled {
+        let refill = Refill::in_lists(self.above, preference.lists.clone(), rank);
+        let filled = maintenance::refill(front, key, preference, refill).await;
+        if filled == Refilled::Done {
             front.metrics.key_filled();
             self.update(|progress| progress.keys += 1);
         }
@@ -342,7 +362,7 @@ impl Pass<'_> {
             }
             self.worker.beat.ok();
             let keys = std::mem::take(&mut left_over);
-            self.fill_keys(keys.into_iter(), &mut left_over).await;
+            self.fill_keys(keys.into_iter(), &mut left_over).await?;
         }
         match left_over.first() {
             None => Ok(()),

@@ -132,6 +132,7 @@ pub struct FrontMetrics {
     keys_filled: Counter,
     collected: Family<CollectedLabels, Counter>,
     collection_waits: Gauge,
+    unrestorable_keys: Gauge,
     partitions_differing: Gauge,
     keys_repaired: Counter,
     strays: Gauge,
@@ -234,6 +235,7 @@ impl FrontMetrics {
                 "Tombstones that could not be collected in the last pass because one of their nodes is down",
                 Gauge::default(),
             ),
+unrestorable_keys: metrics.register("unrestorable_keys", "Damaged keys that have no quorum of readable copies, and wait for a rescue", Gauge::default()),
             partitions_differing: metrics.register(
                 "partitions_differing",
                 "Partitions whose replicas differed in the last comparison",
@@ -408,6 +410,10 @@ impl FrontMetrics {
 
     pub(crate) fn collection_waits(&self, records: usize) {
         self.collection_waits.set(i64::try_from(records).unwrap_or(i64::MAX));
+    }
+
+    pub(crate) fn unrestorable_keys(&self, keys: usize) {
+        self.unrestorable_keys.set(i64::try_from(keys).unwrap_or(i64::MAX));
     }
 
     pub(crate) fn compared(&self, partitions_differing: usize, strays: usize) {

@@ -9,7 +9,7 @@ use register::repair::maintenance::Ended;
 use register::{Ballot, Key, Reply, Request};
 
 use super::batches::Tally;
-use super::listing::Row;
+use super::listing::{Row, unreadable};
 use super::needs::{Need, need};
 use super::nodes::Present;
 use crate::background::maintenance;
@@ -25,7 +25,7 @@ pub(super) enum Job {
     Get(Key),
     /// The pages differ, perhaps only because they were read at different times.
     Ask(Key),
-    /// A node holds something newer than what is chosen, which no copy replaces.
+    /// A node holds something newer than what is chosen, or a damaged record, which no copy replaces.
     Settle(Key),
 }
 
@@ -43,6 +43,9 @@ impl Job {
     pub(super) fn of(front: &Front, present: &Present, (key, listed): Row) -> Option<Self> {
         let preference = front.ring.preference(&key);
         let nodes = &preference.nodes;
+        if nodes.iter().any(|node| listed[*node] == unreadable(*node)) {
+            return Some(Self::Settle(key));
+        }
         let is_whole = nodes.iter().all(|node| present.has(*node));
         let (from, to) = match need(preference, &|node| present.has(node).then_some(listed[node])) {
             Need::Nothing => return None,

@@ -8,13 +8,13 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use register::message::List;
-use register::{Ballot, Key};
+use register::{Ballot, HlcTime, Key};
 use tokio::time::Instant;
 
 use super::merkle_diff::Leaf;
 use super::nodes::Present;
 use crate::coordinator::Front;
-use crate::transport::{CallError, why_not_voting};
+use crate::transport::{CallError, KeyPage, why_not_voting};
 
 /// Records of a node's first page. A node reads the values that it leaves out, and these may be large.
 const FIRST_PAGE_RECORDS: u32 = 64;
@@ -25,6 +25,14 @@ const QUICK_PAGE: Duration = Duration::from_millis(250);
 
 /// A key, and by node the ballot that it has accepted: zero for nothing, and for a node that was not asked.
 pub(super) type Row = (Key, Vec<Ballot>);
+
+/// Stands in a [`Row`] for a damaged record. Like the node's hash of it, it equals no other copy. It is never absent or older.
+pub(super) const fn unreadable(node: usize) -> Ballot {
+    Ballot {
+        time: HlcTime::MAX,
+        incarnation: node as u64,
+    }
+}
 
 /// What is listed of one node.
 #[derive(Debug)]
@@ -85,7 +93,12 @@ impl Source {
             after: self.after.clone(),
         };
         let asked = Instant::now();
-        let page = front.transport.page(node, list, self.page_records).await?;
+        let page = front.transport.key_page(node, list, self.page_records).await?;
+        let after = page.continues_after().map(|key| key.as_text().to_owned());
+        let KeyPage {
+            readable: page,
+            damaged,
+        } = page;
         if page.records.len() >= self.page_records as usize && asked.elapsed() < QUICK_PAGE {
             self.page_records = (2 * self.page_records).min(MAX_PAGE_RECORDS);
         }
@@ -93,13 +106,16 @@ impl Source {
             let reason = why.to_owned();
             return Err(CallError { node, reason });
         }
-        self.after = page.records.last().map(|record| record.key.as_text().to_owned());
+        self.after = after;
         self.has_ended = page.end;
         let ballots = page
             .records
             .into_iter()
             .map(|record| (record.key, record.held.accepted));
         self.waiting.extend(ballots);
+        self.waiting
+            .extend(damaged.into_iter().map(|key| (key, unreadable(node))));
+        self.waiting.make_contiguous().sort();
         Ok(())
     }
 }

@@ -15,7 +15,7 @@ use tokio::time::timeout;
 
 use super::batches::{Batches, Tally};
 use super::context::Context;
-use super::listing::Row;
+use super::listing::{Row, unreadable};
 use super::merkle_diff::{Shown, Survey};
 use super::nodes::Present;
 use crate::background::hinted_handoff::hand_over_record;
@@ -51,7 +51,8 @@ pub(super) async fn drive(context: &Context) {
         let is_whole = board.snapshot().after.is_none();
         let plan = |mut rows: Vec<Row>| {
             rows.retain(|(key, listed)| {
-                let shown = |node| present.has(node).then_some(listed[node]);
+                // A damaged key is left to its restoration, and then to anti-entropy.
+                let shown = |node| (present.has(node) && listed[node] != unreadable(node)).then_some(listed[node]);
                 !is_tidy(front.ring.preference(key), &shown)
             });
             rows

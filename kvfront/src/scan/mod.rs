@@ -7,7 +7,7 @@
 //!   have not reached the end. The next round begins there. Every round asks all nodes for the same range, so each range is judged from
 //!   answers of the same round.
 //! - A value is accepted if a quorum of its key's list holds exactly this value and it has not expired: a get from those nodes would find
-//!   the same. Every other case (a lagging copy, an expired value, a possible tombstone) is resolved by a regular get.
+//!   the same. Every other case (a lagging or damaged copy, an expired value, a possible tombstone) is resolved by a regular get.
 //! - Nodes may be missing as long as every preference list still has a quorum among the others (RF = 2: one). Fewer is a 503: a scan
 //!   that silently lacks keys is worse than none. A node that does not vote counts as missing, whatever it holds.
 //! - While a node is missing, a record can be overlooked: its home was asked before a hand-over, and its spare after it had dropped the
@@ -73,7 +73,9 @@ pub(crate) async fn scan(fronts: &Fronts, mut range: ScanRange, limit: usize) ->
                 Verdict::Value { value, version } => items.add(name, value, version),
                 Verdict::Absent => {}
                 Verdict::Doubt => {
-                    if let Some(Found { value, version }) = read.next().transpose()?.flatten() {
+                    if let Some(Found { value, version }) =
+                        read.next().transpose().map_err(|error| at_key(name, error))?.flatten()
+                    {
                         items.add(name, &value, version);
                     }
                 }
@@ -92,6 +94,14 @@ pub(crate) async fn scan(fronts: &Fronts, mut range: ScanRange, limit: usize) ->
         }
     }
     Ok(items.end(range.after.as_deref()))
+}
+
+/// Names the key that has no quorum, so that the client can continue after it. Leaving it out would report it absent.
+fn at_key(name: &str, mut error: OpError) -> OpError {
+    if let OpError::Unavailable { reason, .. } = &mut error {
+        *reason = format!("cannot read the key {name:?}: {reason}");
+    }
+    error
 }
 
 /// The answer as it is being written.

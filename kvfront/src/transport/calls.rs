@@ -4,10 +4,11 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use register::damage::LIST_DAMAGED;
 use register::membership::NodeRequest;
 use register::message::{HashReply, HashRequest, List, NodeEnvelope, NodeEnvelopeReply, PageReply, PageRequest};
 use register::scan::{ScanHead, ScanRange, ScanRecord, ScanRequest};
-use register::{Epoch, HlcTime};
+use register::{Epoch, HlcTime, Key};
 use serde::Serialize;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
@@ -44,13 +45,35 @@ trait Answer: Sized {
     fn clock(&self) -> HlcTime;
 }
 
-impl Answer for PageReply {
+/// A page in ascending key order.
+#[derive(Debug, Clone)]
+pub(crate) struct KeyPage {
+    pub(crate) readable: PageReply,
+    /// The keys in its range whose records the node cannot read. They are not absent.
+    pub(crate) damaged: Vec<Key>,
+}
+
+impl KeyPage {
+    /// The key after which the next page begins; `None` at the end of the list.
+    pub(crate) fn continues_after(&self) -> Option<&Key> {
+        let last_readable = self.readable.records.last().map(|record| &record.key);
+        last_readable.max(self.damaged.last()).filter(|_| !self.readable.end)
+    }
+}
+
+impl Answer for KeyPage {
     fn read(body: Bytes) -> Result<Self, postcard::Error> {
-        postcard::from_bytes(&body)
+        let (readable, rest) = postcard::take_from_bytes(&body)?;
+        let damaged = if rest.is_empty() {
+            Vec::new()
+        } else {
+            postcard::from_bytes(rest)?
+        };
+        Ok(Self { readable, damaged })
     }
 
     fn clock(&self) -> HlcTime {
-        self.clock
+        self.readable.clock
     }
 }
 
@@ -150,7 +173,18 @@ impl Transport {
     ///
     /// # Errors
     /// There was no usable answer within [`REQUEST_TIMEOUT`], or much longer for a list that may take long.
-    pub async fn page(&self, node: usize, list: List, mut limit: u32) -> Result<PageReply, CallError> {
+    /// A page in key order also fails if it meets a damaged record.
+    pub async fn page(&self, node: usize, list: List, limit: u32) -> Result<PageReply, CallError> {
+        Ok(self.page_at("/internal/page", node, list, limit).await?.readable)
+    }
+
+    /// Like [`Self::page`], for lists in ascending key order. It names damaged keys instead of failing.
+    pub(crate) async fn key_page(&self, node: usize, list: List, limit: u32) -> Result<KeyPage, CallError> {
+        self.page_at(&format!("/internal/page?{LIST_DAMAGED}"), node, list, limit)
+            .await
+    }
+
+    async fn page_at(&self, path: &str, node: usize, list: List, mut limit: u32) -> Result<KeyPage, CallError> {
         let place = &self.nodes[node];
         let (places, timeouts) = match &list {
             List::Keys { .. } => (&place.calls, Timeouts::SHORT),
@@ -167,14 +201,14 @@ impl Transport {
                 list: list.clone(),
                 limit,
             };
-            let page = place.call::<_, PageReply>(places, request.epoch, "page", "/internal/page", &request, timeouts);
+            let page = place.call::<_, KeyPage>(places, request.epoch, "page", path, &request, timeouts);
             match page.await {
                 Err(error) if error.too_large && smaller < SMALLER_PAGES_MAX => {
                     smaller += 1;
                     limit = (limit / 8).max(1);
                 }
                 // No records, but not at the end either: the listing would never get any further.
-                Ok(page) if page.records.is_empty() && !page.end => {
+                Ok(page) if page.continues_after().is_none() && !page.readable.end => {
                     return Err(CallError {
                         node,
                         reason: "the node sent an empty page".to_owned(),

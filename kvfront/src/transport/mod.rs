@@ -20,6 +20,7 @@ mod calls;
 pub(crate) mod changes;
 mod clearance;
 mod connection;
+mod damage;
 mod disk;
 pub(crate) mod expired;
 mod findings;
@@ -49,7 +50,7 @@ use tokio::time::{Instant, timeout};
 use tokio_util::task::TaskTracker;
 
 pub use self::calls::CallError;
-pub(crate) use self::calls::ScanPage;
+pub(crate) use self::calls::{KeyPage, ScanPage};
 pub use self::connection::REQUEST_TIMEOUT;
 pub use self::health::NodeStatus;
 pub(crate) use self::health::why_not_voting;

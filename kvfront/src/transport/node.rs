@@ -109,6 +109,7 @@ pub(super) struct Node {
     /// Its last poll for expired keys has not failed.
     pub(super) reports_expiry: AtomicBool,
     pub(super) disk: KnownDisk,
+    pub(super) damage: Mutex<kv_api::NodeDamage>,
     pub(super) calls: Semaphore,
     pub(super) background_calls: Semaphore,
     pub(super) long_calls: Semaphore,
@@ -143,6 +144,7 @@ impl Node {
             batch_max: AtomicUsize::new(ENVELOPE_MAX_REQUESTS),
             reports_expiry: AtomicBool::new(true),
             disk: KnownDisk::default(),
+            damage: Mutex::default(),
             calls: Semaphore::new(CALLS_PER_NODE),
             background_calls: Semaphore::new(BACKGROUND_CALLS_PER_NODE),
             long_calls: Semaphore::new(LONG_CALLS_PER_NODE),

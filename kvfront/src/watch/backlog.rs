@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use register::message::{AcceptedChange, List, PageReply};
+use register::message::{AcceptedChange, List};
 use register::{Key, Standing};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep};
@@ -15,6 +15,7 @@ use super::locked;
 use super::position::Cursor;
 use super::tail::{Batch, KEPT_FOR, MAX_BYTES, RANGE_LIMIT, is_whole};
 use crate::coordinator::Front;
+use crate::transport::KeyPage;
 use crate::transport::changes::{ChangesClient, FeedRange};
 
 /// Most pages cached. As full pages, they cover a node's whole feed.
@@ -144,7 +145,7 @@ impl Backlog {
     }
 
     /// A page of the node's records with a prefix. It retries until the node responds and votes, or the future is dropped.
-    pub(super) async fn list(&self, front: &Front, prefix: &Key, after: Option<String>) -> PageReply {
+    pub(super) async fn list(&self, front: &Front, prefix: &Key, after: Option<String>) -> KeyPage {
         loop {
             let _turn = self.listings.acquire().await;
             let list = List::Keys {
@@ -152,8 +153,8 @@ impl Backlog {
                 after: after.clone(),
                 reverse: false,
             };
-            if let Ok(page) = Box::pin(front.transport.page(self.node, list, PAGE_RECORDS)).await
-                && page.standing == Standing::Voting
+            if let Ok(page) = Box::pin(front.transport.key_page(self.node, list, PAGE_RECORDS)).await
+                && page.readable.standing == Standing::Voting
             {
                 return page;
             }

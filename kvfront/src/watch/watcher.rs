@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use register::message::{AcceptedChange, Held, PageReply};
+use register::message::{AcceptedChange, Held};
 use register::paxos::proposer::Outcome;
 use register::{HlcTime, Key};
 use tokio::task::{JoinError, JoinSet, yield_now};
@@ -19,6 +19,7 @@ use super::sink::{Listener, Sink};
 use super::tail::{Batch, TailRead};
 use crate::coordinator::Front;
 use crate::model::command::KeyCommand;
+use crate::transport::KeyPage;
 
 /// Keys that one watcher settles at a time.
 const MAX_SETTLES: usize = 8;
@@ -76,7 +77,7 @@ enum JobResult {
         node: usize,
         /// Which hole it is for.
         hole: u64,
-        page: PageReply,
+        page: KeyPage,
     },
     /// A key was read, and these nodes said what they hold of it.
     Settled {
@@ -397,13 +398,14 @@ impl Watcher {
         });
     }
 
-    fn listed(&mut self, node: usize, page: &PageReply) {
+    fn listed(&mut self, node: usize, page: &KeyPage) {
         let now_ms = self.now_ms();
         let before_hole = self.merger.before_hole(node);
-        for record in &page.records {
+        // A damaged key is committed again when it is restored, and the feeds show it then.
+        for record in &page.readable.records {
             let Some(state) = &record.held.state else { continue };
             let in_hole = match before_hole {
-                Some(cursor) if cursor.incarnation == page.incarnation => record.commit > cursor.commit,
+                Some(cursor) if cursor.incarnation == page.readable.incarnation => record.commit > cursor.commit,
                 _ => record.held.accepted.time >= self.since,
             };
             if in_hole {
@@ -417,9 +419,9 @@ impl Watcher {
                 self.merger.holds(now_ms, node, &Arc::new(change), preference);
             }
         }
-        match page.records.last() {
-            Some(last) if !page.end => self.list(node, Some(last.key.as_text().to_owned())),
-            _ => self.merger.hole_filled(node, now_ms),
+        match page.continues_after() {
+            Some(last) => self.list(node, Some(last.as_text().to_owned())),
+            None => self.merger.hole_filled(node, now_ms),
         }
     }
 

@@ -141,7 +141,7 @@ pub struct RingNode {
     pub replaces: Option<String>,
     /// Whether it responds.
     pub up: bool,
-    /// Why it is not up.
+    /// Why it is not up, or cannot be refilled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String")]
     pub error: Option<String>,

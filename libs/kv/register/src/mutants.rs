@@ -101,11 +101,17 @@ pub enum Mutant {
     RetryReturnsCurrentCount,
     /// An inspection of a lock does not write back what only some hold.
     InspectionWithoutWriteBack,
+    /// A node treats a record that it cannot read like one that it has dropped.
+    DamagedIsAbsent,
+    /// A damaged record is replaced by a chosen state that may lie below what the node had promised or accepted.
+    RestoredBelowPromise,
+    /// A damaged record is replaced by the newest state of the other nodes, though no quorum holds it.
+    RestoredWithoutQuorum,
 }
 
 impl Mutant {
     /// All of them.
-    pub const ALL: [Self; 44] = [
+    pub const ALL: [Self; 47] = [
         Self::EqualBallotPromised,
         Self::HintOverNewer,
         Self::ForgetWithoutFloor,
@@ -150,6 +156,9 @@ impl Mutant {
         Self::UnpreparedWhileJoint,
         Self::RetryReturnsCurrentCount,
         Self::InspectionWithoutWriteBack,
+        Self::DamagedIsAbsent,
+        Self::RestoredBelowPromise,
+        Self::RestoredWithoutQuorum,
     ];
 
     /// Whether this bug is injected on this thread.

@@ -153,6 +153,25 @@ class Count(TypedDict):
     """Pass as `after` to count the rest; null when complete."""
 
 
+class DamagedKey(TypedDict):
+    """A key that some node cannot read."""
+
+    key: str
+    """The key, or the name of the lock."""
+    kind: Literal["data", "lock", "ring"]
+    """
+    Its namespace.
+
+    - `data`: A key of `/kv`.
+    - `lock`: A lock.
+    - `ring`: A proposal for the ring's next document.
+    """
+    nodes: list[str]
+    """The names of the nodes that cannot read it."""
+    restorable: bool
+    """False if the other nodes are no quorum, even once all are up. The key then returns 503 until it is rescued."""
+
+
 class DiskStatus(TypedDict):
     """The space on a node's disk."""
 
@@ -423,42 +442,19 @@ class Filling(TypedDict):
     """Complete or interrupted passes before this one."""
 
 
-class Node(TypedDict):
-    """A kvstore."""
+class NodeDamage(TypedDict):
+    """The damage on a node's disk."""
 
-    clock_ahead_ms: int | None
-    """How far its clock was ahead of this kvfront's at its last response."""
-    clock_refusals: int
-    """Messages rejected, by it or by this kvfront, because the clocks were too far apart."""
-    commit: int | None
-    """The number of its newest change."""
-    disk: DiskStatus | None
-    """The space on its disk; null if it has not told."""
-    error: NotRequired[str]
-    """Why it is suspected, or does not vote."""
-    filling: NotRequired[Filling]
-    """The progress of refilling a node."""
-    floor: str | None
-    """The version below which it has forgotten what was deleted."""
-    generation: int | None
-    """Starts at 1 and grows by one with each lost disk."""
-    hints_waiting: int | None
-    """Copies that it keeps for other nodes."""
-    home_partitions: int
-    """Partitions that it is a home of in the settled ring."""
-    incarnation: str | None
-    """Changes when its database is replaced."""
-    last_answer_ms_ago: int | None
-    name: str
-    """Its name in the ring, or else its URL."""
-    queued: int
-    """Messages of this kvfront that wait to be sent to it."""
-    standing: Literal["voting", "filling", "returned", "blank"] | None
-    """Only `voting` nodes count for quorums. A `filling` one has lost its disk; the others are not admitted yet."""
-    state: Literal["up", "suspected", "down"]
-    up: bool
-    """False while it is suspected or down."""
-    url: str
+    found: int
+    """How often it has found a damaged file since its start, repaired ones included."""
+    kept_folders: list[str]
+    """The folders in which it keeps damaged files for a rescue."""
+    keys: int
+    """Keys whose record it cannot read. It does not vote on them until they are restored."""
+    salvaged: bool
+    """It could not name the damaged keys, so it counts as a lost disk until it is refilled."""
+    unrestorable: int
+    """Those of `keys` that have no quorum of readable copies."""
 
 
 class Ok(TypedDict):
@@ -633,6 +629,30 @@ class Readiness(TypedDict):
     """`ready`, `not ready` or `stopping`."""
 
 
+class RescueAnswer(TypedDict):
+    """The result of a rescue."""
+
+    found: bool
+    """Whether a value has survived. If not, the key is absent now."""
+    source: str | None
+    """The name of the node whose copy was taken; null if none had one."""
+
+
+class RescueBody(TypedDict):
+    """Body of `POST /damage/rescue`. Unknown fields are rejected, because a misspelt one would name another key."""
+
+    key: str
+    """An unrestorable key, as `GET /damage` lists it."""
+    kind: NotRequired[Literal["data", "lock", "ring"]]
+    """
+    Its namespace.
+
+    - `data`: A key of `/kv`.
+    - `lock`: A lock.
+    - `ring`: A proposal for the ring's next document.
+    """
+
+
 Range = TypedDict(
     "Range",
     {
@@ -691,10 +711,12 @@ class RingBody(TypedDict):
 class RingNode(TypedDict):
     """A node of the settled ring or of the next one."""
 
+    damage: NotRequired[NodeDamage]
+    """The damage on its disk; missing if it has reported none."""
     disk: DiskStatus | None
     """The space on its disk; null if it has not told."""
     error: NotRequired[str]
-    """Why it is not up."""
+    """Why it is not up, or cannot be refilled."""
     name: str
     """Its name."""
     next_share: float | None
@@ -806,6 +828,85 @@ class Batch(TypedDict):
     """Runs the operations one after the other, and stops at the first that fails or is rejected."""
 
 
+class DamageReport(TypedDict):
+    """The keys that some node cannot read."""
+
+    keys: list[DamagedKey]
+    """Unrestorable keys come first."""
+    truncated: bool
+    """Whether there are more."""
+
+
+class Explained(TypedDict):
+    """The copies of a key."""
+
+    copies: int
+    """How many nodes hold it."""
+    epoch: str
+    homes: int
+    """How many of the first nodes are homes; the others are spares."""
+    key: str
+    next_quorum: NotRequired[int]
+    """During a change: `quorum` in the next ring."""
+    nodes: list[Node1]
+    """In the order of the settled ring's preference list; then those that only the next ring's list has."""
+    partition: int
+    phase: RingPhase
+    """How far a change of the ring has come."""
+    quorum: int
+    version: str | None
+    """The newest version that was found."""
+
+
+class LockPage(TypedDict):
+    """A page of `GET /locks`."""
+
+    items: list[LockStatus]
+    """The locks that are held, in byte order of their names."""
+    next: str | None
+    """Pass as `after` for the next page; null at the end."""
+
+
+class Node(TypedDict):
+    """A kvstore."""
+
+    clock_ahead_ms: int | None
+    """How far its clock was ahead of this kvfront's at its last response."""
+    clock_refusals: int
+    """Messages rejected, by it or by this kvfront, because the clocks were too far apart."""
+    commit: int | None
+    """The number of its newest change."""
+    damage: NotRequired[NodeDamage]
+    """The damage on its disk; missing if it has reported none."""
+    disk: DiskStatus | None
+    """The space on its disk; null if it has not told."""
+    error: NotRequired[str]
+    """Why it is suspected, or does not vote."""
+    filling: NotRequired[Filling]
+    """The progress of refilling a node."""
+    floor: str | None
+    """The version below which it has forgotten what was deleted."""
+    generation: int | None
+    """Starts at 1 and grows by one with each lost disk."""
+    hints_waiting: int | None
+    """Copies that it keeps for other nodes."""
+    home_partitions: int
+    """Partitions that it is a home of in the settled ring."""
+    incarnation: str | None
+    """Changes when its database is replaced."""
+    last_answer_ms_ago: int | None
+    name: str
+    """Its name in the ring, or else its URL."""
+    queued: int
+    """Messages of this kvfront that wait to be sent to it."""
+    standing: Literal["voting", "filling", "returned", "blank"] | None
+    """Only `voting` nodes count for quorums. A `filling` one has lost its disk; the others are not admitted yet."""
+    state: Literal["up", "suspected", "down"]
+    up: bool
+    """False while it is suspected or down."""
+    url: str
+
+
 class Cluster(TypedDict):
     """The nodes and their upkeep, as one kvfront sees them."""
 
@@ -842,33 +943,3 @@ class Cluster(TypedDict):
     status: Literal["serving", "starting"]
     up: int
     """The number of nodes that respond."""
-
-
-class Explained(TypedDict):
-    """The copies of a key."""
-
-    copies: int
-    """How many nodes hold it."""
-    epoch: str
-    homes: int
-    """How many of the first nodes are homes; the others are spares."""
-    key: str
-    next_quorum: NotRequired[int]
-    """During a change: `quorum` in the next ring."""
-    nodes: list[Node1]
-    """In the order of the settled ring's preference list; then those that only the next ring's list has."""
-    partition: int
-    phase: RingPhase
-    """How far a change of the ring has come."""
-    quorum: int
-    version: str | None
-    """The newest version that was found."""
-
-
-class LockPage(TypedDict):
-    """A page of `GET /locks`."""
-
-    items: list[LockStatus]
-    """The locks that are held, in byte order of their names."""
-    next: str | None
-    """Pass as `after` for the next page; null at the end."""

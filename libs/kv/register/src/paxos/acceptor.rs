@@ -10,6 +10,7 @@
 //! - A ballot names one state: a second, different one is [`Reply::Corrupt`], never a choice.
 
 use crate::command::lww;
+use crate::damage::NOT_REFILLED;
 use crate::membership::Standing;
 use crate::mutants::Mutant;
 use crate::paxos::ballot::Ballot;
@@ -60,7 +61,7 @@ pub fn decide_as(standing: Standing, record: Option<&Record>, floor: Ballot, req
         // The others chose this state after the filling began, so it is valid. The node's older record is discarded, promise included.
         Request::Install { ballot, state } if *ballot > above => install(None, floor.max(above), *ballot, state),
         Request::Copy { ballot, state } if *ballot > above => copy(None, floor.max(above), *ballot, state),
-        _ => Decision::failed("this node's disk was lost, and this key has not been restored from the other nodes yet"),
+        _ => Decision::failed(NOT_REFILLED),
     }
 }
 

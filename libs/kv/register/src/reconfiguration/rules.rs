@@ -55,10 +55,18 @@ impl RingRules {
     /// Decides one request for a key whose record is [damaged](crate::damage). Any change replaces that record, and ends the abstention.
     #[must_use]
     pub fn decide_damaged(&self, standing: Standing, above: Ballot, floor: Ballot, request: &Request) -> Decision {
+        // A copy does not pass the floor here: the damage may be older than a refill, and then only the floor bounds what the node has lost.
+        let lost_up_to = if Mutant::RestoredBelowPromise.is_active() {
+            floor
+        } else {
+            floor.max(above)
+        };
         match request {
-            Request::Install { ballot, .. } | Request::Copy { ballot, .. } if *ballot > above => {
-                self.decide(standing, None, floor.max(above), request)
+            // The lost record would have yielded to this state, and its promise lies below it. So the result is that of an intact node.
+            Request::Install { ballot, .. } | Request::Copy { ballot, .. } if *ballot > lost_up_to => {
+                self.decide(standing, None, lost_up_to, request)
             }
+            _ if Mutant::DamagedIsAbsent.is_active() => self.decide(standing, None, lost_up_to, request),
             _ => Decision::failed(ABSTAINS),
         }
     }

@@ -42,6 +42,12 @@ pub trait Maintenance {
     fn handle(&mut self, event: Event) -> Vec<Action>;
 }
 
+impl<M: Maintenance> Maintenance for &mut M {
+    fn handle(&mut self, event: Event) -> Vec<Action> {
+        M::handle(self, event)
+    }
+}
+
 /// A round: one request to several nodes, and their answers.
 #[derive(Debug, Clone)]
 pub(crate) struct Exchange {

@@ -1,4 +1,4 @@
-//! Restores one key on a node whose disk was lost. Each key has its own small state machine.
+//! Restores one key on a node whose disk was lost, or whose record is [damaged](crate::damage). Each key has its own small state machine.
 //!
 //! The job reads the other nodes of the key's list. If a quorum of them holds the same state, accepted above the node's new floor, then
 //! that state was chosen without the node. It is installed on the node if that is a home. Otherwise the key must be settled first, which
@@ -7,6 +7,7 @@
 //!
 //! While a ring is copying, this covers the keys of the node's future lists too: the lost disk may have voted for them while joint.
 
+use crate::mutants::Mutant;
 use crate::paxos::ballot::Ballot;
 use crate::paxos::message::{Reply, Request};
 use crate::paxos::proposer::Event;
@@ -22,12 +23,22 @@ enum Phase {
     Checking,
 }
 
+/// The extent of a node's loss.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Loss {
+    /// Its disk. It votes on all keys after the refill, so it needs only those that it keeps at rest.
+    Disk,
+    /// One record. Only a state ends its abstention, so it gets one even as a spare, and a tombstone if the key does not exist.
+    Record,
+}
+
 /// The refill of one key on one node.
 ///
 /// Done when the node may vote as far as this key is concerned. If that is not certain yet, the job ends with [`Ended::Settle`]: the caller
 /// settles the key at a ballot above the node's floor, and runs the job again.
 #[derive(Debug, Clone)]
 pub struct Refill {
+    loss: Loss,
     above: Ballot,
     lists: Lists,
     /// Rank of the node that is being filled.
@@ -48,13 +59,39 @@ impl Refill {
     #[must_use]
     pub fn in_lists(above: Ballot, lists: Lists, target: usize) -> Self {
         Self {
+            loss: Loss::Disk,
             above,
             target,
             phase: Phase::New,
             given: Ballot::ZERO,
-            exchange: Exchange::new(lists.nodes()),
+            exchange: Exchange::new(lists.nodes().max(target + 1)),
             lists,
         }
+    }
+
+    /// Restores a damaged record, in any phase of the ring. A node outside the lists has the rank after their last.
+    #[must_use]
+    pub fn of_damaged(above: Ballot, lists: Lists, target: usize) -> Self {
+        let above = if Mutant::RestoredBelowPromise.is_active() {
+            Ballot::ZERO
+        } else {
+            above
+        };
+        Self {
+            loss: Loss::Record,
+            ..Self::in_lists(above, lists, target)
+        }
+    }
+
+    /// Whether the job has failed because damaged records leave the other nodes without a quorum, even if all silent ones return.
+    #[must_use]
+    pub fn is_blocked_by_damage(&self) -> bool {
+        let replied = |rank: usize, is: fn(&Reply) -> bool| self.exchange.answers[rank].as_ref().is_some_and(is);
+        let others = (0..self.lists.voters()).filter(|rank| *rank != self.target);
+        others.clone().any(|rank| replied(rank, Reply::is_abstention))
+            && !self
+                .lists
+                .is_quorum(others.filter(|rank| !replied(*rank, Reply::is_loss)))
     }
 
     /// The accepted ballot that a node reported; none if it failed to answer.
@@ -66,12 +103,16 @@ impl Refill {
     }
 
     fn judge(&mut self) -> Vec<Action> {
-        if self.accepted(self.target).is_some_and(|accepted| accepted > self.above) {
+        let is_damage = self.loss == Loss::Record;
+        if self
+            .accepted(self.target)
+            .is_some_and(|accepted| is_damage || accepted > self.above)
+        {
             return end(Ended::Done(true));
         }
         let others = || (0..self.lists.voters()).filter(|rank| *rank != self.target);
         let answered = others().filter(|rank| self.accepted(*rank).is_some());
-        if !self.lists.is_quorum(answered.clone()) && answered.count() < others().count() {
+        if !self.lists.is_quorum(answered.clone()) && (is_damage || answered.count() < others().count()) {
             return end(Ended::Done(false));
         }
         let newest = others()
@@ -79,14 +120,15 @@ impl Refill {
             .max()
             .unwrap_or_default();
         let exact = others().filter(|rank| self.accepted(*rank) == Some(newest));
-        if newest.is_zero() {
+        if newest.is_zero() && !is_damage {
             // The others have dropped the key since it was listed. Anything that this node may have held of it is below every node's floor.
             return end(Ended::Done(true));
         }
-        if newest <= self.above || !self.lists.is_quorum(exact) {
+        let is_chosen = self.lists.is_quorum(exact) || is_damage && Mutant::RestoredWithoutQuorum.is_active();
+        if newest <= self.above || !is_chosen {
             return end(Ended::Settle);
         }
-        if !self.lists.is_any_home(self.target) {
+        if !self.lists.is_any_home(self.target) && !is_damage {
             // At rest a spare holds nothing of the key.
             return end(Ended::Done(true));
         }
@@ -130,10 +172,15 @@ impl Maintenance for Refill {
             Phase::New => {
                 self.phase = Phase::Reading;
                 let (voters, target) = (self.lists.voters(), self.target);
-                let asked = (0..self.lists.nodes()).filter(|rank| *rank < voters || *rank == target);
+                let asked = (0..self.exchange.answers.len()).filter(|rank| *rank < voters || *rank == target);
                 self.exchange.send(asked, &Request::Read)
             }
             Phase::Reading => self.judge(),
+            Phase::Giving if self.loss == Loss::Record => end(match &self.exchange.answers[self.target] {
+                // Its floor has risen above the state.
+                Some(reply) if reply.is_abstention() => Ended::Settle,
+                reply => Ended::Done(*reply == Some(Reply::Installed)),
+            }),
             Phase::Giving => {
                 // A node also replies `Installed` when it ignores a state below its floor. So read to check that it was stored.
                 self.phase = Phase::Checking;
@@ -150,6 +197,7 @@ mod tests {
     use crate::membership::Standing;
     use crate::paxos::acceptor::{Change, decide_as};
     use crate::paxos::ballot::HlcTime;
+    use crate::reconfiguration::RingRules;
     use crate::repair::maintenance;
     use crate::state::{Lineage, Record};
 
@@ -180,15 +228,19 @@ mod tests {
     struct Node {
         standing: Standing,
         record: Option<Record>,
+        damaged_above: Option<Ballot>,
         floor: Ballot,
     }
 
     impl Node {
         fn ask(&mut self, request: &Request) -> Reply {
-            let decision = decide_as(self.standing, self.record.as_ref(), self.floor, request);
+            let decision = match self.damaged_above {
+                Some(above) => RingRules::default().decide_damaged(self.standing, above, self.floor, request),
+                None => decide_as(self.standing, self.record.as_ref(), self.floor, request),
+            };
             match decision.change {
                 Change::Nothing => {}
-                Change::Put(record) => self.record = Some(record),
+                Change::Put(record) => (self.record, self.damaged_above) = (Some(record), None),
                 Change::Remove { floor } => (self.record, self.floor) = (None, floor),
             }
             decision.reply
@@ -204,6 +256,7 @@ mod tests {
                 Standing::Voting
             },
             record: None,
+            damaged_above: None,
             floor: ballot(10),
         };
         (0..3).map(node).collect()
@@ -277,6 +330,72 @@ mod tests {
             Ended::Done(false),
             "it was given, but did it arrive?"
         );
+    }
+
+    /// Four voting nodes, of which `target` has lost a record up to ballot 20.
+    fn damaged(target: usize) -> Vec<Node> {
+        let node = |rank| Node {
+            standing: Standing::Voting,
+            record: None,
+            damaged_above: (rank == target).then(|| ballot(20)),
+            floor: Ballot::ZERO,
+        };
+        (0..4).map(node).collect()
+    }
+
+    fn restore(nodes: &mut [Node], lists: Lists, target: usize) -> Ended {
+        let job = Refill::of_damaged(ballot(20), lists, target);
+        maintenance::run(job, |rank, request| Some(nodes[rank].ask(request)))
+    }
+
+    #[test]
+    fn a_damaged_home_spare_or_stranger_takes_only_what_is_chosen_above_its_promises_and_its_floor() {
+        for target in [0, 2, 3] {
+            let mut nodes = damaged(target);
+            assert_eq!(
+                restore(&mut nodes, Lists::one(2, 3), target),
+                Ended::Settle,
+                "nobody holds it"
+            );
+            for (time, floor, ended) in [
+                (20, 0, Ended::Settle),
+                (21, 21, Ended::Settle),
+                (22, 21, Ended::Done(true)),
+            ] {
+                nodes[target].floor = ballot(floor);
+                for (rank, node) in nodes.iter_mut().enumerate() {
+                    assert_eq!(node.ask(&accept(time)).is_abstention(), rank == target);
+                }
+                assert_eq!(
+                    restore(&mut nodes, Lists::one(2, 3), target),
+                    ended,
+                    "{target} at {time}"
+                );
+            }
+            assert_eq!(nodes[target].record.as_ref().unwrap().accepted, ballot(22));
+        }
+    }
+
+    #[test]
+    fn a_list_of_one_or_two_restores_nothing() {
+        for len in [1, 2] {
+            let mut nodes = damaged(0);
+            nodes[1].ask(&accept(21));
+            assert_eq!(restore(&mut nodes, Lists::one(len, len), 0), Ended::Done(false));
+            assert!(nodes[0].ask(&Request::Read).is_abstention());
+        }
+    }
+
+    #[test]
+    fn damage_blocks_a_refill_and_silence_only_delays_it() {
+        for is_silent in [false, true] {
+            let mut nodes = nodes(2);
+            nodes[0].damaged_above = Some(ballot(5));
+            let mut job = Refill::new(ballot(10), 2, 3, 2);
+            let ask = |rank: usize, request: &Request| (rank > 0 || !is_silent).then(|| nodes[rank].ask(request));
+            assert_eq!(maintenance::run(&mut job, ask), Ended::Done(false));
+            assert_eq!(job.is_blocked_by_damage(), !is_silent);
+        }
     }
 
     #[test]

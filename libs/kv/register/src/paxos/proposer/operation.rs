@@ -323,7 +323,15 @@ impl Operation {
         cx.actions
     }
 
-    fn advance(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn advance(&mut self, cx: &mut Context<'_>) {
+        // Retrying until the deadline would not help, and a scan or a batch may meet thousands of such keys.
+        let readable = (0..self.members.lists.voters()).filter(|rank| !self.round.abstaining.contains(rank));
+        if !self.round.abstaining.is_empty() && !self.is_enough(self.consistency, readable) {
+            return self.give_up(
+                cx,
+                "too many copies of the key are damaged, so it needs a rescue (see GET /damage)",
+            );
+        }
         // A home that certainly does not answer: no need to wait for the timer.
         if self.round.home_failed(self.members.lists.homes()) {
             self.spares_at_once = true;

@@ -35,6 +35,11 @@ impl Operation {
         let answer = command::read(&self.command, live, cx.now_unix_ms);
         let copies = evidence.holders.len();
         if self.consistency == Consistency::One {
+            if evidence.newest.is_zero() && !self.round.abstaining.is_empty() {
+                // A damaged record shows that the key may exist. Only a quorum can deny that.
+                self.consistency = Consistency::Quorum;
+                return self.advance(cx);
+            }
             // A spare holds nothing of most keys: its empty answer counts only when no home can still answer.
             let home_heard = self.round.held().any(|(rank, _)| rank < self.members.lists.homes());
             if evidence.newest.is_zero() && !home_heard && self.round.waiting() > 0 {

@@ -38,6 +38,8 @@ pub(super) struct Round {
     pub(super) trouble: Option<String>,
     /// A node that was asked has been silent for long.
     pub(super) late: bool,
+    /// The ranks that cannot read their record.
+    pub(super) abstaining: Vec<usize>,
 }
 
 impl Round {
@@ -50,6 +52,7 @@ impl Round {
             fenced: false,
             trouble: None,
             late: false,
+            abstaining: Vec::new(),
         }
     }
 
@@ -70,6 +73,9 @@ impl Round {
     pub(super) fn answer(&mut self, rank: usize, reply: Reply) -> Result<(), Ballot> {
         if self.slots.get(rank) != Some(&Slot::Waiting) {
             return Ok(());
+        }
+        if reply.is_abstention() {
+            self.abstaining.push(rank);
         }
         self.slots[rank] = match reply {
             Reply::Holds(held) | Reply::Promised(held) => Slot::Held(held),

@@ -1,0 +1,82 @@
+//! `GET /damage` and `POST /damage/rescue`.
+
+use std::time::Duration;
+
+use axum::extract::State;
+use axum::http::{HeaderMap, Uri};
+use kv_api::{DamageReport, DamagedKey, KeyKind, MAX_DAMAGE_REPORT_KEYS, RescueAnswer, RescueBody};
+use register::Key;
+use service::http::{ApiError, Json, detached};
+use tokio::time::Instant;
+
+use super::errors::{RETRY_AFTER_SEC, not_started, rule_error};
+use super::ring_change::reject_options;
+use super::state::Api;
+use crate::background::damage::listing::{DamageListing, Damaged};
+use crate::background::damage::rescue::{self, RescueError};
+use crate::coordinator::Front;
+
+/// How long a report searches long lists for unrestorable keys.
+const SEARCH_TIME: Duration = Duration::from_secs(2);
+
+pub(super) async fn list(State(api): State<Api>) -> Result<Json<DamageReport>, ApiError> {
+    let front = &*api.front()?;
+    let _permit = front.admit(1).await.map_err(|e| not_started(&e))?;
+    let (mut listing, mut report, started) = (DamageListing::new(front), DamageReport::default(), Instant::now());
+    while let Some(page) = listing.next().await {
+        report.keys.extend(page.iter().map(|damaged| entry(front, damaged)));
+        report.keys.sort_by_key(|key| key.restorable);
+        report.truncated |= report.keys.len() > MAX_DAMAGE_REPORT_KEYS;
+        report.keys.truncate(MAX_DAMAGE_REPORT_KEYS);
+        if report.truncated && started.elapsed() > SEARCH_TIME {
+            break;
+        }
+    }
+    Ok(Json(report))
+}
+
+fn entry(front: &Front, damaged: &Damaged) -> DamagedKey {
+    let name = |node: &usize| front.ring.backends()[*node].name.to_string();
+    DamagedKey {
+        key: damaged.key.name().to_owned(),
+        kind: match &damaged.key {
+            key if key.is_data() => KeyKind::Data,
+            key if key.is_ring() => KeyKind::Ring,
+            _ => KeyKind::Lock,
+        },
+        nodes: damaged.above_by_node.keys().map(name).collect(),
+        restorable: damaged.is_restorable(front),
+    }
+}
+
+pub(super) async fn rescue(
+    State(api): State<Api>,
+    uri: Uri,
+    headers: HeaderMap,
+    Json(body): Json<RescueBody>,
+) -> Result<Json<RescueAnswer>, ApiError> {
+    reject_options(&uri, &headers, "")?;
+    kv_api::check_key(&body.key).map_err(|e| rule_error(&e))?;
+    let key = match body.kind {
+        KeyKind::Data => Key::data(&body.key),
+        KeyKind::Lock => Key::lock(&body.key),
+        KeyKind::Ring => Key::ring(&body.key),
+    };
+    let front = api.front()?;
+    let permit = front.admit(1).await.map_err(|e| not_started(&e))?;
+    detached(Box::pin(async move {
+        let _permit = permit;
+        Ok(Json(rescue::rescue(&front, &key).await?))
+    }))
+    .await
+}
+
+impl From<RescueError> for ApiError {
+    fn from(error: RescueError) -> Self {
+        let detail = error.to_string();
+        match error {
+            RescueError::NotNeeded(_) => Self::conflict(detail).with_field("key"),
+            RescueError::Interrupted(_) => Self::unavailable(detail).retry_after_sec(RETRY_AFTER_SEC),
+        }
+    }
+}

@@ -1,0 +1,113 @@
+//! Restores [records that a node cannot read](register::damage), in every phase of the ring.
+//!
+//! Each pass goes through the nodes' [lists](listing) of damaged keys, which are nearly always empty. A key without a quorum shows in the
+//! lists alone, so it costs no request of its own while it waits for a [rescue].
+
+pub(crate) mod listing;
+pub(crate) mod rescue;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::stream::{self, StreamExt};
+use register::repair::refill::Refill;
+use service::Heartbeat;
+
+use self::listing::{DamageListing, Damaged};
+use super::maintenance::{self, Refilled};
+use super::throttle::Throttle;
+use super::worker::{Worker, WorkerState, jittered};
+use crate::coordinator::Front;
+use crate::ring::Preference;
+
+/// The pause after a pass that has restored nothing.
+const POLL_EVERY: Duration = Duration::from_secs(1);
+/// The pause after any other pass. Damage seldom comes alone, and the reports are out of date.
+const POLL_AGAIN_AFTER: Duration = Duration::from_millis(100);
+/// Keys under way at a time.
+const PARALLEL_KEYS: usize = 64;
+
+/// See the [module](self).
+pub(super) struct DamageRepair {
+    front: Arc<Front>,
+    throttle: Arc<Throttle>,
+    /// The keys without a quorum in the last pass.
+    unrestorable: usize,
+    beat: Heartbeat,
+}
+
+impl Worker for DamageRepair {
+    const NAME: &'static str = "damage";
+
+    async fn work(&mut self) -> WorkerState {
+        let front = &*self.front;
+        let mut listing = DamageListing::new(front);
+        let (mut restored, mut unrestorable, mut by_node) = (0, 0, vec![0; front.transport.len()]);
+        while let Some(page) = listing.next().await {
+            self.beat.ok();
+            let (restorable, lost): (Vec<_>, Vec<_>) = page.into_iter().partition(|key| key.is_restorable(front));
+            unrestorable += lost.len();
+            for node in lost.iter().flat_map(|key| key.above_by_node.keys()) {
+                by_node[*node] += 1;
+            }
+            let jobs = stream::iter(restorable).map(|key| self.restore(key));
+            let records: Vec<usize> = jobs.buffer_unordered(PARALLEL_KEYS).collect().await;
+            restored += records.iter().sum::<usize>();
+        }
+        for (node, keys) in by_node.into_iter().enumerate() {
+            front.transport.set_unrestorable(node, keys);
+        }
+        front.metrics.unrestorable_keys(unrestorable);
+        if unrestorable > std::mem::replace(&mut self.unrestorable, unrestorable) {
+            tracing::error!(
+                keys = unrestorable,
+                "damaged keys have no quorum of readable copies; GET /damage lists them"
+            );
+        }
+        if restored == 0 {
+            return WorkerState::Idle(jittered(POLL_EVERY));
+        }
+        tracing::info!(records = restored, "restored damaged records from the other nodes");
+        WorkerState::Idle(POLL_AGAIN_AFTER)
+    }
+}
+
+impl DamageRepair {
+    pub(super) fn new(front: Arc<Front>, throttle: Arc<Throttle>, beat: Heartbeat) -> Self {
+        beat.ok();
+        Self {
+            front,
+            throttle,
+            unrestorable: 0,
+            beat,
+        }
+    }
+
+    /// Returns the number of records that it has restored.
+    async fn restore(&self, Damaged { key, above_by_node }: Damaged) -> usize {
+        let front = &*self.front;
+        let list = front.ring.preference(&key);
+        let can_help = |node| !above_by_node.contains_key(&node) && !front.transport.is_suspected(node);
+        if !front.is_learnt() || !list.is_quorum(can_help) {
+            return 0;
+        }
+        let mut restored = 0;
+        for (node, above) in above_by_node {
+            // At the start of a refill, the bound lies in the future.
+            if front.clocks.tick() <= above.time {
+                continue;
+            }
+            self.throttle.turn(&self.beat).await;
+            let mut list = Preference::clone(list);
+            // A node outside the list gets the state too. Anti-entropy then drops it, as it does a spare's.
+            let rank = list.rank_of(node).unwrap_or_else(|| {
+                list.nodes.push(node);
+                list.names.push(Arc::clone(&front.ring.backends()[node].name));
+                list.lists.nodes()
+            });
+            let job = Refill::of_damaged(above, list.lists.clone(), rank);
+            restored += usize::from(maintenance::refill(front, &key, &list, job).await == Refilled::Done);
+        }
+        restored
+    }
+}

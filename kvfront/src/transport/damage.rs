@@ -1,0 +1,98 @@
+//! The records that a node cannot read.
+
+use kv_api::NodeDamage;
+use register::Key;
+use register::damage::{Abstain, DamageReply, DamageRequest};
+
+use super::Transport;
+use super::connection::{PostError, REQUEST_TIMEOUT, encode, unreadable};
+use super::node::Timeouts;
+use super::queue::lock;
+
+/// Damaged keys listed at a time.
+const PAGE_KEYS: u32 = 1_024;
+
+/// Why a salvaged node stays out of a ring with one copy of each key.
+const ONLY_COPIES: &str = "its database was damaged, and no other node has copies of its keys: save what is left with `dronedispatch backup --from-nodes`, then give it an empty disk and restore the backup";
+
+impl Transport {
+    /// One page of a node's damaged keys; `None` if the node does not tell, as one of an older release never does.
+    pub(crate) async fn damaged_keys(&self, node: usize, after: Option<Key>) -> Option<DamageReply> {
+        self.ask_damage(node, None, after, PAGE_KEYS).await.ok()
+    }
+
+    /// Makes a node that is being filled abstain for some keys.
+    pub(crate) async fn abstain(&self, node: usize, abstain: Abstain) -> Result<(), String> {
+        let reply = self.ask_damage(node, Some(abstain), None, 1).await;
+        reply.map(drop).map_err(|error| error.reason)
+    }
+
+    /// Fails unless it is certain that a refill would not drop the only copies of salvaged records.
+    pub(crate) async fn check_refillable(&self, node: usize) -> Result<(), String> {
+        if !self.has_only_copies(node) {
+            return Ok(());
+        }
+        match self.ask_damage(node, None, None, 1).await {
+            Ok(reply) if reply.status.salvaged => Err(ONLY_COPIES.to_owned()),
+            // An older release rejects the call, and salvages nothing.
+            Err(error) if !error.refused || lock(&self.nodes[node].damage).salvaged => Err(error.reason),
+            _ => Ok(()),
+        }
+    }
+
+    /// Why a node waits for an operator, by its last report.
+    pub(crate) fn why_not_refillable(&self, node: usize) -> Option<String> {
+        (self.has_only_copies(node) && lock(&self.nodes[node].damage).salvaged).then(|| ONLY_COPIES.to_owned())
+    }
+
+    fn has_only_copies(&self, node: usize) -> bool {
+        self.ring.list_len() == 1 && self.ring.is_in_settled(node)
+    }
+
+    /// The damage that a node last reported, if any.
+    pub(crate) fn damage(&self, node: usize) -> Option<NodeDamage> {
+        Some(lock(&self.nodes[node].damage).clone()).filter(|damage| *damage != NodeDamage::default())
+    }
+
+    /// Records how many of a node's damaged keys have no quorum.
+    pub(crate) fn set_unrestorable(&self, node: usize, keys: u64) {
+        let mut known = lock(&self.nodes[node].damage);
+        known.unrestorable = keys.min(known.keys);
+    }
+
+    /// A failure is not counted against the node, because an older one fails each poll.
+    async fn ask_damage(
+        &self,
+        node: usize,
+        abstain: Option<Abstain>,
+        after: Option<Key>,
+        limit: u32,
+    ) -> Result<DamageReply, PostError> {
+        let request = DamageRequest {
+            clock: self.clocks.tick(),
+            sender: self.clocks.incarnation(),
+            epoch: self.ring.epoch(),
+            abstain,
+            after,
+            limit,
+        };
+        let node = &self.nodes[node];
+        let mut slot = lock(&node.idle_connections).pop();
+        let (body, timeouts) = (encode(&request)?, Timeouts::long(REQUEST_TIMEOUT));
+        let body = node
+            .post(&mut slot, request.epoch, "/internal/damage", body, timeouts)
+            .await?;
+        lock(&node.idle_connections).extend(slot);
+        let reply: DamageReply = postcard::from_bytes(&body).map_err(unreadable)?;
+        node.observe(reply.clock)?;
+        let (status, mut known) = (reply.status.clone(), lock(&node.damage));
+        *known = NodeDamage {
+            keys: status.keys,
+            found: status.found,
+            salvaged: status.salvaged,
+            kept_folders: status.kept_folders,
+            unrestorable: known.unrestorable.min(status.keys),
+        };
+        Ok(reply)
+    }
+}
