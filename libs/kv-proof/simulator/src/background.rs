@@ -46,22 +46,28 @@ impl World<'_> {
     }
 
     /// With a fixed ring, a coordinator makes passes only until one of them finds a task; the pinned worlds depend on that. Where the ring
-    /// changes, it goes on as its tasks end.
+    /// changes or records are damaged, it goes on as its tasks end.
+    pub(crate) fn keeps_making_passes(&self) -> bool {
+        self.kind.changes.is_some() || self.plan.nemeses.has('x')
+    }
+
     fn has_room_for_tasks(&self, front: usize) -> bool {
-        self.fronts[front].tasks < if self.kind.changes.is_some() { TASKS_MAX } else { 1 }
+        self.fronts[front].tasks < if self.keeps_making_passes() { TASKS_MAX } else { 1 }
     }
 
     /// A coordinator's background task has ended.
     pub(crate) fn task_ended(&mut self, front: usize, task: &Task, done: bool) {
-        if self.kind.changes.is_some() {
+        if self.keeps_making_passes() {
             self.fronts[front].tasks = self.fronts[front].tasks.saturating_sub(1);
         }
-        if let Task::Refill { filling, .. } = task {
+        if let Task::Refill { machine, filling, key } = task {
+            let done = done || machine.is_blocked_by_damage() && self.abstain(front, *filling, *key);
             self.refill_ended(front, *filling, done);
         }
     }
 
     pub(crate) fn look_after(&mut self, front: usize) {
+        self.restore_damaged(front);
         for key in 0..self.placements.len() {
             self.look_after_key(front, key);
         }
@@ -82,6 +88,9 @@ impl World<'_> {
             let index = usize::from(ranked.nodes[rank]);
             let node = &self.nodes[index];
             if !node.votes() || node.paused || cut >> index & 1 == 1 || !self.takes(index, document) {
+                continue;
+            }
+            if node.disk.damage(key).is_some() {
                 continue;
             }
             let record = node.disk.record(key);

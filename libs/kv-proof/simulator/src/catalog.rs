@@ -72,6 +72,9 @@ pub const MUTANTS: &[Catalogued] = &[
     protocol(Mutant::UnpreparedWhileJoint, &["ring-promises"], false),
     protocol(Mutant::RetryReturnsCurrentCount, &["counters", "ring-counters"], true),
     protocol(Mutant::InspectionWithoutWriteBack, &["inspections"], true),
+    protocol(Mutant::DamagedIsAbsent, &["damage-gaps"], true),
+    protocol(Mutant::RestoredBelowPromise, &["damage-gaps"], true),
+    protocol(Mutant::RestoredWithoutQuorum, &["damage-fences"], false),
     shell(ShellMutant::PromiseNotPersisted, &["crashes"], false),
     shell(
         ShellMutant::AckBeforeFsync,
@@ -85,6 +88,10 @@ pub const MUTANTS: &[Catalogued] = &[
     shell(ShellMutant::DeliveryDenied, &["plain", "deletes", "restarts"], true),
     shell(ShellMutant::OperationCrossesRings, &["ring-asleep"], true),
     shell(ShellMutant::OldDocumentTaken, &["ring-asleep"], true),
+    shell(ShellMutant::DamageForgottenAtRestart, &["damage-gaps"], true),
+    shell(ShellMutant::RefillWithoutAbstaining, &["damage-disks"], true),
+    shell(ShellMutant::RefillOverlooksDamage, &["damage-disks"], true),
+    shell(ShellMutant::DamageVerifiedAsAbsent, &["ring-damage-gaps"], true),
 ];
 
 /// The pinned world that reveals a mutant: its kind and its seed.

@@ -43,6 +43,7 @@ impl World<'_> {
             'w' => self.lose_disk(node, lasts),
             'b' => self.roll_back(node, lasts),
             'f' => self.fill_disk(node, lasts),
+            'x' => self.damage_record(node, lasts),
             'k' => self.bend_clock(node, front, lasts, Self::small_jump),
             'h' => self.bend_clock(node, front, lasts, Self::big_jump),
             's' => self.pause_front(front, lasts),
@@ -200,7 +201,7 @@ impl World<'_> {
             // Until a member has stored the end of the change, only the old nodes can tell that it was chosen.
             return view.settled.iter().any(is_current);
         }
-        is_tolerated && self.all_members_vote() && view.members.iter().all(is_current)
+        is_tolerated && !self.has_unfilled_keys() && self.all_members_vote() && view.members.iter().all(is_current)
     }
 
     fn fill_disk(&mut self, node: usize, lasts_us: u64) -> bool {
@@ -266,6 +267,7 @@ impl World<'_> {
             Heal::NodeGoesOn(node) => self.node_goes_on(usize::from(node)),
             Heal::FrontGoesOn(front) => self.front_goes_on(usize::from(front)),
             Heal::Disk(node) => self.nodes[usize::from(node)].full = false,
+            Heal::Record { node, key } => self.nodes[usize::from(node)].disk.mend(usize::from(key)),
             Heal::NodeClock(node) => self.nodes[usize::from(node)].offset_ms = 0,
             Heal::FrontClock(front) => self.fronts[usize::from(front)].offset_ms = 0,
             Heal::Link {

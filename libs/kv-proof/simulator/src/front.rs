@@ -91,7 +91,7 @@ impl World<'_> {
             (usize::from(machine.front), machine.key) == (front, key)
                 && matches!(machine.running, Running::Operation(_, Owner::Background))
         };
-        if self.kind.changes.is_some() && !self.machines().ids(is_settling).is_empty() {
+        if self.keeps_making_passes() && !self.machines().ids(is_settling).is_empty() {
             return;
         }
         let members = self.members(front, usize::from(key));

@@ -8,6 +8,41 @@ use crate::rng::Rng;
 use crate::tilt::{Burden, Sort, Tilt};
 use crate::work::Work;
 
+/// Quorums that differ from round to round, and quick restorations whose last step may be late.
+const GAPS: Tilt = Tilt {
+    requests: &[
+        Burden {
+            lost_per_mille: 200,
+            ..Burden::on(Sort::Accept)
+        },
+        Burden {
+            lost_per_mille: 100,
+            ..Burden::on(Sort::Read)
+        },
+        Burden {
+            lost_per_mille: 100,
+            ..Burden::on(Sort::Prepare)
+        },
+        Burden {
+            late_per_mille: 300,
+            late_ms: (10, 300),
+            ..Burden::on(Sort::Install)
+        },
+    ],
+    limits: Some(Limits {
+        deadline_ms: 2_000,
+        phase_ms: 60,
+        spare_after_ms: 10,
+        backoff_ms: 4,
+    }),
+    background_ms: Some(40),
+    commit_ms: Some(1),
+    think_ms: Some(60),
+    fault_pause_ms: Some(200),
+    fault_lasts_ms: Some(50),
+    ..Tilt::NONE
+};
+
 impl Kind {
     /// The kinds whose ring never changes.
     pub(crate) const FIXED: &'static [Self] = &[
@@ -642,6 +677,82 @@ impl Kind {
             },
             always: "lud",
             nemeses: "cikrs",
+            ..Self::DEFAULT
+        },
+        Self {
+            name: "damage",
+            about: "records become unreadable under a typical workload, with any one or two other nemeses",
+            always: "x",
+            ..Self::DEFAULT
+        },
+        Self {
+            name: "damage-five",
+            about: "unreadable records with fences and expiry, on three homes and two spares",
+            homes: 3,
+            nodes: 5,
+            keys: (1, 3),
+            calls: (5, 14),
+            work: Work {
+                fence_per_mille: 300,
+                ttl_per_mille: 100,
+                ..Work::PLAIN
+            },
+            always: "x",
+            nemeses: "ludcpirsakwb",
+            ..Self::DEFAULT
+        },
+        Self {
+            name: "damage-gaps",
+            about: "records become unreadable all the time, while changes reach a bare quorum and restorations arrive late",
+            keys: (1, 2),
+            calls: (8, 20),
+            work: Work::PLAIN,
+            always: "x",
+            nemeses: "uc",
+            tilt: GAPS,
+            ..Self::DEFAULT
+        },
+        Self {
+            name: "damage-fences",
+            about: "the same with fences, which a half-done blind write does not know",
+            keys: (1, 2),
+            calls: (4, 10),
+            work: Work {
+                get: 10,
+                put: 70,
+                delete: 0,
+                cas: 20,
+                cas_version: 0,
+                fence_per_mille: 500,
+                ..Work::PLAIN
+            },
+            always: "x",
+            nemeses: "ur",
+            tilt: Tilt {
+                background_ms: Some(10),
+                fault_pause_ms: Some(100),
+                ..GAPS
+            },
+            ..Self::DEFAULT
+        },
+        Self {
+            name: "damage-disks",
+            about: "disks are lost while other nodes cannot read some records",
+            keys: (3, 8),
+            calls: (8, 20),
+            work: Work {
+                get: 100,
+                ..Work::PLAIN
+            },
+            always: "xw",
+            nemeses: "ubr",
+            tilt: Tilt {
+                background_ms: Some(1_000),
+                think_ms: Some(600),
+                fault_pause_ms: Some(1_500),
+                fault_lasts_ms: Some(300),
+                ..GAPS
+            },
             ..Self::DEFAULT
         },
     ];

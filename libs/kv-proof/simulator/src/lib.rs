@@ -4,6 +4,7 @@ mod background;
 mod catalog;
 mod client;
 mod compat;
+mod damage;
 mod event;
 mod faults;
 mod front;

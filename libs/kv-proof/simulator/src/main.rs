@@ -257,7 +257,7 @@ fn seed_from_clock() -> u64 {
 fn list() -> String {
     let kinds = Kind::all()
         .into_iter()
-        .map(|kind| format!("  {:<14}{}", kind.name, kind.about));
+        .map(|kind| format!("  {:<18}{}", kind.name, kind.about));
     let letters = LETTERS.iter().map(|(letter, about)| format!("  {letter}  {about}"));
     let mutants = Wrong::all().map(|wrong| format!("  {wrong}"));
     let lines = ["kinds of worlds:".to_owned()]

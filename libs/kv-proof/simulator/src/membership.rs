@@ -11,6 +11,7 @@ use register::{Ballot, HlcTime, Standing};
 use crate::event::SimEvent;
 use crate::front::state::Filling;
 use crate::ids::{small, small_key};
+use crate::mutants::ShellMutant;
 use crate::ring::{DocumentId, NodeSet, Under, View};
 use crate::task::Task;
 use crate::time::{MAX_SKEW_MS, US_PER_MS};
@@ -318,8 +319,10 @@ impl World<'_> {
                 continue;
             };
             let held = |node: &u8| {
-                let record = self.nodes[usize::from(*node)].disk.record(key);
-                usize::from(*node) != target && record.is_some_and(|record| record.state.is_some())
+                let disk = &self.nodes[usize::from(*node)].disk;
+                let is_damaged = disk.damage(key).is_some() && self.wrong != Some(ShellMutant::RefillOverlooksDamage);
+                usize::from(*node) != target
+                    && (is_damaged || disk.record(key).is_some_and(|record| record.state.is_some()))
             };
             if ranked.nodes[..ranked.lists.voters()].iter().any(held) {
                 keys.push((key, rank));
@@ -333,7 +336,15 @@ impl World<'_> {
         let filling = filling.number;
         for (key, rank) in &keys {
             let machine = Refill::in_lists(above, view.keys[*key].lists.clone(), *rank);
-            self.begin_soon(front, small_key(*key), Task::Refill { machine, filling });
+            self.begin_soon(
+                front,
+                small_key(*key),
+                Task::Refill {
+                    machine,
+                    filling,
+                    key: *key,
+                },
+            );
         }
         if keys.is_empty() {
             self.filled(front);
@@ -368,7 +379,9 @@ impl World<'_> {
         };
         filling.under_way = None;
         // The lost disk may have answered under a document that is chosen already. It must not vote under the one before.
-        if !again && !self.has_proposal(node) {
+        let may_have_proposal =
+            self.has_proposal(node) || self.nodes[node].disk.damage(self.successor_slot()).is_some();
+        if !again && !may_have_proposal {
             self.ask_node(front, node, vote);
         }
         self.node_pass_soon(front, LOOK_WITHIN_US);

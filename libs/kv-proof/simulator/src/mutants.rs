@@ -27,11 +27,19 @@ pub enum ShellMutant {
     OperationCrossesRings,
     /// A node takes messages that were sent under an older ring document.
     OldDocumentTaken,
+    /// A node drops its damaged records when it restarts.
+    DamageForgottenAtRestart,
+    /// A refill leaves out the keys without a quorum, and its node votes on them all the same.
+    RefillWithoutAbstaining,
+    /// A refill overlooks the keys that only a damaged record shows.
+    RefillOverlooksDamage,
+    /// A ring's verification takes a damaged record for none.
+    DamageVerifiedAsAbsent,
 }
 
 impl ShellMutant {
     /// All of these mistakes.
-    pub const ALL: [Self; 9] = [
+    pub const ALL: [Self; 13] = [
         Self::PromiseNotPersisted,
         Self::AckBeforeFsync,
         Self::FloorNotPersisted,
@@ -41,6 +49,10 @@ impl ShellMutant {
         Self::DeliveryDenied,
         Self::OperationCrossesRings,
         Self::OldDocumentTaken,
+        Self::DamageForgottenAtRestart,
+        Self::RefillWithoutAbstaining,
+        Self::RefillOverlooksDamage,
+        Self::DamageVerifiedAsAbsent,
     ];
 }
 

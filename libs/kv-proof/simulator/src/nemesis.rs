@@ -9,7 +9,7 @@ use crate::kind::Kind;
 pub struct Nemesis(u8);
 
 /// The letters and their meanings, for `--list` and for the page on failing seeds.
-pub const LETTERS: [(char, &str); 14] = [
+pub const LETTERS: [(char, &str); 15] = [
     ('l', "messages are lost"),
     ('u', "messages arrive a second time, much later"),
     (
@@ -33,6 +33,7 @@ pub const LETTERS: [(char, &str); 14] = [
     ),
     ('r', "a coordinator dies, and its successor knows nothing"),
     ('a', "all nodes crash at once"),
+    ('x', "a node cannot read a record, for a while or for good"),
 ];
 
 /// A set of nemeses.
@@ -96,6 +97,7 @@ pub(crate) enum Heal {
     NodeGoesOn(u8),
     FrontGoesOn(u8),
     Disk(u8),
+    Record { node: u8, key: u16 },
     NodeClock(u8),
     FrontClock(u8),
     Link { front: u8, requests: u32, answers: u32 },

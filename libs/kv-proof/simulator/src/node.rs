@@ -4,6 +4,8 @@
 //! answers. A crash before that loses the queue. No client has got an answer to these requests, so a crash never has to undo anything,
 //! unless a deliberate mistake is active.
 
+use std::collections::BTreeMap;
+
 use register::membership::{DropRecords, NodeStatus};
 use register::paxos::acceptor::{Change, Decision, decide, decide_as};
 use register::paxos::ballot::{Clock, SkewError};
@@ -15,11 +17,22 @@ use crate::mutants::ShellMutant;
 use crate::ring::DocumentId;
 use crate::time::MAX_SKEW_MS;
 
+/// A key for which a node abstains.
+#[derive(Debug, Clone)]
+pub(crate) struct Damage {
+    /// The bound of what the node has promised or accepted.
+    pub(crate) above: Ballot,
+    /// The record, in case it becomes readable again. None if it was lost with a disk.
+    pub(crate) unreadable: Option<Record>,
+}
+
 /// The contents of a node's disk.
 #[derive(Debug, Clone)]
 pub(crate) struct Disk {
     /// One record per key, and then that of the next ring document.
     pub(crate) records: Vec<Option<Record>>,
+    /// The damaged keys. They have no entry in `records`.
+    pub(crate) damaged: BTreeMap<usize, Damage>,
     /// The node's clock resumes above this.
     pub(crate) clock: HlcTime,
     /// Floor, standing, and remembered peers.
@@ -39,6 +52,7 @@ impl Disk {
         };
         Self {
             records: vec![None; keys + 1],
+            damaged: BTreeMap::new(),
             clock: HlcTime::ZERO,
             status,
             place: None,
@@ -60,6 +74,29 @@ impl Disk {
         self.records[key].as_ref().filter(|_| !self.is_stale(key))
     }
 
+    /// The damage of a key, unless its record counts as nothing.
+    pub(crate) fn damage(&self, key: usize) -> Option<&Damage> {
+        self.damaged.get(&key).filter(|_| !self.is_stale(key))
+    }
+
+    /// Makes the node abstain for a key.
+    pub(crate) fn mark_damaged(&mut self, key: usize, unreadable: Option<Record>) {
+        let above = Ballot {
+            time: self.clock.max(self.status.floor.time),
+            incarnation: u64::MAX,
+        };
+        self.records[key] = None;
+        self.damaged.insert(key, Damage { above, unreadable });
+    }
+
+    /// A record becomes readable again, unless it was lost or replaced.
+    pub(crate) fn mend(&mut self, key: usize) {
+        if let Some(record) = self.damaged.get_mut(&key).and_then(|damage| damage.unreadable.take()) {
+            self.damaged.remove(&key);
+            self.records[key] = Some(record);
+        }
+    }
+
     fn decide(&self, key: usize, request: &Request) -> Decision {
         if self.is_stale(key) {
             let reason = "stale partition".to_owned();
@@ -72,7 +109,10 @@ impl Disk {
             .place
             .as_ref()
             .map_or_else(RingRules::default, |place| place.document.rules());
-        rules.decide(self.status.standing, self.record(key), self.status.floor, request)
+        match self.damage(key) {
+            Some(damage) => rules.decide_damaged(self.status.standing, damage.above, self.status.floor, request),
+            None => rules.decide(self.status.standing, self.record(key), self.status.floor, request),
+        }
     }
 }
 
@@ -156,7 +196,10 @@ impl Node {
             };
         }
         let decision = self.disk.decide(key, request);
-        self.changed |= decision.change != Change::Nothing;
+        if decision.change != Change::Nothing {
+            self.changed = true;
+            self.disk.damaged.remove(&key);
+        }
         apply(&mut self.disk.records[key], &mut self.disk.status.floor, decision)
     }
 
@@ -200,6 +243,7 @@ impl Node {
                     }
                 }
             }
+            Some(ShellMutant::DamageForgottenAtRestart) => self.disk.damaged.clear(),
             Some(ShellMutant::FloorNotPersisted) => self.disk.status.floor = Ballot::ZERO,
             _ => {}
         }
@@ -221,6 +265,19 @@ impl Node {
     pub(crate) fn keep(&mut self, status: Option<NodeStatus>, drop: DropRecords) {
         if let Some(status) = status {
             self.disk.status = status;
+        }
+        // A damaged record stays, but must not escape the decision by becoming readable later.
+        for damage in self.disk.damaged.values_mut() {
+            let dropped = damage
+                .unreadable
+                .take_if(|record| drop.drops(record.accepted, record.promised));
+            if let (Some(_), DropRecords::Promises { up_to }) = (dropped, drop) {
+                let floor = self.disk.status.floor.max(up_to);
+                damage.unreadable = Some(Record {
+                    promised: floor,
+                    ..Record::empty(floor)
+                });
+            }
         }
         for place in &mut self.disk.records {
             if place

@@ -46,6 +46,7 @@ impl World<'_> {
                 return;
             }
             self.now_us += ROUND_US;
+            self.mend_unrestorable();
             let all = self.fronts.len();
             for front in 0..all {
                 if !self.is_serving(front) {
@@ -90,6 +91,16 @@ impl World<'_> {
         let silent = view.members.iter().find(|node| !self.nodes[*node].votes());
         if let Some(node) = silent {
             return Some(format!("node {node} does not vote: {:?}", self.nodes[node].disk.status));
+        }
+        if let Some(node) = view
+            .members
+            .iter()
+            .find(|node| !self.nodes[*node].disk.damaged.is_empty())
+        {
+            return Some(format!(
+                "node {node} still abstains: {:?}",
+                self.nodes[node].disk.damaged
+            ));
         }
         (0..self.placements.len()).find_map(|key| self.restless_key(key))
     }

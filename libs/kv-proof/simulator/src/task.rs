@@ -24,7 +24,10 @@ pub(crate) enum Task {
     Refill {
         machine: Refill,
         filling: u32,
+        key: usize,
     },
+    /// Restores a damaged record.
+    Restore(Refill),
     /// Drops a promise without an accepted value.
     DropPromise {
         ballot: Ballot,
@@ -35,7 +38,10 @@ pub(crate) enum Task {
 impl Task {
     /// Whether its ranks are those of both lists while the ring changes. The other tasks know only the settled ring.
     pub(crate) fn knows_two_lists(&self) -> bool {
-        matches!(self, Self::Copy(_) | Self::Give { .. } | Self::Refill { .. })
+        matches!(
+            self,
+            Self::Copy(_) | Self::Give { .. } | Self::Refill { .. } | Self::Restore(_)
+        )
     }
 }
 
@@ -45,7 +51,7 @@ impl Maintenance for Task {
             Self::HandOver(machine) => machine.handle(event),
             Self::Collect(machine) => machine.handle(event),
             Self::Copy(machine) => machine.handle(event),
-            Self::Refill { machine, .. } => machine.handle(event),
+            Self::Refill { machine, .. } | Self::Restore(machine) => machine.handle(event),
             Self::Give { rank, copy } => vec![match event {
                 Event::Start => Action::Send {
                     round: 1,

@@ -4,7 +4,7 @@
 //! the same seed always gives exactly the same run.
 //!
 //! [`World`] has more methods in the modules of its parts: `client`, `mix`, `front`, `background`, `membership`, `network`, `faults`,
-//! `ring`, `rest` and `trace`.
+//! `damage`, `ring`, `rest` and `trace`.
 
 use std::rc::Rc;
 use std::sync::Arc;

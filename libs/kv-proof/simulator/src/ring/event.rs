@@ -64,7 +64,7 @@ pub(crate) struct Told {
     pub(crate) clock: HlcTime,
     pub(crate) report: Report,
     /// For [`Question::Ballots`]: the accepted ballot of each key.
-    pub(crate) ballots: Vec<Ballot>,
+    pub(crate) ballots: Vec<Option<Ballot>>,
 }
 
 /// An event at a node.

@@ -395,4 +395,41 @@ pub(crate) const KINDS: &[Kind] = &[
         nemeses: "ludcpirsk",
         ..RING
     },
+    Kind {
+        name: "ring-damage",
+        about: "records become unreadable in every phase of a change, also those that choose the next document",
+        always: "x",
+        nemeses: "wwbbulrsckai",
+        changes: Some(Changes { rf: (2, 3), ..ANY }),
+        tilt: Tilt {
+            think_ms: Some(30),
+            ..PACE
+        },
+        ..RING
+    },
+    Kind {
+        name: "ring-damage-gaps",
+        about: "rings of one or two copies change faster than unreadable records are restored",
+        keys: (3, 8),
+        clients: (2, 4),
+        calls: (10, 25),
+        work: COME_AND_GO,
+        always: "x",
+        nemeses: "uc",
+        changes: Some(Changes {
+            nodes: (2, 4),
+            rf: (1, 2),
+            leaving: (1, 2),
+            pass_ms: 30,
+            ..QUICK
+        }),
+        tilt: Tilt {
+            requests: &[lost(Sort::Copy, 500)],
+            think_ms: Some(60),
+            fault_pause_ms: Some(200),
+            fault_lasts_ms: Some(100),
+            ..BRISK
+        },
+        ..RING
+    },
 ];

@@ -59,7 +59,9 @@ impl World<'_> {
             Question::Ballots => {
                 let disk = &self.nodes[node].disk;
                 let accepted = |key| disk.record(key).map(|record| record.accepted).unwrap_or_default();
-                ballots.extend((0..self.placements.len()).map(accepted));
+                let is_shown =
+                    |key| disk.damage(key).is_none() || self.wrong == Some(ShellMutant::DamageVerifiedAsAbsent);
+                ballots.extend((0..self.placements.len()).map(|key| is_shown(key).then(|| accepted(key))));
             }
         }
         if self.fronts[front].answers_cut >> node & 1 == 1 || self.chance(self.plan.loss_per_mille) {
@@ -85,7 +87,7 @@ impl World<'_> {
         let disk = &self.nodes[node].disk;
         Report {
             document: disk.document(),
-            has_records: disk.records.iter().any(Option::is_some),
+            has_records: disk.records.iter().any(Option::is_some) || !disk.damaged.is_empty(),
             has_proposal: self.has_proposal(node),
             status: disk.status.clone(),
         }
@@ -108,6 +110,7 @@ impl World<'_> {
                 disk.status = adopted.status;
                 disk.place = Some(adopted.place);
                 disk.records[slot] = None;
+                disk.damaged.remove(&slot);
                 self.sweep_soon(node);
             }
             // A node that has left may have got a new disk since.
@@ -130,6 +133,7 @@ impl World<'_> {
     fn sweep(&mut self, node: usize) {
         let disk = &mut self.nodes[node].disk;
         let stale = std::mem::take(&mut disk.stale_keys);
+        disk.damaged.retain(|key, _| stale >> key & 1 == 0);
         for (key, record) in disk.records.iter_mut().enumerate() {
             record.take_if(|_| stale >> key & 1 == 1);
         }

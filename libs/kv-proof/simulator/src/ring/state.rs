@@ -63,8 +63,8 @@ pub(crate) struct Driving {
 #[derive(Debug, Default)]
 pub(super) struct Verifying {
     pub(super) verification: Verification,
-    /// The nodes that have shown their accepted ballots in this pass.
-    pub(super) shown: Vec<(usize, Vec<Ballot>)>,
+    /// The nodes that have shown their accepted ballots in this pass; none for a damaged record.
+    pub(super) shown: Vec<(usize, Vec<Option<Ballot>>)>,
     /// The keys that have passed, one bit each.
     pub(super) passed: u32,
     /// The keys that an operation is carrying over, one bit each.
@@ -76,7 +76,7 @@ impl Verifying {
         self.verification.hear(node, clock, status);
     }
 
-    pub(super) fn show(&mut self, node: usize, ballots: Vec<Ballot>) {
+    pub(super) fn show(&mut self, node: usize, ballots: Vec<Option<Ballot>>) {
         self.shown.push((node, ballots));
     }
 
@@ -86,7 +86,7 @@ impl Verifying {
 
     pub(super) fn ballot(&self, node: usize, key: usize) -> Option<Ballot> {
         let (_, ballots) = self.shown.iter().find(|(shower, _)| *shower == node)?;
-        Some(ballots[key])
+        ballots[key]
     }
 
     /// The document that completes the change, if every list that changes has passed.
