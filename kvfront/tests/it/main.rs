@@ -11,6 +11,7 @@ mod collecting;
 mod conditions;
 mod consistency;
 mod counters;
+mod damage;
 mod disks;
 mod etcd_groups;
 mod expiry;

@@ -76,7 +76,7 @@ impl KeyKind {
 #[schemars(extend("examples" = [{"key": "acct:19"}]))]
 pub struct RescueBody {
     /// An unrestorable key, as `GET /damage` lists it.
-    #[schemars(length(min = 1))]
+    #[schemars(with = "crate::schema::Key")]
     pub key: String,
     /// Its namespace.
     #[serde(default)]
