@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use clap::Parser;
 use service::door::DoorArgs;
 use service::program::Program;
-use service::settings::{CommonArgs, SettingError, switch};
+use service::settings::{CommonArgs, SettingError, non_negative, switch};
 
 /// Largest value that can be allowed: several must fit into one message between kvfront and kvstore.
 pub const MAX_VALUE_BYTES_LIMIT: usize = 8 * 1024 * 1024;
@@ -42,6 +42,10 @@ pub struct Config {
     /// at an eighth of the file system; 0 disables the reserve
     #[arg(long, env = "DISK_RESERVE_BYTES", default_value_t = 33_554_432, value_name = "BYTES")]
     pub disk_reserve_bytes: u64,
+
+    /// Pause between two background checks of all files for damage, seconds; a check reads 1 MiB per second; 0 disables it
+    #[arg(long, env = "SCRUB_EVERY_SEC", default_value = "60", value_name = "SECONDS", value_parser = non_negative)]
+    pub scrub_every_sec: f64,
 
     /// Address to listen on; port 0 picks a free port and prints it
     #[arg(long, env = "LISTEN", default_value = "0.0.0.0:9000", value_name = "ADDRESS:PORT")]

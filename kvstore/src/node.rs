@@ -1,7 +1,7 @@
 //! A node: its store, clock watch, limits and counters.
 
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use access::{Access, KeySource};
 use prometheus_client::metrics::counter::Counter;
@@ -26,11 +26,13 @@ pub struct Node {
     skew_refusals: Counter,
     ring_refusals: Counter,
     max_value_bytes: usize,
+    /// None if the scrub is off.
+    pub(crate) scrub_pause: Option<Duration>,
     pub(crate) access: Access,
 }
 
 impl Node {
-    /// Opens the node's database. Blocks for as long as the integrity check takes.
+    /// Opens the node's database, and rebuilds it if it is damaged. Blocks for as long as the integrity check takes.
     ///
     /// # Errors
     /// [`OpenError`], which names the file and what to do.
@@ -50,7 +52,7 @@ impl Node {
         };
         // The heap keeps one file open for every few megabytes of records.
         let _most = service::files::raise_limit();
-        let store = Store::open_with_reserve(&config.db_file, options, config.disk_reserve_bytes)?;
+        let store = Store::open_or_rebuild(&config.db_file, &options, config.disk_reserve_bytes)?;
         let skew_refusals = metrics.register(
             "skew_refusals",
             "Messages whose clock was too far ahead",
@@ -74,6 +76,9 @@ impl Node {
             skew_refusals,
             ring_refusals,
             max_value_bytes: config.max_value_bytes,
+            scrub_pause: Duration::try_from_secs_f64(config.scrub_every_sec)
+                .ok()
+                .filter(|pause| !pause.is_zero()),
             access,
         })
     }

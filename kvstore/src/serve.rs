@@ -1,4 +1,4 @@
-//! Runs a node: its HTTP interface, its health checks and its sweep.
+//! Runs a node: its HTTP interface, its health checks, its sweep and its scrub.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -12,7 +12,7 @@ use tokio::net::TcpListener;
 use crate::config::Config;
 use crate::http;
 use crate::node::Node;
-use crate::storage::Trouble;
+use crate::storage::{SALVAGED, Trouble};
 
 /// How often the storage's health line is renewed, disk space is checked, and a failing disk is tried again.
 const STORAGE_CHECK_EVERY: Duration = Duration::from_millis(250);
@@ -40,6 +40,10 @@ impl Node {
         });
         let (store, stopping) = (self.store.clone(), shutdown.clone());
         tokio::spawn(async move { store.keep_sweeping(stopping).await });
+        if let Some(pause) = self.scrub_pause {
+            let (store, stopping) = (self.store.clone(), shutdown.clone());
+            tokio::spawn(async move { store.keep_scrubbing(pause, stopping).await });
+        }
         let routes = http::all_routes(Arc::new(self.clone()), tasks.clone(), self.metrics.clone());
         serve_short_cuts(listener, routes, self.access.limits(), shutdown).await;
         tasks.stop().await;
@@ -58,7 +62,16 @@ impl Node {
                     Some(hanging @ Trouble::Hanging(_)) => Err(hanging.to_string()),
                 };
                 match health {
-                    Ok(()) => heartbeat.ok(),
+                    Ok(()) => {
+                        // Damage shows as the check's error, but the node stays ready: it has to be reachable to be repaired.
+                        heartbeat.ok();
+                        let damage = store.damage();
+                        if damage.salvaged {
+                            heartbeat.failed(SALVAGED);
+                        } else if damage.keys > 0 {
+                            heartbeat.failed(format!("damaged keys that are not restored yet: {}", damage.keys));
+                        }
+                    }
                     Err(error) => heartbeat.failed(error),
                 }
                 if !shutdown.sleep(STORAGE_CHECK_EVERY).await {

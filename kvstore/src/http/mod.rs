@@ -46,6 +46,7 @@ pub fn all_routes(node: Arc<Node>, tasks: Tasks, metrics: Metrics) -> ShortCuts 
     let body_limit_bytes = 2 * node.max_value_bytes() + BODY_SLACK_BYTES;
     let exchange = Routes::new()
         .post(EXCHANGE_ROUTE, Right::Replicate, internal::exchange)
+        .post("/internal/damage", Right::Replicate, internal::damage)
         .layered(|router| router.layer(DefaultBodyLimit::max(MAX_ENVELOPE_BYTES)));
     let questions = Routes::new()
         .post("/internal/page", Right::Replicate, internal::page)

@@ -20,6 +20,7 @@ use siphasher::sip::SipHasher13;
 use super::errors::{broken_rule, not_served};
 use crate::node::Node;
 use crate::storage::{MAX_PAGE_BYTES, StoreError};
+use crate::storage::{SALVAGED, Store};
 
 /// Most pages that a scan reads to fill its answer. A long run of tombstones ends the scan early; `next` says where to continue.
 const SCAN_PAGES_MAX: usize = 16;
@@ -29,10 +30,16 @@ pub(super) fn not_found() -> ApiError {
     ApiError::not_found(kv_api::KEY_NOT_FOUND)
 }
 
+/// The store, unless its records may be stale or missing after damage.
+fn own_store(node: &Node) -> Result<&Store, ApiError> {
+    Some(node.store())
+        .filter(|store| !store.is_salvaged())
+        .ok_or_else(|| ApiError::unavailable(SALVAGED))
+}
+
 /// `GET /kv/{key}`: the stored envelope.
 pub(super) async fn get(node: &Node, name: &str) -> Result<Item, ApiError> {
-    let stored = node
-        .store()
+    let stored = own_store(node)?
         .record(&Key::data(name))
         .await
         .map_err(|error| not_served(&error))?;
@@ -156,7 +163,7 @@ async fn put_replica(
         );
         return Err(ApiError::invalid(detail));
     }
-    let store = node.store();
+    let store = own_store(node)?;
     node.observe(time)
         .map_err(|error| ApiError::conflict(error.to_string()))?;
     let ballot = Ballot {
@@ -309,8 +316,7 @@ pub(super) async fn scan(node: &Node, query: ScanQuery) -> Result<ScanAnswer, Ap
             after: after.clone(),
             reverse: query.reverse,
         };
-        let page = node
-            .store()
+        let page = own_store(node)?
             .page(list, limit)
             .await
             .map_err(|error| not_served(&error))?;
@@ -344,7 +350,7 @@ pub(super) async fn scan(node: &Node, query: ScanQuery) -> Result<ScanAnswer, Ap
 
 async fn change(node: &Node, key: Key, command: Command) -> Result<Answer, ApiError> {
     let request = RequestId(rand::random());
-    node.store()
+    own_store(node)?
         .change(key, command, request)
         .await
         .map_err(|error| not_served(&error))

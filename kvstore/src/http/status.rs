@@ -6,6 +6,7 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use kv_api::DiskStatus;
 use register::Standing;
+use register::damage::DamageStatus;
 use register::reconfiguration::Stage;
 use serde::Serialize;
 use service::Tasks;
@@ -44,6 +45,8 @@ pub(super) struct Status {
     sweeping: bool,
     stale_partitions: u32,
     disk: Option<DiskStatus>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    damage: Option<DamageStatus>,
 }
 
 #[derive(Serialize)]
@@ -88,6 +91,7 @@ pub(super) async fn status(State(node): State<Arc<Node>>) -> Json<Status> {
         sweeping: placement.stale_partitions() > 0,
         stale_partitions: placement.stale_partitions(),
         disk: store.disk(),
+        damage: Some(store.damage()).filter(|damage| *damage != DamageStatus::default()),
     })
 }
 

@@ -45,7 +45,7 @@ impl Writer {
     fn has_proposal(&self) -> bool {
         let key = self.placement.successor_key();
         // A record that cannot be read may be a proposal. The coordinator then asks the other nodes.
-        let read = self.shared.view.known(&key).read(&key);
+        let read = self.shared.view.read(&key);
         read.map_or(true, |stored| {
             stored.is_some_and(|stored| stored.record.state.is_some())
         })
@@ -58,6 +58,8 @@ impl Writer {
         let own = rows::ring_keys(&self.connection).map_err(|error| not_written(error.into()))?;
         let mut node = self.node;
         node.take_over(&status);
+        // A node that has left may join again as a new one.
+        node.is_salvaged &= place.is_member();
         node.clock = self.clock_mark(&node).max(place.document.bar.time);
         node.turn += 1;
         node.count_out(&own);

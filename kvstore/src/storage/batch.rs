@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use register::command::{self, Answer, Command};
+use register::damage::ABSTAINS;
 use register::message::{Reply, Request};
 use register::paxos::acceptor;
 use register::{Ballot, Key, RequestId, Standing};
@@ -14,7 +15,7 @@ use super::node_row::NodeRow;
 use super::placement::{Placement, STALE};
 use super::rows::{self, KeyChange, KeyRow, Stored};
 use super::space::Budget;
-use super::view::View;
+use super::view::{Damaged, View};
 
 use crate::clock::NodeClock;
 
@@ -66,16 +67,16 @@ impl<'a> Batch<'a> {
         if self.placement.is_stale(key.as_text()) {
             return Placement::stale_reply();
         }
-        let slot = match slot(&mut self.keys, self.view, key) {
-            Ok(slot) => slot,
-            Err(reason) => return Reply::Failed { reason },
-        };
+        let slot = slot(&mut self.keys, self.view, key);
         let (record, floor) = (slot.now.as_ref().map(|stored| &stored.record), self.node.floor);
         let standing = match from {
             Origin::Coordinator(_) => self.node.standing,
             Origin::Local => Standing::Voting,
         };
-        let decision = self.placement.rules().decide(standing, record, floor, request);
+        let decision = match slot.damage() {
+            Some(above) => self.placement.rules().decide_damaged(standing, above, floor, request),
+            None => self.placement.rules().decide(standing, record, floor, request),
+        };
         match decision.change {
             acceptor::Change::Nothing => {}
             acceptor::Change::Put(new) => {
@@ -120,7 +121,11 @@ impl<'a> Batch<'a> {
         }
         let mut ballot = clock.ballot();
         for _ in 0..MAX_LOCAL_TRIES {
-            let slot = slot(&mut self.keys, self.view, key).map_err(|reason| StoreError::Failed { reason })?;
+            let slot = slot(&mut self.keys, self.view, key);
+            if slot.damage().is_some() {
+                let reason = ABSTAINS.to_owned();
+                return Err(StoreError::Failed { reason });
+            }
             let state = slot.now.as_ref().and_then(|stored| stored.record.state.as_ref());
             let applied = command::apply(command, state, ballot, request);
             let Some(state) = applied.next else {
@@ -152,21 +157,24 @@ impl<'a> Batch<'a> {
 }
 
 /// The record of a key: from this batch, from recent commits, or from the heap.
-fn slot<'a>(keys: &'a mut HashMap<Key, KeyChange>, view: &View, key: &Key) -> Result<&'a mut KeyChange, String> {
-    if !keys.contains_key(key) {
-        let read = view.known(key).read(key);
-        let now = read.map_err(|error| format!("cannot read the record of {key:?}: {error}"))?;
-        let slot = KeyChange {
+fn slot<'a>(keys: &'a mut HashMap<Key, KeyChange>, view: &View, key: &Key) -> &'a mut KeyChange {
+    keys.entry(key.clone()).or_insert_with(|| load_slot(view, key))
+}
+
+/// The committed record of a key, ready to be changed.
+pub(crate) fn load_slot(view: &View, key: &Key) -> KeyChange {
+    match view.read(key) {
+        Ok(now) => KeyChange {
             was: KeyRow::of(now.as_deref()),
             was_hint: is_hint(now.as_deref()),
             was_accepted: accepted(now.as_deref()),
+            was_damaged: None,
             now,
             changed: false,
             is_copy: false,
-        };
-        keys.insert(key.clone(), slot);
+        },
+        Err(Damaged { above }) => KeyChange::damaged(above),
     }
-    keys.get_mut(key).ok_or_else(|| "the batch lost a key".to_owned())
 }
 
 pub(crate) fn is_hint(stored: Option<&Stored>) -> bool {

@@ -4,7 +4,8 @@ use std::{fmt, io};
 
 use register::paxos::ballot::SkewError;
 use register::{Ballot, Epoch};
-use rusqlite::ffi;
+use rusqlite::types::Type;
+use rusqlite::{ErrorCode, ffi};
 
 /// Whether the file system or the user's quota is full.
 pub(super) fn is_io_out_of_space(error: &io::Error) -> bool {
@@ -17,6 +18,38 @@ pub(super) fn is_sqlite_out_of_space(error: &rusqlite::Error) -> bool {
         error.sqlite_extended_error_code(),
         Some(ffi::SQLITE_FULL | ffi::SQLITE_IOERR_SHMSIZE)
     )
+}
+
+/// The error for content of the database that fails a check.
+pub(super) fn damaged(what: impl Into<String>) -> rusqlite::Error {
+    rusqlite::Error::FromSqlConversionFailure(0, Type::Blob, what.into().into())
+}
+
+/// Whether the database cannot be read, or does not hold what this program wrote.
+pub(super) fn is_sqlite_damage(error: &rusqlite::Error) -> bool {
+    use rusqlite::Error;
+    match error {
+        // Our statements are valid, so SQLite's generic error means that the stored schema is not.
+        Error::SqliteFailure(error, _) | Error::SqlInputError { error, .. } => {
+            matches!(
+                error.code,
+                ErrorCode::NotADatabase | ErrorCode::DatabaseCorrupt | ErrorCode::Unknown
+            ) || matches!(
+                error.extended_code,
+                ffi::SQLITE_IOERR_READ
+                    | ffi::SQLITE_IOERR_SHORT_READ
+                    | ffi::SQLITE_IOERR_CORRUPTFS
+                    | ffi::SQLITE_CONSTRAINT_PRIMARYKEY
+            )
+        }
+        Error::FromSqlConversionFailure(..)
+        | Error::InvalidColumnType(..)
+        | Error::IntegralValueOutOfRange(..)
+        | Error::Utf8Error(..)
+        | Error::QueryReturnedNoRows
+        | Error::StatementChangedRows(_) => true,
+        _ => false,
+    }
 }
 
 /// A request that was not served.

@@ -1,13 +1,12 @@
 //! The node's name and cluster id: table `identity`.
-//!
-//! The table is created with its only row. Older releases ignore it, so it needs no new format, and a node can be downgraded.
 
 use std::path::{Path, PathBuf};
 
 use register::identity::{Assignment, ClusterId, Identity};
-use rusqlite::Connection;
 use rusqlite::types::Type;
+use rusqlite::{Connection, OptionalExtension};
 
+use super::checksums::Table;
 use super::error::StoreError;
 use super::heap::Fingerprints;
 use super::open::{self, OpenError, Opened};
@@ -26,7 +25,7 @@ impl Writer {
                 writer.transact(|writer| Ok(write(&writer.connection, &identity)?))
             })?;
             tracing::info!(%identity, "this node has received its cluster id and name");
-            self.shared.identity.set(identity);
+            self.shared.identity.set(Some(identity));
         }
         Ok(fits)
     }
@@ -72,24 +71,19 @@ impl StoppedNode {
 }
 
 pub(super) fn read(connection: &Connection) -> rusqlite::Result<Option<Identity>> {
-    let sql = "SELECT count(*) FROM sqlite_schema WHERE name = 'identity'";
-    if !connection.query_row(sql, [], |row| row.get::<_, bool>(0))? {
-        return Ok(None);
-    }
-    connection.query_row("SELECT cluster, name FROM identity", [], |row| {
+    Table::Identity.verify(connection)?;
+    let found = connection.query_row("SELECT cluster, name FROM identity", [], |row| {
         let cluster = row.get_ref(0)?.as_str()?.parse::<ClusterId>();
-        Ok(Some(Identity {
+        Ok(Identity {
             cluster: cluster.map_err(|error| unreadable(0, Type::Text, error.to_string()))?,
             name: row.get(1)?,
-        }))
-    })
+        })
+    });
+    found.optional()
 }
 
-fn write(connection: &Connection, identity: &Identity) -> rusqlite::Result<()> {
-    connection.execute_batch(
-        "CREATE TABLE IF NOT EXISTS identity (id INTEGER NOT NULL PRIMARY KEY CHECK (id = 0), cluster TEXT NOT NULL, name TEXT) STRICT",
-    )?;
+pub(super) fn write(connection: &Connection, identity: &Identity) -> rusqlite::Result<()> {
+    let sql = "REPLACE INTO identity (id, cluster, name) VALUES (0, ?, ?)";
     let row = (identity.cluster.to_string(), identity.name.as_deref());
-    connection.execute("REPLACE INTO identity (id, cluster, name) VALUES (0, ?, ?)", row)?;
-    Ok(())
+    Table::Identity.change(connection, || connection.execute(sql, row))
 }

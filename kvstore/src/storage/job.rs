@@ -1,6 +1,9 @@
 //! The writer's jobs and their answers.
 
+use std::sync::Weak;
+
 use register::command::{Answer, Command};
+use register::damage::Abstain;
 use register::identity::Assignment;
 use register::membership::{NodeRequest, NodeStatus};
 use register::message::{Reply, Request};
@@ -9,6 +12,7 @@ use register::{Epoch, Key, RequestId};
 use tokio::sync::oneshot;
 
 use super::error::StoreError;
+use super::heap::Segment;
 use super::placement::RingState;
 
 /// Who sent a request.
@@ -19,6 +23,9 @@ pub(crate) enum Origin {
     /// This node's own KV API. It always works, because it acts on one replica, outside the cluster's guarantee.
     Local,
 }
+
+/// Each segment with its length. They do not keep the space of a deleted file for the whole pass.
+pub(crate) type SegmentsToScrub = Vec<(Weak<Segment>, u64)>;
 
 /// A job for the writer.
 #[derive(Debug)]
@@ -52,6 +59,16 @@ pub(crate) enum Job {
         assignment: Assignment,
         answer: oneshot::Sender<Result<bool, StoreError>>,
     },
+    /// Mark keys as damaged, for a coordinator of this ring.
+    Abstain {
+        request: Abstain,
+        epoch: Epoch,
+        answer: oneshot::Sender<Result<(), StoreError>>,
+    },
+    /// Begin a pass of the scrub.
+    Scrub {
+        answer: oneshot::Sender<Result<SegmentsToScrub, StoreError>>,
+    },
     /// Do one step of the sweep, and tell whether partitions are still stale.
     Sweep {
         answer: oneshot::Sender<Result<bool, StoreError>>,
@@ -60,7 +77,7 @@ pub(crate) enum Job {
     Probe {
         answer: oneshot::Sender<Result<(), StoreError>>,
     },
-    /// Measure the disk, and reclaim garbage if space is tight.
+    /// Measure the disk, mend damage, and reclaim garbage if space is tight.
     CheckSpace,
     /// Take no further jobs, finish the queue, and end.
     Stop,
@@ -89,7 +106,8 @@ impl Job {
             Self::Node { answer, .. } => drop(answer.send(Err(error()))),
             Self::Ring { answer, .. } => drop(answer.send(Err(error()))),
             Self::Identity { answer, .. } | Self::Sweep { answer } => drop(answer.send(Err(error()))),
-            Self::Probe { answer } => drop(answer.send(Err(error()))),
+            Self::Scrub { answer } => drop(answer.send(Err(error()))),
+            Self::Probe { answer } | Self::Abstain { answer, .. } => drop(answer.send(Err(error()))),
             Self::CheckSpace | Self::Stop => {}
             #[cfg(test)]
             Self::Sql { answer, .. } | Self::Panic { answer } => drop(answer.send(Err(error()))),

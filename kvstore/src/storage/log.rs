@@ -15,19 +15,18 @@
 //! - **After a restart** [`replay`] reads the log from `log_start` to its end and writes the last record of each key into the heap. Some of
 //!   them may be there already. That does no harm: what the heap has is the same or older.
 
+mod entry;
+pub(crate) mod replay;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
-use register::{Ballot, HlcTime, Key, Record};
-use rusqlite::types::Type;
-use rusqlite::{Connection, OptionalExtension};
-use serde::ser::SerializeTuple;
-use serde::{Deserialize, Serialize, Serializer};
+use register::Key;
+use rusqlite::Connection;
 
-use super::heap::{Fingerprints, HeapError, Opened};
 use super::node_row::NodeRow;
-use super::rows::{self, KeyChange, KeyRow, Stored, unreadable};
+use super::rows::{self, KeyChange, KeyRow, Stored};
 
 /// Rows of the log: 4 MiB. A generation then holds some thousand small records, and frequently changed ones occur in it several times.
 /// Tests use few slots, so that they often begin a new generation.
@@ -38,8 +37,6 @@ const GENERATION_SLOTS: u64 = SLOTS / 2;
 const SLOT_BYTES: usize = 4_048;
 /// Bytes of a position.
 const POSITION_BYTES: usize = 8;
-/// Bytes of the length in front of an entry.
-const LENGTH_BYTES: usize = 4;
 /// Bytes of an entry that fit into a slot.
 const PAYLOAD_BYTES: usize = SLOT_BYTES - POSITION_BYTES;
 /// Slots of the largest entry: 128 KiB. A larger commit goes into the heap directly.
@@ -50,8 +47,6 @@ const MAX_ENTRY_BYTES: usize = MAX_ENTRY_SLOTS as usize * PAYLOAD_BYTES;
 /// Records of a generation that are applied together, as late as possible. They share pages of table `keys`, which a lightly loaded node
 /// would otherwise write once for each record.
 const LAST_SHARE: usize = if cfg!(test) { 2 } else { 256 };
-/// The format version of an entry, stored in its first byte. A new format gets a new number, so that no log is ever misread.
-const FORM: u8 = 1;
 
 /// What a commit has to do for the previous generation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -84,7 +79,8 @@ impl CommitLog {
         self.next
     }
 
-    /// Encodes a commit into the buffer. Returns the number of slots it needs, or none if it is too large for the log.
+    /// Encodes a commit into the buffer. Returns the number of slots it needs, or none if it has to go into the heap: it is too large,
+    /// or has a placeholder.
     pub(crate) fn encode(
         &mut self,
         node: &NodeRow,
@@ -93,21 +89,14 @@ impl CommitLog {
         let values = changes
             .iter()
             .filter_map(|(_, slot)| slot.now.as_ref()?.record.state.as_ref()?.value.as_ref());
-        if values.map(|value| value.len()).sum::<usize>() > MAX_ENTRY_BYTES {
+        let has_placeholder = changes
+            .iter()
+            .any(|(_, slot)| slot.now.as_deref().is_some_and(Stored::is_placeholder));
+        if has_placeholder || values.map(|value| value.len()).sum::<usize>() > MAX_ENTRY_BYTES {
             return Ok(None);
         }
-        let mut buffer = std::mem::take(&mut self.buffer);
-        buffer.clear();
-        buffer.extend([0; LENGTH_BYTES]);
-        buffer.push(FORM);
-        let entry = (Numbers::of(node), Changes(changes));
-        self.buffer = postcard::to_extend(&entry, buffer)?;
-        let bytes = self.buffer.len();
-        let Ok(length) = u32::try_from(bytes - LENGTH_BYTES) else {
-            return Ok(None);
-        };
-        self.buffer[..LENGTH_BYTES].copy_from_slice(&length.to_le_bytes());
-        let slots = slots_of(bytes);
+        self.buffer = entry::encode(std::mem::take(&mut self.buffer), self.next, node, changes)?;
+        let slots = slots_of(self.buffer.len());
         Ok((slots <= MAX_ENTRY_SLOTS).then_some(slots))
     }
 
@@ -162,162 +151,6 @@ impl CommitLog {
 
 fn slots_of(bytes: usize) -> u64 {
     bytes.div_ceil(PAYLOAD_BYTES) as u64
-}
-
-/// The numbers in the node's row that change with every commit.
-#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
-struct Numbers {
-    floor: Ballot,
-    commit: u64,
-    clock: HlcTime,
-    records: u64,
-    hints: u64,
-}
-
-impl Numbers {
-    fn of(node: &NodeRow) -> Self {
-        Self {
-            floor: node.floor,
-            commit: node.commit,
-            clock: node.clock,
-            records: node.records,
-            hints: node.hints,
-        }
-    }
-}
-
-/// Serializes the records of a commit; [`Change`] is the form in which they are read.
-struct Changes<'a>(&'a [(Key, KeyChange)]);
-
-impl Serialize for Changes<'_> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_seq(self.0.iter().map(|(key, slot)| ChangeRef(key, slot)))
-    }
-}
-
-struct ChangeRef<'a>(&'a Key, &'a KeyChange);
-
-impl Serialize for ChangeRef<'_> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let mut change = serializer.serialize_tuple(2)?;
-        change.serialize_element(self.0)?;
-        let stored = self.1.now.as_deref();
-        change.serialize_element(&stored.map(|stored| (stored.commit, &stored.record)))?;
-        change.end()
-    }
-}
-
-/// A key and its record after the commit; none if it was dropped.
-type Change = (Key, Option<(u64, Record)>);
-
-/// Applies the whole log to the heap, table `keys` and the node's row, within the open transaction. Returns false if the log was empty.
-pub(crate) fn replay(
-    connection: &Connection,
-    opened: &mut Opened,
-    fingerprints: &Fingerprints,
-) -> Result<bool, HeapError> {
-    let mut node = NodeRow::read(connection)?;
-    let mut last: BTreeMap<Key, Option<Stored>> = BTreeMap::new();
-    let mut position = node.log_start;
-    while let Some(entry) = entry_at(connection, position)? {
-        position += slots_of(LENGTH_BYTES + entry.len());
-        let (numbers, changes) = decode(&entry)?;
-        (node.commit, node.records, node.hints) = (numbers.commit, numbers.records, numbers.hints);
-        node.floor = node.floor.max(numbers.floor);
-        // The row may have a higher clock: a commit of the clock alone writes only there.
-        node.clock = node.clock.max(numbers.clock);
-        for (key, change) in changes {
-            last.insert(key, change.map(|(commit, record)| Stored::new(record, commit)));
-        }
-    }
-    if node.log_start != node.log_fresh && position <= node.log_fresh {
-        let written = node.log_fresh;
-        return Err(broken(&format!(
-            "it ends before slot {position}, and slot {written} was written"
-        ))
-        .into());
-    }
-    if position == node.log_start {
-        return Ok(false);
-    }
-    for (key, stored) in &last {
-        let before = opened.index.get(fingerprints.of(key.as_text()));
-        let before = before.map(|kept| kept.read(key)).transpose()?;
-        let accepted = |stored: Option<&Stored>| stored.map_or(Ballot::ZERO, |stored| stored.record.accepted);
-        opened
-            .tree
-            .change(key, accepted(before.as_ref()), accepted(stored.as_ref()));
-        match stored {
-            Some(stored) => {
-                rows::put_key(connection, key, stored)?;
-                opened.heap.put(key, stored)?;
-            }
-            None => {
-                rows::delete_key(connection, key)?;
-                opened.heap.remove(key);
-            }
-        }
-    }
-    opened.heap.mark(connection)?;
-    tracing::info!(
-        slots = position - node.log_start,
-        records = last.len(),
-        "the commit log was applied"
-    );
-    node.heap_is_complete(position);
-    node.update(connection)?;
-    Ok(true)
-}
-
-/// The entry that begins at this position; none if the log ends before it.
-fn entry_at(connection: &Connection, position: u64) -> rusqlite::Result<Option<Vec<u8>>> {
-    let Some(first) = slot_at(connection, position)? else {
-        return Ok(None);
-    };
-    let Some((length, rest)) = first.split_first_chunk::<LENGTH_BYTES>() else {
-        return Err(broken(&format!("slot {position} is too short")));
-    };
-    let length = u32::from_le_bytes(*length) as usize;
-    let slots = slots_of(LENGTH_BYTES + length);
-    if slots > MAX_ENTRY_SLOTS {
-        return Err(broken(&format!("the entry at slot {position} has {length} bytes")));
-    }
-    let mut entry = rest.to_vec();
-    for position in position + 1..position + slots {
-        let Some(more) = slot_at(connection, position)? else {
-            return Err(broken(&format!("slot {position} is missing")));
-        };
-        entry.extend(more);
-    }
-    entry.truncate(length);
-    Ok(Some(entry))
-}
-
-/// The payload of the slot at this position; none if the row is missing or still holds an older position.
-fn slot_at(connection: &Connection, position: u64) -> rusqlite::Result<Option<Vec<u8>>> {
-    let mut statement = connection.prepare_cached("SELECT bytes FROM log WHERE slot = ?")?;
-    let found = statement.query_row([(position % SLOTS).cast_signed()], |row| {
-        let bytes = row.get_ref(0)?.as_blob()?;
-        let Some((found, payload)) = bytes.split_first_chunk::<POSITION_BYTES>() else {
-            return Err(broken(&format!("slot {position} is too short")));
-        };
-        Ok((u64::from_le_bytes(*found) == position).then(|| payload.to_vec()))
-    });
-    found.optional().map(Option::flatten)
-}
-
-fn decode(entry: &[u8]) -> rusqlite::Result<(Numbers, Vec<Change>)> {
-    match entry.split_first() {
-        Some((&FORM, entry)) => postcard::from_bytes(entry).map_err(|error| broken(&error.to_string())),
-        Some((form, _)) => Err(broken(&format!(
-            "an entry has form {form}, {FORM} is known; start the program that wrote it once more and stop it with SIGTERM"
-        ))),
-        None => Err(broken("an entry is empty")),
-    }
-}
-
-fn broken(what: &str) -> rusqlite::Error {
-    unreadable(0, Type::Blob, format!("the commit log: {what}"))
 }
 
 /// A record that the heap does not have yet.

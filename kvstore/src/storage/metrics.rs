@@ -40,6 +40,9 @@ pub struct StoreMetrics {
     disk_state: Gauge,
     disk_free_bytes: Gauge,
     disk_reserve_bytes: Gauge,
+    damaged_keys: Gauge,
+    pub(crate) damage_found: Counter,
+    pub(crate) scrub_passes: Counter,
 }
 
 impl StoreMetrics {
@@ -76,6 +79,9 @@ impl StoreMetrics {
             ),
             heap_bytes: gauge("heap_bytes", "Bytes of the segments that records are kept in"),
             heap_live_bytes: gauge("heap_live_bytes", "Bytes of live records in the segments"),
+            damaged_keys: gauge("damaged_keys", "Keys whose record is damaged and not restored yet"),
+            damage_found: counter("damage_found", "Damaged files that were found, repaired ones included"),
+            scrub_passes: counter("scrub_passes", "Complete checks of all files"),
             disk_state: gauge(
                 "disk_state",
                 "0 with enough disk space, 1 while it is low, 2 while growth is rejected",
@@ -106,6 +112,10 @@ impl StoreMetrics {
         });
         self.disk_free_bytes.set(saturating(disk.free_bytes));
         self.disk_reserve_bytes.set(saturating(disk.reserve_bytes));
+    }
+
+    pub(crate) fn show_damaged(&self, keys: u64) {
+        self.damaged_keys.set(saturating(keys));
     }
 
     pub(crate) fn show_standing(&self, standing: Standing) {

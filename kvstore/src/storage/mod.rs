@@ -8,6 +8,7 @@
 //! - After a restart, clean or not, everything that was answered is there: records, promises, floor, incarnation, commit number, standing,
 //!   ring document and peers. The node's clock resumes above every ballot it knows.
 //! - A coordinator gets answers according to the node's standing, and never a record of one moment together with the standing of another.
+//! - A record that the disk has damaged is never returned, and its key is never reported absent or older.
 //! - A request is decided under the ring document that it was sent under, or not at all.
 //!
 //! Every change of a record gets its own number (`commit`), which grows by one. A transaction takes as many numbers as it changes records,
@@ -19,6 +20,7 @@
 //! - `log`: the commit log, where every commit goes first. `heap`: the files that hold the records from then on. `checkpoint`: keeps
 //!   SQLite's own log short.
 //! - `view`: the committed state that readers see. `cache`: the LRU cache. `reader`: reads that may wait for the disk. `pages`: lists.
+//! - `checksums`: how damage to the tables shows. `damage`: finding and repairing it.
 //! - `identity`: the node's name and cluster.
 //! - `placement`: the node's ring document. `adoption`: taking a newer one. `sweep`: dropping the records of stale partitions.
 //! - `space`, `reserve`: what a full disk still accepts. `reclaim`: freeing space there. `overtaken`: keeps lists from starving.
@@ -28,6 +30,8 @@ mod adoption;
 mod batch;
 mod cache;
 mod checkpoint;
+mod checksums;
+mod damage;
 mod error;
 mod expiry;
 mod feed;
@@ -117,6 +121,10 @@ const QUEUE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long the sender of a queued job waits for its answer. After that the outcome is unknown.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
 
+/// Why a salvaged node serves nothing.
+pub(crate) const SALVAGED: &str = "this node's database was damaged, so it counts as a lost disk until the other nodes refill it; \
+    without other copies, save its records with `dronedispatch backup --from-nodes`";
+
 /// How a store is opened.
 #[derive(Clone)]
 pub struct StoreOptions {
@@ -156,6 +164,7 @@ pub struct Store {
     metrics: StoreMetrics,
     health: Arc<Health>,
     disk: watch::Receiver<Option<DiskStatus>>,
+    kept_folders: watch::Receiver<Vec<String>>,
     has_stale: Arc<Notify>,
     writer: Arc<Mutex<Option<JoinHandle<()>>>>,
 }
@@ -195,7 +204,9 @@ impl Store {
             node,
             peers,
             placement,
+            was_log_damaged,
         } = opened.loaded;
+        options.metrics.damage_found.inc_by(was_log_damaged.into());
         let view = Arc::new(View::new(
             options.cache,
             Unapplied::none(node),
@@ -240,8 +251,10 @@ impl Store {
             health: Arc::clone(&health),
             has_stale: Arc::clone(&has_stale),
             space,
+            kept_folders: watch::Sender::new(damage::files::kept_folders(path)),
             _lock: opened.lock,
         });
+        let kept_folders = shared.kept_folders.subscribe();
         shared.announce(&node, &placement);
         let writer = Writer::new(shared, opened.writer, checkpoints, found.heap, node, peers);
         let (jobs, queue) = mpsc::channel(QUEUE_JOBS);
@@ -262,6 +275,7 @@ impl Store {
             metrics: options.metrics,
             health,
             disk,
+            kept_folders,
             has_stale,
             writer,
         })
@@ -303,7 +317,7 @@ impl Store {
         *self.disk.borrow()
     }
 
-    /// Makes the writer measure the disk, and reclaim garbage if space is tight. Does not wait for it.
+    /// Makes the writer measure the disk, mend damage, and reclaim garbage if space is tight. Does not wait for it.
     pub(crate) fn check_space(&self) {
         // A writer with a full queue measures the disk before each batch anyway.
         let _ = self.jobs.try_send(Job::CheckSpace);

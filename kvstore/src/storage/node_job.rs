@@ -6,6 +6,7 @@ use register::membership::{self, DropRecords, NodeRequest, NodeStatus};
 use register::repair::merkle::MerkleTree;
 use register::{Ballot, Epoch, Key, Standing};
 
+use super::checksums::{KeySum, sum_keys};
 use super::error::StoreError;
 use super::heap::HeapError;
 use super::job::CommitError;
@@ -24,6 +25,7 @@ const DROPPED_AT_ONCE: i64 = 1_024;
 struct Dropped {
     records: u64,
     hints: u64,
+    key_sum: KeySum,
     /// The hash tree without these records.
     tree: Option<MerkleTree>,
 }
@@ -37,6 +39,10 @@ impl Writer {
     ) -> Result<(bool, NodeStatus), StoreError> {
         let before = self.node.status(&self.peers);
         self.placement.compare(before.epoch, epoch)?;
+        // No node may remember it, if all were damaged. It must not pass for new and report every key absent.
+        if self.node.is_salvaged && matches!(request, NodeRequest::Admit { .. }) {
+            return Ok((false, before));
+        }
         let decision = membership::decide(&before, request, rand::random(), epoch);
         let mut after = decision.status.unwrap_or_else(|| before.clone());
         if after.epoch.is_none() && counts(after.standing) {
@@ -75,6 +81,7 @@ impl Writer {
             let dropped = writer.drop_records(drop)?;
             node.records = writer.node.records.saturating_sub(dropped.records);
             node.hints = writer.node.hints.saturating_sub(dropped.hints);
+            node.key_sum = writer.node.key_sum.minus(dropped.key_sum);
             if after.peers != writer.peers {
                 node_row::write_peers(&writer.connection, &after.peers)?;
             }
@@ -119,6 +126,8 @@ impl Writer {
                 "SELECT key, 0 FROM keys WHERE ?1 IS NOT NULL AND key > ?2 ORDER BY key LIMIT ?3"
             }
         };
+        // A refill relies on the lists of this node, and would take a key that they omit for absent.
+        sum_keys(&self.connection, |_| {})?.verify(self.node.key_sum)?;
         let mut tree = self.shared.tree.copy();
         let (mut after_commit, mut after_key) = (0_i64, String::new());
         loop {
@@ -131,22 +140,23 @@ impl Writer {
             (after_commit, after_key) = (*commit, last.as_text().to_owned());
             // Stale records are left to the sweep.
             for (key, _) in found.iter().filter(|(key, _)| !self.placement.is_stale(key.as_text())) {
-                let stored = match self.shared.view.known(key).read(key) {
+                let stored = match self.shared.view.read(key) {
                     Ok(Some(stored)) => stored,
                     Ok(None) => {
                         let key = key.as_text().to_owned();
                         return Err(HeapError::Missing { key });
                     }
-                    Err(error) => {
-                        // The record stays. It only makes requests for its own key fail.
-                        tracing::warn!(%error, ?key, "a record that cannot be read is not dropped");
-                        continue;
-                    }
+                    // The node goes on abstaining for the key.
+                    Err(_) => continue,
                 };
                 let record = &stored.record;
                 if drop.drops(record.accepted, record.promised) {
                     tree.change(key, record.accepted, Ballot::ZERO);
                     dropped.records += 1;
+                    dropped.key_sum.change(key.as_text(), false, true);
+                    if self.shared.view.is_damaged(key) {
+                        self.shared.tree.outdate(key);
+                    }
                     dropped.hints += u64::from(record.hint_for.is_some());
                     rows::delete_key(&self.connection, key)?;
                     self.heap.remove(key);

@@ -7,6 +7,7 @@ use register::{Ballot, Epoch, HlcTime, Standing};
 use rusqlite::types::Type;
 use rusqlite::{Connection, Row, params};
 
+use super::checksums::{KeySum, Table};
 use super::rows::{ListedRow, ballot_from_sql, ballot_to_sql, unreadable, unsigned};
 
 /// The row of table `node`.
@@ -38,6 +39,10 @@ pub(crate) struct NodeRow {
     pub(crate) log_fresh: u64,
     /// Incremented by every commit after which the heap may hold records that are newer than a reader's copy of the unapplied ones.
     pub(crate) turn: u64,
+    /// The checksum of the keys that have a record.
+    pub(crate) key_sum: KeySum,
+    /// Its records come from a damaged database, and it has not been refilled since.
+    pub(crate) is_salvaged: bool,
 }
 
 impl NodeRow {
@@ -57,6 +62,8 @@ impl NodeRow {
             log_start: 0,
             log_fresh: 0,
             turn: 0,
+            key_sum: KeySum::default(),
+            is_salvaged: false,
         }
     }
 
@@ -82,6 +89,14 @@ impl NodeRow {
         }
     }
 
+    /// No ballot that the node has stored is above this one.
+    pub(crate) fn ballot_bound(&self) -> Ballot {
+        Ballot {
+            time: self.clock,
+            incarnation: u64::MAX,
+        }
+    }
+
     /// Updates the row for the start of a new process.
     pub(crate) fn begin(&mut self, peers: &[Peer]) {
         let before = self.standing;
@@ -98,6 +113,7 @@ impl NodeRow {
         self.standing = status.standing;
         self.epoch = status.epoch;
         self.floor = status.floor;
+        self.is_salvaged &= status.standing != Standing::Voting;
     }
 
     /// Notes that these records are dropped.
@@ -105,6 +121,9 @@ impl NodeRow {
         let hints = dropped.iter().filter(|row| row.is_hint).count();
         self.records = self.records.saturating_sub(dropped.len() as u64);
         self.hints = self.hints.saturating_sub(hints as u64);
+        for row in dropped {
+            self.key_sum.change(row.key.as_text(), true, false);
+        }
     }
 
     /// Notes that the heap has every record: the log is empty and continues at this position.
@@ -113,16 +132,19 @@ impl NodeRow {
         self.turn += 1;
     }
 
-    /// Inserts the row of a new database.
+    /// Inserts the row of a new database, and the first checksums.
     pub(crate) fn create(&self, connection: &Connection) -> rusqlite::Result<()> {
         let sql = "INSERT INTO node (id, incarnation, commit_number, clock, records, hints) VALUES (0, 0, 0, 0, 0, 0)";
         connection.execute(sql, [])?;
+        Table::ALL
+            .iter()
+            .try_for_each(|table| table.store_checksum(connection))?;
         self.update_all(connection)
     }
 
     pub(crate) fn read(connection: &Connection) -> rusqlite::Result<Self> {
         let sql = "SELECT incarnation, floor, commit_number, clock, records, hints, generation, standing, filling_above, epoch, \
-                   returned_commit, log_start, log_fresh, turn FROM node WHERE id = 0";
+                   returned_commit, log_start, log_fresh, turn, key_sum, is_salvaged FROM node WHERE id = 0";
         connection.prepare_cached(sql)?.query_row([], |row| {
             Ok(Self {
                 incarnation: unsigned(row, 0)?,
@@ -138,6 +160,8 @@ impl NodeRow {
                 log_start: unsigned(row, 11)?,
                 log_fresh: unsigned(row, 12)?,
                 turn: unsigned(row, 13)?,
+                key_sum: KeySum(unsigned(row, 14)?),
+                is_salvaged: row.get(15)?,
             })
         })
     }
@@ -145,9 +169,9 @@ impl NodeRow {
     /// Writes the columns that change when records are committed.
     pub(crate) fn update(&self, connection: &Connection) -> rusqlite::Result<()> {
         let sql = "UPDATE node SET floor = ?, commit_number = ?, clock = ?, records = ?, hints = ?, log_start = ?, log_fresh = ?, \
-                   turn = ? WHERE id = 0";
+                   turn = ?, key_sum = ? WHERE id = 0";
         let mut statement = connection.prepare_cached(sql)?;
-        statement.execute(params![
+        let values = params![
             ballot_to_sql(self.floor),
             self.commit.cast_signed(),
             self.clock.to_bits().cast_signed(),
@@ -156,25 +180,27 @@ impl NodeRow {
             self.log_start.cast_signed(),
             self.log_fresh.cast_signed(),
             self.turn.cast_signed(),
-        ])?;
-        Ok(())
+            self.key_sum.0.cast_signed(),
+        ];
+        Table::Node.change(connection, || statement.execute(values))
     }
 
     /// Writes the whole row.
     pub(crate) fn update_all(&self, connection: &Connection) -> rusqlite::Result<()> {
         self.update(connection)?;
-        let sql = "UPDATE node SET incarnation = ?, generation = ?, standing = ?, filling_above = ?, epoch = ?, returned_commit = ? \
-                   WHERE id = 0";
+        let sql = "UPDATE node SET incarnation = ?, generation = ?, standing = ?, filling_above = ?, epoch = ?, returned_commit = ?, \
+                   is_salvaged = ? WHERE id = 0";
         let (standing, above) = standing_to_sql(self.standing);
-        connection.prepare_cached(sql)?.execute(params![
+        let values = params![
             self.incarnation.cast_signed(),
             self.generation.cast_signed(),
             standing,
             ballot_to_sql(above),
             self.epoch.map(|epoch| epoch.0.cast_signed()),
             self.returned_commit.cast_signed(),
-        ])?;
-        Ok(())
+            self.is_salvaged,
+        ];
+        Table::Node.change(connection, || connection.prepare_cached(sql)?.execute(values))
     }
 }
 
@@ -225,6 +251,7 @@ pub(crate) fn read_peers(connection: &Connection) -> rusqlite::Result<Vec<Peer>>
 
 /// Replaces all remembered peers. There are only a few.
 pub(crate) fn write_peers(connection: &Connection, peers: &[Peer]) -> rusqlite::Result<()> {
+    Table::Peers.verify(connection)?;
     connection.prepare_cached("DELETE FROM peers")?.execute([])?;
     let sql = "INSERT INTO peers (name, generation, incarnation, commit_number) VALUES (?, ?, ?, ?)";
     let mut insert = connection.prepare_cached(sql)?;
@@ -236,5 +263,5 @@ pub(crate) fn write_peers(connection: &Connection, peers: &[Peer]) -> rusqlite::
             peer.commit.cast_signed(),
         ])?;
     }
-    Ok(())
+    Table::Peers.store_checksum(connection)
 }

@@ -15,26 +15,31 @@ use std::sync::Arc;
 use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::time::Duration;
 
+use register::Key;
 use register::membership::Peer;
 use rusqlite::config::DbConfig;
 use rusqlite::{Connection, ErrorCode, OpenFlags, Transaction, TransactionBehavior};
 
+use super::checksums::{Table, sum_keys};
+use super::damage::files::finish_replacement;
+use super::error::damaged;
 use super::heap::{self, Fingerprints, Heap, HeapError};
-use super::log;
+use super::log::replay;
 use super::node_row::{self, NodeRow};
 use super::placement::Placement;
 use super::reader::THREADS;
+use super::rows;
 use super::schema::{self, APPLICATION_ID, OLDEST_VERSION, SCHEMA_VERSION};
 use super::space;
 
 pub use error::OpenError;
 
 /// How long the integrity check at start may take. It covers only part of a large database. The start also reads the keys and ballots of
-/// all records to build the hash tree. Damage found later fails only the request that runs into it.
+/// all records to build the hash tree. The scrub checks the rest.
 const CHECK_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Prepared statements cached per connection: more than there are.
-const STATEMENT_CACHE: usize = 32;
+const STATEMENT_CACHE: usize = 48;
 
 /// Size of the writer's page cache. SQLite reads a negative number as KiB. It holds the upper levels of the B-trees for a million
 /// records. A larger one would fill with pages of the commit log and with leaves, which the operating system caches too.
@@ -63,6 +68,7 @@ pub(crate) fn open(
     let lock = claim(path)?;
     let sqlite = |source: rusqlite::Error| OpenError::of_sqlite(path, source);
     let heap_error = |source: HeapError| OpenError::of_heap(path, source);
+    finish_replacement(path).map_err(heap_error)?;
     match look_at_header(path)? {
         // A failed sync may have ended the previous process.
         Header::Ours => rewrite_log(path).map_err(heap_error)?,
@@ -81,6 +87,9 @@ pub(crate) fn open(
         });
     }
     let content = recognise(&connection, path, sqlite)?;
+    if connection.is_readonly("main").map_err(sqlite)? {
+        return Err(sqlite(damaged("its header forbids writing")));
+    }
     if content == Content::Nothing {
         if let Some((_, segment)) = heap::segments_beside(path).map_err(heap_error)?.pop() {
             let detail = format!("it is empty, and {segment:?} has records of one that was here");
@@ -129,6 +138,8 @@ pub(crate) struct Loaded {
     pub(crate) node: NodeRow,
     pub(crate) peers: Vec<Peer>,
     pub(crate) placement: Arc<Placement>,
+    /// The commit log had damage, though it named every key.
+    pub(crate) was_log_damaged: bool,
 }
 
 /// Opens the heap, applies the commit log, and applies `change` to the node's row, all durably. For `is_read` see [`Heap::open`].
@@ -140,31 +151,67 @@ pub(crate) fn load(
     change: impl FnOnce(&mut NodeRow, &[Peer]),
 ) -> Result<Loaded, HeapError> {
     let transaction = Transaction::new_unchecked(connection, TransactionBehavior::Immediate)?;
-    let mut found = Heap::open(path, &transaction, fingerprints, is_read)?;
-    let replayed = log::replay(&transaction, &mut found, fingerprints)?;
+    Table::ALL.iter().try_for_each(|table| table.verify(&transaction))?;
     let before = NodeRow::read(&transaction)?;
+    // Before the heap deletes what follows its last mark: if the log is broken, a rescue finds records there.
+    let logged = replay::read(&transaction)?;
+    let mut found = Heap::open(path, &transaction, fingerprints, is_read)?;
+    let mut node = logged.node;
+    if logged.end != node.log_start {
+        replay::apply(&transaction, &mut found, fingerprints, &logged.records)?;
+        let (slots, records) = (logged.end - node.log_start, logged.records.len());
+        tracing::info!(slots, records, "the commit log was applied");
+        node.heap_is_complete(logged.end);
+    }
+    if logged.has_key_sum {
+        found.key_sum.verify(node.key_sum)?;
+    }
+    if !logged.is_intact {
+        tracing::error!(
+            ?path,
+            "the commit log is damaged; the node abstains for the keys that it cannot read"
+        );
+    }
+    (node.key_sum, node.hints) = (found.key_sum, rows::count_hints(&transaction)?);
     let peers = node_row::read_peers(&transaction)?;
     let placement = Arc::new(Placement::read(&transaction)?);
-    let mut node = before;
     change(&mut node, &peers);
     if node != before {
         node.update_all(&transaction)?;
     }
-    if replayed || node != before {
-        transaction.commit()?;
-    }
+    transaction.commit()?;
     found.index.apply(&found.heap.keep());
-    match found.index.missing() {
-        0 => Ok(Loaded {
-            found,
-            node,
-            peers,
-            placement,
-        }),
-        keys => Err(HeapError::Damaged {
-            path: path.to_owned(),
-            what: format!("or incomplete: {keys} keys have no record in the segments beside it"),
-        }),
+    if !found.index.is_complete() {
+        name_damaged_keys(connection, &mut found.index, fingerprints, &node)?;
+    }
+    Ok(Loaded {
+        found,
+        node,
+        peers,
+        placement,
+        was_log_damaged: !logged.is_intact,
+    })
+}
+
+/// Fails if a key has no record at all, not even a damaged one.
+fn name_damaged_keys(
+    connection: &Connection,
+    index: &mut heap::Index,
+    fingerprints: &Fingerprints,
+    node: &NodeRow,
+) -> rusqlite::Result<()> {
+    let mut missing = 0;
+    sum_keys(connection, |text| {
+        match (index.get(fingerprints.of(text)), Key::from_text(text)) {
+            (Some(kept), Some(key)) => index
+                .damaged
+                .extend(kept.is_damaged().then_some((key, node.ballot_bound()))),
+            _ => missing += 1,
+        }
+    })?;
+    match missing {
+        0 => Ok(()),
+        keys => Err(damaged(format!("{keys} keys have no record in the segments beside it"))),
     }
 }
 
@@ -201,12 +248,24 @@ pub(crate) fn prepare_writer(connection: &Connection) -> rusqlite::Result<()> {
 
 /// Opens the read-only connections.
 pub(crate) fn open_readers(path: &Path) -> rusqlite::Result<Vec<Connection>> {
-    let open = |_| {
-        let connection = connect(path, OpenFlags::SQLITE_OPEN_READ_ONLY)?;
-        connection.pragma_update(None, "cache_size", READER_CACHE)?;
-        Ok(connection)
-    };
-    (0..THREADS).map(open).collect()
+    (0..THREADS).map(|_| open_reader(path)).collect()
+}
+
+pub(crate) fn open_reader(path: &Path) -> rusqlite::Result<Connection> {
+    let connection = connect(path, OpenFlags::SQLITE_OPEN_READ_ONLY)?;
+    connection.pragma_update(None, "cache_size", READER_CACHE)?;
+    Ok(connection)
+}
+
+/// Checks that the header of a database in use still names this program and this schema.
+pub(crate) fn check_header(connection: &Connection) -> rusqlite::Result<()> {
+    for (field, expected) in [("application_id", APPLICATION_ID), ("user_version", SCHEMA_VERSION)] {
+        let found: i32 = connection.pragma_query_value(None, field, |row| row.get(0))?;
+        if found != expected {
+            return Err(damaged(format!("{field} is {found}; expected {expected}")));
+        }
+    }
+    Ok(())
 }
 
 /// Opens the connection for checkpoints. It syncs in the same way as the writer.
@@ -229,7 +288,7 @@ pub(crate) fn close_for_good(connection: Connection) -> rusqlite::Result<()> {
 }
 
 /// Takes the lock file beside the database. The lock ends with the process, however that ends.
-fn claim(path: &Path) -> Result<File, OpenError> {
+pub(crate) fn claim(path: &Path) -> Result<File, OpenError> {
     let dir = heap::folder_of(path);
     if !dir.is_dir() {
         return Err(OpenError::NoDirectory {

@@ -3,6 +3,8 @@
 //! SQLite provides the order, from a snapshot of table `keys`. The records come from the heap, or from the commit log if the heap does not
 //! have them yet. No list has keys of stale partitions, and only [`List::Keys`] has the ring's own keys.
 
+mod key_range;
+
 use std::collections::HashSet;
 use std::ops::{Bound, ControlFlow, Range};
 use std::sync::Arc;
@@ -12,14 +14,16 @@ use register::partition::partition_of_text;
 use register::repair::merkle::leaf_of_text;
 use register::scan::{BallotBytes, Partitions, ScanRange, ScanRecord, ScanValue};
 use register::{Ballot, Key, Standing, State};
-use rusqlite::{Connection, Params, params};
+use rusqlite::{Connection, OptionalExtension, Params};
 
+use super::error::damaged;
 use super::heap::{Fingerprint, HeapError, IndexEntry, RecordLocation, Segments, Window};
 use super::log::Unapplied;
 use super::node_row::NodeRow;
 use super::placement::Placement;
-use super::rows::{self, Stored, unsigned};
+use super::rows::{self, DAMAGED, Stored, unsigned};
 use super::view::View;
+use key_range::KeyRange;
 
 /// A page ends early once its values exceed this many bytes, so that no answer grows without bound.
 pub const MAX_PAGE_BYTES: usize = 4 * 1024 * 1024;
@@ -45,6 +49,8 @@ pub struct Page {
     pub incarnation: u64,
     /// Whether the node voted in that snapshot.
     pub standing: Standing,
+    /// The keys among the records whose own record is damaged. Lists in commit order leave them out.
+    pub(crate) damaged: Vec<Key>,
 }
 
 /// One page of a scan, read from one snapshot.
@@ -62,47 +68,6 @@ pub struct ScanPage {
     pub incarnation: u64,
     /// As in [`Page`].
     pub standing: Standing,
-}
-
-/// The range of keys that a list covers.
-struct KeyRange<'a> {
-    low: &'a str,
-    /// `low` itself is excluded.
-    low_is_seen: bool,
-    /// The first key beyond the range; none if the range has no upper end.
-    high: Option<String>,
-    reverse: bool,
-}
-
-impl<'a> KeyRange<'a> {
-    fn new(prefix: &'a str, after: Option<&'a str>, reverse: bool) -> Self {
-        // Text is compared byte by byte. For UTF-8 this is the order of code points.
-        let (mut low, mut high, mut low_is_seen) = (prefix, successor(prefix), false);
-        match after {
-            Some(after) if !reverse && after >= prefix => (low, low_is_seen) = (after, true),
-            Some(after) if reverse && high.as_deref().is_none_or(|high| after < high) => high = Some(after.to_owned()),
-            _ => {}
-        }
-        Self {
-            low,
-            low_is_seen,
-            high,
-            reverse,
-        }
-    }
-}
-
-/// The SQL statement for a [`KeyRange`]. Each combination of bounds has its own statement, so that SQLite starts at the bound instead of
-/// testing every row.
-fn key_range_sql(keys: &KeyRange<'_>) -> &'static str {
-    match (keys.low_is_seen, keys.high.is_some(), keys.reverse) {
-        (false, false, false) => "SELECT key FROM keys WHERE key >= ?1 AND ?2 IS NULL ORDER BY key",
-        (false, false, true) => "SELECT key FROM keys WHERE key >= ?1 AND ?2 IS NULL ORDER BY key DESC",
-        (false, true, false) => "SELECT key FROM keys WHERE key >= ?1 AND key < ?2 ORDER BY key",
-        (false, true, true) => "SELECT key FROM keys WHERE key >= ?1 AND key < ?2 ORDER BY key DESC",
-        (true, false, _) => "SELECT key FROM keys WHERE key > ?1 AND ?2 IS NULL ORDER BY key",
-        (true, true, _) => "SELECT key FROM keys WHERE key > ?1 AND key < ?2 ORDER BY key",
-    }
 }
 
 /// Hints in commit order.
@@ -194,11 +159,12 @@ impl<'a> RecordSnapshot<'a> {
     }
 
     /// Calls `each` for the records of a list that `pick` selects, in order, until `each` or `pick` stops it. Returns true if the end of
-    /// the list was reached.
+    /// the list was reached. `is_inside` sees each row first, and says whether it still belongs to the list.
     fn list<'s>(
         &'s self,
         (sql, parameters): (&str, impl Params),
         (later, order): (UnappliedRecords<'s>, Order),
+        mut is_inside: impl FnMut(&str) -> Result<bool, HeapError>,
         mut pick: impl FnMut(ListedKey<'_>) -> Pick,
         each: impl FnMut(ListedRecord<'_>) -> Result<ControlFlow<()>, HeapError>,
     ) -> Result<bool, HeapError> {
@@ -228,6 +194,10 @@ impl<'a> RecordSnapshot<'a> {
                         },
                     })
                 }
+            };
+            let next = match next {
+                Some(next) => is_inside(next.key)?.then_some(next),
+                None => None,
             };
             let comes_first = |(key, stored): &(&Key, Option<&Stored>)| match (next, order) {
                 (None, _) => true,
@@ -261,7 +231,40 @@ impl<'a> RecordSnapshot<'a> {
     ) -> Result<bool, HeapError> {
         let order = if keys.reverse { Order::KeyReverse } else { Order::Key };
         let later = (self.later_in(keys, order), order);
-        self.list((key_range_sql(keys), params![keys.low, keys.high]), later, pick, each)
+        // A damaged key can make SQLite start too late, or look like the end of the range. So the rows on both sides are checked too.
+        let (ahead, behind) = keys.sql();
+        let before = self
+            .keys
+            .prepare_cached(behind)?
+            .query_row([keys.start()], |row| row.get::<_, String>(0));
+        let mut previous = before.optional()?;
+        previous.as_deref().map_or(Ok(()), |key| self.check_exists(key))?;
+        let is_inside = |key: &str| {
+            if previous
+                .as_deref()
+                .is_some_and(|previous| !keys.is_in_order(previous, key))
+            {
+                return Err(damaged(format!("table keys: {key:?} is out of order")).into());
+            }
+            key.clone_into(previous.get_or_insert_default());
+            if keys.contains(key) {
+                Ok(true)
+            } else {
+                self.check_exists(key).map(|()| false)
+            }
+        };
+        self.list((ahead, [keys.start()]), later, is_inside, pick, each)
+    }
+
+    /// Checks a row of table `keys` against the index in memory.
+    fn check_exists(&self, key: &str) -> Result<(), HeapError> {
+        if self.unapplied.records().contains_key(key) || self.view.location(key).is_some() {
+            Ok(())
+        } else if self.view.unapplied().node.turn == self.unapplied.node.turn {
+            Err(missing(key))
+        } else {
+            Err(HeapError::MovedOn)
+        }
     }
 
     /// The unapplied records in a range of keys.
@@ -294,10 +297,11 @@ impl<'a> RecordSnapshot<'a> {
         Box::new(found.into_iter().map(|(key, stored)| (key, Some(stored))))
     }
 
-    fn page(&self, records: Vec<PageRecord>, end: bool) -> Page {
+    fn page(&self, records: Vec<PageRecord>, damaged: Vec<Key>, end: bool) -> Page {
         let node = &self.unapplied.node;
         Page {
             records,
+            damaged,
             end,
             floor: node.floor,
             commit: node.commit,
@@ -320,8 +324,7 @@ impl<'a> ListedKey<'a> {
 /// A record of a list, and where it is.
 enum ListedRecord<'a> {
     UnappliedRecord(&'a str, &'a Stored),
-    /// The entry is none only if the database has a key without a record.
-    InHeap(&'a str, Option<InHeap<'a>>, &'a mut Window),
+    InHeap(&'a str, InHeap<'a>, &'a mut Window),
 }
 
 /// The index entry of a record in the heap.
@@ -329,11 +332,18 @@ struct InHeap<'a> {
     key: Fingerprint,
     held: IndexEntry,
     segments: &'a Segments,
+    view: &'a View,
 }
 
 impl InHeap<'_> {
-    fn kept(&self) -> Option<RecordLocation> {
-        self.segments.kept(self.key, self.held)
+    /// Runs `read` on the record's location. None if the record is damaged.
+    fn read<T>(&self, key: &str, read: impl FnOnce(&RecordLocation) -> Result<T, HeapError>) -> Option<T> {
+        let kept = self.segments.kept(self.key, self.held)?;
+        let found = read(&kept).ok();
+        if found.is_none() {
+            self.view.report_damage(&Key::from_text(key)?, &kept);
+        }
+        found
     }
 }
 
@@ -345,48 +355,45 @@ impl<'a> ListedRecord<'a> {
     }
 
     /// The digest of the record, see [`register::state::copy_digest`].
-    fn digest(&self) -> Result<u64, HeapError> {
+    fn digest(&self) -> u64 {
         match self {
-            Self::UnappliedRecord(_, stored) => Ok(stored.digest),
-            Self::InHeap(key, found, _) => Ok(found.as_ref().ok_or_else(|| missing(key))?.held.digest),
+            Self::UnappliedRecord(_, stored) => stored.digest,
+            Self::InHeap(_, found, _) => found.held.digest,
         }
     }
 
-    /// The complete record.
-    fn page_record(self) -> Result<PageRecord, HeapError> {
+    /// The complete record of this key; none if it is damaged.
+    fn page_record(self, key: &Key) -> Option<PageRecord> {
         match self {
-            Self::UnappliedRecord(key, stored) => Ok(page_record(rows::key_of(key)?, stored)),
-            Self::InHeap(key, found, window) => {
-                let kept = found.and_then(|found| found.kept()).ok_or_else(|| missing(key))?;
-                let key = rows::key_of(key)?;
-                let stored = window.read_stored(&kept, &key)?;
-                Ok(page_record(key, &stored))
+            Self::UnappliedRecord(_, stored) => Some(page_record(key.clone(), stored)),
+            Self::InHeap(text, found, window) => {
+                let stored = found.read(text, |kept| window.read_stored(kept, key))?;
+                Some(page_record(key.clone(), &stored))
             }
         }
     }
 
-    /// Calls `show` with the record's value as a scan returns it. Nothing is copied.
-    fn told<T>(self, show: impl FnOnce(ScanValue<'_>) -> T) -> Result<T, HeapError> {
+    /// Calls `show` with the record's value as a scan returns it, unless the record is damaged. Nothing is copied.
+    fn told<T>(self, show: impl FnOnce(ScanValue<'_>) -> T) -> Option<T> {
         match self {
             Self::UnappliedRecord(_, stored) => {
                 let state = stored.record.state.as_ref();
                 let version = state.map_or(Ballot::ZERO, |state| state.version).to_bytes();
-                Ok(show(ScanValue {
+                Some(show(ScanValue {
                     value: state.and_then(|state| state.value.as_deref()),
                     version: BallotBytes::of(&version),
                     expires_at_ms: state.and_then(|state| state.expires_at_ms),
                 }))
             }
-            Self::InHeap(key, found, window) => {
-                let kept = found.and_then(|found| found.kept()).ok_or_else(|| missing(key))?;
-                window.read(&kept, key, |entry| {
+            Self::InHeap(key, found, window) => found.read(key, |kept| {
+                window.read(kept, key, |entry| {
                     Ok(show(ScanValue {
                         value: entry.value,
                         version: entry.version,
                         expires_at_ms: entry.expires_at_ms,
                     }))
                 })
-            }
+            }),
         }
     }
 }
@@ -448,14 +455,20 @@ impl<'a, E: FnMut(ListedRecord<'_>) -> Result<ControlFlow<()>, HeapError>> Looku
         self.has_shown = true;
         let mut in_heap = in_heap.into_iter().zip(held).map(|(key, held)| {
             let (held, segments) = (held?, &*segments);
-            Some(InHeap { key, held, segments })
+            Some(InHeap {
+                key,
+                held,
+                segments,
+                view,
+            })
         });
         // Every batch needs a new window: bytes read ahead earlier may have been overwritten.
         let mut window = Window::default();
         for (key, stored) in records {
+            let key = &texts[key];
             let found = match stored {
-                Some(stored) => ListedRecord::UnappliedRecord(&texts[key], stored),
-                None => ListedRecord::InHeap(&texts[key], in_heap.next().flatten(), &mut window),
+                Some(stored) => ListedRecord::UnappliedRecord(key, stored),
+                None => ListedRecord::InHeap(key, in_heap.next().flatten().ok_or_else(|| missing(key))?, &mut window),
             };
             let shown = (self.each)(found);
             if shown?.is_break() {
@@ -496,17 +509,18 @@ pub(crate) fn read_scan(snapshot: &RecordSnapshot<'_>, range: &ScanRange, limit:
 }
 
 /// Appends a record to a scan's answer. Its value is included, and read, only if its key's partition is in `tell`.
-fn write_scan_record(found: ListedRecord<'_>, tell: &Partitions, to: Vec<u8>) -> Result<Vec<u8>, HeapError> {
-    let (key, digest) = (found.key(), found.digest()?);
-    let written = if digest == 0 || !tell.contains(partition_of_text(key)) {
-        let told = None;
-        postcard::to_extend(&ScanRecord { key, digest, told }, to)
-    } else {
-        found.told(|told| {
-            let told = Some(told);
-            postcard::to_extend(&ScanRecord { key, digest, told }, to)
-        })?
+fn write_scan_record(found: ListedRecord<'_>, tell: &Partitions, mut to: Vec<u8>) -> Result<Vec<u8>, HeapError> {
+    let (key, digest) = (found.key(), found.digest());
+    let mut write = |digest, told: Option<ScanValue<'_>>| {
+        postcard::to_extend(&ScanRecord { key, digest, told }, std::mem::take(&mut to))
     };
+    let written = match digest {
+        DAMAGED => None,
+        _ if digest == 0 || !tell.contains(partition_of_text(key)) => Some(write(digest, None)),
+        _ => found.told(|told| write(digest, Some(told))),
+    };
+    // A damaged record agrees with no other copy, so the coordinator reads the key from a quorum.
+    let written = written.unwrap_or_else(|| write(rand::random::<u64>().max(1), None));
     written.map_err(|error| rusqlite::Error::ToSqlConversionFailure(Box::new(error)).into())
 }
 
@@ -524,20 +538,28 @@ fn take_from(left: &mut usize, is_listed: bool) -> Pick {
 
 /// A page of a list for which an index finds exactly the listed records.
 pub(crate) fn read_page(snapshot: &RecordSnapshot<'_>, list: &List, limit: usize) -> Result<Page, HeapError> {
-    let (mut records, mut bytes) = (Vec::new(), 0);
+    let (mut records, mut damaged, mut bytes) = (Vec::new(), Vec::new(), 0);
     let mut left = limit + 1;
     let pick = |next: ListedKey<'_>| {
         let is_listed = match list {
             List::Keys { .. } => !snapshot.placement.is_stale(next.key),
-            _ => snapshot.is_in_partition(next.key),
+            // Damaged hints must not use up the page.
+            _ => {
+                snapshot.is_in_partition(next.key)
+                    && !Key::from_text(next.key).is_some_and(|key| snapshot.view.is_damaged(&key))
+            }
         };
         take_from(&mut left, is_listed)
     };
     let collect = |found: ListedRecord<'_>| {
-        if records.len() >= limit || bytes >= MAX_PAGE_BYTES {
+        if records.len() + damaged.len() >= limit || bytes >= MAX_PAGE_BYTES {
             return Ok(ControlFlow::Break(()));
         }
-        let record = found.page_record()?;
+        let key = rows::key_of(found.key())?;
+        let Some(record) = found.page_record(&key) else {
+            damaged.extend(matches!(list, List::Keys { .. }).then_some(key));
+            return Ok(ControlFlow::Continue(()));
+        };
         bytes += size_of::<Stored>() + record.held.state.as_ref().map_or(0, State::size_bytes);
         records.push(record);
         Ok(ControlFlow::Continue(()))
@@ -549,12 +571,18 @@ pub(crate) fn read_page(snapshot: &RecordSnapshot<'_>, list: &List, limit: usize
         List::Hints { after_commit } => {
             let later = snapshot.later_after(*after_commit, rows::is_hint);
             let after_commit = [after_commit.cast_signed()];
-            snapshot.list((HINTS_SQL, after_commit), (later, Order::Commit), pick, collect)?
+            snapshot.list(
+                (HINTS_SQL, after_commit),
+                (later, Order::Commit),
+                |_| Ok(true),
+                pick,
+                collect,
+            )?
         }
         // These need a [`Walk`].
         List::Ended { .. } | List::Leaves { .. } => return Err(rusqlite::Error::InvalidQuery.into()),
     };
-    Ok(snapshot.page(records, end))
+    Ok(snapshot.page(records, damaged, end))
 }
 
 fn page_record(key: Key, stored: &Stored) -> PageRecord {
@@ -601,7 +629,7 @@ impl Walk {
 
     /// Selects among the next [`MAX_VISITED_KEYS`] keys. Call it again to continue after them if nothing was found.
     pub(crate) fn step(&mut self, snapshot: &RecordSnapshot<'_>, limit: usize) -> Result<Page, HeapError> {
-        let (mut visited, mut records, mut bytes) = (0, Vec::new(), 0);
+        let (mut visited, mut records, mut damaged, mut bytes) = (0, Vec::new(), Vec::new(), 0);
         let before = self.clone();
         let pick = |next: ListedKey<'_>| {
             if visited >= MAX_VISITED_KEYS {
@@ -616,17 +644,17 @@ impl Walk {
         };
         let with_states = matches!(before, Self::Ended { .. });
         let collect = |found: ListedRecord<'_>| {
-            if records.len() >= limit || bytes >= MAX_PAGE_BYTES {
+            if records.len() + damaged.len() >= limit || bytes >= MAX_PAGE_BYTES {
                 return Ok(ControlFlow::Break(()));
             }
-            match found.page_record() {
-                Ok(mut record) => {
+            let key = rows::key_of(found.key())?;
+            match found.page_record(&key) {
+                Some(mut record) => {
                     record.held.state = record.held.state.filter(|_| with_states);
                     bytes += record.held.state.as_ref().map_or(0, State::size_bytes) + record.key.as_text().len();
                     records.push(record);
                 }
-                // One unreadable key must not stop the maintenance of all others.
-                Err(error) => tracing::warn!(%error, "skipping a damaged record in a listing"),
+                None => damaged.extend(matches!(before, Self::Leaves { .. }).then_some(key)),
             }
             Ok(ControlFlow::Continue(()))
         };
@@ -640,11 +668,11 @@ impl Walk {
                 let values =
                     i64::try_from(MAX_VISITED_KEYS + snapshot.unapplied.records().len() + 1).unwrap_or(i64::MAX);
                 let bounds = [after_commit.cast_signed(), rows::signed_ms(*expired_at_ms), values];
-                snapshot.list((ENDED_SQL, bounds), (later, Order::Commit), pick, collect)?
+                snapshot.list((ENDED_SQL, bounds), (later, Order::Commit), |_| Ok(true), pick, collect)?
             }
             Self::Leaves { after, .. } => snapshot.list_keys(&KeyRange::new("", Some(after), false), pick, collect)?,
         };
-        Ok(snapshot.page(records, end))
+        Ok(snapshot.page(records, damaged, end))
     }
 
     /// Records the progress, and decides whether the record is selected.
@@ -660,47 +688,6 @@ impl Walk {
             Self::Leaves { leaves, after } => {
                 next.key.clone_into(after);
                 leaves.contains(&leaf_of_text(next.key))
-            }
-        }
-    }
-}
-
-/// The smallest text above every text that starts with `prefix`; none if there is no such text.
-fn successor(prefix: &str) -> Option<String> {
-    let mut text = prefix.to_owned();
-    while let Some(last) = text.pop() {
-        // Surrogates are not characters, so the next character may be further away than the next number.
-        let next = (u32::from(last) + 1..=u32::from(char::MAX)).find_map(char::from_u32);
-        if let Some(next) = next {
-            text.push(next);
-            return Some(text);
-        }
-    }
-    None
-}
-
-#[cfg(test)]
-mod tests {
-    use proptest::prelude::*;
-
-    use super::*;
-
-    #[test]
-    fn successors() {
-        assert_eq!(successor("da"), Some("db".to_owned()));
-        assert_eq!(successor("d\u{D7FF}"), Some("d\u{E000}".to_owned()));
-        assert_eq!(successor("d\u{10FFFF}"), Some("e".to_owned()));
-        assert_eq!(successor("\u{10FFFF}"), None);
-        assert_eq!(successor(""), None);
-    }
-
-    proptest! {
-        #[test]
-        fn the_successor_parts_texts_with_the_prefix_from_those_above(prefix in ".{0,3}", rest in ".{0,3}", other in ".{0,4}") {
-            if let Some(successor) = successor(&prefix) {
-                let with_prefix = format!("{prefix}{rest}");
-                prop_assert!(with_prefix < successor);
-                prop_assert!(other.starts_with(&prefix) || other < prefix || other >= successor);
             }
         }
     }

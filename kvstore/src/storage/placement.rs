@@ -11,6 +11,7 @@ use register::{Epoch, Key};
 use rusqlite::Connection;
 use rusqlite::types::Type;
 
+use super::checksums::Table;
 use super::error::RingError;
 use super::rows::unreadable;
 
@@ -150,7 +151,8 @@ impl Placement {
     pub(super) fn write(&self, connection: &Connection) -> rusqlite::Result<()> {
         let json = self.place().map(serde_json::to_string).transpose();
         let json = json.map_err(|error| rusqlite::Error::ToSqlConversionFailure(Box::new(error)))?;
-        connection.execute("UPDATE node SET place = ? WHERE id = 0", [json])?;
-        Ok(())
+        Table::Node.change(connection, || {
+            connection.execute("UPDATE node SET place = ? WHERE id = 0", [json])
+        })
     }
 }

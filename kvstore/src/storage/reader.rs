@@ -61,7 +61,15 @@ const SNAPSHOT_PAUSE: Duration = Duration::from_millis(1);
 /// A key whose record is to be read, and its location.
 pub(crate) type ReadTarget = (Key, RecordLocation);
 /// The record, or why it cannot be read.
-pub(crate) type RecordResult = Result<Arc<Stored>, String>;
+pub(crate) type RecordResult = Result<Arc<Stored>, ReadError>;
+
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum ReadError {
+    #[error("more than {MAX_READ_BYTES} bytes asked for at once; ask for fewer keys")]
+    TooMuch,
+    #[error("{}", register::damage::ABSTAINS)]
+    Damaged,
+}
 
 /// Reads records and lists, with blocking threads and connections for them.
 #[derive(Debug, Clone)]
@@ -93,7 +101,10 @@ impl Readers {
     }
 
     /// Runs `work` on a blocking thread.
-    async fn in_thread<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> Result<T, StoreError> {
+    pub(super) async fn in_thread<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, StoreError> {
         let permit = Arc::clone(&self.permits).acquire_owned().await;
         let permit = permit.map_err(|_| StoreError::Closed)?;
         let task = tokio::task::spawn_blocking(move || {
@@ -141,11 +152,11 @@ impl Readers {
         let (view, idle) = (Arc::clone(view), Arc::clone(&self.idle));
         let task = self.in_thread(move || {
             let idle = idle.read().unwrap_or_else(PoisonError::into_inner);
-            let Some(mut connection) = lock(&idle).pop() else {
+            let Some(mut connection) = (!view.has_damaged_database()).then(|| lock(&idle).pop()).flatten() else {
                 let reason = "the disk has failed, and the database is being opened again; ask again".to_owned();
                 return Err(StoreError::Failed { reason });
             };
-            let result = read_snapshot(&mut connection, &view, read);
+            let result = read_snapshot(&mut connection, &view, read).inspect_err(|error| view.check_error(error));
             lock(&idle).push(connection);
             result.map_err(|error| StoreError::Failed {
                 reason: format!("cannot read the database: {error}"),
@@ -182,7 +193,7 @@ impl Readers {
                 // The floor from before the walk. If it rises during the walk, the next page shows it.
                 page.floor = before.floor;
             }
-            if page.end || !page.records.is_empty() {
+            if page.end || !page.records.is_empty() || !page.damaged.is_empty() {
                 return Ok(page);
             }
             (walk, before) = (ahead, Some(page));
@@ -247,12 +258,10 @@ impl ReadBatch {
     /// Reads the next record, unless the call has exceeded its limit.
     fn next(&mut self, (key, kept): &ReadTarget) {
         let record = if self.bytes >= MAX_READ_BYTES {
-            Err(format!(
-                "more than {MAX_READ_BYTES} bytes asked for at once; ask for fewer keys"
-            ))
+            Err(ReadError::TooMuch)
         } else {
             let stored = self.window.read_stored(kept, key).map(Arc::new);
-            stored.map_err(|error| format!("cannot read the record of {key:?}: {error}"))
+            stored.map_err(|_| ReadError::Damaged)
         };
         self.bytes += record.as_ref().map_or(0, |stored| stored.record.size_bytes());
         self.records.push(record);
@@ -372,7 +381,7 @@ mod tests {
                 for (number, record) in (0..).zip(read) {
                     match record {
                         Ok(record) => assert_eq!(*record, stored(number)),
-                        Err(why) => assert!(number == 7 && why.contains(r#""da8" instead of "da7""#), "{why}"),
+                        Err(why) => assert!(number == 7 && matches!(why, ReadError::Damaged), "{why}"),
                     }
                 }
             }

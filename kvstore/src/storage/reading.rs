@@ -6,6 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use register::damage::ABSTAINS;
 use register::message::{List, Reply, Request};
 use register::scan::ScanRange;
 use register::{Epoch, Key};
@@ -15,7 +16,7 @@ use super::error::{RingError, StoreError};
 use super::feed::FeedPage;
 use super::pages::{Page, ScanPage};
 use super::placement::Placement;
-use super::reader::ReadTarget;
+use super::reader::{ReadError, ReadTarget};
 use super::rows::Stored;
 use super::view::{Lookup, Lookups};
 
@@ -68,18 +69,20 @@ impl Store {
         self.metrics.cache_misses.inc_by(in_heap.len() as u64);
         let mut read = Vec::new();
         if !in_heap.is_empty() {
+            let note = |((key, kept), record): (&ReadTarget, Result<_, _>)| {
+                match &record {
+                    Ok(stored) => self.view.fill(key, kept, stored),
+                    Err(ReadError::Damaged) => drop(self.view.report_damage(key, kept)),
+                    Err(ReadError::TooMuch) => {}
+                }
+                record.map_err(|error| StoreError::Failed {
+                    reason: error.to_string(),
+                })
+            };
             read = match self.readers.records(&in_heap).await {
-                Ok(read) => read
-                    .into_iter()
-                    .map(|record| record.map_err(|reason| StoreError::Failed { reason }))
-                    .collect(),
+                Ok(read) => in_heap.iter().zip(read).map(note).collect(),
                 Err(error) => vec![Err(error); in_heap.len()],
             };
-            for ((key, kept), stored) in in_heap.iter().zip(&read) {
-                if let Ok(stored) = stored {
-                    self.view.fill(key, kept, stored);
-                }
-            }
             self.metrics.show_cache(self.view.cache_size());
         }
         let mut read = read.into_iter();
@@ -104,8 +107,19 @@ impl Store {
     /// A page of at most `limit` records, ending early when its values grow over [`super::MAX_PAGE_BYTES`].
     ///
     /// # Errors
-    /// When the database cannot be read.
+    /// When the database cannot be read, or a list in key order reaches a damaged record.
     pub async fn page(&self, list: List, limit: usize) -> Result<Page, StoreError> {
+        let page = self.page_with_damage(list, limit).await?;
+        match page.damaged.first() {
+            None => Ok(page),
+            Some(key) => Err(StoreError::Failed {
+                reason: format!("{:?}: {ABSTAINS}", key.name()),
+            }),
+        }
+    }
+
+    /// Like [`Self::page`], but the page names its damaged keys.
+    pub(crate) async fn page_with_damage(&self, list: List, limit: usize) -> Result<Page, StoreError> {
         self.readers.page(&self.view, list, limit).await
     }
 
@@ -122,7 +136,8 @@ impl Store {
     pub fn hashes(&self, partitions: Option<&[u16]>) -> Vec<u64> {
         // The place first: the sweep clears the tree before it shows that nothing is stale.
         let placement = self.view.placement();
-        self.tree.hashes(partitions, placement.stale())
+        self.tree
+            .hashes(partitions, placement.stale(), &self.view.damaged_leaves())
     }
 
     /// The changes accepted after `after_commit` of this incarnation, at most `limit` of them. If there are none, it waits up to `wait` for

@@ -22,37 +22,53 @@
 //! During recovery, records are still read from memory and from the segments, which stay open; a checksum tells whether a record is what
 //! was written. Lists and changes fail. If the disk does not recover, every further change triggers another attempt, and so do the probes
 //! of the node's health check.
+//!
+//! A damaged database takes the same way, and is [rebuilt](super::damage::rebuild) while it is closed.
 
 use std::path::Path;
 use std::sync::Arc;
 
+use register::identity::Identity;
 use rusqlite::Connection;
 
 use super::checkpoint::Checkpoints;
-use super::heap;
+use super::damage::files;
+use super::damage::rebuild::Remains;
+use super::error::damaged;
 use super::log::Unapplied;
 use super::open::{self, Loaded, OpenError, rewrite_log};
 use super::shared::Shared;
 use super::writer::Writer;
+use super::{heap, identity};
 
 /// The writer, with open files or without.
 pub(crate) enum Files {
     Open(Box<Writer>),
-    Closed(Box<Shared>),
+    /// With what is known of the database, while that has to be rebuilt.
+    Closed(Box<Shared>, Option<Box<Remains>>),
 }
 
 impl Files {
     /// Reopens the files if they are closed or have to be reopened. They stay closed if that fails.
     pub(crate) fn recovered(self) -> Self {
-        let mut shared = match self {
+        let (mut shared, mut remains) = match self {
+            Self::Open(mut writer) if writer.shared.view.has_damaged_database() => {
+                writer.shared.metrics.damage_found.inc();
+                let remains = Remains::in_memory(&mut writer).map(Box::new);
+                (writer.close(), remains)
+            }
             Self::Open(writer) if !writer.is_lost() => return Self::Open(writer),
-            Self::Open(writer) => writer.close(),
-            Self::Closed(shared) => shared,
+            Self::Open(writer) => (writer.close(), None),
+            Self::Closed(shared, remains) => (shared, remains),
         };
         shared.health.reset();
-        match open_again(&shared) {
+        let rebuilt = remains.as_ref().map_or(Ok(()), |remains| remains.rebuild(&shared.path));
+        let is_rebuilt = remains.take_if(|_| rebuilt.is_ok()).is_some();
+        match rebuilt.and_then(|()| open_again(&shared)) {
             Ok(opened) => {
-                tracing::info!("database reopened with all acknowledged writes");
+                if !is_rebuilt {
+                    tracing::info!("database reopened with all acknowledged writes");
+                }
                 Self::Open(Box::new(shared.take_up(opened)))
             }
             Err(error) => {
@@ -61,7 +77,18 @@ impl Files {
                     // For the next attempt.
                     shared.space.release();
                 }
-                Self::Closed(shared)
+                // A read error may pass, and until then the node serves reads.
+                if remains.is_none()
+                    && matches!(error, OpenError::Corrupt { .. })
+                    && !files::has_read_error(&shared.path)
+                {
+                    shared.metrics.damage_found.inc();
+                    remains = Some(Box::new(Remains::on_disk(
+                        &shared.path,
+                        shared.view.unapplied().node.commit,
+                    )));
+                }
+                Self::Closed(shared, remains)
             }
         }
     }
@@ -74,16 +101,21 @@ impl Shared {
             writer,
             checkpoints,
             readers,
+            identity,
             loaded:
                 Loaded {
                     found,
                     node,
                     peers,
                     placement,
+                    was_log_damaged,
                 },
         } = opened;
         self.clock.set_incarnation(node.incarnation);
-        self.tree.replace(found.tree);
+        self.identity.set(identity);
+        self.kept_folders.send_replace(files::kept_folders(&self.path));
+        self.metrics.damage_found.inc_by(was_log_damaged.into());
+        self.tree.reset(found.tree);
         self.view
             .reset(Unapplied::none(node), found.index, Arc::clone(&placement));
         self.feed.reset(node.incarnation, node.commit);
@@ -98,6 +130,7 @@ struct OpenedAgain {
     writer: Connection,
     checkpoints: Checkpoints,
     readers: Vec<Connection>,
+    identity: Option<Identity>,
     loaded: Loaded,
 }
 
@@ -105,14 +138,20 @@ fn open_again(shared: &Shared) -> Result<OpenedAgain, OpenError> {
     let path = &shared.path;
     let sqlite = |source| OpenError::of_sqlite(path, source);
     let of_heap = |error| OpenError::of_heap(path, error);
+    files::finish_replacement(path).map_err(of_heap)?;
     rewrite_log(path).map_err(of_heap)?;
     let mut writer = open::open_writer(path).map_err(sqlite)?;
     open::prepare_writer(&writer).map_err(sqlite)?;
     check_count(&writer, path)?;
     let loaded = open::load(path, &writer, shared.view.fingerprints(), true, |_, _| {}).map_err(of_heap)?;
+    // SQLite takes a damaged frame of its log for the end.
+    if !loaded.node.is_salvaged && loaded.node.commit < shared.view.unapplied().node.commit {
+        return Err(sqlite(damaged("its latest commits are missing")));
+    }
     heap::sync_folder(path).map_err(of_heap)?;
     let seconds = shared.metrics.checkpoint_seconds.clone();
     Ok(OpenedAgain {
+        identity: identity::read(&writer).map_err(sqlite)?,
         checkpoints: Checkpoints::start(path, &mut writer, seconds, Arc::clone(&shared.health))?,
         readers: open::open_readers(path).map_err(sqlite)?,
         writer,

@@ -24,12 +24,28 @@ pub struct Stored {
     pub(crate) digest: u64,
 }
 
+/// The digest of a record that is damaged.
+pub(crate) const DAMAGED: u64 = u64::MAX;
+
 impl Stored {
     /// The record as written by the change with this number.
     #[must_use]
     pub fn new(record: Record, commit: u64) -> Self {
         let digest = record.digest().unwrap_or_default();
         Self { record, commit, digest }
+    }
+
+    /// Stands in the heap for a record that is lost. Reading it fails, so the node abstains for its key.
+    pub(crate) fn placeholder(commit: u64) -> Self {
+        Self {
+            record: Record::empty(Ballot::ZERO),
+            commit,
+            digest: DAMAGED,
+        }
+    }
+
+    pub(crate) fn is_placeholder(&self) -> bool {
+        self.digest == DAMAGED
     }
 }
 
@@ -86,6 +102,8 @@ pub(crate) struct KeyChange {
     pub(crate) was_hint: bool,
     /// The ballot accepted before the batch.
     pub(crate) was_accepted: Ballot,
+    /// Set if the record could not be read: a bound on its ballots. `was_hint` and `was_accepted` are then unknown.
+    pub(crate) was_damaged: Option<Ballot>,
     pub(crate) now: Option<Arc<Stored>>,
     /// False if the batch has only read it.
     pub(crate) changed: bool,
@@ -94,6 +112,33 @@ pub(crate) struct KeyChange {
 }
 
 impl KeyChange {
+    /// A key whose record cannot be read.
+    pub(crate) fn damaged(above: Ballot) -> Self {
+        Self {
+            // Whatever the row is, this makes a change rewrite it.
+            was: KeyRow::Listed,
+            was_hint: false,
+            was_accepted: Ballot::ZERO,
+            was_damaged: Some(above),
+            now: None,
+            changed: false,
+            is_copy: false,
+        }
+    }
+
+    pub(crate) fn replaced_by(self, now: Arc<Stored>) -> Self {
+        Self {
+            now: Some(now),
+            changed: true,
+            ..self
+        }
+    }
+
+    /// The bound on the record's ballots, while it is damaged.
+    pub(crate) fn damage(&self) -> Option<Ballot> {
+        self.was_damaged.filter(|_| !self.changed)
+    }
+
     /// What the cache is to hold of the key. Copies come in bulk, and would evict the records that are in use.
     pub(crate) fn to_cache(&self) -> Option<Arc<Stored>> {
         self.now.as_ref().filter(|_| !self.is_copy).cloned()
@@ -124,6 +169,11 @@ pub(crate) fn ring_keys(connection: &Connection) -> rusqlite::Result<Vec<ListedR
     statement.query_map([Key::RING.to_string()], ListedRow::of)?.collect()
 }
 
+pub(crate) fn count_hints(connection: &Connection) -> rusqlite::Result<u64> {
+    let sql = "SELECT count(*) FROM keys WHERE hint_commit IS NOT NULL";
+    connection.query_row(sql, [], |row| unsigned(row, 0))
+}
+
 #[cfg(test)]
 impl KeyChange {
     /// A change of a record that existed.
@@ -132,6 +182,7 @@ impl KeyChange {
             was: KeyRow::of(Some(&now)),
             was_hint: false,
             was_accepted: Ballot::ZERO,
+            was_damaged: None,
             now: Some(now),
             changed: true,
             is_copy: false,

@@ -2,12 +2,13 @@
 
 use rusqlite::{Connection, TransactionBehavior};
 
+use super::checksums::{Table, sum_keys};
 use super::node_row::NodeRow;
 
 /// `PRAGMA application_id` of our files: "DDKV".
 pub(crate) const APPLICATION_ID: i32 = 0x4444_4B56;
 /// `PRAGMA user_version`: the schema this code reads and writes. A change needs a new version and a tested migration.
-pub(crate) const SCHEMA_VERSION: i32 = 6;
+pub(crate) const SCHEMA_VERSION: i32 = 7;
 /// The oldest schema that [`migrate`] takes: that of commit e4a77e0.
 pub(crate) const OLDEST_VERSION: i32 = 4;
 
@@ -65,11 +66,25 @@ const END_INDEXES: &str = "
     CREATE INDEX expiring ON keys (ends_at_ms) WHERE ends_at_ms IS NOT NULL;
 ";
 
+/// What schema 7 adds.
+///
+/// - `manifest`: the entries of each segment ([`super::heap::manifest`]).
+/// - `checksums`: those of the small tables ([`super::checksums`]).
+/// - `identity`: the node's cluster and name, once it has them. In schema 6 the table was created with its row.
+const CHECKSUM_TABLES: &str = "
+    ALTER TABLE node ADD COLUMN key_sum INTEGER NOT NULL DEFAULT 0;
+    ALTER TABLE node ADD COLUMN is_salvaged INTEGER NOT NULL DEFAULT 0;
+    CREATE TABLE manifest (id INTEGER NOT NULL PRIMARY KEY, items BLOB NOT NULL) STRICT;
+    CREATE TABLE checksums (name TEXT NOT NULL PRIMARY KEY, checksum INTEGER NOT NULL) WITHOUT ROWID, STRICT;
+    CREATE TABLE IF NOT EXISTS identity (id INTEGER NOT NULL PRIMARY KEY CHECK (id = 0), cluster TEXT NOT NULL, name TEXT) STRICT;
+";
+
 /// Creates the tables, the version pragmas and a blank node's row in one transaction. A crash leaves an empty or a complete database.
 pub(crate) fn create(connection: &mut Connection, incarnation: u64) -> rusqlite::Result<()> {
     let transaction = connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
     transaction.execute_batch(TABLES)?;
     transaction.execute_batch(END_INDEXES)?;
+    transaction.execute_batch(CHECKSUM_TABLES)?;
     NodeRow::blank(incarnation).create(&transaction)?;
     transaction.pragma_update(None, "user_version", SCHEMA_VERSION)?;
     transaction.pragma_update(None, "application_id", APPLICATION_ID)?;
@@ -77,15 +92,23 @@ pub(crate) fn create(connection: &mut Connection, incarnation: u64) -> rusqlite:
 }
 
 /// Brings a database of [`OLDEST_VERSION`] or later to [`SCHEMA_VERSION`] in one transaction. A crash leaves one version or the other.
-/// Records in the commit log enter the new indexes when the log is replayed afterwards.
+/// Records in the commit log enter the new indexes when the log is replayed afterwards. Opening the heap fills the manifest.
 pub(crate) fn migrate(connection: &mut Connection) -> rusqlite::Result<()> {
     let transaction = connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
     let from: i32 = transaction.pragma_query_value(None, "user_version", |row| row.get(0))?;
     if from < 5 {
         transaction.execute_batch("ALTER TABLE node ADD COLUMN place TEXT")?;
     }
-    transaction.execute_batch("DROP INDEX ended")?;
-    transaction.execute_batch(END_INDEXES)?;
+    if from < 6 {
+        transaction.execute_batch("DROP INDEX ended")?;
+        transaction.execute_batch(END_INDEXES)?;
+    }
+    transaction.execute_batch(CHECKSUM_TABLES)?;
+    let key_sum = sum_keys(&transaction, |_| {})?;
+    transaction.execute("UPDATE node SET key_sum = ?", [key_sum.0.cast_signed()])?;
+    Table::ALL
+        .iter()
+        .try_for_each(|table| table.store_checksum(&transaction))?;
     transaction.pragma_update(None, "user_version", SCHEMA_VERSION)?;
     transaction.commit()?;
     tracing::info!(from, to = SCHEMA_VERSION, "the database was migrated");

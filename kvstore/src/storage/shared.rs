@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, PoisonError, RwLock};
 
 use register::identity::Identity;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 
 use super::expiry::Expiries;
 use super::feed::Feed;
@@ -36,6 +36,8 @@ pub(crate) struct Shared {
     /// Starts the sweep.
     pub(crate) has_stale: Arc<Notify>,
     pub(crate) space: Space,
+    /// The folders with damaged files.
+    pub(crate) kept_folders: watch::Sender<Vec<String>>,
     /// Keeps other processes out for as long as this one may write.
     pub(crate) _lock: File,
 }
@@ -45,6 +47,7 @@ impl Shared {
     pub(super) fn announce(&self, node: &NodeRow, placement: &Placement) {
         self.metrics.show_records(node.records, node.hints);
         self.metrics.show_standing(node.standing);
+        self.metrics.show_damaged(self.view.damaged_count());
         self.metrics.show_ring(placement.number(), placement.stale_partitions());
         self.metrics.show_cache(self.view.cache_size());
         if placement.stale().is_some() {
@@ -67,7 +70,7 @@ impl SharedIdentity {
         self.0.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    pub(super) fn set(&self, identity: Identity) {
-        *self.0.write().unwrap_or_else(PoisonError::into_inner) = Some(identity);
+    pub(super) fn set(&self, identity: Option<Identity>) {
+        *self.0.write().unwrap_or_else(PoisonError::into_inner) = identity;
     }
 }

@@ -1,23 +1,32 @@
 //! The node's hash tree. The writer updates it; readers compare it with other replicas.
 
+use std::collections::HashSet;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use register::partition::partition_of;
 use register::repair::merkle::{LEAVES_PER_PARTITION, MerkleTree};
 use register::scan::Partitions;
 use register::{Ballot, Key};
 
 /// The tree. Its mutex is held for memory operations only.
 #[derive(Debug)]
-pub(crate) struct SharedTree(Mutex<MerkleTree>);
+pub(crate) struct SharedTree {
+    tree: Mutex<MerkleTree>,
+    /// Partitions whose hashes still include a damaged record that was replaced.
+    outdated: Mutex<Option<Partitions>>,
+}
 
 impl SharedTree {
     pub(crate) fn new(tree: MerkleTree) -> Self {
-        Self(Mutex::new(tree))
+        Self {
+            tree: Mutex::new(tree),
+            outdated: Mutex::default(),
+        }
     }
 
     /// Applies changes: a key, its accepted ballot before, and its accepted ballot after.
     pub(crate) fn change<'a>(&self, changes: impl Iterator<Item = (&'a Key, Ballot, Ballot)>) {
-        let mut tree = self.lock();
+        let mut tree = lock(&self.tree);
         for (key, before, after) in changes {
             tree.change(key, before, after);
         }
@@ -25,45 +34,72 @@ impl SharedTree {
 
     /// Replaces the tree.
     pub(crate) fn replace(&self, tree: MerkleTree) {
-        *self.lock() = tree;
+        *lock(&self.tree) = tree;
+    }
+
+    /// Replaces the tree by one in which no partition is outdated.
+    pub(crate) fn reset(&self, tree: MerkleTree) {
+        self.replace(tree);
+        *lock(&self.outdated) = None;
+    }
+
+    /// Notes that the hashes of this key's partition have to be computed anew.
+    pub(crate) fn outdate(&self, key: &Key) {
+        lock(&self.outdated).get_or_insert_default().insert(partition_of(key));
+    }
+
+    pub(crate) fn outdated(&self) -> Option<Partitions> {
+        lock(&self.outdated).clone()
     }
 
     /// Notes that these partitions hold nothing.
     pub(crate) fn clear(&self, emptied: &Partitions) {
-        self.lock().clear(|partition| emptied.contains(partition));
+        lock(&self.tree).clear(|partition| emptied.contains(partition));
     }
 
     /// A copy of the tree (half a megabyte).
     pub(crate) fn copy(&self) -> MerkleTree {
-        self.lock().clone()
+        lock(&self.tree).clone()
     }
 
     /// The root of every partition, or the leaves of the given partitions, in their order. Those of `stale` partitions are zero.
-    pub(crate) fn hashes(&self, partitions: Option<&[u16]>, stale: Option<&Partitions>) -> Vec<u64> {
-        let is_stale = |partition| stale.is_some_and(|stale| stale.contains(partition));
-        let tree = self.lock();
+    /// A hash that covers a `damaged` leaf or is outdated is random, so that it agrees with no other node's.
+    pub(crate) fn hashes(
+        &self,
+        partitions: Option<&[u16]>,
+        stale: Option<&Partitions>,
+        damaged: &HashSet<usize>,
+    ) -> Vec<u64> {
+        let outdated = self.outdated().unwrap_or_default();
+        let shown = |partition, is_damaged, hash| {
+            if stale.is_some_and(|stale| stale.contains(partition)) {
+                0
+            } else if is_damaged || outdated.contains(partition) {
+                rand::random()
+            } else {
+                hash
+            }
+        };
+        let tree = lock(&self.tree);
         let Some(partitions) = partitions else {
+            let damaged: HashSet<usize> = damaged.iter().map(|leaf| leaf / LEAVES_PER_PARTITION).collect();
             let roots = tree.roots().into_iter().enumerate();
             return roots
-                .map(|(partition, root)| if is_stale(partition) { 0 } else { root })
+                .map(|(partition, root)| shown(partition, damaged.contains(&partition), root))
                 .collect();
         };
         let leaves = |partition| {
-            if is_stale(partition) {
-                &[0; LEAVES_PER_PARTITION]
-            } else {
-                tree.leaves(partition)
-            }
+            let leaves = (partition * LEAVES_PER_PARTITION..).zip(tree.leaves(partition));
+            leaves.map(move |(leaf, hash)| shown(partition, damaged.contains(&leaf), *hash))
         };
         partitions
             .iter()
             .flat_map(|partition| leaves(usize::from(*partition)))
-            .copied()
             .collect()
     }
+}
 
-    fn lock(&self) -> MutexGuard<'_, MerkleTree> {
-        // The sums are updated in place. If the writer panics in the middle, it rebuilds them.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    // The sums are updated in place. If the writer panics in the middle, it rebuilds them.
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -12,11 +12,16 @@
 #[cfg(test)]
 mod tests;
 
+use std::collections::HashSet;
+use std::ops::Bound;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
+use register::damage::DamagedKey;
 use register::membership::DropRecords;
 use register::message::Request;
+use register::repair::merkle::leaf_of;
 use register::{Ballot, Epoch, Key, Standing};
 
 use super::cache::{Cache, CacheLimits};
@@ -28,7 +33,7 @@ use super::log::{Unapplied, UnappliedRecord};
 use super::node_row::NodeRow;
 use super::overtaken::OvertakenLists;
 use super::placement::Placement;
-use super::rows::Stored;
+use super::rows::{DAMAGED, Stored};
 
 /// The result of looking up a key.
 #[derive(Debug, Clone)]
@@ -41,15 +46,11 @@ pub(crate) enum Lookup {
     Missing,
 }
 
-impl Lookup {
-    /// The record of this key. Waits for the disk if it has to be read.
-    pub(crate) fn read(self, key: &Key) -> Result<Option<Arc<Stored>>, HeapError> {
-        match self {
-            Self::Record(stored) => Ok(Some(stored)),
-            Self::Located(kept) => kept.read(key).map(|stored| Some(Arc::new(stored))),
-            Self::Missing => Ok(None),
-        }
-    }
+/// A record that cannot be read.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Damaged {
+    /// A bound on its ballots.
+    pub(crate) above: Ballot,
 }
 
 /// The results of looking up several keys.
@@ -88,6 +89,8 @@ pub(crate) struct View {
     fingerprints: Fingerprints,
     inner: Mutex<Inner>,
     pub(crate) overtaken_lists: OvertakenLists,
+    /// The database has to be [rebuilt](super::damage::rebuild).
+    has_damaged_database: AtomicBool,
 }
 
 #[derive(Debug)]
@@ -118,6 +121,7 @@ impl View {
             fingerprints,
             inner: Mutex::new(inner),
             overtaken_lists: OvertakenLists::default(),
+            has_damaged_database: AtomicBool::new(false),
         }
     }
 
@@ -132,7 +136,7 @@ impl View {
         for (key, request) in reads {
             let is_stale = inner.placement.is_stale(key.as_text());
             let digest = (is_enough(request) && !is_stale).then(|| inner.digest(key, &self.fingerprints));
-            let digest = digest.filter(|digest| *digest != 0);
+            let digest = digest.filter(|digest| ![0, DAMAGED].contains(digest));
             if digest.is_none() {
                 found.push(inner.known(key, &self.fingerprints));
             }
@@ -162,15 +166,94 @@ impl View {
         self.lock().known(key, &self.fingerprints)
     }
 
+    /// The record of a key. Waits for the disk if it has to be read.
+    pub(crate) fn read(&self, key: &Key) -> Result<Option<Arc<Stored>>, Damaged> {
+        match self.known(key) {
+            Lookup::Record(stored) => Ok(Some(stored)),
+            Lookup::Located(kept) => match kept.read(key) {
+                Ok(stored) => Ok(Some(Arc::new(stored))),
+                Err(_) => Err(self.report_damage(key, &kept)),
+            },
+            Lookup::Missing => Ok(None),
+        }
+    }
+
+    /// The record of a key, if the cache has it.
+    pub(crate) fn cached(&self, key: &Key) -> Option<Arc<Stored>> {
+        self.lock().cache.get(key)
+    }
+
+    /// The location of a key's record in the heap. The commit log may have a newer one.
+    pub(crate) fn location(&self, key: &str) -> Option<RecordLocation> {
+        let key = self.fingerprints.of(key);
+        self.lock().heap.get(key)
+    }
+
+    /// Notes that the record at `kept` cannot be read, unless the key has another one by now.
+    pub(crate) fn report_damage(&self, key: &Key, kept: &RecordLocation) -> Damaged {
+        let mut inner = self.lock();
+        let mut above = inner.unapplied.node.ballot_bound();
+        if inner.is_current(key, kept) {
+            inner.heap.mark_damaged(kept.fingerprint());
+            // The first bound stays, or a busy node's clock would outrun every attempt to restore the key.
+            above = *inner.heap.damaged.entry(key.clone()).or_insert(above);
+        }
+        Damaged { above }
+    }
+
+    /// The next damaged keys outside the stale partitions, and whether they are the last.
+    pub(crate) fn damaged(&self, after: Option<&Key>, limit: usize) -> (Vec<DamagedKey>, bool) {
+        let inner = self.lock();
+        let from = after.map_or(Bound::Unbounded, Bound::Excluded);
+        let keys = inner.heap.damaged.range::<Key, _>((from, Bound::Unbounded));
+        let mut keys = keys
+            .filter(|(key, _)| !inner.placement.is_stale(key.as_text()))
+            .map(|(key, above)| DamagedKey {
+                key: key.clone(),
+                above: *above,
+            });
+        (keys.by_ref().take(limit).collect(), keys.next().is_none())
+    }
+
+    pub(crate) fn damaged_count(&self) -> u64 {
+        self.lock().heap.damaged.len() as u64
+    }
+
+    pub(crate) fn is_damaged(&self, key: &Key) -> bool {
+        self.lock().heap.damaged.contains_key(key)
+    }
+
+    /// The leaves of the hash tree that have a damaged key.
+    pub(crate) fn damaged_leaves(&self) -> HashSet<usize> {
+        self.lock()
+            .heap
+            .damaged
+            .keys()
+            .filter(|key| !key.is_ring())
+            .map(leaf_of)
+            .collect()
+    }
+
+    /// Has the database rebuilt if this error shows that it is damaged.
+    pub(crate) fn check_error(&self, error: &HeapError) {
+        if let Some(damage) = error.database_damage()
+            && !self.has_damaged_database.swap(true, Ordering::Relaxed)
+        {
+            tracing::error!(damage, "the database is damaged, and is being rebuilt");
+        }
+    }
+
+    pub(crate) fn has_damaged_database(&self) -> bool {
+        self.has_damaged_database.load(Ordering::Relaxed)
+    }
+
     /// Offers a record to the cache that was read from the location `kept`.
     pub(crate) fn fill(&self, key: &Key, kept: &RecordLocation, stored: &Arc<Stored>) {
         let mut inner = self.lock();
         if !inner.cache.lets_in(key, kept.fingerprint().hash(), stored) {
             return;
         }
-        let last = inner.heap.get(kept.fingerprint());
-        let is_last = last.is_some_and(|last| last.is_at(kept));
-        if is_last && !inner.unapplied.records().contains_key(key) {
+        if inner.is_current(key, kept) {
             inner.cache.put(key.clone(), Arc::clone(stored));
         }
     }
@@ -205,7 +288,13 @@ impl View {
         note(Arc::make_mut(&mut inner.unapplied));
         inner.heap.apply(moves);
         for (key, stored) in changed {
+            inner.heap.damaged.remove(&key);
             match stored {
+                Some(stored) if stored.is_placeholder() => {
+                    let above = inner.unapplied.node.ballot_bound();
+                    inner.cache.remove(&key);
+                    inner.heap.damaged.insert(key, above);
+                }
                 Some(stored) => inner.cache.put(key, stored),
                 None => inner.cache.remove(&key),
             }
@@ -221,6 +310,17 @@ impl View {
         if drop != DropRecords::None {
             let is_dropped = |stored: &Stored| drop.drops(stored.record.accepted, stored.record.promised);
             inner.cache.retain(|stored| !is_dropped(stored));
+            let mut damaged = std::mem::take(&mut inner.heap.damaged);
+            damaged.retain(|key, _| inner.heap.held(self.fingerprints.of(key.as_text())).is_some());
+            inner.heap.damaged = damaged;
+        }
+        if let Standing::Filling { above } = node.standing {
+            // The lost disk may have promised more than this one.
+            inner
+                .heap
+                .damaged
+                .values_mut()
+                .for_each(|bound| *bound = above.max(*bound));
         }
     }
 
@@ -231,20 +331,21 @@ impl View {
         inner.placement = placement;
         inner.heap.apply(moves);
         for key in dropped {
-            inner.cache.remove(key);
+            inner.forget(key);
         }
     }
 
     /// Removes swept records from the cache. No look-up finds them meanwhile, because their partitions are stale.
     pub(crate) fn evict<'a>(&self, swept: impl Iterator<Item = &'a Key>) {
         let mut inner = self.lock();
-        swept.for_each(|key| inner.cache.remove(key));
+        swept.for_each(|key| inner.forget(key));
     }
 
     /// Replaces the whole state with what the files hold, after the writer lost track.
     pub(crate) fn reset(&self, unapplied: Unapplied, heap: Index, placement: Arc<Placement>) {
         let mut inner = self.lock();
         inner.cache.clear();
+        self.has_damaged_database.store(false, Ordering::Relaxed);
         (inner.unapplied, inner.heap, inner.placement) = (Arc::new(unapplied), heap, placement);
     }
 
@@ -286,6 +387,17 @@ impl LiveRecords for View {
 }
 
 impl Inner {
+    /// Whether the key's latest record is the one at this location.
+    fn is_current(&self, key: &Key, kept: &RecordLocation) -> bool {
+        let last = self.heap.get(kept.fingerprint());
+        last.is_some_and(|last| last.is_at(kept)) && !self.unapplied.records().contains_key(key)
+    }
+
+    fn forget(&mut self, key: &Key) {
+        self.cache.remove(key);
+        self.heap.damaged.remove(key);
+    }
+
     fn compare_ring(&self, sender: Epoch) -> Result<(), RingError> {
         self.placement.compare(self.unapplied.node.epoch, sender)
     }

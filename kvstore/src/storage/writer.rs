@@ -44,6 +44,9 @@ pub(crate) struct Writer {
     /// The node's place as committed.
     pub(super) placement: Arc<Placement>,
     pub(super) sweep: Sweep,
+    /// When damage is next [mended](super::damage), and the last damaged key that was read again.
+    pub(super) mend_at: Instant,
+    pub(super) retried: Option<Key>,
     /// Set after a panic or a failed sync: the state in memory may differ from the disk.
     lost_track: bool,
 }
@@ -61,6 +64,8 @@ impl Writer {
         Self {
             placement: shared.view.placement(),
             sweep: Sweep::default(),
+            mend_at: Instant::now(),
+            retried: None,
             shared,
             connection,
             checkpoints,
@@ -79,6 +84,9 @@ impl Writer {
             self.shared.space.refresh();
             self.heap.limit_segments(self.shared.space.max_segment_bytes());
             self.process(batch, weight);
+            if checks_space && !self.is_lost() {
+                self.mend_if_due();
+            }
             self.keep_log_short();
             if self.shared.space.is_tight() {
                 self.shared.space.refresh();
@@ -154,6 +162,12 @@ impl Writer {
                     self.process_keys(&mut of_keys, weight);
                     drop(answer.send(self.decide_identity(assignment)));
                 }
+                Job::Abstain { request, epoch, answer } => {
+                    self.process_keys(&mut of_keys, weight);
+                    let compared = self.placement.compare(self.node.epoch, epoch).map_err(StoreError::from);
+                    drop(answer.send(compared.and_then(|()| self.abstain(request))));
+                }
+                Job::Scrub { answer } => drop(answer.send(self.begin_scrub())),
                 Job::Sweep { answer } => sweeps.push(answer),
                 Job::CheckSpace => {}
                 #[cfg(test)]
@@ -255,12 +269,18 @@ impl Writer {
     }
 
     /// Makes changes durable and publishes them. The transaction is open.
-    fn commit(&mut self, mut node: NodeRow, changes: Changes) -> Result<(), CommitError> {
+    pub(super) fn commit(&mut self, mut node: NodeRow, changes: Changes) -> Result<(), CommitError> {
         let Changes { slots, accepted } = changes;
         node.clock = self.clock_mark(&node);
-        for (_, slot) in &slots {
+        let has_damage = self.shared.view.damaged_count() > 0;
+        for (key, slot) in &slots {
+            if has_damage && self.shared.view.is_damaged(key) {
+                self.shared.tree.outdate(key);
+            }
+            node.key_sum
+                .change(key.as_text(), slot.was.exists(), slot.now.is_some());
             node.records = node.records - u64::from(slot.was.exists()) + u64::from(slot.now.is_some());
-            node.hints = node.hints - u64::from(slot.was_hint) + u64::from(is_hint(slot.now.as_deref()));
+            node.hints = node.hints.saturating_sub(slot.was_hint.into()) + u64::from(is_hint(slot.now.as_deref()));
             node.clock = node.clock.max(newest(slot.now.as_deref()));
         }
         let fits = if self.shared.space.is_tight() {
@@ -397,8 +417,9 @@ impl Writer {
         &mut self,
         write: impl FnOnce(&mut Self) -> Result<T, HeapError>,
     ) -> Result<(T, HeapChanges), CommitError> {
-        self.check_track()?;
+        self.check_track().inspect_err(|_| self.roll_back())?;
         let written = write(self).and_then(|done| self.heap.flush().map(|()| done));
+        let written = written.inspect_err(|error| self.shared.view.check_error(error));
         let committed = written.map_err(not_written).and_then(|done| {
             // If a checkpoint has failed meanwhile, the transaction may have read outdated pages.
             self.check_track()?;
@@ -419,7 +440,7 @@ impl Writer {
     }
 
     fn check_track(&self) -> Result<(), CommitError> {
-        if self.is_lost() {
+        if self.is_lost() || self.shared.view.has_damaged_database() {
             let reason = "the disk has failed, and what is on it was not read again yet";
             return Err(CommitError::Nothing(reason.to_owned()));
         }
@@ -501,7 +522,9 @@ impl Writer {
         }
         fenced.map_err(|error| {
             self.lost_track |= sqlite::is_failed_sync(&error);
-            CommitError::Unknown(format!("cannot commit to the database: {error}"))
+            let reason = format!("cannot commit to the database: {error}");
+            self.shared.view.check_error(&error.into());
+            CommitError::Unknown(reason)
         })
     }
 }

@@ -11,6 +11,7 @@
 //! the message was done.
 
 mod admission;
+mod damage;
 mod expired;
 mod identity;
 pub(super) mod limits;
@@ -19,7 +20,9 @@ mod wire;
 
 use std::time::Duration;
 
+use axum::extract::RawQuery;
 use axum::response::Response;
+use register::damage::LIST_DAMAGED;
 use register::membership::NodeRequest;
 use register::message::{
     ChangesReply, ChangesRequest, HashReply, HashRequest, List, NodeEnvelope, NodeEnvelopeReply, PageReply, PageRequest,
@@ -34,6 +37,7 @@ use super::errors::not_served;
 use crate::node::Node;
 use crate::storage::MAX_PEERS;
 use admission::{check_not_far_ahead, compare_ring, not_taken, refused, take};
+pub(super) use damage::damage;
 pub(super) use expired::expired;
 use identity::Addressed;
 pub(super) use identity::assign;
@@ -111,7 +115,11 @@ pub(super) async fn exchange(Addressed(node): Addressed, body: Body) -> Result<R
 }
 
 /// `POST /internal/page`
-pub(super) async fn page(Addressed(node): Addressed, body: Body) -> Result<Response, ApiError> {
+pub(super) async fn page(
+    Addressed(node): Addressed,
+    RawQuery(query): RawQuery,
+    body: Body,
+) -> Result<Response, ApiError> {
     let request: PageRequest = read(body)?;
     if let List::Leaves { leaves, .. } = &request.list {
         let known = |leaf: &u32| usize::try_from(*leaf).is_ok_and(|leaf| leaf < LEAVES);
@@ -122,17 +130,25 @@ pub(super) async fn page(Addressed(node): Addressed, body: Body) -> Result<Respo
     }
     take(&node, request.sender, request.epoch, request.clock, request.clock).await?;
     let store = node.store();
-    let page = store.page(request.list, page_limit(request.limit)).await;
+    let page = match query.as_deref() {
+        Some(LIST_DAMAGED) => store.page_with_damage(request.list, page_limit(request.limit)).await,
+        _ => store.page(request.list, page_limit(request.limit)).await,
+    };
     compare_ring(&node, request.epoch)?;
     let page = page.map_err(|error| not_served(&error))?;
-    encode(&PageReply {
+    let reply = PageReply {
         clock: store.clock().read(),
         floor: page.floor,
         incarnation: page.incarnation,
         standing: page.standing,
         records: page.records,
         end: page.end,
-    })
+    };
+    if page.damaged.is_empty() {
+        encode(&reply)
+    } else {
+        encode(&(reply, page.damaged))
+    }
 }
 
 /// `POST /internal/scan`

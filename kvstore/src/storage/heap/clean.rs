@@ -2,11 +2,13 @@
 
 use std::sync::Arc;
 
+use prometheus_client::metrics::counter::Counter;
+
 use super::error::HeapError;
 use super::fingerprint::Fingerprint;
 use super::index::{IndexEntry, Place};
 use super::segment::{Segment, first_entry};
-use super::{Compaction, Heap, MIN_PART_BYTES};
+use super::{Compaction, Heap, MIN_PART_BYTES, Part};
 
 /// Bytes read at a time. The buffer grows for a longer entry.
 const CLEAN_BYTES: usize = if cfg!(test) { 256 } else { 64 * 1024 };
@@ -62,11 +64,13 @@ impl Heap {
         let (mut done, mut chunk) = (0, vec![0; CLEAN_BYTES]);
         // The last part holds only recent records, and parts begun during cleaning hold the copies.
         let last = self.parts.len() - 1;
+        let mut copied = 0;
         while done < wanted && self.cleaning.0 < last {
             let (at, from) = self.cleaning;
             let part = &self.parts[at];
             let (segment, end) = (Arc::clone(&part.segment), part.bytes);
             if part.is_damaged || from == end {
+                self.check_copied(at, std::mem::take(&mut copied), live);
                 self.cleaning = (at + 1, 0);
                 continue;
             }
@@ -76,7 +80,7 @@ impl Heap {
                 Ok(entries) if entries.is_empty() => chunk.resize(chunk.len() * 2, 0),
                 Ok(entries) => {
                     let taken = entries.iter().map(|entry| entry.bytes.len() as u64).sum::<u64>();
-                    self.copy_live(live, &entries)?;
+                    copied += self.copy_live(live, &entries)?;
                     self.cleaning.1 += taken;
                     done += taken;
                 }
@@ -127,22 +131,61 @@ impl Heap {
         let mut bytes = vec![0; usize::try_from(part.bytes).unwrap_or(usize::MAX)];
         match read(&part.segment, 0, &mut bytes, true) {
             Ok(entries) => {
-                self.copy_live(live, &entries)?;
-                self.evacuated = Some(at);
+                let copied = self.copy_live(live, &entries)?;
+                self.check_copied(at, copied, live);
+                self.evacuated = Some(at).filter(|at| !self.parts[*at].is_damaged);
             }
             Err(error) => self.note_damage(at, &error),
         }
         Ok(())
     }
 
-    /// The part's other records are intact. Reading a damaged record fails, and so does the next start.
+    /// Keeps a part that has more live bytes than this transaction has copied. Intact entries of other keys are in their place.
+    fn check_copied(&mut self, at: usize, copied: u64, live: &impl LiveRecords) {
+        let Part {
+            segment, is_damaged, ..
+        } = &self.parts[at];
+        if !is_damaged && copied < live.live_bytes_in(segment.number()) {
+            self.note_damage(at, &segment.damaged(0, "some of its records are missing"));
+        }
+    }
+
     fn note_damage(&mut self, at: usize, error: &HeapError) {
-        tracing::error!(%error, "cannot compact a file; give this node an empty disk soon");
+        self.parts[at].segment.suspect(error);
         self.parts[at].is_damaged = true;
     }
 
-    /// Copies the entries that are still the current record of their key.
-    fn copy_live(&mut self, live: &impl LiveRecords, entries: &[CleanedEntry<'_>]) -> Result<(), HeapError> {
+    /// A segment that has to be examined. Nothing more is written to it. Each is counted once in `found`.
+    pub(crate) fn next_damaged(&mut self, found: &Counter) -> Option<Arc<Segment>> {
+        let part = self.parts.iter_mut().find(|part| part.segment.is_suspect())?;
+        found.inc_by(u64::from(!part.is_counted));
+        (part.is_damaged, part.is_counted) = (true, true);
+        Some(Arc::clone(&part.segment))
+    }
+
+    /// The number of a damaged segment that has no live record any more.
+    pub(crate) fn drained(&self, live: &impl LiveRecords) -> Option<u64> {
+        let damaged = self.parts.iter().filter(|part| part.is_damaged && part.is_counted);
+        damaged
+            .map(|part| part.segment.number())
+            .find(|number| live.live_bytes_in(*number) == 0)
+    }
+
+    /// Makes the mark after this transaction delete a [drained](Self::drained) segment.
+    pub(crate) fn discard(&mut self, number: u64) -> Result<(), HeapError> {
+        if number == self.last_segment() {
+            self.begin_part()?;
+        }
+        self.evacuated = self.parts.iter().position(|part| part.segment.number() == number);
+        if let Some(at) = self.evacuated {
+            self.parts[at].is_damaged = false;
+        }
+        Ok(())
+    }
+
+    /// Copies the entries that are still the current record of their key. Returns their bytes.
+    fn copy_live(&mut self, live: &impl LiveRecords, entries: &[CleanedEntry<'_>]) -> Result<u64, HeapError> {
+        let mut copied = 0;
         let keys: Vec<_> = entries.iter().map(|entry| self.fingerprints.of(entry.key)).collect();
         let held = live.held(keys.iter().copied());
         for ((key, entry), held) in keys.into_iter().zip(entries).zip(held) {
@@ -152,9 +195,10 @@ impl Heap {
             self.make_room()?;
             let begin = self.buffer.len();
             self.buffer.extend(entry.bytes);
-            self.moved(key, held.digest, begin, entry.bytes.len());
+            self.moved(entry.key, key, held.digest, begin);
+            copied += entry.bytes.len() as u64;
         }
-        Ok(())
+        Ok(copied)
     }
 }
 

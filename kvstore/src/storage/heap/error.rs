@@ -1,10 +1,10 @@
 //! Why the heap cannot be read or written.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use register::Key;
 
-use crate::storage::error::{is_io_out_of_space, is_sqlite_out_of_space};
+use crate::storage::error::{is_io_out_of_space, is_sqlite_damage, is_sqlite_out_of_space};
 
 /// An error of the heap, or of the database beside it.
 #[derive(Debug, thiserror::Error)]
@@ -30,6 +30,24 @@ pub(crate) enum HeapError {
 }
 
 impl HeapError {
+    /// Names the file of an error of the system.
+    pub(crate) fn io(path: &Path) -> impl Fn(std::io::Error) -> Self + Copy {
+        move |source| Self::Io {
+            path: path.to_owned(),
+            source,
+        }
+    }
+
+    /// What is wrong with the database, if this error shows that it is damaged.
+    pub(crate) fn database_damage(&self) -> Option<String> {
+        match self {
+            Self::Sqlite(rusqlite::Error::FromSqlConversionFailure(_, _, what)) => Some(what.to_string()),
+            Self::Sqlite(source) => is_sqlite_damage(source).then(|| source.to_string()),
+            Self::Missing { .. } => Some(format!("table keys: {self}")),
+            _ => None,
+        }
+    }
+
     /// Whether more disk space would help.
     pub(crate) fn is_out_of_space(&self) -> bool {
         match self {

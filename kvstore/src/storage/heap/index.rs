@@ -1,10 +1,13 @@
 //! The heap's index: the location and a digest of every key's record. It is kept in memory and takes 33 bytes per table slot, however long
 //! keys and values are.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::hash::{BuildHasherDefault, Hasher};
 use std::sync::Arc;
 
+use register::{Ballot, Key};
+
+use super::super::rows::DAMAGED;
 use super::fingerprint::Fingerprint;
 use super::segment::{ENTRY_ALIGNMENT, RecordLocation, Segment};
 
@@ -71,7 +74,7 @@ impl Place {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct IndexEntry {
     pub(crate) place: Place,
-    /// The record's digest, see [`register::state::copy_digest`].
+    /// The record's digest, see [`register::state::copy_digest`]; or [`DAMAGED`].
     pub(crate) digest: u64,
 }
 
@@ -122,6 +125,8 @@ pub(crate) struct Index {
     live_bytes: u64,
     /// The same by the lower part of the segments' numbers.
     live_bytes_in: HashMap<u64, u64, BuildHasherDefault<IdentityHasher>>,
+    /// The keys whose latest record is damaged, each with a bound on its ballots.
+    pub(crate) damaged: BTreeMap<Key, Ballot>,
 }
 
 impl Default for Index {
@@ -131,6 +136,7 @@ impl Default for Index {
             segments: Arc::default(),
             live_bytes: 0,
             live_bytes_in: HashMap::default(),
+            damaged: BTreeMap::new(),
         }
     }
 }
@@ -205,6 +211,13 @@ impl Index {
         }
     }
 
+    /// Makes all further reads of a key's record fail, and keeps its segment until the record is replaced.
+    pub(crate) fn mark_damaged(&mut self, key: Fingerprint) {
+        if let Some(held) = self.shards[shard(key)].get_mut(&key) {
+            held.digest = DAMAGED;
+        }
+    }
+
     /// While the heap is being opened: notes that this key has a record.
     pub(super) fn expect(&mut self, key: Fingerprint) {
         self.shards[shard(key)].insert(key, IndexEntry::UNKNOWN);
@@ -215,10 +228,10 @@ impl Index {
         self.held(key) == Some(IndexEntry::UNKNOWN)
     }
 
-    /// After the heap has been opened: the number of keys whose record was not found.
-    pub(crate) fn missing(&self) -> usize {
-        let held = self.shards.iter().flat_map(HashMap::values);
-        held.filter(|held| **held == IndexEntry::UNKNOWN).count()
+    /// After the heap has been opened: whether the record of every key was found intact.
+    pub(crate) fn is_complete(&self) -> bool {
+        let mut held = self.shards.iter().flat_map(HashMap::values);
+        held.all(|held| *held != IndexEntry::UNKNOWN && held.digest != DAMAGED)
     }
 }
 

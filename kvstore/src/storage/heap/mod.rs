@@ -17,8 +17,10 @@
 
 mod clean;
 mod error;
+mod extents;
 mod fingerprint;
 mod index;
+pub(crate) mod manifest;
 mod open;
 mod segment;
 #[cfg(test)]
@@ -35,14 +37,16 @@ use rusqlite::Connection;
 use super::reserve::Reserve;
 use super::rows::Stored;
 use index::{MAX_ENTRY_BYTES, Place, low_half};
-use segment::{Entry, Segment};
+use manifest::Item;
+use segment::Entry;
 
 pub(crate) use clean::LiveRecords;
 pub(crate) use error::HeapError;
+pub(crate) use extents::{Extent, read_extents, verify_manifest, write_extents};
 pub(crate) use fingerprint::{Fingerprint, Fingerprints};
 pub(crate) use index::{HeapChanges, Index, IndexEntry, Segments};
-pub(crate) use open::{Opened, segments_beside};
-pub(crate) use segment::{RecordLocation, Window};
+pub(crate) use open::{Opened, extents_of_files, numbered_beside, segments_beside};
+pub(crate) use segment::{RecordLocation, Segment, Window};
 
 /// A new segment is begun once the last one holds 1/`PARTS` of all bytes, within limits. A segment is read in one go when the heap is
 /// opened, which limits its size; but with larger files the operating system finds a page faster.
@@ -81,8 +85,13 @@ struct Part {
     synced: u64,
     /// Its length according to the database, as of the last mark.
     marked: Option<u64>,
-    /// Part of it is unreadable. It is not cleaned, and its file stays.
+    /// Part of it is unreadable. It is not cleaned, and its file stays until all its live records have moved or been replaced.
     is_damaged: bool,
+    /// It has been counted as a damaged file.
+    is_counted: bool,
+    /// Its entries since the last mark, and how many of them are committed.
+    unmarked: Vec<Item>,
+    committed_items: usize,
 }
 
 impl Part {
@@ -94,6 +103,9 @@ impl Part {
             synced: bytes,
             marked,
             is_damaged: false,
+            is_counted: false,
+            unmarked: Vec::new(),
+            committed_items: 0,
         }
     }
 }
@@ -151,7 +163,7 @@ impl Heap {
             });
         }
         self.to_clean += bytes as u64 * CLEAN_PER_BYTE;
-        self.moved(self.fingerprints.of(key.as_text()), stored.digest, begin, bytes);
+        self.moved(key.as_text(), self.fingerprints.of(key.as_text()), stored.digest, begin);
         Ok(())
     }
 
@@ -167,10 +179,12 @@ impl Heap {
         self.moves.held.push((self.fingerprints.of(key.as_text()), None));
     }
 
-    /// Notes that the record of a key, with this digest, is at this position in the buffer.
-    fn moved(&mut self, key: Fingerprint, digest: u64, begin: usize, bytes: usize) {
-        let last = &self.parts[self.parts.len() - 1];
-        let place = Place::new(last.segment.number(), last.written + begin as u64, bytes);
+    /// Notes that the record of a key, with this digest, is in the buffer from `begin` to its end.
+    fn moved(&mut self, text: &str, key: Fingerprint, digest: u64, begin: usize) {
+        let (last, entry) = (self.parts.len() - 1, &self.buffer[begin..]);
+        let last = &mut self.parts[last];
+        last.unmarked.push(Item::of(text, entry));
+        let place = Place::new(last.segment.number(), last.written + begin as u64, entry.len());
         self.moves.held.push((key, Some(IndexEntry { place, digest })));
     }
 
@@ -184,7 +198,7 @@ impl Heap {
         let part = &self.parts[self.parts.len() - 1];
         let is_full =
             part.written + self.buffer.len() as u64 >= self.part_bytes.min(self.max_part_bytes.unwrap_or(u64::MAX));
-        if is_full || self.is_sealed {
+        if is_full || self.is_sealed || part.is_damaged {
             self.flush()?;
             self.begin_part()?;
         } else if self.buffer.len() >= BUFFER_BYTES {
@@ -193,7 +207,8 @@ impl Heap {
         Ok(())
     }
 
-    fn begin_part(&mut self) -> Result<(), HeapError> {
+    /// Writes nothing more to the segments that there are.
+    pub(crate) fn begin_part(&mut self) -> Result<(), HeapError> {
         let mut number = self.last_segment() + 1;
         // Evacuation lets an old segment outlive any number of newer ones.
         while self
@@ -236,19 +251,25 @@ impl Heap {
         self.flush()?;
         self.sync().inspect_err(|_| self.is_doubtful = true)?;
         self.is_marked = true;
-        let sql = "INSERT INTO segments (number, bytes) VALUES (?1, ?2) ON CONFLICT DO UPDATE SET bytes = ?2";
-        let mut say = connection.prepare_cached(sql)?;
-        for part in self.parts.iter().filter(|part| part.marked != Some(part.written)) {
-            say.execute([part.segment.number().cast_signed(), part.written.cast_signed()])?;
+        let grown = self.parts.iter().filter(|part| part.marked != Some(part.written));
+        for part in grown.clone() {
+            manifest::append(
+                connection,
+                part.segment.number(),
+                part.marked.unwrap_or(0),
+                &part.unmarked,
+            )?;
         }
-        let mut forget = connection.prepare_cached("DELETE FROM segments WHERE number = ?")?;
-        for segment in &self.emptied {
-            forget.execute([segment.number().cast_signed()])?;
-        }
-        Ok(())
+        let grown = grown.map(|part| (part.segment.number(), part.written));
+        Ok(write_extents(
+            connection,
+            grown,
+            self.emptied.iter().map(|segment| segment.number()),
+        )?)
     }
 
-    fn sync(&mut self) -> Result<(), HeapError> {
+    /// Makes all that is written durable.
+    pub(crate) fn sync(&mut self) -> Result<(), HeapError> {
         for part in self.parts.iter_mut().filter(|part| part.synced != part.written) {
             part.segment.sync()?;
             part.synced = part.written;
@@ -265,7 +286,9 @@ impl Heap {
             part.bytes = part.written;
             if self.is_marked {
                 part.marked = Some(part.written);
+                part.unmarked = Vec::new();
             }
+            part.committed_items = part.unmarked.len();
         }
         if std::mem::take(&mut self.is_marked) {
             for segment in self.emptied.drain(..) {
@@ -313,10 +336,16 @@ impl Heap {
         self.moves.held.clear();
         for part in &mut self.parts {
             part.written = part.bytes;
+            part.unmarked.truncate(part.committed_items);
             part.synced = part.synced.min(part.bytes);
         }
         self.is_doubtful |= std::mem::take(&mut self.is_marked) && !is_certain;
         self.cleaning = self.cleaned;
+    }
+
+    /// The segments, each with its committed length.
+    pub(crate) fn segments(&self) -> impl Iterator<Item = (&Arc<Segment>, u64)> {
+        self.parts.iter().map(|part| (&part.segment, part.bytes))
     }
 
     /// Bytes of all segments.
@@ -340,10 +369,7 @@ fn part_bytes(parts: &VecDeque<Part>) -> u64 {
 pub(super) fn sync_folder(database: &Path) -> Result<(), HeapError> {
     let folder = folder_of(database);
     let synced = File::open(folder).and_then(|folder| folder.sync_all());
-    synced.map_err(|source| HeapError::Io {
-        path: folder.to_owned(),
-        source,
-    })
+    synced.map_err(HeapError::io(folder))
 }
 
 /// The folder a file is in.

@@ -1,9 +1,9 @@
 //! Opening the heap: the index is rebuilt from the files.
 //!
 //! The database knows which keys have a record. The files are read from the newest entry to the oldest, so the first record found of a key
-//! is its latest one, and no key is looked up again.
+//! is its latest one, and no key is looked up again. If that entry is damaged, the [manifest] names its key, and no older record of it counts.
 
-use std::collections::VecDeque;
+use std::collections::{HashMap, VecDeque};
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
@@ -11,10 +11,13 @@ use register::repair::merkle::MerkleTree;
 use register::{Ballot, Key};
 use rusqlite::Connection;
 
-use super::super::rows::unsigned;
+use super::super::checksums::{KeySum, sum_keys};
+use super::super::rows::DAMAGED;
+use super::extents::{Extent, read_extents};
 use super::fingerprint::Fingerprints;
 use super::index::{Index, IndexEntry, Place};
-use super::segment::{Entry, SUFFIX, Segment, entry_bytes, first_entry};
+use super::manifest::{self, Item, KeyHash};
+use super::segment::{ENTRY_ALIGNMENT, SUFFIX, Segment, first_entry, stored_checksum};
 use super::{Heap, HeapChanges, HeapError, Part, folder_of, part_bytes, sync_folder};
 
 /// The result of opening the heap.
@@ -24,6 +27,8 @@ pub(crate) struct Opened {
     pub(crate) index: Index,
     /// Built from the records found.
     pub(crate) tree: MerkleTree,
+    /// The sum of the keys in table `keys`.
+    pub(crate) key_sum: KeySum,
 }
 
 impl Heap {
@@ -46,20 +51,12 @@ impl Heap {
         for part in &parts {
             index.add_segment(&part.segment);
         }
-        let records = expect_all(connection, fingerprints, &mut index)?;
-        let (mut tree, mut buffer) = (MerkleTree::default(), Vec::new());
-        for part in parts.iter().rev() {
-            read_part(part, &mut buffer, |entry, place| {
-                let key = fingerprints.of(entry.key);
-                if index.expects(key) {
-                    let digest = entry.digest()?;
-                    index.set(key, Some(IndexEntry { place, digest }));
-                    let key = Key::from_text(entry.key).ok_or("its key is in no known namespace")?;
-                    tree.change(&key, Ballot::ZERO, entry.accepted.ballot());
-                }
-                Ok(())
-            })?;
-        }
+        let mut records = 0_u64;
+        let key_sum = sum_keys(connection, |key| {
+            index.expect(fingerprints.of(key));
+            records += 1;
+        })?;
+        let tree = find_records(connection, &mut parts, fingerprints, &mut index)?;
         tracing::info!(
             records,
             segments = parts.len(),
@@ -85,20 +82,19 @@ impl Heap {
             is_doubtful: false,
             moves: HeapChanges::default(),
         };
-        Ok(Opened { heap, index, tree })
+        Ok(Opened {
+            heap,
+            index,
+            tree,
+            key_sum,
+        })
     }
 }
 
 /// The segments listed in the database.
 fn parts_of(path: &Path, connection: &Connection) -> Result<VecDeque<Part>, HeapError> {
-    let mut statement = connection.prepare("SELECT number, bytes FROM segments ORDER BY number")?;
-    let mut rows = statement.query([])?;
-    let mut parts = VecDeque::new();
-    while let Some(row) = rows.next()? {
-        let (number, bytes) = (unsigned(row, 0)?, unsigned(row, 1)?);
-        parts.push_back(Part::new(Segment::open(path, number)?, bytes, Some(bytes)));
-    }
-    Ok(parts)
+    let part = |(number, bytes)| Ok(Part::new(Segment::open(path, number)?, bytes, Some(bytes)));
+    read_extents(connection)?.into_iter().map(part).collect()
 }
 
 /// Deletes all segments that are not in `parts`: those created after the last mark, and those that it made obsolete.
@@ -114,12 +110,23 @@ fn delete_others(path: &Path, parts: &VecDeque<Part>) -> Result<(), HeapError> {
 
 /// All segment files beside the database at `path`, needed or not: their numbers and paths.
 pub(crate) fn segments_beside(path: &Path) -> Result<Vec<(u64, PathBuf)>, HeapError> {
-    let folder = folder_of(path);
-    let failed = |source| HeapError::Io {
-        path: folder.to_owned(),
-        source,
+    numbered_beside(path, SUFFIX)
+}
+
+/// The same files with their whole lengths, whatever the database says.
+pub(crate) fn extents_of_files(path: &Path) -> Result<Vec<Extent>, HeapError> {
+    let extent = |(number, file): (u64, PathBuf)| {
+        let bytes = file.metadata().map_err(HeapError::io(&file))?.len();
+        Ok((number, bytes - bytes % ENTRY_ALIGNMENT as u64))
     };
-    let prefix = path.file_name().unwrap_or_default().to_string_lossy().into_owned() + SUFFIX;
+    segments_beside(path)?.into_iter().map(extent).collect()
+}
+
+/// Everything that is named like the database at `path` with this suffix and a number, in order.
+pub(crate) fn numbered_beside(path: &Path, suffix: &str) -> Result<Vec<(u64, PathBuf)>, HeapError> {
+    let folder = folder_of(path);
+    let failed = HeapError::io(folder);
+    let prefix = path.file_name().unwrap_or_default().to_string_lossy().into_owned() + suffix;
     let mut found = Vec::new();
     for entry in std::fs::read_dir(folder).map_err(failed)? {
         let entry = entry.map_err(failed)?;
@@ -127,41 +134,72 @@ pub(crate) fn segments_beside(path: &Path) -> Result<Vec<(u64, PathBuf)>, HeapEr
         let number = name.to_str().and_then(|name| name.strip_prefix(&prefix)?.parse().ok());
         found.extend(number.map(|number| (number, entry.path())));
     }
+    found.sort_unstable();
     Ok(found)
 }
 
-/// Tells the index which keys have a record. Returns their number.
-fn expect_all(connection: &Connection, fingerprints: &Fingerprints, index: &mut Index) -> Result<u64, HeapError> {
-    let mut statement = connection.prepare("SELECT key FROM keys")?;
-    let (mut rows, mut records) = (statement.query([])?, 0);
-    while let Some(row) = rows.next()? {
-        index.expect(fingerprints.of(row.get_ref(0)?.as_str().map_err(rusqlite::Error::from)?));
-        records += 1;
+/// Enters the latest record of each expected key into the index, and returns their hash tree.
+fn find_records(
+    connection: &Connection,
+    parts: &mut VecDeque<Part>,
+    fingerprints: &Fingerprints,
+    index: &mut Index,
+) -> Result<MerkleTree, HeapError> {
+    let (mut tree, mut content) = (MerkleTree::default(), Vec::new());
+    let mut damaged: HashMap<KeyHash, Place> = HashMap::new();
+    for part in parts.iter_mut().rev() {
+        let segment = &part.segment;
+        if let Err(error) = segment.read_surviving(part.bytes, &mut content) {
+            segment.suspect(&error);
+        }
+        let mut begin = content.len();
+        for item in manifest_of(connection, segment, &content)?.iter().rev() {
+            begin -= item.bytes;
+            let Some(hash) = item.key else { continue };
+            let place = Place::new(segment.number(), begin as u64, item.bytes);
+            let bytes = &content[begin..][..item.bytes];
+            let found = first_entry(bytes).and_then(|entry| {
+                let entry = entry.filter(|_| stored_checksum(bytes) == item.checksum);
+                let (entry, _) = entry.ok_or("it is not the entry that was written")?;
+                let fingerprint = fingerprints.of(entry.key);
+                if index.expects(fingerprint) && !damaged.contains_key(&hash) {
+                    let key = Key::from_text(entry.key).ok_or("its key is in no known namespace")?;
+                    let digest = entry.digest()?;
+                    index.set(fingerprint, Some(IndexEntry { place, digest }));
+                    tree.change(&key, Ballot::ZERO, entry.accepted.ballot());
+                }
+                Ok(())
+            });
+            if let Err(what) = found {
+                segment.suspect(&segment.damaged(begin as u64, &what));
+                damaged.entry(hash).or_insert(place);
+            }
+        }
+        part.is_damaged = segment.is_suspect();
     }
-    Ok(records)
+    if !damaged.is_empty() {
+        sum_keys(connection, |key| {
+            if let Some(&place) = damaged.get(&KeyHash::of(key))
+                && index.expects(fingerprints.of(key))
+            {
+                index.set(fingerprints.of(key), Some(IndexEntry { place, digest: DAMAGED }));
+            }
+        })?;
+    }
+    Ok(tree)
 }
 
-/// Calls `each` with every entry of a segment and its place, the last entry first.
-fn read_part(
-    part: &Part,
-    buffer: &mut Vec<u8>,
-    mut each: impl FnMut(&Entry<'_>, Place) -> Result<(), String>,
-) -> Result<(), HeapError> {
-    let segment = &part.segment;
-    buffer.resize(usize::try_from(part.bytes).unwrap_or(usize::MAX), 0);
-    segment.read(0, buffer)?;
-    let (mut begins, mut end) = (Vec::new(), 0);
-    while end < buffer.len() {
-        begins.push(end);
-        end += entry_bytes(&buffer[end..]).ok_or_else(|| segment.damaged(end as u64, "it ends within an entry"))?;
+/// The manifest of a segment with this content. It is written anew if the database lacks it.
+fn manifest_of(connection: &Connection, segment: &Segment, content: &[u8]) -> Result<Vec<Item>, HeapError> {
+    if let Some(items) = manifest::read(connection, segment.number(), content.len() as u64)? {
+        return Ok(items);
     }
-    for begin in begins.into_iter().rev() {
-        let damaged = |what: &str| segment.damaged(begin as u64, what);
-        let (entry, bytes) = first_entry(&buffer[begin..])
-            .map_err(|what| damaged(&what))?
-            .ok_or_else(|| damaged("an entry is cut off"))?;
-        let place = Place::new(segment.number(), begin as u64, bytes);
-        each(&entry, place).map_err(|what| damaged(&what))?;
+    let items = manifest::survey(content, |_| true);
+    let intact: usize = items.iter().map_while(|item| item.key.map(|_| item.bytes)).sum();
+    if intact < content.len() {
+        return Err(segment.damaged(intact as u64, "the checksum is wrong, and no manifest names the key"));
     }
-    Ok(())
+    manifest::delete(connection, segment.number())?;
+    manifest::append(connection, segment.number(), 0, &items)?;
+    Ok(items)
 }

@@ -7,13 +7,14 @@ use std::fs::File;
 use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use register::scan::BallotBytes;
 use register::state::copy_digest;
 use register::{Key, Lineage, Record, State};
 use serde::{Deserialize, Serialize};
 
-use super::super::rows::Stored;
+use super::super::rows::{DAMAGED, Stored};
 use super::error::HeapError;
 use super::fingerprint::Fingerprint;
 
@@ -21,6 +22,10 @@ use super::fingerprint::Fingerprint;
 pub(crate) const ENTRY_ALIGNMENT: usize = 16;
 /// Length and checksum.
 const HEAD_BYTES: usize = 8;
+/// The unit in which a disk fails to read.
+const BLOCK_BYTES: usize = 4_096;
+/// Bytes that the scrub reads at a time, unless an entry is longer.
+const SCRUB_BYTES: usize = if cfg!(test) { 64 } else { 256 * 1024 };
 
 /// A record as it is written.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
@@ -42,6 +47,7 @@ pub(crate) struct Entry<'a> {
     pub(crate) fence: u64,
     pub(crate) expires_at_ms: Option<u64>,
     pub(crate) lineage: &'a [u8],
+    /// Empty in a [placeholder](Stored::placeholder), which has no accepted ballot.
     pub(crate) value: Option<&'a str>,
 }
 
@@ -64,7 +70,7 @@ impl Entry<'_> {
             fence: state.map_or(0, |state| state.fence),
             expires_at_ms: state.and_then(|state| state.expires_at_ms),
             lineage: lineage.as_deref().unwrap_or_default(),
-            value: state.and_then(|state| state.value.as_deref()),
+            value: state.map_or(stored.is_placeholder().then_some(""), |state| state.value.as_deref()),
         })
     }
 
@@ -99,6 +105,9 @@ impl Entry<'_> {
     /// See [`copy_digest`].
     pub(super) fn digest(&self) -> Result<u64, String> {
         let (accepted, version) = (self.accepted.ballot(), self.version.ballot());
+        if accepted.is_zero() && self.value.is_some() {
+            return Ok(DAMAGED);
+        }
         Ok(copy_digest(
             accepted,
             version,
@@ -140,8 +149,13 @@ fn head(bytes: &[u8]) -> Option<(usize, u32, &[u8])> {
     ))
 }
 
+/// The checksum in the head of an entry.
+pub(super) fn stored_checksum(entry: &[u8]) -> u32 {
+    head(entry).map_or(0, |(_, checksum, _)| checksum)
+}
+
 /// Bytes of the first entry including its padding; none if there are too few bytes.
-pub(super) fn entry_bytes(bytes: &[u8]) -> Option<usize> {
+fn entry_bytes(bytes: &[u8]) -> Option<usize> {
     let (length, ..) = head(bytes)?;
     let taken = HEAD_BYTES
         .checked_add(length)?
@@ -168,6 +182,8 @@ pub(crate) struct Segment {
     number: u64,
     path: PathBuf,
     file: File,
+    /// A read has failed, and the writer has not examined the file since.
+    is_suspect: AtomicBool,
 }
 
 impl Segment {
@@ -189,26 +205,95 @@ impl Segment {
         Self::open_with(&mut options, database, number)
     }
 
-    /// Opens a segment that has to exist.
-    pub(super) fn open(database: &Path, number: u64) -> Result<Arc<Self>, HeapError> {
-        Self::open_with(&mut File::options(), database, number)
+    /// Opens a segment. A missing file becomes an empty one, in which every record is damaged.
+    pub(crate) fn open(database: &Path, number: u64) -> Result<Arc<Self>, HeapError> {
+        match Self::open_with(&mut File::options(), database, number) {
+            Err(HeapError::Io { source, .. }) if source.kind() == std::io::ErrorKind::NotFound => {
+                Self::create(database, number)
+            }
+            opened => opened,
+        }
     }
 
     fn open_with(options: &mut std::fs::OpenOptions, database: &Path, number: u64) -> Result<Arc<Self>, HeapError> {
         let path = Self::path_of(database, number);
         match options.read(true).write(true).open(&path) {
-            Ok(file) => Ok(Arc::new(Self { number, path, file })),
+            Ok(file) => Ok(Arc::new(Self {
+                number,
+                path,
+                file,
+                is_suspect: AtomicBool::new(false),
+            })),
             Err(source) => Err(HeapError::Io { path, source }),
         }
     }
 
-    pub(super) fn number(&self) -> u64 {
+    pub(crate) fn number(&self) -> u64 {
         self.number
     }
 
     pub(super) fn read(&self, offset: u64, bytes: &mut [u8]) -> Result<(), HeapError> {
         let read = self.file.read_exact_at(bytes, offset);
         read.map_err(|source| self.failed(source))
+    }
+
+    /// Reads the first `bytes` into `content`. Blocks that are missing or unreadable become zeros, and the last read error is returned.
+    pub(crate) fn read_surviving(&self, bytes: u64, content: &mut Vec<u8>) -> Result<(), HeapError> {
+        content.resize(usize::try_from(bytes).unwrap_or(usize::MAX), 0);
+        let mut result = Ok(());
+        if self.read(0, content).is_err() {
+            for (number, block) in content.chunks_mut(BLOCK_BYTES).enumerate() {
+                block.fill(0);
+                if let Err(error) = self.file.read_at(block, (number * BLOCK_BYTES) as u64) {
+                    result = Err(self.failed(error));
+                }
+            }
+        }
+        result
+    }
+
+    /// Verifies the entries in the first `bytes`, and suspects the segment if one fails.
+    pub(crate) fn scrub(&self, bytes: u64) {
+        // The page cache would hide what the disk has. Reading the file fills the cache again.
+        #[cfg(target_os = "linux")]
+        let _ = rustix::fs::fadvise(&self.file, 0, None, rustix::fs::Advice::DontNeed);
+        if let Err(error) = self.verify(bytes) {
+            self.suspect(&error);
+        }
+    }
+
+    fn verify(&self, bytes: u64) -> Result<(), HeapError> {
+        let (mut offset, mut chunk) = (0, vec![0; SCRUB_BYTES]);
+        while offset < bytes {
+            let left = usize::try_from(bytes - offset).unwrap_or(usize::MAX);
+            chunk.truncate(left);
+            self.read(offset, &mut chunk)?;
+            let mut rest = &chunk[..];
+            while let Some((_, length)) = first_entry(rest).map_err(|what| self.damaged(offset, &what))? {
+                (rest, offset) = (&rest[length..], offset + length as u64);
+            }
+            if rest.len() == left {
+                return Err(self.damaged(offset, "it ends within an entry"));
+            } else if rest.len() == chunk.len() {
+                chunk.resize(2 * chunk.len(), 0);
+            }
+        }
+        Ok(())
+    }
+
+    /// Makes the writer examine the file.
+    pub(super) fn suspect(&self, error: &HeapError) {
+        if !self.is_suspect.swap(true, Ordering::Relaxed) {
+            tracing::error!(%error, "a segment is damaged; the node abstains for the keys that it cannot read");
+        }
+    }
+
+    pub(super) fn is_suspect(&self) -> bool {
+        self.is_suspect.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn clear_suspicion(&self) {
+        self.is_suspect.store(false, Ordering::Relaxed);
     }
 
     pub(super) fn write(&self, offset: u64, bytes: &[u8]) -> Result<(), HeapError> {
@@ -275,6 +360,20 @@ impl RecordLocation {
         Arc::ptr_eq(&self.segment, &other.segment) && self.offset == other.offset
     }
 
+    pub(crate) fn is_in(&self, segment: &Arc<Segment>) -> bool {
+        Arc::ptr_eq(&self.segment, segment)
+    }
+
+    /// Whether an earlier read has failed, or the record is a placeholder.
+    pub(crate) fn is_damaged(&self) -> bool {
+        self.digest == DAMAGED
+    }
+
+    /// Reads the record even if it [is damaged](Self::is_damaged).
+    pub(crate) fn read_again(&self, key: &Key) -> Result<Stored, HeapError> {
+        Window::default().read_entry(self, key.as_text(), |entry| entry.stored(entry.digest()?))
+    }
+
     /// Reads the record of this key.
     pub(crate) fn read(&self, key: &Key) -> Result<Stored, HeapError> {
         Window::default().read_stored(self, key)
@@ -307,6 +406,19 @@ impl Window {
 
     /// Calls `show` with the record at this location, which has to be this key's.
     pub(crate) fn read<T>(
+        &mut self,
+        kept: &RecordLocation,
+        key: &str,
+        show: impl FnOnce(&Entry<'_>) -> Result<T, String>,
+    ) -> Result<T, HeapError> {
+        if kept.is_damaged() {
+            return Err(kept.segment.damaged(kept.offset, "the record is lost"));
+        }
+        self.read_entry(kept, key, show)
+            .inspect_err(|error| kept.segment.suspect(error))
+    }
+
+    fn read_entry<T>(
         &mut self,
         kept: &RecordLocation,
         key: &str,

@@ -4,9 +4,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use rusqlite::ErrorCode;
-
-use crate::storage::error::{is_io_out_of_space, is_sqlite_out_of_space};
+use crate::storage::error::{is_io_out_of_space, is_sqlite_damage, is_sqlite_out_of_space};
 use crate::storage::heap::HeapError;
 use crate::storage::schema::{OLDEST_VERSION, SCHEMA_VERSION};
 
@@ -122,11 +120,24 @@ impl OpenError {
         matches!(self, Self::Io { source, .. } if is_io_out_of_space(source))
     }
 
+    /// What is wrong with the file, without advice on what to do.
+    pub(crate) fn damage(&self) -> String {
+        match self {
+            Self::Corrupt { detail: what, .. } | Self::Foreign { what, .. } => what.clone(),
+            Self::NotWritable { source, .. } => source.to_string(),
+            other => other.to_string(),
+        }
+    }
+
     /// Maps an SQLite error to what it means for the database.
     pub(crate) fn of_sqlite(path: &Path, source: rusqlite::Error) -> Self {
         let path = path.to_owned();
-        match source.sqlite_error_code() {
-            Some(ErrorCode::NotADatabase | ErrorCode::DatabaseCorrupt) => Self::Corrupt {
+        match source {
+            rusqlite::Error::FromSqlConversionFailure(_, _, what) => Self::Corrupt {
+                path,
+                detail: what.to_string(),
+            },
+            _ if is_sqlite_damage(&source) => Self::Corrupt {
                 path,
                 detail: source.to_string(),
             },
@@ -150,7 +161,6 @@ impl OpenError {
             HeapError::Sqlite(rusqlite::Error::QueryReturnedNoRows) => {
                 corrupt("the node's own row is missing".to_owned())
             }
-            HeapError::Sqlite(rusqlite::Error::FromSqlConversionFailure(_, _, what)) => corrupt(what.to_string()),
             HeapError::Sqlite(other) => Self::of_sqlite(path, other),
             HeapError::Io { path: file, source } => match source.kind() {
                 ErrorKind::NotFound => corrupt(format!("{file:?} is missing")),

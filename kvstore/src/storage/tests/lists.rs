@@ -274,7 +274,7 @@ async fn who_waits_for_changes_gets_all_of_them() {
 }
 
 #[tokio::test]
-async fn a_damaged_record_is_left_out_of_walks() {
+async fn a_row_without_a_record_fails_one_walk_and_is_then_gone() {
     let bench = Bench::new();
     let store = bench.open().await;
     store
@@ -291,5 +291,7 @@ async fn a_damaged_record_is_left_out_of_walks() {
         after_commit: 0,
         expired_at_ms: 0,
     };
+    assert!(store.page(ended.clone(), 10).await.is_err());
+    store.probe().await.unwrap();
     assert_eq!(names(&store, ended, 10).await.0, ["a", "c"]);
 }

@@ -1,4 +1,4 @@
-//! Files with schemas 4 and 5.
+//! Files with schemas 4 to 6.
 
 use rusqlite::Connection;
 
@@ -11,7 +11,11 @@ fn unpack(bench: &Bench) -> PathBuf {
     let mut tar = std::process::Command::new("tar");
     let unpacked = tar.args(["-xzf", ARCHIVE, "-C"]).arg(bench.dir.path()).status();
     assert!(unpacked.unwrap().success());
-    bench.dir.path().join("data/kvstore_a.db")
+    let path = bench.dir.path().join("data/kvstore_a.db");
+    // Its commit log is applied, and has more slots than that of these tests.
+    let sql = "DELETE FROM log; UPDATE node SET log_start = 0, log_fresh = 0";
+    Connection::open(&path).unwrap().execute_batch(sql).unwrap();
+    path
 }
 
 /// The schema's version, the columns of table `node`, and the indexes.
@@ -61,6 +65,8 @@ async fn released_files_keep_their_records_and_take_a_document() {
 
 #[tokio::test]
 async fn expiries_in_the_table_and_in_the_commit_log_are_indexed() {
+    const TO_6: &str = "DROP TABLE manifest; DROP TABLE checksums; DROP TABLE identity;
+        ALTER TABLE node DROP COLUMN key_sum; ALTER TABLE node DROP COLUMN is_salvaged; PRAGMA user_version = 6;";
     const TO_5: &str = "DROP INDEX expiring; DROP INDEX ended;
         CREATE INDEX ended ON keys (ended_commit) WHERE ended_commit IS NOT NULL; PRAGMA user_version = 5;";
     const TO_4: &str = "ALTER TABLE node DROP COLUMN place; PRAGMA user_version = 4;";
@@ -72,7 +78,7 @@ async fn expiries_in_the_table_and_in_the_commit_log_are_indexed() {
     let store = bench.open().await;
     one(&store, &Key::lock("in log"), ending(1, 3)).await;
     one(&store, &Key::data("deleted"), tombstone(2)).await;
-    for (version, downgrade) in [(5, TO_5), (4, TO_4)] {
+    for (version, downgrade) in [(6, TO_6), (5, TO_5), (4, TO_4)] {
         store.sql(downgrade).await;
         let old = bench.dir.path().join(format!("{version}.db"));
         crash_copy(&bench.path(), &old);
@@ -99,16 +105,16 @@ async fn a_crash_during_the_migration_leaves_one_version_or_the_other() {
     open::prepare_writer(&connection).unwrap();
     schema::migrate(&mut connection).unwrap();
     let log = std::fs::read(sqlite::log_of(&path)).unwrap();
-    for (kept, version) in [(0, 4), (log.len() / 2, 4), (log.len() - 1, 4), (log.len(), 6)] {
+    for (kept, version) in [(0, 4), (log.len() / 2, 4), (log.len() - 1, 4), (log.len(), 7)] {
         let crashed = bench.dir.path().join(format!("{kept}.db"));
         crash_copy(&path, &crashed);
         std::fs::write(sqlite::log_of(&crashed), &log[..kept]).unwrap();
         let (found, columns) = schema_of(&crashed);
         let is_migrated = ["place", "expiring"].map(|name| columns.contains(name));
-        assert_eq!((found, is_migrated), (version, [version == 6; 2]));
+        assert_eq!((found, is_migrated), (version, [version == 7; 2]));
         let store = bench.open_at(&crashed).await;
         assert!(store.records() > 100);
         store.close().await;
-        assert_eq!(schema_of(&crashed).0, 6);
+        assert_eq!(schema_of(&crashed).0, 7);
     }
 }

@@ -1,6 +1,7 @@
 //! Tests of the whole store on real files.
 
 mod adoption;
+mod damage;
 mod durability;
 mod expiry;
 mod failures;

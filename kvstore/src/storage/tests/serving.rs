@@ -429,7 +429,7 @@ async fn a_damaged_record_fails_its_own_key_only() {
     std::fs::write(&segment, bytes).unwrap();
     let found = read(&store, &[Key::data("bad"), Key::data("good")]).await;
     assert!(
-        matches!(&found[0], Reply::Failed { reason } if reason.contains("dbad") && reason.contains("segment-1") && reason.contains("checksum")),
+        matches!(&found[0], Reply::Failed { reason } if reason == register::damage::ABSTAINS),
         "{found:?}"
     );
     assert!(
@@ -446,14 +446,9 @@ async fn a_damaged_record_fails_its_own_key_only() {
         replies.unwrap()[..],
         [Reply::Failed { .. }, Reply::Accepted { .. }]
     ));
-    // A start with this file fails with an error: damage never means that data is forgotten silently.
+    // A start with this file names the key: damage never means that data is forgotten silently.
     let copy = bench.dir.path().join("damaged.db");
     crash_copy(&bench.path(), &copy);
-    let error = Store::open(&copy, bench.options()).unwrap_err();
-    assert!(matches!(error, OpenError::Corrupt { .. }), "{error:?}");
-    let text = error.to_string();
-    assert!(
-        text.contains("damaged.db-segment-1") && text.contains("checksum"),
-        "{text}"
-    );
+    let store = bench.open_at(&copy).await;
+    assert_eq!(read(&store, &[Key::data("bad")]).await, found[..1]);
 }

@@ -1,0 +1,201 @@
+//! The writer's work on damaged records and segments, between its batches.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use register::damage::Abstain;
+use register::partition::partition_of_text;
+use register::{Ballot, Key, Standing};
+
+use super::files;
+use crate::storage::batch::{Changes, load_slot};
+use crate::storage::checksums::sum_keys;
+use crate::storage::error::StoreError;
+use crate::storage::heap::{HeapError, LiveRecords, RecordLocation};
+use crate::storage::job::CommitError;
+use crate::storage::rows::{self, KeyChange, Stored};
+use crate::storage::writer::{Writer, not_written};
+
+/// Damaged records that one step tries to read again.
+const RETRIED_AT_ONCE: usize = 64;
+/// The pause after a step, as a multiple of the step's time. Requests wait while it walks all keys.
+const PAUSE_FACTOR: u32 = 8;
+
+impl Writer {
+    /// Does [`Self::mend`] unless the last step was too recent.
+    pub(crate) fn mend_if_due(&mut self) {
+        let began = Instant::now();
+        if began >= self.mend_at {
+            self.mend();
+            self.mend_at = Instant::now() + began.elapsed() * PAUSE_FACTOR;
+        }
+    }
+
+    /// Does one step of each kind that is needed. Without damage it touches no file.
+    pub(crate) fn mend(&mut self) {
+        let steps = [
+            Self::retry_reads,
+            Self::drain_segment,
+            Self::rehash,
+            Self::delete_drained,
+        ];
+        for step in steps {
+            if let Err(error) = step(self) {
+                tracing::debug!(error = error.reason(), "damage is not mended yet");
+            }
+        }
+        self.shared.metrics.show_damaged(self.shared.view.damaged_count());
+        if !self.shared.kept_folders.borrow().is_empty() {
+            self.shared
+                .kept_folders
+                .send_replace(files::kept_folders(&self.shared.path));
+        }
+    }
+
+    /// Writes damaged records anew that the cache still has, or that the disk returns after all. They are still current, because the
+    /// node has accepted nothing for their keys since.
+    fn retry_reads(&mut self) -> Result<(), CommitError> {
+        let view = &self.shared.view;
+        let (damaged, is_end) = view.damaged(self.retried.as_ref(), RETRIED_AT_ONCE);
+        self.retried = damaged.last().filter(|_| !is_end).map(|last| last.key.clone());
+        let (mut slots, mut room) = (Vec::new(), self.shared.space.room() / 2);
+        for key in damaged.into_iter().map(|damaged| damaged.key) {
+            let on_disk = || view.location(key.as_text())?.read_again(&key).ok().map(Arc::new);
+            if let Some(stored) = view
+                .cached(&key)
+                .or_else(on_disk)
+                .filter(|stored| !stored.is_placeholder())
+                && let Some(left) = room.checked_sub(stored.record.size_bytes() as u64)
+            {
+                room = left;
+                slots.push((key, KeyChange::damaged(Ballot::ZERO).replaced_by(stored)));
+            }
+        }
+        self.commit_slots(self.node.commit, slots)
+    }
+
+    /// Reads every live record of a segment that has shown damage. That names the damaged keys, and the others move to a new segment.
+    fn drain_segment(&mut self) -> Result<(), CommitError> {
+        let Some(segment) = self.heap.next_damaged(&self.shared.metrics.damage_found) else {
+            return Ok(());
+        };
+        self.watched(Self::complete_heap)?;
+        let view = Arc::clone(&self.shared.view);
+        let has_room = view.live_bytes_in(segment.number()) <= self.shared.space.room() / 2;
+        self.rewrite(|writer| {
+            let mut live = Vec::new();
+            writer.each_location(
+                |_| true,
+                |key, kept| live.extend(kept.is_in(&segment).then_some((key, kept))),
+            )?;
+            for (key, kept) in live {
+                match kept.read_again(&key) {
+                    // A damaged record that is readable again is left to `retry_reads`.
+                    Ok(stored) if has_room && stored.is_placeholder() == kept.is_damaged() => {
+                        writer.heap.put(&key, &stored)?
+                    }
+                    Ok(_) => {}
+                    Err(_) => drop(view.report_damage(&key, &kept)),
+                }
+            }
+            Ok(())
+        })?;
+        segment.clear_suspicion();
+        Ok(())
+    }
+
+    /// Computes the hashes of partitions anew in which a damaged record was replaced, and counts the hints again. Both had included the
+    /// old record, which could not be read to subtract it.
+    fn rehash(&mut self) -> Result<(), CommitError> {
+        let Some(outdated) = self.shared.tree.outdated() else {
+            return Ok(());
+        };
+        self.watched(Self::complete_heap)?;
+        let mut tree = self.shared.tree.copy();
+        tree.clear(|partition| outdated.contains(partition));
+        let view = &self.shared.view;
+        let counted = self.each_location(
+            |key| outdated.contains(partition_of_text(key)),
+            |key, kept| match kept.read(&key) {
+                Ok(stored) => tree.change(&key, Ballot::ZERO, stored.record.accepted),
+                Err(_) => drop(view.report_damage(&key, &kept)),
+            },
+        );
+        let hints = counted.and_then(|()| Ok(rows::count_hints(&self.connection)?));
+        self.node.hints = hints
+            .inspect_err(|error| view.check_error(error))
+            .map_err(not_written)?;
+        self.shared.metrics.show_records(self.node.records, self.node.hints);
+        self.shared.tree.reset(tree);
+        Ok(())
+    }
+
+    fn delete_drained(&mut self) -> Result<(), CommitError> {
+        let Some(number) = self.heap.drained(self.shared.view.as_ref()) else {
+            return Ok(());
+        };
+        self.rewrite(|writer| writer.heap.discard(number))?;
+        // The next mark deletes the file.
+        self.watched(Self::complete_heap)
+    }
+
+    /// Stores placeholders for keys that the refill of this node cannot restore.
+    pub(crate) fn abstain(&mut self, Abstain { incarnation, mut keys }: Abstain) -> Result<(), StoreError> {
+        let above = match self.node.standing {
+            Standing::Filling { above } if incarnation == self.node.incarnation => above,
+            _ => {
+                let reason = format!("abstain: this node is not being filled under incarnation {incarnation}");
+                return Err(StoreError::Failed { reason });
+            }
+        };
+        if let Some(key) = keys.iter().find(|key| self.placement.is_stale(key.as_text())) {
+            let reason = format!("abstain: the old records of the partition of {key:?} are still being dropped");
+            return Err(StoreError::Failed { reason });
+        }
+        keys.sort_unstable();
+        keys.dedup();
+        let (mut commit, mut slots) = (self.node.commit, Vec::new());
+        for key in keys {
+            let slot = load_slot(&self.shared.view, &key);
+            if slot.was_accepted <= above {
+                commit += 1;
+                slots.push((key, slot.replaced_by(Arc::new(Stored::placeholder(commit)))));
+            }
+        }
+        Ok(self.commit_slots(commit, slots)?)
+    }
+
+    fn commit_slots(&mut self, commit: u64, slots: Vec<(Key, KeyChange)>) -> Result<(), CommitError> {
+        if slots.is_empty() {
+            return Ok(());
+        }
+        let (mut node, accepted) = (self.node, Vec::new());
+        node.commit = commit;
+        self.begin().map_err(|error| not_written(error.into()))?;
+        let result = self.watched(|writer| writer.commit(node, Changes { slots, accepted }));
+        self.roll_back();
+        result
+    }
+
+    /// Commits a change of the heap that changes no record.
+    fn rewrite(&mut self, write: impl FnMut(&mut Self) -> Result<(), HeapError>) -> Result<(), CommitError> {
+        self.begin().map_err(|error| not_written(error.into()))?;
+        self.watched(|writer| writer.commit_to_heap_with(writer.node, &[], write))
+    }
+
+    /// Calls `each` with the location of every selected key. The commit log must be empty.
+    fn each_location(
+        &self,
+        selects: impl Fn(&str) -> bool,
+        mut each: impl FnMut(Key, RecordLocation),
+    ) -> Result<(), HeapError> {
+        let sum = sum_keys(&self.connection, |text| {
+            if selects(text)
+                && let (Some(key), Some(kept)) = (Key::from_text(text), self.shared.view.location(text))
+            {
+                each(key, kept);
+            }
+        })?;
+        Ok(sum.verify(self.node.key_sum)?)
+    }
+}
