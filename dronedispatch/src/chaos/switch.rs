@@ -253,7 +253,12 @@ impl Switch {
             for entry in std::fs::read_dir(folder)? {
                 let entry = entry?;
                 if entry.file_name().to_string_lossy().starts_with(&*name) {
-                    std::fs::remove_file(entry.path())?;
+                    // A node keeps damaged files in folders.
+                    if entry.file_type()?.is_dir() {
+                        std::fs::remove_dir_all(entry.path())?;
+                    } else {
+                        std::fs::remove_file(entry.path())?;
+                    }
                 }
             }
             Ok(())

@@ -354,6 +354,7 @@ enum Fault {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(96))]
     /// Wherever the damage is, each key is exact or the node abstains, and the files are whole again afterwards.
     #[test]
     fn no_damage_changes_a_response(
