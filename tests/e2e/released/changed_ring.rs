@@ -10,7 +10,9 @@ use crate::installation::Installation;
 use crate::process::dronedispatch;
 use crate::system::turn;
 
-const ARCHIVE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/e2e/released/format-6.tar.gz");
+const STOPPED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/e2e/released/format-6.tar.gz");
+/// The same contents after `kill -9`, so its logs have to be replayed. Its nodes have identities.
+const KILLED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/e2e/released/identity-1.tar.gz");
 
 fn start(dir: &Path, manifest: &Value, data: &str, flags: &[&str]) -> Installation {
     let (clock, made_at) = (dir.join("clock"), manifest["made_at"].as_f64().expect("a time"));
@@ -34,8 +36,18 @@ async fn compare_notes(system: &Installation, manifest: &Value) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "long: a change of the ring"]
 async fn its_data_folder_opens_on_other_ports_and_grows() {
+    opens_and_grows(STOPPED).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "long: a change of the ring"]
+async fn its_data_folder_opens_after_a_kill_and_grows() {
+    opens_and_grows(KILLED).await;
+}
+
+async fn opens_and_grows(archive: &str) {
     let _turn = turn().await;
-    let (dir, manifest) = unpack(ARCHIVE);
+    let (dir, manifest) = unpack(archive);
     let system = start(dir.path(), &manifest, "data", &[]);
     let text = |field: &str| manifest[field].as_str().expect(field);
     system.serves("").await;
@@ -57,8 +69,14 @@ async fn its_data_folder_opens_on_other_ports_and_grows() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn its_backups_restore() {
+    for archive in [STOPPED, KILLED] {
+        backups_restore(archive).await;
+    }
+}
+
+async fn backups_restore(archive: &str) {
     let _turn = turn().await;
-    let (dir, manifest) = unpack(ARCHIVE);
+    let (dir, manifest) = unpack(archive);
     for name in ["all", "notes"] {
         std::fs::create_dir(dir.path().join(name)).expect("a folder");
         let [key, copy] = ["data", name].map(|data| dir.path().join(data).join("distributor.key"));
