@@ -34,8 +34,19 @@ function roleText({ role, replaces } = {}) {
   return role === "leaving" ? t("node.leaving") : "";
 }
 
-/// `diskLow` or `diskFull`, for a node that has no other trouble.
-const diskTrouble = (node) => (node.shown === "up" ? { low: "diskLow", full: "diskFull" }[node.disk?.state] : undefined);
+/// `damaged`, `diskLow` or `diskFull`, for a node that has no other trouble.
+function diskTrouble({ shown, damage, disk }) {
+  if (shown !== "up") return undefined;
+  return damage?.keys ? "damaged" : { low: "diskLow", full: "diskFull" }[disk?.state];
+}
+
+/// The consequences of damaged files with their remedies, the most serious first.
+function damageNotes({ damage }) {
+  const { keys = 0, unrestorable = 0, salvaged, found, kept_folders: folders = [] } = damage ?? {};
+  const counts = { unrestorable, restoring: keys - unrestorable, salvaged: Number(salvaged), found, kept: folders.length };
+  return Object.entries(counts).filter(([, n]) => n > 0)
+    .map(([kind, n]) => ({ kind, text: t(`damage.${kind}`, { count: count(n), folders: folders.join(", ") }) }));
+}
 
 function freeSpace({ disk }) {
   if (!disk) return "–";
@@ -81,23 +92,28 @@ export class NodeCards {
     const facts = Object.fromEntries(ids.map((id) => [id, el("dd", { "data-fact": id })]));
     const error = el("p", { class: "node-error", lang: "en" });
     const role = el("p", { class: "node-role" });
+    const damage = el("div", { class: "node-damage" });
+    const notes = new Keyed(damage, ({ kind }) => ({ root: el("p", { "data-kind": kind }) }), (view, { text }) => setText(view.root, text));
     const colour = this.cluster.ring ? dot(0) : null;
     const root = el("article", { class: "node-card", "data-testid": "node-card", "data-node": node.name },
       el("header", {}, el("h3", {}, colour, node.name),
         el("p", { class: "node-state" }, svg("svg", { viewBox: "0 0 16 16", "aria-hidden": "true" }, path), word)),
       role,
       el("dl", {}, ...ids.map((id) => el("div", {}, facts[id], el("dt", { "data-i18n": `node.${id}` }, t(`node.${id}`))))),
-      error);
-    return { root, path, word, role, colour, facts, error };
+      error, damage);
+    return { root, path, word, role, colour, facts, error, notes };
   }
 
-  show({ root, path, word, role, colour, facts, error }, node) {
+  show({ root, path, word, role, colour, facts, error, notes }, node) {
     if (colour) setAttribute(colour, "data-colour", this.colourOf(node.name));
     setAttribute(root, "data-role", node.inRing?.role ?? "member");
     setText(role, roleText(node.inRing));
     const state = diskTrouble(node) ?? node.shown;
     setAttribute(root, "data-state", node.shown);
     setAttribute(root, "data-disk", node.disk?.state ?? "unknown");
+    const damage = damageNotes(node);
+    notes.update(damage, ({ kind }) => kind);
+    setAttribute(root, "data-damage", damage[0]?.kind ?? "none");
     setAttribute(root, "data-standing", node.standing ?? "unknown");
     setAttribute(root, "data-generation", node.generation ?? 0);
     setAttribute(root, "data-hints", node.hints_waiting ?? 0);

@@ -13,13 +13,14 @@ addWords({
   "trouble.kv": ["Orders are refused: the KV does not answer.", "Gli ordini sono rifiutati: il KV non risponde."],
   "trouble.quorum": ["Orders are refused: only {up} of {all} KV nodes answer.", "Gli ordini sono rifiutati: rispondono solo {up} nodi KV su {all}."],
   "trouble.disk": ["Orders may be refused: the disk is full on {nodes}.", "Gli ordini possono essere rifiutati: il disco è pieno su {nodes}."],
+  "trouble.damage": ["Some requests fail: damaged keys on {nodes} cannot be restored.", "Alcune richieste falliscono: le chiavi danneggiate su {nodes} non sono ripristinabili."],
   "trouble.alarm": ["Orders are refused: etcd has raised the alarm {alarm}.", "Gli ordini sono rifiutati: etcd ha dato l’allarme {alarm}."],
   "trouble.dispatch": ["Nobody dispatches: orders wait until a dispatcher runs.", "Nessuno assegna: gli ordini attendono che parta un dispatcher."],
   "trouble.promise": ["Promise broken: {what}", "Promessa non mantenuta: {what}"],
 });
 
 /// The causes that the page finds itself, and where they lead.
-const CAUSES = { gateway: "#cluster", kv: "#cluster", dispatch: "#cluster", promise: "#promises" };
+const CAUSES = { gateway: "#cluster", kv: "#cluster", damage: "#cluster", dispatch: "#cluster", promise: "#promises" };
 
 export class Trouble {
   /** @param {HTMLElement} banner @param {Map<string, object>} drones the live fleet */
@@ -49,6 +50,8 @@ export class Trouble {
     if (alarm) this.set("kv", () => t("trouble.alarm", { alarm }));
     else if (full && hasQuorum !== false) this.set("kv", () => t("trouble.disk", { nodes: full }));
     else this.set("kv", hasQuorum === false ? refused : null);
+    const damaged = nodes.filter((node) => node.damage?.unrestorable).map((node) => node.name).join(", ");
+    this.set("damage", damaged ? () => t("trouble.damage", { nodes: damaged }) : null);
     this.set("dispatch", dispatching === false ? () => t("trouble.dispatch") : null);
   }
 
@@ -57,7 +60,7 @@ export class Trouble {
     const lineOf = (key, severity = "critical") => (this.present[key] ? [{ key, severity, text: this.present[key](), href: CAUSES[key] }] : []);
     // Without a gateway, the rest is not known.
     if (this.present.gateway) return lineOf("gateway");
-    const lines = [...lineOf("kv"), ...lineOf("dispatch"), ...alertLines(this.alerts, this.drones), ...lineOf("promise", "warning")];
+    const lines = [...lineOf("kv"), ...lineOf("damage"), ...lineOf("dispatch"), ...alertLines(this.alerts, this.drones), ...lineOf("promise", "warning")];
     return lines.sort((a, b) => (a.severity === "warning") - (b.severity === "warning"));
   }
 

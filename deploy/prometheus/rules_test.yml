@@ -284,3 +284,26 @@ tests:
         eval_time: 12m
         exp_samples: [{ labels: '{alertname="DiskFull"}', value: 1 }]
       - { expr: 'count(ALERTS{alertname=~"Disk.*"})', eval_time: 17m, exp_samples: [] }
+
+  # A node starts with a damaged key, which is rescued. Later it finds more damage, and repairs it at once.
+  - interval: 1m
+    input_series:
+      - { series: "kvstore_damage_found_total", values: "1x79 2x10" }
+      - { series: "kvstore_damaged_keys", values: "1x19 0x70" }
+      - { series: "kvfront_unrestorable_keys", values: "0x9 1x9 0x70" }
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertname=~"Damage.*", alertstate="firing"})'
+        eval_time: 2m
+        exp_samples:
+          - { labels: '{alertname="DamageFound"}', value: 1 }
+      - expr: 'count by (alertname) (ALERTS{alertname=~"Damage.*", alertstate="firing"})'
+        eval_time: 15m
+        exp_samples:
+          - { labels: '{alertname="DamageFound"}', value: 1 }
+          - { labels: '{alertname="DamageNotRepaired"}', value: 1 }
+          - { labels: '{alertname="DamageUnrestorable"}', value: 1 }
+      - { expr: 'count(ALERTS{alertname=~"Damage.*"})', eval_time: 70m, exp_samples: [] }
+      - expr: 'count by (alertname) (ALERTS{alertname=~"Damage.*", alertstate="firing"})'
+        eval_time: 85m
+        exp_samples:
+          - { labels: '{alertname="DamageFound"}', value: 1 }

@@ -100,6 +100,28 @@ groups:
         annotations:
           summary: 'the disk of {{ $labels.instance }} is full'
           description: 'It rejects new keys and longer values. Delete keys or add space: docs/operations/operations.md, "A disk is full".'
+      # Not increase(): damage that is found during the start is already in the first sample.
+      - alert: DamageFound
+        expr: 'kvstore_damage_found_total > 0 unless kvstore_damage_found_total == min_over_time(kvstore_damage_found_total[1h]) == kvstore_damage_found_total offset 1h'
+        for: 0s
+        labels: { severity: ticket }
+        annotations:
+          summary: '{{ $labels.instance }} has found damaged files'
+          description: 'Check its disk. `dronedispatch ring status` shows the repair, and folders to delete afterwards: docs/operations/operations.md, "A disk returns wrong bytes".'
+      - alert: DamageNotRepaired
+        expr: 'kvstore_damaged_keys > 0'
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          summary: '{{ $labels.instance }} still has {{ $value }} damaged keys'
+          description: 'Restoring them needs the other nodes and a kvfront of this release: docs/operations/operations.md, "A disk returns wrong bytes".'
+      - alert: DamageUnrestorable
+        expr: 'max(kvfront_unrestorable_keys) > 0'
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: '{{ $value }} damaged keys have no quorum of readable copies'
+          description: 'They return 503 until they are rescued. GET /damage lists them: docs/operations/operations.md, "A disk returns wrong bytes".'
       - alert: CommitsFail
         expr: 'increase(kvstore_commit_failures_total[5m]) > 0'
         for: 0s

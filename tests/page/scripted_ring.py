@@ -29,6 +29,7 @@ class Ring:
     phase: str = "settled"
     down: list[str] = field(default_factory=list)
     disks: Json = field(default_factory=dict)
+    damage: Json = field(default_factory=dict)
     # Further fields of the change's status.
     change: Json = field(default_factory=dict)
 
@@ -64,6 +65,7 @@ class Ring:
                 "standing": "voting",
                 "hints_waiting": 0,
                 "disk": self.disks.get(name),
+                "damage": self.damage.get(name),
                 "home_partitions": (name in self.old) * RF * PARTITIONS // len(self.old),
             }
             for name in self.names

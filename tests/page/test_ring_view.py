@@ -122,3 +122,37 @@ def test_low_and_full_disks_are_shown(page: Page, script: Script) -> None:
     cards = page.get_by_test_id("node-card")
     expect(cards.locator(".state-word")).to_have_text(["up, disk nearly full", "disk full, no new keys", "up"])
     expect(cards.locator("[data-fact=free]")).to_contain_text(["100 MiB", "0 MiB"])
+
+
+@pytest.mark.parametrize(
+    ("width", "language", "state", "banner"),
+    [
+        (1440, "English", "damaged keys", "on kv_b cannot be restored"),
+        (360, "Italiano", "chiavi danneggiate", "su kv_b non sono ripristinabili"),
+    ],
+)
+def test_damage_is_shown_with_its_remedy(
+    page: Page, script: Script, width: int, language: str, state: str, banner: str
+) -> None:
+    folder = "/var/lib/dronedispatch/kvstore-1/kv_store.db-damaged-1"
+    damage = {"kv_b": {"keys": 5, "unrestorable": 2, "found": 1}, "kv_c": {"salvaged": True, "kept_folders": [folder]}}
+    script.ring = Ring(THREE, damage=damage)
+    page.set_viewport_size({"width": width, "height": 900})
+    page.get_by_role("button", name=language).click()
+    notes = page.locator(".node-damage p")
+    expect(notes).to_contain_text(["POST /damage/rescue", ": 3.", ": 1.", "database", folder])
+    expect(page.locator("[data-node=kv_b] .state-word")).to_have_text(state)
+    page.locator(".node-cards").screenshot(path=LOGS / f"ring-damage-{width}.png")
+    assert page.evaluate("document.documentElement.scrollWidth") <= width
+    assert not serious_faults(page)
+
+    # The banner follows the event stream, which the scripted server lacks.
+    show = """async cluster => {
+        const { Trouble } = await import("/dashboard/trouble.js");
+        const banner = document.createElement("div");
+        new Trouble(banner, new Map()).note({ has_quorum: true, cluster });
+        return banner.textContent;
+    }"""
+    assert banner in page.evaluate(show, script.ring.cluster()["kv"]["says"])
+    script.ring = Ring(THREE)
+    expect(notes).to_have_count(0)

@@ -3,12 +3,13 @@
 use std::time::Duration;
 
 use http_client::Url;
-use kv_api::{DiskState, DiskStatus, NodeRole, RingPhase, RingStatus};
+use kv_api::{DiskState, DiskStatus, NodeDamage, NodeRole, RingPhase, RingStatus};
 use serde::Deserialize as _;
 use serde_json::Value;
 
 use super::finding::Finding;
 use crate::gateway::Gateway;
+use crate::ring::damage::{Problem, RUNBOOK, problems};
 use crate::ring::progress;
 
 /// The largest clock difference that nodes accept, in milliseconds: the default of `MAX_CLOCK_SKEW_MS`.
@@ -37,6 +38,7 @@ pub(super) fn examine(cluster: &Value) -> Vec<Finding> {
         let in_ring = ring.iter().flat_map(|ring| &ring.nodes).find(|node| node.name == name);
         findings.extend(state(node, name, in_ring.map_or(NodeRole::Member, |node| node.role)));
         findings.extend(disk(node, name));
+        findings.extend(damage(node, name));
         let ahead_ms = node["clock_ahead_ms"].as_i64().unwrap_or(0);
         if ahead_ms.abs() > CLOCK_SKEW_MAX_MS {
             findings.push(Finding::ill(
@@ -120,6 +122,17 @@ fn disk(node: &Value, name: &str) -> Option<Finding> {
     }
 }
 
+fn damage(node: &Value, name: &str) -> Vec<Finding> {
+    let Ok(damage) = NodeDamage::deserialize(&node["damage"]) else {
+        return Vec::new();
+    };
+    let finding = |problem: Problem| {
+        let finding = if problem.is_outage { Finding::ill } else { Finding::hint };
+        finding("damage", problem.found, format!("{} ({RUNBOOK})", problem.remedy))
+    };
+    problems(name, &damage).into_iter().map(finding).collect()
+}
+
 fn change(ring: &RingStatus) -> Option<Finding> {
     let under_way = format!("{}; {}", progress::plan(ring), progress::line(ring));
     Some(match (ring.phase, &ring.waiting_for) {
@@ -149,6 +162,23 @@ mod tests {
 
     use super::super::finding::State;
     use super::*;
+
+    #[test]
+    fn damage_is_a_fault_only_if_it_does_not_heal() {
+        for (field, value, expected, remedy) in [
+            ("unrestorable", json!(1), State::Ill, "/damage/rescue"),
+            ("keys", json!(2), State::Hint, "restores them"),
+            ("salvaged", json!(true), State::Hint, "refills it"),
+            ("found", json!(1), State::Hint, "check its disk"),
+            ("kept_folders", json!(["a.db-damaged-1"]), State::Hint, "delete them"),
+        ] {
+            let mut damage = json!({"keys": 0, "found": 0, "salvaged": false, "kept_folders": [], "unrestorable": 0});
+            damage[field] = value;
+            let findings = examine(&json!({"nodes": [{"name": "a", "up": true, "damage": damage}]}));
+            assert_eq!((findings.len(), findings[1].state), (2, expected), "{field}");
+            assert!(findings[1].advice.contains(remedy), "{findings:?}");
+        }
+    }
 
     #[test]
     fn a_low_disk_is_a_hint_and_a_full_one_a_fault() {

@@ -2,6 +2,7 @@
 //!
 //! The kvfronts carry out a change. This command only requests it and reports its progress, so it can end at any moment.
 
+pub(crate) mod damage;
 mod edit;
 #[cfg(test)]
 pub(crate) mod examples;

@@ -5,7 +5,7 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::failure::NO;
-use super::{progress, tolerance};
+use super::{damage, progress, tolerance};
 use crate::screen;
 
 /// The smallest ring that serves while a node is down has this many nodes and copies.
@@ -139,6 +139,7 @@ impl Report {
             let is_checked = self.outcome == Some(Outcome::Running) && node.role == NodeRole::Joining;
             let state = match tolerance::standing_unless_voting(node) {
                 Some(standing) => standing.as_str(),
+                None if node.up && node.damage.as_ref().is_some_and(|damage| damage.keys > 0) => "DAMAGED",
                 None if node.up || is_checked => match node.disk.map(|disk| disk.state) {
                     Some(DiskState::Full) => "DISK FULL",
                     Some(DiskState::Low) => "up, disk low",
@@ -173,6 +174,7 @@ impl Report {
         let why_down = |node: &RingNode| Some(format!("Node {}: {}", node.name, node.error.as_ref()?));
         steps.extend(status.nodes.iter().filter_map(why_down));
         steps.extend(status.nodes.iter().filter_map(disk_warning));
+        steps.extend(damage_warnings(&status.nodes));
         if !self.keep_running.is_empty() {
             steps.push(format!(
                 "No longer part of this ring: {}. Stop none of them while `dronedispatch ring status` says \"waiting\".",
@@ -215,6 +217,18 @@ fn disk_warning(node: &RingNode) -> Option<String> {
     Some(format!(
         "Warning: the disk of {name} {problem}. Delete keys or add space."
     ))
+}
+
+fn damage_warnings(nodes: &[RingNode]) -> Vec<String> {
+    let problems = |node: &RingNode| Some(damage::problems(&node.name, node.damage.as_ref()?));
+    let problems = nodes.iter().filter_map(problems).flatten();
+    let mut lines: Vec<_> = problems
+        .map(|problem| format!("Warning: {}: {}.", problem.found, problem.remedy))
+        .collect();
+    if !lines.is_empty() {
+        lines.push(format!("See {}.", damage::RUNBOOK));
+    }
+    lines
 }
 
 /// A node without a name of its own is named by its URL.
