@@ -20,6 +20,7 @@ use super::file::{Encoder, ServicePage};
 use super::scope::Scope;
 use super::streams::Output;
 use super::{Args, Outage, Part, Progress, REQUEST_TIMEOUT, with_retries};
+use crate::ring::damage::RESCUE_KEYS;
 use crate::screen;
 
 pub(super) async fn run(args: &Args) -> anyhow::Result<()> {
@@ -59,10 +60,13 @@ pub(super) async fn run(args: &Args) -> anyhow::Result<()> {
     summarize(&summary, is_stdout, &scope, &contents)
 }
 
-/// Names the way to save a KV whose outage has outlasted all retries.
+/// Names the ways to save a KV whose outage has outlasted all retries.
 fn with_rescue_advice(error: anyhow::Error) -> anyhow::Error {
     if error.downcast_ref().is_some_and(KvError::is_outage) {
-        anyhow!("{error:#}. If a quorum of kvstores is lost for good, save the survivors with --from-nodes")
+        anyhow!(
+            "{error:#}. If a quorum of kvstores is lost for good, save the survivors with --from-nodes. That also saves \
+             what is readable if keys are damaged; {RESCUE_KEYS}"
+        )
     } else {
         error
     }
@@ -212,6 +216,19 @@ fn check_prefix(items: &[ExportItem], scope: &Scope) -> anyhow::Result<()> {
 mod tests {
     use super::*;
     use crate::backup::scope::tests::prefix;
+
+    #[test]
+    fn an_outage_names_both_rescues() {
+        let error = anyhow!(KvError::Unavailable {
+            detail: "no quorum".to_owned()
+        })
+        .context("no backup was written");
+        let text = with_rescue_advice(error).to_string();
+        assert!(
+            text.contains("--from-nodes") && text.contains("/damage/rescue"),
+            "{text}"
+        );
+    }
 
     #[test]
     fn an_export_that_ignores_the_prefix_is_an_error() {

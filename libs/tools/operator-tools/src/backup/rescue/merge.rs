@@ -3,76 +3,140 @@
 use std::collections::VecDeque;
 use std::fmt;
 
-use anyhow::Context as _;
 use kv_api::{ExportItem, stored_value};
 use register::Key;
-use register::message::{Held, PageRecord};
+use register::message::Held;
 
 use crate::backup::scope::Scope;
+
+/// A key in a node's page.
+#[derive(Debug, Clone)]
+pub(super) struct Entry {
+    pub(super) key: Key,
+    /// `None` if the node cannot read its record.
+    pub(super) held: Option<Held>,
+}
+
+/// The result for a range of keys.
+#[derive(Default)]
+pub(super) struct Merged {
+    pub(super) items: Vec<ExportItem>,
+    /// The keys with a damaged copy, which may have been the newest.
+    pub(super) damaged: Vec<(Key, Loss)>,
+}
+
+/// The effect of a damaged copy on its key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Loss {
+    NoCopy,
+    SeemsDeleted,
+    MaybeStale,
+}
+
+impl fmt::Display for Loss {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::NoCopy => "not saved, no readable copy",
+            Self::SeemsDeleted => "not saved, another copy is deleted or expired",
+            Self::MaybeStale => "saved from another copy, may be stale",
+        })
+    }
+}
 
 /// Merges the nodes' pages. It is displayed as the end of a sentence that counts keys.
 pub(super) struct Merger<'a> {
     scope: &'a Scope,
     /// Keys whose copies had different versions.
     differing: u64,
+    /// Keys with a damaged copy.
+    damaged: u64,
+    /// Those of them that were not saved.
+    unsaved: u64,
 }
 
 impl<'a> Merger<'a> {
     pub(super) fn new(scope: &'a Scope) -> Self {
-        Self { scope, differing: 0 }
+        Self {
+            scope,
+            differing: 0,
+            damaged: 0,
+            unsaved: 0,
+        }
     }
 
     /// Takes keys in order until a page runs out, because that node's next page may have any later key. An empty page is that of
     /// a node that has ended. Returns `None` if all have.
-    pub(super) fn merge(
-        &mut self,
-        pages: &mut [&mut VecDeque<PageRecord>],
-        now_ms: u64,
-    ) -> anyhow::Result<Option<Vec<ExportItem>>> {
-        let Some(last) = pages.iter().filter_map(|page| Some(&page.back()?.key)).min().cloned() else {
-            return Ok(None);
-        };
-        let mut items = Vec::new();
+    pub(super) fn merge(&mut self, pages: &mut [&mut VecDeque<Entry>], now_ms: u64) -> Option<Merged> {
+        let last = pages.iter().filter_map(|page| Some(&page.back()?.key)).min()?.clone();
+        let mut merged = Merged::default();
         while let Some(key) = pages.iter().filter_map(|page| Some(&page.front()?.key)).min().cloned()
             && key <= last
         {
-            let take = |page: &mut &mut VecDeque<PageRecord>| Some(page.pop_front_if(|record| record.key == key)?.held);
+            let take = |page: &mut &mut VecDeque<Entry>| Some(page.pop_front_if(|record| record.key == key)?.held);
             let copies: Vec<_> = pages.iter_mut().filter_map(take).collect();
             if self.scope.contains(key.name()) {
-                items.extend(self.choose(&key, &copies, now_ms)?);
+                self.add(key, &copies, now_ms, &mut merged);
             }
         }
-        Ok(Some(items))
+        Some(merged)
+    }
+
+    fn add(&mut self, key: Key, copies: &[Option<Held>], now_ms: u64, merged: &mut Merged) {
+        let readable: Vec<_> = copies.iter().flatten().filter(|held| is_valid(held)).collect();
+        let item = self.choose(&key, &readable, now_ms);
+        if readable.len() < copies.len() {
+            let loss = match item {
+                Some(_) => Loss::MaybeStale,
+                None if readable.iter().any(|held| held.state.is_some()) => Loss::SeemsDeleted,
+                None => Loss::NoCopy,
+            };
+            self.damaged += 1;
+            self.unsaved += u64::from(item.is_none());
+            merged.damaged.push((key, loss));
+        }
+        merged.items.extend(item);
     }
 
     /// `None` if the key is deleted, has expired, or was only promised.
-    fn choose(&mut self, key: &Key, copies: &[Held], now_ms: u64) -> anyhow::Result<Option<ExportItem>> {
-        let newest = copies.iter().max_by_key(|held| held.accepted);
-        let Some(newest) = newest.and_then(|held| held.state.as_ref()) else {
-            return Ok(None);
-        };
+    fn choose(&mut self, key: &Key, copies: &[&Held], now_ms: u64) -> Option<ExportItem> {
+        let newest = copies.iter().max_by_key(|held| held.accepted)?.state.as_ref()?;
         let states = || copies.iter().filter_map(|held| held.state.as_ref());
         self.differing += u64::from(states().any(|state| state.version != newest.version));
         let is_live = newest.expires_at_ms.is_none_or(|at| at > now_ms);
-        let Some(value) = newest.value.as_ref().filter(|_| is_live) else {
-            return Ok(None);
-        };
-        Ok(Some(ExportItem {
+        let value = newest.value.as_ref().filter(|_| is_live)?;
+        Some(ExportItem {
             key: key.name().to_owned(),
-            value: stored_value(value).with_context(|| format!("the value of {:?} is damaged", key.name()))?,
+            value: stored_value(value).expect("only valid copies are passed"),
             expires_at_ms: newest.expires_at_ms,
             // A blind write may not know the fence that another node has seen.
             fence: states().map(|state| state.fence).max().filter(|fence| *fence > 0),
-        }))
+        })
     }
+}
+
+/// A commit log without checksums can have given the node a value that is no longer JSON.
+fn is_valid(held: &Held) -> bool {
+    let value = held.state.as_ref().and_then(|state| state.value.as_ref());
+    value.is_none_or(|value| stored_value(value).is_ok())
 }
 
 impl fmt::Display for Merger<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.differing {
-            0 => Ok(()),
-            keys => write!(f, "; the copies of {keys} keys differed, and the newest was used"),
+        if self.differing > 0 {
+            write!(
+                f,
+                "; the copies of {} keys differed, and the newest was used",
+                self.differing
+            )?;
         }
+        if self.damaged > 0 {
+            write!(
+                f,
+                "; {} keys had a damaged copy, and {} of them were not saved",
+                self.damaged, self.unsaved
+            )?;
+        }
+        Ok(())
     }
 }
 
@@ -86,7 +150,7 @@ mod tests {
     const NOW_MS: u64 = 100;
 
     /// A record whose value is its time. At time 0 it is only a promise.
-    fn record(key: &str, time: u64, change: impl FnOnce(&mut State)) -> PageRecord {
+    fn record(key: &str, time: u64, change: impl FnOnce(&mut State)) -> Entry {
         let ballot = |time| Ballot {
             time: HlcTime::from_bits(time),
             incarnation: 0,
@@ -99,21 +163,19 @@ mod tests {
             lineage: Lineage::default(),
         };
         change(&mut state);
-        PageRecord {
+        Entry {
             key: Key::data(key),
-            commit: 0,
-            held: Held {
+            held: Some(Held {
                 accepted: ballot(time),
                 state: (time > 0).then_some(state),
                 promised: ballot(9 - time),
                 floor: Ballot::ZERO,
-            },
-            hint_for: None,
+            }),
         }
     }
 
-    fn merged(nodes: [&[PageRecord]; 2], page_len: usize) -> (Value, u64) {
-        let (mut merger, mut items) = (Merger::new(&Scope::Whole), Vec::new());
+    fn merged(nodes: [&[Entry]; 2], page_len: usize) -> (Value, u64, Vec<(Key, Loss)>) {
+        let (mut merger, mut all) = (Merger::new(&Scope::Whole), Merged::default());
         let mut sources = nodes.map(|records| (records.chunks(page_len), VecDeque::new()));
         loop {
             let mut pages = sources.each_mut().map(|(rest, page)| {
@@ -122,10 +184,43 @@ mod tests {
                 }
                 page
             });
-            match merger.merge(&mut pages, NOW_MS).unwrap() {
-                Some(more) => items.extend(more),
-                None => return (json!(items), merger.differing),
-            }
+            let Some(more) = merger.merge(&mut pages, NOW_MS) else {
+                return (json!(all.items), merger.differing, all.damaged);
+            };
+            all.items.extend(more.items);
+            all.damaged.extend(more.damaged);
+        }
+    }
+
+    #[test]
+    fn every_key_with_a_damaged_copy_is_listed() {
+        let damaged = |key| Entry {
+            key: Key::data(key),
+            held: None,
+        };
+        let garbled = record("e", 2, |state| state.value = Some("{".into()));
+        let one = [damaged("a"), damaged("b"), damaged("c"), damaged("d"), garbled];
+        let other = [
+            record("b", 0, |_| ()),
+            record("c", 1, |state| state.value = None),
+            record("d", 1, |_| ()),
+            record("e", 1, |_| ()),
+        ];
+        let saved = json!([{"key": "d", "value": 1}, {"key": "e", "value": 1}]);
+        let losses = [
+            Loss::NoCopy,
+            Loss::NoCopy,
+            Loss::SeemsDeleted,
+            Loss::MaybeStale,
+            Loss::MaybeStale,
+        ];
+        let expected = (
+            saved,
+            0,
+            one.iter().map(|entry| entry.key.clone()).zip(losses).collect(),
+        );
+        for page_len in 1..=5 {
+            assert_eq!(merged([&one, &other], page_len), expected);
         }
     }
 
@@ -154,8 +249,8 @@ mod tests {
             {"key": "recreated", "value": 3},
         ]);
         for page_len in 1..=6 {
-            assert_eq!(merged([&one, &other], page_len), (expected.clone(), 4));
-            assert_eq!(merged([&other, &one], page_len), (expected.clone(), 4));
+            assert_eq!(merged([&one, &other], page_len), (expected.clone(), 4, vec![]));
+            assert_eq!(merged([&other, &one], page_len), (expected.clone(), 4, vec![]));
         }
     }
 }

@@ -1,7 +1,7 @@
 //! `backup --from-nodes`: saves what the surviving kvstores hold, without a quorum and without a kvfront.
 //!
 //! It only reads, so the nodes stay as they are and it can be repeated. `node` reads one kvstore, `survivors` checks that the nodes
-//! belong together, and `merge` chooses among the copies of a key.
+//! belong together, and `merge` chooses among the copies of a key. Whatever cannot be read is listed, and the rest is saved.
 
 mod merge;
 mod node;
@@ -9,12 +9,12 @@ mod node_url;
 mod survivors;
 
 use anyhow::{Context as _, ensure};
-use futures_util::future::try_join_all;
+use futures_util::future::join_all;
 use http_client::{Client, Options};
 use service::auth::COORDINATOR;
 use snapshot::Service;
 
-use self::merge::Merger;
+use self::merge::{Merged, Merger};
 use self::node::{Node, Records};
 pub(super) use self::node_url::NodeUrl;
 use self::survivors::Survivor;
@@ -48,26 +48,35 @@ pub(super) async fn run(args: &Args, urls: &[NodeUrl]) -> anyhow::Result<()> {
     let (mut merger, mut city) = (Merger::new(&scope), CityKeys::default());
     output.write(&encoder.header(&scope, [].into())?).await?;
     loop {
-        let pages = try_join_all(sources.iter_mut().map(Records::page)).await;
-        let mut pages = pages.context("no backup was written")?;
-        let Some(items) = merger.merge(&mut pages, service::clock::system_clock()())? else {
+        let mut pages = join_all(sources.iter_mut().map(Records::page)).await;
+        let Some(Merged { items, damaged }) = merger.merge(&mut pages, service::clock::system_clock()()) else {
             break;
         };
+        for (key, loss) in damaged {
+            screen::complain(&format!("damaged: {}: {loss}", serde_json::json!(key.name())));
+        }
         items.iter().for_each(|item| city.add(item));
         output.write(&encoder.keys(&items)?).await?;
         progress.add(items.len(), 0);
     }
+    let unread: Vec<_> = sources.iter().filter_map(Records::unread).collect();
+    for range in &unread {
+        screen::complain(&format!("warning: {range}"));
+    }
     ensure!(
         progress.keys > 0,
-        "no backup was written: these nodes have no key of {scope}"
+        "no backup was written: these nodes have no key of {scope} that can be read"
     );
 
     let (trailer, contents) = encoder.finish()?;
     output.write(&trailer).await?;
     let is_stdout = output.is_stdout;
     output.finish(&contents).await?;
-    let (read, size) = survivors::coverage(&survivors);
-    let summary = format!("saved {progress} from {read} of {size} nodes{}{merger}", scope.suffix());
+    let origin = match survivors::coverage(&survivors) {
+        (read, _) if survivors.iter().all(|node| node.damage.salvaged) => format!("{read} nodes of an unknown ring"),
+        (read, size) => format!("{read} of {size} nodes"),
+    };
+    let summary = format!("saved {progress} from {origin}{}{merger}", scope.suffix());
     super::save::summarize(&summary, is_stdout, &scope, &contents)?;
     for warning in survivors::warnings(&survivors) {
         screen::complain(&format!("warning: {warning}"));
@@ -76,6 +85,13 @@ pub(super) async fn run(args: &Args, urls: &[NodeUrl]) -> anyhow::Result<()> {
         screen::complain("warning: chunks of the city are missing; run `dronedispatch city set` after the restore");
     }
     screen::complain(&format!("warning: {RISKS}"));
+    // Unlike damage, this may pass, so a script must not take the file for the best possible one.
+    ensure!(
+        unread.is_empty(),
+        "the backup was written and can be restored, but {} node(s) failed while they were read. To save more, restart them \
+         with this release's kvstore, and run the backup again with a new file",
+        unread.len()
+    );
     Ok(())
 }
 
@@ -93,7 +109,12 @@ async fn connect(args: &Args, urls: &[NodeUrl]) -> anyhow::Result<(Vec<Node>, Ve
         let client = Client::new(&credentials, Options::new(REQUEST_TIMEOUT, REQUEST_TIMEOUT));
         let node = Node::new(url.clone(), client);
         let survivor = node.describe().await?;
-        if survivor.records == 0 {
+        for folder in &survivor.damage.kept_folders {
+            screen::complain(&format!(
+                "note: the kvstore at {url} keeps damaged files in {folder}; if keys are missing, also list a kvstore that runs on a copy of them"
+            ));
+        }
+        if survivor.records == 0 && survivor.damage.keys == 0 {
             screen::complain(&format!("note: the kvstore at {url} is empty, and does not count"));
         } else {
             screen::complain(&format!("using the kvstore at {survivor}"));

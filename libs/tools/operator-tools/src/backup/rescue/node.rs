@@ -1,19 +1,22 @@
-//! Reads one kvstore through the two internal routes that it serves whether it votes or not.
+//! Reads one kvstore through the internal routes that it serves whether it votes or not.
 
 use std::collections::VecDeque;
 
 use anyhow::{Context as _, ensure};
 use http_client::{Client, Response, StatusCode};
+use register::damage::{DamageReply, DamageRequest, DamageStatus, LIST_DAMAGED};
 use register::identity::IDENTITY_HEADER;
 use register::membership::NodeStatus;
-use register::message::{List, PageRecord, PageReply, PageRequest, RingReply, RingRequest};
+use register::message::{List, PageReply, PageRequest, RingReply, RingRequest};
 use register::{Epoch, HlcTime, Key};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::merge::Entry;
 use super::node_url::NodeUrl;
 use super::survivors::Survivor;
 use crate::backup::{Outage, with_retries};
+use crate::screen;
 
 /// Records per request. The node also limits a page's bytes.
 const PAGE_RECORDS: u32 = 1_000;
@@ -71,10 +74,30 @@ impl Node {
         Ok(Survivor {
             url: self.url.clone(),
             identity,
+            damage: self.damage(reply.status.epoch.unwrap_or_default()).await,
             status: reply.status,
             document: reply.document,
             records: reply.records,
         })
+    }
+
+    /// A failure does not stop the rescue, because the pages name the damaged keys too.
+    async fn damage(&self, epoch: Epoch) -> DamageStatus {
+        let request = |clock| DamageRequest {
+            clock,
+            sender: self.sender,
+            epoch,
+            abstain: None,
+            after: None,
+            limit: 1,
+        };
+        match async { decode::<DamageReply>(self.send("damage", request).await?).await }.await {
+            Ok(reply) => return reply.status,
+            // An older release lacks the route.
+            Err(Failure::NoKvstore(_)) => {}
+            Err(error) => screen::complain(&format!("warning: {} does not report its damage: {error}", self.url)),
+        }
+        DamageStatus::default()
     }
 
     fn context(&self) -> String {
@@ -111,14 +134,25 @@ async fn decode<T: DeserializeOwned>(response: Response) -> Result<T, Failure> {
     postcard::from_bytes(&body).map_err(|error| Failure::NoKvstore(error.to_string()))
 }
 
-/// A node's records in key order, with its tombstones and hints.
+/// A page, and the damaged keys that follow it if there are any.
+async fn decode_page(response: Response) -> Result<(PageReply, Vec<Key>), Failure> {
+    let body = response.bytes().await.map_err(Failure::Unreachable)?;
+    let decoded = postcard::take_from_bytes(&body).and_then(|(reply, rest)| match rest {
+        [] => Ok((reply, Vec::new())),
+        damaged => Ok((reply, postcard::from_bytes(damaged)?)),
+    });
+    decoded.map_err(|error| Failure::NoKvstore(error.to_string()))
+}
+
+/// A node's records in key order, with its tombstones, hints and damaged keys.
 pub(super) struct Records<'a> {
     node: &'a Node,
     status: &'a NodeStatus,
     prefix: Key,
     after: Option<Key>,
-    page: VecDeque<PageRecord>,
+    page: VecDeque<Entry>,
     has_ended: bool,
+    failure: Option<anyhow::Error>,
 }
 
 impl<'a> Records<'a> {
@@ -130,15 +164,25 @@ impl<'a> Records<'a> {
             after: None,
             page: VecDeque::new(),
             has_ended: false,
+            failure: None,
         }
     }
 
-    /// The next records, for the caller to take. It is empty only at the end.
-    pub(super) async fn page(&mut self) -> anyhow::Result<&mut VecDeque<PageRecord>> {
-        if self.page.is_empty() && !self.has_ended {
-            self.fetch().await.with_context(|| self.node.context())?;
+    /// The next records, for the caller to take. It is empty only at the end, or after a failure: see [`Self::unread`].
+    pub(super) async fn page(&mut self) -> &mut VecDeque<Entry> {
+        if self.page.is_empty() && !self.has_ended && self.failure.is_none() {
+            self.failure = self.fetch().await.err();
         }
-        Ok(&mut self.page)
+        &mut self.page
+    }
+
+    /// Describes the keys that were not read, if the node has failed.
+    pub(super) fn unread(&self) -> Option<String> {
+        let (url, failure) = (&self.node.url, self.failure.as_ref()?);
+        Some(match &self.after {
+            Some(key) => format!("the keys after {:?} were not read from {url}: {failure:#}", key.name()),
+            None => format!("no key was read from {url}: {failure:#}"),
+        })
     }
 
     async fn fetch(&mut self) -> anyhow::Result<()> {
@@ -154,14 +198,20 @@ impl<'a> Records<'a> {
             },
             limit: PAGE_RECORDS,
         };
-        let reply: PageReply = with_retries(|| async { decode(self.node.send("page", request).await?).await }).await?;
+        let route = format!("page?{LIST_DAMAGED}");
+        let (reply, damaged) =
+            with_retries(|| async { decode_page(self.node.send(&route, request).await?).await }).await?;
         ensure!(
             reply.incarnation == self.status.incarnation,
             "the node was replaced or began a refill while it was read; stop all kvfronts, and run the backup again"
         );
-        let last = reply.records.last().map(|record| record.key.clone());
+        let readable = reply.records.into_iter().map(|record| (record.key, Some(record.held)));
+        let entries = readable.chain(damaged.into_iter().map(|key| (key, None)));
+        let mut page: Vec<_> = entries.map(|(key, held)| Entry { key, held }).collect();
+        page.sort_by(|one, other| one.key.cmp(&other.key));
+        let last = page.last().map(|entry| entry.key.clone());
         ensure!(reply.end || last > self.after, "its pages do not advance");
-        (self.after, self.has_ended, self.page) = (last, reply.end, reply.records.into());
+        (self.after, self.has_ended, self.page) = (last, reply.end, page.into());
         Ok(())
     }
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use anyhow::{bail, ensure};
+use register::damage::DamageStatus;
 use register::identity::Identity;
 use register::membership::NodeStatus;
 use register::reconfiguration::Document;
@@ -21,6 +22,7 @@ pub(super) struct Survivor {
     /// `None` until the first ring change.
     pub(super) document: Option<Document>,
     pub(super) records: u64,
+    pub(super) damage: DamageStatus,
 }
 
 /// What two nodes show about their clusters.
@@ -32,9 +34,14 @@ enum Clusters {
 }
 
 impl Survivor {
+    /// Salvaged files may have keys that their node has lost since, so they may be listed beside it.
     fn is_same_node(&self, other: &Self) -> bool {
         self.status.incarnation == other.status.incarnation
-            || self.identity.as_ref().is_some_and(|own| own.name.is_some()) && self.identity == other.identity
+            || self.has_same_name(other) && !self.damage.salvaged && !other.damage.salvaged
+    }
+
+    fn has_same_name(&self, other: &Self) -> bool {
+        self.identity.as_ref().is_some_and(|own| own.name.is_some()) && self.identity == other.identity
     }
 
     /// Uses the strongest evidence that both nodes have. `Card::is_related_to` accepts any evidence, which could mix two clusters that once
@@ -143,10 +150,16 @@ pub(super) fn check(nodes: &[Survivor]) -> anyhow::Result<()> {
             );
         }
     }
-    let Some((first, rest)) = nodes.split_first() else {
-        bail!("--from-nodes: all these nodes are empty; expected kvstores that run on the surviving files");
+    ensure!(
+        !nodes.is_empty(),
+        "--from-nodes: all these nodes are empty; expected kvstores that run on the surviving files"
+    );
+    // A salvaged node may have lost all evidence of its cluster. `warnings` reports that.
+    let mut intact = nodes.iter().filter(|node| !node.damage.salvaged);
+    let Some(first) = intact.next() else {
+        return Ok(());
     };
-    let (mut linked, mut rest) = (vec![first], Vec::from_iter(rest));
+    let (mut linked, mut rest) = (vec![first], Vec::from_iter(intact));
     while let Some(node) = linked.pop() {
         linked.extend(rest.extract_if(.., |other| node.clusters(other) == Clusters::Same));
     }
@@ -166,15 +179,21 @@ fn newest_document(nodes: &[Survivor]) -> Option<&Document> {
 
 /// How many nodes of the ring these are, and how many it has, as far as they know.
 pub(super) fn coverage(nodes: &[Survivor]) -> (usize, usize) {
+    let is_first =
+        |(index, node): &(usize, &Survivor)| !nodes[..*index].iter().any(|earlier| earlier.has_same_name(node));
+    let distinct = nodes.iter().enumerate().filter(is_first);
     if let Some(newest) = newest_document(nodes) {
-        let members = nodes.iter().filter(|node| !node.is_outside(newest));
+        let members = distinct.filter(|(_, node)| !node.is_outside(newest));
         return (members.count(), newest.members().len());
     }
-    let peers = nodes.iter().map(|node| &node.status.peers);
-    let names: BTreeSet<_> = peers.flatten().map(|peer| &peer.name).collect();
+    let peers = nodes
+        .iter()
+        .map(|node| &node.status.peers)
+        .filter(|peers| !peers.is_empty());
+    let names: BTreeSet<_> = peers.clone().flatten().map(|peer| &peer.name).collect();
     // A node is remembered only by the others.
-    let size = names.len() + usize::from(nodes.len() == 1);
-    (nodes.len(), size.max(nodes.len()))
+    let (read, size) = (distinct.count(), names.len() + usize::from(peers.count() == 1));
+    (read, size.max(read))
 }
 
 /// What makes a loss more likely with these nodes.
@@ -193,6 +212,19 @@ pub(super) fn warnings(nodes: &[Survivor]) -> Vec<String> {
         warnings.push(format!("the backup lacks {unread} of {size} nodes; {effect}"));
     }
     for node in nodes {
+        if node.damage.salvaged {
+            warnings.push(format!(
+                "{} was salvaged from a damaged database; its keys may be missing, stale or undeleted, and it cannot name them",
+                node.url
+            ));
+            if nodes.iter().any(|other| node.clusters(other) == Clusters::Unknown) {
+                warnings.push(format!(
+                    "{} cannot prove its cluster; make sure that its files belong to this one",
+                    node.url
+                ));
+            }
+            continue;
+        }
         if node.is_filling() {
             warnings.push(format!(
                 "{} was filling or waiting to be filled; if its disk was replaced, it has only a part of its keys",
@@ -236,6 +268,7 @@ mod tests {
             },
             document: None,
             records: 1,
+            damage: DamageStatus::default(),
         }
     }
 
@@ -289,6 +322,24 @@ mod tests {
             let error = check(&[first.clone(), second]).unwrap_err().to_string();
             assert!(error.contains(problem), "{error}");
         }
+    }
+
+    #[test]
+    fn salvaged_files_are_accepted_unless_they_are_known_to_be_foreign() {
+        let with_salvaged = |identity| {
+            let mut salvaged = node(9, &[], identity);
+            (salvaged.damage.salvaged, salvaged.status.epoch) = (true, None);
+            [salvaged, node(1, &[2, 3], "1/a")]
+        };
+        for (identity, read, is_unproven) in [("1/a", 1, false), ("1/b", 2, false), ("", 2, true)] {
+            let nodes = with_salvaged(identity);
+            check(&nodes).unwrap();
+            assert_eq!(coverage(&nodes), (read, 3));
+            let said = warnings(&nodes).join("\n");
+            assert!(said.contains("node9 was salvaged"), "{said}");
+            assert_eq!(said.contains("cannot prove"), is_unproven, "{said}");
+        }
+        assert!(check(&with_salvaged("2/b")).is_err());
     }
 
     #[test]
