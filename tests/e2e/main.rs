@@ -14,6 +14,7 @@
 //! - `synced`: a write is on two disks before it is acknowledged, and survives failing syncs.
 //! - `identity`: wrong URLs and copied files harm no cluster.
 //! - `full_disks`: the KV on small file systems that fill up.
+//! - `damage`: a node's disk returns wrong bytes or errors.
 //! - `released`: data folders of released versions.
 //! - `backup`: taken under load, and restored; its `drill` loses a whole closed installation.
 //! - `history`: ended orders go to PostgreSQL while gateways die.
@@ -32,6 +33,7 @@ mod backup;
 mod bursts;
 mod city_files;
 mod contract;
+mod damage;
 mod examples;
 mod faults;
 mod fleet;

@@ -1,0 +1,128 @@
+//! Damage that looks like valid data, damage that nobody reads, and damage together with a second failure.
+
+use serde_json::json;
+
+use super::blocks::{DATABASE, positions};
+use super::cluster::{Cluster, account, list, until_none};
+use super::faults::overwrite;
+use crate::process::{dronedispatch, wait_until};
+use crate::speed::HUNG_AFTER;
+use crate::system::{ok, turn};
+
+#[tokio::test]
+async fn a_key_that_turns_into_another_one_is_not_served() {
+    let _turn = turn().await;
+    let mut cluster = Cluster::with_accounts(0).await;
+    cluster.write((0..500).map(account), Some("first")).await;
+    // The renamed record is the newer one, so it would win every comparison.
+    let keys = cluster.keys_of_a_and_b().await;
+    cluster.write([keys[1].clone()], Some("second")).await;
+    cluster.checkpoint(0);
+    cluster.write([keys[2].clone()], Some("second")).await;
+    cluster.stores[0].kill();
+    let file = cluster.folder(0).join(DATABASE);
+    let found: Vec<_> = positions(&std::fs::read(&file).expect("a file"), &keys[1]).collect();
+    assert!(!found.is_empty());
+    for at in found {
+        overwrite(&file, at, keys[0].as_bytes());
+    }
+
+    cluster.stores[0].start_again();
+    cluster.wait_for_vote(0).await;
+    cluster.check_reads().await;
+    cluster.heals().await;
+}
+
+#[tokio::test]
+async fn the_scrub_repairs_a_record_that_nobody_reads() {
+    let _turn = turn().await;
+    let mut cluster = Cluster::start(
+        tempfile::tempdir().expect("a folder"),
+        &[("SCRUB_EVERY_SEC", "0.2")],
+        None,
+    )
+    .await;
+    cluster.write((0..30).map(account), Some("first")).await;
+    let keys = cluster.keys_of_a_and_b().await;
+    cluster.settle().await;
+    cluster.destroy(0, &[&keys[0]]);
+    until_none(async || {
+        let status = dronedispatch(&["ring", "status", "--url", &cluster.front.url()])
+            .await
+            .unwrap_or_else(|error| error);
+        (!status.contains("node-a has found damage") || status.contains("DAMAGED")).then_some(status)
+    })
+    .await;
+    cluster.heals().await;
+
+    cluster.wipe(1);
+    cluster.stores[1].start_again();
+    cluster.heals().await;
+}
+
+#[tokio::test]
+async fn different_keys_on_two_restarted_nodes_lose_nothing() {
+    let _turn = turn().await;
+    let mut cluster = Cluster::with_accounts(30).await;
+    let keys = cluster.keys_of_a_and_b().await;
+    for node in [0, 1] {
+        cluster.stores[node].kill();
+        cluster.destroy(node, &[&keys[node]]);
+    }
+    cluster.front.kill();
+    // The second start must still know the keys, whatever the first has done to the files.
+    for node in [0, 1, 0, 1] {
+        cluster.stores[node].start_again();
+        assert_eq!(cluster.node_json(node, "/status").await["damage"]["keys"], 1);
+    }
+    cluster.front.start_again();
+    cluster.check_reads().await;
+    cluster.heals().await;
+}
+
+#[tokio::test]
+async fn a_wiped_spare_is_refilled_around_a_damaged_key_which_waits_for_its_rescue() {
+    let _turn = turn().await;
+    let mut cluster = Cluster::with_accounts(30).await;
+    let key = cluster.keys_of_a_and_b().await.remove(0);
+    cluster.wipe(2);
+    // This empties its cache, from which it would repair the record.
+    cluster.stores[0].start_again();
+    cluster.destroy(0, &[&key]);
+    cluster.stores[2].start_again();
+    cluster.wait_for_vote(2).await;
+
+    until_none(async || {
+        let unavailable = cluster.check_reads().await;
+        (unavailable != [&*key, "scan", "count"]).then(|| format!("{unavailable:?} are unavailable"))
+    })
+    .await;
+    until_none(async || {
+        let status = dronedispatch(&["ring", "status", "--url", &cluster.front.url()])
+            .await
+            .unwrap_or_else(|error| error);
+        let parts = ["DAMAGED", "1 damaged key(s) on node-a have no quorum", "/damage/rescue"];
+        (!parts.iter().all(|part| status.contains(part))).then_some(status)
+    })
+    .await;
+    let report = cluster.get("/damage").await.expect("a report");
+    assert!(
+        matches!(list(&report["keys"]), [only] if only["key"] == key && only["restorable"] == false),
+        "{report}"
+    );
+    let said = super::rescue::backup(&cluster, &cluster.stores.each_ref(), &[]).await;
+    assert!(
+        said.contains(&format!("{key:?}: saved from another copy, may be stale")),
+        "{said}"
+    );
+
+    let rescue = async || {
+        ok(cluster
+            .http
+            .post(cluster.url("/damage/rescue"))
+            .json(&json!({ "key": key })))
+        .await
+    };
+    wait_until(HUNG_AFTER, "the key is rescued", rescue).await;
+    cluster.heals().await;
+}
