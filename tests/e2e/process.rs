@@ -122,8 +122,7 @@ impl Process {
     /// Starts a server on a free port and waits until it reports the port.
     pub(crate) fn server(name: &str, settings: &[(&str, &str)]) -> Self {
         let mut process = Self::start(name, settings, Some("127.0.0.1:0"));
-        process.addr = process.announced();
-        assert!(process.addr.is_some(), "{name} did not say where it listens");
+        process.addr = Some(process.announced());
         process
     }
 
@@ -185,6 +184,10 @@ impl Process {
         self.child.signal(name);
     }
 
+    pub(crate) fn has_exited(&mut self) -> bool {
+        matches!(self.child.0.try_wait(), Ok(Some(_)))
+    }
+
     /// Physical memory in use, in KiB.
     pub(crate) fn memory_kib(&self) -> u64 {
         self.status_kib("VmRSS:")
@@ -205,27 +208,18 @@ impl Process {
 
     /// Starts the program again on its previous port, after a kill or a stop.
     pub(crate) fn start_again(&mut self) {
-        assert!(self.try_start_again(), "{} did not say where it listens", self.name);
-    }
-
-    /// Like [`Self::start_again`], but returns false if a server does not start.
-    pub(crate) fn try_start_again(&mut self) -> bool {
         self.kill();
         let addr = self.addr.map(|addr| addr.to_string());
         self.child = spawn(&self.name, &self.settings, addr.as_deref());
         if self.addr.is_some() {
-            return self.announced().is_some();
+            self.announced();
+        } else {
+            self.drain();
         }
-        self.drain();
-        true
-    }
-
-    pub(crate) fn has_exited(&mut self) -> bool {
-        matches!(self.child.0.try_wait(), Ok(Some(_)))
     }
 
     /// Reads standard error until the program reports its address. The rest goes to the output of the test.
-    fn announced(&mut self) -> Option<SocketAddr> {
+    fn announced(&mut self) -> SocketAddr {
         let (tell, told) = mpsc::channel();
         let lines = BufReader::new(self.child.0.stderr.take().expect("piped")).lines();
         let name = self.name.clone();
@@ -239,7 +233,8 @@ impl Process {
                 show(&name, &line);
             }
         });
-        told.recv_timeout(HUNG_AFTER).ok()
+        told.recv_timeout(HUNG_AFTER)
+            .unwrap_or_else(|_| panic!("{} did not say where it listens", self.name))
     }
 
     fn drain(&mut self) {

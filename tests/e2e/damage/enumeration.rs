@@ -205,11 +205,11 @@ impl<'a> Trial<'a> {
 
         match case.moment {
             Moment::Running => trial.cluster.stores[A].signal("CONT"),
-            Moment::Killed | Moment::Stopped => trial.restart(),
+            Moment::Killed | Moment::Stopped => trial.restart().await,
         }
         trial.read_without_b().await;
         trial.heal().await;
-        trial.restart();
+        trial.restart().await;
         trial.heal().await;
         trial.cluster.write(keys(0..64), Some("last")).await;
         trial.cluster.heals().await;
@@ -220,8 +220,13 @@ impl<'a> Trial<'a> {
         self.outcome = self.outcome.max(outcome);
     }
 
-    fn restart(&mut self) {
-        if !self.cluster.stores[A].try_start_again() {
+    async fn restart(&mut self) {
+        self.cluster.stores[A].start_again();
+        wait_until(HUNG_AFTER, "the node responds or exits", async || {
+            !self.cluster.node_json(A, "/status").await.is_null() || self.cluster.stores[A].has_exited()
+        })
+        .await;
+        if self.cluster.stores[A].has_exited() {
             assert!(self.case.kind == "db header", "the node does not start");
             self.note(Outcome::Wiped);
             self.cluster.wipe(A);
@@ -233,7 +238,7 @@ impl<'a> Trial<'a> {
     async fn supervise(&mut self) -> Option<String> {
         if self.cluster.stores[A].has_exited() {
             self.note(Outcome::Restarted);
-            self.restart();
+            self.restart().await;
         }
         let status = self.cluster.node_json(A, "/status").await;
         let standing = status["standing"].as_str()?;
