@@ -184,6 +184,10 @@ impl Process {
         self.child.signal(name);
     }
 
+    pub(crate) fn has_exited(&mut self) -> bool {
+        matches!(self.child.0.try_wait(), Ok(Some(_)))
+    }
+
     /// Physical memory in use, in KiB.
     pub(crate) fn memory_kib(&self) -> u64 {
         self.status_kib("VmRSS:")
