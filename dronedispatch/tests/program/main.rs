@@ -13,6 +13,7 @@ mod help;
 mod lock;
 mod output;
 mod released_api;
+mod released_flags;
 mod ring;
 mod settings;
 mod targets;

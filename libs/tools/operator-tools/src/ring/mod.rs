@@ -54,6 +54,7 @@ Examples:
 /// else; 2 wrong usage; 3 the outcome is unknown; 4 no kvfront can be used; 130 Ctrl-C.
 #[derive(Debug, ClapArgs)]
 #[command(after_help = EXAMPLES, mut_arg("data_dir", |arg| arg.global(true)))]
+#[command(mut_arg("secret", |arg| arg.global(true)))]
 #[command(mut_arg("url", Connection::url_of(&Lookup::KV)), mut_arg("url", |url| url.help(URL_HELP)))]
 pub struct Args {
     #[command(flatten)]
