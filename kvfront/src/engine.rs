@@ -1,5 +1,6 @@
 //! What stores the keys: our own nodes, or etcd. Everything above this module is the same for both.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use futures_util::stream::{self, StreamExt as _};
@@ -19,6 +20,7 @@ use crate::clocks::Clocks;
 use crate::config::Config;
 use crate::coordinator::{Front, Fronts, NotStarted, bootstrap};
 use crate::etcd::EtcdEngine;
+use crate::memory::ReadMemory;
 use crate::metrics::FrontMetrics;
 use crate::model::answers::{OpError, RegisterAnswer};
 use crate::model::command::KeyCommand;
@@ -27,6 +29,13 @@ use crate::scan::{self, ScanRange, export};
 use crate::transport::{OwnCluster, Transport};
 use crate::watch::{Hub, Listener, WatcherLimit};
 
+/// A kvstore ends a page of a scan at this size.
+const NODE_PAGE_BYTES: usize = 4 << 20;
+/// etcd limits a page only by its keys, so this is the largest response that its client reads.
+const ETCD_PAGE_BYTES: usize = 48 << 20;
+/// An export needs so many times the memory of a scan: it parses the page, and reads each replica of its values.
+const EXPORT_FACTOR: usize = 3;
+
 /// etcd's futures are boxed here, so that they do not enlarge those of our own nodes.
 #[derive(Debug)]
 pub(crate) enum Engine {
@@ -34,6 +43,7 @@ pub(crate) enum Engine {
         fronts: Arc<Fronts>,
         workers: Arc<Workers>,
         hub: Arc<Hub>,
+        memory: Box<ReadMemory>,
     },
     Etcd(Arc<EtcdEngine>),
 }
@@ -77,6 +87,11 @@ impl Engine {
             workers: Workers::start(&fronts, config, tasks),
             hub: Hub::start(Arc::clone(&fronts), watchers, tasks),
             fronts,
+            memory: Box::new(ReadMemory::new(
+                service::memory::limit_bytes(),
+                config.max_value_bytes,
+                registry,
+            )),
         })
     }
 
@@ -125,12 +140,32 @@ impl Engine {
         }
     }
 
+    fn memory(&self) -> &ReadMemory {
+        match self {
+            Self::Nodes { memory, .. } => memory,
+            Self::Etcd(etcd) => &etcd.memory,
+        }
+    }
+
+    /// The memory of a scan whose pages are full.
+    fn scan_bytes(&self) -> usize {
+        let pages = match self {
+            Self::Nodes { .. } => self.backends() * NODE_PAGE_BYTES,
+            Self::Etcd(_) => ETCD_PAGE_BYTES,
+        };
+        pages + scan::ANSWER_MAX_BYTES
+    }
+
     /// Runs one command.
     pub(crate) async fn run(&self, command: KeyCommand) -> Result<RegisterAnswer, OpError> {
-        match self {
+        let estimate = self.memory().estimate(&command);
+        let _reserved = self.memory().reserve_values(&[estimate]).await?;
+        let result = match self {
             Self::Nodes { fronts, .. } => fronts.current().answer(command).await,
             Self::Etcd(etcd) => etcd.answer(Box::pin(etcd.run(command)).await?),
-        }
+        };
+        self.memory().learn(estimate, &result);
+        result
     }
 
     /// Runs one attempt of a request that has several inside this kvfront. `retry` takes the place of the command's request.
@@ -159,7 +194,26 @@ impl Engine {
         commands: Vec<KeyCommand>,
         at_once: usize,
     ) -> Vec<Result<RegisterAnswer, OpError>> {
-        match self {
+        let (mut commands, mut results) = (VecDeque::from(commands), Vec::new());
+        while !commands.is_empty() {
+            results.extend(self.run_wave(&mut commands, at_once).await);
+        }
+        results
+    }
+
+    /// Removes and runs as many of the first commands as fit into memory together. If no memory becomes free, all of them fail.
+    pub(crate) async fn run_wave(
+        &self,
+        commands: &mut VecDeque<KeyCommand>,
+        at_once: usize,
+    ) -> Vec<Result<RegisterAnswer, OpError>> {
+        let estimates = self.memory().estimate_wave(commands.iter());
+        let _reserved = match self.memory().reserve_values(&estimates).await {
+            Ok(reserved) => reserved,
+            Err(error) => return commands.drain(..).map(|_| Err(error.clone())).collect(),
+        };
+        let commands: Vec<_> = commands.drain(..estimates.len()).collect();
+        let results = match self {
             Self::Nodes { fronts, .. } => fronts.current().answer_all(commands, at_once).await,
             Self::Etcd(etcd) => {
                 stream::iter(commands)
@@ -169,7 +223,11 @@ impl Engine {
                     .collect()
                     .await
             }
+        };
+        for (estimate, result) in estimates.into_iter().zip(&results) {
+            self.memory().learn(estimate, result);
         }
+        results
     }
 
     /// The answer in an outcome. An error names the silent nodes as the newest ring ranks them.
@@ -186,6 +244,7 @@ impl Engine {
 
     /// One page of items: a [`kv_api::ScanAnswer`] as JSON.
     pub(crate) async fn scan(&self, range: ScanRange, limit: usize) -> Result<Vec<u8>, OpError> {
+        let _reserved = self.memory().reserve_page(&range, self.scan_bytes()).await?;
         match self {
             Self::Nodes { fronts, .. } => scan::scan(fronts, range, limit).await,
             Self::Etcd(etcd) => Box::pin(etcd.scan(range, limit)).await,
@@ -193,6 +252,8 @@ impl Engine {
     }
 
     pub(crate) async fn export(&self, range: ScanRange) -> Result<ExportPage, OpError> {
+        let bytes = EXPORT_FACTOR * self.scan_bytes();
+        let _reserved = self.memory().reserve_page(&range, bytes).await?;
         match self {
             Self::Nodes { fronts, .. } => export::page(fronts, range).await,
             Self::Etcd(etcd) => Box::pin(etcd.export(range)).await,

@@ -16,7 +16,7 @@
 //! | tombstone garbage collection | `background/tombstone_gc.rs` | `repair/tombstone_gc.rs` |
 //! | rebalancing | `rebalance/` | `reconfiguration/` |
 //! | failure detection | `transport/health.rs` | |
-//! | load shedding | `coordinator/admission.rs` | |
+//! | load shedding | `coordinator/admission.rs`, `memory/` | |
 //! | range scans | `scan/` | |
 //! | change feeds | `watch/` | |
 //!
@@ -40,6 +40,7 @@ mod etcd;
 #[path = "../../tests/idle_clock.rs"]
 mod idle_clock;
 mod locks;
+mod memory;
 pub mod metrics;
 pub mod model;
 pub mod ops;

@@ -40,6 +40,7 @@ mod history;
 mod identity;
 mod installation;
 mod kv;
+mod large_values;
 mod no_fly;
 mod on_etcd;
 mod one_command;

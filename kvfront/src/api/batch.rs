@@ -2,8 +2,12 @@
 //!
 //! Operations on one key run in their order, others in parallel. An `ordered` batch runs all of them one after the other and stops at
 //! the first that fails or is refused.
+//!
+//! A batch that has begun returns 200, so that no client repeats its writes. If a value does not fit the response's memory, only its
+//! operation fails. That is always a get or a failed condition, which has changed nothing.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, VecDeque};
+use std::time::Duration;
 
 use axum::extract::State;
 use axum::http::header::CONTENT_TYPE;
@@ -13,7 +17,8 @@ use kv_api::{ErrorBody, Operation, ReceivedBatch, ReceivedOp, write_open_item};
 use kv_http::{CheckedJson, Checks};
 use serde::Serialize;
 use service::auth::Principal;
-use service::http::ApiError;
+use service::http::{ApiError, ResponseBudget};
+use tokio::time::Instant;
 
 use super::request_headers::RequestHeaders;
 use super::rights::{self, Action};
@@ -25,6 +30,8 @@ use crate::ops::{Attempt, Ops};
 pub(super) const BATCH_BODY_MAX_BYTES: usize = 16 << 20;
 /// Keys of one batch that are worked on at a time.
 pub(super) const BATCH_PARALLEL_KEYS: usize = 128;
+/// No wave of operations begins later than this. During an outage, each would wait for its own timeout.
+const WAVES_TIMEOUT: Duration = Duration::from_secs(15);
 /// Status of what an ordered batch did not run.
 const NOT_RUN: u16 = 424;
 /// About how many bytes an answer without a value has.
@@ -56,14 +63,15 @@ pub(super) async fn batch(
     }
     checks.batch(&body)?;
     let all = named_ops(&api.ops, &headers, body.ops)?;
+    let budget = ResponseBudget::of_request();
     let answer = if body.ordered {
-        api.run(move |ops| async move { Ok(answer_body(&all, run_ordered(&ops, &all).await)) })
+        api.run(move |ops| async move { Ok(answer_body(&all, run_ordered(&ops, &all, &budget).await)) })
             .await?
     } else {
         let groups = group_by_key(&all);
         let at_once = groups.len().min(BATCH_PARALLEL_KEYS);
         api.run_sized(at_once, move |ops| async move {
-            Ok(answer_body(&all, run_grouped(&ops, &all, groups).await))
+            Ok(answer_body(&all, run_grouped(&ops, &all, groups, &budget).await))
         })
         .await?
     };
@@ -94,48 +102,97 @@ fn group_by_key(ops: &[Op]) -> Vec<Vec<usize>> {
     groups
 }
 
-async fn run_grouped(all: &Ops, ops: &[Op], groups: Vec<Vec<usize>>) -> Vec<OpResult> {
+async fn run_grouped(all: &Ops, ops: &[Op], groups: Vec<Vec<usize>>, budget: &ResponseBudget) -> Vec<OpResult> {
     let mut results: Vec<OpResult> = std::iter::repeat_with(|| None).take(ops.len()).collect();
     // Most keys have one operation in a batch. Those are driven together.
     let (single, several): (Vec<_>, Vec<_>) = groups.into_iter().partition(|group| group.len() == 1);
-    let mut commands = Vec::with_capacity(single.len());
-    let mut places = Vec::with_capacity(single.len());
-    for index in single.into_iter().flatten() {
-        let (op, attempt) = &ops[index];
-        match all.command_in_batch(op, *attempt) {
-            Ok(command) => {
-                places.push(index);
-                commands.push(command);
-            }
-            Err(error) => results[index] = Some(Err(error)),
-        }
-    }
-    let single = all.engine.run_all(commands, BATCH_PARALLEL_KEYS);
+    let single = run_waves(all, ops, single.concat(), budget, &mut results);
     let several = stream::iter(several)
         .map(|group| async move {
             let mut results = Vec::with_capacity(group.len());
             for index in group {
-                let (op, attempt) = &ops[index];
-                results.push((index, all.run_in_batch(op, *attempt).await));
+                results.push((index, run_one(all, &ops[index], budget).await));
             }
             results
         })
         .buffer_unordered(BATCH_PARALLEL_KEYS)
         .collect::<Vec<_>>();
-    let (outcomes, several) = tokio::join!(single, several);
-    for (index, outcome) in places.into_iter().zip(outcomes) {
-        results[index] = Some(outcome.and_then(|answer| answer.for_op(&ops[index].0, all.engine.rf())));
-    }
+    let ((), several) = tokio::join!(single, several);
     for (index, result) in several.into_iter().flatten() {
         results[index] = Some(result);
     }
     results
 }
 
-async fn run_ordered(all: &Ops, ops: &[Op]) -> Vec<OpResult> {
+/// Runs the operations at these places, which have different keys, and stores their results.
+async fn run_waves(all: &Ops, ops: &[Op], indexes: Vec<usize>, budget: &ResponseBudget, results: &mut [OpResult]) {
+    let mut commands = VecDeque::with_capacity(indexes.len());
+    let mut places = VecDeque::with_capacity(indexes.len());
+    for index in indexes {
+        let (op, attempt) = &ops[index];
+        match all.command_in_batch(op, *attempt) {
+            Ok(command) => {
+                places.push_back(index);
+                commands.push_back(command);
+            }
+            Err(error) => results[index] = Some(Err(error)),
+        }
+    }
+    let deadline = Instant::now() + WAVES_TIMEOUT;
+    while !commands.is_empty() && Instant::now() < deadline {
+        let outcomes = all.engine.run_wave(&mut commands, BATCH_PARALLEL_KEYS).await;
+        for (index, outcome) in places.drain(..outcomes.len()).zip(outcomes) {
+            let answer = outcome.and_then(|answer| answer.for_op(&ops[index].0, all.engine.rf()));
+            results[index] = Some(answer.and_then(|answer| reserved(answer, budget)));
+        }
+        if let Err(full) = budget.check() {
+            for (index, command) in std::mem::take(&mut places)
+                .into_iter()
+                .zip(std::mem::take(&mut commands))
+            {
+                if command.command.is_read() {
+                    results[index] = Some(Err(full.into()));
+                } else {
+                    places.push_back(index);
+                    commands.push_back(command);
+                }
+            }
+        }
+    }
+    for index in places {
+        let reason = format!("the batch did not reach this operation within {WAVES_TIMEOUT:?}");
+        results[index] = Some(Err(OpError::Refused(reason)));
+    }
+}
+
+async fn run_one(all: &Ops, (op, attempt): &Op, budget: &ResponseBudget) -> Result<OpAnswer, OpError> {
+    if matches!(op, Operation::Get(_)) {
+        budget.check()?;
+    }
+    reserved(all.run_in_batch(op, *attempt).await?, budget)
+}
+
+/// The same answer, if its value fits the response.
+fn reserved(answer: OpAnswer, budget: &ResponseBudget) -> Result<OpAnswer, OpError> {
+    if let bytes @ 1.. = value_bytes(&answer) {
+        budget.reserve(bytes)?;
+    }
+    Ok(answer)
+}
+
+/// The size of the stored value in an answer. The answer to a write that took effect has none.
+fn value_bytes(answer: &OpAnswer) -> usize {
+    match answer {
+        OpAnswer::Found(found) => found.value.len(),
+        OpAnswer::Cas(cas) if !cas.ok => cas.current.as_ref().map_or(0, |current| current.get().len()),
+        _ => 0,
+    }
+}
+
+async fn run_ordered(all: &Ops, ops: &[Op], budget: &ResponseBudget) -> Vec<OpResult> {
     let mut results: Vec<OpResult> = Vec::with_capacity(ops.len());
-    for (op, attempt) in ops {
-        let result = all.run_in_batch(op, *attempt).await;
+    for op in ops {
+        let result = run_one(all, op, budget).await;
         let stops = result.as_ref().map_or(true, OpAnswer::is_refusal);
         results.push(Some(result));
         if stops {
@@ -149,7 +206,7 @@ async fn run_ordered(all: &Ops, ops: &[Op]) -> Vec<OpResult> {
 /// The body of the answer: for each operation the body of its own call, with the status added.
 fn answer_body(ops: &[Op], results: Vec<OpResult>) -> Vec<u8> {
     let values = results.iter().map(|result| match result {
-        Some(Ok(OpAnswer::Found(found))) => found.value.len(),
+        Some(Ok(answer)) => value_bytes(answer),
         _ => 0,
     });
     let mut out = Vec::with_capacity(ops.len() * RESULT_BYTES + values.sum::<usize>());

@@ -1,7 +1,7 @@
 //! Errors as HTTP answers: the one place where a status is chosen.
 
 use kv_api::{ApiRuleError, QuorumFailure};
-use service::http::ApiError;
+use service::http::{ApiError, ResponseFull};
 
 use crate::coordinator::NotStarted;
 use crate::model::answers::OpError;
@@ -40,6 +40,12 @@ impl From<OpError> for ApiError {
             OpError::Unknown(_) => Self::outcome_unknown(detail),
             OpError::Corrupt(_) | OpError::Internal(_) => Self::internal(detail),
         }
+    }
+}
+
+impl From<ResponseFull> for OpError {
+    fn from(full: ResponseFull) -> Self {
+        Self::Refused(full.to_string())
     }
 }
 

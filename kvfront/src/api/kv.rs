@@ -10,7 +10,7 @@ use kv_http::{Call, CheckedJson, Checks, NoBody, etag, precondition_failed};
 use register::paxos::proposer::Consistency;
 use service::auth::{Principal, Right};
 use service::http::route::{Input, Route};
-use service::http::{ApiError, Json, Query};
+use service::http::{ApiError, Json, Query, ResponseBudget};
 
 use super::errors::rule_error;
 use super::request_headers::RequestHeaders;
@@ -133,7 +133,7 @@ pub(super) async fn delete_key(
         ops.delete(&key, &query, precondition, attempt).await
     })
     .await
-    .map(Json)
+    .and_then(cas_response)
 }
 
 pub(super) async fn cas(
@@ -148,7 +148,17 @@ pub(super) async fn cas(
     checks.unconditional(Call::Cas)?;
     api.run(move |ops| async move { ops.cas(&body, attempt).await })
         .await
-        .map(Json)
+        .and_then(cas_response)
+}
+
+/// A failed condition returns the current value and has changed nothing, so it can be rejected like a read.
+fn cas_response(answer: CasAnswer) -> Result<Json<CasAnswer>, ApiError> {
+    if let Some(current) = answer.current.as_ref().filter(|_| !answer.ok) {
+        ResponseBudget::of_request()
+            .reserve(current.get().len())
+            .map_err(OpError::from)?;
+    }
+    Ok(Json(answer))
 }
 
 pub(super) async fn scan(

@@ -294,6 +294,7 @@ mod tests {
         let fronts = crate::coordinator::Fronts::new(Arc::clone(&front), false);
         let ops = Arc::new(Ops {
             engine: Engine::Nodes {
+                memory: Box::new(crate::memory::ReadMemory::new(1 << 30, 1, &Metrics::new("test"))),
                 hub: Hub::start(
                     Arc::clone(&fronts),
                     crate::watch::WatcherLimit::Setting(1),

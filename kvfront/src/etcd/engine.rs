@@ -18,6 +18,7 @@ use crate::clocks::Clocks;
 use crate::config::Config;
 use crate::coordinator::admission::Slots;
 use crate::coordinator::turns::Turns;
+use crate::memory::ReadMemory;
 use crate::metrics::{FrontMetrics, OpKind};
 use crate::model::answers::OpError;
 use crate::model::command::{KeyCommand, retry_of};
@@ -27,6 +28,7 @@ use crate::watch::{Clients, WatcherLimit};
 pub(crate) struct EtcdEngine {
     pub(crate) clocks: Arc<Clocks>,
     pub(crate) slots: Slots,
+    pub(crate) memory: ReadMemory,
     /// The number of members in `BACKENDS`.
     pub(crate) members: usize,
     pub(super) store: Store,
@@ -51,12 +53,13 @@ impl EtcdEngine {
         Self {
             clocks,
             slots: Slots::new(config.max_concurrent_ops),
+            memory: ReadMemory::new(service::memory::limit_bytes(), config.max_value_bytes, registry),
             members: target.members.len(),
             store: Store::new(target),
             metrics: Arc::clone(&metrics),
             patience: Duration::from_millis(Limits::default().deadline_ms),
             turns: Arc::default(),
-            watchers: Clients::new(watchers, metrics),
+            watchers: Clients::new(watchers, service::memory::limit_bytes(), metrics),
             watches: Watches::new(),
             stop: Shutdown::new(),
         }

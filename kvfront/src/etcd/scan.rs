@@ -33,7 +33,11 @@ impl EtcdEngine {
     pub(crate) async fn scan(&self, range: ScanRange, limit: usize) -> Result<Vec<u8>, OpError> {
         let mut cursor = Cursor {
             range,
-            limit: FIRST_PAGE.min(limit + PAGE_MARGIN),
+            limit: self
+                .memory
+                .largest_values()
+                .clamp(SMALL_PAGE, FIRST_PAGE)
+                .min(limit + PAGE_MARGIN),
             has_ended: false,
         };
         let mut items = Items::new(limit);

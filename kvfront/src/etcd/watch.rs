@@ -56,7 +56,7 @@ impl EtcdEngine {
         inbox.get_or_init(|| {
             let (engine, (inbox, arrivals)) = (Arc::clone(self), mpsc::unbounded_channel());
             tokio::spawn(async move {
-                let fan_out = FanOut::new(&engine.store, &engine.metrics, space);
+                let fan_out = FanOut::new(&engine.store, &engine.metrics, &engine.watchers, space);
                 fan_out.run(arrivals, &engine.stop).await;
             });
             inbox

@@ -183,6 +183,10 @@ impl RegisterAnswer {
         }
     }
 
+    pub(crate) fn inner(&self) -> &Answer {
+        &self.answer
+    }
+
     pub(crate) fn into_inner(self) -> Answer {
         self.answer
     }

@@ -21,6 +21,7 @@ pub(crate) async fn page(fronts: &Fronts, range: ScanRange) -> Result<ExportPage
     let page = scan::scan(fronts, range, MAX_SCAN_LIMIT).await?;
     let ScanAnswer { items, next } =
         serde_json::from_slice(&page).map_err(|error| OpError::Internal(error.to_string()))?;
+    drop(page);
     let items: Vec<_> = stream::iter(items)
         .map(|item| completed(fronts, item))
         .buffered(PARALLEL_KEYS)

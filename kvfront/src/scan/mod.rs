@@ -65,14 +65,18 @@ pub(crate) async fn scan(fronts: &Fronts, mut range: ScanRange, limit: usize) ->
                 judge(preference, copies, |node| records[node].is_some(), now_unix_ms)
             })
         });
-        let mut read = read_all(front, &judged).await.into_iter();
-        reads += read.len();
-        for (key, verdict) in judged {
+        let mut read = Vec::new().into_iter();
+        for (index, (key, verdict)) in judged.iter().cloned().enumerate() {
             let name = key.get(1..).unwrap_or_default();
             match verdict {
                 Verdict::Value { value, version } => items.add(name, value, version),
                 Verdict::Absent => {}
                 Verdict::Doubt => {
+                    // A few at a time: the pages do not show their sizes, and the response may be full before the last.
+                    if read.as_slice().is_empty() {
+                        read = read_next(front, &judged[index..]).await.into_iter();
+                        reads += read.len();
+                    }
                     if let Some(Found { value, version }) = read.next().transpose()?.flatten() {
                         items.add(name, &value, version);
                     }
@@ -118,7 +122,7 @@ impl Items {
         } else {
             // Reserve space on the assumption that the other items are about as large.
             let room = self.limit * (name.len() + value.len() + ITEM_BYTES);
-            self.out.reserve(room.min(ANSWER_MAX_BYTES));
+            self.out.reserve(room.min(ANSWER_MAX_BYTES + 2 * value.len()));
         }
         write_open_item(&mut self.out, name, value, version);
         self.out.push(b'}');
@@ -186,10 +190,13 @@ fn judge<'a>(
     })
 }
 
-/// Reads the keys in doubt, each by a get of its own: what they hold, in their order.
-async fn read_all(front: &Front, judged: &[(&str, Verdict<'_>)]) -> Vec<Result<Option<Found>, OpError>> {
+/// Reads the first keys in doubt, each by a get of its own: what they hold, in their order.
+async fn read_next(front: &Front, judged: &[(&str, Verdict<'_>)]) -> Vec<Result<Option<Found>, OpError>> {
     let in_doubt = judged.iter().filter(|(_, verdict)| *verdict == Verdict::Doubt);
-    let keys: Vec<Key> = in_doubt.filter_map(|(key, _)| Key::from_text(key)).collect();
+    let keys: Vec<Key> = in_doubt
+        .filter_map(|(key, _)| Key::from_text(key))
+        .take(PARALLEL_READS)
+        .collect();
     if keys.is_empty() {
         return Vec::new();
     }

@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep};
 
 use super::locked;
 use super::position::Cursor;
-use super::tail::{Batch, KEPT_FOR, MAX_BYTES, RANGE_LIMIT, is_whole};
+use super::tail::{Batch, KEPT_FOR, RANGE_LIMIT, is_whole};
 use crate::coordinator::Front;
 use crate::transport::changes::{ChangesClient, FeedRange};
 
@@ -60,6 +60,7 @@ impl Page {
 #[derive(Debug)]
 pub(super) struct Backlog {
     node: usize,
+    max_bytes: usize,
     pages: Mutex<VecDeque<Arc<Page>>>,
     /// Taken out during a request, so that a cancelled one closes its connection.
     client: Mutex<ChangesClient>,
@@ -68,9 +69,10 @@ pub(super) struct Backlog {
 }
 
 impl Backlog {
-    pub(super) fn new(node: usize) -> Self {
+    pub(super) fn new(node: usize, max_bytes: usize) -> Self {
         Self {
             node,
+            max_bytes,
             pages: Mutex::default(),
             client: Mutex::default(),
             fetches: Semaphore::new(1),
@@ -136,7 +138,9 @@ impl Backlog {
         let mut pages = locked(&self.pages);
         let mut bytes: usize = pages.iter().map(|page| page.bytes).sum();
         while let Some(oldest) = pages.front()
-            && (pages.len() > MAX_PAGES || bytes > MAX_BYTES || oldest.received.elapsed() > KEPT_FOR)
+            && (pages.len() > MAX_PAGES
+                || (bytes > self.max_bytes && pages.len() > 1)
+                || oldest.received.elapsed() > KEPT_FOR)
         {
             bytes -= oldest.bytes;
             pages.pop_front();

@@ -2,16 +2,21 @@
 //!
 //! A chunk of events is serialized once, and the queues of all its clients share it. Pushing never waits for a client to read. Instead,
 //! the producer stops pushing to a full queue, and lets that client catch up later.
+//!
+//! While [memory](super::memory) is short, the streams of stalled clients are ended. They resume after the last event that they received.
 
-use std::collections::VecDeque;
+use std::collections::{HashMap, VecDeque};
 use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Waker};
+use std::time::Duration;
 
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 use futures_util::Stream;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
+use tokio::time::{Instant, sleep};
 
+use super::memory::WatchMemory;
 use super::{WatcherLimit, locked};
 use crate::metrics::FrontMetrics;
 
@@ -24,6 +29,12 @@ const MIN_CHUNKS: usize = 3;
 /// Responses that were woken and have not run yet. Without a limit, other requests would queue behind a whole fan-out, and a producer
 /// could fill the queues of clients that are only waiting for a processor.
 const MAX_WOKEN: usize = 64;
+/// The server gets a chunk in pieces of this size. It keeps 16 for a client that does not read, and they cannot be taken back.
+const PIECE_BYTES: usize = 4 << 10;
+/// A client is stalled if it has left a chunk in its queue for this long.
+const STALLED_AFTER: Duration = Duration::from_millis(500);
+/// How often those who wait for memory look again, and for stalled clients.
+pub(super) const SHED_EVERY: Duration = Duration::from_millis(50);
 
 /// All watching clients of this kvfront.
 #[derive(Debug)]
@@ -32,16 +43,79 @@ pub(crate) struct Clients {
     slots: Arc<Semaphore>,
     wake_permits: Arc<Semaphore>,
     metrics: Arc<FrontMetrics>,
+    pub(crate) memory: WatchMemory,
+    catch_ups: Arc<Semaphore>,
+    /// By their address.
+    queues: Mutex<HashMap<usize, Arc<Mutex<Queue>>>>,
+    shed_at: Mutex<Instant>,
 }
 
 impl Clients {
-    pub(crate) fn new(limit: WatcherLimit, metrics: Arc<FrontMetrics>) -> Arc<Self> {
+    pub(crate) fn new(limit: WatcherLimit, memory_limit_bytes: usize, metrics: Arc<FrontMetrics>) -> Arc<Self> {
+        let memory = WatchMemory::new(memory_limit_bytes);
         Arc::new(Self {
             limit,
             slots: Arc::new(Semaphore::new(limit.get())),
             wake_permits: Arc::new(Semaphore::new(MAX_WOKEN)),
             metrics,
+            catch_ups: Arc::new(Semaphore::new(memory.catch_ups)),
+            memory,
+            queues: Mutex::default(),
+            shed_at: Mutex::new(Instant::now()),
         })
+    }
+
+    /// Whether another chunk may be built. If not, it begins to free memory, and the caller asks again after [`SHED_EVERY`].
+    pub(super) fn make_room(&self) -> bool {
+        if self.memory.queued.is_used_up() || self.memory.held.is_used_up() {
+            self.shed();
+        }
+        !self.memory.queued.is_used_up()
+    }
+
+    /// Waits until another chunk may be built. Every queued one is sent or dropped after about [`STALLED_AFTER`].
+    pub(crate) async fn wait_for_room(&self) {
+        while !self.make_room() {
+            sleep(SHED_EVERY).await;
+        }
+    }
+
+    /// A turn to catch up on large changes, if one is free.
+    pub(super) fn try_catch_up(&self) -> Option<OwnedSemaphorePermit> {
+        Arc::clone(&self.catch_ups).try_acquire_owned().ok()
+    }
+
+    /// Waits for such a turn, in the order of arrival.
+    pub(super) async fn catch_up(&self) -> OwnedSemaphorePermit {
+        let mut turn = std::pin::pin!(Arc::clone(&self.catch_ups).acquire_owned());
+        loop {
+            tokio::select! {
+                turn = &mut turn => return turn.expect("the semaphore is never closed"),
+                () = sleep(STALLED_AFTER) => self.shed(),
+            }
+        }
+    }
+
+    /// Ends the streams of all stalled clients.
+    fn shed(&self) {
+        let now = Instant::now();
+        match &mut *locked(&self.shed_at) {
+            due if now < *due => return,
+            due => *due = now + SHED_EVERY,
+        }
+        for queue in locked(&self.queues).values() {
+            let mut queue = locked(queue);
+            // With a permit, the response is waiting for a processor and not for its client.
+            if queue.wake_permit.is_none()
+                && queue
+                    .chunks
+                    .front()
+                    .is_some_and(|(since, _)| now - *since >= STALLED_AFTER)
+            {
+                queue.close();
+                self.metrics.watcher_dropped();
+            }
+        }
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -59,6 +133,7 @@ impl Clients {
             queue: Arc::default(),
             all: Arc::clone(self),
         };
+        locked(&self.queues).insert(Arc::as_ptr(&client.queue).addr(), Arc::clone(&client.queue));
         let events = Events {
             queue: Arc::clone(&client.queue),
             all: Arc::clone(self),
@@ -70,19 +145,45 @@ impl Clients {
 
 #[derive(Debug, Default)]
 struct Queue {
-    chunks: VecDeque<Bytes>,
+    /// Each with the time when it was queued.
+    chunks: VecDeque<(Instant, Bytes)>,
     bytes: usize,
     /// Set while the response waits for a chunk. The server then has room for one, and takes it whether or not the client reads.
     response: Option<Waker>,
     wake_permit: Option<OwnedSemaphorePermit>,
     producer: Option<Arc<Notify>>,
-    /// One of the ends was dropped.
+    /// One of the ends was dropped, or the client has stalled.
     is_closed: bool,
 }
 
 impl Queue {
     fn is_full(&self) -> bool {
         self.chunks.len() >= MAX_CHUNKS || (self.chunks.len() >= MIN_CHUNKS && self.bytes >= MAX_BYTES)
+    }
+
+    /// Drops the unsent events too.
+    fn close(&mut self) {
+        let closed = Self {
+            is_closed: true,
+            ..Self::default()
+        };
+        std::mem::replace(self, closed).wake_producer();
+    }
+
+    /// A copy, because a slice would keep the whole chunk in memory.
+    fn next_piece(&mut self) -> Option<Bytes> {
+        let was_full = self.is_full();
+        let (_, chunk) = self.chunks.front_mut()?;
+        let piece = Bytes::copy_from_slice(&chunk[..chunk.len().min(PIECE_BYTES)]);
+        chunk.advance(piece.len());
+        if chunk.is_empty() {
+            self.chunks.pop_front();
+        }
+        self.bytes -= piece.len();
+        if was_full && !self.is_full() {
+            self.wake_producer();
+        }
+        Some(piece)
     }
 
     fn wake_producer(&self) {
@@ -121,7 +222,7 @@ impl Client {
             return;
         }
         queue.bytes += chunk.len();
-        queue.chunks.push_back(chunk);
+        queue.chunks.push_back((Instant::now(), chunk));
         if queue.is_full() {
             self.all.metrics.watch_waits();
         }
@@ -158,12 +259,8 @@ impl Stream for Events {
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Bytes>> {
         let mut queue = locked(&self.queue);
         queue.wake_permit = None;
-        if queue.is_full() {
-            queue.wake_producer();
-        }
-        if let Some(chunk) = queue.chunks.pop_front() {
-            queue.bytes -= chunk.len();
-            return Poll::Ready(Some(chunk));
+        if let Some(piece) = queue.next_piece() {
+            return Poll::Ready(Some(piece));
         }
         if queue.is_closed {
             return Poll::Ready(None);
@@ -176,15 +273,44 @@ impl Stream for Events {
 
 impl Drop for Events {
     fn drop(&mut self) {
-        let closed = Queue {
-            is_closed: true,
-            ..Queue::default()
-        };
-        let queue = std::mem::replace(&mut *locked(&self.queue), closed);
+        locked(&self.all.queues).remove(&Arc::as_ptr(&self.queue).addr());
+        let mut queue = locked(&self.queue);
         if queue.is_full() {
             self.all.metrics.watcher_dropped();
         }
         self.all.metrics.watch_closed();
-        queue.wake_producer();
+        queue.close();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::StreamExt;
+    use service::metrics::Metrics;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn only_stalled_clients_are_disconnected_and_only_when_memory_is_short() {
+        let metrics = Arc::new(FrontMetrics::new(&Metrics::new("test")));
+        let all = Clients::new(WatcherLimit::Setting(2), 8 * 2 * PIECE_BYTES, metrics);
+        let [(stalled, mut unread), (reader, mut read)] = [(); 2].map(|()| all.admit().unwrap());
+        let mut send = async || {
+            let chunk = all.memory.chunk("x".repeat(PIECE_BYTES));
+            stalled.push(chunk.clone()).await;
+            reader.push(chunk.clone()).await;
+            assert_eq!(read.next().await, Some(chunk));
+        };
+        send().await;
+        sleep(STALLED_AFTER * 10).await;
+        assert!(all.make_room() && !stalled.is_closed());
+        unread.next().await.unwrap();
+
+        send().await;
+        send().await;
+        assert!(!all.make_room() && !stalled.is_closed());
+        all.wait_for_room().await;
+        assert!(stalled.is_closed() && !reader.is_closed());
+        assert_eq!(unread.next().await, None);
     }
 }

@@ -35,6 +35,10 @@ impl Delivered {
         }
     }
 
+    pub(super) fn keys(&self) -> usize {
+        self.young.len() + self.old.len()
+    }
+
     pub(super) fn last(&self, key: &Key) -> Option<LastDelivery> {
         self.young.get(key).or_else(|| self.old.get(key)).copied()
     }

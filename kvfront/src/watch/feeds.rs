@@ -5,19 +5,22 @@ use std::time::Duration;
 
 use register::Key;
 use service::Shutdown;
-use tokio::sync::{Notify, Semaphore, watch};
+use tokio::sync::{Notify, Semaphore, SemaphorePermit, watch};
 use tokio::time::{Instant, timeout};
 
 use super::backlog::Backlog;
+use super::client::Clients;
 use super::position::{Cursor, Position, RingMark};
 use super::ring_view::RingView;
-use super::tail::Tail;
+use super::tail::{MAX_BYTES, Tail};
 use crate::coordinator::Front;
 
 /// How long a new watcher waits to hear of all nodes.
 const FIRST_WORD_TIMEOUT: Duration = Duration::from_millis(500);
 /// Keys that all watchers together settle at a time.
 const MAX_SETTLES: usize = 128;
+/// A key counts as one more of them for each so many bytes, because settling reads all its replicas.
+const SETTLE_BYTES: usize = 32 << 10;
 
 /// The nodes that a new watcher waits to hear of.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -34,7 +37,8 @@ pub(super) struct Feeds {
     pub(super) ring: RingView,
     pub(super) tails: Vec<Tail>,
     pub(super) backlogs: Vec<Backlog>,
-    pub(super) settles: Semaphore,
+    pub(super) clients: Arc<Clients>,
+    settles: Semaphore,
     /// The feeds under the next document. A watcher passes through each, because only their tails have the last changes of leaving nodes.
     pub(super) next: OnceLock<Arc<Self>>,
     /// Changes whenever a tail has grown.
@@ -62,10 +66,15 @@ impl Drop for Subscription {
 }
 
 impl Feeds {
-    pub(super) fn new(front: Arc<Front>) -> Self {
+    pub(super) fn new(front: Arc<Front>, clients: Arc<Clients>) -> Self {
+        let (nodes, memory) = (front.transport.len(), &clients.memory);
+        let per_node = |bytes: usize| (bytes / nodes).min(MAX_BYTES);
         Self {
-            tails: (0..front.transport.len()).map(|_| Tail::default()).collect(),
-            backlogs: (0..front.transport.len()).map(Backlog::new).collect(),
+            tails: (0..nodes).map(|_| Tail::new(per_node(memory.tails_bytes))).collect(),
+            backlogs: (0..nodes)
+                .map(|node| Backlog::new(node, per_node(memory.backlogs_bytes)))
+                .collect(),
+            clients,
             settles: Semaphore::new(MAX_SETTLES),
             next: OnceLock::new(),
             ring: RingView::of(front.ring.document()),
@@ -82,7 +91,7 @@ impl Feeds {
             Arc::new(Self {
                 started: self.started,
                 stop: self.stop.clone(),
-                ..Self::new(front)
+                ..Self::new(front, Arc::clone(&self.clients))
             })
         });
         self.tails.iter().for_each(Tail::wake_all);
@@ -109,6 +118,12 @@ impl Feeds {
         let tails = self.tails.iter().enumerate();
         let follow = tails.map(move |(node, tail)| tail.run(&self.front, node, start_of(node), &self.moved, stop));
         futures_util::future::join_all(follow).await;
+    }
+
+    /// Waits for a turn to settle a key of this size.
+    pub(super) async fn settle_turn(&self, bytes: usize) -> Option<SemaphorePermit<'_>> {
+        let weight = u32::try_from((1 + bytes / SETTLE_BYTES).min(MAX_SETTLES)).ok()?;
+        self.settles.acquire_many(weight).await.ok()
     }
 
     /// Where the nodes are now.

@@ -54,9 +54,14 @@ pub(crate) struct Hub {
 impl Hub {
     /// Follows the nodes while there are watchers, until the stop of `tasks`.
     pub(crate) fn start(fronts: Arc<Fronts>, limit: WatcherLimit, tasks: &Tasks) -> Arc<Self> {
+        let clients = Clients::new(
+            limit,
+            service::memory::limit_bytes(),
+            Arc::clone(&fronts.current().metrics),
+        );
         let hub = Arc::new(Self {
-            feeds: watch::Sender::new(Arc::new(Feeds::new(fronts.current()))),
-            clients: Clients::new(limit, Arc::clone(&fronts.current().metrics)),
+            feeds: watch::Sender::new(Arc::new(Feeds::new(fronts.current(), Arc::clone(&clients)))),
+            clients,
             fronts,
             topics: Mutex::default(),
             turns: Semaphore::new(MAX_TURNS),

@@ -52,6 +52,8 @@ pub(super) const HOLE_REST_MS: u64 = 5_000;
 const MAX_OPEN: usize = 32_768;
 /// Most bytes of states not delivered yet.
 const MAX_OPEN_BYTES: usize = 16 << 20;
+/// About the memory of a remembered key or version, without its state.
+const ENTRY_BYTES: usize = 128;
 /// Most deliveries named in a position.
 const MAX_NAMED: usize = 16;
 /// Most versions remembered that were shown and not chosen so far.
@@ -325,6 +327,22 @@ impl Merger {
     /// Whether the undelivered versions exceed the limits in number or bytes.
     pub(super) fn is_overfull(&self) -> bool {
         self.open_versions > MAX_OPEN || self.open_bytes > MAX_OPEN_BYTES
+    }
+
+    /// The size of the undelivered states.
+    pub(super) fn open_bytes(&self) -> usize {
+        self.open_bytes
+    }
+
+    /// The size of a key's largest undelivered state.
+    pub(super) fn state_bytes(&self, key: &Key) -> usize {
+        let versions = self.open.get(key).into_iter().flat_map(|open| open.versions.values());
+        versions.map(|seen| seen.change.state.size_bytes()).max().unwrap_or(0)
+    }
+
+    /// About the memory that it keeps in use.
+    pub(super) fn size_bytes(&self) -> usize {
+        self.open_bytes + (self.open_versions + self.delivered.keys()) * ENTRY_BYTES
     }
 
     /// Whether a delivery waits for the feeds to advance, even without a change of a watched key.

@@ -7,7 +7,7 @@
 //! - `watcher`: one sequence of events. It takes from the tails, or from a node's `backlog`, at the pace of its clients; those that are
 //!   slower than the nodes remember get a gap instead of growing memory. `position`: where it stands. `sink`: where its events go.
 //! - `topic`: how the clients of one prefix share watchers.
-//! - Also used on etcd: `event`, the format; `client`, a response's queue; `limit`; and `prefix_map`.
+//! - Also used on etcd: `event`, the format; `client`, a response's queue; `limit`; `memory`; and `prefix_map`.
 //!
 //! Each ring document has feeds of its own, and a `ring_view`. A watcher moves on to the next ones without breaking its stream.
 //!
@@ -20,6 +20,7 @@ pub(crate) mod event;
 mod feeds;
 mod hub;
 mod limit;
+mod memory;
 mod merger;
 mod open_key;
 mod position;

@@ -7,6 +7,7 @@ use register::{Key, State};
 
 use super::client::Client;
 use super::event;
+use super::memory::WatchMemory;
 use super::position::Position;
 use crate::metrics::FrontMetrics;
 
@@ -112,9 +113,13 @@ impl Broadcast {
         !self.text.is_empty()
     }
 
-    /// Queues the events so far for every client.
-    pub(super) async fn send(&mut self) {
-        let chunk = Bytes::from(std::mem::take(&mut self.text));
+    /// The events so far, which count as queued from now on.
+    pub(super) fn take_chunk(&mut self, memory: &WatchMemory) -> Bytes {
+        memory.chunk(std::mem::take(&mut self.text))
+    }
+
+    /// Queues a chunk for every client.
+    pub(super) async fn send(&mut self, chunk: Bytes) {
         self.clients.retain(|client| !client.is_closed());
         self.may_have_slow = false;
         for client in &self.clients {

@@ -20,7 +20,7 @@ use crate::transport::changes::{ChangesClient, FeedRange};
 
 /// Most changes kept per node.
 const MAX_CHANGES: usize = 16_384;
-/// Most bytes of states kept per node.
+/// Most bytes of states kept per node, however much memory there is.
 pub(super) const MAX_BYTES: usize = 16 << 20;
 /// How long a change is kept. Watchers take it within milliseconds, and one that comes later asks the node, which keeps more.
 pub(super) const KEPT_FOR: Duration = Duration::from_secs(5);
@@ -87,8 +87,9 @@ pub(super) enum TailRead {
 }
 
 /// See the [module](self).
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Tail {
+    max_bytes: usize,
     state: Mutex<State>,
 }
 
@@ -144,9 +145,9 @@ struct Kept {
 
 impl Log {
     /// Drops the oldest changes while there are too many, or they are too old.
-    fn trim(&mut self, now: Instant, watched: &mut PrefixMap<Watched>) {
+    fn trim(&mut self, now: Instant, max_bytes: usize, watched: &mut PrefixMap<Watched>) {
         while let Some(Kept { change, since }) = self.changes.front()
-            && (self.changes.len() > MAX_CHANGES || self.bytes > MAX_BYTES || now - *since > KEPT_FOR)
+            && (self.changes.len() > MAX_CHANGES || self.bytes > max_bytes || now - *since > KEPT_FOR)
         {
             self.bytes -= change.state.size_bytes();
             self.after = change.commit;
@@ -157,6 +158,13 @@ impl Log {
 }
 
 impl Tail {
+    pub(super) fn new(max_bytes: usize) -> Self {
+        Self {
+            max_bytes,
+            state: Mutex::default(),
+        }
+    }
+
     /// Notifies `wake` of each change of a prefix, and when the log starts anew.
     pub(super) fn subscribe(&self, prefix: &Key, wake: &Arc<Notify>) {
         let State { log, watched } = &mut *locked(&self.state);
@@ -323,7 +331,7 @@ impl Tail {
             log.changes.push_back(Kept { change, since: now });
         }
         log.commit = reply.commit;
-        log.trim(now, watched);
+        log.trim(now, self.max_bytes, watched);
     }
 }
 
@@ -379,7 +387,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn other_keys_neither_wake_a_subscriber_nor_outdate_its_cursor() {
-        let (tail, wake) = (Tail::default(), Arc::new(Notify::new()));
+        let (tail, wake) = (Tail::new(MAX_BYTES), Arc::new(Notify::new()));
         let is_woken = || wake.notified().now_or_never().is_some();
         append(&tail, &["a1", "b"], false);
         tail.subscribe(&Key::data("a"), &wake);

@@ -9,13 +9,15 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
+use bytes::Bytes;
 use register::Key;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until};
 
 use super::HEARTBEAT_EVERY;
-use super::client::Client;
+use super::client::{Client, Clients, SHED_EVERY};
 use super::feeds::Feeds;
+use super::memory::Charge;
 use super::position::Position;
 use super::sink::{Broadcast, Slow};
 use super::watcher::Watcher;
@@ -44,12 +46,18 @@ enum Progress {
     Busy,
     /// The queues of all clients are full.
     Blocked,
+    /// The memory for queues is used up.
+    OutOfMemory,
 }
 
 struct Group {
     watcher: Watcher,
     clients: Broadcast,
     progress: Progress,
+    /// The events of the last step, until they are sent.
+    chunk: Option<Bytes>,
+    /// The memory of the watcher while it is blocked.
+    held: Option<Charge>,
     heartbeat_at: Instant,
     /// The watcher relies on a position that a client sent. New clients must not depend on that.
     is_resumed: bool,
@@ -61,25 +69,37 @@ impl Group {
             watcher,
             clients,
             progress: Progress::Busy,
+            chunk: None,
+            held: None,
             heartbeat_at: Instant::now() + HEARTBEAT_EVERY,
             is_resumed,
         }
     }
 
     /// Produces at most one chunk of events. Returns a new group of the clients that have no room for it.
-    fn step(&mut self) -> Option<Self> {
+    fn step(&mut self, all: &Clients) -> Option<Self> {
+        let has_room = all.make_room();
+        self.held = None;
         let slow = match self.clients.take_slow() {
             Slow::None => None,
             Slow::Some(slow) => Some(Self::new(self.watcher.fork(), slow, self.is_resumed)),
             Slow::All => {
                 self.progress = Progress::Blocked;
+                self.held = Some(all.memory.held.charge(self.watcher.size_bytes()));
                 return None;
             }
         };
+        if !has_room {
+            self.progress = Progress::OutOfMemory;
+            return slow;
+        }
         let has_more = self.watcher.step(&mut self.clients);
         self.progress = if has_more { Progress::Busy } else { Progress::Waiting };
         if !self.clients.has_events() && Instant::now() >= self.heartbeat_at {
             self.clients.position(&self.watcher.position());
+        }
+        if self.clients.has_events() {
+            self.chunk = Some(self.clients.take_chunk(&all.memory));
         }
         slow
     }
@@ -129,12 +149,16 @@ impl Topic {
     /// Sends each group its next events, and adds the clients that have arrived. `feeds` are the newest.
     pub(super) async fn turn(&mut self, feeds: Arc<Feeds>, arrivals: Vec<(Start, Client)>) {
         // All groups read before any sends, so that they tend to stop at the same cursors and can be combined.
-        let slow: Vec<_> = self.groups.iter_mut().filter_map(Group::step).collect();
+        let slow: Vec<_> = self
+            .groups
+            .iter_mut()
+            .filter_map(|group| group.step(&feeds.clients))
+            .collect();
         self.groups.extend(slow);
         for group in &mut self.groups {
-            if group.clients.has_events() {
+            if let Some(chunk) = group.chunk.take() {
                 group.heartbeat_at = Instant::now() + HEARTBEAT_EVERY;
-                group.clients.send().await;
+                group.clients.send(chunk).await;
             }
         }
         self.combine();
@@ -155,7 +179,8 @@ impl Topic {
             let mut waiting = self
                 .groups
                 .iter_mut()
-                .filter(|group| group.progress == Progress::Waiting);
+                // Also without memory, so that pages which must wait for a turn are dropped.
+                .filter(|group| matches!(group.progress, Progress::Waiting | Progress::OutOfMemory));
             if waiting.any(|group| group.watcher.poll_job(cx).is_ready()) {
                 Poll::Ready(())
             } else {
@@ -170,7 +195,11 @@ impl Topic {
     }
 
     fn next_deadline(&self) -> Instant {
-        let pause = if self.groups.len() > 1 {
+        let any = |progress| self.groups.iter().any(|group| group.progress == progress);
+        // A blocked group needs turns too, which disconnect its clients if memory is short.
+        let pause = if any(Progress::OutOfMemory) {
+            SHED_EVERY
+        } else if self.groups.len() > 1 || any(Progress::Blocked) {
             COMBINE_EVERY
         } else {
             HEARTBEAT_EVERY
@@ -255,6 +284,7 @@ impl Topic {
 async fn greet(feeds: &Feeds, clients: Vec<Client>, position: Position) -> Broadcast {
     let mut clients = Broadcast::new(clients, Arc::clone(&feeds.front.metrics));
     clients.position(&position);
-    clients.send().await;
+    let chunk = clients.take_chunk(&feeds.clients.memory);
+    clients.send(chunk).await;
     clients
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use register::message::{AcceptedChange, Held, PageReply};
 use register::paxos::proposer::Outcome;
 use register::{HlcTime, Key};
+use tokio::sync::OwnedSemaphorePermit;
 use tokio::task::{JoinError, JoinSet, yield_now};
 use tokio::time::{Instant, sleep_until};
 
@@ -32,6 +33,23 @@ const WRITE_MS: u64 = 2_000;
 const ASK_AGAIN_AFTER: Duration = Duration::from_millis(300);
 /// How long a watcher waits to hear of the nodes that have the last changes of an earlier ring.
 const OLD_FEEDS_TIMEOUT: Duration = Duration::from_secs(5);
+/// Undelivered bytes up to which a watcher fetches without a turn. Unlike the tails, fetched changes may be held by no other watcher.
+const WITHOUT_TURN_BYTES: usize = 256 << 10;
+/// After this long, a watcher gives up its turn as soon as it has nothing to deliver.
+const TURN_TIME: Duration = Duration::from_secs(5);
+/// The assumed size of a job's result.
+const JOB_BYTES: usize = 4 << 20;
+
+/// A watcher's right to catch up on large changes.
+enum Turn {
+    None,
+    /// It takes no input meanwhile, so that no feed runs ahead of the others.
+    Awaited,
+    Held {
+        since: Instant,
+        _permit: OwnedSemaphorePermit,
+    },
+}
 
 /// Why continuity is lost.
 #[derive(Debug, Clone, Copy)]
@@ -65,6 +83,7 @@ impl Gap {
 
 /// What a job beside the stream came back with.
 enum JobResult {
+    Turn(OwnedSemaphorePermit),
     /// A stretch of a node's feed from before what its tail keeps.
     Fetched {
         node: usize,
@@ -95,6 +114,10 @@ struct Source {
     not_before: Option<Instant>,
     /// Counts holes: answers for an earlier one are of no use.
     hole: u64,
+    /// The key after which the current page of a listing begins.
+    listed_to: Option<String>,
+    /// That page was dropped, and is requested again with the next turn.
+    must_relist: bool,
 }
 
 /// See the [module](self).
@@ -113,6 +136,7 @@ pub(super) struct Watcher {
     gap: Option<(Gap, Box<Position>)>,
     /// The last step filled its sink. Nothing more is taken in until the rest is delivered.
     is_draining: bool,
+    turn: Turn,
 }
 
 impl Watcher {
@@ -132,6 +156,7 @@ impl Watcher {
             since,
             gap: None,
             is_draining: false,
+            turn: Turn::None,
         }
     }
 
@@ -161,7 +186,46 @@ impl Watcher {
 
     /// After a step that left nothing to do: whether the tails alone serve this watcher.
     pub(super) fn is_up_to_date(&self) -> bool {
-        self.merger.is_continuous() && self.sources.iter().all(|source| !source.fetching)
+        self.merger.is_continuous() && !self.awaits_turn() && self.sources.iter().all(|source| !source.fetching)
+    }
+
+    /// About the memory that it keeps in use while it takes no steps.
+    pub(super) fn size_bytes(&self) -> usize {
+        self.merger.size_bytes() + self.jobs.len() * JOB_BYTES
+    }
+
+    fn awaits_turn(&self) -> bool {
+        matches!(self.turn, Turn::Awaited)
+    }
+
+    /// Whether it may keep so many fetched bytes. If not, it waits for a turn, and then fetches them again.
+    fn may_keep(&mut self, bytes: usize) -> bool {
+        if bytes == 0 || self.merger.open_bytes() + bytes <= WITHOUT_TURN_BYTES {
+            return true;
+        }
+        if matches!(self.turn, Turn::None) {
+            let clients = Arc::clone(&self.feeds().clients);
+            if let Some(permit) = clients.try_catch_up() {
+                self.begin_turn(permit);
+            } else {
+                self.turn = Turn::Awaited;
+                self.jobs
+                    .spawn(async move { JobResult::Turn(clients.catch_up().await) });
+            }
+        }
+        !self.awaits_turn()
+    }
+
+    fn begin_turn(&mut self, permit: OwnedSemaphorePermit) {
+        self.turn = Turn::Held {
+            since: Instant::now(),
+            _permit: permit,
+        };
+        for node in 0..self.sources.len() {
+            if self.sources[node].must_relist && self.merger.has_open_hole(node) {
+                self.list(node, self.sources[node].listed_to.clone());
+            }
+        }
     }
 
     /// The position after the last event.
@@ -200,7 +264,13 @@ impl Watcher {
         }
         self.merger.shrink();
         self.is_draining = sink.is_full();
-        has_more || self.is_draining
+        let is_busy = has_more || self.is_draining;
+        if !is_busy
+            && matches!(self.turn, Turn::Held { since, .. } if self.jobs.is_empty() || since.elapsed() > TURN_TIME)
+        {
+            self.turn = Turn::None;
+        }
+        is_busy
     }
 
     fn deliver(&mut self, sink: &mut impl Sink) {
@@ -231,7 +301,11 @@ impl Watcher {
         };
         let due = self.merger.next_wake_ms().filter(|_| self.settling < MAX_SETTLES);
         let due = due.map(|at_ms| self.feeds().started + Duration::from_millis(at_ms));
-        let retries = self.sources.iter().filter_map(|source| source.not_before);
+        let retries = self
+            .sources
+            .iter()
+            .filter_map(|source| source.not_before)
+            .filter(|_| !self.awaits_turn());
         retries.chain(due).fold(Instant::now() + pause, Instant::min)
     }
 
@@ -246,6 +320,9 @@ impl Watcher {
         let mut more = false;
         for node in 0..self.sources.len() {
             more |= self.take_from(node);
+        }
+        if self.awaits_turn() {
+            return false;
         }
         // Only after the old tails are empty: those of leaving nodes are all that is left of their feeds.
         if !more && let Some(next) = next {
@@ -267,7 +344,7 @@ impl Watcher {
 
     /// Begins all jobs again, under the ring document of the current feeds. The nodes reject those of an older one.
     fn restart_jobs(&mut self) {
-        (self.jobs, self.settling) = (JoinSet::new(), 0);
+        (self.jobs, self.settling, self.turn) = (JoinSet::new(), 0, Turn::None);
         self.sources = self.feeds().tails.iter().map(|_| Source::default()).collect();
         let (now_ms, ring) = (self.now_ms(), &self.subscription.feeds.front.ring);
         let preference_of = |key: &Key| Arc::clone(ring.preference(key));
@@ -284,7 +361,7 @@ impl Watcher {
 
     /// Takes in what a node's tail has; true when there is more.
     fn take_from(&mut self, node: usize) -> bool {
-        if self.sources[node].fetching {
+        if self.sources[node].fetching || self.awaits_turn() {
             return false;
         }
         if let Some(at) = self.sources[node].not_before {
@@ -338,6 +415,7 @@ impl Watcher {
 
     fn done(&mut self, result: Result<JobResult, JoinError>) {
         match result {
+            Ok(JobResult::Turn(permit)) => self.begin_turn(permit),
             Ok(JobResult::Fetched { node, hole, fetched }) => {
                 self.sources[node].fetching = false;
                 // A node that failed is asked again. Later it either serves its feed or reports that changes are lost.
@@ -360,6 +438,9 @@ impl Watcher {
         match fetched {
             Fetched::Lost(cursor) => self.lost(node, cursor),
             Fetched::Changes(batch) => {
+                if !self.may_keep(batch.changes.iter().map(|change| change.state.size_bytes()).sum()) {
+                    return;
+                }
                 if self.merger.cursor(node) == Some(batch.cursor) {
                     // This watcher is ahead of the tail. Wait for the tail to catch up.
                     self.sources[node].not_before = Some(Instant::now() + ASK_AGAIN_AFTER);
@@ -389,6 +470,7 @@ impl Watcher {
 
     /// Fills a hole by listing the node's records. Otherwise this hole and one in another feed could together hide a change.
     fn list(&mut self, node: usize, after: Option<String>) {
+        (self.sources[node].listed_to, self.sources[node].must_relist) = (after.clone(), false);
         let (feeds, prefix) = (Arc::clone(self.feeds()), self.subscription.prefix.clone());
         let hole = self.sources[node].hole;
         self.jobs.spawn(async move {
@@ -400,6 +482,7 @@ impl Watcher {
     fn listed(&mut self, node: usize, page: &PageReply) {
         let now_ms = self.now_ms();
         let before_hole = self.merger.before_hole(node);
+        let mut changes = Vec::new();
         for record in &page.records {
             let Some(state) = &record.held.state else { continue };
             let in_hole = match before_hole {
@@ -407,15 +490,21 @@ impl Watcher {
                 _ => record.held.accepted.time >= self.since,
             };
             if in_hole {
-                let change = AcceptedChange {
+                changes.push(AcceptedChange {
                     commit: record.commit,
                     key: record.key.clone(),
                     accepted: record.held.accepted,
                     state: state.clone(),
-                };
-                let preference = self.subscription.feeds.front.ring.preference(&record.key);
-                self.merger.holds(now_ms, node, &Arc::new(change), preference);
+                });
             }
+        }
+        if !self.may_keep(changes.iter().map(|change| change.state.size_bytes()).sum()) {
+            self.sources[node].must_relist = true;
+            return;
+        }
+        for change in changes {
+            let preference = self.subscription.feeds.front.ring.preference(&change.key);
+            self.merger.holds(now_ms, node, &Arc::new(change), preference);
         }
         match page.records.last() {
             Some(last) if !page.end => self.list(node, Some(last.key.as_text().to_owned())),
@@ -428,9 +517,9 @@ impl Watcher {
         let room = MAX_SETTLES - self.settling;
         for (key, _) in self.merger.due(now_ms, room) {
             self.settling += 1;
-            let feeds = Arc::clone(self.feeds());
+            let (feeds, bytes) = (Arc::clone(self.feeds()), self.merger.state_bytes(&key));
             self.jobs.spawn(async move {
-                let _turn = feeds.settles.acquire().await;
+                let _turn = feeds.settle_turn(bytes).await;
                 let answers = Box::pin(settle(&feeds.front, &key)).await;
                 JobResult::Settled {
                     key,

@@ -11,13 +11,17 @@ use kv_api::{CasAnswer, Item, LockAnswer, OkAnswer, Operation, PutAnswer, Receiv
 use kv_http::CheckedJson;
 use serde::Serialize;
 use serde_json::Value;
-use service::http::{ApiError, Json, detached};
+use service::http::{ApiError, Json, ResponseBudget, ResponseFull, detached};
+use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
 use super::errors::broken_rule;
 use super::ops;
 use super::routes::{NodeChecks, UNNAMED};
 use crate::node::Node;
+
+/// Gets of one batch that run at a time. Their values count against the memory limit only once they are read.
+const PARALLEL_GETS: usize = 16;
 
 /// Like [`kv_api::BatchAnswer`], with typed results, so that values keep their text.
 #[derive(Serialize)]
@@ -66,6 +70,12 @@ impl From<ApiError> for OpResult {
     }
 }
 
+impl From<ResponseFull> for OpResult {
+    fn from(full: ResponseFull) -> Self {
+        ApiError::unavailable(full.to_string()).into()
+    }
+}
+
 pub(super) async fn batch(
     State(node): State<Arc<Node>>,
     NodeChecks(checks): NodeChecks,
@@ -81,12 +91,13 @@ pub(super) async fn batch(
         checks.warnings.add(UNNAMED);
     }
     let ops = body.ops.into_iter().map(|received| received.op).collect();
+    let budget = Arc::new(ResponseBudget::of_request());
     // Runs to its end even if the client disconnects: the operations of an ordered batch belong together.
     let results = detached(async move {
         if body.ordered {
-            Ok(ordered(&node, ops).await)
+            Ok(ordered(&node, ops, &budget).await)
         } else {
-            side_by_side(&node, ops).await
+            side_by_side(&node, ops, &budget).await
         }
     });
     Ok(Json(Results {
@@ -94,11 +105,11 @@ pub(super) async fn batch(
     }))
 }
 
-async fn ordered(node: &Node, ops: Vec<Operation>) -> Vec<OpResult> {
+async fn ordered(node: &Node, ops: Vec<Operation>, budget: &ResponseBudget) -> Vec<OpResult> {
     let mut results: Vec<OpResult> = Vec::with_capacity(ops.len());
     for op in ops {
         results.push(if results.last().is_none_or(OpResult::is_done) {
-            run(node, op).await
+            run(node, op, budget).await
         } else {
             let detail = "not run: an operation before it failed or was refused";
             ApiError::new(StatusCode::FAILED_DEPENDENCY, detail).into()
@@ -107,7 +118,11 @@ async fn ordered(node: &Node, ops: Vec<Operation>) -> Vec<OpResult> {
     results
 }
 
-async fn side_by_side(node: &Arc<Node>, ops: Vec<Operation>) -> Result<Vec<OpResult>, ApiError> {
+async fn side_by_side(
+    node: &Arc<Node>,
+    ops: Vec<Operation>,
+    budget: &Arc<ResponseBudget>,
+) -> Result<Vec<OpResult>, ApiError> {
     let mut results = Vec::with_capacity(ops.len());
     let mut by_target: HashMap<(String, bool), Vec<(usize, Operation)>> = HashMap::new();
     for (place, op) in ops.into_iter().enumerate() {
@@ -118,12 +133,17 @@ async fn side_by_side(node: &Arc<Node>, ops: Vec<Operation>) -> Result<Vec<OpRes
             .push((place, op));
     }
     let mut running = JoinSet::new();
+    let gets = Arc::new(Semaphore::new(PARALLEL_GETS));
     for ops in by_target.into_values() {
-        let node = Arc::clone(node);
+        let (node, budget, gets) = (Arc::clone(node), Arc::clone(budget), Arc::clone(&gets));
         running.spawn(async move {
             let mut done = Vec::with_capacity(ops.len());
             for (place, op) in ops {
-                done.push((place, run(&node, op).await));
+                let _turn = match op {
+                    Operation::Get(_) => gets.acquire().await.ok(),
+                    _ => None,
+                };
+                done.push((place, run(&node, op, &budget).await));
             }
             done
         });
@@ -136,9 +156,12 @@ async fn side_by_side(node: &Arc<Node>, ops: Vec<Operation>) -> Result<Vec<OpRes
     Ok(results.into_iter().map(|(_, result)| result).collect())
 }
 
-async fn run(node: &Node, op: Operation) -> OpResult {
+async fn run(node: &Node, op: Operation, budget: &ResponseBudget) -> OpResult {
     if let Err(error) = kv_api::check_key(op.target().0) {
         return broken_rule(&error).into();
+    }
+    if let (Operation::Get(_), Err(full)) = (&op, budget.check()) {
+        return full.into();
     }
     let body = match op {
         Operation::Get(key) => ops::get(node, &key).await.map(Body::Item),
@@ -158,5 +181,18 @@ async fn run(node: &Node, op: Operation) -> OpResult {
             .await
             .map(Body::Unlock),
     };
+    // Neither has changed anything, so its client can retry it alone.
+    if let Ok(
+        Body::Item(Item { value, .. })
+        | Body::Cas(CasAnswer {
+            ok: false,
+            current: Some(value),
+            ..
+        }),
+    ) = &body
+        && let Err(full) = budget.reserve(value.get().len())
+    {
+        return full.into();
+    }
     body.map_or_else(OpResult::from, |body| OpResult { body, status: 200 })
 }

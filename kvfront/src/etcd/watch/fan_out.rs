@@ -7,7 +7,6 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use futures_util::StreamExt;
 use service::Shutdown;
 use tokio::sync::{Notify, mpsc};
 use tokio::task::yield_now;
@@ -19,9 +18,9 @@ use super::feed::{Feed, Subscriber};
 use super::position::Position;
 use crate::metrics::FrontMetrics;
 use crate::model::key_space::KeySpace;
-use crate::watch::HEARTBEAT_EVERY;
+use crate::watch::{Clients, HEARTBEAT_EVERY};
 
-/// Most feeds, each with a connection to etcd. At this number, the last one starts again further back.
+/// Most feeds, each with a connection to etcd; fewer with little memory. At the limit, the last one starts again further back.
 const MAX_FEEDS: usize = 8;
 /// A feed for clients that are behind opens this late, so that those who reconnect together share it.
 const GATHER_FOR: Duration = Duration::from_millis(50);
@@ -37,6 +36,7 @@ pub(super) type Arrival = (Subscriber, Position);
 pub(super) struct FanOut<'a> {
     store: &'a Store,
     metrics: &'a FrontMetrics,
+    clients: &'a Clients,
     space: KeySpace,
     /// Newest first.
     feeds: Vec<Feed<'a>>,
@@ -46,10 +46,11 @@ pub(super) struct FanOut<'a> {
 }
 
 impl<'a> FanOut<'a> {
-    pub(super) fn new(store: &'a Store, metrics: &'a FrontMetrics, space: KeySpace) -> Self {
+    pub(super) fn new(store: &'a Store, metrics: &'a FrontMetrics, clients: &'a Clients, space: KeySpace) -> Self {
         Self {
             store,
             metrics,
+            clients,
             space,
             feeds: Vec::new(),
             slow: Vec::new(),
@@ -105,7 +106,8 @@ impl<'a> FanOut<'a> {
         if let Some(feed) = self.feeds.iter_mut().find(|feed| feed.position.leads_to(position)) {
             return feed.add(subscriber);
         }
-        let (now, is_at_limit) = (Instant::now(), self.feeds.len() >= MAX_FEEDS);
+        let max_feeds = self.clients.memory.catch_ups.clamp(2, MAX_FEEDS);
+        let (now, is_at_limit) = (Instant::now(), self.feeds.len() >= max_feeds);
         let replaced = self
             .feeds
             .pop_if(|last| position.leads_to(last.position) && (is_at_limit || now < last.opens_at));
@@ -138,7 +140,7 @@ impl<'a> FanOut<'a> {
                 }
             }
         }
-        let slow = self.feeds[index].send(&changes, end).await;
+        let slow = self.feeds[index].send(&changes, end, self.clients).await;
         self.slow.extend(slow);
         if let Some((loss, now)) = lost {
             self.dissolve(index, loss, now).await;
@@ -178,7 +180,7 @@ impl<'a> FanOut<'a> {
 fn poll_feeds(feeds: &mut [Feed<'_>], first: usize, cx: &mut Context<'_>) -> Poll<(usize, Vec<Update>)> {
     for offset in 0..feeds.len() {
         let index = (first + offset) % feeds.len();
-        if let Poll::Ready(Some(updates)) = feeds[index].updates.poll_next_unpin(cx) {
+        if let Poll::Ready(updates) = feeds[index].poll_updates(cx) {
             return Poll::Ready((index, updates));
         }
     }

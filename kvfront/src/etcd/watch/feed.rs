@@ -1,11 +1,12 @@
 //! One watch in etcd, and the clients that it serves.
 
 use std::collections::HashMap;
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::stream::{self, BoxStream, StreamExt};
-use register::Key;
+use register::{Key, State};
 use tokio::time::{Instant, sleep_until};
 
 use super::super::store::Store;
@@ -13,10 +14,12 @@ use super::changes::{Change, Changes, Loss, Update};
 use super::position::{Place, Position};
 use crate::metrics::FrontMetrics;
 use crate::model::key_space::KeySpace;
-use crate::watch::{Client, PrefixMap, event};
+use crate::watch::{Client, Clients, PrefixMap, event};
 
 /// Most responses of etcd that are sent on as one chunk. They queue up during a large fan-out.
 const MAX_UPDATES: usize = 256;
+/// No further response is added once they have this many bytes.
+const MAX_UPDATE_BYTES: usize = 1 << 20;
 /// The cause of every gap on etcd, for the metrics.
 const GAP_CAUSE: &str = "forgotten";
 
@@ -81,8 +84,8 @@ impl Chunk {
     }
 
     /// Sends each subscriber the events after its position.
-    async fn send(self, subscribers: &mut [Subscriber], metrics: &FrontMetrics) {
-        let text = Bytes::from(self.text);
+    async fn send(self, subscribers: &mut [Subscriber], all: &Clients, metrics: &FrontMetrics) {
+        let text = all.memory.chunk(self.text);
         for subscriber in subscribers {
             let after = subscriber.position.place;
             let events = &self.events[self.events.partition_point(|(place, _)| *place <= after)..];
@@ -102,7 +105,7 @@ pub(super) struct Feed<'a> {
     /// All changes up to here were sent.
     pub(super) position: Position,
     pub(super) opens_at: Instant,
-    pub(super) updates: BoxStream<'a, Vec<Update>>,
+    updates: BoxStream<'a, Update>,
     subscribers: PrefixMap<Vec<Subscriber>>,
     metrics: &'a FrontMetrics,
 }
@@ -125,9 +128,32 @@ impl<'a> Feed<'a> {
         Self {
             position,
             opens_at,
-            updates: updates.ready_chunks(MAX_UPDATES).boxed(),
+            updates: updates.boxed(),
             subscribers: PrefixMap::default(),
             metrics,
+        }
+    }
+
+    /// The updates that have arrived, as many as make one chunk.
+    pub(super) fn poll_updates(&mut self, cx: &mut Context<'_>) -> Poll<Vec<Update>> {
+        let (mut updates, mut bytes) = (Vec::new(), 0);
+        while updates.len() < MAX_UPDATES
+            && bytes < MAX_UPDATE_BYTES
+            && let Poll::Ready(Some(update)) = self.updates.poll_next_unpin(cx)
+        {
+            if let Update::Changes(changes, _) = &update {
+                bytes += changes
+                    .iter()
+                    .flat_map(|change| &change.state)
+                    .map(State::size_bytes)
+                    .sum::<usize>();
+            }
+            updates.push(update);
+        }
+        if updates.is_empty() {
+            Poll::Pending
+        } else {
+            Poll::Ready(updates)
         }
     }
 
@@ -159,18 +185,27 @@ impl<'a> Feed<'a> {
     }
 
     /// Sends the changes up to `end` to the matching subscribers. Removes and returns those whose queues are full.
-    pub(super) async fn send(&mut self, changes: &[Change], end: Place) -> Vec<Subscriber> {
-        let mut chunks: HashMap<&str, Chunk> = HashMap::new();
+    pub(super) async fn send(&mut self, changes: &[Change], end: Place, all: &Clients) -> Vec<Subscriber> {
+        let mut matches: HashMap<&str, Vec<&Change>> = HashMap::new();
         for change in changes {
             self.subscribers.for_each_match(change.key.as_text(), |prefix, _| {
-                chunks.entry(prefix).or_default().add(change, self.position.cluster);
+                matches.entry(prefix).or_default().push(change);
             });
         }
         let mut slow = Vec::new();
-        for (prefix, chunk) in chunks {
+        for (prefix, changes) in matches {
             if let Some(subscribers) = self.subscribers.get_mut(prefix) {
                 slow.extend(subscribers.extract_if(.., |subscriber| subscriber.client.is_full()));
-                chunk.send(subscribers, self.metrics).await;
+                subscribers.retain(|subscriber| !subscriber.client.is_closed());
+                if subscribers.is_empty() {
+                    continue;
+                }
+                all.wait_for_room().await;
+                let mut chunk = Chunk::default();
+                for change in changes {
+                    chunk.add(change, self.position.cluster);
+                }
+                chunk.send(subscribers, all, self.metrics).await;
             }
         }
         for subscriber in &mut slow {

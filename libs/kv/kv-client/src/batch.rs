@@ -122,6 +122,22 @@ struct Status {
     status: u16,
 }
 
+/// The places among `asked` whose values may have been left out of a full response. They are always fewer, so retries end.
+pub(crate) fn left_out(results: &[(BatchOp, Box<RawValue>)], asked: Vec<usize>) -> Vec<usize> {
+    /// A response with fewer bytes of values was not cut short for its own size.
+    const FULL_MIN_BYTES: usize = 512 << 10;
+    let is_large =
+        |places: &[usize]| places.iter().map(|&at| results[at].1.get().len()).sum::<usize>() >= FULL_MIN_BYTES;
+    if !is_large(&asked) {
+        return Vec::new();
+    }
+    let (unavailable, read): (Vec<_>, Vec<_>) = asked.into_iter().partition(|&at| {
+        serde_json::from_str(results[at].1.get())
+            .is_ok_and(|Status { status }| StatusCode::SERVICE_UNAVAILABLE == status)
+    });
+    if is_large(&read) { unavailable } else { Vec::new() }
+}
+
 /// Parses one result according to its operation.
 pub(crate) fn typed(op: &BatchOp, result: &RawValue) -> OpResult {
     let (key, _) = op.target();

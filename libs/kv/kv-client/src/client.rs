@@ -13,7 +13,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::value::to_raw_value;
 
-use crate::batch::{OpResult, effect, got, typed};
+use crate::batch::{OpResult, effect, got, left_out, typed};
 use crate::transport::{Effect, NONE, Transport, named, no_such_call};
 use crate::{KeyRange, KvError, Options, Put, Swap, Versioned, op};
 
@@ -152,7 +152,7 @@ impl Kv {
     }
 
     /// Reads up to [`MAX_BATCH_OPS`] keys in one request, and gives for each what [`Self::get`] would. Unlike [`OpResult::Got`], a
-    /// [`RawValue`] read this way keeps every digit of its numbers.
+    /// [`RawValue`] read this way keeps every digit of its numbers. Values that do not fit one response take further requests.
     ///
     /// # Errors
     /// If the request as a whole failed.
@@ -161,7 +161,15 @@ impl Kv {
         keys: impl IntoIterator<Item = impl Into<String>>,
     ) -> Result<Vec<Result<Option<Versioned<T>>, KvError>>, KvError> {
         let ops = keys.into_iter().map(op::get).collect();
-        let results = self.send_batch(ops, &[], false).await?;
+        let mut results = self.send_batch(ops, &[], false).await?;
+        let mut open = left_out(&results, (0..results.len()).collect());
+        while !open.is_empty() {
+            let ops = open.iter().map(|&at| results[at].0.clone()).collect();
+            for (&at, result) in open.iter().zip(self.send_batch(ops, &[], false).await?) {
+                results[at] = result;
+            }
+            open = left_out(&results, open);
+        }
         Ok(results.iter().map(|(op, result)| got(op, result)).collect())
     }
 

@@ -20,7 +20,7 @@ mod warnings;
 mod write_timeout;
 
 pub use crate::auth::Answer;
-pub use admission::release_admission;
+pub use admission::{ResponseBudget, ResponseFull, release_admission};
 pub use api_common::nearest;
 pub use coded_errors::with_coded_errors;
 pub use error::ApiError;

@@ -30,6 +30,18 @@ const RESPONSES: usize = 2;
 /// A pool counts as nearly empty below its size divided by this.
 const NEARLY_EMPTY: usize = 8;
 
+/// The limit of this process: `SERVICE_MEMORY`, or else that of its cgroup, or else a quarter of the machine's memory.
+#[must_use]
+pub fn limit_bytes() -> usize {
+    process::limit_bytes()
+}
+
+/// Whether this process is above its high-water mark.
+#[must_use]
+pub fn is_short() -> bool {
+    !Gauge::of_process().has_room_for(0)
+}
+
 /// The memory limit of a process, and the way to measure its use.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Gauge {
@@ -129,8 +141,7 @@ impl Reservation {
     /// Returns whether so many bytes fit now, and reserves them if so.
     pub(crate) fn grow_to(&self, bytes: usize) -> bool {
         let (pool, held) = (&*self.pool, self.bytes());
-        // One client never takes the whole pool, and two of the largest requests do not fit together.
-        let more = bytes.min(pool.size_bytes / 3 * 2).saturating_sub(held);
+        let more = bytes.min(self.max_bytes()).saturating_sub(held);
         let grown = pool
             .used_bytes
             .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |used| {
@@ -142,6 +153,26 @@ impl Reservation {
             self.bytes.fetch_add(more, Ordering::Relaxed);
         }
         grown.is_ok()
+    }
+
+    /// Counts memory that is in use already, whether or not it fits.
+    pub(crate) fn force_to(&self, bytes: usize) {
+        let more = bytes.min(self.max_bytes()).saturating_sub(self.bytes());
+        self.pool.used_bytes.fetch_add(more, Ordering::Relaxed);
+        self.bytes.fetch_add(more, Ordering::Relaxed);
+    }
+
+    /// One client never takes the whole pool, and two of the largest requests do not fit together.
+    pub(crate) fn max_bytes(&self) -> usize {
+        self.pool.size_bytes / 3 * 2
+    }
+
+    /// Moves the reserved bytes to a new owner.
+    pub(crate) fn take(&self) -> Self {
+        Self {
+            pool: Arc::clone(&self.pool),
+            bytes: AtomicUsize::new(self.bytes.swap(0, Ordering::Relaxed)),
+        }
     }
 
     pub(crate) fn bytes(&self) -> usize {

@@ -1,5 +1,6 @@
 //! Admits the requests that fit the server's [memory](crate::memory), and rejects the others at once.
 
+mod response_budget;
 #[cfg(test)]
 mod tests;
 mod ticket;
@@ -16,6 +17,7 @@ use http::{HeaderName, HeaderValue, StatusCode};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge;
 
+pub use self::response_budget::{ResponseBudget, ResponseFull};
 use self::ticket::{Interruption, SMALL_BODY_BYTES, Ticket, known_bytes};
 use super::error::ApiError;
 use crate::auth::{Answer, Right};
@@ -29,6 +31,14 @@ const WARN_EVERY: Duration = Duration::from_secs(60);
 
 tokio::task_local! {
     static TICKET: Arc<Ticket>;
+}
+
+impl ResponseBudget {
+    /// The budget of the request that is being handled; take it once. Outside a request, it has no limit.
+    #[must_use]
+    pub fn of_request() -> Self {
+        Self::new(current_ticket())
+    }
 }
 
 /// The ticket of the request that is being handled. Work that outlives the request keeps it.
@@ -106,12 +116,14 @@ impl Admission {
             if bytes <= SMALL_BODY_BYTES {
                 return response;
             }
-            match admission.budget.responses.reserve(bytes) {
-                Some(reservation) => Box::pin(reserved_until_sent(response, reservation)).await,
-                None if is_safe => admission.reject(),
+            let reservation = ticket.response.take();
+            if !is_safe {
                 // It may have changed something, so its client must get the result.
-                None => response,
+                reservation.force_to(bytes);
+            } else if !reservation.grow_to(bytes) {
+                return admission.reject();
             }
+            Box::pin(reserved_until_sent(response, reservation)).await
         })
     }
 

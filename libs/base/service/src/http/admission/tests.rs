@@ -95,3 +95,19 @@ async fn unsent_responses_block_large_reads_but_hide_no_write() {
     drop(unsent);
     assert_eq!(large(Method::GET).await.status(), 200);
 }
+
+#[tokio::test]
+async fn parts_of_a_response_count_before_it_is_built_and_until_it_is_sent() {
+    let admission = admission();
+    let parts = |bytes: usize| {
+        call(&admission, Method::POST, (), move || async move {
+            let budget = ResponseBudget::of_request();
+            let count = (0..100).take_while(|_| budget.reserve(bytes).is_ok()).count();
+            assert_eq!(budget.check(), Err(ResponseFull));
+            vec![0_u8; count * bytes]
+        })
+    };
+    let unsent = [parts(MIB / 4).await, parts(MIB / 4).await, parts(MIB / 4).await];
+    assert_eq!(unsent.map(|response| known_bytes(response.body()) * 4 / MIB), [5, 3, 0]);
+    assert_eq!(known_bytes(parts(4 * MIB).await.body()), 4 * MIB);
+}

@@ -37,6 +37,7 @@ pub(in crate::http) struct Ticket {
     head_bytes: usize,
     pub(super) request: Reservation,
     pub(super) large_body: Reservation,
+    pub(super) response: Reservation,
     pub(super) interruption: OnceLock<Interruption>,
 }
 
@@ -49,6 +50,7 @@ impl Ticket {
             head_bytes,
             request: budget.requests.reserve(head_bytes)?,
             large_body: budget.bodies.reserve_nothing(),
+            response: budget.responses.reserve_nothing(),
             interruption: OnceLock::new(),
         };
         ticket.cover(known_bytes(request.body())).then(|| Arc::new(ticket))

@@ -1,0 +1,170 @@
+//! kvfront stays within its memory limit while clients read and watch large values. `--nocapture` shows the peaks.
+
+#![expect(clippy::unwrap_used, reason = "a panic in a test's helpers is the report")]
+
+use std::collections::BTreeSet;
+
+use futures_util::future::join_all;
+use kv_client::{KvError, OpResult, op};
+use serde_json::{Value, json};
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+use tokio::net::{TcpSocket, TcpStream};
+
+use crate::process::wait_until;
+use crate::speed::HUNG_AFTER;
+use crate::system::{KvCluster, body, busy_turn, etcd_members, ok, send};
+
+const LIMIT_MIB: u64 = 256;
+const VALUE_BYTES: usize = 400_000;
+/// More than one response takes, and fewer than the nodes' feeds keep.
+const KEYS: usize = 64;
+
+fn key(n: usize) -> String {
+    format!("large:{}", n % KEYS)
+}
+
+/// Sends a request and reads its status, but not the body. HTTP/1.0 has no chunks.
+async fn open(kv: &KvCluster, path: &str) -> BufReader<TcpStream> {
+    let (socket, addr) = (TcpSocket::new_v4().unwrap(), kv.front.url().replace("http://", ""));
+    socket.set_recv_buffer_size(128 << 10).unwrap();
+    let mut stream = BufReader::new(socket.connect(addr.parse().unwrap()).await.unwrap());
+    let (request, mut status) = (format!("GET {path} HTTP/1.0\r\nhost: {addr}\r\n\r\n"), String::new());
+    stream.write_all(request.as_bytes()).await.unwrap();
+    stream.read_line(&mut status).await.unwrap();
+    assert!(status.contains(" 200 ") || status.contains(" 503 "), "{path}: {status}");
+    stream
+}
+
+/// The id and the data of the next whole event.
+async fn event(stream: &mut BufReader<TcpStream>) -> Option<(String, Value)> {
+    let mut id = String::new();
+    loop {
+        let mut line = String::new();
+        stream.read_line(&mut line).await.ok()?;
+        match line.strip_suffix('\n')?.split_once(": ") {
+            Some(("id", text)) => text.clone_into(&mut id),
+            Some(("event", kind)) => assert_ne!(kind, "gap"),
+            Some(("data", text)) => return Some((id, serde_json::from_str(text).unwrap())),
+            _ => {}
+        }
+    }
+}
+
+#[expect(clippy::print_stderr, reason = "a test's report")]
+fn check_peak(kv: &KvCluster, after: &str) {
+    let peak_mib = kv.front.peak_memory_kib() / 1_024;
+    eprintln!("{after}: peak {peak_mib} MiB");
+    assert!(peak_mib < LIMIT_MIB, "{after}: kvfront took {peak_mib} MiB");
+}
+
+/// Stores the values, and returns a watcher's position before each.
+async fn fill(kv: &KvCluster) -> Vec<String> {
+    let (value, mut positions) = (json!({"value": "x".repeat(VALUE_BYTES)}), Vec::new());
+    for n in 0..KEYS {
+        positions.push(event(&mut open(kv, "/watch?prefix=large:").await).await.unwrap().0);
+        let put = async || ok(kv.http.put(kv.url(&format!("/kv/{}", key(n)))).json(&value)).await;
+        wait_until(HUNG_AFTER, "the value is stored", put).await;
+    }
+    positions
+}
+
+async fn stalled_watchers_miss_nothing(kv: &KvCluster, positions: &[String]) {
+    let resume = async |after: &String| open(kv, &format!("/watch?prefix=large:&after={after}")).await;
+    let (mut last, mut stream) = (positions[0].clone(), resume(&positions[0]).await);
+    let mut stalled = join_all(positions[..32].iter().map(resume)).await;
+    for stream in &mut stalled {
+        while event(stream).await.is_some_and(|(_, data)| data["key"].is_null()) {}
+    }
+    check_peak(kv, "stalled watchers");
+    let mut keys = BTreeSet::new();
+    while keys.len() < KEYS {
+        match event(&mut stream).await {
+            Some((id, data)) => {
+                last = id;
+                keys.extend(data["key"].as_str().map(str::to_owned));
+            }
+            None => stream = resume(&last).await,
+        }
+    }
+}
+
+async fn a_full_batch_writes_once(kv: &KvCluster) {
+    let client = kv.client();
+    let gets = (0..600).map(|n| json!({"op": "get", "key": key(n)}));
+    let ops: Vec<Value> = gets.chain([json!({"op": "incr", "key": "count"})]).collect();
+    let batch = body(send(kv.http.post(kv.url("/kv/batch")).json(&json!({"ops": ops}))).await).await;
+    check_peak(kv, "a batch");
+    let (counted, gets) = batch["results"].as_array().unwrap().split_last().unwrap();
+    let (read, rest): (Vec<_>, Vec<_>) = gets.iter().partition(|result| result["status"] == 200);
+    assert!(
+        !read.is_empty()
+            && read
+                .iter()
+                .all(|result| result["value"].as_str().unwrap().len() == VALUE_BYTES)
+    );
+    assert!(
+        rest.iter()
+            .all(|result| result["status"] == 503 && result["outcome"].is_null())
+    );
+    // A slow machine may time out, but a write never fails for the size of the response.
+    assert!(
+        counted["value"] == 1 || counted["status"] == 503 && !counted.to_string().contains("no room"),
+        "{counted}"
+    );
+
+    wait_until(HUNG_AFTER, "a batch reports the values that it left out", async || {
+        let results = client.batch((0..KEYS).map(key).map(op::get).collect(), false).await;
+        results.is_ok_and(|results| {
+            matches!(
+                results[..],
+                [OpResult::Got(_), .., OpResult::Failed(KvError::Unavailable { .. })]
+            )
+        })
+    })
+    .await;
+    wait_until(HUNG_AFTER, "get_many reads them all", async || {
+        let results = client.get_many::<String>((0..KEYS).map(key)).await;
+        results.is_ok_and(|results| results.iter().all(|result| matches!(result, Ok(Some(_)))))
+    })
+    .await;
+}
+
+async fn check(settings: &[(&str, &str)]) {
+    let _allowed = service::files::raise_limit();
+    let limit = format!("{LIMIT_MIB}m");
+    let mut kv = KvCluster::start_with(&[settings, &[("SERVICE_MEMORY", &limit)]].concat()).await;
+    let positions = fill(&kv).await;
+    // A new kvfront has no changes cached, and knows no sizes.
+    kv.front = kv.front.another();
+    kv.ready().await;
+    let watchers = tokio::time::timeout(HUNG_AFTER * 3, stalled_watchers_miss_nothing(&kv, &positions));
+    watchers.await.expect("all watchers get events");
+    kv.front = kv.front.another();
+    kv.ready().await;
+    a_full_batch_writes_once(&kv).await;
+    for (clients, path) in [
+        (600, "/kv/large:0"),
+        (30, "/kv?prefix=large:"),
+        (30, "/export?prefix=large:"),
+    ] {
+        drop(join_all((0..clients).map(|_| open(&kv, path))).await);
+        check_peak(&kv, path);
+    }
+}
+
+#[tokio::test]
+#[cfg_attr(target_os = "linux", ignore = "long: hundreds of megabytes")]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
+async fn on_kvstores() {
+    let _turn = busy_turn().await;
+    check(&[]).await;
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn on_etcd() {
+    let _turn = busy_turn().await;
+    let mut etcd = etcd_members(1);
+    etcd.start(&[]);
+    check(&[("BACKENDS", &etcd.backends())]).await;
+}
