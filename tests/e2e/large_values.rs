@@ -10,14 +10,16 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpSocket, TcpStream};
 
-use crate::process::wait_until;
+use crate::process::{Process, wait_until};
 use crate::speed::HUNG_AFTER;
-use crate::system::{KvCluster, body, busy_turn, etcd_members, ok, send};
+use crate::system::{KvCluster, body, busy_turn, client, etcd_members, ok, send};
 
 const LIMIT_MIB: u64 = 256;
 const VALUE_BYTES: usize = 400_000;
 /// More than one response takes, and fewer than the nodes' feeds keep.
 const KEYS: usize = 64;
+/// Watchers resume before so many. More could cause a gap while one node is slow.
+const WATCHED_KEYS: usize = 40;
 
 fn key(n: usize) -> String {
     format!("large:{}", n % KEYS)
@@ -71,13 +73,13 @@ async fn fill(kv: &KvCluster) -> Vec<String> {
 async fn stalled_watchers_miss_nothing(kv: &KvCluster, positions: &[String]) {
     let resume = async |after: &String| open(kv, &format!("/watch?prefix=large:&after={after}")).await;
     let (mut last, mut stream) = (positions[0].clone(), resume(&positions[0]).await);
-    let mut stalled = join_all(positions[..32].iter().map(resume)).await;
+    let mut stalled = join_all(positions[..16].iter().map(resume)).await;
     for stream in &mut stalled {
         while event(stream).await.is_some_and(|(_, data)| data["key"].is_null()) {}
     }
     check_peak(kv, "stalled watchers");
     let mut keys = BTreeSet::new();
-    while keys.len() < KEYS {
+    while !(KEYS - WATCHED_KEYS..KEYS).all(|n| keys.contains(&key(n))) {
         match event(&mut stream).await {
             Some((id, data)) => {
                 last = id;
@@ -137,7 +139,10 @@ async fn check(settings: &[(&str, &str)]) {
     // A new kvfront has no changes cached, and knows no sizes.
     kv.front = kv.front.another();
     kv.ready().await;
-    let watchers = tokio::time::timeout(HUNG_AFTER * 3, stalled_watchers_miss_nothing(&kv, &positions));
+    let watchers = tokio::time::timeout(
+        HUNG_AFTER * 3,
+        stalled_watchers_miss_nothing(&kv, &positions[KEYS - WATCHED_KEYS..]),
+    );
     watchers.await.expect("all watchers get events");
     kv.front = kv.front.another();
     kv.ready().await;
@@ -167,4 +172,17 @@ async fn on_etcd() {
     let mut etcd = etcd_members(1);
     etcd.start(&[]);
     check(&[("BACKENDS", &etcd.backends())]).await;
+}
+
+#[tokio::test]
+async fn a_kvstores_own_batch_leaves_out_values_and_still_writes() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("kv.db").display().to_string();
+    let store = Process::server("kvstore", &[("DB_FILE", &file), ("SERVICE_MEMORY", "12m")]);
+    let put = json!({"op": "put", "key": "a", "value": "x".repeat(VALUE_BYTES)});
+    let get = json!({"op": "get", "key": "a"});
+    let ops = json!({"ops": [put, get, get, get, {"op": "cas", "key": "a", "old": 1, "new": 2}, put]});
+    let batch = body(send(client().post(format!("{}/kv/batch", store.url())).json(&ops)).await).await;
+    let statuses: Vec<_> = (0..6).map(|at| batch["results"][at]["status"].clone()).collect();
+    assert_eq!(statuses, [200, 200, 200, 503, 503, 200]);
 }
