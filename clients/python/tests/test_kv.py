@@ -304,16 +304,15 @@ def test_a_url_that_ends_in_the_route_of_keys_is_rejected(cluster: Cluster) -> N
         KV(f"{cluster.urls[0]}/kv/")
 
 
-def test_a_kvstore_is_rejected_before_it_grants_or_counts(kv: KV, cluster: Cluster) -> None:
+def test_a_kvstore_is_rejected_before_it_reads_or_writes(kv: KV, cluster: Cluster) -> None:
     with kv.lock("direct", ttl=LONG_TTL_SEC) as lock:
         for node in cluster.nodes:
             direct = KV(node.url, timeout=WAIT_SEC)
             with pytest.raises(WrongServer, match=f"got {node.url}, which is a kvstore; expected a kvfront"):
                 direct.lock("direct", wait=0)
-            for method in ("elect", "incr", "holder", "locks", "watch_locks", "follow_leader"):
+            for method in ("get", "delete", "elect", "incr", "holder", "locks", "watch_locks", "follow_leader"):
                 with pytest.raises(WrongServer):
                     getattr(direct, method)("direct")
-            assert direct.get("direct") is None
             with pytest.raises(NotAcquired):
                 KV([node.url, *cluster.urls], timeout=WAIT_SEC).lock("direct", wait=0)
         assert [holder.fence for holder in kv.locks("direct")] == [lock.fence]

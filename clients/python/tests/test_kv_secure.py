@@ -1,6 +1,7 @@
 """The KV with API keys and mutual TLS."""
 
 import contextlib
+import shutil
 import subprocess
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -33,8 +34,8 @@ def tls_variables(certs: Path, name: str) -> dict[str, str]:
     return {"TLS_CA": f"{certs}/ca.pem", "TLS_CERT": f"{certs}/{name}/cert.pem", "TLS_KEY": f"{certs}/{name}/key.pem"}
 
 
-def make_certs(folder: Path) -> Path:
-    subprocess.run([PROGRAM, "certs", folder], check=True, capture_output=True, timeout=START_SEC)
+def make_certs(folder: Path, *flags: str) -> Path:
+    subprocess.run([PROGRAM, "certs", folder, *flags], check=True, capture_output=True, timeout=START_SEC)
     return folder
 
 
@@ -97,3 +98,27 @@ def test_both_sides_verify_certificates(secure_kv: SecureKv, tmp_path: Path) -> 
         secure_kv.client(ca_file=make_certs(tmp_path / "foreign") / "ca.pem").put("app/k", 1)
     with pytest.raises(TlsError, match="CERTIFICATE_REQUIRED"):
         secure_kv.client(cert_file=None, cert_key_file=None).get("app/k")
+
+
+def test_a_lock_outlives_its_clients_certificate(secure_kv: SecureKv, tmp_path: Path) -> None:
+    own = make_certs(secure_kv.certs, "--host", "worker") / "worker"
+    stale = shutil.copytree(own, tmp_path / "stale")
+    kv, outdated = (secure_kv.client(cert_file=at / "cert.pem", cert_key_file=at / "key.pem") for at in (own, stale))
+
+    def is_revoked() -> bool:
+        outdated.close()
+        try:
+            outdated.get("app/k")
+        except TlsError:
+            return True
+        return False
+
+    # A damaged file leaves the loaded certificate in use.
+    (stale / "key.pem").write_text("half")
+    assert not is_revoked()
+    with kv.lock("app/renewed", ttl=600) as lock:
+        make_certs(secure_kv.certs, "--revoke", "worker")
+        assert wait_for(is_revoked, START_SEC, 0.05)
+        kv.close()
+        assert [holder.fence for holder in kv.locks("app/renewed")] == [lock.fence]
+    assert kv.holder("app/renewed") is None

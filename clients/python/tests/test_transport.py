@@ -95,7 +95,8 @@ def test_an_id_that_the_key_has_forgotten_is_not_sent_again(reason: str) -> None
 
 
 def test_a_proxy_with_its_own_health_is_no_kvstore_but_its_successor_may_be(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("dronedispatch._servers.IDENTIFIED_FOR_SEC", 0)
+    # No retry fits into the timeout.
+    monkeypatch.setattr("dronedispatch._transport.FIRST_PAUSE_SEC", 600)
     with serving(WRITTEN) as server:
         server.fixed = {"/health": Reply({"status": "ok"}), "/ready/voting": Reply({"detail": "no such path"}, 404)}
         kv = KV(server.url)
@@ -103,7 +104,26 @@ def test_a_proxy_with_its_own_health_is_no_kvstore_but_its_successor_may_be(monk
         server.fixed["/ready/voting"] = Reply({"status": "not voting"}, 503)
         with pytest.raises(WrongServer):
             kv.incr("k")
+        with pytest.raises(Unavailable, match="is a kvstore"):
+            kv.put("k", 1)
     assert len(server.requests) == 1
+
+
+@pytest.mark.parametrize(("first", "connections"), [("kvfront", 1), ("kvstore", 2), (None, 2)])
+def test_only_a_kvfront_keeps_its_connection(
+    first: str | None, connections: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("scripted._Handler.protocol_version", "HTTP/1.1")
+    monkeypatch.setattr("dronedispatch._addressee.DOUBTFUL_LIFETIME_SEC", 0)
+    kvfront = Reply(WRITTEN.body, headers={"Dronedispatch-Service": "kvfront"})
+    with serving(kvfront, Reply({}, 421, {"Dronedispatch-Service": first} if first else {}), kvfront) as server:
+        server.fixed = {}
+        kv = KV(server.url)
+        with pytest.raises(WrongServer if first == "kvstore" else Rejected):
+            kv.put("k", 1)
+        kv.put("k", 1)
+    marks = [request.headers["Dronedispatch-For"] for request in server.requests]
+    assert (marks.count("*"), marks.count("kvfront")) == (connections, 2)
 
 
 @pytest.mark.parametrize("failure", [HANG_UP, Reply(b"", 502)])
@@ -180,7 +200,7 @@ def test_settings_come_from_the_variables_of_the_commands(monkeypatch: pytest.Mo
     with serving(FOUND) as server:
         monkeypatch.setenv("KVFRONT_URL", f" {server.url}/behind/proxy/ ,")
         KV().get("k")
-    assert (server.requests[0].path, server.requests[0].headers["Authorization"]) == (
+    assert (server.requests[-1].path, server.requests[-1].headers["Authorization"]) == (
         "/behind/proxy/kv/k",
         "Bearer from-file",
     )

@@ -5,7 +5,7 @@ It has only what the transport uses: no redirects, compression, proxies or retri
 
 import asyncio
 import re
-import ssl
+import time
 from collections.abc import Callable
 from http.client import BadStatusLine, HTTPException, IncompleteRead, RemoteDisconnected
 from typing import Self
@@ -14,7 +14,8 @@ from urllib.parse import quote
 from urllib3 import HTTPHeaderDict
 from urllib3.util import wait_for_read
 
-from ._runtime import CHUNK_BYTES, NetworkError, NotConnected, Outgoing
+from ._runtime import CHUNK_BYTES, TARGET_CHARS, NetworkError, NotConnected, Outgoing
+from ._tls import Tls
 
 # The limits of `http.client`.
 MAX_HEADERS = 100
@@ -39,17 +40,48 @@ class Connection:
     def __init__(self, transport: asyncio.Transport, reader: asyncio.StreamReader) -> None:
         self._transport = transport
         self.reader = reader
+        self._opened_at = time.monotonic()
+        self._peer_ip: str | None = (transport.get_extra_info("peername") or [None])[0]
 
     @classmethod
-    async def open(cls, request: Outgoing, tls: ssl.SSLContext | None) -> Self:
+    async def open(cls, request: Outgoing, tls: Tls | None) -> Self:
+        """A new connection that has passed the request's check."""
+        connection = await cls._connect(request, tls)
+
+        async def probe(sent: Outgoing) -> tuple[int, HTTPHeaderDict, bytes]:
+            nonlocal connection
+            now, body = asyncio.get_running_loop().time, b""
+            deadline = now() + sent.timeout
+            raw = await connection.send(sent, deadline, lambda _: None)
+            while len(body) < CHUNK_BYTES and (chunk := await raw.read(deadline - now())):
+                body += chunk
+            raw.close()
+            if not connection.is_reusable:
+                connection.close()
+                # A second lookup could lead to another peer than the one that was probed.
+                connection = await cls._connect(sent, tls, connection._peer_ip)
+            return raw.status, raw.headers, body
+
+        try:
+            if request.check:
+                await request.check(probe)
+        except BaseException:
+            connection.close()
+            raise
+        return connection
+
+    @classmethod
+    async def _connect(cls, request: Outgoing, tls: Tls | None, ip: str | None = None) -> Self:
         address, reader = request.address, asyncio.StreamReader(MAX_LINE_BYTES)
+        context = tls.context() if tls and address.scheme == "https" else None
         try:
             async with asyncio.timeout(request.connect_timeout):
                 transport, _ = await asyncio.get_running_loop().create_connection(
                     lambda: _Protocol(reader),
-                    address.host,
+                    ip or address.host,
                     address.port,
-                    ssl=tls if address.scheme == "https" else None,
+                    ssl=context,
+                    server_hostname=address.host if context else None,
                 )
         except (OSError, UnicodeError) as error:
             raise NotConnected from error
@@ -75,6 +107,7 @@ class Connection:
                     if status >= 200:
                         break
             stays_open = start[1] == "1" and "close" not in headers.get("Connection", "").lower()
+            stays_open &= request.addressee.keeps_connection(status, headers, time.monotonic() - self._opened_at)
             return Incoming(self, status, headers, reuse if stays_open else Connection.close)
         except BaseException as error:
             self.close()
@@ -181,6 +214,6 @@ def _head(request: Outgoing) -> bytes:
     if request.method != "GET":
         headers["Content-Length"] = str(len(request.body or b""))
     # Only the path of the server's URL may still need encoding.
-    target = quote(request.target, safe="%/?&=:@!$'()*+,;")
+    target = quote(request.target, safe=TARGET_CHARS)
     lines = [f"{request.method} {target} HTTP/1.1", *(f"{name}: {value}" for name, value in headers.items()), "", ""]
     return "\r\n".join(lines).encode("ascii")

@@ -4,10 +4,12 @@ from collections.abc import Sequence
 from typing import ClassVar, Self
 
 from . import _settings
+from ._addressee import BEHIND_LB, Addressee
 from ._runtime import Runtime
 from ._servers import Servers
 from ._settings import File
 from ._threads import Threads
+from ._tls import Tls
 from ._transport import Transport
 
 # A page of a scan or a batch may hold many values of 1 MiB.
@@ -18,6 +20,7 @@ class BaseClient:
     """The settings and the transport for one service."""
 
     _RUNTIME: ClassVar[type[Runtime]]
+    _ADDRESSEE: ClassVar[Addressee] = BEHIND_LB
     # The variables that name the servers, and the default server's port above `PORT_BASE`: those of lb.
     _URL_VARIABLES: ClassVar[Sequence[str]] = ("LB_URL",)
     _PORT_OFFSET: ClassVar[int] = 80
@@ -58,12 +61,12 @@ class BaseClient:
             raise ValueError(f"urls: got {addresses[0]} together with TLS files; expected https://")
         if max_response_bytes < 1:
             raise ValueError(f"max_response_bytes: got {max_response_bytes!r}; expected at least 1")
-        tls = _settings.tls_context(ca_file, cert_file, cert_key_file, crl_file) if uses_tls else None
+        tls = Tls(ca_file, cert_file, cert_key_file, crl_file) if uses_tls else None
         if attempt_timeout is None:
             attempt_timeout = self._ATTEMPT_TIMEOUT_SEC
         self._transport = Transport(
             self._RUNTIME(tls),
-            Servers(addresses),
+            Servers(addresses, self._ADDRESSEE),
             _settings.api_key(key),
             _settings.seconds("timeout", self._TIMEOUT_SEC if timeout is None else timeout),
             _settings.seconds("attempt_timeout", attempt_timeout),

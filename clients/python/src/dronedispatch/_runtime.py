@@ -5,7 +5,6 @@ coroutines run to their end without an event loop. They use no asynchronous gene
 run in the calling thread would adopt and close them.
 """
 
-import ssl
 from collections.abc import Awaitable, Callable, Coroutine, Mapping
 from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass, field
@@ -13,10 +12,14 @@ from typing import Any, Protocol
 
 from urllib3 import HTTPHeaderDict
 
+from ._addressee import Addressee
 from ._settings import Address
+from ._tls import Tls
 
 # The most that one read returns.
 CHUNK_BYTES = 64 * 1024
+# Punctuation that a request's target may contain without encoding.
+TARGET_CHARS = "%/?&=:@!$'()*+,;"
 
 
 class NetworkError(Exception):
@@ -38,6 +41,13 @@ class Outgoing:
     body: bytes | None = field(repr=False)
     timeout: float
     connect_timeout: float
+    addressee: Addressee
+    # Runs on a new connection before the request. If it raises an error, the connection is closed.
+    check: "Callable[[Probe], Awaitable[None]] | None" = None
+
+
+# Sends a request over the connection that is being checked. Returns status, headers and the body's first `CHUNK_BYTES`.
+Probe = Callable[[Outgoing], Awaitable[tuple[int, HTTPHeaderDict, bytes]]]
 
 
 class Incoming(Protocol):
@@ -74,7 +84,7 @@ class Flag(Protocol):
 class Runtime(Protocol):
     """Connections, timers and background work."""
 
-    def __init__(self, tls: ssl.SSLContext | None) -> None: ...
+    def __init__(self, tls: Tls | None) -> None: ...
 
     async def send(self, request: Outgoing) -> Incoming:
         """Sends the request once. Raises `NetworkError`."""

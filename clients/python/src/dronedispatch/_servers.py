@@ -3,21 +3,22 @@
 import time
 from collections.abc import Sequence
 
+from ._addressee import Addressee
 from ._settings import Address
 
 # For this long, a silent server ranks behind those that fail quickly.
 AVOID_SILENT_SEC = 5.0
-# A server is identified again after this long, because another program may have taken its address.
-IDENTIFIED_FOR_SEC = 2.0
 
 
 class Servers:
     """Stays with one server until it fails, because changes of a key are cheapest through the same kvfront."""
 
-    def __init__(self, addresses: Sequence[Address]) -> None:
+    def __init__(self, addresses: Sequence[Address], addressee: Addressee) -> None:
+        self.addressee = addressee
         self.addresses = list(dict.fromkeys(addresses))
         self._failed_at = dict.fromkeys(self.addresses, float("-inf"))
-        self._identified_at = dict.fromkeys(self.addresses, float("-inf"))
+        # Once one has served a request, the URLs are right and a wrong peer is an outage.
+        self.have_served = False
 
     def in_order(self) -> list[Address]:
         """Those that never failed in their given order, then the others by the age of their last failure."""
@@ -28,9 +29,3 @@ class Servers:
 
     def was_silent(self, address: Address) -> bool:
         return self._failed_at[address] > time.monotonic()
-
-    def note_identified(self, address: Address) -> None:
-        self._identified_at[address] = time.monotonic()
-
-    def is_identified(self, address: Address) -> bool:
-        return time.monotonic() - self._identified_at[address] < IDENTIFIED_FOR_SEC

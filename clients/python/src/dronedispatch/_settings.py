@@ -1,8 +1,7 @@
-"""Addresses, API key and TLS, from arguments or from the variables that the `dronedispatch` commands read."""
+"""Addresses and API key, from arguments or from the variables that the `dronedispatch` commands read."""
 
 import os
 import re
-import ssl
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -104,32 +103,3 @@ def _checked_key(source: str, key: str) -> str:
     if not re.fullmatch(r"[!-~]+", key.strip()):
         raise ValueError(f"{source}: the key is empty or has invalid characters; expected ASCII without spaces")
     return key.strip()
-
-
-def tls_context(
-    ca_file: File | None, cert_file: File | None, cert_key_file: File | None, crl_file: File | None
-) -> ssl.SSLContext:
-    """Trusts `ca_file` or `TLS_CA`, and without either the system's CAs. Host names are always verified."""
-    ca, crl = ca_file or variable("TLS_CA"), crl_file or variable("TLS_CRL")
-    if not cert_file:
-        cert_file, cert_key_file = variable("TLS_CERT"), cert_key_file or variable("TLS_KEY")
-    if cert_key_file and not cert_file:
-        raise ValueError("cert_key_file (TLS_KEY) is set without cert_file (TLS_CERT); expected both")
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    loading = f"ca_file (TLS_CA): cannot load {str(ca)!r}"
-    try:
-        if ca:
-            context.load_verify_locations(ca)
-        else:
-            context.load_default_certs()
-        if crl:
-            loading = f"crl_file (TLS_CRL): cannot load {str(crl)!r}"
-            context.load_verify_locations(crl)
-            context.verify_flags |= ssl.VERIFY_CRL_CHECK_LEAF
-        if cert_file:
-            loading = f"cert_file (TLS_CERT): cannot load {str(cert_file)!r} with the key {str(cert_key_file)!r}"
-            # The empty password keeps OpenSSL from prompting on the terminal.
-            context.load_cert_chain(cert_file, cert_key_file, password="")
-    except OSError as error:
-        raise ValueError(f"{loading}: {error.strerror}; expected a PEM file") from None
-    return context

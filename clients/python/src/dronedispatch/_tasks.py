@@ -2,13 +2,13 @@
 
 import asyncio
 import contextlib
-import ssl
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
 from typing import Any, TypeVar
 
 from ._async_http import Connection
 from ._runtime import Flag, Incoming, Outgoing
 from ._settings import Address
+from ._tls import Tls
 from .errors import Unavailable
 
 T = TypeVar("T")
@@ -32,7 +32,7 @@ def start(work: Coroutine[Any, Any, T], name: str | None = None) -> asyncio.Task
 class Tasks:
     """A `Runtime` for one event loop at a time."""
 
-    def __init__(self, tls: ssl.SSLContext | None) -> None:
+    def __init__(self, tls: Tls | None) -> None:
         self._tls = tls
         self._loop: asyncio.AbstractEventLoop | None = None
         self._idle: dict[Address, list[Connection]] = {}

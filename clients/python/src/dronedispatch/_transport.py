@@ -10,15 +10,17 @@ import random
 import ssl
 import time
 from collections.abc import Awaitable, Callable, Collection, Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from functools import partial
 from http import HTTPStatus
 from http.client import IncompleteRead
 from typing import Any, TypeVar
 from urllib.parse import quote, urlencode
 
+from ._addressee import FOR_HEADER, bare_status, is_kvstore
 from ._request_id import RequestIds
 from ._response import Response, printable, warn
-from ._runtime import Flag, Incoming, NetworkError, NotConnected, Outgoing, Runtime
+from ._runtime import Flag, Incoming, NetworkError, NotConnected, Outgoing, Probe, Runtime
 from ._servers import Servers
 from ._settings import Address
 from ._sse import EventStream
@@ -95,6 +97,10 @@ def pauses() -> Iterator[float]:
         pause = min(2 * pause, MAX_PAUSE_SEC)
 
 
+class _AddressTaken(WrongServer, Unavailable):
+    """A wrong peer as an outage, which locks, registrations and watches wait out."""
+
+
 @dataclass
 class _Failure(Exception):
     """A failed attempt. `error` is what a read would raise."""
@@ -122,7 +128,6 @@ class _Call:
     unknown_attempts: int = 0
     max_unknown_attempts: float = math.inf
     id_made_at: float = 0.0
-    needs_kvfront: bool = False
     abandoned: Flag | None = None
 
     def may_repeat_after(self, failure: _Failure) -> bool:
@@ -171,7 +176,6 @@ class Transport:
         attempt_timeout: float | None = None,
         max_unknown_attempts: float = math.inf,
         what: str | None = None,
-        needs_kvfront: bool = False,
         queued: bool = True,
         abandoned: Flag | None = None,
     ) -> Response:
@@ -185,7 +189,7 @@ class Transport:
         effect = effect or (Effect.READ if method == "GET" else Effect.WRITE)
         call = _Call(method, _target(path, query), what or f"{method} {path}", effect, dict(headers or {}), body)
         call.max_unknown_attempts = max_unknown_attempts
-        call.needs_kvfront, call.abandoned = needs_kvfront, abandoned
+        call.abandoned = abandoned
         if json is not None:
             call.body = encode_json(json)
             call.headers.setdefault("Content-Type", "application/json")
@@ -210,11 +214,10 @@ class Transport:
         query: Query | None = None,
         headers: Mapping[str, str] | None = None,
         timeout: float | None = None,
-        needs_kvfront: bool = False,
     ) -> EventStream:
         """Opens a stream of Server-Sent Events, which counts as broken after `silence` seconds without a byte."""
         all_headers = {"Accept": "text/event-stream", **(headers or {})}
-        call = _Call("GET", _target(path, query), f"GET {path}", Effect.READ, all_headers, needs_kvfront=needs_kvfront)
+        call = _Call("GET", _target(path, query), f"GET {path}", Effect.READ, all_headers)
 
         async def attempt(address: Address, limit: float) -> EventStream:
             deadline = time.monotonic() + limit
@@ -243,10 +246,7 @@ class Transport:
                 if (failures and left < MIN_ATTEMPT_SEC) or (has_response and self.servers.was_silent(address)):
                     break
                 try:
-                    attempt_ends = time.monotonic() + min(attempt_timeout, left)
-                    if call.needs_kvfront and not self.servers.is_identified(address):
-                        await self._reject_kvstore(call, address, attempt_ends)
-                    return await attempt(address, _time_until(attempt_ends))
+                    return await attempt(address, max(min(attempt_timeout, left), MIN_ATTEMPT_SEC))
                 except _Failure as failure:
                     failures[address] = error = failure.error
                     if failure.may_have_effect and call.effect is not Effect.READ:
@@ -270,34 +270,34 @@ class Transport:
             pause = max(next(backoff), retry_after)
             if time.monotonic() + pause + MIN_ATTEMPT_SEC > deadline:
                 message = "; ".join(dict.fromkeys(map(str, failures.values())))
+                if all(isinstance(error, WrongServer) for error in outages):
+                    raise call.unknown or outages[0]
                 raise call.unknown or Unavailable(message, retry_after or None)
             await self.runtime.sleep(pause)
 
-    async def _reject_kvstore(self, call: _Call, address: Address, deadline: float) -> None:
-        """A kvstore has kvfront's routes for locks, but decides from its own copy alone.
+    async def _reject_kvstore(self, call: _Call, request: Outgoing, deadline: float, probe: Probe) -> None:
+        async def get(path: str) -> Response:
+            target, headers = request.address.path + path, {FOR_HEADER: "*"}
+            limit = min(_time_until(deadline), self.attempt_timeout)
+            sent = replace(request, method="GET", target=target, headers=headers, body=None, timeout=limit)
+            response = Response(call.what, False, *await probe(sent))
+            if response.status in _BUSY and bare_status(response) is None:
+                raise replace(_failure(response), may_have_effect=False)
+            return response
 
-        The request's own response would show that too late, when it has overwritten the real holder's record.
-        """
+        try:
+            if await is_kvstore(get):
+                raise self._wrong_peer(request.address, "kvstore")
+        except NetworkError as error:
+            raise replace(_broken(call, request.address, error), may_have_effect=False) from None
 
-        async def bare_status(path: str) -> object:
-            probe = _Call("GET", path, call.what, Effect.READ, {})
-            try:
-                response = await self._exchange(probe, address, min(_time_until(deadline), self.attempt_timeout))
-                body = response.error_body()
-                if response.status in _BUSY and body.keys() != {"status"}:
-                    raise _failure(response)
-            except _Failure as failure:
-                failure.may_have_effect = False
-                raise
-            return body["status"] if body.keys() == {"status"} and response.status in (200, 503) else None
-
-        # kvfront's health has more fields. A proxy may report its own, so a route that only a kvstore has decides.
-        if await bare_status("/health") == "ok" and await bare_status("/ready/voting") not in (None, "ok"):
-            message = f"urls: got {address}, which is a kvstore; expected a kvfront for locks, elections and counters"
-            if len(self.servers.addresses) > 1:
-                log.warning("%s", message)
-            raise _Failure(WrongServer(message, HTTPStatus.MISDIRECTED_REQUEST, {"field": "urls"}))
-        self.servers.note_identified(address)
+    def _wrong_peer(self, address: Address, service: str) -> _Failure:
+        expected = " or ".join(self.servers.addressee.services)
+        message = f"urls: got {address}, which is a {printable(service)}; expected a {expected}"
+        if len(self.servers.addresses) > 1:
+            log.warning("%s", message)
+        kind = _AddressTaken if self.servers.have_served else WrongServer
+        return _Failure(kind(message, HTTPStatus.MISDIRECTED_REQUEST, {"field": "urls"}))
 
     async def _exchange(self, call: _Call, address: Address, limit: float) -> Response:
         if call.effect.has_id:
@@ -328,11 +328,20 @@ class Transport:
         key = address.key or self._key
         connect = min(limit, CONNECT_TIMEOUT_SEC) if len(self.servers.addresses) > 1 else limit
         headers = call.headers | ({"Authorization": f"Bearer {key}"} if key else {})
-        request = Outgoing(address, call.method, address.path + call.target, headers, call.body, limit, connect)
+        target, addressee = address.path + call.target, self.servers.addressee
+        headers[FOR_HEADER] = ",".join(addressee.services)
+        request = Outgoing(address, call.method, target, headers, call.body, limit, connect, addressee)
+        if addressee.needs_probe:
+            request = replace(request, check=partial(self._reject_kvstore, call, request, time.monotonic() + limit))
         try:
-            return await self.runtime.send(request)
+            raw = await self.runtime.send(request)
         except NetworkError as error:
             raise _broken(call, address, error) from None
+        if service := addressee.wrong_peer(raw.status, raw.headers):
+            raw.close()
+            raise self._wrong_peer(address, service)
+        self.servers.have_served = True
+        return raw
 
     async def _read(self, call: _Call, address: Address, raw: Incoming, deadline: float) -> Response:
         data = bytearray()

@@ -73,7 +73,10 @@ class Conflict(Rejected):
 
 
 class WrongServer(Rejected):
-    """The URL is that of a kvstore, but locks, elections and counters need a kvfront. The request was not sent."""
+    """The URL leads to another service, such as a kvstore instead of a kvfront. Nothing changed.
+
+    If the client has been served before, the error is also an `Unavailable`.
+    """
 
 
 class FenceRejected(Error):

@@ -59,7 +59,6 @@ class LockLease(Lease):
             effect=effect,
             timeout=timeout,
             attempt_timeout=attempt_timeout,
-            needs_kvfront=True,
             queued=False,
         )
         return bool(_wire.body_of(response, "ok")["ok"])
@@ -133,7 +132,6 @@ class Candidate:
             max_unknown_attempts=2,
             timeout=self._transport.timeout + wait_sec,
             attempt_timeout=self._transport.attempt_timeout + wait_sec,
-            needs_kvfront=True,
             queued=not wait_sec,
             abandoned=self.wait.abandoned,
         )

@@ -118,6 +118,9 @@ class KeyLease(Lease):
         try:
             if not await self._write(self._ended):
                 self._lose("another writer has taken the key")
+        except Unavailable:
+            # It may be a `WrongServer` too, which a later renewal can get past.
+            raise
         except Rejected as error:
             self._lose(str(error))
 

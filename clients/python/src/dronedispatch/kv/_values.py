@@ -6,6 +6,7 @@ import time
 from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
 from typing import Any, TypeVar
 
+from .._addressee import KVFRONT
 from .._client import BaseClient
 from .._response import printable
 from .._settings import Address
@@ -30,6 +31,7 @@ class _Omitted(enum.Enum):
 class KvSettings(BaseClient):
     """The defaults of both KV clients."""
 
+    _ADDRESSEE = KVFRONT
     _URL_VARIABLES = ("KVFRONT_URL", "KV_URL")
     _PORT_OFFSET = 1000
     _TIMEOUT_SEC = 10.0
@@ -136,9 +138,7 @@ class Values:
         Raises `Conflict` if the value is not an integer, or the sum does not fit into 64 signed bits.
         """
         body = {"key": _wire.text("key", key), "by": _wire.integer("by", by), **_wire.write_options(ttl, fence)}
-        response = await self._transport.request(
-            "POST", "/kv/incr", json=body, effect=Effect.COUNTED, needs_kvfront=True
-        )
+        response = await self._transport.request("POST", "/kv/incr", json=body, effect=Effect.COUNTED)
         return int(_wire.write_result(response, key)["value"])
 
     def scan(
@@ -217,7 +217,7 @@ class Values:
 
     async def holder(self, name: str) -> Holder | None:
         """Who holds the lock, or None if it is free."""
-        response = await self._transport.request("GET", f"/lock/{segment('name', name)}", needs_kvfront=True)
+        response = await self._transport.request("GET", f"/lock/{segment('name', name)}")
         status = _wire.body_of(response, "held")
         return holder_of(status) if status["held"] else None
 
@@ -228,7 +228,7 @@ class Values:
     async def locks(self, prefix: str = "") -> list[Holder]:
         """The held locks whose names start with `prefix`, in byte order."""
         holders = _wire.Items(
-            lambda page: self._transport.request("GET", "/locks", query=page, needs_kvfront=True),
+            lambda page: self._transport.request("GET", "/locks", query=page),
             {"prefix": _wire.text("prefix", prefix)},
             holder_of,
         )

@@ -65,9 +65,7 @@ class Feed(abc.ABC, Generic[T]):
         """Connects, and returns the first event."""
         try:
             query = {"prefix": self._prefix, "after": self._read_up_to}
-            self._stream = await self._transport.stream(
-                self._path, query=query, silence=SILENCE_SEC, needs_kvfront=self._path == LOCKS_ROUTE
-            )
+            self._stream = await self._transport.stream(self._path, query=query, silence=SILENCE_SEC)
         except Rejected as error:
             if self._read_up_to is None or error.status not in (400, 422):
                 raise
