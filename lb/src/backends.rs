@@ -17,6 +17,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
+use tokio::sync::Notify;
+
 use crate::config::Config;
 use crate::health::{Health, State};
 use crate::hosts::Hosts;
@@ -137,6 +139,8 @@ pub(crate) struct Backends {
     /// Serializes calls of `replace`.
     replacing: Mutex<()>,
     pub(crate) hosts: Hosts,
+    /// Notified when the names should be resolved again early.
+    pub(crate) outdated: Notify,
 }
 
 impl Backends {
@@ -153,6 +157,7 @@ impl Backends {
             metrics,
             replacing: Mutex::new(()),
             hosts: Hosts::default(),
+            outdated: Notify::new(),
         }
     }
 
@@ -306,6 +311,16 @@ impl Backends {
         if self.settings.policy.measures() {
             backend.load.failed(took, self.ms(now));
         }
+    }
+
+    /// Skips an address that another service has taken, until a trial request succeeds or DNS no longer lists it.
+    pub(crate) fn met_wrong_peer(&self, backend: &Backend, now: Instant) {
+        if !backend.health.is_left_out() {
+            self.metrics.ejections.inc();
+            tracing::warn!(backend = %backend.addr, "another service has this address; ejecting it and resolving again");
+        }
+        backend.health.eject(now);
+        self.outdated.notify_one();
     }
 
     /// Skips a gateway for its errors if another one has none and enough gateways remain.

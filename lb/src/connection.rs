@@ -291,6 +291,8 @@ impl Connection {
         let _slot =
             Permit::take(&shared.forwarding, shared.limits.requests).ok_or(ProxyError::Busy(shared.limits.requests))?;
         let _buffers = shared.reserve_request(self.head.len(), request.framing)?;
+        let service = shared.routes.of(&self.entry.path);
+        service.addressee.mark(&mut self.head);
         request.framing.finish(&mut self.head);
         self.body.clear();
         let mut reserved = None;
@@ -314,7 +316,7 @@ impl Connection {
             let gathered = source.gather(rest, may_repeat, &shared.replay_memory, &mut self.body);
             reserved = gathered.await.map_err(ProxyError::RequestBody)?;
         }
-        let outcome = self.exchange(request, rest).await;
+        let outcome = self.exchange(service, request, rest).await;
         drop(reserved);
         Ok(outcome)
     }

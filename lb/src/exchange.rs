@@ -2,6 +2,7 @@
 //!
 //! - Nothing was sent yet (no connection, or a pooled connection that was already dead): any request goes to the next
 //!   gateway, up to [`MAX_ATTEMPTS`].
+//! - Another service has the address and has rejected the request: the same, if the body was kept.
 //! - The connection broke after the request was sent: one retry on another gateway, if the body was kept. Only for GET,
 //!   HEAD, OPTIONS, PUT, DELETE, and POST with an `Idempotency-Key`.
 //! - The gateway has fallen silent while another one is healthy: also one retry, for the same requests.
@@ -28,6 +29,7 @@ use crate::download::{End, HeadError, Sink};
 use crate::error::{BodyError, ProxyError};
 use crate::head::request::Request;
 use crate::limits::MAX_ATTEMPTS;
+use crate::routes::Service;
 use crate::socket::{Half, Socket};
 use crate::transfer::race;
 use crate::tunnel;
@@ -51,6 +53,8 @@ enum SendOutcome {
     Ended(Outcome),
     /// The connection was dead before it took the request.
     Untouched(io::Error),
+    /// Another service has the address, and has done nothing.
+    WrongPeer,
     /// The connection broke, and the request may have arrived.
     Broken(String),
     /// The gateway has fallen silent, another one may answer, and the retry budget allows a retry.
@@ -88,10 +92,9 @@ impl TriedAddrs {
 impl Connection {
     /// Sends the request to one gateway after another until one has answered, or until a retry is not allowed.
     /// `self.head` and `self.body` hold the head and the body read so far, and `rest` is the unread rest of the body.
-    pub(crate) async fn exchange(&mut self, request: &Request, rest: &mut RemainingBody) -> Outcome {
+    pub(crate) async fn exchange(&mut self, service: &Service, request: &Request, rest: &mut RemainingBody) -> Outcome {
         let worker = std::rc::Rc::clone(&self.worker);
         let shared = &worker.shared;
-        let service = shared.routes.of(&self.entry.path);
         let backends = &service.backends;
         let repeatable = request.is_repeatable() && *rest == RemainingBody::Nothing;
         let mut tried = TriedAddrs::none();
@@ -132,7 +135,7 @@ impl Connection {
                 };
                 let reused = upstream.reused;
                 let may_repeat = repeatable && !repeated;
-                let (error, again_elsewhere) = match self.send_over(upstream, backends, request, rest, may_repeat).await
+                let (error, again_elsewhere) = match self.send_over(upstream, service, request, rest, may_repeat).await
                 {
                     SendOutcome::Ended(outcome) => return outcome,
                     SendOutcome::Untouched(error) => {
@@ -145,6 +148,22 @@ impl Connection {
                             reuse = Reuse::Never;
                             continue;
                         }
+                        break;
+                    }
+                    SendOutcome::WrongPeer => {
+                        backends.met_wrong_peer(&pick.backend, Instant::now());
+                        worker.pool.clear(backend);
+                        let error = ProxyError::Unreachable {
+                            backend: service.server(backend),
+                            reason: format!(
+                                "another service has the address; expected {}",
+                                service.addressee.names()
+                            ),
+                        };
+                        if *rest != RemainingBody::Nothing {
+                            return Outcome::Refused(error);
+                        }
+                        last_error = Some(error);
                         break;
                     }
                     SendOutcome::TimedOut => {
@@ -237,12 +256,12 @@ impl Connection {
     async fn send_over(
         &mut self,
         upstream: Upstream,
-        backends: &Backends,
+        service: &Service,
         request: &Request,
         rest: &mut RemainingBody,
         may_leave: bool,
     ) -> SendOutcome {
-        let (worker, watch) = (&self.worker, &*self.watch);
+        let (worker, watch, backends) = (&self.worker, &*self.watch, &service.backends);
         let shared = &worker.shared;
         let mut from_gateway = Buffer::new(&worker.memory);
         let started = Instant::now();
@@ -291,6 +310,12 @@ impl Connection {
                 Ok(Err(HeadError::Cut)) | Err(Err(BodyError::Gone)) => return SendOutcome::Ended(Outcome::Gone),
                 Err(Err(fault)) => return SendOutcome::Ended(Outcome::Refused(ProxyError::RequestBody(fault))),
             };
+            let is_wrong_peer = answer
+                .responder
+                .is_some_and(|responder| service.addressee.note(responder));
+            if is_wrong_peer && answer.status == 421 {
+                return SendOutcome::WrongPeer;
+            }
             let now = Instant::now();
             let took = now - started;
             shared.metrics.upstream_seconds.observe(took.as_secs_f64());

@@ -23,6 +23,7 @@
 mod access_entry;
 mod access_format;
 mod access_log;
+mod addressee;
 mod backends;
 mod buffer;
 mod check;
@@ -74,6 +75,7 @@ use service::{Running, Shutdown, Tasks};
 use tokio::net::TcpListener;
 
 use crate::access_log::AccessLog;
+use crate::addressee::{Addressee, Responder};
 use crate::backends::{BackendSettings, Backends};
 use crate::check::Checks;
 use crate::clients::{ConnectionLimit, Proxies};
@@ -194,6 +196,7 @@ async fn balance(config: Config, listener: TcpListener, shutdown: Shutdown, part
                 backends,
                 target: join(&config.target_url),
                 route: None,
+                addressee: Addressee::new(Responder::Gateway),
             },
             others,
         ),
@@ -251,6 +254,7 @@ fn start_routes(
                 backends,
                 target,
                 route,
+                addressee: Addressee::new(Responder::Routed),
             },
         )
     };

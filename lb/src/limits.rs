@@ -54,6 +54,9 @@ pub(crate) const LINGER_MAX: Duration = Duration::from_secs(5);
 /// How long one lookup of a name may take.
 pub(crate) const RESOLVE_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// Shortest pause before a lookup that a wrong peer causes.
+pub(crate) const RESOLVE_PAUSE_MIN: Duration = Duration::from_millis(250);
+
 /// Pause after a failed lookup, if the usual one is longer.
 pub(crate) const RESOLVE_RETRY_PAUSE: Duration = Duration::from_secs(1);
 

@@ -1,6 +1,7 @@
 //! Resolves the targets' names to addresses, repeatedly.
 //!
-//! Every name is looked up once per TTL. If a lookup fails, the target keeps its last addresses. The check `resolve` in
+//! Every name is looked up once per TTL, and after a wrong peer.
+//! If a lookup fails, the target keeps its last addresses. The check `resolve` in
 //! `/ready` succeeds once any address is known.
 
 use std::future::Future;
@@ -14,7 +15,7 @@ use futures_util::future::join_all;
 use service::{Heartbeat, Shutdown};
 
 use crate::backends::Backends;
-use crate::limits::{RESOLVE_RETRY_PAUSE, RESOLVE_TIMEOUT};
+use crate::limits::{RESOLVE_PAUSE_MIN, RESOLVE_RETRY_PAUSE, RESOLVE_TIMEOUT};
 use crate::target::Target;
 
 /// The future result of a lookup.
@@ -82,8 +83,13 @@ pub(crate) async fn keep_resolved(
             heartbeat.failed(error);
         }
         let pause = if was_failing { ttl.min(RESOLVE_RETRY_PAUSE) } else { ttl };
-        if !shutdown.sleep(pause).await {
-            return;
+        let outdated = async {
+            tokio::time::sleep(RESOLVE_PAUSE_MIN).await;
+            backends.outdated.notified().await;
+        };
+        tokio::select! {
+            () = shutdown.stopped() => return,
+            _ = tokio::time::timeout(pause, outdated) => {}
         }
     }
 }

@@ -4,6 +4,7 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use crate::addressee::Addressee;
 use crate::backends::{Backend, Backends};
 use crate::error::Server;
 use crate::target::PathRoute;
@@ -15,6 +16,7 @@ pub(crate) struct Service {
     pub(crate) target: String,
     /// `None` for the gateways.
     pub(crate) route: Option<Arc<PathRoute>>,
+    pub(crate) addressee: Addressee,
 }
 
 impl Service {

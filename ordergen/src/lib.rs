@@ -126,7 +126,7 @@ pub async fn measure(config: &Config, shutdown: Shutdown, pauses: Pauses) -> any
         max_idle_connections: config.concurrency,
         ..Options::new(CONNECT_TIMEOUT, REQUEST_TIMEOUT).with_redirects()
     };
-    let client = Client::new(&config.credentials()?, options);
+    let client = Client::new(&config.credentials()?, options).meant_for("gateway");
     // Dropping the set ends its task.
     let mut following = JoinSet::new();
     if config.replay.is_none() {

@@ -97,7 +97,9 @@ impl Services<'_> {
             let route = lb::PathRoute::parse(&format!("/api/v1={}", url(&listener)?));
             routes.push(route.map_err(anyhow::Error::msg)?);
             let router = Router::new().fallback(async || ApiError::not_found(lacks("webhooks, reports or workflows")));
-            let limits = self.access.limits();
+            let mut limits = self.access.limits();
+            // It responds in place of other services.
+            limits.service = None;
             layer.start("notice", |stop| {
                 Box::pin(async {
                     serve_router(listener, router, limits, stop).await;

@@ -176,7 +176,7 @@ async fn the_client_rejects_a_kvstore_for_locks_elections_and_counters() {
         let is_rejected = matches!(&error, Some(KvError::Invalid { detail }) if detail.contains("is a kvstore"));
         assert!(is_rejected, "{error:?}");
     }
-    assert_eq!(kv.get::<u8>("n").await, Ok(None), "a replica can still be inspected");
+    assert!(matches!(kv.get::<u8>("n").await, Err(KvError::Unreachable { .. })));
 }
 
 #[test]

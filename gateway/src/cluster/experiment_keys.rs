@@ -114,7 +114,7 @@ async fn run(
         }
     };
     let kvfront = view.live_kvfront().await.map_err(ApiError::unavailable)?;
-    let response = view.fetcher.request(method, &format!("{kvfront}{path}"), body).await;
+    let response = view.kvfronts.request(method, &format!("{kvfront}{path}"), body).await;
     let response = response.map_err(ApiError::unavailable)?;
     Ok(json_answer(response.status, response.body))
 }

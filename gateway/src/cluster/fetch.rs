@@ -47,6 +47,12 @@ impl Fetcher {
         Self(Client::new(credentials, options))
     }
 
+    /// For the kvfronts at `urls`, separated by commas.
+    pub(super) fn for_kvfronts(urls: &str, credentials: &Credentials) -> Self {
+        let options = Options::new(CONNECT_TIMEOUT, FETCH_TIMEOUT);
+        Self(kv_client::kvfront_client(urls.split(','), credentials, options))
+    }
+
     /// # Errors
     /// There was no answer in time, or it was too large. The text contains no user or password of the URL.
     pub(super) async fn get(&self, url: &str) -> Result<Answer, String> {
@@ -77,6 +83,7 @@ impl Fetcher {
         let failed = |error: Error| {
             let what = match error {
                 Error::Timeout => "did not answer in time",
+                _ if error.is_wrong_peer() => "leads to another service",
                 Error::Connect(_) => "cannot be reached",
                 _ => "closed the connection",
             };

@@ -64,6 +64,7 @@ struct Key(#[schemars(length(max = kv_api::MAX_KEY_BYTES))] String);
 #[derive(Debug)]
 pub(crate) struct ClusterView {
     fetcher: Fetcher,
+    kvfronts: Fetcher,
     /// The client for RabbitMQ and the failure injection at `CHAOS_URL`, which have passwords of their own.
     foreign: Fetcher,
     kv_urls: Vec<String>,
@@ -122,6 +123,7 @@ impl ClusterView {
         let kv_urls = config.kv_url.split(',').map(trimmed).filter(|url| !url.is_empty());
         Self {
             fetcher: Fetcher::new(credentials, false),
+            kvfronts: Fetcher::for_kvfronts(&config.kv_url, credentials),
             foreign: Fetcher::new(credentials, true),
             kv_urls: kv_urls.collect(),
             kv_preferred: AtomicUsize::new(0),
@@ -140,7 +142,7 @@ impl ClusterView {
         let first = self.kv_preferred.load(Ordering::Relaxed);
         let mut trouble = "KV_URL names no kvfront".to_owned();
         for place in (0..count).map(|i| (first + i) % count) {
-            match self.fetcher.get(&format!("{}{path}", self.kv_urls[place])).await {
+            match self.kvfronts.get(&format!("{}{path}", self.kv_urls[place])).await {
                 Ok(answer) => {
                     self.kv_preferred.store(place, Ordering::Relaxed);
                     return Ok(answer);

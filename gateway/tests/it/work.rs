@@ -41,6 +41,8 @@ fn operations(method: &Method, uri: &Uri, body: &[u8]) -> Vec<String> {
     let of_json = |op: &Value| named(op["op"].as_str().unwrap_or("cas"), op["key"].as_str().unwrap());
     let json = || serde_json::from_slice::<Value>(body).unwrap();
     match uri.path() {
+        // The probe of a new connection reaches no node.
+        "/health" => Vec::new(),
         "/kv/batch" => json()["ops"].as_array().unwrap().iter().map(of_json).collect(),
         "/kv/cas" => vec![of_json(&json())],
         "/kv" => vec![named(

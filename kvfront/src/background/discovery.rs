@@ -123,6 +123,8 @@ impl Discovery {
         let mut assignments = Vec::new();
         for (node, verdict) in survey.verdicts.into_iter().enumerate() {
             match (verdict, &responses[node]) {
+                // Any server may respond with 404. Requests keep naming the node, in case another one gets the address next.
+                (Verdict::Use(None), Response::Failed(_)) if transport.is_identified(node) => {}
                 (Verdict::Use(identity), _) => transport.grant(node, identity.as_ref()),
                 (Verdict::Assign(assignment), _) => assignments.push((node, assignment)),
                 (Verdict::Reject(Mismatch::Undecided), _) if !is_complete => {}

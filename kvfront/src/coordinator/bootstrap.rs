@@ -41,9 +41,10 @@ pub(crate) async fn find(config: &Config, own: &OwnCluster) -> anyhow::Result<Ar
 
 /// The document that these nodes have stored, or why none was found.
 async fn stored(backends: &[Backend], own: &OwnCluster) -> Result<Document, String> {
-    let callers: Vec<_> = backends.iter().map(|backend| own.caller(backend)).collect();
     let deadline = Instant::now() + SEEDS_TIMEOUT;
     loop {
+        // New connections, because the last ones may have led to wrong nodes.
+        let callers: Vec<_> = backends.iter().map(|backend| own.caller(backend)).collect();
         let answers = join_all(callers.iter().map(|caller| caller.card())).await;
         let is_late = Instant::now() >= deadline;
         let (mut heard, mut silent) = (Vec::new(), Vec::new());

@@ -1,5 +1,7 @@
 //! Whether a node may be sent anything: only after it was [identified](register::identity), and only requests that name its identity.
 
+use std::time::Duration;
+
 use http::HeaderValue;
 use register::identity::{Assignment, Card, Identity};
 use tokio::time::timeout;
@@ -38,6 +40,8 @@ impl Node {
 impl Transport {
     /// Asks the node at a member's URL who it is.
     pub(crate) async fn card_of(&self, node: usize) -> Result<Card, RingCallError> {
+        // Keeps a recent result at hand. With slow DNS, the first new connection after a quiet time would fail otherwise.
+        drop(http_client::lookup(&self.nodes[node].backend.authority, Duration::ZERO).await);
         self.nodes[node].ring_calls.card().await
     }
 
@@ -59,6 +63,8 @@ impl Transport {
 
     /// Stops all requests to the node. True if the reason is new.
     pub(crate) fn deny(&self, node: usize, reason: &str) -> bool {
+        // Any node responds to the identity request, so no error would close a connection to a wrong one.
+        self.nodes[node].ring_calls.disconnect();
         self.nodes[node].health.suspect(reason);
         self.nodes[node].set_clearance(&Clearance::Denied(reason.into()))
     }

@@ -11,7 +11,8 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use http::{HeaderValue, Method, Request, Response, header};
 use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
-use http_client::{Credentials, MAX_BUFFER_BYTES, with_causes};
+use http_client::addressee::{FOR_HEADER, wrong_peer};
+use http_client::{Credentials, MAX_BUFFER_BYTES, lookup, with_causes};
 use hyper::client::conn::http1::{Builder, SendRequest};
 use hyper_util::rt::TokioIo;
 use register::identity::IDENTITY_HEADER;
@@ -20,12 +21,17 @@ use tokio::time::timeout;
 
 /// An envelope or a call that is not answered by then counts as lost.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
+/// The longest wait for DNS. A slower lookup goes on, and serves the next attempt.
+const LOOKUP_TIMEOUT: Duration = Duration::from_millis(300);
 /// A TCP connection that is not there by then counts as refused.
 pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_millis(300);
 /// The same for the TLS handshake after it.
 const TLS_TIMEOUT: Duration = Duration::from_millis(500);
 /// The largest reply that is read. A node whose reply would be larger is sent smaller envelopes.
 pub(super) const MAX_REPLY_BYTES: usize = 64 << 20;
+
+/// The service that all requests are meant for.
+const KVSTORE: &str = "kvstore";
 
 /// An open connection.
 pub(super) struct Connection {
@@ -95,11 +101,12 @@ impl PostError {
 }
 
 impl Connection {
-    /// Connects, within [`CONNECT_TIMEOUT`] and [`TLS_TIMEOUT`]. Fails only before anything was sent.
+    /// Connects, within [`LOOKUP_TIMEOUT`], [`CONNECT_TIMEOUT`] and [`TLS_TIMEOUT`]. Fails only before anything was sent.
     pub(super) async fn open(authority: &str, credentials: &Credentials) -> Result<Self, PostError> {
         let cannot = |error: &dyn fmt::Display| PostError::unsent(format!("cannot connect: {error}"));
         let late = |limit: Duration| PostError::unsent(format!("no connection within {} ms", limit.as_millis()));
-        let socket = timeout(CONNECT_TIMEOUT, TcpStream::connect(authority)).await;
+        let addrs = lookup(authority, LOOKUP_TIMEOUT).await.map_err(|e| cannot(&e))?;
+        let socket = timeout(CONNECT_TIMEOUT, TcpStream::connect(&*addrs)).await;
         let socket = socket.map_err(|_| late(CONNECT_TIMEOUT))?.map_err(|e| cannot(&e))?;
         // Envelopes are whole messages: waiting for more to send would only add delay.
         socket.set_nodelay(true).map_err(|e| cannot(&e))?;
@@ -138,6 +145,10 @@ impl Connection {
             .uri(path)
             .header(header::HOST, authority)
             .header(header::CONTENT_TYPE, "application/octet-stream")
+            .header(
+                const { header::HeaderName::from_static(FOR_HEADER) },
+                const { HeaderValue::from_static(KVSTORE) },
+            )
             .body(Full::new(body))
             .map_err(|e| PostError::unsent(format!("invalid request: {e}")))?;
         if let Some(key) = &self.authorization {
@@ -161,6 +172,9 @@ impl Connection {
                 ..PostError::sent(with_causes(e.error()))
             }
         })?;
+        if let Some(found) = wrong_peer(KVSTORE, &response) {
+            return Err(PostError::refused(format!("it is a {found:.32}, not a kvstore")));
+        }
         let (head, body) = response.into_parts();
         let body = Limited::new(body, MAX_REPLY_BYTES)
             .collect()

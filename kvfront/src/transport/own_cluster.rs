@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, OnceLock};
+use std::time::Duration;
 
 use futures_util::future::join_all;
 use http_client::Credentials;
@@ -18,6 +19,9 @@ use super::queue::lock;
 use super::{RingCallError, RingCaller};
 use crate::clocks::Clocks;
 use crate::ring::Backend;
+
+/// The longest wait for DNS before a call that is not retried.
+const FIRST_LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Why a URL of the stored ring is not used.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -115,6 +119,8 @@ impl OwnCluster {
         epoch: Epoch,
         adoption: Option<Adoption>,
     ) -> Result<RingReply, RingCallError> {
+        // The call itself waits less, but can use this result. It also reports a failure.
+        drop(http_client::lookup(&backend.authority, FIRST_LOOKUP_TIMEOUT).await);
         let caller = self.caller(backend);
         if adoption.is_some() {
             let checked = self.check_url(backend, &caller.card().await?).await;

@@ -93,6 +93,11 @@ impl RingCaller {
         })
     }
 
+    /// Closes the connection, so that the next call resolves the name again.
+    pub(super) fn disconnect(&self) {
+        *lock(&self.idle) = None;
+    }
+
     /// Whether the node has that identity afterwards.
     pub(super) async fn assign(&self, assignment: &Assignment) -> Result<bool, RingCallError> {
         Ok(self.post(None, IDENTITY_PATH, encode(assignment)?).await?.0)
@@ -113,6 +118,9 @@ impl RingCaller {
                 if last.as_ref().is_none_or(|last| last.asked_at <= asked_at) {
                     let reply = Arc::new(reply.clone());
                     *last = Some(RingReport { reply, asked_at });
+                }
+                if reply.rejected.is_some() {
+                    self.disconnect();
                 }
                 if tells {
                     lock(&self.rejection).clone_from(&reply.rejected);
@@ -139,7 +147,9 @@ impl RingCaller {
         };
         let (reply, headers) = self.post::<RingReply>(addressee, RING_PATH, encode(&request)?).await?;
         let observed = self.clocks.observe(reply.clock);
-        observed.map_err(|skew| RingCallError::Refused(skew.to_string()))?;
+        observed
+            .inspect_err(|_| self.disconnect())
+            .map_err(|skew| RingCallError::Refused(skew.to_string()))?;
         Ok((reply, headers))
     }
 
@@ -155,7 +165,10 @@ impl RingCaller {
             connection.post(authority, addressee, path, body).await
         });
         let late = || RingCallError::Failed(format!("no answer within {} ms", REQUEST_TIMEOUT.as_millis()));
-        let (head, body) = response.await.map_err(|_| late())??.into_parts();
+        let (head, body) = match response.await.map_err(|_| late())? {
+            Err(error) if error.refused => return Err(RingCallError::Refused(error.reason)),
+            response => response?.into_parts(),
+        };
         let reply = match head.status {
             StatusCode::OK => postcard::from_bytes(&body).map_err(|_| no_kvstore())?,
             StatusCode::NOT_FOUND => return Err(RingCallError::Unsupported),

@@ -3,11 +3,13 @@
 use std::mem::MaybeUninit;
 
 use httparse::{Header, Status};
+use service::http::addressee::SERVICE_HEADER;
 use service::memory::OVERLOADED_HEADER;
 
 use super::read::{Fault, Lengths, Options, is, is_hop_by_hop, lines_end_with_crlf};
 use super::request::{Method, Request};
 use super::{Framing, decimal, header};
+use crate::addressee::Responder;
 use crate::limits::HEADERS_MAX;
 
 /// What is known about an answer, apart from the new head.
@@ -25,6 +27,8 @@ pub(crate) struct Answer {
     pub(crate) is_event_stream: bool,
     /// The gateway rejected the request because of its load.
     pub(crate) is_overloaded: bool,
+    /// `None` for an earlier release or a foreign server.
+    pub(crate) responder: Option<Responder>,
 }
 
 /// Reads an answer's head from the beginning of `input`. Returns `None` while the head is incomplete, otherwise its
@@ -67,6 +71,7 @@ pub(crate) fn read(
         keep_alive: request.keep_alive && !closing,
         is_event_stream: false,
         is_overloaded: false,
+        responder: None,
     };
     for &Header { name, value } in head.headers.iter() {
         match name.len() {
@@ -76,6 +81,13 @@ pub(crate) fn read(
                 continue;
             }
             17 if is(name, "transfer-encoding") => lengths.transfer_encoding(value)?,
+            21 if is(name, SERVICE_HEADER) => {
+                answer.responder = Some(Responder::named(value));
+                // Only a client that meant another service needs the name.
+                if status != 421 {
+                    continue;
+                }
+            }
             _ if status == 503 && is(name, OVERLOADED_HEADER) => answer.is_overloaded = true,
             _ => {}
         }

@@ -12,3 +12,4 @@ mod outage;
 mod pages;
 mod policies;
 mod support;
+mod wrong_peers;

@@ -155,10 +155,15 @@ pub struct Gateway {
 
 impl Gateway {
     pub async fn start(router: Router) -> Self {
+        Self::named(None, router).await
+    }
+
+    pub async fn named(service: Option<&'static str>, router: Router) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let addr = listener.local_addr().unwrap();
         let shutdown = Shutdown::new();
         let limits = service::http::Limits {
+            service,
             grace: Duration::from_millis(200),
             ..service::http::Limits::default()
         };

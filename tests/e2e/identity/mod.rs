@@ -1,7 +1,8 @@
-//! Operators' mistakes: wrong URLs (`addresses`), and files of one cluster that are used for another (`copies`).
+//! Operators' mistakes: wrong URLs (`addresses`) or DNS records (`names`), and files of one cluster that are used for another (`copies`).
 
 mod addresses;
 mod copies;
+mod names;
 
 use std::path::Path;
 

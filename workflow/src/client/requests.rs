@@ -96,6 +96,13 @@ impl ServiceClient {
             reject_credentials(&headers, &["authorization"], sent.service)?;
         }
         add_headers(&mut headers, &service, sent.key)?;
+        if is_internal {
+            // Any of them, because a name may stand for lb, which chooses by the path.
+            headers.insert(
+                http_client::addressee::FOR_HEADER,
+                http::HeaderValue::from_static("gateway,distributor,workflow"),
+            );
+        }
         sent.chain.insert_into(&mut headers);
         let request = outbound::Request {
             method: sent.method,

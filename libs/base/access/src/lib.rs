@@ -64,6 +64,7 @@ pub enum KeySource<'a> {
 /// A server's access control, and its own credentials for calls to others. The default is open. Clones share the state.
 #[derive(Debug, Clone, Default)]
 pub struct Access {
+    name: Option<&'static str>,
     door: Arc<DoorArgs>,
     credentials: Credentials,
     authenticator: Option<Arc<Authenticator>>,
@@ -106,6 +107,7 @@ impl Access {
             )));
         }
         Ok(Self {
+            name: Some(name),
             door: Arc::new(door.clone()),
             credentials,
             authenticator,
@@ -140,10 +142,11 @@ impl Access {
         (self.is_closed() || guard.has_certificates).then(|| Arc::new(guard) as _)
     }
 
-    /// The default server limits, with this server's `DoorArgs` and certificate.
+    /// The default server limits, with this server's name, `DoorArgs` and certificate.
     #[must_use]
     pub fn limits(&self) -> Limits {
         Limits {
+            service: self.name,
             tls: self.tls().clone(),
             ..Limits::from(DoorArgs::clone(&self.door))
         }

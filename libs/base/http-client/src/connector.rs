@@ -15,27 +15,40 @@ use hyper_util::rt::TokioIo;
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 use tls::{Stream, Tls};
-use tokio::time::timeout;
+use tokio::net::TcpStream;
+use tokio::time::{Instant, timeout};
 use tokio_rustls::TlsConnector;
 use tower_service::Service;
 
+use crate::check::{ConnectionCheck, NewConnection, Pending};
 use crate::error::NO_HANDSHAKE;
+use crate::lookup::lookup;
 use crate::policy::{Reach, Rules};
 use crate::watched::Watched;
 
-type Pending<T> = Pin<Box<dyn Future<Output = io::Result<T>> + Send>>;
+/// The longest wait for DNS, unless the connect timeout is longer.
+const LOOKUP_TIMEOUT_MAX: Duration = Duration::from_secs(5);
+
+/// When a response's connection was made.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct OpenedAt(pub(crate) Instant);
 
 #[derive(Debug, Clone)]
 pub(crate) struct Connector {
     pub(crate) peers: Peers,
     pub(crate) timeout: Duration,
+    pub(crate) request_timeout: Duration,
 }
 
 /// Who has chosen the addresses.
 #[derive(Debug, Clone)]
 pub(crate) enum Peers {
     /// The operator. Every address is allowed, and errors say which TLS settings to check.
-    Configured { tls: Tls, is_foreign: bool },
+    Configured {
+        tls: Tls,
+        is_foreign: bool,
+        check: Option<Arc<dyn ConnectionCheck>>,
+    },
     /// Users. The program's certificate is not presented, and errors do not mention it.
     Restricted { rules: Arc<Rules>, tls: Arc<ClientConfig> },
     /// The operator, and all requests go through this HTTP proxy.
@@ -46,30 +59,45 @@ impl Connector {
     async fn connect(self, uri: Uri) -> io::Result<Socket> {
         let (host, is_https) = (uri.host().unwrap_or_default(), uri.scheme_str() == Some("https"));
         let stream = match &self.peers {
-            Peers::Configured { tls, is_foreign } => {
-                let socket = timeout(self.timeout, self.tcp(HttpConnector::new()).call(uri.clone())).await?;
-                let socket = socket.map_err(io::Error::other)?.into_inner();
-                let stream = match (is_https, is_foreign) {
-                    (true, _) => timeout(self.timeout, tls.connect(socket, host)).await,
-                    (false, true) => Ok(Ok(Stream::Plain(socket))),
-                    (false, false) => timeout(self.timeout, tls.connect_internal(socket, host)).await,
+            Peers::Configured { tls, is_foreign, check } => {
+                let began = Instant::now();
+                let socket = self.resolve_and_connect(&uri).await?;
+                let peer = socket.peer_addr()?;
+                let secure = |socket| self.secure(socket, &uri, tls, *is_foreign);
+                let reopen = || -> Pending<'_, Watched> {
+                    Box::pin(async move {
+                        let socket = timeout(self.timeout, TcpStream::connect(peer)).await??;
+                        socket.set_nodelay(true)?;
+                        secure(socket).await
+                    })
                 };
-                let stream = stream.unwrap_or_else(|late| Err(late.into()));
-                let stream = stream.map_err(|error| io::Error::other(format!("{NO_HANDSHAKE}: {error}")))?;
-                Watched::new(stream, true)
+                let mut connection = NewConnection {
+                    origin: &uri,
+                    stream: Some(secure(socket).await?),
+                    reopen: &reopen,
+                };
+                if let Some(check) = check {
+                    // It ends before the request's own timeout, which would leave open whether the request was sent.
+                    let limit = (self.request_timeout / 10 * 9).saturating_sub(began.elapsed());
+                    let checked = timeout(limit, check.check(&mut connection)).await;
+                    checked.map_err(|_| io::Error::new(io::ErrorKind::TimedOut, "no answer in time"))??;
+                }
+                connection.take_stream().await?
             }
             Peers::Proxied(proxy) => {
                 if proxy.scheme_str() != Some("http") || is_https {
                     return Err(io::Error::other("a proxy and its target must both have an http:// URL"));
                 }
-                let socket = timeout(self.timeout, self.tcp(HttpConnector::new()).call(proxy.clone())).await?;
-                Watched::new(Stream::Plain(socket.map_err(io::Error::other)?.into_inner()), false)
+                Watched::new(Stream::Plain(self.resolve_and_connect(proxy).await?), false)
             }
             // The lookup and the handshake count against the timeout of the request.
             Peers::Restricted { rules, tls } => {
                 // Checked for each connection, so that a redirect is checked too.
                 let (_, reach) = rules.target(&uri.to_string()).map_err(io::Error::other)?;
-                let mut tcp = self.tcp(HttpConnector::new_with_resolver(Resolver(Arc::clone(rules), reach)));
+                let mut tcp = self.tcp(HttpConnector::new_with_resolver(Resolver::Restricted(
+                    Arc::clone(rules),
+                    reach,
+                )));
                 let socket = tcp.call(uri.clone()).await.map_err(io::Error::other)?.into_inner();
                 let stream = if is_https {
                     let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned());
@@ -88,6 +116,25 @@ impl Connector {
         })
     }
 
+    async fn resolve_and_connect(&self, uri: &Uri) -> io::Result<TcpStream> {
+        let limit = (self.request_timeout / 2).min(LOOKUP_TIMEOUT_MAX).max(self.timeout);
+        let mut tcp = self.tcp(HttpConnector::new_with_resolver(Resolver::Within(limit)));
+        Ok(tcp.call(uri.clone()).await.map_err(io::Error::other)?.into_inner())
+    }
+
+    /// Adds TLS where a configured address needs it.
+    async fn secure(&self, socket: TcpStream, uri: &Uri, tls: &Tls, is_foreign: bool) -> io::Result<Watched> {
+        let host = uri.host().unwrap_or_default();
+        let stream = match (uri.scheme_str() == Some("https"), is_foreign) {
+            (true, _) => timeout(self.timeout, tls.connect(socket, host)).await,
+            (false, true) => Ok(Ok(Stream::Plain(socket))),
+            (false, false) => timeout(self.timeout, tls.connect_internal(socket, host)).await,
+        };
+        let stream = stream.unwrap_or_else(|late| Err(late.into()));
+        let stream = stream.map_err(|error| io::Error::other(format!("{NO_HANDSHAKE}: {error}")))?;
+        Ok(Watched::new(stream, true))
+    }
+
     fn tcp<R>(&self, mut tcp: HttpConnector<R>) -> HttpConnector<R> {
         tcp.enforce_http(false);
         tcp.set_nodelay(true);
@@ -97,30 +144,40 @@ impl Connector {
     }
 }
 
-/// Resolves names to the addresses that the rules allow.
 #[derive(Clone)]
-struct Resolver(Arc<Rules>, Reach);
+enum Resolver {
+    /// Resolves names to all their addresses, within this time.
+    Within(Duration),
+    /// Resolves names to the addresses that the rules allow.
+    Restricted(Arc<Rules>, Reach),
+}
 
 impl Service<Name> for Resolver {
     type Response = std::vec::IntoIter<SocketAddr>;
     type Error = io::Error;
-    type Future = Pending<Self::Response>;
+    type Future = Pending<'static, Self::Response>;
 
     fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<io::Result<()>> {
         Poll::Ready(Ok(()))
     }
 
     fn call(&mut self, name: Name) -> Self::Future {
-        let Self(rules, reach) = self.clone();
+        let resolver = self.clone();
         // hyper fills in the port.
-        Box::pin(async move { Ok(rules.resolve(reach, name.as_str(), 0).await?.into_iter()) })
+        Box::pin(async move {
+            let addrs = match resolver {
+                Self::Within(limit) => lookup(&format!("{name}:0"), limit).await?,
+                Self::Restricted(rules, reach) => rules.resolve(reach, name.as_str(), 0).await?,
+            };
+            Ok(addrs.into_iter())
+        })
     }
 }
 
 impl Service<Uri> for Connector {
     type Response = Socket;
     type Error = io::Error;
-    type Future = Pending<Socket>;
+    type Future = Pending<'static, Socket>;
 
     fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<io::Result<()>> {
         Poll::Ready(Ok(()))
@@ -139,7 +196,7 @@ pub(crate) struct Socket {
 
 impl Connection for Socket {
     fn connected(&self) -> Connected {
-        Connected::new().proxy(self.is_proxied)
+        Connected::new().proxy(self.is_proxied).extra(OpenedAt(Instant::now()))
     }
 }
 

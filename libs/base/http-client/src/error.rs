@@ -11,7 +11,7 @@ pub enum Error {
     /// The address policy does not allow the URL. Nothing was sent. Only [`crate::Client::with_policy`] has one.
     #[error("{0}")]
     Forbidden(String),
-    /// There was no connection. Nothing was sent.
+    /// There was no connection to the service that was meant. Nothing was sent to it.
     #[error("{0}")]
     Connect(String),
     /// The time ran out. The request may have arrived.
@@ -23,8 +23,21 @@ pub enum Error {
 }
 
 pub(crate) const NO_HANDSHAKE: &str = "no TLS handshake";
+const WRONG_PEER: &str = "wrong peer";
 
 impl Error {
+    /// The error for an address that leads to the service `found`.
+    #[must_use]
+    pub fn wrong_peer(found: &str, expected: &str) -> Self {
+        Self::Connect(format!("{WRONG_PEER}: it is a {found:.32}; expected a {expected}"))
+    }
+
+    /// Whether the address leads to another service, which has done nothing with the request.
+    #[must_use]
+    pub fn is_wrong_peer(&self) -> bool {
+        matches!(self, Self::Connect(why) if why.starts_with(WRONG_PEER))
+    }
+
     /// Whether the server accepted the connection, but the TLS handshake failed.
     ///
     /// This is a prefix of the text and not a variant, because callers rely on [`Error::Connect`] for every failure to connect.

@@ -4,13 +4,17 @@
 //! - A program with a certificate speaks TLS to `http://` addresses too. So no address changes when TLS is turned on, and none can be
 //!   forgotten.
 //! - A request that may have arrived is never sent again. Only [`Client::with_env_proxy`] uses a proxy.
+//! - A connection to a [wrong peer](addressee) is closed, and each new connection resolves the name again.
 //! - Errors never contain the URL, which may hold a password or a lock's token.
 //!
 //! reqwest can neither use TLS for `http://` nor read certificates again. With ring as rustls's provider it also makes `reqwest::Client::new`
 //! panic in every program that depends on `kv-client`.
 
+pub mod addressee;
+mod check;
 mod connector;
 mod error;
+mod lookup;
 mod policy;
 mod request;
 mod response;
@@ -30,8 +34,10 @@ use hyper_util::rt::{TokioExecutor, TokioTimer};
 pub use tls::Tls;
 pub use url::Url;
 
+pub use crate::check::{ConnectionCheck, NewConnection, Pending};
 use crate::connector::{Connector, Peers};
 pub use crate::error::{Error, with_causes};
+pub use crate::lookup::lookup;
 pub use crate::policy::Rules;
 pub use crate::request::Request;
 pub use crate::response::Response;
@@ -66,8 +72,8 @@ pub fn bearer(key: &str) -> Result<HeaderValue, InvalidHeaderValue> {
 /// The limits of a client.
 #[derive(Debug, Clone, Copy)]
 pub struct Options {
-    /// Longest time to make a connection. A TLS handshake may take as long again. With an address policy, only `timeout` limits
-    /// the handshake and the DNS lookup.
+    /// Longest time to make a connection. A TLS handshake may take as long again, and so may the DNS lookup, or half of `timeout` up to
+    /// 5 s. With an address policy, only `timeout` limits the handshake and the lookup.
     pub connect_timeout: Duration,
     /// Longest time from the start of a request to the end of its answer.
     pub timeout: Duration,
@@ -112,6 +118,8 @@ pub struct Client {
     authorization: Option<HeaderValue>,
     proxy_authorization: Option<HeaderValue>,
     policy: Option<Arc<Rules>>,
+    addressees: Option<&'static str>,
+    is_checked: bool,
     options: Options,
 }
 
@@ -119,7 +127,30 @@ impl Client {
     /// Does not connect yet.
     #[must_use]
     pub fn new(credentials: &Credentials, options: Options) -> Self {
+        Self::configured(credentials, options, None)
+    }
+
+    /// Like [`Self::new`], but a connection is used only after it has passed `check`.
+    #[must_use]
+    pub fn with_check(credentials: &Credentials, options: Options, check: Arc<dyn ConnectionCheck>) -> Self {
+        Self {
+            is_checked: true,
+            ..Self::configured(credentials, options, Some(check))
+        }
+    }
+
+    /// Names the services, separated by commas, that all requests are meant for. See [`Error::is_wrong_peer`].
+    #[must_use]
+    pub fn meant_for(self, services: &'static str) -> Self {
+        Self {
+            addressees: Some(services),
+            ..self
+        }
+    }
+
+    fn configured(credentials: &Credentials, options: Options, check: Option<Arc<dyn ConnectionCheck>>) -> Self {
         let peers = Peers::Configured {
+            check,
             tls: credentials.tls.clone(),
             is_foreign: options.is_foreign,
         };
@@ -173,12 +204,15 @@ impl Client {
             .build(Connector {
                 peers,
                 timeout: options.connect_timeout,
+                request_timeout: options.timeout,
             });
         Self {
             pool,
             authorization: None,
             proxy_authorization: None,
             policy: None,
+            addressees: None,
+            is_checked: false,
             options,
         }
     }
@@ -203,6 +237,47 @@ mod tests {
             let proxies = Matcher::builder().http(format!("http://a:b@{addr}")).no(exempt).build();
             let response = Client::with_proxy(&proxies, &url, options).get(&url).send().await;
             assert_eq!(response.unwrap().bytes().await.unwrap(), expected.as_bytes());
+        }
+    }
+
+    #[tokio::test]
+    async fn a_connection_to_a_wrong_or_doubtful_peer_is_not_kept() {
+        use axum::extract::ConnectInfo;
+        use axum::response::AppendHeaders;
+
+        for (status, service, expected) in [
+            (421, Some("kvstore"), 3),
+            (421, Some("gateway"), 1),
+            (404, Some("gateway"), 1),
+            (404, None, 2),
+            (429, None, 1),
+            (200, None, 1),
+        ] {
+            let (seen, peers) = std::sync::mpsc::channel();
+            let respond = async move |ConnectInfo(peer): ConnectInfo<std::net::SocketAddr>| {
+                seen.send(peer).unwrap();
+                let mark = service.map(|name| (addressee::SERVICE_HEADER, name));
+                (StatusCode::from_u16(status).unwrap(), AppendHeaders(mark))
+            };
+            let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+            let url = format!("http://{}/", listener.local_addr().unwrap());
+            let routes = axum::Router::new().fallback(respond);
+            let routes = routes.into_make_service_with_connect_info::<std::net::SocketAddr>();
+            tokio::spawn(axum::serve(listener, routes).into_future());
+            let options = Options::new(Duration::from_secs(60), Duration::from_secs(60));
+            let client = Client::new(&Credentials::default(), options).meant_for("gateway");
+            for _ in 0..3 {
+                let error = client.get(&url).send().await.err();
+                assert_eq!(
+                    error.is_some_and(|error| error.is_wrong_peer()),
+                    service == Some("kvstore")
+                );
+                tokio::time::pause();
+                tokio::time::sleep(request::DOUBTFUL_LIFETIME).await;
+                tokio::time::resume();
+            }
+            let connections: std::collections::HashSet<_> = peers.try_iter().collect();
+            assert_eq!(connections.len(), expected, "{status} from {service:?}");
         }
     }
 

@@ -8,21 +8,26 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
 use http::header::{AUTHORIZATION, CONTENT_TYPE, LOCATION, PROXY_AUTHORIZATION};
-use http::{HeaderMap, HeaderName, HeaderValue, Method};
+use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 use http_body_util::Full;
 use hyper::body::Incoming;
+use hyper_util::client::legacy::connect::capture_connection;
 use percent_encoding::percent_decode_str;
 use serde::Serialize;
 use tokio::time::{Instant, timeout_at};
 use url::{Position, Url};
 
 use crate::Client;
+use crate::addressee::{FOR_HEADER, SERVICE_HEADER, wrong_peer};
+use crate::connector::OpenedAt;
 use crate::error::{Error, behind, with_causes};
 use crate::response::Response;
 use crate::watched::TlsRejection;
 
 /// Longer timeouts are cut to this, so that a deadline can be computed for `Duration::MAX` too.
 const TIMEOUT_MAX: Duration = Duration::from_hours(24 * 365);
+/// How long a connection is reused whose peer may be a wrong one. Closing it at once would cost a handshake for each rejection.
+pub(crate) const DOUBTFUL_LIFETIME: Duration = Duration::from_secs(5);
 
 /// A request that is being put together. Errors show when it is sent.
 #[must_use]
@@ -38,7 +43,11 @@ pub struct Request<'a> {
 impl Client {
     /// Begins a request.
     pub fn request(&self, method: Method, url: impl AsRef<str>) -> Request<'_> {
-        Request::new(self, method, url.as_ref())
+        let request = Request::new(self, method, url.as_ref());
+        match self.addressees {
+            Some(services) => request.header(FOR_HEADER, services),
+            None => request,
+        }
     }
 
     /// Begins a `GET`.
@@ -49,6 +58,18 @@ impl Client {
     /// Begins a `POST`.
     pub fn post(&self, url: impl AsRef<str>) -> Request<'_> {
         self.request(Method::POST, url)
+    }
+
+    /// Whether the name should be resolved again, because the peer does not say who it is. Steady requests would otherwise keep a
+    /// connection to an earlier release or to a foreign program open for ever.
+    fn has_doubted_long(&self, response: &http::Response<Incoming>) -> bool {
+        let status = response.status();
+        // An overloaded server needs no further handshakes.
+        let is_busy = matches!(status, StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE);
+        let is_old = |OpenedAt(at): &OpenedAt| at.elapsed() >= DOUBTFUL_LIFETIME;
+        (self.is_checked || status.as_u16() >= 400 && !is_busy)
+            && !response.headers().contains_key(SERVICE_HEADER)
+            && response.extensions().get().is_some_and(is_old)
     }
 }
 
@@ -151,10 +172,11 @@ impl<'a> Request<'a> {
                     .entry(PROXY_AUTHORIZATION)
                     .or_insert_with(|| value.clone());
             }
+            let connection = capture_connection(&mut request);
             let answer = self.client.pool.request(request).await.map_err(|error| {
                 let cause = with_causes(std::error::Error::source(&error).unwrap_or(&error));
-                if let Some(forbidden) = behind::<Error>(&error) {
-                    forbidden.clone()
+                if let Some(own) = behind::<Error>(&error) {
+                    own.clone()
                 } else if let Some(rejection) = behind::<TlsRejection>(&error) {
                     Error::Connect(rejection.to_string())
                 } else if error.is_connect() {
@@ -163,6 +185,16 @@ impl<'a> Request<'a> {
                     Error::Broken(cause)
                 }
             })?;
+            let expected = self.headers.get(FOR_HEADER).and_then(|value| value.to_str().ok());
+            let wrong = expected.and_then(|expected| Some(Error::wrong_peer(wrong_peer(expected, &answer)?, expected)));
+            if (wrong.is_some() || self.client.has_doubted_long(&answer))
+                && let Some(connection) = &*connection.connection_metadata()
+            {
+                connection.poison();
+            }
+            if let Some(error) = wrong {
+                return Err(error);
+            }
             match redirect(&answer, &self.method, &url) {
                 Some(next) if redirects < self.client.options.max_redirects => {
                     if next.origin() != url.origin() {

@@ -75,7 +75,8 @@ impl Client {
         };
         let base_url = base_url.trim_end_matches('/').trim_end_matches("/api/v1");
         Self {
-            http: http_client::Client::new(credentials, options),
+            // An lb without a route asks a gateway, whose 404 tells that the service is absent.
+            http: http_client::Client::new(credentials, options).meant_for("gateway,distributor,workflow"),
             service,
             url: format!("{base_url}{}", service.path()),
         }

@@ -3,7 +3,7 @@
 //! The client stays with one kvfront, because changes of a key are cheapest through the same one. It leaves a kvfront that cannot be
 //! reached, falls silent, or answers 503. Leaving affects only later calls: a call under way is neither ended nor sent again.
 
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use tokio::sync::watch;
@@ -21,8 +21,6 @@ pub(crate) struct Fronts {
     urls: Vec<String>,
     /// Calls that have ended, by kvfront.
     ended: Vec<AtomicUsize>,
-    /// Whether each server has been probed since it last fell silent. Another program may have its address afterwards.
-    probed: Vec<AtomicBool>,
     choice: watch::Sender<Choice>,
 }
 
@@ -40,7 +38,6 @@ impl Fronts {
         });
         Self {
             ended: urls.iter().map(|_| AtomicUsize::new(0)).collect(),
-            probed: urls.iter().map(|_| AtomicBool::new(false)).collect(),
             urls,
             choice,
         }
@@ -48,14 +45,6 @@ impl Fronts {
 
     pub(crate) fn current(&self) -> usize {
         self.choice.borrow().current
-    }
-
-    pub(crate) fn is_probed(&self, front: usize) -> bool {
-        self.probed[front].load(Ordering::Relaxed)
-    }
-
-    pub(crate) fn note_probed(&self, front: usize) {
-        self.probed[front].store(true, Ordering::Relaxed);
     }
 
     /// Whether a kvfront has fallen silent at or after `since`, and the current one has not.
@@ -96,7 +85,6 @@ impl Fronts {
 
     /// Leaves a kvfront that does not answer.
     pub(crate) fn note_silence(&self, front: usize) {
-        self.probed[front].store(false, Ordering::Relaxed);
         self.choice.send_modify(|choice| {
             choice.silent_at[front] = Some(Instant::now());
             self.leave(choice, front, Duration::ZERO);

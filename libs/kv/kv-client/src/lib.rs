@@ -58,7 +58,7 @@ pub use lock::{Acquired, Held, LockGuard};
 pub use options::Options;
 pub use outcome::{Incr, Put, Swap, Versioned};
 pub use prefix::{InterruptedDelete, Progress};
-pub use probe::{Probe, probe};
+pub use probe::{Probe, kvfront_client, probe};
 pub use range::KeyRange;
 pub use registration::{Refreshed, Registration};
 pub use watch::{Change, Watch, WatchEvent};

@@ -1,9 +1,13 @@
 //! Tells a kvfront from a kvstore, also in earlier releases.
 //!
-//! A kvstore has the routes for locks too, but decides from its own replica. The response to an acquire would reveal that too late, when
-//! the replica has changed.
+//! A kvstore has the same routes, but serves them from its own replica, and one of an earlier release ignores whom a request is meant for.
+//! Its response to a write would reveal it too late, so each new connection is probed first.
 
-use http_client::{Client, Error, StatusCode};
+use std::io;
+use std::sync::Arc;
+
+use http_client::addressee::SERVICE_HEADER;
+use http_client::{Client, ConnectionCheck, Credentials, Error, NewConnection, Options, Pending, StatusCode, Url};
 use kv_api::KEY_NOT_FOUND;
 use serde_json::Value;
 
@@ -11,6 +15,62 @@ use crate::KvError;
 
 /// Most bytes that are read of a response.
 const BODY_MAX_BYTES: usize = 64 << 10;
+
+const KVFRONT: &str = "kvfront";
+const KVSTORE: &str = "kvstore";
+
+/// An HTTP client for the kvfronts at `urls`, whose requests no other service carries out. See [`Error::is_wrong_peer`].
+#[must_use]
+pub fn kvfront_client<'a>(
+    urls: impl IntoIterator<Item = &'a str>,
+    credentials: &Credentials,
+    options: Options,
+) -> Client {
+    let bases = urls.into_iter().filter_map(|url| Url::parse(url).ok()).collect();
+    Client::with_check(credentials, options, Arc::new(NoKvstore { bases })).meant_for(KVFRONT)
+}
+
+/// Other services pass, because a proxy may send `/health` elsewhere than the KV's routes.
+#[derive(Debug)]
+struct NoKvstore {
+    bases: Vec<Url>,
+}
+
+impl ConnectionCheck for NoKvstore {
+    fn check<'a>(&'a self, connection: &'a mut NewConnection<'_>) -> Pending<'a, ()> {
+        Box::pin(async move {
+            let json = |body: &[u8]| serde_json::from_slice::<Value>(body).unwrap_or_default();
+            let base = self
+                .bases
+                .iter()
+                .find(|base| base.authority() == connection.authority());
+            let prefix = base.map_or("", |base| base.path().trim_end_matches('/'));
+            let health = connection.get(&format!("{prefix}/health")).await?;
+            let is_kvstore = match health.headers().get(SERVICE_HEADER) {
+                Some(service) => service == KVSTORE,
+                None if may_be_kvstore(health.status(), &json(health.body())) => {
+                    let voting = connection.get(&format!("{prefix}/ready/voting")).await?;
+                    is_voting_report(voting.status(), &json(voting.body()))
+                }
+                None => false,
+            };
+            if is_kvstore {
+                return Err(io::Error::other(Error::wrong_peer(KVSTORE, KVFRONT)));
+            }
+            Ok(())
+        })
+    }
+}
+
+/// Judges a response to `/health`: only a kvfront reports `rf`.
+fn may_be_kvstore(status: StatusCode, health: &Value) -> bool {
+    status.is_success() && health["status"].is_string() && health["rf"].is_null()
+}
+
+/// Judges a response to `/ready/voting`, which only a kvstore has.
+fn is_voting_report(status: StatusCode, body: &Value) -> bool {
+    matches!(status, StatusCode::OK | StatusCode::SERVICE_UNAVAILABLE) && body["status"].is_string()
+}
 
 /// What a URL leads to, unless it is certainly wrong.
 #[derive(Debug)]
@@ -36,10 +96,9 @@ pub async fn probe(client: &Client, url: &str) -> Result<Probe, KvError> {
     if health["detail"] == KEY_NOT_FOUND {
         return Err(wrong("its path leads to a key, so leave out /kv"));
     }
-    // Only a kvfront reports `rf`, and only a kvstore has the other route.
-    if status.is_success() && health["status"].is_string() && health["rf"].is_null() {
+    if may_be_kvstore(status, &health) {
         match get(client, format!("{url}/ready/voting")).await {
-            Ok((StatusCode::OK | StatusCode::SERVICE_UNAVAILABLE, body)) if body["status"].is_string() => {
+            Ok((status, body)) if is_voting_report(status, &body) => {
                 return Err(wrong(
                     "it is a kvstore, which holds one replica and whose locks exclude nobody",
                 ));

@@ -6,6 +6,7 @@ mod failover;
 mod locks;
 mod registration;
 mod secrets;
+mod wrong_peers;
 
 use std::time::{Duration, Instant};
 
@@ -34,12 +35,20 @@ async fn broken_server(answer: &'static str) -> String {
     let url = format!("http://{}", listener.local_addr().unwrap());
     tokio::spawn(async move {
         while let Ok((mut stream, _)) = listener.accept().await {
-            let mut some = [0_u8; 1_024];
-            let _ = stream.read(&mut some).await;
-            let _ = stream.write_all(answer.as_bytes()).await;
+            tokio::spawn(async move {
+                pass_probe(&mut stream).await;
+                let _ = stream.read(&mut [0; 1_024]).await;
+                let _ = stream.write_all(answer.as_bytes()).await;
+            });
         }
     });
     url
+}
+
+/// Responds to the first request of a connection.
+async fn pass_probe(stream: &mut tokio::net::TcpStream) {
+    let _ = stream.read(&mut [0; 1_024]).await;
+    let _ = stream.write_all(b"HTTP/1.1 204 No Content\r\n\r\n").await;
 }
 
 /// A URL where nobody listens.

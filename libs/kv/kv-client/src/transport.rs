@@ -13,7 +13,7 @@ use serde::de::DeserializeOwned;
 use trace::{Context, Kind, Span};
 
 use crate::fronts::Fronts;
-use crate::{KvError, Options, Probe, RESTORE_UNFINISHED, probe};
+use crate::{KvError, Options, RESTORE_UNFINISHED, kvfront_client, probe};
 
 mod slow;
 
@@ -117,6 +117,10 @@ pub(crate) struct Transport {
     http: Client,
     /// The client for streaming answers, which have no overall time limit.
     streams: Client,
+    /// The client for [`probe()`], which must reach any server.
+    unchecked: Client,
+    /// Whether a kvfront has ever responded. The URLs are right then, and a wrong peer is an outage.
+    was_served: AtomicBool,
     pub(crate) fronts: Fronts,
     options: Options,
     /// Whether the next request must first check for an unfinished restore.
@@ -146,10 +150,12 @@ impl Transport {
             is_streaming: true,
             ..limits
         };
-        let (http, streams) = (Client::new(credentials, limits), Client::new(credentials, endless));
+        let client = |limits| kvfront_client(bases.iter().map(String::as_str), credentials, limits);
         Ok(Arc::new(Self {
-            http,
-            streams,
+            http: client(limits),
+            streams: client(endless),
+            unchecked: Client::new(credentials, limits),
+            was_served: AtomicBool::new(false),
             fronts: Fronts::new(bases),
             options,
             checks_restore: AtomicBool::new(false),
@@ -286,12 +292,7 @@ impl Transport {
     ) -> Result<Answer, Failure> {
         let body = body.map(bytes::Bytes::from);
         let mut unreachable = Vec::new();
-        let needs_kvfront = path.starts_with(LOCK_ROUTES) || effect == Effect::NamedBatch { needs_kvfront: true };
         for (front, base) in self.fronts.in_order() {
-            if needs_kvfront && let Probe::Silent(why) = self.reject_kvstore(front, base).await? {
-                unreachable.push(format!("{base}: {why}"));
-                continue;
-            }
             let mut request = self
                 .http
                 .request(method.clone(), format!("{base}{path}"))
@@ -324,10 +325,7 @@ impl Transport {
             }
             match sent {
                 Ok(response) => {
-                    // A kvstore has no counters, so the probe can follow the request. Before it, it would delay a failover.
-                    if path == INCR_ROUTE && response.status() == StatusCode::METHOD_NOT_ALLOWED {
-                        self.reject_kvstore(front, base).await?;
-                    }
+                    self.was_served.store(true, Ordering::Relaxed);
                     let answer = self.read(effect, response, sent_at, path, what).await;
                     if answer.as_ref().is_err_and(|failure| failure.error.is_outage()) {
                         self.fronts.note_refusal(front);
@@ -341,40 +339,38 @@ impl Transport {
                     }
                     return answer;
                 }
-                Err(Error::Connect(why)) => unreachable.push(format!("{base}: {why}")),
+                Err(error @ Error::Connect(_)) => unreachable.push((base, error)),
                 Err(Error::Invalid(why)) => return Err(KvError::invalid(format!("{what}: {why}")).into()),
                 Err(error) => return Err(lost(effect, what, base, &error).into()),
             }
         }
-        Err(KvError::Unreachable {
-            detail: format!("{what}: {}", unreachable.join("; ")),
+        if let Some(error) = unreachable
+            .iter()
+            .find_map(|(base, error)| self.wrong_url(effect, path, base, error))
+        {
+            return Err(error.into());
         }
-        .into())
+        let reasons: Vec<_> = unreachable.iter().map(|(base, why)| format!("{base}: {why}")).collect();
+        let detail = format!("{what}: {}", reasons.join("; "));
+        Err(KvError::Unreachable { detail }.into())
     }
 
     /// Probes each server. One that is silent for `limit` passes.
     pub(crate) async fn probe_all(&self, limit: Duration) -> Result<(), KvError> {
         for (_, base) in self.fronts.in_order() {
-            if let Ok(probed) = tokio::time::timeout(limit, probe(&self.http, base)).await {
+            if let Ok(probed) = tokio::time::timeout(limit, probe(&self.unchecked, base)).await {
                 probed?;
             }
         }
         Ok(())
     }
 
-    /// Probes a server unless that has been done, and leaves it if it is a kvstore or silent.
-    async fn reject_kvstore(&self, front: usize, base: &str) -> Result<Probe, KvError> {
-        if self.fronts.is_probed(front) {
-            return Ok(Probe::Serving);
-        }
-        let probing: BoxFuture<'_, _> = Box::pin(self.fronts.waiting_for(front, probe(&self.http, base)));
-        let probed = probing.await;
-        match probed {
-            Ok(Probe::Serving) => self.fronts.note_probed(front),
-            Ok(Probe::Failing) => {}
-            Ok(Probe::Silent(_)) | Err(_) => self.fronts.note_silence(front),
-        }
-        probed
+    /// Locks, elections and counters report a URL that never led to a kvfront as a mistake, so that nobody waits there for ever.
+    fn wrong_url(&self, effect: Effect, path: &str, base: &str, error: &Error) -> Option<KvError> {
+        let coordinates =
+            path.starts_with(LOCK_ROUTES) || path == INCR_ROUTE || effect == Effect::NamedBatch { needs_kvfront: true };
+        (coordinates && error.is_wrong_peer() && !self.was_served.load(Ordering::Relaxed))
+            .then(|| KvError::invalid(format!("KV URL {base:?}: {error}")))
     }
 
     /// Requests `path` from one kvfront after the other until one answers, and returns its number and its answer as a stream.
@@ -389,19 +385,19 @@ impl Transport {
                 .waiting_for(front, self.streams.get(format!("{base}{path}")).send());
             let opened = tokio::time::timeout(self.options.request_timeout, opening).await;
             let error = match opened.unwrap_or(Err(Error::Timeout)) {
-                Ok(response) if response.status().is_success() => return Ok((front, response)),
+                Ok(response) if response.status().is_success() => {
+                    self.was_served.store(true, Ordering::Relaxed);
+                    return Ok((front, response));
+                }
                 Ok(response) => match self.read(Effect::Read, response, sent_at, path, &what).await {
                     // This kvfront has too many watchers or is not ready; another one may be.
                     Err(Failure { error, .. }) if error.is_retryable() => error,
                     Err(Failure { error, .. }) => return Err(error),
-                    Ok(_) => {
-                        if path.starts_with(LOCK_ROUTES) {
-                            self.reject_kvstore(front, base).await?;
-                        }
-                        return Err(no_such_call(&what));
-                    }
+                    Ok(_) => return Err(no_such_call(&what)),
                 },
-                Err(error) => lost(Effect::Read, &what, base, &error),
+                Err(error) => self
+                    .wrong_url(Effect::Read, path, base, &error)
+                    .unwrap_or_else(|| lost(Effect::Read, &what, base, &error)),
             };
             last = Some(error);
         }

@@ -1,4 +1,4 @@
-//! The check of [`crate::door`] in front of a hyper service.
+//! The checks of the [`addressee`] and of [`crate::door`] in front of a hyper service.
 
 use std::convert::Infallible;
 use std::net::IpAddr;
@@ -7,10 +7,11 @@ use std::sync::{Arc, OnceLock};
 use axum::response::IntoResponse;
 use bytes::Bytes;
 use http::header::{
-    ACCESS_CONTROL_REQUEST_HEADERS, ACCESS_CONTROL_REQUEST_METHOD, FORWARDED, HOST, ORIGIN, UPGRADE, VIA,
+    ACCESS_CONTROL_REQUEST_HEADERS, ACCESS_CONTROL_REQUEST_METHOD, CONNECTION, FORWARDED, HOST, ORIGIN, UPGRADE, VIA,
 };
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode, Version};
 use http_body_util::Either;
+use http_client::addressee;
 use hyper::body::{Body, Incoming};
 use hyper::service::{Service, service_fn};
 
@@ -20,6 +21,8 @@ use super::upgrade::Upgrade;
 use crate::auth::Peer;
 use crate::door::{Asked, Door, Reader, Refusal, permitted, readable};
 
+const FOR: HeaderName = HeaderName::from_static(addressee::FOR_HEADER);
+const SERVICE: HeaderName = HeaderName::from_static(addressee::SERVICE_HEADER);
 const SEC_FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 const X_FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
 const PRIVATE_NETWORK: HeaderName = HeaderName::from_static("access-control-request-private-network");
@@ -31,6 +34,7 @@ type GuardedBody<B> = Either<B, axum::body::Body>;
 /// `upgrade`. `for_guard` and `surplus` are added to each request.
 pub(super) fn guarded<S, B>(
     inner: S,
+    name: Option<&'static str>,
     door: Arc<Door>,
     peer: IpAddr,
     for_guard: Option<Peer>,
@@ -53,10 +57,13 @@ where
         let origin = || request.headers().get(ORIGIN).cloned();
         let upgrade = Arc::clone(&upgrade);
         let (has_body, is_safe) = (!request.body().is_end_stream(), request.method().is_safe());
-        let (answer, origin) = match door.check(&asked) {
-            Err(refusal) => (Err(refuse(&refusal)), None),
-            Ok(Reader::Page) if asked.is_preflight => (Err(permit(request.headers())), None),
-            Ok(reader) => {
+        let name = name.filter(|_| request.headers().contains_key(FOR));
+        let misdirected = name.and_then(|name| reject_misdirected(name, request.headers()));
+        let (answer, origin) = match (misdirected, door.check(&asked)) {
+            (Some(rejection), _) => (Err(rejection), None),
+            (None, Err(refusal)) => (Err(refuse(&refusal)), None),
+            (None, Ok(Reader::Page)) if asked.is_preflight => (Err(permit(request.headers())), None),
+            (None, Ok(reader)) => {
                 let origin = origin().map(|origin| (origin, reader));
                 (Ok(inner.call(request)), origin)
             }
@@ -66,6 +73,9 @@ where
                 Ok(answer) => answer.await?.map(Either::Left),
                 Err(own) => own.map(Either::Right),
             };
+            if let Some(name) = name {
+                response.headers_mut().insert(SERVICE, HeaderValue::from_static(name));
+            }
             if has_body && (is_safe || !response.status().is_success()) {
                 // The body may be unread. hyper then closes the connection, but says so in the answer only if it has seen the
                 // dropped body before. Without that header, the next request on this connection would fail.
@@ -114,6 +124,20 @@ fn asked(request: &Request<Incoming>, is_local: bool) -> Asked<'_> {
                 .any(|name| headers.contains_key(name));
     }
     asked
+}
+
+/// The response to a request that is not meant for the service `name`. It ends the connection, so that a proxy drops it too.
+fn reject_misdirected(name: &str, headers: &HeaderMap) -> Option<Response<axum::body::Body>> {
+    let mut values = headers.get_all(FOR).iter().map(HeaderValue::as_bytes);
+    let other = String::from_utf8_lossy(values.find(|value| !addressee::includes(value, name.as_bytes()))?);
+    let detail =
+        format!("Dronedispatch-For: got \"{other:.64}\", but this is a {name}; check the URL and its DNS record");
+    let error = ApiError::new(StatusCode::MISDIRECTED_REQUEST, detail);
+    Some(
+        error
+            .with_header(CONNECTION, HeaderValue::from_static("close"))
+            .into_response(),
+    )
 }
 
 fn refuse(refusal: &Refusal) -> Response<axum::body::Body> {

@@ -26,6 +26,7 @@ pub use coded_errors::with_coded_errors;
 pub use error::ApiError;
 pub use event_stream::event_stream;
 pub use extract::{Json, Packed, Path, Query, body_text, not_json, packed};
+pub use http_client::addressee;
 pub use measured::RequestMetrics;
 pub use route::common::{Health, readiness, rendered};
 pub use route::{Accepted, Created};

@@ -38,6 +38,8 @@ const SURPLUS_HEADER_TIMEOUT: Duration = Duration::from_secs(2);
 /// The limits of a server.
 #[derive(Debug, Clone)]
 pub struct Limits {
+    /// The service's name. With it, the server rejects requests that are [meant for another](http_client::addressee).
+    pub service: Option<&'static str>,
     /// What browsers may do on behalf of other pages.
     pub door: DoorArgs,
     /// With a certificate, the server speaks only TLS, and only with clients that have one too.
@@ -67,6 +69,7 @@ impl From<DoorArgs> for Limits {
 impl Default for Limits {
     fn default() -> Self {
         Self {
+            service: None,
             door: DoorArgs::default(),
             tls: Tls::default(),
             max_connections: 8_192,
@@ -140,7 +143,7 @@ where
             .surplus
             .map_or(limits.header_timeout, |Surplus| SURPLUS_HEADER_TIMEOUT);
         builder.header_read_timeout(patience).keep_alive(slot.surplus.is_none());
-        let write_timeout = limits.write_timeout;
+        let (name, write_timeout) = (limits.service, limits.write_timeout);
         let has_guard = limits.door.security.is_on() || tls.is_mutual();
         tokio::spawn(async move {
             let accepted = tokio::select! {
@@ -158,7 +161,15 @@ where
             });
             let stream = RefusalRewriter::new(WriteTimeout::new(stream, write_timeout));
             let upgrade = Arc::new(OnceLock::new());
-            let service = guarded(service, door, peer.ip(), for_guard, slot.surplus, Arc::clone(&upgrade));
+            let service = guarded(
+                service,
+                name,
+                door,
+                peer.ip(),
+                for_guard,
+                slot.surplus,
+                Arc::clone(&upgrade),
+            );
             let mut connection = builder.serve_connection(TokioIo::new(stream), service);
             let mut distrusted = Box::pin(distrusted(certificate));
             let (ended, is_stopping) = tokio::select! {

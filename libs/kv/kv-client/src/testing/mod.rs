@@ -12,6 +12,7 @@ use axum::body::{Body, Bytes};
 use axum::extract::State;
 use axum::http::{HeaderMap, Method, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
+use http_client::addressee::{ANY, FOR_HEADER, SERVICE_HEADER};
 use kv_api::{MAX_VALUE_BYTES, NamedBatchBody, REQUEST_ID_HEADER};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -146,6 +147,12 @@ impl FakeKv {
         lock(&self.inner).hooks.push((call, Box::new(act)));
     }
 
+    /// Number of connections that clients have probed.
+    #[must_use]
+    pub fn probes(&self) -> usize {
+        lock(&self.inner).probes
+    }
+
     /// Number of calls of this kind so far, including failed ones.
     #[must_use]
     pub fn count(&self, call: Call) -> usize {
@@ -171,6 +178,11 @@ async fn handle(
         Ok(route) => route,
         Err(reply) => return answer(reply),
     };
+    // Delays, faults and counts are for a test's own calls, and not for the probe of a new connection.
+    if call == Call::Health && headers.get(FOR_HEADER).is_some_and(|services| services == ANY) {
+        lock(&inner).probes += 1;
+        return [(SERVICE_HEADER, "kvfront")].into_response();
+    }
     let delay = lock(&inner).delay;
     if !delay.is_zero() {
         tokio::time::sleep(delay).await;

@@ -72,6 +72,7 @@ pub(super) struct Inner {
     pub(super) delay: Duration,
     pub(super) hooks: Vec<(Call, Hook)>,
     pub(super) seen: Vec<Call>,
+    pub(super) probes: usize,
     pub(super) silent_nodes: usize,
     pub(super) ignores_wait: bool,
     pub(super) waits: usize,

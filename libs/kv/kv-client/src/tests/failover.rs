@@ -5,7 +5,7 @@ use std::time::Duration;
 use axum::http::StatusCode;
 use tokio::net::TcpListener;
 
-use crate::testing::{Call, FakeKv};
+use crate::testing::FakeKv;
 use crate::{Kv, Options, PutOptions, WatchEvent, op};
 
 /// A listener for the first kvfront, a healthy second one, and their client.
@@ -29,8 +29,14 @@ async fn two() -> (TcpListener, FakeKv, Kv) {
 #[tokio::test]
 async fn a_write_to_a_paused_kvfront_stays_unknown_and_the_next_goes_elsewhere() {
     crate::idle_clock::start();
-    let (_paused, second, kv) = two().await;
-    assert!(kv.put("first", &1).await.unwrap_err().is_outcome_unknown());
+    let (first, second, kv) = two().await;
+    let pause = async {
+        let (mut stream, _) = first.accept().await.unwrap();
+        super::pass_probe(&mut stream).await;
+        stream
+    };
+    let (_paused, written) = tokio::join!(pause, kv.put("first", &1));
+    assert!(written.unwrap_err().is_outcome_unknown());
     kv.put("next", &2).await.unwrap();
     assert_eq!((second.value("first"), second.value("next")), (None, Some(2.into())));
 }
@@ -66,7 +72,7 @@ async fn a_lock_passes_a_paused_kvfront_and_probes_the_next_once() {
     let (_paused, second, kv) = two().await;
     let guard = kv.lock("job", "", Duration::from_secs(600)).await.unwrap().guard();
     assert_eq!(guard.unwrap().release().await, Ok(true));
-    assert_eq!(second.count(Call::Health), 1);
+    assert_eq!(second.probes(), 1);
 }
 
 #[tokio::test]

@@ -300,7 +300,7 @@ async fn check_api_keys(args: &Args, backup: &Backup) -> anyhow::Result<()> {
 async fn request_keys(args: &Args, scope: &Scope) -> anyhow::Result<Response> {
     let urls = args.kv_url(scope)?;
     let options = Options::new(REQUEST_TIMEOUT, REQUEST_TIMEOUT);
-    let client = http_client::Client::new(&args.credentials(&urls)?, options);
+    let client = kv_client::kvfront_client(urls.split(','), &args.credentials(&urls)?, options);
     Ok(with_retries(|| list_keys(&client, &urls)).await?)
 }
 

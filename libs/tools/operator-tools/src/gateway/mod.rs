@@ -81,7 +81,7 @@ impl Gateway {
         }
         let base = parsed.as_str().trim_end_matches('/').to_owned();
         Ok(Self {
-            client: client(credentials, ANSWER_TIMEOUT),
+            client: client(credentials, ANSWER_TIMEOUT).meant_for("gateway,distributor,workflow,kvfront"),
             shown: hide_passwords(&base).into_owned(),
             base,
             prefix: "",

@@ -66,7 +66,7 @@ pub(super) async fn main(
         is_streaming: true,
         ..Options::new(CONNECT_TIMEOUT, SILENCE_MAX).with_redirects()
     };
-    let client = Client::new(credentials, options);
+    let client = kv_client::kvfront_client(urls.split(','), credentials, options);
     let left = args.count.unwrap_or(usize::MAX);
     let mut watcher = Watcher {
         args,

@@ -54,7 +54,7 @@ impl Kvfronts {
         kv_client::check_url(urls).map_err(|error| Failure::Usage(format!("KVFRONT_URL (--url): {error}")))?;
         let urls = urls.split(',').map(|url| url.trim().trim_end_matches('/'));
         Ok(Self {
-            client: Client::new(credentials, Options::new(CONNECT_TIMEOUT, READ_TIMEOUT)),
+            client: Client::new(credentials, Options::new(CONNECT_TIMEOUT, READ_TIMEOUT)).meant_for("kvfront"),
             urls: urls.filter(|url| !url.is_empty()).map(str::to_owned).collect(),
             current: 0,
         })
@@ -122,6 +122,7 @@ impl Kvfronts {
         let failed = |error: Error| {
             let why = format!("no response from {url}: {error}");
             match error {
+                _ if error.is_wrong_peer() => Miss::Unable(format!("{url}: {error} (--url)")),
                 Error::Invalid(_) | Error::Forbidden(_) | Error::Connect(_) => Miss::Away(why),
                 Error::Timeout | Error::Broken(_) => Miss::Unclear(why),
             }

@@ -1,0 +1,104 @@
+//! A host name leads to a wrong peer for a while, or resolves slowly.
+
+use std::net::SocketAddr;
+
+use kv_client::{Kv, KvError, Options};
+use serde_json::json;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::watch;
+
+use super::{Cluster, Front, NAMES, get, store};
+use crate::process::{Process, wait_until};
+use crate::speed::HUNG_AFTER;
+use crate::system::{client, ok, send, turn};
+
+/// A relay that behaves like a DNS record: a change affects only new connections.
+struct Name {
+    url: String,
+    target: watch::Sender<Option<SocketAddr>>,
+}
+
+impl Name {
+    async fn of(server: &Process) -> Self {
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+        let url = format!("http://{}", listener.local_addr().expect("an address"));
+        let (target, current) = watch::channel(server.addr);
+        tokio::spawn(async move {
+            while let Ok((mut near, _)) = listener.accept().await {
+                let addr = current.borrow().expect("a server");
+                tokio::spawn(async move {
+                    tokio::io::copy_bidirectional(&mut near, &mut TcpStream::connect(addr).await?).await
+                });
+            }
+        });
+        Self { url, target }
+    }
+
+    fn point_at(&self, server: &Process) {
+        self.target.send_replace(server.addr);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_kvstore_at_a_kvfronts_address_stores_nothing_and_is_left_again() {
+    let _turn = turn().await;
+    let mut cluster = Cluster::start().await;
+    let (name, stranger) = (Name::of(&cluster.front.0).await, store(cluster.dir.path(), "x"));
+    let kv = Kv::new(&name.url, Options::default()).expect("a URL");
+    wait_until(HUNG_AFTER, "a write", async || kv.put("k", "before").await.is_ok()).await;
+
+    name.point_at(&stranger);
+    cluster.front.0.start_again();
+    wait_until(HUNG_AFTER, "the client meets the kvstore", async || {
+        let error = kv.put("k", "lost").await.expect_err("no kvfront");
+        matches!(error, KvError::Unreachable { detail } if detail.contains("is a kvstore"))
+    })
+    .await;
+    // The kvstore also protects a client that does not probe.
+    let put = || client().put(format!("{}/kv/k", name.url)).json(&json!({"value": 1}));
+    let rejected = send(put().header("dronedispatch-for", "kvfront")).await;
+    assert_eq!(rejected.status(), 421);
+    assert_eq!(rejected.headers()["connection"], "close");
+    assert_eq!(get(&stranger, "/kv").await["items"], json!([]));
+    assert!(ok(put()).await, "its own API serves plain requests");
+
+    name.point_at(&cluster.front.0);
+    wait_until(HUNG_AFTER, "a write", async || kv.put("k", "after").await.is_ok()).await;
+    cluster.front.has("after").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_kvfront_leaves_wrong_peers_that_keep_running() {
+    let _turn = turn().await;
+    let cluster = Cluster::start().await;
+    let [_, b, c] = &cluster.stores;
+    let names = [Name::of(b).await, Name::of(c).await, Name::of(&cluster.front.0).await];
+    let front = Front::named(NAMES, names.each_ref().map(|name| name.url.clone()));
+    front.says(0, "leads to the node b").await;
+    front.says(1, "leads to the node c").await;
+    front.says(2, "it is a kvfront").await;
+    for (name, store) in names.iter().zip(&cluster.stores) {
+        name.point_at(store);
+    }
+    front.is_unharmed().await;
+    front.has("original").await;
+}
+
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_kvfront_connects_although_dns_is_slow() {
+    let _turn = turn().await;
+    let dir = tempfile::tempdir().expect("a temporary folder");
+    let library = dir.path().join("slow_dns.so").display().to_string();
+    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/e2e/identity/slow_dns.c");
+    let built = std::process::Command::new("cc")
+        .args(["-shared", "-fPIC", "-o", &library, source, "-ldl"])
+        .status();
+    assert!(built.expect("a C compiler").success());
+    let node = store(dir.path(), "a");
+    let backends = format!("a={}", node.url().replace("127.0.0.1", "localhost"));
+    let settings = [("BACKENDS", &*backends), ("RF", "1"), ("LD_PRELOAD", &library)];
+    let front = Front(Process::server("kvfront", &settings));
+    front.put("slowly").await;
+    front.has("slowly").await;
+}

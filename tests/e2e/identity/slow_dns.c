@@ -1,0 +1,11 @@
+// Preloaded into a program, this delays each DNS lookup beyond its connect timeouts.
+#define _GNU_SOURCE
+#include <dlfcn.h>
+#include <netdb.h>
+#include <unistd.h>
+
+int getaddrinfo(const char *host, const char *port, const struct addrinfo *hints, struct addrinfo **found) {
+    __typeof__(getaddrinfo) *real = dlsym(RTLD_NEXT, "getaddrinfo");
+    usleep(700 * 1000);
+    return real(host, port, hints, found);
+}
