@@ -103,6 +103,8 @@ async fn compare(context: &Context) -> Result<Verification, Setback> {
             comparison.hear(node, answer.clock, &answer.status);
         }
     }
+    // The hashes are a second round on purpose. It shows that a majority had the joint document before any of them lost its disk, so the
+    // old ring can prepare nothing that a refilling node would accept.
     check_cover(front, &comparison, &survey.answering)?;
     let leaves = survey
         .differing_leaves(&|list, shown| {

@@ -42,7 +42,7 @@ pub enum Change {
 /// Decides one request to a node that may not vote, or not on this key. `record` is what it holds of the key, `floor` its floor.
 ///
 /// A node that is being filled after the loss of its disk has forgotten its promises. Its answers for a key count only once it holds a
-/// state that was chosen after the filling began.
+/// state that was proposed after the filling began.
 #[must_use]
 pub fn decide_as(standing: Standing, record: Option<&Record>, floor: Ballot, request: &Request) -> Decision {
     let above = match standing {
@@ -60,6 +60,11 @@ pub fn decide_as(standing: Standing, record: Option<&Record>, floor: Ballot, req
         // The others chose this state after the filling began, so it is valid. The node's older record is discarded, promise included.
         Request::Install { ballot, state } if *ballot > above => install(None, floor.max(above), *ballot, state),
         Request::Copy { ballot, state } if *ballot > above => copy(None, floor.max(above), *ballot, state),
+        // The lost disk would have accepted this too, because its promises were all lower, and would then hold the same record. So the
+        // node can take a value that its spare has no space for. A blind write depends on the fence that was lost.
+        Request::Accept {
+            ballot, blind: false, ..
+        } if *ballot > floor.max(above) => decide(record, floor.max(above), request),
         _ => Decision::failed("this node's disk was lost, and this key has not been restored from the other nodes yet"),
     }
 }

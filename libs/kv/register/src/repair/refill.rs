@@ -3,7 +3,8 @@
 //! The job reads the other nodes of the key's list. If a quorum of them holds the same state, accepted above the node's new floor, then
 //! that state was chosen without the node. It is installed on the node if that is a home. Otherwise the key must be settled first, which
 //! the others can do alone, as they are a quorum. Any state chosen with the lost disk's vote is on at least one of them, and the new ballot
-//! supersedes whatever the lost disk had promised or accepted below the floor.
+//! supersedes whatever the lost disk had promised or accepted below the floor. The node gives no promise for that ballot, but accepts it,
+//! so a spare without space only has to promise.
 //!
 //! While a ring is copying, this covers the keys of the node's future lists too: the lost disk may have voted for them while joint.
 
@@ -220,7 +221,7 @@ mod tests {
     fn a_home_is_given_what_the_others_chose_without_it() {
         let mut nodes = nodes(0);
         assert!(matches!(nodes[0].ask(&Request::Read), Reply::Failed { .. }));
-        assert!(matches!(nodes[0].ask(&accept(12)), Reply::Failed { .. }));
+        assert!(matches!(nodes[0].ask(&accept(10)), Reply::Failed { .. }));
         for other in [1, 2] {
             nodes[other].ask(&accept(11));
         }
@@ -233,6 +234,23 @@ mod tests {
             "it counts for this key now"
         );
         assert_eq!(run(&mut nodes, 0, None), Ended::Done(true), "already there");
+    }
+
+    #[test]
+    fn a_filling_node_accepts_only_what_the_others_have_prepared_above_its_floor() {
+        let mut nodes = nodes(0);
+        let mut unprepared = accept(12);
+        if let Request::Accept { blind, .. } = &mut unprepared {
+            *blind = true;
+        }
+        for request in [unprepared, accept(10), Request::Prepare { ballot: ballot(12) }] {
+            assert!(matches!(nodes[0].ask(&request), Reply::Failed { .. }), "{request:?}");
+        }
+        for home in [0, 1] {
+            assert_eq!(nodes[home].ask(&accept(12)), Reply::Accepted { reserved: false });
+        }
+        assert_eq!(nodes[0].ask(&accept(11)), Reply::Refused { higher: ballot(12) });
+        assert_eq!(run(&mut nodes, 0, None), Ended::Done(true), "the spare holds nothing");
     }
 
     #[test]
