@@ -1,5 +1,7 @@
 //! The KV on small file systems that fill up. Each test runs itself again in a mount namespace, with one tmpfs for each node.
 
+mod remedies;
+
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::PathBuf;
@@ -92,13 +94,15 @@ impl Scene {
             if let Some(value) = &value {
                 request = request.json(&json!({ "value": value }));
             }
-            response = body(send(request).await).await;
+            let sent = send(request).await;
+            let is_success = sent.status().is_success();
+            response = body(sent).await;
             let detail = response["detail"].to_string();
             assert!(
                 !detail.contains("is full") && !detail.contains("No space"),
                 "{path}: {detail}"
             );
-            response["ok"] == true && response["complete"] != false
+            is_success && response["ok"] != false && response["complete"] != false
         })
         .await;
         response

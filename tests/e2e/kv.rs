@@ -5,9 +5,9 @@ use std::time::{Duration, Instant};
 use futures_util::future::join_all;
 use serde_json::{Value, json};
 
-use crate::process::{program, wait_until};
-use crate::speed;
-use crate::system::{KvCluster, body, send, turn};
+use crate::process::{Process, dronedispatch, program, wait_until};
+use crate::speed::{self, HUNG_AFTER};
+use crate::system::{KvCluster, body, ok, send, turn};
 
 /// By this time a spare must have handed over its hints.
 const HANDED_OVER_WITHIN: Duration = Duration::from_secs(5);
@@ -218,4 +218,26 @@ async fn kv_lock_releases_after_a_command_that_ends_in_the_middle_of_a_poll() {
     let output = output.await.expect("strace runs");
     assert_eq!(output.status.code(), Some(7), "{output:?}");
     assert!(!kv.client().lock_status("job").await.expect("a status").held);
+}
+
+#[tokio::test]
+async fn ring_add_explains_a_node_that_is_only_in_backends() {
+    let (_turn, dir) = (turn().await, tempfile::tempdir().unwrap());
+    let kv = KvCluster::start().await;
+    for store in &kv.stores {
+        let url = format!("{}/ready/voting", store.url());
+        wait_until(HUNG_AFTER, "the node votes", async || ok(kv.http.get(&url)).await).await;
+    }
+    let new = Process::server("kvstore", &[("DB_FILE", dir.path().join("kv.db").to_str().unwrap())]);
+    let urls: Vec<_> = kv.stores.iter().chain([&new]).map(Process::url).collect();
+    let edited = kv.front.another_with(&[("BACKENDS", &urls.join(","))]);
+    let add =
+        async |front: &Process| dronedispatch(&["ring", "add", &new.url(), "--no-wait", "--url", &front.url()]).await;
+    let error = add(&edited).await.unwrap_err();
+    assert!(
+        error.contains("restart the kvfronts with the former BACKENDS"),
+        "{error}"
+    );
+    drop(edited);
+    add(&kv.front).await.unwrap();
 }

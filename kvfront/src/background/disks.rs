@@ -1,29 +1,74 @@
-//! Polls the nodes for their disk space.
+//! Polls the nodes for their disk space, and keeps background work from spending the reserves of full nodes.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use kv_api::DiskState;
+use register::membership::NodeRequest;
+use register::{Ballot, Key, Reply, Request, Standing, State};
 use service::Heartbeat;
+use tokio::time::{Instant, timeout};
 
+use super::maintenance;
 use super::worker::{Worker, WorkerState};
 use crate::coordinator::Front;
 
 const POLL_EVERY: Duration = Duration::from_secs(1);
 /// While a disk is low or full, its state may soon decide whether writes are rejected.
 const POLL_LOW_EVERY: Duration = Duration::from_millis(250);
+/// Promises are dropped at this age or later, so that few running operations have to start over.
+const PROMISE_AGE: Duration = Duration::from_secs(1);
+/// A node reads all its tombstones to find the promises. The pause afterwards is this many times as long as that took.
+const DROP_PAUSE_FACTOR: u32 = 4;
+/// Polling waits this long for a node to drop its promises.
+const DROP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// See the [module](self).
 pub(super) struct DiskWatch {
     front: Arc<Front>,
     beat: Heartbeat,
+    /// When full nodes next drop their promises, and up to which ballot.
+    next_drop: Option<(Instant, Ballot)>,
 }
 
 impl DiskWatch {
     pub(super) fn new(front: Arc<Front>, beat: Heartbeat) -> Self {
         beat.ok();
-        Self { front, beat }
+        Self {
+            front,
+            beat,
+            next_drop: None,
+        }
+    }
+
+    /// A refill leaves a promise on a full spare for each key, and its reserve cannot hold them all. Raising the floor replaces them. That
+    /// is always safe, because the floor rejects whatever they did.
+    async fn drop_promises(&mut self) {
+        let (transport, began) = (&self.front.transport, Instant::now());
+        let (nodes, standing) = (0..transport.len(), |node| transport.status(node).0.standing);
+        if let Some((_, floor)) = self.next_drop.take_if(|(due, _)| *due <= began) {
+            let is_full = |node: &usize| transport.is_disk_full(*node) && standing(*node) == Some(Standing::Voting);
+            let raise = |node| async move {
+                let response = timeout(DROP_TIMEOUT, transport.ask_node(node, NodeRequest::Raise { floor })).await;
+                if !matches!(response, Ok(Ok(_))) {
+                    tracing::debug!(node, "a full node has not dropped its promises yet");
+                }
+            };
+            join_all(nodes.clone().filter(is_full).map(raise)).await;
+        }
+        if self.next_drop.is_none()
+            && nodes
+                .map(standing)
+                .any(|node| matches!(node, Some(Standing::Filling { .. })))
+        {
+            let floor = Ballot {
+                time: self.front.clocks.tick(),
+                incarnation: u64::MAX,
+            };
+            let pause = PROMISE_AGE.max(began.elapsed() * DROP_PAUSE_FACTOR);
+            self.next_drop = Some((Instant::now() + pause, floor));
+        }
     }
 }
 
@@ -31,6 +76,7 @@ impl Worker for DiskWatch {
     const NAME: &'static str = "disks";
 
     async fn work(&mut self) -> WorkerState {
+        self.drop_promises().await;
         let transport = &self.front.transport;
         join_all((0..transport.len()).map(|node| transport.refresh_disk(node))).await;
         self.beat.ok();
@@ -38,4 +84,24 @@ impl Worker for DiskWatch {
         let are_ok = disks.all(|disk| disk.state == DiskState::Ok);
         WorkerState::Idle(if are_ok { POLL_EVERY } else { POLL_LOW_EVERY })
     }
+}
+
+/// Whether a full home of the key may need more space to store this state. One that has it already must not hold up a handoff, or full
+/// nodes would wait for each other to free space.
+pub(super) async fn would_grow_full_home(front: &Front, key: &Key, accepted: Ballot, state: &State) -> bool {
+    let Some(value) = &state.value else { return false };
+    let preference = front.ring.preference(key);
+    for &home in &preference.nodes[..preference.homes()] {
+        if !front.transport.is_disk_full(home) {
+            continue;
+        }
+        let Some(Reply::Holds(held)) = maintenance::ask(front, home, key, Request::Read).await else {
+            return true;
+        };
+        let old_bytes = held.state.and_then(|old| Some(old.value?.len()));
+        if held.accepted < accepted && kv_api::is_growth(old_bytes, value.len()) {
+            return true;
+        }
+    }
+    false
 }

@@ -25,6 +25,7 @@ use register::{Ballot, Key, State};
 use service::Heartbeat;
 use tokio::sync::watch;
 
+use super::disks::would_grow_full_home;
 use super::maintenance;
 use super::report::Report;
 use super::worker::{Worker, WorkerState, jittered, pause_or_news};
@@ -197,8 +198,7 @@ pub(crate) async fn hand_over_record(
     state: State,
 ) -> bool {
     // A full home would reject the value, and settling the key would then store it in that node's reserve.
-    let homes = &preference.nodes[..preference.homes()];
-    if !state.is_tombstone() && homes.iter().any(|&home| front.transport.is_disk_full(home)) {
+    if would_grow_full_home(front, key, accepted, &state).await {
         return false;
     }
     let hand_over = Handoff::new(accepted, state, preference.homes(), rank, preference.nodes.len());

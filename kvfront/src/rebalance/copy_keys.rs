@@ -11,7 +11,7 @@ use register::{Ballot, Key, Reply, Request};
 use super::batches::Tally;
 use super::listing::Row;
 use super::needs::{Need, need};
-use super::nodes::Present;
+use super::nodes::{Present, is_bypassed};
 use crate::background::maintenance;
 use crate::coordinator::Front;
 use crate::model::command::KeyCommand;
@@ -44,7 +44,8 @@ impl Job {
         let preference = front.ring.preference(&key);
         let nodes = &preference.nodes;
         let is_whole = nodes.iter().all(|node| present.has(*node));
-        let (from, to) = match need(preference, &|node| present.has(node).then_some(listed[node])) {
+        let shown = |node| present.has(node).then_some(listed[node]);
+        let (from, to) = match need(preference, &shown, |node| is_bypassed(front, node)) {
             Need::Nothing => return None,
             Need::Quorum if is_whole => return Some(Self::Ask(key)),
             Need::Quorum => return Some(Self::Get(key)),

@@ -16,7 +16,7 @@ use super::estimate::Density;
 use super::listing::Row;
 use super::merkle_diff::{Leaf, Survey};
 use super::needs::{Need, need};
-use super::nodes::{Absences, Present, partitions, role};
+use super::nodes::{Absences, Present, is_bypassed, partitions, role};
 use crate::coordinator::Front;
 
 /// The joint phase begins when fewer keys than this differ.
@@ -49,7 +49,7 @@ pub(super) async fn drive(context: &Context) {
         }
         let mut survey = Survey::new(front, present.clone(), None);
         let leaves = survey
-            .differing_leaves(&|list, shown| need(list, shown) == Need::Nothing)
+            .differing_leaves(&|list, shown| need(list, shown, |node| is_bypassed(front, node)) == Need::Nothing)
             .await;
         if survey.answering != present {
             let silent = survey.answering.describe_absent(front);

@@ -16,8 +16,13 @@ pub(super) enum Need {
     Quorum,
 }
 
-/// Judges what the nodes show. One that shows `None` is done without.
-pub(super) fn need<T: PartialEq>(preference: &Preference, shown: Shown<'_, T>) -> Need {
+/// Judges what the nodes show. One that shows `None` is done without. A node that `is_bypassed` gets a copy only if the next ring
+/// has no quorum otherwise.
+pub(super) fn need<T: PartialEq>(
+    preference: &Preference,
+    shown: Shown<'_, T>,
+    is_bypassed: impl Fn(usize) -> bool,
+) -> Need {
     let lists = &preference.lists;
     if !lists.is_changing() {
         return Need::Nothing;
@@ -31,11 +36,14 @@ pub(super) fn need<T: PartialEq>(preference: &Preference, shown: Shown<'_, T>) -
     let Some(holders) = candidates.find(|holders| lists.is_quorum(holders.iter().copied())) else {
         return Need::Quorum;
     };
-    let mut lacking = targets(
-        lists,
-        (0..lists.nodes()).filter(|rank| by_rank[*rank].is_some()).collect(),
-    );
-    lacking.retain(|rank| by_rank[*rank] != by_rank[holders[0]]);
+    let lacks = |rank: &usize| by_rank[*rank] != by_rank[holders[0]];
+    let present = (0..lists.nodes()).filter(|rank| by_rank[*rank].is_some());
+    let bypassed = present
+        .clone()
+        .rev()
+        .filter(|rank| lacks(rank) && is_bypassed(preference.nodes[*rank]));
+    let mut lacking = targets(lists, present.collect(), bypassed);
+    lacking.retain(lacks);
     if lacking.is_empty() {
         Need::Nothing
     } else {
@@ -43,12 +51,13 @@ pub(super) fn need<T: PartialEq>(preference: &Preference, shown: Shown<'_, T>) -
     }
 }
 
-/// The present ranks that should hold the key: the homes of both lists, and as many future spares as stand in for absent future homes.
-/// Without these, each key of an absent node would have to be carried over while joint.
-fn targets(lists: &Lists, mut ranks: Vec<usize>) -> Vec<usize> {
-    for spare in (0..lists.nodes()).rev().filter(|rank| !lists.is_any_home(*rank)) {
-        if lists.is_future_quorum(ranks.iter().copied().filter(|rank| *rank != spare)) {
-            ranks.retain(|rank| *rank != spare);
+/// The present ranks that should hold the key: the homes of both lists, and as many future spares as stand in for absent or `bypassed`
+/// future homes. Without these, each key of such a node would have to be carried over while joint.
+fn targets(lists: &Lists, mut ranks: Vec<usize>, bypassed: impl Iterator<Item = usize>) -> Vec<usize> {
+    let spares = (0..lists.nodes()).rev().filter(|rank| !lists.is_any_home(*rank));
+    for optional in bypassed.chain(spares) {
+        if lists.is_future_quorum(ranks.iter().copied().filter(|rank| *rank != optional)) {
+            ranks.retain(|rank| *rank != optional);
         }
     }
     ranks
@@ -62,6 +71,10 @@ mod tests {
 
     /// What is needed when nodes 0 to 4 show this, the old list is 0, 1, 2, and each list has two homes. Ranks are given as nodes.
     fn judged(new: [usize; 3], shown: [Option<u8>; 5]) -> Need {
+        judged_bypassing(&[], new, shown)
+    }
+
+    fn judged_bypassing(bypassed: &[usize], new: [usize; 3], shown: [Option<u8>; 5]) -> Need {
         let list = |nodes| List { nodes, homes: 2 };
         let (lists, nodes) = Lists::copying(list(&[0, 1, 2]), list(&new));
         let preference = Preference {
@@ -70,7 +83,7 @@ mod tests {
             lists,
         };
         let as_nodes = |ranks: Vec<usize>| ranks.into_iter().map(|rank| nodes[rank]).collect();
-        match need(&preference, &|node| shown[node]) {
+        match need(&preference, &|node| shown[node], |node| bypassed.contains(&node)) {
             Need::Copy { holders, lacking } => copy(as_nodes(holders), as_nodes(lacking)),
             other => other,
         }
@@ -95,6 +108,19 @@ mod tests {
             Need::Nothing,
             "no change"
         );
+    }
+
+    #[test]
+    fn a_full_or_leaving_node_gets_a_copy_only_if_the_next_quorum_needs_it() {
+        for (what, bypassed, new, lacking) in [
+            ("it leaves", &[0][..], [3, 1, 2], vec![3]),
+            ("a spare stands in", &[0], [0, 1, 3], vec![3]),
+            ("a full holder still counts", &[0, 1, 2], [0, 3, 1], vec![3]),
+            ("no way around", &[0, 3], [0, 1, 3], vec![0]),
+        ] {
+            let need = judged_bypassing(bypassed, new, [EMPTY, NEW, NEW, EMPTY, EMPTY]);
+            assert_eq!(need, copy(vec![1, 2], lacking), "{what}");
+        }
     }
 
     #[test]

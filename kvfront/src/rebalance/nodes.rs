@@ -31,6 +31,16 @@ pub(crate) fn role(ring: &Ring, node: usize) -> NodeRole {
     }
 }
 
+/// Whether copying does without this node wherever the next ring has a quorum anyway. A full newcomer holds up the change instead, while
+/// that can still be abandoned.
+pub(super) fn is_bypassed(front: &Front, node: usize) -> bool {
+    match role(&front.ring, node) {
+        NodeRole::Joining => false,
+        NodeRole::Member => front.transport.is_disk_full(node),
+        NodeRole::Leaving => true,
+    }
+}
+
 /// Every partition with its list.
 pub(super) fn partitions(ring: &Ring) -> impl Iterator<Item = (usize, &Preference)> {
     (0..PARTITIONS).filter_map(|partition| Some((partition, &**ring.preference_of_partition(partition)?)))

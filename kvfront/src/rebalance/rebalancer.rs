@@ -110,7 +110,7 @@ impl Rebalancer {
         if self.lease.publish(&tidy).await.is_ok() {
             tracing::info!(
                 number,
-                "ring change: cleanup finished; each key is on its home nodes only"
+                "ring change: cleanup finished; each key is on its home nodes only, unless one of them is full"
             );
             context.board.follow(tidy);
         }

@@ -4,13 +4,15 @@
 //! - A home that has become a spare keeps its records without the mark of a hint. They are handed over, as they may be one of two copies.
 //! - A spare that has become a home keeps the marks of its hints. Settling clears them.
 //! - A home that was away lacks keys. Settling writes them to all homes.
+//!
+//! A key that a full home lacks stays on its spare. Anti-entropy hands it over once there is space.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use register::message::{Held, List};
-use register::{Key, Reply, Request};
+use register::{Ballot, Key, Reply, Request};
 use tokio::time::timeout;
 
 use super::batches::{Batches, Tally};
@@ -52,7 +54,8 @@ pub(super) async fn drive(context: &Context) {
         let plan = |mut rows: Vec<Row>| {
             rows.retain(|(key, listed)| {
                 let shown = |node| present.has(node).then_some(listed[node]);
-                !is_tidy(front.ring.preference(key), &shown)
+                let list = front.ring.preference(key);
+                !is_tidy(list, &shown) && !waits_for_space(front, list, listed)
             });
             rows
         };
@@ -85,6 +88,13 @@ fn is_tidy<T: PartialEq + Default>(list: &Preference, shown: Shown<'_, T>) -> bo
     };
     let (homes, spares) = by_rank.split_at(list.lists.homes());
     homes.iter().all(|home| *home == homes[0]) && spares.iter().all(|spare| *spare == T::default())
+}
+
+/// Whether a full home lacks the newest of the `listed` states.
+fn waits_for_space(front: &Front, list: &Preference, listed: &[Ballot]) -> bool {
+    let is_behind = |home: usize| list.nodes.iter().any(|node| listed[*node] > listed[home]);
+    let mut homes = list.nodes[..list.lists.homes()].iter();
+    homes.any(|home| front.transport.is_disk_full(*home) && is_behind(*home))
 }
 
 async fn tidy_keys(front: &Front, rows: Vec<Row>) -> Tally {

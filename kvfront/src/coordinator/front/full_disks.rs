@@ -14,7 +14,8 @@ impl Front {
     /// Whether the command writes a value, and too few of the key's nodes have space for a longer one.
     pub(super) fn may_lack_space(&self, key: &Key, command: &Command) -> bool {
         let is_full = |node| self.transport.is_disk_full(node);
-        if !key.is_data() || value_bytes(command).is_none() || !(0..self.transport.len()).any(is_full) {
+        let is_exempt = |bytes| kv_api::is_access_record(key.name(), bytes);
+        if !key.is_data() || value_bytes(command).is_none_or(is_exempt) || !(0..self.transport.len()).any(is_full) {
             return false;
         }
         let preference = self.ring.preference(key);

@@ -16,11 +16,17 @@ const LARGE_VALUE_BYTES: usize = 4_096;
 enum Need {
     /// A new key or a longer value, from a client or from background repair. It never uses the reserve.
     Growth,
-    /// A write-back, an overwrite, a new lock, or a promise or tombstone for an absent key. These share half of the reserve.
+    /// Growth that a read needs. While another node is away there is no end of it, so it must leave space for the rest.
+    WriteBack,
+    /// An overwrite, a new lock, or a tombstone for an absent key.
     Service,
+    /// A promise for an absent key. It is all that a refill needs from a spare.
+    Promise,
+    /// An [API key](kv_api::is_access_record).
+    Access,
     /// A new ballot for a stored record, as before a conditional delete. It leaves as much garbage as it writes.
     Rewrite,
-    /// A tombstone for a stored record, or a lock renewal.
+    /// A tombstone for a stored record, a lock renewal, or one of the few keys that a ring change needs.
     Essential,
     /// A tombstone for a large value.
     Relief,
@@ -30,10 +36,16 @@ impl Need {
     fn of(key: &Key, request: &Request, old: Option<&Record>, new: &Record) -> Self {
         let (old_bytes, new_bytes) = (old.and_then(value_bytes), value_bytes(new));
         let version = |record: &Record| record.state.as_ref().map(|state| state.version);
+        if key.is_ring() {
+            return Self::Essential;
+        }
+        let is_access = |bytes| key.is_data() && kv_api::is_access_record(key.name(), bytes);
         let Some(new_bytes) = new_bytes else {
             return match old_bytes {
                 Some(LARGE_VALUE_BYTES..) => Self::Relief,
                 _ if old.is_some() => Self::Essential,
+                _ if is_access(0) => Self::Access,
+                _ if new.state.is_none() => Self::Promise,
                 _ => Self::Service,
             };
         };
@@ -42,10 +54,14 @@ impl Need {
         }
         // A read first writes back under the value's own ballot, which looks like a put. If that fails, it uses a higher ballot.
         let is_write_back = matches!(request, Request::Accept { ballot, state, .. } if state.version < *ballot);
-        if key.is_data() && !is_write_back && kv_api::is_growth(old_bytes, new_bytes) {
-            Self::Growth
-        } else {
+        if is_access(new_bytes) {
+            Self::Access
+        } else if !key.is_data() || !kv_api::is_growth(old_bytes, new_bytes) {
             Self::Service
+        } else if is_write_back {
+            Self::WriteBack
+        } else {
+            Self::Growth
         }
     }
 }
@@ -92,7 +108,10 @@ impl Budget {
         let fits = match need {
             // The last value crosses the limit, so that the status says `full` when growth is rejected.
             Need::Growth => !self.is_full && self.left > self.usage.full_at() && after > reserve / 2,
+            Need::WriteBack => self.left > reserve / 8 * 7 && after > reserve / 2,
             Need::Service => after > reserve / 2,
+            Need::Promise => after > reserve / 8 * 3,
+            Need::Access => after > reserve / 4,
             // The other half is for reclaiming the garbage of this batch.
             Need::Rewrite => after > self.usage.min_room() && self.left > self.usage.room() / 2,
             Need::Essential => after > self.usage.min_room(),
@@ -163,7 +182,7 @@ mod tests {
 
     #[test]
     fn the_less_a_change_helps_the_more_room_it_needs() {
-        let (data, lock) = (Key::data("a"), Key::lock("a"));
+        let (data, lock, api_key) = (Key::data("a"), Key::lock("a"), Key::data("auth:key:1"));
         let write = |bytes| accept(3, state(3, bytes));
         let prepare = || Request::Prepare { ballot: ballot(3) };
         let install = Request::Install {
@@ -176,9 +195,13 @@ mod tests {
             ("repair", &data, None, install, 49),
             ("overwrite", &data, Some(100), write(Some(100)), 17),
             ("counter", &data, Some(1), write(Some(2)), 17),
-            ("write-back", &data, None, accept(3, state(2, Some(100))), 17),
+            ("write-back", &data, None, accept(3, state(2, Some(100))), 29),
             ("new lock", &lock, None, write(Some(100)), 17),
-            ("promise, absent", &data, None, prepare(), 17),
+            ("promise, absent", &data, None, prepare(), 13),
+            ("API key", &api_key, None, write(Some(400)), 9),
+            ("too long for an API key", &api_key, None, write(Some(5_000)), 49),
+            ("session", &Key::data("auth:session:1"), None, write(Some(400)), 49),
+            ("ring document", &Key::ring("2"), None, write(Some(400)), 5),
             ("delete, absent", &data, None, write(None), 17),
             ("promise", &data, Some(100), prepare(), 5),
             ("renewal", &lock, Some(100), accept(3, state(1, Some(100))), 5),

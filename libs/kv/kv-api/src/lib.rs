@@ -24,7 +24,7 @@ pub use answers::{AnswerError, stored_value};
 pub use batch_op::{BatchAnswer, BatchBody, BatchOp, NamedBatchBody, NamedOp};
 pub use bodies::*;
 pub use counter::{DEFAULT_INCREMENT, IncrAnswer, IncrRequest};
-pub use disk::{DiskState, DiskStatus, MAX_COUNTER_BYTES, is_growth};
+pub use disk::{DiskState, DiskStatus, MAX_COUNTER_BYTES, is_access_record, is_growth};
 pub use export::{ExportItem, ExportPage, ExportQuery};
 pub use lock::{
     AcquireQuery, LockAnswer, LockChange, LockPage, LockStatus, LocksQuery, OkAnswer, ReleaseQuery, RenewQuery,

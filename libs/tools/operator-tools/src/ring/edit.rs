@@ -1,7 +1,7 @@
 //! From the words of a command and the present ring to the request for the next ring.
 
 use http_client::Url;
-use kv_api::{NodeDescription, NodeEntry, NodeRole, RingBody, RingNode, RingPhase, RingStatus};
+use kv_api::{NodeDescription, NodeEntry, NodeRole, NodeStanding, RingBody, RingNode, RingPhase, RingStatus};
 
 use super::failure::Failure;
 use super::progress;
@@ -147,6 +147,9 @@ fn find<'a>(ring: &'a RingStatus, word: &str) -> Result<&'a RingNode, Failure> {
         node.name == word.trim() || entry.as_ref().is_some_and(fits)
     };
     ring.nodes.iter().find(is_meant).ok_or_else(|| {
+        if is_unconfirmed(ring) {
+            return unconfirmed(ring, &format!("{word:?} is not"));
+        }
         let names: Vec<_> = ring.nodes.iter().map(|node| node.name.as_str()).collect();
         Failure::Rejected(format!(
             "{word:?} is not in the ring; one of {} is expected",
@@ -159,6 +162,7 @@ fn find<'a>(ring: &'a RingStatus, word: &str) -> Result<&'a RingNode, Failure> {
 fn check_is_new(ring: &RingStatus, new: &NewNode) -> Result<(), Failure> {
     let is_same = |node: &&RingNode| new.is(node) || address(&new.url) == address(&node.url);
     match ring.nodes.iter().find(is_same) {
+        Some(node) if is_unconfirmed(ring) => Err(unconfirmed(ring, &format!("{} is", node.name))),
         Some(RingNode { name, url, .. }) if address(&new.url) != address(url) => Err(Failure::Rejected(format!(
             "{name} at {url} is already in the ring; give the new node a new name, also if it replaces {name}"
         ))),
@@ -168,6 +172,21 @@ fn check_is_new(ring: &RingStatus, new: &NewNode) -> Result<(), Failure> {
         ))),
         None => Ok(()),
     }
+}
+
+/// Before the first change, a kvfront shows its own settings as the ring. Only a node that votes confirms them.
+fn is_unconfirmed(ring: &RingStatus) -> bool {
+    let votes = |node: &RingNode| node.up && node.standing == Some(NodeStanding::Voting);
+    ring.number == 1 && !ring.nodes.iter().any(votes)
+}
+
+fn unconfirmed(ring: &RingStatus, subject: &str) -> Failure {
+    let error = |node: &RingNode| Some(format!("\n{}: {}", node.name, node.error.as_ref()?));
+    Failure::Rejected(format!(
+        "{subject} in this kvfront's BACKENDS, but no node confirms that ring. Editing BACKENDS does not change the ring: restart the \
+         kvfronts with the former BACKENDS, repeat this command, and update BACKENDS afterwards. If BACKENDS is unchanged, start the nodes{}",
+        ring.nodes.iter().find_map(error).unwrap_or_default()
+    ))
 }
 
 /// The next ring, and the document that it was derived from.

@@ -2,7 +2,7 @@ mod advice;
 mod mock;
 
 use clap::Parser;
-use kv_api::{ChangeEnd, RingPhase, RingStatus};
+use kv_api::{ChangeEnd, NodeStanding, RingPhase, RingStatus};
 use serde_json::json;
 use service::Shutdown;
 
@@ -96,6 +96,23 @@ async fn an_edit_that_does_not_fit_the_ring_is_not_sent() {
     assert_fails(&busy.url, "rf 3", 1, "another change is under way (d joins)").await;
     for url in ["a:9000", "127.0.0.1:24000", "localhost"] {
         assert_fails(url, "status", 2, "its scheme is missing").await;
+    }
+}
+
+#[tokio::test]
+async fn edited_backends_are_not_taken_for_the_ring() {
+    let mut edited = ring(1, "a b d");
+    for node in &mut edited.nodes[..2] {
+        (node.up, node.standing, node.error) = (false, None, Some("another ring".to_owned()));
+    }
+    edited.nodes[2].standing = Some(NodeStanding::Blank);
+    let mock = Mock::start([shows(GET, &edited)]).await;
+    for (words, part) in [
+        ("add d=http://d:9000", "d is in this kvfront's BACKENDS, but no node"),
+        ("remove c", "\"c\" is not in this kvfront's BACKENDS"),
+        ("replace c d=http://d:9000", "a: another ring"),
+    ] {
+        assert_fails(&mock.url, words, 1, part).await;
     }
 }
 

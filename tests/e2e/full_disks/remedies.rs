@@ -1,0 +1,213 @@
+//! The manual's remedies for a full disk, each applied while disks are full and hold more than their reserves could take.
+
+use std::ops::Range;
+use std::process::Command;
+
+use reqwest::Method;
+use serde_json::{Value, json};
+
+use super::{Scene, key, run, value};
+use crate::process::{Process, dronedispatch, wait_until};
+use crate::speed::HUNG_AFTER;
+use crate::system::{body, ok, send};
+
+/// The reserve is an eighth of it, or 32 values.
+const DISK_BYTES: u64 = 8 << 20;
+const KEYS: usize = 150;
+
+impl Scene {
+    async fn put_all(&self, keys: Range<usize>) {
+        for n in keys {
+            wait_until(HUNG_AFTER, "a put", async || {
+                self.kv.put(&key(n), &value(n)).await.status() == 200
+            })
+            .await;
+        }
+    }
+
+    async fn has_all(&self, keys: Range<usize>) {
+        for n in keys {
+            let response = self.served(Method::GET, &format!("/kv/{}", key(n)), None).await;
+            assert!(response["value"] == value(n), "key {n}");
+        }
+    }
+
+    async fn make_full(&self, disks: usize) {
+        wait_until(HUNG_AFTER, "the disks are full", async || {
+            self.fill_from_outside(disks);
+            self.nodes_in("full").await == disks
+        })
+        .await;
+    }
+
+    fn enlarge(&self, disk: usize) {
+        run(Command::new("mount")
+            .args(["-o", "remount,size=256m"])
+            .arg(&self.disks[disk]));
+    }
+
+    /// Starts an empty node with plenty of space, and returns `NAME=URL`.
+    fn new_node(&mut self, name: &str) -> String {
+        let file = self.disks[0].with_file_name(format!("{name}.db"));
+        let store = self.kv.stores[0].another_with(&[("DB_FILE", file.to_str().expect("UTF-8"))]);
+        let entry = format!("{name}={}", store.url());
+        self.kv.stores.push(store);
+        entry
+    }
+
+    /// Changes the ring, and returns its status once it is tidy.
+    async fn change_ring(&self, words: &[&str]) -> Value {
+        let (url, mut status) = (self.kv.front.url(), Value::Null);
+        let words = [&["ring"], words, &["--no-wait", "--url", &url]].concat();
+        dronedispatch(&words).await.expect("the change begins");
+        wait_until(HUNG_AFTER, &words.join(" "), async || {
+            status = body(send(self.kv.http.get(self.kv.url("/ring/change"))).await).await;
+            status["last_change"] == "completed" && status["tidying"] == false
+        })
+        .await;
+        status
+    }
+
+    async fn until_two_copies(&self, keys: Range<usize>) {
+        for key in keys.map(key) {
+            wait_until(HUNG_AFTER, &key, async || self.kv.holders(&key).await == 2).await;
+        }
+    }
+
+    /// Gives node a an empty, larger disk.
+    fn swap_disk(&mut self) {
+        self.kv.stores[0].kill();
+        run(Command::new("mount")
+            .args(["-t", "tmpfs", "-o", "size=256m", "tmpfs"])
+            .arg(&self.disks[0]));
+        self.kv.stores[0].start_again();
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs a mount namespace"]
+async fn the_ring_changes_around_a_full_node() {
+    let Some(mut scene) = Scene::start("remedies::the_ring_changes_around_a_full_node", DISK_BYTES, "2").await else {
+        return;
+    };
+    scene.enlarge(1);
+    scene.enlarge(2);
+    scene.make_full(1).await;
+    scene.put_all(0..KEYS).await;
+    let (d, e) = (scene.new_node("d"), scene.new_node("e"));
+    for words in [&["add", &d][..], &["remove", "b"], &["replace", "a", &e]] {
+        scene.change_ring(words).await;
+    }
+    scene.kv.stores[..2].iter_mut().for_each(Process::kill);
+    scene.until_two_copies(0..KEYS).await;
+    scene.has_all(0..KEYS).await;
+}
+
+#[tokio::test]
+#[ignore = "needs a mount namespace"]
+async fn new_nodes_relieve_a_full_cluster() {
+    let Some(mut scene) = Scene::start("remedies::new_nodes_relieve_a_full_cluster", DISK_BYTES, "2").await else {
+        return;
+    };
+    scene.put_all(0..KEYS).await;
+    scene.make_full(3).await;
+    let (d, e) = (scene.new_node("d"), scene.new_node("e"));
+    scene.change_ring(&["add", &d]).await;
+    scene.until_two_copies(0..KEYS).await;
+    scene.make_full(3).await;
+    scene.change_ring(&["replace", "a", &e]).await;
+    scene.change_ring(&["remove", "b", "c"]).await;
+    scene.kv.stores[..3].iter_mut().for_each(Process::kill);
+    scene.put(KEYS).await;
+    scene.has_all(0..KEYS + 1).await;
+}
+
+#[tokio::test]
+#[ignore = "needs a mount namespace"]
+async fn full_nodes_refill_a_larger_disk() {
+    let Some(mut scene) = Scene::start("remedies::full_nodes_refill_a_larger_disk", DISK_BYTES, "2").await else {
+        return;
+    };
+    scene.put_all(0..KEYS).await;
+    scene.make_full(3).await;
+    scene.swap_disk();
+    scene.until_all_vote().await;
+    scene.until_two_copies(0..KEYS).await;
+    scene.has_all(0..KEYS).await;
+
+    // With two nodes that have space, every key has a quorum for growth.
+    scene.enlarge(1);
+    scene.put_all(KEYS..KEYS + 20).await;
+}
+
+#[tokio::test]
+#[ignore = "needs a mount namespace"]
+async fn a_refill_needs_more_promises_than_a_reserve_holds() {
+    let test = "remedies::a_refill_needs_more_promises_than_a_reserve_holds";
+    let Some(mut scene) = Scene::start(test, DISK_BYTES, "2").await else {
+        return;
+    };
+    // A promise stores its key three times, and each spare gives about 600.
+    let puts: Vec<_> = (0..1_800)
+        .map(|n| json!({"op": "put", "key": format!("{n:0500}"), "value": n}))
+        .collect();
+    for ops in puts.chunks(100) {
+        wait_until(HUNG_AFTER, "a batch", async || {
+            let request = scene.kv.http.post(scene.kv.url("/kv/batch"));
+            let response = body(send(request.json(&json!({ "ops": ops }))).await).await;
+            response["results"]
+                .as_array()
+                .is_some_and(|results| results.iter().all(|result| result["ok"] == true))
+        })
+        .await;
+    }
+    scene.make_full(3).await;
+    scene.swap_disk();
+    scene.until_all_vote().await;
+    assert_eq!(scene.served(Method::GET, "/count", None).await["count"], puts.len());
+}
+
+#[tokio::test]
+#[ignore = "needs a mount namespace"]
+async fn the_secret_creates_a_key_that_frees_space() {
+    let Some(mut scene) = Scene::start("remedies::the_secret_creates_a_key_that_frees_space", DISK_BYTES, "2").await
+    else {
+        return;
+    };
+    scene.put_all(0..KEYS).await;
+    scene.make_full(3).await;
+    let secret = dronedispatch(&["key", "secret"]).await.unwrap();
+    let secret = secret.trim();
+    scene.kv.front = scene.kv.front.another_with(&[("SECURE", "1"), ("SECRET", secret)]);
+    scene.kv.ready().await;
+    let url = scene.kv.front.url();
+    let command = async |words: &[&str]| {
+        let words = [&["key"], words, &["--url", &url, "--secret", secret]].concat();
+        dronedispatch(&words).await.unwrap()
+    };
+    command(&["create", "only", "--role", "admin"]).await;
+    command(&["revoke", "only"]).await;
+    command(&["create", "next", "--role", "admin"]).await;
+    let printed = command(&["rotate", "next"]).await;
+    let (kv, api_key) = (&scene.kv, printed.lines().next().unwrap());
+
+    wait_until(HUNG_AFTER, "the new key deletes", async || {
+        let response = send(kv.http.delete(kv.url("/kv?prefix=1:")).bearer_auth(api_key)).await;
+        body(response).await["complete"] == true
+    })
+    .await;
+    wait_until(HUNG_AFTER, "growth is accepted again", async || {
+        ok(kv
+            .http
+            .put(kv.url("/kv/new"))
+            .bearer_auth(api_key)
+            .json(&json!({"value": 1})))
+        .await
+    })
+    .await;
+    wait_until(HUNG_AFTER, "the audit log catches up", async || {
+        let log = dronedispatch(&["audit", "--url", &url, "--secret", secret]).await;
+        log.is_ok_and(|log| log.matches("key_created").count() >= 2)
+    })
+    .await;
+}
