@@ -83,7 +83,9 @@ async fn exchange(stream: &mut Watched, request: Request<Empty<Bytes>>) -> hyper
         result = &mut reading => result,
         ended = connection => match reading.await {
             Ok((response, _)) => Ok((response, false)),
-            Err(error) => Err(ended.err().unwrap_or(error)),
+            // A request that was never written does not learn the cause.
+            Err(error) if error.is_canceled() => Err(ended.err().unwrap_or(error)),
+            Err(error) => Err(error),
         },
     }
 }

@@ -24,7 +24,7 @@ pub(crate) enum TlsRejection {
     Certificate(io::Error),
 }
 
-/// A stream whose first read fails with [`TlsRejection`] if that is what the server has sent.
+/// A stream that fails with [`TlsRejection`] if that is the first thing that the server has sent.
 pub(crate) struct Watched {
     stream: Stream,
     is_watching: bool,
@@ -34,33 +34,39 @@ impl Watched {
     pub(crate) fn new(stream: Stream, is_watching: bool) -> Self {
         Self { stream, is_watching }
     }
+
+    /// rustls may report the server's alert on a write as well as on a read.
+    fn explain(&self, error: io::Error) -> io::Error {
+        // This is the kind of rustls's errors.
+        if self.is_watching && error.kind() == io::ErrorKind::InvalidData {
+            return io::Error::other(TlsRejection::Certificate(error));
+        }
+        error
+    }
 }
 
 impl AsyncRead for Watched {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let start = buf.filled().len();
-        let read = ready!(Pin::new(&mut self.stream).poll_read(cx, buf));
-        if !std::mem::take(&mut self.is_watching) {
-            return Poll::Ready(read);
+        ready!(Pin::new(&mut self.stream).poll_read(cx, buf)).map_err(|error| self.explain(error))?;
+        if std::mem::take(&mut self.is_watching) && buf.filled()[start..].starts_with(&ALERT) {
+            return Poll::Ready(Err(io::Error::other(TlsRejection::Plain)));
         }
-        Poll::Ready(match read {
-            Ok(()) if buf.filled()[start..].starts_with(&ALERT) => Err(io::Error::other(TlsRejection::Plain)),
-            // This is the kind of rustls's errors.
-            Err(error) if error.kind() == io::ErrorKind::InvalidData => {
-                Err(io::Error::other(TlsRejection::Certificate(error)))
-            }
-            read => read,
-        })
+        Poll::Ready(Ok(()))
     }
 }
 
 impl AsyncWrite for Watched {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write(cx, buf)
+        Pin::new(&mut self.stream)
+            .poll_write(cx, buf)
+            .map_err(|error| self.explain(error))
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_flush(cx)
+        Pin::new(&mut self.stream)
+            .poll_flush(cx)
+            .map_err(|error| self.explain(error))
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
