@@ -16,13 +16,11 @@ use crate::system::{KvCluster, body, busy_turn, client, etcd_members, ok, send};
 
 const LIMIT_MIB: u64 = 256;
 const VALUE_BYTES: usize = 400_000;
-/// More than one response takes, and fewer than the nodes' feeds keep.
-const KEYS: usize = 64;
 /// Watchers resume before so many. More could cause a gap while one node is slow.
-const WATCHED_KEYS: usize = 40;
+const KEYS: usize = 40;
 
 fn key(n: usize) -> String {
-    format!("large:{}", n % KEYS)
+    format!("large:{n}")
 }
 
 /// Sends a request and reads its status, but not the body. HTTP/1.0 has no chunks.
@@ -77,9 +75,20 @@ async fn stalled_watchers_miss_nothing(kv: &KvCluster, positions: &[String]) {
     for stream in &mut stalled {
         while event(stream).await.is_some_and(|(_, data)| data["key"].is_null()) {}
     }
+    // On etcd they share one feed, and fit.
+    if !kv.stores.is_empty() {
+        wait_until(HUNG_AFTER, "a stalled watcher is disconnected", async || {
+            let metrics = send(kv.http.get(kv.url("/metrics"))).await.text().await.unwrap();
+            metrics
+                .lines()
+                .filter_map(|line| line.strip_prefix("kvfront_watchers_dropped_total "))
+                .any(|count| count != "0")
+        })
+        .await;
+    }
     check_peak(kv, "stalled watchers");
     let mut keys = BTreeSet::new();
-    while !(KEYS - WATCHED_KEYS..KEYS).all(|n| keys.contains(&key(n))) {
+    while keys.len() < KEYS {
         match event(&mut stream).await {
             Some((id, data)) => {
                 last = id;
@@ -91,8 +100,8 @@ async fn stalled_watchers_miss_nothing(kv: &KvCluster, positions: &[String]) {
 }
 
 async fn a_full_batch_writes_once(kv: &KvCluster) {
-    let client = kv.client();
-    let gets = (0..600).map(|n| json!({"op": "get", "key": key(n)}));
+    // Two keys, so that slow nodes meet their timeouts.
+    let gets = (0..600).map(|n| json!({"op": "get", "key": key(n % 2)}));
     let ops: Vec<Value> = gets.chain([json!({"op": "incr", "key": "count"})]).collect();
     let batch = body(send(kv.http.post(kv.url("/kv/batch")).json(&json!({"ops": ops}))).await).await;
     check_peak(kv, "a batch");
@@ -113,9 +122,14 @@ async fn a_full_batch_writes_once(kv: &KvCluster) {
         counted["value"] == 1 || counted["status"] == 503 && !counted.to_string().contains("no room"),
         "{counted}"
     );
+}
 
+/// One response has room for two values.
+async fn the_client_reads_what_was_left_out(kv: &mut KvCluster) {
+    kv.front = kv.front.another_with(&[("SERVICE_MEMORY", "12m")]);
+    let client = kv.client();
     wait_until(HUNG_AFTER, "a batch reports the values that it left out", async || {
-        let results = client.batch((0..KEYS).map(key).map(op::get).collect(), false).await;
+        let results = client.batch((0..5).map(key).map(op::get).collect(), false).await;
         results.is_ok_and(|results| {
             matches!(
                 results[..],
@@ -125,7 +139,7 @@ async fn a_full_batch_writes_once(kv: &KvCluster) {
     })
     .await;
     wait_until(HUNG_AFTER, "get_many reads them all", async || {
-        let results = client.get_many::<String>((0..KEYS).map(key)).await;
+        let results = client.get_many::<String>((0..5).map(key)).await;
         results.is_ok_and(|results| results.iter().all(|result| matches!(result, Ok(Some(_)))))
     })
     .await;
@@ -139,10 +153,7 @@ async fn check(settings: &[(&str, &str)]) {
     // A new kvfront has no changes cached, and knows no sizes.
     kv.front = kv.front.another();
     kv.ready().await;
-    let watchers = tokio::time::timeout(
-        HUNG_AFTER * 3,
-        stalled_watchers_miss_nothing(&kv, &positions[KEYS - WATCHED_KEYS..]),
-    );
+    let watchers = tokio::time::timeout(HUNG_AFTER * 3, stalled_watchers_miss_nothing(&kv, &positions));
     watchers.await.expect("all watchers get events");
     kv.front = kv.front.another();
     kv.ready().await;
@@ -155,6 +166,7 @@ async fn check(settings: &[(&str, &str)]) {
         drop(join_all((0..clients).map(|_| open(&kv, path))).await);
         check_peak(&kv, path);
     }
+    the_client_reads_what_was_left_out(&mut kv).await;
 }
 
 #[tokio::test]
