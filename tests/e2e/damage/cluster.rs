@@ -96,6 +96,11 @@ impl Cluster {
         text.map_or(Value::Null, |text| serde_json::from_str(&text).expect("JSON"))
     }
 
+    /// The damage in a node's status. It takes a new connection, because a pooled one may be from before a restart.
+    pub(super) async fn damage(&self, node: usize) -> Value {
+        body(send(client().get(self.stores[node].url() + "/status")).await).await["damage"].take()
+    }
+
     pub(super) async fn scrub_passes(&self, node: usize) -> Option<u64> {
         let metrics = self.node_text(node, "/metrics").await?;
         metrics

@@ -76,8 +76,8 @@ async fn a_salvaged_node_and_its_kept_files_supply_their_records() {
         }
     }
     cluster.stores[0].start_again();
-    let status = cluster.node_json(0, "/status").await;
-    let kept = status["damage"]["kept_folders"][0].as_str().expect("a kept folder");
+    let damage = cluster.damage(0).await;
+    let kept = damage["kept_folders"][0].as_str().expect("a kept folder");
     let [a, b, _] = &cluster.stores;
     let said = backup(&cluster, &[a, b], &[]).await;
     assert!(

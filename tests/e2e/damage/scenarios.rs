@@ -73,9 +73,10 @@ async fn different_keys_on_two_restarted_nodes_lose_nothing() {
     // The second start must still know the keys, whatever the first has done to the files.
     for node in [0, 1, 0, 1] {
         cluster.stores[node].start_again();
-        assert_eq!(cluster.node_json(node, "/status").await["damage"]["keys"], 1);
+        assert_eq!(cluster.damage(node).await["keys"], 1);
     }
     cluster.front.start_again();
+    cluster.wait_for_vote(0).await;
     cluster.check_reads().await;
     cluster.heals().await;
 }

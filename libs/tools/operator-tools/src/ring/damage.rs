@@ -5,7 +5,8 @@ use kv_api::NodeDamage;
 /// The section of the manual that has the remedies.
 pub(crate) const RUNBOOK: &str = "docs/operations/operations.md, \"A disk returns wrong bytes\"";
 /// The remedy for keys that no quorum can read.
-pub(crate) const RESCUE_KEYS: &str = "kvfront's `GET /damage` lists them, and `POST /damage/rescue` accepts a key's newest surviving copy";
+pub(crate) const RESCUE_KEYS: &str =
+    "kvfront's `GET /damage` lists them, and `POST /damage/rescue` accepts a key's newest surviving copy";
 
 /// One consequence of damage.
 pub(crate) struct Problem {
