@@ -3,9 +3,11 @@
 use std::collections::BTreeMap;
 
 use futures_util::future::join_all;
+use register::partition::partition_of;
 use register::{Ballot, Key, Standing};
 
 use crate::coordinator::Front;
+use crate::ring::quorum_of;
 
 /// A key that some nodes cannot read.
 #[derive(Debug)]
@@ -18,14 +20,18 @@ pub(crate) struct Damaged {
 impl Damaged {
     /// Whether the other nodes are a quorum. One that is down counts, because it may return with its copy.
     pub(crate) fn is_restorable(&self, front: &Front) -> bool {
-        // A node that is being filled lists the keys that it cannot get, except for the ring's own: its refill waits for those.
-        let awaits_it = |node| {
-            self.key.is_ring() && matches!(front.transport.status(node).0.standing, Some(Standing::Filling { .. }))
-        };
-        front
-            .ring
-            .preference(&self.key)
-            .is_quorum(|node| !self.above_by_node.contains_key(&node) && !awaits_it(node))
+        let can_read = |node: &usize| !self.above_by_node.contains_key(node);
+        if self.key.is_ring() {
+            // A node that is being filled lists the keys that it cannot get, except for the ring's own: its refill waits for those.
+            let is_filling = |node| matches!(front.transport.status(node).0.standing, Some(Standing::Filling { .. }));
+            return front
+                .ring
+                .preference(&self.key)
+                .is_quorum(|node| can_read(&node) && !is_filling(node));
+        }
+        // If only the next list lacks a quorum, the change returns to copying, and the key is restored then.
+        let nodes = front.ring.settled_list(partition_of(&self.key)).nodes;
+        nodes.iter().copied().filter(can_read).count() >= quorum_of(nodes.len())
     }
 }
 

@@ -74,7 +74,7 @@ pub const MUTANTS: &[Catalogued] = &[
     protocol(Mutant::InspectionWithoutWriteBack, &["inspections"], true),
     protocol(Mutant::DamagedIsAbsent, &["damage-gaps"], true),
     protocol(Mutant::RestoredBelowPromise, &["damage-gaps"], true),
-    protocol(Mutant::RestoredWithoutQuorum, &["damage-fences"], false),
+    protocol(Mutant::RestoredWithoutQuorum, &["damage-fences"], true),
     shell(ShellMutant::PromiseNotPersisted, &["crashes"], false),
     shell(
         ShellMutant::AckBeforeFsync,

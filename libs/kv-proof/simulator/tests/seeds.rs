@@ -6,7 +6,7 @@ use simulator::{Counts, Failure, Kind, MUTANTS, Runner, Spec, Sweep, Wrong, comm
 
 /// Worlds that once failed, each with its mistake. Three older mistakes have no seed here: `a write-back asked a node that held the state
 /// already`, and two with fences. The kinds `plain` and `fences` reveal them.
-const REGRESSIONS: [(&str, u64, &str); 10] = [
+const REGRESSIONS: [(&str, u64, &str); 11] = [
     (
         "fences",
         59,
@@ -48,6 +48,11 @@ const REGRESSIONS: [(&str, u64, &str); 10] = [
         "ring-rf",
         798_606_165_000_000_390,
         "two nodes slept through a change to fewer copies, and the new ring could refill only one",
+    ),
+    (
+        "ring-damage",
+        798_709_582_000_004_041,
+        "a driver returned to the joint phase before the old list had restored the records that the next one needed",
     ),
 ];
 

@@ -69,11 +69,14 @@ impl World<'_> {
             report.is_some_and(|report| report.document == view.id() && report.status.standing == Standing::Voting)
         };
         // No node is refilled while joint, so a next list that needs one for its quorum has to wait for it here.
-        let has_quorum = |ranked: &Ranked| {
-            let ranks = (0..ranked.nodes.len()).filter(|rank| votes(usize::from(ranked.nodes[*rank])));
+        // Nor is a damaged record restored while joint, if the next list needs it. kvfront leaves time for that after a failed joint phase.
+        let counts = |node: usize, key| votes(node) && !(self.calm && self.nodes[node].disk.damage(key).is_some());
+        let has_quorum = |(key, ranked): (usize, &Ranked)| {
+            let ranks = (0..ranked.nodes.len()).filter(|rank| counts(usize::from(ranked.nodes[*rank]), key));
             ranked.lists.is_future_quorum(ranks)
         };
-        let is_ready = NodeSet(view.members.0 & !view.settled.0).iter().all(votes) && view.keys.iter().all(has_quorum);
+        let is_ready =
+            NodeSet(view.members.0 & !view.settled.0).iter().all(votes) && view.keys.iter().enumerate().all(has_quorum);
         if is_ready && (self.calm || self.rng.per_mille(changes.join_per_mille)) {
             view.document.join()
         } else {
