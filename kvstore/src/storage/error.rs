@@ -25,6 +25,14 @@ pub(super) fn damaged(what: impl Into<String>) -> rusqlite::Error {
     rusqlite::Error::FromSqlConversionFailure(0, Type::Blob, what.into().into())
 }
 
+/// The text of an error, without the column and type that rusqlite puts before that of [`damaged`].
+pub(super) fn describe(error: &rusqlite::Error) -> String {
+    match error {
+        rusqlite::Error::FromSqlConversionFailure(_, _, what) => what.to_string(),
+        other => other.to_string(),
+    }
+}
+
 /// Whether the database cannot be read, or does not hold what this program wrote.
 pub(super) fn is_sqlite_damage(error: &rusqlite::Error) -> bool {
     use rusqlite::Error;

@@ -41,6 +41,7 @@ pub struct StoreMetrics {
     disk_free_bytes: Gauge,
     disk_reserve_bytes: Gauge,
     damaged_keys: Gauge,
+    kept_folders: Gauge,
     pub(crate) damage_found: Counter,
     pub(crate) scrub_passes: Counter,
 }
@@ -80,6 +81,10 @@ impl StoreMetrics {
             heap_bytes: gauge("heap_bytes", "Bytes of the segments that records are kept in"),
             heap_live_bytes: gauge("heap_live_bytes", "Bytes of live records in the segments"),
             damaged_keys: gauge("damaged_keys", "Keys whose record is damaged and not restored yet"),
+            kept_folders: gauge(
+                "damage_kept_folders",
+                "Folders with damaged files that are kept for a rescue",
+            ),
             damage_found: counter("damage_found", "Damaged files that were found, repaired ones included"),
             scrub_passes: counter("scrub_passes", "Complete checks of all files"),
             disk_state: gauge(
@@ -114,7 +119,8 @@ impl StoreMetrics {
         self.disk_reserve_bytes.set(saturating(disk.reserve_bytes));
     }
 
-    pub(crate) fn show_damaged(&self, keys: u64) {
+    pub(crate) fn show_damaged(&self, keys: u64, kept_folders: usize) {
+        self.kept_folders.set(saturating(kept_folders as u64));
         self.damaged_keys.set(saturating(keys));
     }
 

@@ -43,11 +43,16 @@ pub(crate) struct Shared {
 }
 
 impl Shared {
+    pub(super) fn show_damage(&self) {
+        self.metrics
+            .show_damaged(self.view.damaged_count(), self.kept_folders.borrow().len());
+    }
+
     /// Tells the metrics and the sweep of a place that was stored or loaded.
     pub(super) fn announce(&self, node: &NodeRow, placement: &Placement) {
         self.metrics.show_records(node.records, node.hints);
         self.metrics.show_standing(node.standing);
-        self.metrics.show_damaged(self.view.damaged_count());
+        self.show_damage();
         self.metrics.show_ring(placement.number(), placement.stale_partitions());
         self.metrics.show_cache(self.view.cache_size());
         if placement.stale().is_some() {

@@ -44,7 +44,7 @@ impl Writer {
                 tracing::debug!(error = error.reason(), "damage is not mended yet");
             }
         }
-        self.shared.metrics.show_damaged(self.shared.view.damaged_count());
+        self.shared.show_damage();
         if !self.shared.kept_folders.borrow().is_empty() {
             self.shared
                 .kept_folders

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use register::Key;
 
-use crate::storage::error::{is_io_out_of_space, is_sqlite_damage, is_sqlite_out_of_space};
+use crate::storage::error::{describe, is_io_out_of_space, is_sqlite_damage, is_sqlite_out_of_space};
 
 /// An error of the heap, or of the database beside it.
 #[derive(Debug, thiserror::Error)]
@@ -25,7 +25,7 @@ pub(crate) enum HeapError {
     #[error("the records kept changing during the read; retry")]
     MovedOn,
     /// An error of SQLite.
-    #[error(transparent)]
+    #[error("{}", describe(.0))]
     Sqlite(#[from] rusqlite::Error),
 }
 
@@ -41,8 +41,7 @@ impl HeapError {
     /// What is wrong with the database, if this error shows that it is damaged.
     pub(crate) fn database_damage(&self) -> Option<String> {
         match self {
-            Self::Sqlite(rusqlite::Error::FromSqlConversionFailure(_, _, what)) => Some(what.to_string()),
-            Self::Sqlite(source) => is_sqlite_damage(source).then(|| source.to_string()),
+            Self::Sqlite(source) => is_sqlite_damage(source).then(|| describe(source)),
             Self::Missing { .. } => Some(format!("table keys: {self}")),
             _ => None,
         }

@@ -115,9 +115,10 @@ pub(super) fn read(connection: &Connection, segment: u64, bytes: u64) -> rusqlit
     Ok((offset == bytes).then_some(items))
 }
 
-pub(super) fn delete(connection: &Connection, segment: u64) -> rusqlite::Result<()> {
+/// Returns whether the segment had a manifest.
+pub(super) fn delete(connection: &Connection, segment: u64) -> rusqlite::Result<bool> {
     let mut delete = connection.prepare_cached("DELETE FROM manifest WHERE id >= ? AND id < ?")?;
-    delete.execute(ids_of(segment)).map(drop)
+    delete.execute(ids_of(segment)).map(|rows| rows > 0)
 }
 
 fn ids_of(segment: u64) -> [i64; 2] {

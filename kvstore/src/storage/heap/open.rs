@@ -199,7 +199,10 @@ fn manifest_of(connection: &Connection, segment: &Segment, content: &[u8]) -> Re
     if intact < content.len() {
         return Err(segment.damaged(intact as u64, "the checksum is wrong, and no manifest names the key"));
     }
-    manifest::delete(connection, segment.number())?;
+    // After a migration there is none.
+    if manifest::delete(connection, segment.number())? {
+        segment.suspect(&segment.damaged(0, "the checksum of its manifest in the database is wrong"));
+    }
     manifest::append(connection, segment.number(), 0, &items)?;
     Ok(items)
 }

@@ -4,7 +4,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use crate::storage::error::{is_io_out_of_space, is_sqlite_damage, is_sqlite_out_of_space};
+use crate::storage::error::{describe, is_io_out_of_space, is_sqlite_damage, is_sqlite_out_of_space};
 use crate::storage::heap::HeapError;
 use crate::storage::schema::{OLDEST_VERSION, SCHEMA_VERSION};
 
@@ -132,22 +132,16 @@ impl OpenError {
     /// Maps an SQLite error to what it means for the database.
     pub(crate) fn of_sqlite(path: &Path, source: rusqlite::Error) -> Self {
         let path = path.to_owned();
-        match source {
-            rusqlite::Error::FromSqlConversionFailure(_, _, what) => Self::Corrupt {
-                path,
-                detail: what.to_string(),
-            },
-            _ if is_sqlite_damage(&source) => Self::Corrupt {
-                path,
-                detail: source.to_string(),
-            },
+        if is_sqlite_damage(&source) {
+            let detail = describe(&source);
+            Self::Corrupt { path, detail }
+        } else if is_sqlite_out_of_space(&source) {
             // SQLite's own message may say no more than "disk I/O error".
-            _ if is_sqlite_out_of_space(&source) => {
-                let advice = format!("the disk is full ({source}); free a few megabytes and start again");
-                let source = std::io::Error::new(ErrorKind::StorageFull, advice);
-                Self::Io { path, source }
-            }
-            _ => Self::Sqlite { path, source },
+            let advice = format!("the disk is full ({source}); free a few megabytes and start again");
+            let source = std::io::Error::new(ErrorKind::StorageFull, advice);
+            Self::Io { path, source }
+        } else {
+            Self::Sqlite { path, source }
         }
     }
 

@@ -258,6 +258,7 @@ async fn a_damaged_table_costs_a_running_node_nothing_and_a_killed_one_at_most_i
         assert_eq!(store.damage().found, 1);
 
         let store = restart(&bench, &copy).await;
+        mend_until(&store, || store.damage().found > 0).await;
         assert_eq!(
             (store.is_salvaged(), store.damage().kept_folders.len()),
             (is_lost, is_lost.into()),
