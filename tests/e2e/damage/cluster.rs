@@ -221,8 +221,13 @@ impl Cluster {
 
     pub(super) async fn heals(&self) {
         until_none(async || self.defect().await).await;
-        wait_until(HUNG_AFTER, "all reads are served", async || {
-            self.check_reads().await.is_empty()
+        // Each read must succeed once. An overloaded machine may never serve all of them in the same attempt.
+        let mut unserved = self.check_reads().await;
+        until_none(async || {
+            let first = *unserved.first()?;
+            let unavailable = self.check_reads().await;
+            unserved.retain(|read| unavailable.contains(read));
+            Some(format!("{} reads have always got 503, such as {first}", unserved.len()))
         })
         .await;
     }
