@@ -1,6 +1,6 @@
 //! Anti-entropy: replicas that were damaged behind everybody's back are made alike again.
 
-use register::Key;
+use register::{Key, Reply, Request};
 use serde_json::json;
 
 use crate::support::{Cluster, eventually, metric, until};
@@ -26,15 +26,24 @@ async fn alike(cluster: &Cluster, keys: &[String], value: impl Fn(usize) -> serd
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_that_lost_rows_gets_them_back() {
-    let mut cluster = Cluster::with(3, &QUICKLY).await;
+    let cluster = Cluster::with(3, &QUICKLY).await;
     let keys: Vec<_> = (0..60).map(|n| format!("k{n}")).collect();
     for (n, key) in keys.iter().enumerate() {
         cluster.client.put(key, json!(n)).await;
     }
-    cluster.stores[0].stop().await;
-    cluster.stores[0]
-        .edit("DELETE FROM keys WHERE key LIKE 'dk1%'; UPDATE node SET records = (SELECT count(*) FROM keys)");
-    cluster.stores[0].start_again().await;
+    // A node would notice rows that were deleted from its files, and rebuild them by itself.
+    cluster.whole().await;
+    alike(&cluster, &keys, |n| json!(n)).await;
+    let (store, epoch) = (&cluster.stores[0], cluster.ring().epoch());
+    for record in store.records(epoch).await {
+        if record.key.name().starts_with("k1") {
+            let ballot = record.held.accepted;
+            assert_eq!(
+                store.request(epoch, record.key, Request::Forget { ballot }).await,
+                Reply::Forgotten
+            );
+        }
+    }
     // Nobody reads these keys: only a comparison finds what is missing.
     alike(&cluster, &keys, |n| json!(n)).await;
     let (_, report) = eventually("the report tells", || async {
@@ -123,16 +132,16 @@ async fn copies_on_nodes_outside_of_the_list_go_unless_nobody_else_has_them() {
 async fn reads_repair_stale_homes_and_count_each_once() {
     let mut cluster = Cluster::start().await;
     let keys = (0..).map(|n| format!("k{n}"));
-    let keys: Vec<_> = keys.filter(|key| cluster.list_of(key)[2] == 2).take(10).collect();
-    // Without the spare, both homes take each write, and neither hinted handoff nor anti-entropy touches these keys.
+    let mut keys: Vec<_> = keys.filter(|key| cluster.list_of(key)[2] == 2).take(11).collect();
+    let template = keys.remove(0);
+    // Without the spare, neither hinted handoff nor anti-entropy touches these keys. Only one home is given them.
     cluster.stores[2].stop().await;
-    for key in &keys {
-        cluster.client.put(key, json!(1)).await;
-    }
-    cluster.stores[0].stop().await;
-    cluster.stores[0]
-        .edit("DELETE FROM keys WHERE key LIKE 'dk%'; UPDATE node SET records = (SELECT count(*) FROM keys)");
-    cluster.stores[0].start_again().await;
+    cluster.client.put(&template, json!(1)).await;
+    cluster.stores[1].stop().await;
+    let (_, copy) = cluster.stores[1].copies().await.remove(0);
+    let copies = keys.iter().map(|key| (Key::data(key), copy.clone()));
+    cluster.stores[1].give(copies.collect()).await;
+    cluster.stores[1].start_again().await;
     until("both homes vote", async || {
         cluster.client.get("/kv/absent").await.0 == 404
     })
