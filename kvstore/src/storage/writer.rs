@@ -18,6 +18,7 @@ use rusqlite::{Connection, ErrorCode};
 
 use super::batch::{Batch, Changes, is_hint};
 use super::checkpoint::Checkpoints;
+use super::damage::files::OpenFiles;
 use super::error::{StoreError, is_sqlite_out_of_space};
 use super::heap::{Heap, HeapChanges, HeapError, LiveRecords};
 use super::job::{CommitError, Job, Origin, PendingReply};
@@ -47,6 +48,7 @@ pub(crate) struct Writer {
     /// When damage is next [mended](super::damage), and the last damaged key that was read again.
     pub(super) mend_at: Instant,
     pub(super) retried: Option<Key>,
+    pub(super) open_files: OpenFiles,
     /// Set after a panic or a failed sync: the state in memory may differ from the disk.
     lost_track: bool,
 }
@@ -66,6 +68,7 @@ impl Writer {
             sweep: Sweep::default(),
             mend_at: Instant::now(),
             retried: None,
+            open_files: OpenFiles::of(&shared.path),
             shared,
             connection,
             checkpoints,
@@ -81,10 +84,13 @@ impl Writer {
     pub(super) fn work(&mut self, batch: &mut Vec<Job>, weight: usize) {
         let work = catch_unwind(AssertUnwindSafe(|| {
             let checks_space = batch.iter().any(|job| matches!(job, Job::CheckSpace));
+            let stops = batch.iter().any(|job| matches!(job, Job::Stop));
             self.shared.space.refresh();
             self.heap.limit_segments(self.shared.space.max_segment_bytes());
             self.process(batch, weight);
-            if checks_space && !self.is_lost() {
+            if stops {
+                self.mend_before_stop();
+            } else if checks_space && !self.is_lost() {
                 self.mend_if_due();
             }
             self.keep_log_short();

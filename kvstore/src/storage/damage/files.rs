@@ -1,11 +1,12 @@
-//! Replacing a damaged database atomically, and keeping its files for a rescue.
+//! The database's files: noticing that they were replaced, replacing damaged ones atomically, and keeping those for a rescue.
 
 use std::fs::{self, DirBuilder, File};
 use std::io;
-use std::os::unix::fs::DirBuilderExt;
+use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Path, PathBuf};
+use std::time::SystemTime;
 
-use crate::storage::heap::{HeapError, numbered_beside, segments_beside, sync_folder};
+use crate::storage::heap::{HeapError, folder_of, is_replaced, numbered_beside, segments_beside, sync_folder};
 
 /// Between the database's name and the number of a folder with damaged files.
 const KEPT: &str = "-damaged-";
@@ -13,6 +14,37 @@ const KEPT: &str = "-damaged-";
 const COMPLETE: &str = "-rebuilt";
 /// A failing disk must not fill itself with copies. The oldest folder and the newest ones stay.
 const MAX_KEPT_FOLDERS: usize = 3;
+
+/// The files that SQLite has open. It would go on writing to one that was deleted or replaced, where no restart finds the commits.
+#[derive(Debug)]
+pub(crate) struct OpenFiles {
+    inodes: Vec<(PathBuf, u64)>,
+    folder_changed_at: Option<SystemTime>,
+}
+
+impl OpenFiles {
+    pub(crate) fn of(database: &Path) -> Self {
+        let paths = [database.to_owned(), sqlite::log_of(database)].into_iter();
+        Self {
+            inodes: paths
+                .filter_map(|path| path.metadata().ok().map(|file| (path, file.ino())))
+                .collect(),
+            folder_changed_at: None,
+        }
+    }
+
+    /// Whether a name in the folder may have changed since the last call.
+    pub(super) fn has_folder_changed(&mut self, database: &Path) -> bool {
+        let changed_at = folder_of(database).metadata().and_then(|folder| folder.modified()).ok();
+        std::mem::replace(&mut self.folder_changed_at, changed_at) != changed_at
+    }
+
+    pub(super) fn replaced(&self) -> Option<&Path> {
+        self.inodes
+            .iter()
+            .find_map(|(path, inode)| is_replaced(path, *inode).then_some(path.as_path()))
+    }
+}
 
 fn beside(database: &Path, suffix: &str) -> PathBuf {
     let mut path = database.as_os_str().to_owned();
@@ -29,6 +61,14 @@ fn remove_if_present(path: &Path) -> Result<(), HeapError> {
 
 /// Creates the empty file in which a new database is built.
 pub(super) fn create_draft(database: &Path) -> Result<PathBuf, HeapError> {
+    if !database.exists() {
+        // Deleting everything is how an operator empties a node, and new files would be in the way.
+        if !segments_beside(database).is_ok_and(|segments| !segments.is_empty()) {
+            let advice = "the node's files were deleted while it ran; restart it, and it is refilled";
+            return Err(HeapError::io(database)(io::Error::other(advice)));
+        }
+        service::files::create_private(database).map_err(HeapError::io(database))?;
+    }
     let draft = beside(database, "-rebuilding");
     remove_if_present(&draft)?;
     let created = service::files::create_private(&draft)

@@ -1,7 +1,7 @@
 //! The writer's work on damaged records and segments, between its batches.
 
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use register::damage::Abstain;
 use register::partition::partition_of_text;
@@ -10,7 +10,7 @@ use register::{Ballot, Key, Standing};
 use super::files;
 use crate::storage::batch::{Changes, load_slot};
 use crate::storage::checksums::sum_keys;
-use crate::storage::error::StoreError;
+use crate::storage::error::{StoreError, damaged};
 use crate::storage::heap::{HeapError, LiveRecords, RecordLocation};
 use crate::storage::job::CommitError;
 use crate::storage::rows::{self, KeyChange, Stored};
@@ -20,10 +20,18 @@ use crate::storage::writer::{Writer, not_written};
 const RETRIED_AT_ONCE: usize = 64;
 /// The pause after a step, as a multiple of the step's time. Requests wait while it walks all keys.
 const PAUSE_FACTOR: u32 = 8;
+/// How long a stopping node goes on moving records out of damaged segments.
+const STOP_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Writer {
     /// Does [`Self::mend`] unless the last step was too recent.
     pub(crate) fn mend_if_due(&mut self) {
+        if self.open_files.has_folder_changed(&self.shared.path) {
+            self.check_names();
+            self.shared
+                .kept_folders
+                .send_replace(files::kept_folders(&self.shared.path));
+        }
         let began = Instant::now();
         if began >= self.mend_at {
             self.mend();
@@ -31,8 +39,27 @@ impl Writer {
         }
     }
 
+    /// Saves what only this process can still read.
+    pub(crate) fn mend_before_stop(&mut self) {
+        self.check_names();
+        let deadline = Instant::now() + STOP_TIMEOUT;
+        while self.heap.segments().any(|(segment, _)| segment.is_suspect())
+            && Instant::now() < deadline
+            && self.drain_segment().is_ok()
+        {}
+    }
+
+    /// Treats a file that was deleted or replaced as damaged.
+    pub(super) fn check_names(&self) {
+        if let Some(path) = self.open_files.replaced() {
+            let error = damaged(format!("{path:?} was deleted or replaced while in use"));
+            return self.shared.view.check_error(&error.into());
+        }
+        self.heap.segments().for_each(|(segment, _)| segment.check_name());
+    }
+
     /// Does one step of each kind that is needed. Without damage it touches no file.
-    pub(crate) fn mend(&mut self) {
+    fn mend(&mut self) {
         let steps = [
             Self::retry_reads,
             Self::drain_segment,
@@ -45,11 +72,6 @@ impl Writer {
             }
         }
         self.shared.show_damage();
-        if !self.shared.kept_folders.borrow().is_empty() {
-            self.shared
-                .kept_folders
-                .send_replace(files::kept_folders(&self.shared.path));
-        }
     }
 
     /// Writes damaged records anew that the cache still has, or that the disk returns after all. They are still current, because the

@@ -44,6 +44,7 @@ impl Store {
 impl Writer {
     /// Checks the parts of the database that change with every commit.
     pub(crate) fn begin_scrub(&mut self) -> Result<SegmentsToScrub, StoreError> {
+        self.check_names();
         self.check_small_tables().map_err(HeapError::from).map_err(|error| {
             let reason = format!("cannot read the database: {error}");
             self.shared.view.check_error(&error);

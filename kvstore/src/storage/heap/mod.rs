@@ -46,7 +46,7 @@ pub(crate) use extents::{Extent, read_extents, verify_manifest, write_extents};
 pub(crate) use fingerprint::{Fingerprint, Fingerprints};
 pub(crate) use index::{HeapChanges, Index, IndexEntry, Segments};
 pub(crate) use open::{Opened, extents_of_files, numbered_beside, segments_beside};
-pub(crate) use segment::{RecordLocation, Segment, Window};
+pub(crate) use segment::{RecordLocation, Segment, Window, is_replaced};
 
 /// A new segment is begun once the last one holds 1/`PARTS` of all bytes, within limits. A segment is read in one go when the heap is
 /// opened, which limits its size; but with larger files the operating system finds a page faster.

@@ -234,7 +234,10 @@ impl Segment {
 
     pub(super) fn read(&self, offset: u64, bytes: &mut [u8]) -> Result<(), HeapError> {
         let read = self.file.read_exact_at(bytes, offset);
-        read.map_err(|source| self.failed(source))
+        read.map_err(|source| match source.kind() {
+            std::io::ErrorKind::UnexpectedEof => self.damaged(offset, "the file is too short"),
+            _ => self.failed(source),
+        })
     }
 
     /// Reads the first `bytes` into `content`. Blocks that are missing or unreadable become zeros, and the last read error is returned.
@@ -281,6 +284,17 @@ impl Segment {
         Ok(())
     }
 
+    /// Suspects the segment if its name no longer leads to the open file. Its records are readable only until the process ends.
+    pub(crate) fn check_name(&self) {
+        if self
+            .file
+            .metadata()
+            .is_ok_and(|open| is_replaced(&self.path, open.ino()))
+        {
+            self.suspect(&self.damaged(0, "it was deleted or replaced while in use"));
+        }
+    }
+
     /// Makes the writer examine the file.
     pub(super) fn suspect(&self, error: &HeapError) {
         if !self.is_suspect.swap(true, Ordering::Relaxed) {
@@ -288,7 +302,7 @@ impl Segment {
         }
     }
 
-    pub(super) fn is_suspect(&self) -> bool {
+    pub(crate) fn is_suspect(&self) -> bool {
         self.is_suspect.load(Ordering::Relaxed)
     }
 
@@ -332,6 +346,14 @@ impl Segment {
             path: self.path.clone(),
             source,
         }
+    }
+}
+
+/// Whether the file with this inode is certainly no longer at `path`.
+pub(crate) fn is_replaced(path: &Path, inode: u64) -> bool {
+    match path.metadata() {
+        Ok(found) => found.ino() != inode,
+        Err(error) => error.kind() == std::io::ErrorKind::NotFound,
     }
 }
 

@@ -227,6 +227,42 @@ async fn the_commit_log_names_its_damaged_keys() {
     }
 }
 
+#[tokio::test]
+async fn files_that_are_deleted_or_replaced_while_in_use_lose_no_commit() {
+    for (kind, is_replaced) in (0..3).flat_map(|kind| [(kind, false), (kind, true)]) {
+        let bench = uncached();
+        let store = filled(&bench).await;
+        let last_segment = segments(&bench.path()).pop().unwrap();
+        let file = &[bench.path(), sqlite::log_of(&bench.path()), last_segment][kind];
+        let content = std::fs::read(file).unwrap();
+        std::fs::remove_file(file).unwrap();
+        if is_replaced {
+            std::fs::write(file, content).unwrap();
+            mend_until(&store, || store.damage().found == 1).await;
+        }
+        assert_eq!(
+            one(&store, &key(5), accept(9, "9")).await,
+            Reply::Accepted { reserved: false }
+        );
+        let expected = all(&store).await;
+        store.close().await;
+        assert_eq!(all(&bench.open().await).await, expected, "{file:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_node_whose_folder_is_deleted_stops_acknowledging_writes() {
+    let bench = uncached();
+    let store = filled(&bench).await;
+    std::fs::remove_dir_all(bench.dir.path()).unwrap();
+    assert!(store.scrub().await.is_err());
+    assert!(matches!(
+        one(&store, &key(5), accept(9, "9")).await,
+        Reply::Failed { .. }
+    ));
+    assert!(store.trouble().unwrap().to_string().contains("deleted while it ran"));
+}
+
 const DAMAGED_ROWS: [(&str, bool); 10] = [
     ("UPDATE keys SET key = 'dacct:0x7' WHERE key = 'dacct:007'", false),
     ("DELETE FROM keys WHERE key = 'dacct:007'", false),
