@@ -13,7 +13,7 @@ use super::queue::lock;
 const PAGE_KEYS: u32 = 1_024;
 
 /// Why a salvaged node stays out of a ring with one copy of each key.
-const ONLY_COPIES: &str = "its database was damaged, and no other node has copies of its keys: save what is left with `dronedispatch backup --from-nodes`, then give it an empty disk and restore the backup";
+const ONLY_COPIES: &str = "its database was damaged, and no other node has copies of its keys: save all nodes with `dronedispatch backup --from-nodes`, then restore that file into a new, empty cluster";
 
 impl Transport {
     /// One page of a node's damaged keys; `None` if the node does not tell, as one of an older release never does.

@@ -7,7 +7,7 @@ use super::cluster::{Cluster, account, list, until_none};
 use super::faults::overwrite;
 use crate::process::{dronedispatch, wait_until};
 use crate::speed::HUNG_AFTER;
-use crate::system::{ok, turn};
+use crate::system::turn;
 
 #[tokio::test]
 async fn a_key_that_turns_into_another_one_is_not_served() {
@@ -102,7 +102,7 @@ async fn a_wiped_spare_is_refilled_around_a_damaged_key_which_waits_for_its_resc
         let status = dronedispatch(&["ring", "status", "--url", &cluster.front.url()])
             .await
             .unwrap_or_else(|error| error);
-        let parts = ["DAMAGED", "1 damaged key(s) on node-a have no quorum", "/damage/rescue"];
+        let parts = ["DAMAGED", "1 damaged key(s) on node-a have no quorum", "ring rescue"];
         (!parts.iter().all(|part| status.contains(part))).then_some(status)
     })
     .await;
@@ -117,13 +117,13 @@ async fn a_wiped_spare_is_refilled_around_a_damaged_key_which_waits_for_its_resc
         "{said}"
     );
 
-    let rescue = async || {
-        ok(cluster
-            .http
-            .post(cluster.url("/damage/rescue"))
-            .json(&json!({ "key": key })))
-        .await
-    };
+    let url = cluster.front.url();
+    let listed = dronedispatch(&["ring", "rescue", "--url", &url]).await.unwrap();
+    assert!(
+        listed.contains(&format!("{key:?} (data) is damaged on node-a")),
+        "{listed}"
+    );
+    let rescue = async || dronedispatch(&["ring", "rescue", &key, "--url", &url]).await.is_ok();
     wait_until(HUNG_AFTER, "the key is rescued", rescue).await;
     cluster.heals().await;
 }

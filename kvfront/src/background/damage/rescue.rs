@@ -13,7 +13,7 @@ use crate::coordinator::Front;
 /// Why a key was not rescued.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum RescueError {
-    #[error("key: {0:?} needs no rescue; expected a key that GET /damage lists as not restorable")]
+    #[error("key: {0:?} needs no rescue; expected a key and kind that GET /damage lists as not restorable")]
     NotNeeded(String),
     #[error("the rescue did not finish, and can be repeated: {0}")]
     Interrupted(String),

@@ -238,8 +238,14 @@ impl Outage for snapshot::client::Error {
 
 /// Retries a call during an outage.
 async fn with_retries<T, E: Outage, Call: Future<Output = Result<T, E>>>(call: impl Fn() -> Call) -> Result<T, E> {
-    let begun = Instant::now();
+    let (begun, mut is_announced) = (Instant::now(), false);
     loop {
+        if !is_announced && begun.elapsed() >= PROGRESS_EVERY {
+            is_announced = true;
+            screen::complain(&format!(
+                "waiting up to {OUTAGE_MAX:?} for an outage to end; `dronedispatch doctor` shows its cause"
+            ));
+        }
         match call().await {
             Err(error) if error.is_outage() && begun.elapsed() < OUTAGE_MAX => tokio::time::sleep(RETRY_PAUSE).await,
             result => return result,

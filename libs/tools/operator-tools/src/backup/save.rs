@@ -224,10 +224,7 @@ mod tests {
         })
         .context("no backup was written");
         let text = with_rescue_advice(error).to_string();
-        assert!(
-            text.contains("--from-nodes") && text.contains("/damage/rescue"),
-            "{text}"
-        );
+        assert!(text.contains("--from-nodes") && text.contains("ring rescue"), "{text}");
     }
 
     #[test]

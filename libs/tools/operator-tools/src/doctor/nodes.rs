@@ -166,7 +166,7 @@ mod tests {
     #[test]
     fn damage_is_a_fault_only_if_it_does_not_heal() {
         for (field, value, expected, remedy) in [
-            ("unrestorable", json!(1), State::Ill, "/damage/rescue"),
+            ("unrestorable", json!(1), State::Ill, "ring rescue"),
             ("keys", json!(2), State::Hint, "restores them"),
             ("salvaged", json!(true), State::Hint, "refills it"),
             ("found", json!(1), State::Hint, "check its disk"),

@@ -6,7 +6,7 @@ use kv_api::NodeDamage;
 pub(crate) const RUNBOOK: &str = "docs/operations/operations.md, \"A disk returns wrong bytes\"";
 /// The remedy for keys that no quorum can read.
 pub(crate) const RESCUE_KEYS: &str =
-    "kvfront's `GET /damage` lists them, and `POST /damage/rescue` accepts a key's newest surviving copy";
+    "`dronedispatch ring rescue` lists them, and with a key accepts its newest surviving copy";
 
 /// One consequence of damage.
 pub(crate) struct Problem {
@@ -44,7 +44,7 @@ pub(crate) fn problems(name: &str, damage: &NodeDamage) -> Vec<Problem> {
     if damage.salvaged {
         problems.push(warning(
             format!("the database of {name} was damaged, so it counts as a lost disk"),
-            "keep the other nodes up while kvfront refills it",
+            "keep the other nodes up while kvfront refills it; without a quorum, use `backup --from-nodes`",
         ));
     }
     if damage.found > 0 {

@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use http_client::{Client, Credentials, Error, Method, Options, Request, StatusCode};
-use kv_api::{ErrorBody, RingBody, RingStatus};
+use kv_api::{DamageReport, ErrorBody, RescueAnswer, RescueBody, RingBody, RingStatus};
 use serde::Deserialize;
+use serde::de::DeserializeOwned;
 
 use super::failure::Failure;
 
@@ -114,11 +115,28 @@ impl Kvfronts {
         result.inspect_err(|_| self.move_on())
     }
 
+    /// `GET /damage`
+    pub(super) async fn damage(&self) -> Result<DamageReport, Miss> {
+        let url = &self.urls[self.current];
+        self.exchange(url, self.client.get(format!("{url}/damage")).timeout(WRITE_TIMEOUT))
+            .await
+    }
+
+    /// `POST /damage/rescue`
+    pub(super) async fn rescue(&self, body: &RescueBody) -> Result<RescueAnswer, Miss> {
+        let url = &self.urls[self.current];
+        let request = self
+            .client
+            .request(Method::POST, format!("{url}/damage/rescue"))
+            .json(body);
+        self.exchange(url, request.timeout(WRITE_TIMEOUT)).await
+    }
+
     async fn status_at(&self, url: &str) -> Result<RingStatus, Miss> {
         self.exchange(url, self.client.get(format!("{url}/ring/change"))).await
     }
 
-    async fn exchange(&self, url: &str, request: Request<'_>) -> Result<RingStatus, Miss> {
+    async fn exchange<T: DeserializeOwned>(&self, url: &str, request: Request<'_>) -> Result<T, Miss> {
         let failed = |error: Error| {
             let why = format!("no response from {url}: {error}");
             match error {
@@ -131,7 +149,7 @@ impl Kvfronts {
         let code = response.status();
         let body = response.bytes().await.map_err(failed)?;
         if code.is_success() {
-            let unreadable = |error| Miss::Unclear(format!("the response of {url} is not a ring status: {error}"));
+            let unreadable = |error| Miss::Unclear(format!("the response of {url} is not a kvfront's: {error}"));
             return serde_json::from_slice(&body).map_err(unreadable);
         }
         let ErrorBody { detail, outcome } = serde_json::from_slice(&body).unwrap_or_else(|_| ErrorBody {
@@ -178,7 +196,7 @@ impl Kvfronts {
                 "{url} keeps its keys in etcd, which has no ring; change its members with `etcdctl member`"
             )),
             Ok(Engine::Kvstore) => Miss::Unable(format!(
-                "{url} is a kvfront of an older release, whose ring cannot change; upgrade all kvstores and kvfronts first"
+                "{url} is a kvfront of an older release, which cannot do this; upgrade all kvstores and kvfronts first"
             )),
             Err(_) => Miss::Unable(format!("{said}; a kvfront of this release is expected there (--url)")),
         }

@@ -13,6 +13,7 @@ mod meter;
 pub(crate) mod progress;
 mod report;
 mod requests;
+mod rescue;
 #[cfg(test)]
 mod tests;
 mod tolerance;
@@ -22,6 +23,7 @@ use std::time::Duration;
 
 use clap::{Args as ClapArgs, Subcommand};
 use kv_api::{RingPhase, RingStatus};
+use serde::Serialize;
 use service::Shutdown;
 use service::auth::ClientArgs;
 use service::settings::at_least_one;
@@ -129,6 +131,11 @@ enum Action {
     },
     /// Abort the running change and keep the old ring. No data is lost
     Abandon,
+    /// List the damaged keys that no quorum can read, or accept the newest surviving copy of one. That can undo writes
+    Rescue {
+        /// The key, or the name of the lock
+        key: Option<String>,
+    },
 }
 
 #[derive(Debug, ClapArgs)]
@@ -152,7 +159,21 @@ pub fn main(args: &Args) -> ExitCode {
 }
 
 async fn run_command(args: &Args, shutdown: Shutdown) -> anyhow::Result<u8> {
-    let result = act(args, &shutdown).await;
+    if let Action::Rescue { key } = &args.action {
+        let rescue = async { rescue::run(args.connect().await?, key.as_deref()).await };
+        let result = unless_stopped(&shutdown, Failure::StoppedMidway, rescue).await;
+        return print(args, result, rescue::Rescue::text, |_| 0);
+    }
+    print(args, act(args, &shutdown).await, Report::text, Report::exit_code)
+}
+
+/// Prints a result, and returns the exit code.
+fn print<T: Serialize>(
+    args: &Args,
+    result: Result<T, Failure>,
+    text: fn(&T) -> String,
+    exit_code: fn(&T) -> u8,
+) -> anyhow::Result<u8> {
     if args.json {
         let json = match &result {
             Ok(report) => serde_json::to_string(report)?,
@@ -161,10 +182,10 @@ async fn run_command(args: &Args, shutdown: Shutdown) -> anyhow::Result<u8> {
         screen::answer(&format!("{json}\n"))?;
     }
     match result {
-        Ok(report) if args.json => Ok(report.exit_code()),
+        Ok(report) if args.json => Ok(exit_code(&report)),
         Ok(report) => {
-            screen::answer(&report.text())?;
-            Ok(report.exit_code())
+            screen::answer(&text(&report))?;
+            Ok(exit_code(&report))
         }
         Err(failure) => {
             screen::complain(&format!("error: {failure}"));
@@ -188,6 +209,7 @@ async fn act(args: &Args, shutdown: &Shutdown) -> Result<Report, Failure> {
         Action::Replace { pairs, waiting } => session.change(&Edit::replace(pairs)?, *waiting).await,
         Action::Rf { copies, waiting } => session.change(&Edit::rf(*copies), *waiting).await,
         Action::Abandon => session.abandon().await,
+        Action::Rescue { .. } => unreachable!("run_command handles a rescue, which has another report"),
     }
 }
 
@@ -198,7 +220,7 @@ impl Args {
         let credentials = Connection::credentials(&target, &self.client, Some(&self.source));
         let kvfronts = Kvfronts::new(&target.url, &credentials.map_err(usage)?)?;
         let effect = match self.action {
-            Action::Status { .. } => Effect::Harmless,
+            Action::Status { .. } | Action::Rescue { key: None } => Effect::Harmless,
             _ => Effect::Destructive,
         };
         let confirmed = target.confirm(effect).await;
