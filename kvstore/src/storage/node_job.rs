@@ -11,7 +11,7 @@ use super::error::StoreError;
 use super::heap::HeapError;
 use super::job::CommitError;
 use super::node_row;
-use super::rows;
+use super::rows::{self, Stored};
 use super::writer::{Writer, not_written};
 
 /// Most nodes remembered: far more than a cluster has.
@@ -129,6 +129,7 @@ impl Writer {
         // A refill relies on the lists of this node, and would take a key that they omit for absent.
         sum_keys(&self.connection, |_| {})?.verify(self.node.key_sum)?;
         let mut tree = self.shared.tree.copy();
+        let mut unreadable = Vec::new();
         let (mut after_commit, mut after_key) = (0_i64, String::new());
         loop {
             let mut statement = self.connection.prepare_cached(sql)?;
@@ -146,8 +147,10 @@ impl Writer {
                         let key = key.as_text().to_owned();
                         return Err(HeapError::Missing { key });
                     }
-                    // The node goes on abstaining for the key.
-                    Err(_) => continue,
+                    Err(_) => {
+                        unreadable.push(key.clone());
+                        continue;
+                    }
                 };
                 let record = &stored.record;
                 if drop.drops(record.accepted, record.promised) {
@@ -163,8 +166,25 @@ impl Writer {
                 }
             }
         }
+        self.replace_by_placeholders(unreadable)?;
         dropped.tree = Some(tree);
         Ok(dropped)
+    }
+
+    /// These records may be among those to drop, so they must not count if they become readable again. The node goes on abstaining.
+    fn replace_by_placeholders(&mut self, mut keys: Vec<Key>) -> Result<(), HeapError> {
+        let on_disk = |key: &Key| self.shared.view.location(key.as_text())?.read_again(key).ok();
+        keys.retain(|key| !on_disk(key).is_some_and(|stored| stored.is_placeholder()));
+        if keys.is_empty() {
+            return Ok(());
+        }
+        let placeholder = Stored::placeholder(self.node.commit);
+        for key in &keys {
+            self.shared.tree.outdate(key);
+            rows::put_key(&self.connection, key, &placeholder)?;
+            self.heap.put(key, &placeholder)?;
+        }
+        self.heap.mark(&self.connection)
     }
 }
 

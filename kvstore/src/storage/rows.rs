@@ -217,7 +217,8 @@ pub(crate) fn put_key(connection: &Connection, key: &Key, stored: &Stored) -> ru
     connection.prepare_cached(sql)?.execute(params![
         key.as_text(),
         is_hint(stored).then_some(commit),
-        may_end(&stored.record).then_some(commit),
+        // A placeholder may share its commit number, and lists resume by that number.
+        (may_end(&stored.record) && !stored.is_placeholder()).then_some(commit),
         ends_at_ms(&stored.record).map(signed_ms),
     ])?;
     Ok(())

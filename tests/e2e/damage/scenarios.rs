@@ -1,7 +1,5 @@
 //! Damage that looks like valid data, damage that nobody reads, and damage together with a second failure.
 
-use serde_json::json;
-
 use super::blocks::{DATABASE, positions};
 use super::cluster::{Cluster, account, list, until_none};
 use super::faults::overwrite;

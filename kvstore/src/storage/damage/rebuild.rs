@@ -332,7 +332,12 @@ fn list_records(
         let mut written = Ok(());
         let items = manifest::survey(&content, |entry| {
             let counts = written.is_ok() && counts(KeySum::of(entry.key), entry.commit);
-            if counts && let (Some(key), Ok(stored)) = (Key::from_text(entry.key), entry.stored(0)) {
+            if counts
+                && let (Some(key), Ok(stored)) = (
+                    Key::from_text(entry.key),
+                    entry.digest().and_then(|digest| entry.stored(digest)),
+                )
+            {
                 written = rows::put_key(new, &key, &stored);
             }
             counts

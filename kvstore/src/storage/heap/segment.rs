@@ -103,7 +103,7 @@ impl Entry<'_> {
     }
 
     /// See [`copy_digest`].
-    pub(super) fn digest(&self) -> Result<u64, String> {
+    pub(crate) fn digest(&self) -> Result<u64, String> {
         let (accepted, version) = (self.accepted.ballot(), self.version.ballot());
         if accepted.is_zero() && self.value.is_some() {
             return Ok(DAMAGED);

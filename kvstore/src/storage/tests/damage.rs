@@ -384,6 +384,30 @@ async fn a_salvaged_node_votes_only_after_a_refill_and_abstains_for_what_that_la
     assert!(abstains(&all(&store).await[5]));
 }
 
+#[tokio::test]
+async fn a_stale_record_that_is_unreadable_during_a_refill_never_counts_again() {
+    let bench = uncached();
+    let store = filled(&bench).await;
+    let (incarnation, above) = (store.progress().incarnation, ballot(100));
+    let refill = NodeRequest::Refill {
+        incarnation,
+        if_commit_below: None,
+        generation: 2,
+        above,
+    };
+    let incarnation = store.node(refill, EPOCH).await.unwrap().1.incarnation;
+    let files = replace(&segments(&bench.path()), "new-007", "NEW-007");
+    assert!(
+        store
+            .node(NodeRequest::Vote { incarnation, above }, EPOCH)
+            .await
+            .unwrap()
+            .0
+    );
+    replace(&files, "NEW-007", "new-007");
+    assert_eq!(damaged(&bench.open_at(&crash(&bench)).await), [key(7)]);
+}
+
 #[derive(Debug, Clone)]
 enum Fault {
     Flip(u8),
