@@ -5,7 +5,7 @@
 STEPS='
 shell      |  120 | shellcheck python3 git | shell scripts: shellcheck; links and paths in the docs; scripts/roll-kvstores
 fmt        |  120 | cargo | formatting
-lint       |  600 | python3 git | Python: ruff and mypy; JavaScript: Biome; the rules in tests/lint
+lint       |  600 | python3 git | Python: ruff and mypy; JavaScript: Biome; actionlint; the rules in tests/lint
 build      | 3600 | cargo | programs and tests, in the dev profile that all later steps share
 clippy     | 1500 | cargo | lints of the whole workspace; warnings are errors
 unit       | 2700 | cargo + python3 rabbitmq-server psql openssl etcd etcdctl sftp-server sshd pgbouncer | the tests of each crate; with --all also on real servers
@@ -13,12 +13,12 @@ recorded   |  900 | python3 psql | responses, messages and rows of distributor a
 channels   |  900 | python3 psql pgbouncer | the channels of the distributor against servers and clients that others wrote, on both databases
 e2e        | 2700 | + python3 go rabbitmq-server strace psql etcd etcdctl | the whole system over real processes; with --all also real servers and long fault runs
 python     |  600 | python3 git | the Python package against real programs; its models, its installation and its manual
-examples   |  600 | python3 | the example drones of the manual; the MAVLink bridge with a scripted vehicle
+examples   |  600 | python3 wrk ab curl jq | the example drones and load tests of the manual; the MAVLink bridge with a scripted vehicle
 secure     |  600 | python3 curl openssl | a closed installation: keys, rights, tenants, JWT, TLS
 terminal   |  300 | python3 tmux | commands in a real terminal
 page       | 1800 | chromium nginx caddy pdftotext etcd etcdctl python3 | the dashboard in Chromium
 simulate   |  600 | | simulated clusters, judged by the linearizability checker: 10 s, or 60 with --all (SIMULATE_SEC)
-compose    | 1500 | docker docker-compose python3 strip openssl curl | the whole system in containers
+compose    | 1500 | docker docker-compose python3 strip openssl curl zsh | the whole system in containers
 demo       | 1800 | cargo python3 | the build without webhooks, workflows and most tools
 packages   | 1800 | cargo docker dpkg-deb objdump strip python3 systemd-analyze | each way to install, on a machine that never saw the checkout
 api        | 1500 | python3 | the public API against its own document, with generated requests
@@ -54,7 +54,11 @@ step_shell() {
 step_fmt() {
   cargo fmt --all --check -- -l || { echo "these files are not formatted; 'cargo fmt --all' does it"; return 1; }
 }
-step_lint() { scripts/lint && "$(tests/venv tests/requirements.txt)/bin/pytest" tests/lint; }
+step_lint() {
+  scripts/lint
+  "$(tests/conda tests/lint/conda.txt)/bin/actionlint" .github/workflows/*.yml
+  "$(tests/venv tests/requirements.txt)/bin/pytest" tests/lint
+}
 step_build() {
   local text='"([^"]*)"' tab=$'\t'
   cargo build "${WORKSPACE[@]}" --bins --tests --message-format json-render-diagnostics |

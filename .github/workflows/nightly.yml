@@ -1,0 +1,22 @@
+name: nightly
+on:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+permissions:
+  contents: read
+
+jobs:
+  all:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 240
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # tests install from this clone's git URL
+      - run: .github/with-rust scripts/test --all --keep-going
+      - if: failure()
+        uses: actions/upload-artifact@v6
+        with:
+          name: logs
+          path: target/test-logs
