@@ -11,6 +11,7 @@ images:
 # Settings of all programs: docs/reference/settings.md
 configMapGenerator:
   - name: settings
+    options: { immutable: true } # an edit in the cluster would restart nothing
     literals:
       # Change this only to the value that `dronedispatch ring` prints.
       - BACKENDS=a=http://kvstore-0.kvstore:9000,b=http://kvstore-1.kvstore:9000,c=http://kvstore-2.kvstore:9000

@@ -11,6 +11,8 @@ spec:
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
+      # The image's user `rabbitmq`.
+      securityContext: { runAsNonRoot: true, runAsUser: 999, runAsGroup: 999, seccompProfile: { type: RuntimeDefault } }
       containers:
         - name: rabbitmq
           image: rabbitmq:4.2-management
@@ -20,6 +22,7 @@ spec:
           ports: [{ containerPort: 5672 }]
           readinessProbe: { tcpSocket: { port: 5672 } }
           resources: { requests: { cpu: 100m, memory: 256Mi }, limits: { memory: 512Mi } }
+          securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: [ALL] } }
 ---
 apiVersion: v1
 kind: Service

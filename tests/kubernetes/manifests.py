@@ -26,6 +26,23 @@ def check_schemas(checks, objects):
         checks.check(f"{len(objects)} objects are valid for Kubernetes 1.{minor}", len(objects) > 0)
 
 
+def is_restricted(pod: dict) -> bool:
+    """Whether a pod has the settings that the Pod Security level `restricted` requires."""
+    of_pod = {"runAsNonRoot": True, "seccompProfile": {"type": "RuntimeDefault"}}
+    of_container = {"allowPrivilegeEscalation": False, "capabilities": {"drop": ["ALL"]}}
+    parts = [(pod, of_pod), *((container, of_container) for container in pod["containers"])]
+    return all(required.items() <= part.get("securityContext", {}).items() for part, required in parts)
+
+
+def check_one_node(checks: Checks) -> None:
+    objects = list(yaml.safe_load_all(command(["kubectl", "kustomize", "deploy/kubernetes-one-node"])))
+    check_schemas(checks, objects)
+    pods = [one["spec"]["template"]["spec"] for one in objects for _ in range(one.get("spec", {}).get("replicas", 0))]
+    millicores = sum(int(container["resources"]["requests"]["cpu"].removesuffix("m")) for pod in pods for container in pod["containers"])
+    checks.check(f"{len(pods)} pods fit one core of one node", 0 < millicores <= 1000 and not any(pod.get("affinity") for pod in pods))
+    checks.check("they meet the Pod Security level restricted", all(map(is_restricted, pods)))
+
+
 def start_pod(stack, objects, workload, number):
     """Starts one replica under the names that its Service gives it. Returns the URL of its readiness probe, if it has one."""
     template, name = workload["spec"]["template"], f"{workload['metadata']['name']}-{number}"
@@ -71,6 +88,7 @@ def main():
     checks = Checks("kubernetes")
     objects = list(yaml.safe_load_all(command(["kubectl", "kustomize", "deploy/kubernetes"])))
     check_schemas(checks, objects)
+    check_one_node(checks)
     check_pods(checks, objects)
     print(f"{checks.passed} passed, {checks.failed} failed")
     return 1 if checks.failed else 0
