@@ -8,7 +8,9 @@ from harness import GATEWAYS, ROOT, UP_SEC, Failed, System, http
 from one_process import Checks, promised, wait_for
 
 # How the blocks begin that the page gives for the single process only.
-SINGLE_PROCESS = ("export PATH=", "dronedispatch & ")
+SINGLE_PROCESS = ("export PATH=", "dronedispatch --chaos ")
+# Sections alternate between these, so that the helpers run in both at no extra cost.
+SHELLS = (["bash"], ["zsh", "-f"])
 ACCEPTED = r'HTTP/1.1 20[01].*?"id":"([^"]+)"'
 OUTAGE_SEC = 2  # the longest that requests may fail when one kvstore dies
 SETTLE_SEC = 120  # until the system has reacted to a fault or to its end
@@ -40,7 +42,7 @@ class Page:
     def run(self, *commands: str, may_fail: bool = False) -> str:
         """Both outputs of the commands, in one shell."""
         done = subprocess.run(
-            ["bash", "-ec", self.prelude + "\n".join(commands)],
+            [*SHELLS[len(self.left) % len(SHELLS)], "-ec", self.prelude + "\n".join(commands)],
             cwd=self.system.folder,
             env=self.system.environment,
             stdin=subprocess.DEVNULL,
@@ -228,9 +230,9 @@ def clients_compete(page: Page) -> None:
 
 
 def everything_crashes(page: Page) -> None:
-    order, kill, up, again = page.take("Everything crashes")
+    order, kill, up, wait, again = page.take("Everything crashes")
     five = page.expect("an order is accepted before the crash", order, ACCEPTED)
-    page.run(kill, up)
+    page.run(kill, up, wait)
     page.expect("its repeat after the crash gives the same order", again, f"HTTP/1.1 200.*{five}", SETTLE_SEC)
     gateways = page.system.containers("gateway")
     page.checks.check(f"a plain `up -d` keeps {GATEWAYS} gateways", len(gateways) == GATEWAYS, gateways)
