@@ -5,13 +5,15 @@
 
 use std::fmt::Write as _;
 use std::io::{self, IsTerminal, Write as _};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::os::unix::fs::FileTypeExt as _;
+use std::sync::{LazyLock, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use kv_api::{RingPhase, RingStatus};
 use serde_json::Value;
 use service::Shutdown;
 use service::secrets::hide_passwords;
+use service::settings::is_set;
 use service::visible::visible_in_line;
 
 use crate::ring::RingClient;
@@ -25,6 +27,11 @@ const ASK_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The live line on the terminal; empty when there is none. Writers hold the lock while they print above it.
 static LIVE_LINE: Mutex<String> = Mutex::new(String::new());
+
+/// Whether standard output carries the access log. Programs parse that, so it gets nothing else.
+static HAS_ACCESS_LOG: LazyLock<bool> = LazyLock::new(|| {
+    is_set("ACCESS_LOG") && !std::env::var("ACCESS_LOG").is_ok_and(|format| format.trim().eq_ignore_ascii_case("off"))
+});
 
 /// Clears the terminal's current line.
 const CLEAR_LINE: &[u8] = b"\r\x1b[2K";
@@ -64,9 +71,27 @@ pub fn say_error(message: &str) {
     let _ = writeln!(Above(io::stderr()), "{message}");
 }
 
-/// Prints a line on standard output.
+/// Prints a line on standard output, or on standard error if `ACCESS_LOG` is on.
 pub fn say(line: &str) {
-    let _ = Above(io::stdout()).write_all(format!("{line}\n").as_bytes());
+    let _ = Above(console()).write_all(format!("{line}\n").as_bytes());
+}
+
+/// The stream of the banner and the status.
+fn console() -> Box<dyn io::Write> {
+    if *HAS_ACCESS_LOG {
+        Box::new(io::stderr())
+    } else {
+        Box::new(io::stdout())
+    }
+}
+
+fn can_show_live() -> bool {
+    if !*HAS_ACCESS_LOG {
+        return io::stdout().is_terminal();
+    }
+    // The reader of a pipe, such as `jq`, would print into the middle of the live line.
+    let is_piped = std::fs::metadata("/dev/stdout").is_ok_and(|out| out.file_type().is_fifo());
+    io::stderr().is_terminal() && !is_piped
 }
 
 fn live_line() -> MutexGuard<'static, String> {
@@ -81,13 +106,13 @@ fn in_place(line: &str) -> Vec<u8> {
 }
 
 fn show_live(bytes: &[u8]) {
-    let mut out = io::stdout().lock();
+    let mut out = console();
     let _ = out.write_all(bytes).and_then(|()| out.flush());
 }
 
 /// Renews the line until `shutdown`, from the figures at `stats_url`. With etcd there is no `ring`.
 pub async fn show(client: http_client::Client, stats_url: String, ring: Option<RingClient>, shutdown: Shutdown) {
-    let is_live = io::stdout().is_terminal();
+    let is_live = can_show_live();
     let every = if is_live { LIVE_EVERY } else { PLAIN_EVERY };
     let mut last = String::new();
     while shutdown.sleep(every).await {
