@@ -14,6 +14,7 @@
 #   --max-error-percent N   threshold of errors, which are answers of 500 and above, or none (499) [1]
 #   --max-p95-ms N          threshold of the 95th percentile, or off [300]
 #   --max-p99-ms N          threshold of the 99th percentile, or off [1000]
+#   --max-rejected-percent N  threshold of 4xx responses, including 429 [50]
 #   --min-requests N        fewer requests prove nothing [1]
 #   --url URL               take the thresholds from GET /slo of this lb
 #   --json                  an object per interval, and one of the whole run
@@ -23,8 +24,8 @@
 set -euo pipefail
 here=$(cd "$(dirname "$0")/.." && pwd)
 
-# A program from before --live takes a log that breaks off for a success.
-can() { [[ $("$@" slo-watch --help </dev/null 2>/dev/null) == *--live* ]]; }
+# A program from before this flag takes health probes and rejected requests for a success.
+can() { [[ $("$@" slo-watch --help </dev/null 2>/dev/null) == *--max-rejected-percent* ]]; }
 
 if [ -n "${DRONEDISPATCH:-}" ]; then exec "$DRONEDISPATCH" slo-watch "$@"; fi
 target=${CARGO_TARGET_DIR:-$here/target}

@@ -16,6 +16,7 @@ mod released_api;
 mod released_flags;
 mod ring;
 mod settings;
+mod slo;
 mod targets;
 
 use std::io::{Read as _, Write as _};

@@ -9,8 +9,10 @@ use clap::Args as ClapArgs;
 use serde::Serialize;
 use service::Shutdown;
 use service::auth::ClientArgs;
+use service::clock::system_clock;
 use slo::intervals::{Intervals, PathFilter, Row, Thresholds};
 use slo::spec::Of;
+use slo::statuses::{Basis, MAX_REJECTED_PERCENT};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
 
 use crate::connection::{Lookup, Target};
@@ -32,7 +34,7 @@ const TIME_MAX_SEC: f64 = 315_360_000.0;
 ///
 /// Reports each interval and the whole run. It sends no requests, except one with --url. Reads all log formats, and
 /// skips event streams, whose duration is not a latency. Rate-limited requests (429) are counted separately, not as
-/// errors.
+/// errors. Health probes count only if they fail, or if --path names them.
 #[derive(Debug, Clone, ClapArgs)]
 pub struct Args {
     /// The access log: a file, or - for standard input; without it `docker compose logs -f lb` is followed from now on, until Ctrl-C
@@ -75,6 +77,10 @@ pub struct Args {
     #[arg(long, default_value = "1000", value_parser = number_or_off, value_name = "N")]
     pub max_p99_ms: f64,
 
+    /// Largest share of rejected requests (4xx, including 429) with which the result can be a success, percent
+    #[arg(long, default_value_t = MAX_REJECTED_PERCENT, value_parser = number, value_name = "N")]
+    pub max_rejected_percent: f64,
+
     /// Minimum number of requests for a valid result
     #[arg(long, default_value = "1", value_parser = number, value_name = "N")]
     pub min_requests: f64,
@@ -96,6 +102,8 @@ pub struct Args {
 #[derive(Serialize)]
 struct RunSummary {
     total: Row,
+    #[serde(flatten)]
+    basis: Basis,
     /// Lines that were not counted: event streams and other formats.
     others: u64,
     /// With `--assert`: thresholds that were missed.
@@ -118,6 +126,7 @@ async fn watch(args: &Args, shutdown: Shutdown) -> anyhow::Result<u8> {
     let mut intervals = Intervals::new(filter);
     let mut unseen = Vec::new();
     count(args, &mut intervals, &mut unseen, &shutdown).await?;
+    let _ = print_rows(args, &intervals.last_rows());
     if let Some(reason) = intervals.unreadable() {
         screen::complain(&format!("slo-watch: {reason}"));
     }
@@ -126,7 +135,10 @@ async fn watch(args: &Args, shutdown: Shutdown) -> anyhow::Result<u8> {
             screen::complain(&format!("slo-watch: {what}"));
         }
     }
-    let missed = args.assert.then(|| [unseen, intervals.misses(&thresholds)].concat());
+    let rejected = intervals.basis().statuses.too_many_rejected(args.max_rejected_percent);
+    let missed = args
+        .assert
+        .then(|| [unseen, intervals.misses(&thresholds), Vec::from_iter(rejected)].concat());
     let code = if missed.as_ref().is_some_and(|missed| !missed.is_empty()) {
         MISSED
     } else {
@@ -135,6 +147,7 @@ async fn watch(args: &Args, shutdown: Shutdown) -> anyhow::Result<u8> {
     let text = if args.json {
         let whole = RunSummary {
             total: intervals.all(),
+            basis: intervals.basis().clone(),
             others: intervals.others(),
             missed,
         };
@@ -144,12 +157,19 @@ async fn watch(args: &Args, shutdown: Shutdown) -> anyhow::Result<u8> {
     };
     // If nobody reads the pipe any more, nothing is lost: the exit code has the result too.
     let _ = screen::print(&text);
+    if !args.assert && !args.json {
+        // Without a verdict, scripts take the total from the end of standard output.
+        intervals.basis().text().lines().for_each(screen::complain);
+    }
     Ok(code)
 }
 
 /// The figures of the whole run, and the missed thresholds if they were asked for.
 fn as_text(intervals: &Intervals, missed: Option<&[String]>) -> String {
     let mut text = format!("{}\n", intervals.total());
+    if missed.is_some() {
+        text.push_str(&format!("{}\n", intervals.basis().text()));
+    }
     for miss in missed.unwrap_or_default() {
         text.push_str(&format!("SLO missed: {miss}\n"));
     }
@@ -157,6 +177,18 @@ fn as_text(intervals: &Intervals, missed: Option<&[String]>) -> String {
         text.push_str("SLO met\n");
     }
     text
+}
+
+fn print_rows(args: &Args, rows: &[Row]) -> anyhow::Result<()> {
+    for row in rows {
+        let row = if args.json {
+            serde_json::to_string(row)?
+        } else {
+            row.to_string()
+        };
+        screen::print(&format!("{row}\n"))?;
+    }
+    Ok(())
 }
 
 /// Counts until the logs end, Ctrl-C, or the end of the duration. Adds to `unseen` what it should have read but did not.
@@ -177,7 +209,17 @@ async fn count(
         // A closed pipe must not end the run with success: the exit code is the verdict.
         let _ = screen::print(&format!("{}\n", Intervals::header()));
     }
-    let mut ticks = interval(Duration::from_secs_f64(args.interval.max(INTERVAL_MIN_SEC)));
+    let period = Duration::from_secs_f64(args.interval.max(INTERVAL_MIN_SEC));
+    if !is_compose && !args.live {
+        // A pipe may continue with the present, whose rows must also appear when no line arrives.
+        let before_ms = if source(name).file_len().is_some() {
+            u64::MAX
+        } else {
+            system_clock()()
+        };
+        intervals.group_past(before_ms, u64::try_from(period.as_millis())?);
+    }
+    let mut ticks = interval(period);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     ticks.tick().await; // the first comes at once
     let start = Instant::now();
@@ -194,9 +236,7 @@ async fn count(
         let piece = tokio::select! {
             piece = pieces.recv() => piece,
             _ = ticks.tick() => {
-                let row = intervals.tick(&local_time());
-                let row = if args.json { serde_json::to_string(&row)? } else { row.to_string() };
-                if screen::print(&format!("{row}\n")).is_err() {
+                if print_rows(args, &intervals.tick_all(&local_time())).is_err() {
                     unseen.extend(args.assert.then(|| early("the output was closed")));
                     break;
                 }
@@ -213,6 +253,7 @@ async fn count(
         match &piece {
             Some(piece) if !piece.is_empty() => {
                 intervals.feed(piece);
+                let _ = print_rows(args, &intervals.past_rows());
                 continue;
             }
             Some(_) => {}

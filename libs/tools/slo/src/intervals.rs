@@ -1,14 +1,22 @@
 //! Requests, errors and percentiles per interval and for the whole run, compared with simple thresholds. This is the
 //! output of `tests/slo_watch.sh`.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::Serialize;
 
-use crate::histogram::Histogram;
-use crate::line::{Line, Request, Tenths, is_damaged};
+use crate::histogram::{Histogram, Sparse};
+use crate::line::{Line, Request, TOO_MANY_REQUESTS, Tenths, is_damaged};
 use crate::log::{Log, Unreadable};
 use crate::spec::{Objective, Of};
+use crate::statuses::{Basis, selects};
+use crate::time;
+
+/// Most past intervals that stay open for lines that are out of order, as those of several files or containers are.
+const OPEN_INTERVALS_MAX: usize = 1_024;
+/// Most empty rows for one gap in a log.
+const EMPTY_ROWS_MAX: usize = 60;
 
 /// A filter for requests: it returns true for the paths that count.
 pub type PathFilter = Box<dyn Fn(&[u8]) -> bool>;
@@ -91,11 +99,60 @@ impl fmt::Display for Row {
 
 /// The figures of one interval, or of the whole run.
 #[derive(Debug, Default)]
-struct Figures {
+struct Figures<L = Histogram> {
     count: u64,
     errors: u64,
     limited: u64,
-    latencies: Histogram,
+    latencies: L,
+}
+
+/// Requests that are grouped by the time in their line, and not by their arrival.
+#[derive(Debug, Default)]
+struct Past {
+    /// Only requests before this time, in Unix milliseconds.
+    before_ms: u64,
+    interval_ms: u64,
+    /// Intervals by their number since 1970.
+    open: BTreeMap<u64, Figures<Sparse>>,
+    last_closed: Option<u64>,
+    /// The rows of closed intervals, until the caller takes them.
+    rows: Vec<Row>,
+    /// Whether a request was added since the last call of [`Intervals::tick_all`].
+    has_grown: bool,
+}
+
+impl Past {
+    fn add(&mut self, request: &Request<'_>, at_ms: u64) {
+        let number = at_ms / self.interval_ms;
+        if self.last_closed.is_some_and(|last| number <= last) && !self.open.contains_key(&number) {
+            // The log begins again at an earlier time, and so do the rows.
+            self.close(0);
+            self.last_closed = None;
+        }
+        self.open.entry(number).or_default().add(request, Sparse::add);
+        self.has_grown = true;
+        self.close(OPEN_INTERVALS_MAX);
+    }
+
+    /// Turns all but the newest `keep` intervals into rows.
+    fn close(&mut self, keep: usize) {
+        while self.open.len() > keep
+            && let Some((number, figures)) = self.open.pop_first()
+        {
+            let name = |number: u64| {
+                let end = time::show((number + 1).saturating_mul(self.interval_ms));
+                end.rsplit('T').next().unwrap_or_default().to_owned()
+            };
+            let gap = self.last_closed.map_or(number, |last| last + 1)..number;
+            let mut dense = Figures::<Histogram>::default();
+            self.rows
+                .extend(gap.take(EMPTY_ROWS_MAX).map(|number| dense.row(&name(number))));
+            (dense.count, dense.errors, dense.limited) = (figures.count, figures.errors, figures.limited);
+            dense.latencies.merge(&figures.latencies);
+            self.rows.push(dense.row(&name(number)));
+            self.last_closed = Some(number);
+        }
+    }
 }
 
 /// Counts, interval by interval.
@@ -105,6 +162,8 @@ pub struct Intervals {
     log: Log,
     now: Figures,
     all: Figures,
+    past: Past,
+    basis: Basis,
     others: u64,
     /// Requests whose line cannot be read.
     damaged: u64,
@@ -129,6 +188,13 @@ impl Intervals {
             filter,
             ..Self::default()
         }
+    }
+
+    /// From now on, requests with a time before `before_ms` are grouped by that time. Their rows are named in UTC, and
+    /// come from [`Self::past_rows`], [`Self::tick_all`] and [`Self::last_rows`].
+    pub fn group_past(&mut self, before_ms: u64, interval_ms: u64) {
+        self.past.before_ms = before_ms;
+        self.past.interval_ms = interval_ms.max(1);
     }
 
     /// The line above the figures.
@@ -168,11 +234,20 @@ impl Intervals {
     fn line(&mut self, line: Line<'_>, text: &[u8]) {
         match line {
             Line::Request(request) => {
-                if self.filter.as_ref().is_none_or(|accepts| accepts(request.path)) {
-                    self.now.add(&request);
-                    self.all.add(&request);
-                    self.without_latency += u64::from(request.took.is_none());
+                let is_selected = selects(
+                    |path| self.filter.as_ref().is_none_or(|accepts| accepts(path)),
+                    &request,
+                );
+                self.basis.add(&request, is_selected);
+                if !is_selected {
+                    return;
                 }
+                match request.at_ms.filter(|at_ms| *at_ms < self.past.before_ms) {
+                    Some(at_ms) => self.past.add(&request, at_ms),
+                    None => self.now.add(&request, Histogram::add),
+                }
+                self.all.add(&request, Histogram::add);
+                self.without_latency += u64::from(request.took.is_none() && request.status != TOO_MANY_REQUESTS);
             }
             Line::Stream => self.others += 1,
             // Lines of other programs, and lb's own messages, are ignored. A line that looks like a request but cannot
@@ -188,6 +263,32 @@ impl Intervals {
     /// Ends an interval and returns its figures.
     pub fn tick(&mut self, name: &str) -> Row {
         std::mem::take(&mut self.now).row(name)
+    }
+
+    /// Takes the rows of the past intervals that are complete.
+    pub fn past_rows(&mut self) -> Vec<Row> {
+        std::mem::take(&mut self.past.rows)
+    }
+
+    /// Like [`Self::tick`], after the rows of the past. While only the past is being read, the present has no row.
+    pub fn tick_all(&mut self, name: &str) -> Vec<Row> {
+        let is_in_past = std::mem::take(&mut self.past.has_grown) && self.now.count == 0;
+        self.past.close(usize::from(is_in_past));
+        let mut rows = self.past_rows();
+        rows.extend((!is_in_past).then(|| self.tick(name)));
+        rows
+    }
+
+    /// Takes the remaining rows of the past, at the end of the input.
+    pub fn last_rows(&mut self) -> Vec<Row> {
+        self.past.close(0);
+        self.past_rows()
+    }
+
+    /// The statuses of the whole run, and the requests that did not count.
+    #[must_use]
+    pub fn basis(&self) -> &Basis {
+        &self.basis
     }
 
     /// The figures of the whole run.
@@ -233,9 +334,15 @@ impl Intervals {
             ));
         }
         let (percent, allowed) = (self.all.error_percent(), thresholds.max_error_percent);
+        // Rate-limited requests had no chance to fail, so they must not dilute the errors.
+        let admitted = count - limited;
         if percent > allowed {
             missed.push(format!("{percent:.2}% errors, allowed {allowed}%"));
-        } else if damaged > 0 && 100.0 * as_number(errors + damaged) / as_number(count + damaged) > allowed {
+        } else if admitted > 0 && 100.0 * as_number(errors) / as_number(admitted) > allowed {
+            missed.push(format!(
+                "{errors} errors in the {admitted} requests that were not rate-limited, allowed {allowed}%"
+            ));
+        } else if damaged > 0 && 100.0 * as_number(errors + damaged) / as_number(admitted + damaged) > allowed {
             missed.push(format!(
                 "the share of errors is unknown: {damaged} lines of requests are damaged"
             ));
@@ -258,14 +365,20 @@ impl Intervals {
     }
 }
 
-impl Figures {
-    fn add(&mut self, request: &Request<'_>) {
+impl<L> Figures<L> {
+    fn add(&mut self, request: &Request<'_>, add_latency: impl FnOnce(&mut L, Tenths)) {
         self.count += 1;
         self.errors += u64::from(request.has_failed());
-        self.limited += u64::from(request.status == 429);
-        request.took.into_iter().for_each(|took| self.latencies.add(took));
+        if request.status == TOO_MANY_REQUESTS {
+            // lb rejects at once, so these latencies would hide slow responses.
+            self.limited += 1;
+        } else if let Some(took) = request.took {
+            add_latency(&mut self.latencies, took);
+        }
     }
+}
 
+impl Figures {
     fn error_percent(&self) -> f64 {
         if self.count == 0 {
             0.0
@@ -333,6 +446,36 @@ mod tests {
         let all = intervals.all();
         assert_eq!((all.requests, all.p95_ms, intervals.others()), (100, Some(95.0), 2));
         assert!(intervals.misses(&LIMITS).is_empty());
+    }
+
+    fn feed_at(intervals: &mut Intervals, sec: u64) {
+        let time = crate::time::show(sec * 1_000);
+        intervals.feed(format!("lb-1  | {time} [access] GET /a 200 1.0ms\n").as_bytes());
+    }
+
+    #[test]
+    fn the_past_comes_before_the_present_and_gaps_are_bounded() {
+        let mut intervals = Intervals::new(None);
+        intervals.group_past(1_000_000_000, 10_000);
+        feed_at(&mut intervals, 5);
+        assert!(intervals.tick_all("now").is_empty(), "its interval may have more lines");
+        for sec in [6, 900_000, 1_000_000] {
+            feed_at(&mut intervals, sec);
+        }
+        let rows = intervals.tick_all("now");
+        assert_eq!(rows.len(), 3 + super::EMPTY_ROWS_MAX);
+        let filled = rows.iter().filter(|row| row.requests > 0);
+        let filled: Vec<_> = filled.map(|row| (row.time.as_str(), row.requests)).collect();
+        assert_eq!(filled, [("00:00:10Z", 2), ("10:00:10Z", 1), ("now", 1)]);
+    }
+
+    #[test]
+    fn a_long_log_that_begins_again_loses_no_request() {
+        let mut intervals = Intervals::new(None);
+        intervals.group_past(u64::MAX, 2_000);
+        (100..2_200).chain(0..100).for_each(|sec| feed_at(&mut intervals, sec));
+        let requests: Vec<_> = intervals.last_rows().iter().map(|row| row.requests).collect();
+        assert_eq!(requests, [2; 1_100]);
     }
 
     #[test]

@@ -10,7 +10,7 @@
 //! - [`histogram`]: latencies. [`window`]: counts of the last seconds.
 //! - [`spec`]: the objectives, from a file or the built-in ones.
 //! - [`tracker`]: counts events per objective. [`orders`]: events from orders.
-//! - [`report`]: the verdicts, as text and as JSON.
+//! - [`report`]: the verdicts, as text and as JSON. [`statuses`]: the requests that they are based on.
 //! - [`intervals`]: requests, errors and percentiles per interval.
 
 mod event;
@@ -24,6 +24,7 @@ pub mod orders;
 mod prefix;
 pub mod report;
 pub mod spec;
+pub mod statuses;
 pub mod tracker;
 pub mod window;
 

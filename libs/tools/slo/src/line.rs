@@ -46,12 +46,29 @@ pub struct Request<'a> {
 /// Paths of event streams, which the format `combined` does not mark.
 const STREAM_PATHS: [&[u8]; 2] = [b"/events", b"/watch"];
 
+/// Paths that monitors poll.
+const PROBE_PATHS: [&[u8]; 5] = [b"/health", b"/health/live", b"/ready", b"/ready/voting", b"/metrics"];
+
+/// The status of a rate-limited request.
+pub(crate) const TOO_MANY_REQUESTS: u16 = 429;
+/// The status that lb logs if the client disconnected before the response.
+pub(crate) const CLIENT_GONE: u16 = 499;
+
+/// Whether a status means that the system declined to do the work.
+pub(crate) fn is_rejection(status: u16) -> bool {
+    (400..CLIENT_GONE).contains(&status)
+}
+
 impl Request<'_> {
     /// Whether it failed: an answer with status 500 or above, or no answer (499: the client disconnected first).
     #[must_use]
     pub fn has_failed(&self) -> bool {
-        const CLIENT_GONE: u16 = 499;
         self.status >= CLIENT_GONE
+    }
+
+    /// Whether it is a health probe that did not fail. A failed one may be the only trace of an outage.
+    pub(crate) fn is_passed_probe(&self) -> bool {
+        PROBE_PATHS.contains(&self.path) && !self.has_failed()
     }
 }
 

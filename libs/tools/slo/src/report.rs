@@ -5,6 +5,7 @@ use std::fmt::Write as _;
 use serde::Serialize;
 
 use crate::spec::{Objective, Of, Spec, per_million};
+use crate::statuses::Basis;
 use crate::time;
 use crate::tracker::{Count, LineCounts, OpenOrders, Series, Tracker};
 
@@ -131,6 +132,9 @@ pub struct Report {
     pub to: Option<u64>,
     /// Lines read.
     pub lines: LineCounts,
+    /// The statuses in the window, and the input that did not count.
+    #[serde(flatten)]
+    pub basis: Basis,
     /// Why no line could be read, if that is the case.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unreadable: Option<String>,
@@ -151,17 +155,12 @@ impl Report {
         let newest = span.map(|(_, to)| to);
         let at = now_ms.max(newest).map(|ms| ms / 1_000);
         let spec = tracker.spec();
-        let objectives: Vec<Line> = tracker
+        let mut objectives: Vec<Line> = tracker
             .series()
             .map(|(objective, series)| Line::new(spec, objective, series, tracker.now_of(objective, at)))
             .collect();
-        let verdict = objectives
-            .iter()
-            .map(|line| line.verdict)
-            .max()
-            .unwrap_or(Verdict::NotEnoughData);
         let mut unseen = Vec::new();
-        for ((objective, series), line) in tracker.series().zip(&objectives) {
+        for ((objective, series), line) in tracker.series().zip(&mut objectives) {
             let unknown = series.unknown(tracker.now_of(objective, at));
             if unknown > 0 && line.verdict == Verdict::NotEnoughData {
                 let name = &objective.name;
@@ -169,7 +168,18 @@ impl Report {
                     "{unknown} requests of {name:?}: their lines are damaged or have no latency"
                 ));
             }
+            if let Some(rejected) = tracker.too_many_rejected(series, tracker.now_of(objective, at)) {
+                line.verdict = line.verdict.max(Verdict::NotEnoughData);
+                unseen.push(format!("enough accepted requests: {rejected}"));
+            }
         }
+        // Objectives about the same requests have the same rejections.
+        unseen.dedup();
+        let verdict = objectives
+            .iter()
+            .map(|line| line.verdict)
+            .max()
+            .unwrap_or(Verdict::NotEnoughData);
         Self {
             verdict,
             unseen,
@@ -181,6 +191,7 @@ impl Report {
             from: span.map(|(from, _)| from / 1_000),
             to: newest.map(|to| to / 1_000),
             lines: tracker.counts(),
+            basis: tracker.basis(at.unwrap_or(0)),
             unreadable: tracker.unreadable().map(|reason| reason.to_string()),
             orders: tracker.open_orders().cloned(),
             objectives,
@@ -197,6 +208,12 @@ impl Report {
     /// The report as text: a line per objective, the input, and the verdict at the end.
     #[must_use]
     pub fn table(&self) -> String {
+        self.table_with(None)
+    }
+
+    /// Like [`Self::table`], with a line from the caller above the verdict.
+    #[must_use]
+    pub fn table_with(&self, note: Option<&str>) -> String {
         let burn = |sec: u64| format!("burn {}", span(sec));
         let mut text = format!(
             "{:<22} {:>8} {:>9} {:>9} {:>9} {:>9} {:>9} {:>8} {:>9} {:>9}  verdict\n",
@@ -215,6 +232,10 @@ impl Report {
             line.write(&mut text);
         }
         self.write_sources(&mut text);
+        if let Some(note) = note {
+            let _ = write!(text, "\n{note}");
+        }
+        let _ = writeln!(text, "\nverdict: {}", self.verdict.text());
         text
     }
 
@@ -241,6 +262,7 @@ impl Report {
         } else if requests > 0 {
             text.push_str("; they have no times, so every window is the whole input");
         }
+        let _ = write!(text, "\n{}", self.basis.text());
         if let Some(reason) = &self.unreadable {
             let _ = write!(text, "\n{reason}");
         }
@@ -259,7 +281,6 @@ impl Report {
         for what in &self.unseen {
             let _ = write!(text, "\nnot seen: {what}");
         }
-        let _ = writeln!(text, "\nverdict: {}", self.verdict.text());
     }
 }
 

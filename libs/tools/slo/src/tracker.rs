@@ -4,14 +4,12 @@ use std::collections::BTreeMap;
 
 pub use crate::event::Event;
 use crate::histogram::{Histogram, Sparse};
-use crate::line::{Line, Request, is_damaged};
+use crate::line::{Line, Request, TOO_MANY_REQUESTS, is_damaged, is_rejection};
 use crate::log::{Log, Unreadable};
 use crate::orders::{Order, judge, unix_ms};
 use crate::spec::{Objective, Of, Spec};
-use crate::window::Slots;
-
-/// The number of slots in a window. Each is at least a second wide, and the window moves by one slot at a time.
-const WINDOW_SLOTS: u64 = 360;
+use crate::statuses::{Basis, MAX_REJECTED_PERCENT, selects, too_many_rejected};
+use crate::window::{Slots, Windowed, layout};
 
 /// The number of lines by kind.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, serde::Serialize)]
@@ -46,6 +44,10 @@ pub struct Tracker {
     series: Vec<Series>,
     log: Log,
     counts: LineCounts,
+    basis: Windowed<Basis>,
+    /// Requests whose line has no time.
+    untimed: u64,
+    max_rejected_percent: f64,
     /// Oldest and newest time of a line, Unix milliseconds.
     span_ms: Option<(u64, u64)>,
     /// The open orders, if orders were read.
@@ -82,10 +84,20 @@ impl Tracker {
             series,
             log: Log::default(),
             counts: LineCounts::default(),
+            basis: Windowed::new(window_sec),
+            untimed: 0,
+            max_rejected_percent: MAX_REJECTED_PERCENT,
             span_ms: None,
             orders: None,
             orders_at_sec: 0,
         }
+    }
+
+    /// Sets the largest share of rejected requests (4xx) with which an objective can be kept.
+    #[must_use]
+    pub fn with_max_rejected_percent(mut self, percent: f64) -> Self {
+        self.max_rejected_percent = percent;
+        self
     }
 
     /// The objectives.
@@ -119,6 +131,7 @@ impl Tracker {
         self.counts.lines += 1;
         match line {
             Line::Request(request) => {
+                self.untimed += u64::from(request.at_ms.is_none());
                 let at_ms = request.at_ms.or(arrived_ms);
                 self.request(&Request { at_ms, ..request });
             }
@@ -139,18 +152,23 @@ impl Tracker {
     }
 
     fn request(&mut self, request: &Request<'_>) {
-        const TOO_MANY_REQUESTS: u16 = 429;
         self.counts.requests += 1;
         if let Some(at_ms) = request.at_ms {
             let (from, to) = self.span_ms.unwrap_or((at_ms, at_ms));
             self.span_ms = Some((from.min(at_ms), to.max(at_ms)));
         }
-        if request.status == TOO_MANY_REQUESTS {
-            self.counts.limited += 1;
-            return;
-        }
+        let is_limited = request.status == TOO_MANY_REQUESTS;
+        self.counts.limited += u64::from(is_limited);
+        let mut is_selected = false;
         for (matcher, series) in self.matchers.iter().zip(&mut self.series) {
             if !matcher.is_about(request) {
+                continue;
+            }
+            is_selected = true;
+            series
+                .rejected
+                .update(request.at_ms, |count| count.add(!is_rejection(request.status)));
+            if is_limited {
                 continue;
             }
             match matcher.judge(request) {
@@ -162,6 +180,8 @@ impl Tracker {
                 None => series.add_unknown(request.at_ms),
             }
         }
+        self.basis
+            .update(request.at_ms, |basis| basis.add(request, is_selected));
     }
 
     /// Replaces the counted orders. Because orders change, the caller passes all relevant ones each time. `truncated`:
@@ -198,6 +218,31 @@ impl Tracker {
     #[must_use]
     pub fn span_ms(&self) -> Option<(u64, u64)> {
         self.span_ms
+    }
+
+    /// The number of requests whose line has no time.
+    #[must_use]
+    pub fn untimed(&self) -> u64 {
+        self.untimed
+    }
+
+    /// The basis of the verdicts at `now_sec`.
+    pub(crate) fn basis(&self, now_sec: u64) -> Basis {
+        let mut basis = Basis::default();
+        self.basis.parts(now_sec).for_each(|part| basis.merge(part));
+        let in_window = basis.statuses.count(|_| true) + basis.ignored.probes + basis.ignored.unselected;
+        basis.ignored.before_window = self.counts.requests - in_window;
+        basis.ignored.order_objectives = (self.series.len() - self.series().count()) as u64;
+        basis
+    }
+
+    /// Describes an objective's rejected requests at `now_sec`, if they are too many for a success.
+    pub(crate) fn too_many_rejected(&self, series: &Series, now_sec: u64) -> Option<String> {
+        let count = series
+            .rejected
+            .parts(now_sec)
+            .fold(Count::default(), |sum, part| sum.and(*part));
+        too_many_rejected(count.bad, count.events, self.max_rejected_percent)
     }
 
     /// Open orders, if orders were read.
@@ -279,16 +324,16 @@ impl Matcher {
     }
 
     fn is_about(&self, request: &Request<'_>) -> bool {
-        let is_path = match &self.path {
+        let accepts = |found: &[u8]| match &self.path {
             None => true,
-            Some(PathRule::Is(path)) => request.path == path,
-            Some(PathRule::BeginsWith(start)) => request.path.starts_with(start),
+            Some(PathRule::Is(path)) => found == path,
+            Some(PathRule::BeginsWith(start)) => found.starts_with(start),
         };
         let is_method = self
             .method
             .as_ref()
             .is_none_or(|method| request.method.eq_ignore_ascii_case(method));
-        self.is_of_requests && is_path && is_method
+        self.is_of_requests && is_method && selects(accepts, request)
     }
 
     /// Whether the request is good. `None` if the line does not say enough.
@@ -309,8 +354,10 @@ pub(crate) struct Series {
     whole: (Count, Histogram),
     /// Events without a time.
     untimed: Count,
-    /// Requests that cannot be judged: all, or with a window only those without a time.
-    unknown: u64,
+    /// Requests that cannot be judged.
+    unknown: Windowed<u64>,
+    /// All its requests, including rate-limited ones. Here the bad ones are those that were rejected.
+    rejected: Windowed<Count>,
     /// The window, if there is one.
     window: Option<Window>,
     /// Per second, for the burn rate.
@@ -322,25 +369,23 @@ struct Window {
     slot_sec: u64,
     len: u64,
     slots: Slots<(Count, Sparse)>,
-    unknown: Slots<u64>,
 }
 
 impl Series {
     fn new(spec: &Spec, window_sec: Option<u64>) -> Self {
         let window = |sec: u64| {
-            let slot_sec = (sec / WINDOW_SLOTS).max(1);
-            let len = sec.div_ceil(slot_sec);
+            let (slot_sec, len) = layout(sec);
             Window {
                 slot_sec,
                 len,
-                unknown: Slots::new(usize::try_from(len).unwrap_or(usize::MAX)),
                 slots: Slots::new(usize::try_from(len).unwrap_or(usize::MAX)),
             }
         };
         Self {
             whole: Default::default(),
             untimed: Count::default(),
-            unknown: 0,
+            unknown: Windowed::new(window_sec),
+            rejected: Windowed::new(window_sec),
             window: window_sec.map(window),
             seconds: Slots::new(usize::try_from(spec.long_sec).unwrap_or(usize::MAX)),
         }
@@ -368,19 +413,12 @@ impl Series {
     }
 
     fn add_unknown(&mut self, at_ms: Option<u64>) {
-        let count = match (&mut self.window, at_ms) {
-            (Some(window), Some(at_ms)) => window.unknown.at(at_ms / 1_000 / window.slot_sec),
-            _ => Some(&mut self.unknown),
-        };
-        if let Some(count) = count {
-            *count += 1;
-        }
+        self.unknown.update(at_ms, |count| *count += 1);
     }
 
     /// The requests that would count at `now_sec`, but whose line is damaged or lacks the latency.
     pub(crate) fn unknown(&self, now_sec: u64) -> u64 {
-        let timed = |window: &Window| window.unknown.last(now_sec / window.slot_sec, window.len).sum::<u64>();
-        self.unknown + self.window.as_ref().map_or(0, timed)
+        self.unknown.parts(now_sec).sum()
     }
 
     /// The events that count at `now_sec`, and their latencies.

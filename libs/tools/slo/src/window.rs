@@ -65,6 +65,53 @@ impl<T: Default> Slots<T> {
     }
 }
 
+/// The number of slots in a window. Each is at least a second wide, and the window moves by one slot at a time.
+const WINDOW_SLOTS: u64 = 360;
+
+/// Counts of a sliding window, or of all time.
+#[derive(Debug)]
+pub(crate) struct Windowed<T> {
+    /// Everything, or with a window only the events without a time.
+    whole: T,
+    /// The seconds per slot, and the slots.
+    window: Option<(u64, Slots<T>)>,
+}
+
+/// The seconds per slot of a window, and its number of slots.
+pub(crate) fn layout(window_sec: u64) -> (u64, u64) {
+    let slot_sec = (window_sec / WINDOW_SLOTS).max(1);
+    (slot_sec, window_sec.div_ceil(slot_sec))
+}
+
+impl<T: Default> Windowed<T> {
+    pub(crate) fn new(window_sec: Option<u64>) -> Self {
+        let slots = |(slot_sec, len): (u64, u64)| (slot_sec, Slots::new(usize::try_from(len).unwrap_or(usize::MAX)));
+        Self {
+            whole: T::default(),
+            window: window_sec.map(layout).map(slots),
+        }
+    }
+
+    /// Changes the counts at a time, unless it has left the window.
+    pub(crate) fn update(&mut self, at_ms: Option<u64>, change: impl FnOnce(&mut T)) {
+        let counts = match (&mut self.window, at_ms) {
+            (Some((slot_sec, slots)), Some(at_ms)) => slots.at(at_ms / 1_000 / *slot_sec),
+            _ => Some(&mut self.whole),
+        };
+        if let Some(counts) = counts {
+            change(counts);
+        }
+    }
+
+    /// The parts of the window that ends at `now_sec`.
+    pub(crate) fn parts(&self, now_sec: u64) -> impl Iterator<Item = &T> {
+        let window = self.window.iter();
+        window
+            .flat_map(move |(slot_sec, slots)| slots.last(now_sec / slot_sec, slots.keep as u64))
+            .chain([&self.whole])
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use proptest::prelude::{ProptestConfig, prop};

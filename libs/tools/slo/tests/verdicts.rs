@@ -177,6 +177,8 @@ answered                     99       201   51.0 ms   96.0 ms  100.0 ms    99.50
 orders                       50       100   50.4 ms   95.4 ms   99.4 ms    49.000     -2.0      1.02      1.02  broken
 one order                    95       100   50.0 ms   95.0 ms   99.0 ms   100.000    100.0      0.00      0.00  kept
 204 lines: 202 requests (1 refused by a rate limit), 1 event streams, 1 others; they have no times, so every window is the whole input
+statuses: 200 (100), 201 (100), 429 (1), 503 (1)
+ignored: 1 rate-limited requests (429)
 verdict: broken
 "
     );
@@ -294,6 +296,28 @@ fn orders_are_judged_and_the_oldest_open_one_is_told() {
         "{}",
         report.table()
     );
+}
+
+#[test]
+fn rejections_count_while_they_are_in_the_window() {
+    let mut tracker = Tracker::new(answered(), Some(60));
+    tracker.feed(json(0, 200).repeat(20).as_bytes(), None);
+    let found = flips(&mut tracker, vec![json(0, 429); 30]);
+    assert_eq!(found, [(1, Verdict::Kept), (21, Verdict::NotEnoughData)]);
+    tracker.feed(json(60, 201).repeat(20).as_bytes(), None);
+    let table = Report::new(&tracker, None).table();
+    let end = "statuses: 201 (20)\nignored: 50 requests before the window\nverdict: kept\n";
+    assert!(table.ends_with(end), "{table}");
+}
+
+#[test]
+fn probes_count_only_for_an_objective_that_names_them() {
+    let objectives = r#"{"objectives":[{"name":"all","of":"requests","path":"/*","target_percent":99},
+        {"name":"probes","of":"requests","path":"/health","target_percent":99}]}"#;
+    let mut tracker = Tracker::new(spec(objectives), None);
+    tracker.feed("[access] GET /health 200 1.0ms\n".repeat(20).as_bytes(), None);
+    let lines = Report::new(&tracker, None).objectives;
+    assert_eq!((lines[0].events, lines[1].events), (0, 20));
 }
 
 #[test]

@@ -7,6 +7,7 @@ mod tests;
 
 use std::fs::File;
 use std::io::{self, Read};
+use std::os::fd::AsFd as _;
 use std::path::PathBuf;
 use std::thread;
 use std::time::Duration;
@@ -46,6 +47,16 @@ impl Source {
             Some("-") => Self::Input,
             Some(path) => Self::File(path.into()),
         }
+    }
+
+    /// The current length, if this is a regular file. Any other source may be the log of a running lb.
+    pub(crate) fn file_len(&self) -> Option<u64> {
+        let metadata = match self {
+            Self::Compose { .. } => return None,
+            Self::Input => File::from(io::stdin().as_fd().try_clone_to_owned().ok()?).metadata(),
+            Self::File(path) => path.metadata(),
+        };
+        metadata.ok().filter(|found| found.is_file()).map(|found| found.len())
     }
 }
 

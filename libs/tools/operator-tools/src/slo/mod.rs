@@ -8,13 +8,15 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
-use clap::Args as ClapArgs;
+use clap::{Args as ClapArgs, ValueEnum};
 use http_client::StatusCode;
 use service::Shutdown;
 use service::auth::ClientArgs;
 use service::clock::{WallClock, system_clock};
-use service::settings::positive;
+use service::settings::{non_negative, positive};
 use slo::report::asks_for_orders;
+use slo::spec::Of;
+use slo::statuses::MAX_REJECTED_PERCENT;
 use slo::{Report, Spec, Tracker};
 use tokio::time::{MissedTickBehavior, interval};
 
@@ -23,6 +25,9 @@ use crate::gateway::{Gateway, status_of};
 use crate::pieces::{Pieces, Source, is_ctrl_c, open};
 use crate::ports::PortBase;
 use crate::{COULD_NOT_RUN, ended, run, screen};
+
+/// A followed pipe begins with old lines. Those that arrive this much later than the first are taken to be new.
+const BACKLOG_MS: u64 = 1_000;
 
 /// Check the service level objectives against lb's access log
 ///
@@ -51,6 +56,14 @@ pub struct Args {
     #[arg(long, value_parser = window, value_name = "TIME")]
     pub window: Option<u64>,
 
+    /// End of the window; by default the last request for a file, and now for Compose or a pipe
+    #[arg(long, value_enum, value_name = "END", requires = "window", conflicts_with = "follow")]
+    pub until: Option<WindowEnd>,
+
+    /// Largest share of rejected requests (4xx, including 429) with which the result can be a success, percent
+    #[arg(long, default_value_t = MAX_REJECTED_PERCENT, value_parser = non_negative, value_name = "N")]
+    pub max_rejected_percent: f64,
+
     /// JSON file with the objectives; by default those of the gateway at --url, or else the built-in ones
     #[arg(long, value_name = "FILE")]
     pub slo: Option<PathBuf>,
@@ -66,6 +79,16 @@ pub struct Args {
     /// Print the effective objectives as an SLO file, and exit
     #[arg(long)]
     pub print_slo: bool,
+}
+
+/// The end of `--window`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+#[non_exhaustive]
+pub enum WindowEnd {
+    /// For the log of a running lb
+    Now,
+    /// For a saved log
+    LastRequest,
 }
 
 /// The command.
@@ -91,8 +114,10 @@ async fn watch(args: &Args, shutdown: Shutdown) -> anyhow::Result<u8> {
         screen::complain("slo: the objectives about orders are not checked without --url");
     }
     let gateway = gateway.filter(|_| asks_for_orders(&spec));
-    let pieces = open(&Source::of(args.file.as_deref()), args.follow)?;
-    let tracker = Tracker::new(spec, args.window);
+    let source = Source::of(args.file.as_deref());
+    let first_file_len = source.file_len();
+    let pieces = open(&source, args.follow)?;
+    let tracker = Tracker::new(spec, args.window).with_max_rejected_percent(args.max_rejected_percent);
     let watcher = Watcher {
         args,
         tracker,
@@ -100,6 +125,7 @@ async fn watch(args: &Args, shutdown: Shutdown) -> anyhow::Result<u8> {
         clock: system_clock(),
         is_spec_assumed,
         is_log_cut: false,
+        first_file_len,
     };
     if args.follow {
         watcher.follow(pieces, shutdown).await
@@ -117,10 +143,12 @@ struct Watcher<'a> {
     is_spec_assumed: bool,
     /// The log was not read to its end, or has broken off and not continued.
     is_log_cut: bool,
+    /// The log's length at the start, if it is a regular file.
+    first_file_len: Option<u64>,
 }
 
 impl Watcher<'_> {
-    /// Reads to the end. Windows end at the newest line.
+    /// Reads to the end.
     async fn once(mut self, mut pieces: Pieces, shutdown: Shutdown) -> anyhow::Result<u8> {
         loop {
             tokio::select! {
@@ -137,8 +165,10 @@ impl Watcher<'_> {
         }
         self.tracker.finish(None);
         self.check_log()?;
+        // Taken before the orders are read, which may take longer than the window.
+        let now_ms = self.ends_now().then(|| (self.clock)());
         self.ask_for_orders().await?;
-        let report = self.report_at(None);
+        let report = self.report_at(now_ms);
         // If nobody reads the pipe any more, nothing is lost: the exit code has the result too.
         let _ = screen::print(&self.show(&report)?);
         Ok(report.exit_code)
@@ -158,7 +188,11 @@ impl Watcher<'_> {
                         let has_broken_off = piece.is_empty() && self.args.file.is_none();
                         self.is_log_cut = has_broken_off && (self.is_log_cut || !is_ctrl_c(&shutdown).await);
                     }
-                    None => break,
+                    None => {
+                        // A followed pipe ends when lb does.
+                        self.is_log_cut = self.is_log_cut || (self.first_file_len.is_none() && !is_ctrl_c(&shutdown).await);
+                        break;
+                    }
                 },
                 _ = ticks.tick() => {
                     let report = self.report().await;
@@ -219,7 +253,42 @@ impl Watcher<'_> {
                 report.add_unseen(what.to_owned());
             }
         }
+        let untimed = self.tracker.untimed();
+        let judges_requests = report.objectives.iter().any(|line| line.objective.of == Of::Requests);
+        if untimed > 0 && judges_requests && self.args.window.is_some() && !self.has_log_grown() {
+            report.add_unseen(format!(
+                "the window: {untimed} requests have no time; expected ACCESS_LOG=json or `docker compose logs -t`"
+            ));
+        }
         report
+    }
+
+    /// Whether windows end now. A dead lb logs nothing, so a window that ends at its last request stays good forever.
+    fn ends_now(&self) -> bool {
+        let is_live = self.args.window.is_some() && self.first_file_len.is_none();
+        self.args.follow || self.args.until.map_or(is_live, |end| end == WindowEnd::Now)
+    }
+
+    /// Whether a followed log has new lines. Until then, the arrival of a line says nothing about its age.
+    fn has_log_grown(&self) -> bool {
+        self.args.follow
+            && match self.first_file_len {
+                Some(len) => Source::of(self.args.file.as_deref()).file_len() != Some(len),
+                None => self.tracker.span_ms().is_some_and(|(from, to)| to - from >= BACKLOG_MS),
+            }
+    }
+
+    /// The age of the log and the end of the window, for people.
+    fn age(&self, report: &Report) -> Option<String> {
+        let age_sec = ((self.clock)() / 1_000).saturating_sub(report.to?);
+        let end = if self.args.follow || self.args.window.is_none() {
+            ""
+        } else if self.ends_now() {
+            "; the window ends now (for a saved log: --until last-request)"
+        } else {
+            "; the window ends there (for a running lb: --until now)"
+        };
+        Some(format!("the last request was {age_sec} s ago{end}"))
     }
 
     async fn ask_for_orders(&mut self) -> anyhow::Result<()> {
@@ -246,7 +315,7 @@ impl Watcher<'_> {
         Ok(if self.args.json {
             format!("{}\n", serde_json::to_string(report)?)
         } else {
-            report.table()
+            report.table_with(self.age(report).as_deref())
         })
     }
 }

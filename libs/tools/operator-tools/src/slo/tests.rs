@@ -179,6 +179,7 @@ async fn orders_are_read_as_far_as_needed() {
         clock: service::clock::system_clock(),
         is_spec_assumed: false,
         is_log_cut: false,
+        first_file_len: None,
     };
     watcher.ask_for_orders().await.unwrap();
     let report = slo::Report::new(&watcher.tracker, Some(2_000_000_000));
@@ -202,6 +203,7 @@ async fn orders_that_cannot_be_read_keep_no_promise() {
             clock: service::clock::system_clock(),
             is_spec_assumed: true,
             is_log_cut: false,
+            first_file_len: None,
         };
         watcher.tracker.feed(log(100, 0).as_bytes(), None);
         let report = watcher.report().await;
