@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 from itertools import islice
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -49,6 +50,19 @@ def clock(monkeypatch: pytest.MonkeyPatch) -> Iterator[Clock]:
     monkeypatch.setattr(_lease, "MAX_SLEEP_SEC", 0.01)
     yield clock
     clock.seconds += 1e6
+
+
+@pytest.mark.parametrize(("platform", "running"), [("linux", "boot"), ("darwin", "monotonic")])
+def test_leases_use_the_clock_that_runs_in_sleep(monkeypatch: pytest.MonkeyPatch, platform: str, running: str) -> None:
+    after_sleep = SimpleNamespace(
+        CLOCK_BOOTTIME="boot",
+        CLOCK_MONOTONIC="monotonic",
+        clock_gettime=lambda name: 60 if name == running else 0,
+        monotonic=lambda: 0,
+    )
+    monkeypatch.setattr(_lease, "sys", SimpleNamespace(platform=platform))
+    monkeypatch.setattr(_lease, "time", after_sleep)
+    assert _lease.now() == 60
 
 
 def test_a_watch_resumes_and_reports_a_useless_position_as_a_gap() -> None:

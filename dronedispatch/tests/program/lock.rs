@@ -208,3 +208,17 @@ async fn a_command_that_slept_too_long_is_ended_and_not_continued() {
     terminal.until_shown("end 76");
     assert!(!terminal.shown().contains("hello"), "{}", terminal.shown());
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(debug_assertions), ignore = "needs TEST_CLOCK_OFFSET_FILE")]
+async fn the_command_ends_when_the_machine_has_slept_past_the_lease() {
+    let (fake, note, offset) = (FakeKv::start().await, Note::new(), Note::new());
+    let script = format!("echo $$ > {}; exec sleep 90", note.path().display());
+    let mut command = locked(&fake, &["--ttl", "600"], &script);
+    let mut program = command.env("TEST_CLOCK_OFFSET_FILE", offset.path()).spawn().unwrap();
+    note.read();
+    fake.with(|store| store.expire_lock("job"));
+    // After a sleep, only the wall clock has moved.
+    std::fs::write(offset.path(), "3600000").unwrap();
+    assert_eq!(program.wait().unwrap().code(), Some(76));
+}

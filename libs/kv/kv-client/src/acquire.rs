@@ -5,6 +5,7 @@ use std::time::Duration;
 use kv_api::{LockAnswer, MAX_LOCK_WAIT_SEC, RequestName, check_key, check_name, encode_key};
 
 use crate::lock::{checked_ttl_sec, release};
+use crate::moment::Moment;
 use crate::{Acquired, Held, Kv, KvError, LockGuard};
 
 /// The arguments of [`Kv::acquire`].
@@ -109,6 +110,7 @@ impl Kv {
         }
         let route = format!("/lock/acquire/{}", encode_key(name));
         let path = format!("{route}?ttl_sec={}&owner={}", checked_ttl_sec(ttl)?, encode_key(owner));
+        let asked = Moment::now();
         let response = self.transport.acquire(id, &path, wait).await?;
         let answer: LockAnswer = response.parsed(&format!("POST {route}"))?;
         let expires_in = duration(answer.expires_in_sec);
@@ -130,7 +132,7 @@ impl Kv {
             .unwrap_or_default()
             .min(response.sent_at.elapsed());
         let expires = response.sent_at + waited + expires_in.map_or(ttl, |left| left.min(ttl));
-        let guard = LockGuard::new(self.clone(), name.to_owned(), token, fence, expires);
+        let guard = LockGuard::new(self.clone(), name.to_owned(), token, fence, asked, expires);
         Ok(Acquisition::Granted(guard))
     }
 }

@@ -27,6 +27,7 @@ mod idle_clock;
 mod leader;
 mod lock;
 mod lock_status;
+mod moment;
 pub mod op;
 mod options;
 mod outcome;

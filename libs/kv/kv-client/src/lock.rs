@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use http_client::Method;
 use kv_api::{LockAnswer, OkAnswer, Token, encode_key, ttl_ms};
 
+use crate::moment::Moment;
 use crate::transport::NONE;
 use crate::{Kv, KvError};
 
@@ -46,19 +47,23 @@ pub struct LockGuard {
     /// The fence. It grows with each acquisition. Pass it to `cas` and `put`, so that writes of a holder who lost the lock are
     /// refused.
     pub fence: u64,
-    /// When the lock expires unless it is renewed. Counted from before the request was sent, so it is never later than the real end.
+    /// When the lock expires unless it is renewed. Counted from before the request was sent. An `Instant` stops while the machine
+    /// sleeps, so only [`LockGuard::remaining`] tells whether the lock is still held.
     pub expires: Instant,
+    /// Before the request that acquired or last renewed the lock.
+    asked: Moment,
     released: bool,
 }
 
 impl LockGuard {
-    pub(crate) fn new(kv: Kv, name: String, token: Token, fence: u64, expires: Instant) -> Self {
+    pub(crate) fn new(kv: Kv, name: String, token: Token, fence: u64, asked: Moment, expires: Instant) -> Self {
         Self {
             kv,
             name,
             token,
             fence,
             expires,
+            asked,
             released: false,
         }
     }
@@ -69,10 +74,10 @@ impl LockGuard {
         &self.name
     }
 
-    /// How long the lock is certainly still held; zero if it may have expired.
+    /// How long the lock is certainly still held; zero if it may have expired. Time that the machine slept counts.
     #[must_use]
     pub fn remaining(&self) -> Duration {
-        self.expires.saturating_duration_since(Instant::now())
+        self.asked.time_left(Moment::now(), self.expires)
     }
 
     /// Extends the lock to `ttl` from now. Returns whether it was still held; if not, somebody else or nobody holds it.
@@ -82,17 +87,18 @@ impl LockGuard {
     pub async fn renew(&mut self, ttl: Duration) -> Result<bool, KvError> {
         let ttl_sec = checked_ttl_sec(ttl)?;
         let (name, token) = (encode_key(&self.name), encode_key(&self.token));
-        let asked = Instant::now();
+        let asked = Moment::now();
         let path = format!("/lock/renew/{name}?token={token}&ttl_sec={ttl_sec}");
         // A shorter time may take effect although no answer arrives.
-        self.expires = self.expires.min(asked + ttl);
+        self.expires = self.expires.min(asked.instant + ttl);
         let answer: LockAnswer = self.kv.write(Method::POST, &path, NONE).await?;
         if answer.ok {
-            self.expires = asked + ttl;
+            self.expires = asked.instant + ttl;
+            self.asked = asked;
         } else {
             // The lock is lost, so the drop has nothing to release.
             self.released = true;
-            self.expires = asked;
+            self.expires = asked.instant;
         }
         Ok(answer.ok)
     }
@@ -112,7 +118,7 @@ impl LockGuard {
 
 impl Drop for LockGuard {
     fn drop(&mut self) {
-        if self.released || self.remaining().is_zero() {
+        if self.released || self.expires <= Instant::now() {
             return;
         }
         // Outside a runtime, or while the runtime shuts down, the lock expires by itself.

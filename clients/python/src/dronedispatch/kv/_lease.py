@@ -28,9 +28,12 @@ log = logging.getLogger("dronedispatch")
 
 
 def now() -> float:
-    """Monotonic seconds. On Linux they include the time for which the machine was suspended."""
+    """Monotonic seconds. On Linux and macOS they include the time for which the machine was suspended."""
     if sys.platform == "linux":
         return time.clock_gettime(time.CLOCK_BOOTTIME)
+    if sys.platform == "darwin":
+        # `time.monotonic` reads another clock there, which stops.
+        return time.clock_gettime(time.CLOCK_MONOTONIC)
     return time.monotonic()
 
 

@@ -261,7 +261,7 @@ impl<'a, L: Lease> Supervisor<'a, L> {
                     Change::None => {}
                 },
             }
-            if !self.is_lost && (is_asleep || Instant::now() >= self.next_renewal) {
+            if !self.is_lost && (is_asleep || self.is_renewal_due()) {
                 self.renew().await;
             }
             if let Some(ending) = &mut self.ending {
@@ -273,6 +273,13 @@ impl<'a, L: Lease> Supervisor<'a, L> {
                 self.job.wake();
             }
         }
+    }
+
+    /// `next_renewal` stands still while the machine sleeps, so the lease's own time counts too. Retries keep their pauses.
+    fn is_renewal_due(&self) -> bool {
+        let ttl = self.terms.ttl;
+        let is_old = self.lease.remaining().is_some_and(|left| left < ttl - ttl / RENEWALS);
+        Instant::now() >= self.next_renewal || is_old && self.last_failure.is_none()
     }
 
     /// How long renewals may still fail before the lease counts as lost.
