@@ -262,6 +262,7 @@ impl Transport {
             request,
         };
         let place = &self.nodes[node];
+        let sent_at = Instant::now();
         let answer: NodeEnvelopeReply = place
             .call(
                 &place.background_calls,
@@ -276,6 +277,7 @@ impl Transport {
         let status = &answer.status;
         place.reported(SelfReport {
             clock: answer.clock,
+            round_trip: sent_at.elapsed(),
             incarnation: status.incarnation,
             commit: status.commit,
             floor: status.floor,

@@ -20,6 +20,8 @@ const INCARNATIONS_MAX: usize = 8;
 #[derive(Debug, Clone, Copy)]
 pub(super) struct SelfReport {
     pub(super) clock: HlcTime,
+    /// From the request to the response. The node read its clock at some time in between.
+    pub(super) round_trip: Duration,
     pub(super) incarnation: u64,
     pub(super) commit: u64,
     pub(super) floor: Ballot,
@@ -46,7 +48,7 @@ pub struct NodeStatus {
     pub last_answer_ms_ago: Option<u64>,
     /// Why it is suspected, or does not vote.
     pub error: Option<String>,
-    /// How far its clock was ahead of ours (negative: behind) at its last answer, in milliseconds. Includes the answer's travel time.
+    /// How far its clock was ahead of ours (negative: behind) at its last answer, in milliseconds. Less what the round trip explains.
     pub clock_ahead_ms: Option<i64>,
     /// Messages refused, by it or by us, because the clocks were too far apart.
     pub clock_refusals: u64,
@@ -204,7 +206,10 @@ impl State {
         let before = self.last_report.replace(report);
         self.learnt |= report.standing == Standing::Voting;
         let clock_ms = report.clock.unix_ms().cast_signed();
-        self.clock_ahead_ms = Some(clock_ms.wrapping_sub(now_unix_ms.cast_signed()));
+        let ahead_ms = clock_ms.wrapping_sub(now_unix_ms.cast_signed());
+        // A slow response makes a correct clock look behind, by up to the round trip.
+        let round_trip_ms = i64::try_from(report.round_trip.as_millis()).unwrap_or(i64::MAX);
+        self.clock_ahead_ms = Some(ahead_ms - ahead_ms.clamp(-round_trip_ms, 0));
         if report.standing == Standing::Voting {
             self.note_commit(report.incarnation, report.commit);
         }
@@ -250,6 +255,7 @@ mod tests {
     fn report(incarnation: u64, commit: u64, standing: Standing) -> SelfReport {
         SelfReport {
             clock: HlcTime::from_unix_ms(1_000),
+            round_trip: Duration::from_millis(800),
             incarnation,
             commit,
             floor: Ballot::ZERO,
@@ -272,6 +278,15 @@ mod tests {
             (None, Some(100))
         );
         assert!(health.reported(report(2, 1, Standing::Voting), 1_000).changed);
+    }
+
+    #[test]
+    fn a_slow_response_is_not_a_wrong_clock() {
+        let health = Health::new();
+        for (now_ms, ahead_ms) in [(1_700, 0), (3_000, -1_200), (600, 400)] {
+            health.answered(report(1, 0, Standing::Voting), now_ms);
+            assert_eq!(health.status().clock_ahead_ms, Some(ahead_ms));
+        }
     }
 
     #[test]

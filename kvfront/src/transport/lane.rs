@@ -57,6 +57,7 @@ impl Node {
         bytes: usize,
     ) -> Result<EnvelopeReply, PostError> {
         let expected = requests.len();
+        let sent_at = tokio::time::Instant::now();
         let result = self.ask_inner(slot, epoch, requests, bytes).await.and_then(|reply| {
             if reply.replies.len() == expected {
                 Ok(reply)
@@ -70,6 +71,7 @@ impl Node {
         match &result {
             Ok(reply) => self.answered(SelfReport {
                 clock: reply.clock,
+                round_trip: sent_at.elapsed(),
                 incarnation: reply.incarnation,
                 commit: reply.commit,
                 floor: reply.floor,

@@ -256,8 +256,7 @@ impl Link {
     /// A broker that has blocked publishers would not answer at all.
     fn check_unblocked(&self, topic: &str) -> Result<(), PublishError> {
         if self.connection.status().blocked() {
-            let reason = "the broker has blocked publishers (its memory or disk is short)";
-            return Err(self.failed(topic, Unsent::Refused(reason.to_owned())));
+            return Err(self.failed(topic, Unsent::Refused(crate::BLOCKED_REASON.to_owned())));
         }
         Ok(())
     }

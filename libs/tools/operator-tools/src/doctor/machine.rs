@@ -1,6 +1,7 @@
 //! Checks the machine: Docker and Compose, memory, disk, clock. It uses the system's own tools. A missing tool is not a
 //! failure.
 
+use std::net::SocketAddr;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
@@ -26,6 +27,8 @@ pub(super) struct Container {
     /// The project in Compose, and the folder from which it was started.
     pub(super) project: String,
     pub(super) folder: String,
+    /// Its addresses on the host. A stopped container has none.
+    pub(super) published: Vec<SocketAddr>,
 }
 
 /// Runs all checks.
@@ -47,7 +50,7 @@ pub(super) fn examine(data_dir: &Path, place: Place<'_>) -> Vec<Finding> {
 }
 
 /// The standard output of a command, if it exists and succeeds.
-fn stdout_of(command: &mut Command) -> Option<String> {
+pub(super) fn stdout_of(command: &mut Command) -> Option<String> {
     let output = command.stdin(Stdio::null()).stderr(Stdio::null()).output().ok()?;
     output
         .status
@@ -125,12 +128,16 @@ fn memory(meminfo: &str) -> Finding {
     }
 }
 
-fn disk(folder: &Path) -> Finding {
-    // The folder may not exist yet.
-    let there = folder
+/// The folder, or its nearest ancestor if it does not exist yet.
+pub(super) fn existing(folder: &Path) -> &Path {
+    folder
         .ancestors()
         .find(|path| path.exists() && !path.as_os_str().is_empty())
-        .unwrap_or(Path::new("."));
+        .unwrap_or(Path::new("."))
+}
+
+fn disk(folder: &Path) -> Finding {
+    let there = existing(folder);
     let table = stdout_of(Command::new("df").arg("-Pk").arg(there)).unwrap_or_default();
     disk_of(&there.display().to_string(), &table)
 }
@@ -167,9 +174,9 @@ fn clock(synchronized: &str) -> Finding {
     }
 }
 
-/// The system's containers, including stopped ones. Empty without Docker.
+/// The containers of all Compose projects, including stopped ones. Empty without Docker.
 pub(super) fn containers() -> Vec<Container> {
-    const FORMAT: &str = "{{.Label \"com.docker.compose.service\"}}\t{{.Names}}\t{{.Status}}\t{{.Label \"com.docker.compose.project\"}}\t{{.Label \"com.docker.compose.project.working_dir\"}}";
+    const FORMAT: &str = "{{.Label \"com.docker.compose.service\"}}\t{{.Names}}\t{{.Status}}\t{{.Label \"com.docker.compose.project\"}}\t{{.Label \"com.docker.compose.project.working_dir\"}}\t{{.Ports}}";
     let filter = "label=com.docker.compose.service";
     let listed = stdout_of(Command::new("docker").args(["ps", "--all", "--filter", filter, "--format", FORMAT]));
     containers_of(&listed.unwrap_or_default())
@@ -177,13 +184,20 @@ pub(super) fn containers() -> Vec<Container> {
 
 fn containers_of(listed: &str) -> Vec<Container> {
     let container = |line: &str| {
-        let mut columns = line.splitn(5, '\t').map(str::to_owned);
+        let mut columns = line.split('\t').map(str::to_owned);
         Some(Container {
             service: columns.next()?,
             name: columns.next()?,
             status: columns.next()?,
             project: columns.next()?,
-            folder: columns.next()?,
+            // Empty columns at the end of the output are trimmed.
+            folder: columns.next().unwrap_or_default(),
+            published: columns
+                .next()
+                .unwrap_or_default()
+                .split(", ")
+                .filter_map(|mapping| mapping.split_once("->")?.0.parse().ok())
+                .collect(),
         })
     };
     listed.lines().filter_map(container).collect()

@@ -1,15 +1,18 @@
 //! `dronedispatch doctor`: finds problems and says what to do about them.
 
+mod broker;
 mod city;
 mod creators;
 mod etcd;
 mod finding;
+mod installation;
 mod machine;
 mod nodes;
 mod place;
 mod project;
 mod security;
 mod services;
+mod syncs;
 mod taken;
 #[cfg(test)]
 mod tests;
@@ -80,25 +83,42 @@ async fn examine(args: &Args) -> anyhow::Result<u8> {
     let is_chosen = is_named || place == Place::Compose;
     Target::choose(&Lookup::DOCTOR, is_chosen.then_some(lb.as_str()), args.port_base)?.announce();
     let mut findings = machine::examine(&args.data_dir, place);
-    let containers = machine::containers();
-    findings.extend(Project::here().and_then(|project| project.examine(&containers)));
+    let (credentials, port_base) = (args.client.credentials()?, args.port_base.known()?);
+    let mut probes = Probes::ask(place, port_base, &credentials).await?;
+    let running = probes.running();
+    findings.extend(if running.is_empty() && place == Place::Host(DEFAULT_HOST) {
+        syncs::of_folder(&args.data_dir)
+    } else {
+        syncs::of_nodes(place, &running, &credentials).await
+    });
+    let (all_containers, project) = (machine::containers(), Project::here());
+    findings.extend(project.as_ref().and_then(|project| project.examine(&all_containers)));
+    // Stopped containers publish no ports. This folder's are meant, unless another system responds or was named.
+    let fallback = project.filter(|_| running.is_empty() && !args.port_base.is_moved());
+    let containers = match place {
+        Place::Host(host) => installation::containers(&all_containers, host, port_base, fallback.as_ref()),
+        Place::Compose => Vec::new(),
+    };
+    probes.add_containers(&containers);
     if let Place::Host(host) = place
         && compose::words().is_some()
     {
         findings.extend(taken::examine(host, &containers));
     }
     findings.extend(security::examine(&args.data_dir, &args.client.tls, &containers));
-    let credentials = args.client.credentials()?;
-    let probes = Probes::ask(place, args.port_base.known()?, containers, &credentials).await?;
     findings.extend(probes.findings());
     findings.extend(probes.unchecked_nodes());
     match place {
-        Place::Host(host) => findings.extend(security::open_ports(host, &probes.running()).await),
+        Place::Host(host) => findings.extend(security::open_ports(host, &running).await),
         // Which ports are published cannot be seen from inside.
         Place::Compose => findings.extend(services::spares_in_compose(&credentials).await),
     }
-    findings.extend(city::examine(place, &probes.running(), &credentials).await);
-    findings.extend(creators::examine(place, &probes.running(), &credentials).await);
+    if let Some(problem) = broker::examine(place, &running, &containers, &credentials).await {
+        findings.retain(|finding| finding.what != problem.what || finding.state != State::Ok);
+        findings.push(problem);
+    }
+    findings.extend(city::examine(place, &running, &credentials).await);
+    findings.extend(creators::examine(place, &running, &credentials).await);
     let state = findings.iter().map(|finding| finding.state).max().unwrap_or(State::Ok);
     let diagnosis = Diagnosis { state, findings };
     let text = if args.json {

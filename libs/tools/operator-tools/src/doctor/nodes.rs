@@ -40,7 +40,8 @@ pub(super) fn examine(cluster: &Value) -> Vec<Finding> {
         findings.extend(disk(node, name));
         findings.extend(damage(node, name));
         let ahead_ms = node["clock_ahead_ms"].as_i64().unwrap_or(0);
-        if ahead_ms.abs() > CLOCK_SKEW_MAX_MS {
+        // Older kvfronts report a slow node as behind. One that really is behind rejects their messages.
+        if ahead_ms > CLOCK_SKEW_MAX_MS || ahead_ms < -CLOCK_SKEW_MAX_MS && node["clock_refusals"] != 0 {
             findings.push(Finding::ill(
                 "clock",
                 format!("{name} is {ahead_ms} ms ahead of kvfront"),
@@ -58,6 +59,16 @@ pub(super) fn examine(cluster: &Value) -> Vec<Finding> {
     findings.insert(0, Finding::ok("engine", "kvstore"));
     findings.extend(ring.as_ref().and_then(change));
     findings
+}
+
+/// Whether a node that is not ready mistakes late requests for a clock that is ahead. Only the kvfront can tell these apart, because it
+/// rejects the responses of such a clock.
+pub(super) fn is_only_slow(cluster: &Value, why_not_ready: &str) -> bool {
+    let is_not_ahead = |node: &Value| node["clock_refusals"] == 0 || node["clock_ahead_ms"].as_i64() <= Some(0);
+    why_not_ready.contains("ahead of that of its coordinators")
+        && cluster["nodes"]
+            .as_array()
+            .is_some_and(|nodes| nodes.iter().all(is_not_ahead))
 }
 
 /// Whether the ring has changed and has no further need for a node with this name or host.

@@ -20,7 +20,7 @@ const ADVICE: &str = "`docker compose down -v` in one folder deletes the data of
 /// The project that Compose uses when it is called in a certain folder.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Project {
-    name: String,
+    pub(super) name: String,
     folder: PathBuf,
 }
 
@@ -105,6 +105,7 @@ mod tests {
             status: "Up".to_owned(),
             project: project.to_owned(),
             folder: folder.display().to_string(),
+            published: Vec::new(),
         }
     }
 

@@ -21,7 +21,7 @@ use crate::gateway;
 use crate::ports::{self, Port};
 
 /// How long a port may take to answer.
-const ASK_TIMEOUT: Duration = Duration::from_secs(3);
+pub(super) const ASK_TIMEOUT: Duration = Duration::from_secs(3);
 /// RabbitMQ's port in its container.
 const BROKER_PORT: u16 = 5_672;
 
@@ -34,7 +34,7 @@ struct Service {
     advice: &'static str,
 }
 
-const KVSTORES: [&str; 3] = ["kvstore_a", "kvstore_b", "kvstore_c"];
+pub(super) const KVSTORES: [&str; 3] = ["kvstore_a", "kvstore_b", "kvstore_c"];
 
 /// The second instances of kvfront and lb, which take over if the first one fails.
 const SECONDS: [&str; 2] = ["kvfront_2", "lb_2"];
@@ -130,7 +130,7 @@ pub(super) struct Probes {
 
 /// The body of `/ready`.
 #[derive(Deserialize)]
-struct Ready {
+pub(super) struct Ready {
     status: String,
     #[serde(default)]
     checks: std::collections::BTreeMap<String, Check>,
@@ -147,13 +147,7 @@ impl Probes {
     ///
     /// # Errors
     /// If the host cannot be part of a URL.
-    pub(super) async fn ask(
-        place: Place<'_>,
-        port_base: u16,
-        mut containers: Vec<Container>,
-        credentials: &Credentials,
-    ) -> anyhow::Result<Self> {
-        containers.retain(|container| is_ours(&container.service));
+    pub(super) async fn ask(place: Place<'_>, port_base: u16, credentials: &Credentials) -> anyhow::Result<Self> {
         let client = gateway::client(credentials, ASK_TIMEOUT);
         let mut answers = Vec::new();
         for service in &SERVICES {
@@ -164,10 +158,16 @@ impl Probes {
         let cluster = nodes::ask(&gateway::Gateway::with_credentials(&kvfront, credentials)?).await;
         Ok(Self {
             answers,
-            containers,
+            containers: Vec::new(),
             cluster,
             is_in_compose: place == Place::Compose,
         })
+    }
+
+    /// Adds the installation's containers, which tell about services without a published port.
+    pub(super) fn add_containers(&mut self, containers: &[Container]) {
+        let services = containers.iter().filter(|container| is_ours(&container.service));
+        self.containers.extend(services.cloned());
     }
 
     /// A hint if kvfront runs but has not told us about its nodes.
@@ -214,6 +214,13 @@ impl Probes {
                     ),
                 ),
                 Answer::Ready => Finding::ok(*name, format!("port {port}: ready")),
+                Answer::NotReady(why) if self.cluster.iter().any(|cluster| nodes::is_only_slow(cluster, why)) => {
+                    Finding::ill(
+                        *name,
+                        format!("port {port}: not ready: it is slow, and requests reach it late"),
+                        "check its network and its load",
+                    )
+                }
                 Answer::NotReady(why) => self.ill(service, format!("port {port}: not ready: {why}"), false),
                 Answer::Silent => self.ill(
                     service,
@@ -389,7 +396,7 @@ fn has_exited(status: &str) -> bool {
 }
 
 /// Whether Docker reports that a container is healthy.
-fn is_well(status: &str) -> bool {
+pub(super) fn is_well(status: &str) -> bool {
     status.starts_with("Up")
         && !status.contains("(unhealthy)")
         && !status.contains("(Paused)")
@@ -479,6 +486,11 @@ async fn ask(client: &http_client::Client, place: Place<'_>, service: &str, port
 }
 
 impl Ready {
+    /// The error of a check's last round. A ready service can have one too.
+    pub(super) fn error_of(&self, check: &str) -> Option<&str> {
+        self.checks.get(check)?.error.as_deref()
+    }
+
     fn why(&self) -> String {
         let failing = self.checks.iter().filter(|(_, check)| !check.ok);
         let lines: Vec<_> = failing

@@ -44,6 +44,7 @@ fn container(service: &str, status: &str) -> Container {
         status: status.to_owned(),
         project: "demo".to_owned(),
         folder: String::new(),
+        published: Vec::new(),
     }
 }
 
@@ -166,6 +167,23 @@ fn the_cluster_tells_of_its_nodes() {
     );
 }
 
+#[test]
+fn only_a_clock_that_causes_rejections_is_blamed() {
+    let complaint = "clock (this node's clock is 0.8 s ahead of that of its coordinators)";
+    let answers = all_ready_but(&[("kvstore_a", Answer::NotReady(complaint.to_owned()))]);
+    for (ahead_ms, refusals, is_blamed) in [
+        (-800, 0, false),
+        (0, 0, false),
+        (0, 3, false),
+        (800, 3, true),
+        (-800, 3, true),
+    ] {
+        let node = json!({"name": "a", "up": true, "clock_ahead_ms": ahead_ms, "clock_refusals": refusals});
+        let findings = Probes::with(&answers, Vec::new(), Some(json!({"nodes": [node]}))).findings();
+        assert_eq!(format!("{findings:?}").contains("clock"), is_blamed, "{findings:?}");
+    }
+}
+
 /// What is not well, if the ring is as given and the nodes `down` do not run.
 fn complaints(change: &kv_api::RingStatus, down: &[&'static str]) -> Vec<(State, String)> {
     let node =
@@ -216,7 +234,7 @@ async fn serve(router: Router) -> u16 {
 
 /// The finding for the service `gateway`, whose port is the port base.
 async fn asked(port: u16) -> Finding {
-    let findings = Probes::ask(Place::Host("127.0.0.1"), port, Vec::new(), &Default::default())
+    let findings = Probes::ask(Place::Host("127.0.0.1"), port, &Default::default())
         .await
         .unwrap()
         .findings();
@@ -241,6 +259,26 @@ async fn services_are_asked() {
     );
     let other = serve(Router::new().route("/", get(|| async { "hello" }))).await;
     assert!(asked(other).await.found.contains("another program"));
+}
+
+#[tokio::test]
+async fn a_ready_gateway_reveals_the_brokers_trouble() {
+    let blocked = bus::PublishError::NotConfirmed {
+        topic: "orders".to_owned(),
+        reason: bus::BLOCKED_REASON.to_owned(),
+    };
+    let away = bus::PublishError::Unavailable("refused".to_owned());
+    for (error, expected) in [
+        (None, None),
+        (Some(away), Some(State::Hint)),
+        (Some(blocked), Some(State::Ill)),
+    ] {
+        let error = error.map(|error| error.to_string());
+        let ready = json!({"status": "ready", "checks": {"hints": {"ok": true, "error": error}}});
+        let running = [("gateway", serve(Router::new().route("/ready", get(Json(ready)))).await)];
+        let finding = super::broker::examine(Place::Host("127.0.0.1"), &running, &[], &Default::default()).await;
+        assert_eq!(finding.map(|finding| finding.state), expected);
+    }
 }
 
 #[test]
