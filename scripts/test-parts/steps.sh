@@ -23,11 +23,12 @@ demo       | 1800 | cargo python3 | the build without webhooks, workflows and mo
 packages   | 1800 | cargo docker dpkg-deb objdump strip python3 systemd-analyze | each way to install, on a machine that never saw the checkout
 api        | 1500 | python3 | the public API against its own document, with generated requests
 deps       |  600 | cargo cargo-deny | licences and sources of crates; advisories from ADVISORY_DB (only when named)
+macos      | 3600 | python3 | everything compiles for macOS; a build for Windows stops with advice (only when named)
 kubernetes |  600 | docker kubectl python3 strip | the manifests against schemas, and their pods as containers (only when named)
 '
 field() { awk -F' *[|] *' -v step="$1" -v column="$2" '$1 == step { print $column }' <<<"$STEPS"; } # STEP COLUMN
 step_names() { awk 'NF { print $1 }' <<<"$STEPS" | xargs; }
-needs_build() { ! is_in "$1" "shell fmt lint clippy deps"; }
+needs_build() { ! is_in "$1" "shell fmt lint clippy deps macos"; }
 
 export CARGO_TERM_COLOR=never
 unset PYTHONDONTWRITEBYTECODE # many CI images set it, and every start of pytest would then compile its libraries
@@ -111,6 +112,7 @@ step_recorded() { tests/recorded/run; }
 step_channels() { tests/channels/run; }
 step_api() { tests/api/run; }
 step_kubernetes() { "$(tests/venv tests/kubernetes/requirements.txt)/bin/python" tests/kubernetes/manifests.py; }
+step_macos() { tests/macos/run; }
 step_deps() {
   cargo deny --workspace --locked check licenses bans sources
   [ -n "${ADVISORY_DB:-}" ] || { echo "advisories were NOT checked: ADVISORY_DB names no copy of RustSec's database"; return; }

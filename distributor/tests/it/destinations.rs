@@ -3,6 +3,7 @@
 use reqwest::Method;
 use serde_json::{Value, json};
 
+use super::closed_port::ClosedPort;
 use super::receiver::Receiver;
 use super::service::Distributor;
 
@@ -23,10 +24,8 @@ async fn it_tells_how_it_is() {
     let distributor = Distributor::start().await;
     assert_eq!(distributor.get("/health/live").await["status"], "ok");
     assert_eq!(distributor.get("/health/ready").await["status"], "ready");
-    // It keeps its port, and refuses connections.
-    let away = tokio::net::TcpSocket::new_v4().unwrap();
-    away.bind("127.0.0.1:0".parse().unwrap()).unwrap();
-    let endpoint = format!("http://{}/hook", away.local_addr().unwrap());
+    let away = ClosedPort::new();
+    let endpoint = format!("http://{}/hook", away.addr);
     distributor.register("away", &endpoint, &[]).await;
     distributor.submit("away", json!(1), json!({})).await;
     super::eventually("the message waits and its receiver pauses", async || {

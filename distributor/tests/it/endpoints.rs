@@ -2,8 +2,8 @@
 
 use reqwest::Method;
 use serde_json::json;
-use tokio::net::TcpSocket;
 
+use super::closed_port::ClosedPort;
 use super::lanes::paused_lanes;
 use super::options::{assert_rejected, patch, register, shop};
 use super::receiver::Receiver;
@@ -24,14 +24,8 @@ async fn deliver(distributor: &Distributor, count: usize) {
 async fn endpoints_share_the_load_and_that_of_a_dead_one() {
     let distributor = Distributor::start().await;
     let (first, second) = (Receiver::start().await, Receiver::start().await);
-    // It holds a port, but refuses connections.
-    let dead = TcpSocket::new_v4().unwrap();
-    dead.bind(([127, 0, 0, 1], 0).into()).unwrap();
-    let endpoints = [
-        format!("http://{}/", dead.local_addr().unwrap()),
-        second.url(),
-        first.url(),
-    ];
+    let dead = ClosedPort::new();
+    let endpoints = [format!("http://{}/", dead.addr), second.url(), first.url()];
     let path = register(
         &distributor,
         &first.url(),

@@ -8,6 +8,8 @@ mod alerts;
 mod amqp;
 mod backup;
 mod client_certificates;
+#[path = "../../../tests/closed_port.rs"]
+mod closed_port;
 mod customers;
 mod delivery_health;
 mod destinations;

@@ -3,9 +3,9 @@
 use access::{ADMIN, CUSTOMER};
 use reqwest::Method;
 use serde_json::{Value, json};
-use tokio::net::TcpSocket;
 use uuid::Uuid;
 
+use super::closed_port::ClosedPort;
 use super::events::order;
 use super::eventually;
 use super::receiver::{Receiver, serve};
@@ -261,10 +261,8 @@ async fn a_message_says_why_it_waits() {
     let waiting = waits_for(&distributor, &id, "backoff", "500").await;
     assert!(waiting["next_attempt_at"].is_string());
 
-    // It is bound, but does not listen.
-    let closed = TcpSocket::new_v4().unwrap();
-    closed.bind("127.0.0.1:0".parse().unwrap()).unwrap();
-    let down = format!("http://{}/", closed.local_addr().unwrap());
+    let closed = ClosedPort::new();
+    let down = format!("http://{}/", closed.addr);
     let first = distributor.submit_to("REST", &down, json!(1)).await;
     assert_eq!(distributor.error_of(&first).await, "no connection: Connection refused");
     let second = distributor.submit_to("REST", &down, json!(2)).await;

@@ -7,9 +7,10 @@ use distributor_api::distribution::BatchDetails;
 use reqwest::Method;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use tokio::net::TcpSocket;
+use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
+use super::closed_port::ClosedPort;
 use super::receiver::{Received, Receiver};
 use super::service::Distributor;
 
@@ -93,10 +94,8 @@ async fn what_is_given_up_can_be_replayed_under_the_same_id() {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_outage_is_waited_out_and_does_not_count() {
     let distributor = Distributor::start().await;
-    // It keeps its port, and refuses connections until it listens.
-    let away = TcpSocket::new_v4().unwrap();
-    away.bind("127.0.0.1:0".parse().unwrap()).unwrap();
-    let address = away.local_addr().unwrap();
+    let away = ClosedPort::new();
+    let address = away.addr;
     distributor
         .register("away", &format!("http://{address}/hook"), &[])
         .await;
@@ -108,7 +107,7 @@ async fn an_outage_is_waited_out_and_does_not_count() {
         distributor.submit("here", json!(n), json!({})).await;
     }
     other.wait_for(5).await;
-    let receiver = Receiver::start_on(away.listen(64).unwrap());
+    let receiver = Receiver::start_on(TcpListener::bind(address).await.unwrap());
     receiver.wait_for(5).await;
     for id in ids {
         distributor.status(&id, "completed").await;

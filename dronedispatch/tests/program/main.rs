@@ -5,9 +5,12 @@
     reason = "a panic in a test's helpers is the report, as it is in the tests"
 )]
 
+#[path = "../../../tests/closed_port.rs"]
+mod closed_port;
 mod cluster;
 mod coordination;
 mod docs;
+mod doctor;
 mod fleet;
 mod help;
 mod lock;

@@ -6,25 +6,10 @@ use clap::{Command, CommandFactory as _};
 use dronedispatch::cli::Cli;
 use kv_client::{BatchOp, Kv, KvError, Options, PutOptions, op};
 use serde_json::Value;
-use tokio::net::TcpSocket;
 
+use crate::closed_port::ClosedPort;
 use crate::cluster::Cluster;
 use crate::{Terminal, program, run};
-
-/// A port that rejects connections, and that nobody else can take.
-struct DeadPort {
-    _socket: TcpSocket,
-    url: String,
-}
-
-impl DeadPort {
-    fn new() -> Self {
-        let socket = TcpSocket::new_v4().unwrap();
-        socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
-        let url = format!("http://{}", socket.local_addr().unwrap());
-        Self { _socket: socket, url }
-    }
-}
 
 fn port_of(url: &str) -> &str {
     url.rsplit(':').next().unwrap()
@@ -48,7 +33,7 @@ fn in_terminal(line: &str, default: &str, variable: &str) -> Terminal {
 
 #[test]
 fn commands_name_their_target_and_warn_of_what_they_ignore() {
-    let (default, other) = (DeadPort::new(), DeadPort::new());
+    let (default, other) = (ClosedPort::new(), ClosedPort::new());
     let all = ["LB_URL", "WORKFLOW_API_URL", "KV_URL", "KVFRONT_URL"].map(|name| (name, other.url.as_str()));
     for (line, ignored) in [
         ("ring remove a", "KV_URL"),
@@ -102,7 +87,7 @@ fn commands_with_a_default_url_have_the_same_connection_options() {
 #[test]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn destructive_commands_ask_in_a_terminal() {
-    let default = DeadPort::new();
+    let default = ClosedPort::new();
     for (line, reply, code) in [
         ("ring remove a", "n\n", 1),
         ("ring rf 1", "\x03", 130),
@@ -161,7 +146,7 @@ async fn the_client_rejects_a_kvstore_for_locks_elections_and_counters() {
         owner: None,
     };
     // The kvfront that this one knew first is gone.
-    let gone = DeadPort::new();
+    let gone = ClosedPort::new();
     let failing_over = Kv::new(&format!("{},{url}", gone.url), Options::default()).unwrap();
     for error in [
         kv.lock("job", "ann", ttl).await.err(),
@@ -181,7 +166,7 @@ async fn the_client_rejects_a_kvstore_for_locks_elections_and_counters() {
 
 #[test]
 fn watches_give_up_an_address_that_never_responds() {
-    let dead = &DeadPort::new().url;
+    let dead = &ClosedPort::new().url;
     std::thread::scope(|scope| {
         for words in [&["watch"][..], &["locks", "--watch"], &["leader", "boss", "--watch"]] {
             scope.spawn(move || {

@@ -3,6 +3,9 @@
 // Each test file uses only a part of this module.
 #![allow(dead_code, unreachable_pub, clippy::unwrap_used)]
 
+#[path = "../../../tests/closed_port.rs"]
+mod closed_port;
+
 use std::io::{self, Write};
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
@@ -12,8 +15,10 @@ use axum::Router;
 use lb::{Config, Lookup, Parts, Resolver, Target};
 use service::Shutdown;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpSocket, TcpStream};
+use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinHandle;
+
+use self::closed_port::ClosedPort;
 
 /// The longest wait in these tests.
 pub const PATIENCE: Duration = Duration::from_secs(10);
@@ -172,17 +177,16 @@ impl Gateway {
     }
 
     /// Stops accepting, closes idle connections, and keeps the port reserved.
-    pub async fn stop(self) -> Nobody {
+    pub(crate) async fn stop(self) -> ClosedPort {
         self.shutdown.stop();
-        let socket = TcpSocket::new_v4().unwrap();
-        // The system may still hold its old connections.
-        socket.set_reuseaddr(true).unwrap();
-        until("the port is free", async || socket.bind(self.addr).is_ok()).await;
+        let mut port = None;
+        until("the port is free", async || {
+            port = ClosedPort::at(self.addr).ok();
+            port.is_some()
+        })
+        .await;
         let _ = self.task.await;
-        Nobody {
-            addr: self.addr,
-            _bound: socket,
-        }
+        port.unwrap()
     }
 }
 
@@ -216,20 +220,9 @@ pub async fn read_head(stream: &mut TcpStream) -> String {
     String::from_utf8(text).unwrap()
 }
 
-/// A port where nobody listens. No other test gets it while this value exists.
-pub struct Nobody {
-    pub addr: SocketAddr,
-    _bound: TcpSocket,
-}
-
 /// Creates a port that refuses every connection.
-pub fn nobody() -> Nobody {
-    let socket = TcpSocket::new_v4().unwrap();
-    socket.bind(SocketAddr::from(([127, 0, 0, 1], 0))).unwrap();
-    Nobody {
-        addr: socket.local_addr().unwrap(),
-        _bound: socket,
-    }
+pub(crate) fn nobody() -> ClosedPort {
+    ClosedPort::new()
 }
 
 /// Waits until a condition holds.

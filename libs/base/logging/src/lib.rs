@@ -7,6 +7,10 @@
 //! A line that is logged while a request is handled has the ids of the request and its trace (`request_id`,
 //! `trace_id`), if there are any.
 
+// For builds that bypass `.cargo/config.toml`. The crates that need Unix depend on this one, so this is the only error.
+#[cfg(windows)]
+compile_error!("DroneDispatch does not run natively on Windows. Use WSL 2 or Docker; see README.md");
+
 pub mod visible;
 
 use std::fmt;
@@ -47,6 +51,8 @@ where
 {
     let builder = tracing_subscriber::fmt()
         .with_env_filter(filter(&args.log)?)
+        // A failed write would be reported with `eprintln!`, which panics if standard error is a closed pipe.
+        .log_internal_errors(false)
         .with_writer(writer);
     // An existing logger (in tests or in `dronedispatch`) is kept.
     let _ = match args.log_format {

@@ -2,6 +2,9 @@
 
 #![allow(clippy::unwrap_used, reason = "a panic here is the report")]
 
+#[path = "../../../../tests/closed_port.rs"]
+mod closed_port;
+
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -138,9 +141,8 @@ async fn failures_say_whether_the_request_may_have_arrived() {
         });
         assert_eq!(send(&client, Method::GET, &url).await, Err(error(text.to_owned())));
     }
-    let deaf = tokio::net::TcpSocket::new_v4().unwrap();
-    deaf.bind("127.0.0.1:0".parse().unwrap()).unwrap();
-    let url = format!("http://{}/", deaf.local_addr().unwrap());
+    let deaf = closed_port::ClosedPort::new();
+    let url = format!("http://{}/", deaf.addr);
     let text = send(&client, Method::GET, &url).await.unwrap_err().to_string();
     assert!(
         text.starts_with("no connection: tcp connect error: Connection refused"),

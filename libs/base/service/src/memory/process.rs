@@ -87,7 +87,7 @@ fn system_limit(read: impl Fn(&Path) -> Option<String>) -> usize {
     limit.unwrap_or(machine_bytes / PROCESSES_PER_MACHINE)
 }
 
-/// Resident memory without mapped files, which the kernel can evict. 0 on systems without `/proc`.
+/// The latest sample of the resident memory.
 pub(super) fn resident_bytes() -> usize {
     static START: LazyLock<Instant> = LazyLock::new(Instant::now);
     static DUE_MS: AtomicU64 = AtomicU64::new(0);
@@ -95,11 +95,23 @@ pub(super) fn resident_bytes() -> usize {
     let now_ms = u64::try_from(START.elapsed().as_millis()).unwrap_or_default();
     if now_ms >= DUE_MS.load(Ordering::Relaxed) {
         DUE_MS.store(now_ms + SAMPLE_EVERY_MS, Ordering::Relaxed);
-        if let Some(kib) = read(Path::new("/proc/self/status")).and_then(|text| field_kib(&text, "RssAnon:")) {
-            BYTES.store(kib.saturating_mul(1024), Ordering::Relaxed);
+        if let Some(bytes) = measure_resident_bytes() {
+            BYTES.store(bytes, Ordering::Relaxed);
         }
     }
     BYTES.load(Ordering::Relaxed)
+}
+
+/// Without mapped files, which the kernel can evict.
+#[cfg(target_os = "linux")]
+fn measure_resident_bytes() -> Option<usize> {
+    field_kib(&read(Path::new("/proc/self/status"))?, "RssAnon:")?.checked_mul(1024)
+}
+
+/// Includes mapped files, such as the program itself, so it errs on the high side.
+#[cfg(not(target_os = "linux"))]
+fn measure_resident_bytes() -> Option<usize> {
+    memory_stats::memory_stats().map(|stats| stats.physical_mem)
 }
 
 fn field_kib(text: &str, name: &str) -> Option<usize> {
@@ -150,9 +162,8 @@ mod tests {
     }
 
     #[test]
-    #[cfg(target_os = "linux")]
     fn the_kernel_reports_resident_memory() {
-        let status = read(Path::new("/proc/self/status")).unwrap();
-        assert!(field_kib(&status, "RssAnon:") > Some(0));
+        let used = std::hint::black_box(vec![1_u8; 8 << 20]);
+        assert!(measure_resident_bytes() >= Some(used.len() / 2));
     }
 }
