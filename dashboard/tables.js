@@ -61,6 +61,7 @@ export const ORDERS = {
     origin_lat: order.origin?.lat, origin_lon: order.origin?.lon, destination_lat: order.destination?.lat, destination_lon: order.destination?.lon,
     origin_zone: order.origin_zone, destination_zone: order.destination_zone, placed_at: isoTime(order.timestamp), assigned_at: isoTime(order.assigned_at),
     picked_up_at: isoTime(order.picked_up_at), ended_at: isoTime(order.delivered_at ?? order.cancelled_at ?? order.failed_at),
+    priority: order.priority, not_before: isoTime(order.not_before), deadline: isoTime(order.deadline),
   }),
 };
 

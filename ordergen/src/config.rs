@@ -98,8 +98,8 @@ pub struct Config {
     #[arg(long, env = "RATE", value_parser = steady_rate, value_name = "PER_SEC")]
     pub rate: Option<f64>,
 
-    /// Replay orders from a JSON lines or CSV file. Without --rate, each needs "at_sec" (seconds after the first),
-    /// "timestamp" or "time"; "idempotency_key" is optional
+    /// Replay orders from a JSON lines or CSV file, such as the dashboard's export; - is standard input. Without
+    /// --rate, each needs "at_sec", "timestamp" or "time", in seconds or as an ISO time
     #[arg(long, env = "REPLAY", value_name = "FILE")]
     pub replay: Option<PathBuf>,
 

@@ -1,12 +1,13 @@
 //! Orders from a file, recorded or written by hand. An answer of `GET /deliveries` works too.
 
 use std::fs::File;
+use std::io::{self, IsTerminal};
 use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use domain::order::NewOrder;
-use order_file::{BadLine, FILE_MAX_BYTES, Notes, SEC_MAX};
+use domain::order::{NewOrder, Problem, REFERENCE_MAX_BYTES};
+use order_file::{BadLine, EXPECTED_TIME, FILE_MAX_BYTES, Notes, SEC_MAX};
 use serde_json::Value;
 
 /// Most orders in a file. All are held in memory.
@@ -16,7 +17,7 @@ const ORDERS_MAX: usize = 1_000_000;
 const TIMES: [&str; 3] = ["at_sec", "timestamp", "time"];
 
 /// The fields of an order that are read.
-const FIELDS: [&str; 12] = [
+const FIELDS: [&str; 13] = [
     "at_sec",
     "timestamp",
     "time",
@@ -29,6 +30,7 @@ const FIELDS: [&str; 12] = [
     "deadline",
     "not_before",
     "idempotency_key",
+    "reference",
 ];
 
 /// An order of the file.
@@ -41,17 +43,30 @@ pub(crate) struct RecordedOrder {
     pub(crate) key: Option<String>,
 }
 
-/// Reads all orders, and sorts them by time if the times are `needed`. The notes say what was not read.
+/// Reads all orders, and sorts them by time if the times are `needed`. The notes say what was not read. The path `-` is
+/// standard input.
 ///
 /// # Errors
 /// If the file cannot be used. The text names the file, the line, and what was expected there.
 pub(crate) fn read(path: &Path, needed: bool) -> anyhow::Result<(Vec<RecordedOrder>, Notes)> {
     let what = || format!("REPLAY (--replay): {}", path.display());
-    let file = File::open(path).with_context(|| format!("{} cannot be read", what()))?;
-    let bytes = text::read_all(file, FILE_MAX_BYTES).with_context(what)?;
+    let bytes = if path == Path::new("-") {
+        // Ctrl-C could not interrupt the read.
+        ensure!(
+            !io::stdin().is_terminal(),
+            "{}: standard input is a terminal; expected a pipe or a file",
+            what()
+        );
+        text::read_all(io::stdin(), FILE_MAX_BYTES)
+    } else {
+        let file = File::open(path).with_context(|| format!("{} cannot be read", what()))?;
+        text::read_all(file, FILE_MAX_BYTES)
+    };
+    let bytes = bytes.with_context(what)?;
+    let mut first_bad_reference = None;
     let mut timed = Vec::new();
     let wanted = if needed { &FIELDS[..] } else { &FIELDS[TIMES.len()..] };
-    let notes = order_file::read(&bytes, wanted, |line, value| {
+    let mut notes = order_file::read(&bytes, wanted, |line, value| {
         if timed.len() == ORDERS_MAX {
             return Err(BadLine::new(
                 line,
@@ -60,10 +75,21 @@ pub(crate) fn read(path: &Path, needed: bool) -> anyhow::Result<(Vec<RecordedOrd
                 format!("at most {ORDERS_MAX} orders"),
             ));
         }
-        timed.push(parse(line, value, needed)?);
+        let (sec, mut order, key) = parse(line, value, needed)?;
+        // As in the API, a bad reference does not reject its order. One with undecodable letters could not be searched for.
+        order
+            .reference
+            .take_if(|reference| reference.contains(char::REPLACEMENT_CHARACTER));
+        if order.reference.is_none() && value.get("reference").is_some_and(|given| given != "") {
+            first_bad_reference.get_or_insert(line);
+        }
+        timed.push((sec, order, key));
         Ok(())
     })
     .with_context(what)?;
+    notes.fields.extend(first_bad_reference.map(|line| {
+        format!("reference, unless it is UTF-8 text of at most {REFERENCE_MAX_BYTES} bytes (first in line {line})")
+    }));
     ensure!(!timed.is_empty(), "{} has no orders", what());
     if needed {
         timed.sort_by(|a, b| a.0.total_cmp(&b.0));
@@ -78,8 +104,16 @@ pub(crate) fn read(path: &Path, needed: bool) -> anyhow::Result<(Vec<RecordedOrd
 }
 
 fn parse(line: u64, value: &Value, needed: bool) -> Result<(f64, NewOrder, Option<String>), BadLine> {
-    let order = NewOrder::parse(value)
-        .map_err(|error| BadLine::new(line, error.field, &error.problem.to_string(), error.expected))?;
+    let order = NewOrder::parse(value).map_err(|error| match (error.field, &error.problem) {
+        // The API asks for an object here, which a table cannot have.
+        (end @ ("origin" | "destination"), Problem::Missing) => BadLine::new(
+            line,
+            format!("{end}.lat"),
+            "missing",
+            format!("{end}_lat and {end}_lon in degrees"),
+        ),
+        (field, problem) => BadLine::new(line, field, &problem.to_string(), error.expected),
+    })?;
     let (name, given) = (TIMES.iter().find_map(|name| Some((*name, value.get(name)?))))
         .map_or((TIMES[0], None), |(name, given)| (name, Some(given)));
     let sec = match given.and_then(Value::as_f64) {
@@ -87,7 +121,7 @@ fn parse(line: u64, value: &Value, needed: bool) -> Result<(f64, NewOrder, Optio
         None if !needed => 0.0,
         _ => {
             let found = given.map_or_else(|| "nothing".to_owned(), ToString::to_string);
-            let expected = "seconds, at most 1e11 (not milliseconds), as at_sec, timestamp or time; or --rate";
+            let expected = format!("{EXPECTED_TIME}, as at_sec, timestamp or time; or --rate");
             return Err(BadLine::new(line, name, &found, expected));
         }
     };
@@ -167,9 +201,29 @@ mod tests {
     }
 
     #[test]
+    fn references_stay_text_and_bad_ones_are_reported() {
+        let long = "x".repeat(REFERENCE_MAX_BYTES + 1);
+        let rows = ["1.50", "007", "'=1+1", "#1042", "# a comment", "", &long, "Caf\u{FFFD}"]
+            .map(|reference| format!("{reference};41,9;12,5;41,8;12,4;1"));
+        let header = "Reference;origin_lat;origin_lon;destination_lat;destination_lon;weight";
+        let (orders, notes) = read(file(&[header, &rows.join("\n")]).path(), false).unwrap();
+        let references: Vec<_> = orders
+            .into_iter()
+            .map(|one| one.order.reference.unwrap_or_default())
+            .collect();
+        assert_eq!(references, ["1.50", "007", "=1+1", "#1042", "", "", ""]);
+        assert!(notes.to_string().contains("first in line 8"), "{notes}");
+    }
+
+    #[test]
     fn what_cannot_be_used_is_named() {
         for (lines, named) in [
             (vec![], "no orders"),
+            (
+                vec!["time,lat1,lon1,weight", "0,41.9,12.5,1"],
+                r#"line 1, origin_lat: no column has this name (not used: "lat1", "lon1"); expected origin_lat and"#,
+            ),
+            (vec!["time,origin_lat,origin_lon", "0,,"], "line 2, origin.lat: missing"),
             (vec!["{ORDER}"], "line 1"),
             (vec![r#"{"at_sec":0,ORDER}"#, "{"], "line 2"),
             (vec![r#"{"at_sec":0,"weight":1}"#], "origin"),

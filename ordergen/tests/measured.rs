@@ -264,3 +264,24 @@ async fn a_file_that_cannot_be_used_is_named() {
     let error = measure(&config, Shutdown::new(), Pauses::default()).await.unwrap_err();
     assert!(format!("{error:#}").contains("/nowhere/orders.jsonl"), "{error:#}");
 }
+
+/// As in `ordergen --replay - 2>&1 | head -1`. All programs share the code that logs and that reports errors.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn closed_outputs_change_neither_the_run_nor_its_exit_code() {
+    let (addr, server) = Server::start(Duration::ZERO, |_| Deed::Keep).await;
+    let table = "time,origin_lat,origin_lon,destination_lat,destination_lon,weight\n0,41.9,12.5,41.8,12.4,1\n";
+    for (flag, input, code) in [("--replay=-", table, 0), ("--replay=-", "", 1), ("--rate=x", "", 2)] {
+        let (stdin, mut feed) = std::io::pipe().unwrap();
+        feed.write_all(input.as_bytes()).unwrap();
+        let (reader, closed) = std::io::pipe().unwrap();
+        drop((feed, reader));
+        let status = std::process::Command::new(env!("CARGO_BIN_EXE_ordergen"))
+            .args([flag, &format!("--lb-url=http://{addr}")])
+            .stdin(stdin)
+            .stdout(closed.try_clone().unwrap())
+            .stderr(closed)
+            .status();
+        assert_eq!(status.unwrap().code(), Some(code), "{flag} {input:?}");
+    }
+    assert_eq!(server.inner.lock().unwrap().records.len(), 1);
+}

@@ -4,7 +4,7 @@
 //!
 //! | field | |
 //! |---|---|
-//! | `time`, `at_sec` or `timestamp` | seconds; only differences count |
+//! | `time`, `at_sec` or `timestamp` | seconds or an ISO time; only differences count |
 //! | `origin`, `destination` | `lat` and `lon` in degrees, or km east (`x`) and north (`y`) |
 //! | `weight` or `class` | kg, or a weight class; without both the parcel is light |
 
@@ -15,7 +15,7 @@ use anyhow::Context;
 use dispatch_sim::{Order, Point};
 use domain::drone::DroneType;
 use domain::geo;
-use order_file::{BadLine, FILE_MAX_BYTES, Notes, SEC_MAX};
+use order_file::{BadLine, EXPECTED_TIME, FILE_MAX_BYTES, Notes, SEC_MAX};
 use serde_json::Value;
 
 use crate::args::ORDERS_MAX;
@@ -122,7 +122,7 @@ fn order(line: u64, order: &Value) -> Result<Raw, BadLine> {
         .into_iter()
         .find(|name| field(name).is_some())
         .unwrap_or("time");
-    let sec = number(name, -SEC_MAX, SEC_MAX, "seconds, at most 1e11 (not milliseconds)")?;
+    let sec = number(name, -SEC_MAX, SEC_MAX, EXPECTED_TIME)?;
     let is_degrees = field("origin.x").is_none();
     let place = |end: &str| {
         let name = |axis: &str| format!("{end}.{axis}");

@@ -7,9 +7,12 @@ use serde_json::{Map, Value};
 use crate::BadLine;
 use crate::names::{Field, Meaning, end_of, meaning};
 
+/// The fields for the time at which an order is placed.
+pub(crate) const TIMES: [Field; 3] = ["time", "at_sec", "timestamp"];
+
 /// Groups of fields of which one is enough.
 const EITHER: [&[Field]; 6] = [
-    &["time", "at_sec", "timestamp"],
+    &TIMES,
     &["weight", "class"],
     &["origin.lat", "origin.x"],
     &["origin.lon", "origin.y"],
@@ -80,8 +83,6 @@ impl<'a> Fields<'a> {
     /// If two names mean the same field, or if an unclear name could be a missing field.
     pub(crate) fn of(&mut self, line: u64, names: &[&str]) -> Result<Vec<Option<Field>>, BadLine> {
         let meanings: Vec<Meaning> = names.iter().map(|name| self.meaning(name)).collect();
-        let either = |field: Field| EITHER.into_iter().find(|fields| fields.contains(&field));
-        let is_same_need = |a: Field, b: Field| a == b || either(a).is_some_and(|fields| fields.contains(&b));
         let has_exact = |field: Field| {
             (meanings.iter()).any(|other| matches!(other, Meaning::Exact(exact) if is_same_need(field, exact)))
         };
@@ -113,11 +114,15 @@ impl<'a> Fields<'a> {
     }
 }
 
+/// Whether one field can replace the other.
+pub(crate) fn is_same_need(a: Field, b: Field) -> bool {
+    a == b || EITHER.iter().any(|fields| fields.contains(&a) && fields.contains(&b))
+}
+
 /// The unit of a field, for messages.
 fn unit(field: Field) -> &'static str {
     match field {
-        "time" | "at_sec" | "timestamp" => " in seconds",
-        "deadline" | "not_before" => " in seconds or as an ISO time",
+        "time" | "at_sec" | "timestamp" | "deadline" | "not_before" => " in seconds or as an ISO time",
         "weight" => " in kg",
         _ if field.ends_with(".x") || field.ends_with(".y") => " in km",
         _ if field.contains('.') => " in degrees",

@@ -79,7 +79,7 @@ impl<'a> Cursor<'a> {
 pub(crate) fn read(
     text: &str,
     wanted: &[&'static str],
-    each: &mut impl FnMut(u64, &Value) -> Result<(), BadLine>,
+    each: &mut impl FnMut(u64, Value) -> Result<(), BadLine>,
 ) -> Result<Notes, BadLine> {
     let mut fields = Fields::new(wanted);
     let mut cursor = Cursor::new(text);
@@ -95,10 +95,10 @@ pub(crate) fn read(
                     Value::Object(order) => match order.get("items") {
                         Some(Value::Array(items)) => {
                             for item in items {
-                                each(line, &canonical(&mut fields, line, item)?)?;
+                                each(line, canonical(&mut fields, line, item)?)?;
                             }
                         }
-                        _ => each(line, &canonical(&mut fields, line, &Value::Object(order))?)?,
+                        _ => each(line, canonical(&mut fields, line, &Value::Object(order))?)?,
                     },
                     other => return Err(BadLine::new(line, "order", &other.to_string(), "an object in JSON")),
                 }

@@ -8,14 +8,15 @@
 //! Nothing is guessed and nothing is lost silently. A number or a name with two possible meanings is refused, with its
 //! line and the way to correct it. [`Notes`] lists everything that was not read.
 //!
-//! - `names`: the names that people use for fields. `fields`: the fields that a file has. `json`, `table`, `numbers`:
-//!   the formats.
+//! - `names`: the names that people use for fields. `fields`: the fields that a file has. `json`, `table`, `numbers`,
+//!   `times`: the formats.
 
 mod fields;
 mod json;
 mod names;
 mod numbers;
 mod table;
+mod times;
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -26,6 +27,9 @@ use text::TextError;
 /// The latest accepted time, in Unix seconds or in seconds from the file's own start. A larger number is not in
 /// seconds, but for example in milliseconds.
 pub const SEC_MAX: f64 = 1e11;
+
+/// The accepted forms of the time at which an order is placed, for error messages.
+pub const EXPECTED_TIME: &str = "seconds, at most 1e11 (not milliseconds), or an ISO time such as 2030-05-17T14:30:00Z";
 
 /// Largest file, bytes, unpacked.
 pub const FILE_MAX_BYTES: usize = 512 << 20;
@@ -108,11 +112,13 @@ pub fn read(
     let is_utf8 = matches!(letters, std::borrow::Cow::Borrowed(_));
     // Lines are counted as in editors.
     let text = text::with_line_feeds(&letters);
-    let mut checked = |line: u64, order: &Value| {
+    let mut times = times::Times::default();
+    let mut checked = |line: u64, mut order: Value| {
         if !is_utf8 {
-            key_is_readable(line, order)?;
+            key_is_readable(line, &order)?;
         }
-        each(line, order)
+        times.convert(line, &mut order)?;
+        each(line, &order)
     };
     if json::is_json(&text) {
         json::read(&text, wanted, &mut checked)

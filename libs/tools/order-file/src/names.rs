@@ -50,7 +50,7 @@ enum WordMeaning {
 }
 
 /// The documented names. For coordinates, an underscore may replace the dot.
-const EXACT: [Field; 17] = [
+const EXACT: [Field; 18] = [
     "time",
     "at_sec",
     "timestamp",
@@ -60,6 +60,7 @@ const EXACT: [Field; 17] = [
     "deadline",
     "not_before",
     "idempotency_key",
+    "reference",
     "origin.lat",
     "origin.lon",
     "origin.x",

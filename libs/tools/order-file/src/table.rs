@@ -3,7 +3,7 @@
 use csv::{Reader, ReaderBuilder, StringRecord, Trim};
 use serde_json::{Map, Value};
 
-use crate::fields::{Fields, set};
+use crate::fields::{Fields, is_same_need, set};
 use crate::names::Field;
 use crate::numbers::Decimal;
 use crate::{BadLine, Notes};
@@ -29,6 +29,8 @@ struct Rows<'a> {
     record: StringRecord,
     /// The position and line where the reader began.
     from: (usize, u64),
+    /// The number of columns, if the first one holds references. These may begin like a comment: `#1042`.
+    width_with_reference: Option<usize>,
 }
 
 impl<'a> Rows<'a> {
@@ -44,6 +46,7 @@ impl<'a> Rows<'a> {
             reader,
             record: StringRecord::new(),
             from,
+            width_with_reference: None,
         }
     }
 
@@ -81,7 +84,8 @@ impl<'a> Rows<'a> {
                 ));
             }
             let first = self.record.get(0).unwrap_or_default();
-            let is_comment = first.starts_with('#') && !FAILED.contains(&first);
+            let is_reference = self.width_with_reference == Some(self.record.len()) && !first.starts_with("# ");
+            let is_comment = first.starts_with('#') && !is_reference && !FAILED.contains(&first);
             if !is_comment && self.record.iter().any(|cell| !cell.is_empty()) {
                 return Ok(Some(line));
             }
@@ -121,7 +125,7 @@ impl Header {
 pub(crate) fn read(
     text: &str,
     wanted: &[&'static str],
-    each: &mut impl FnMut(u64, &Value) -> Result<(), BadLine>,
+    each: &mut impl FnMut(u64, Value) -> Result<(), BadLine>,
 ) -> Result<Notes, BadLine> {
     let mut fields = Fields::new(wanted);
     let Some(header) = Header::find(text, &mut fields)? else {
@@ -140,7 +144,13 @@ pub(crate) fn read(
     }
     let names = rows.record.clone();
     let columns = fields.of(line, &names.iter().collect::<Vec<_>>())?;
-    let decimal = decimal(Rows::new(text, header.delimiter, rows.place()), &columns);
+    rows.width_with_reference = (columns.first() == Some(&Some("reference"))).then_some(columns.len());
+    let ahead = Rows {
+        width_with_reference: rows.width_with_reference,
+        ..Rows::new(text, header.delimiter, rows.place())
+    };
+    let decimal = decimal(ahead, &columns);
+    let header_line = line;
     while let Some(line) = rows.advance()? {
         if rows.record.len() < names.len() || rows.record.iter().skip(names.len()).any(|cell| !cell.is_empty()) {
             let expected = format!(
@@ -159,12 +169,37 @@ pub(crate) fn read(
                 _ => {}
             }
         }
-        each(line, &Value::Object(order))?;
+        if let Err(error) = each(line, Value::Object(order)) {
+            let has_column = |field: Field| columns.iter().flatten().any(|other| is_same_need(field, other));
+            if wanted.iter().any(|field| *field == error.field && !has_column(field)) {
+                return Err(missing_column(header_line, error, fields));
+            }
+            return Err(error);
+        }
     }
     Ok(Notes {
         fields: fields.unused,
         above,
     })
+}
+
+/// Blames the header for a field that no row can have, and lists the columns that may have been meant.
+fn missing_column(line: u64, error: BadLine, fields: Fields<'_>) -> BadLine {
+    let notes = Notes {
+        fields: fields.unused,
+        above: Vec::new(),
+    };
+    let unused = if notes.fields.is_empty() {
+        String::new()
+    } else {
+        format!(" ({notes})")
+    };
+    BadLine {
+        line,
+        field: error.field.replace('.', "_"),
+        found: format!("no column has this name{unused}"),
+        expected: error.expected,
+    }
 }
 
 /// The decimal sign of the wanted columns. The first number that shows it decides.
@@ -183,10 +218,14 @@ fn decimal(mut rows: Rows<'_>, columns: &[Option<Field>]) -> Decimal {
 }
 
 fn is_text(field: Field) -> bool {
-    ["class", "priority", "idempotency_key"].contains(&field)
+    ["class", "priority", "idempotency_key", "reference"].contains(&field)
 }
 
 fn value(decimal: Decimal, line: u64, field: Field, cell: &str) -> Result<Value, BadLine> {
+    if field == "reference" {
+        // Exports put an apostrophe before text that a spreadsheet would turn into a number or a formula.
+        return Ok(cell.strip_prefix('\'').unwrap_or(cell).into());
+    }
     if field == "priority"
         && let Ok(level) = cell.parse::<u64>()
     {

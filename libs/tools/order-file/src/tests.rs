@@ -259,6 +259,26 @@ fn nothing_is_guessed_and_nothing_lost() {
     }
 }
 
+#[test]
+fn iso_times_become_seconds_unless_their_forms_are_mixed() {
+    let table = |first: &str, second: &str| format!("placed_at,weight\n{first},1\n{second},1\n");
+    for text in [
+        table("2027-01-15T08:00:00.000Z", "2027-01-15T09:00:01.5+01:00"),
+        table("2027-01-15 08:00", "2027-01-15 08:00:01.5"),
+        r#"[{"time":"2027-01-15T08:00:00Z"},{"time":"2027-01-15 08:00:01.5+00"}]"#.to_owned(),
+    ] {
+        let times: Vec<_> = orders(&text).iter().map(|order| order["time"].as_f64()).collect();
+        assert_eq!(times, [Some(1.8e9), Some(1_800_000_001.5)], "{text}");
+    }
+    for second in ["5", "2027-01-15 08:00:01"] {
+        let error = all(table("2027-01-15T08:00:00Z", second)).unwrap_err();
+        assert_eq!(
+            (error.line, &*error.expected),
+            (3, "an ISO time with Z or an offset, as in line 2")
+        );
+    }
+}
+
 proptest! {
     #[test]
     fn any_bytes_are_an_answer(bytes in any::<Vec<u8>>()) {
