@@ -1,6 +1,7 @@
 //! The common `main` of every program.
 
 use std::future::Future;
+use std::io::{self, Write as _};
 use std::net::SocketAddr;
 use std::num::NonZeroUsize;
 use std::pin::Pin;
@@ -143,22 +144,19 @@ where
 }
 
 /// Prints the address, whatever the log level. With port 0 the system chooses a port, and the caller must learn it.
-#[expect(
-    clippy::print_stderr,
-    reason = "part of the programs' contract: the address of port 0"
-)]
 pub fn announce(service: &str, listener: &TcpListener) {
     if let Ok(addr) = listener.local_addr() {
-        eprintln!("[{service}] listening on http://{addr}");
+        // `eprintln!` would panic on a closed pipe.
+        let _ = writeln!(io::stderr(), "[{service}] listening on http://{addr}");
     }
 }
 
-#[expect(
-    clippy::print_stderr,
-    reason = "the program ends here; its last word goes to whoever started it"
-)]
 fn fail(message: &str) -> ExitCode {
-    eprintln!("{}", wrap::for_stderr(&format!("error: {}", hide_passwords(message))));
+    let _ = writeln!(
+        io::stderr(),
+        "{}",
+        wrap::for_stderr(&format!("error: {}", hide_passwords(message)))
+    );
     ExitCode::FAILURE
 }
 

@@ -13,6 +13,7 @@ pub mod secrets;
 pub mod wrap;
 
 use std::ffi::{OsStr, OsString};
+use std::io::{self, Write as _};
 use std::num::NonZeroUsize;
 
 use clap::builder::Resettable;
@@ -138,9 +139,13 @@ pub fn try_parse_from<C: Parser>(
 }
 
 /// Prints `message` and exits with status 2, which means wrong usage.
-#[expect(clippy::print_stderr, reason = "the program ends here, before logging is set up")]
 pub fn exit_with(message: &str) -> ! {
-    eprintln!("{}", crate::wrap::for_stderr(&format!("error: {message}")));
+    // `eprintln!` would panic on a closed pipe.
+    let _ = writeln!(
+        io::stderr(),
+        "{}",
+        crate::wrap::for_stderr(&format!("error: {message}"))
+    );
     std::process::exit(2)
 }
 
