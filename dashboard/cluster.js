@@ -140,6 +140,7 @@ function showChange({ kv, chaos: isAllowed }) {
   change.update(kv.says ? kv.says.change : change.change, chaos.services);
   chaos.showFaults(change.change);
   byId("learn").hidden = !change.change || !isAllowed;
+  byId("experiments-off").hidden = isAllowed;
   byId("grow").hidden = !change.change;
   byId("grow-experiments").hidden = !isAllowed;
   byId("grow-commands").hidden = isAllowed;

@@ -4,6 +4,12 @@ import { addWords } from "/dashboard/i18n.js";
 
 addWords({
   "learn": ["Six concepts", "Sei concetti"],
+  "learn.off": ["Guided experiments show hashing, repair, locks and failures. How to turn them on",
+    "Gli esperimenti guidati mostrano hashing, riparazione, lock e guasti. Come attivarli"],
+  "learn.process": ["They let every visitor break the system, so they are off by default. Restart the single process with:",
+    "Permettono a ogni visitatore di rompere il sistema, quindi di norma sono spenti. Riavvia il processo unico con:"],
+  "learn.compose": ["With Compose, this command starts a separate, disposable system at",
+    "Con Compose, questo comando avvia un sistema separato, usa e getta, su"],
   "learn.note": ["each key has two homes and a spare", "ogni chiave ha due case e una riserva"],
   "exp.source": ["Read the code:", "Leggi il codice:"],
   "exp.value": ["Value", "Valore"],

@@ -76,7 +76,7 @@ async function writeWithoutSecond(run) {
 
 async function inspectFruits() {
   const journeys = [];
-  for (const key of FRUITS) journeys.push({ ...(await inspect(key)), key });
+  for (const key of FRUITS) journeys.push({ ...(await inspect(key)), key: PREFIX + key });
   return journeys;
 }
 

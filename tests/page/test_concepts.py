@@ -33,6 +33,10 @@ def test_each_concept_shows_its_replicas_before_and_after(page: Page, system: Sy
         for pattern, table in zip(patterns, card.locator("table").all_inner_texts()[-2:], strict=True):
             assert re.search(pattern, " ".join(table.split())), name
     assert {service["mode"] for service in system.call("GET", "/chaos")["services"]} == {"running"}
+    expect(page.get_by_test_id("experiments-off")).to_be_hidden()
+    for row in page.locator("[data-experiment=hashing] tbody").first.locator("tr").all_inner_texts():
+        key, partition, *_ = row.split()
+        assert system.call("GET", f"/cluster/keys/{key}")["partition"] == int(partition), "the lookup disagrees"
     panel = page.get_by_test_id("learn")
     panel.screenshot(path=LOGS / "cluster-concepts.png")
     checks = Checks("concepts")
