@@ -22,6 +22,7 @@ missing() { # STEP: the tools that it lacks
 
 debian_package() { # TOOL
   case $1 in
+    ab) echo apache2-utils ;;
     cargo | cargo-deny) ;; # Debian's Rust is too old
     chromium) echo chromium-headless-shell ;;
     docker) echo docker.io ;;
