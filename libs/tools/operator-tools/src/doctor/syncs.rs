@@ -18,7 +18,7 @@ const SLOW: Duration = Duration::from_millis(10);
 /// Fewer syncs say too little about a drive.
 const SAMPLES: usize = 5;
 const ADVICE: &str = "requests are slow, and nodes may be suspected: move DATA_DIR (or the nodes' volumes) to a faster drive, \
-                      or let the demo write less with DRONE_TICK_SEC=1.5 PEAK_RPS=0.2";
+                      or let the demo write less with LOW_RPS=0.05 PEAK_RPS=0.05 DRONE_TICK_SEC=1.5";
 
 /// Judges the slowest running node by its own commits, since its disk may be in a container.
 pub(super) async fn of_nodes(place: Place<'_>, running: &[(&str, u16)], credentials: &Credentials) -> Option<Finding> {
