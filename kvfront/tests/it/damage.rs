@@ -175,7 +175,11 @@ async fn a_ring_change_waits_for_the_rescue_of_a_key_of_two_nodes() {
     break_nodes(&mut cluster, "victim", &[0], &[]).await;
     until_damage(&cluster, 0, 1).await;
     let new = cluster.start_spare().await;
-    assert_eq!(cluster.propose(&[0, 1, new], 3).await.0, 202);
+    // The node has just restarted, and two nodes have no quorum while one is suspected.
+    until("the change begins", async || {
+        cluster.propose(&[0, 1, new], 3).await.0 == 202
+    })
+    .await;
     let status = async || cluster.client.get("/ring/change").await.1;
     until("it says why it waits", async || {
         status().await["waiting_for"].to_string().contains("GET /damage")
