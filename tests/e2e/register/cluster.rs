@@ -8,7 +8,7 @@ use std::fs;
 use std::net::SocketAddr;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
-use std::process::{Command, ExitStatus, Stdio};
+use std::process::Command;
 use std::sync::{Arc, RwLock};
 use std::time::{Duration, Instant};
 
@@ -16,12 +16,10 @@ use reqwest::Client;
 use serde_json::Value;
 use tempfile::TempDir;
 use tokio::task::block_in_place;
-use tokio::time::timeout;
 
 use super::proxy::{Proxy, Wire};
 use super::soak::SOAK_SEC;
 use crate::process::{Process, program, wait_until};
-use crate::speed::HUNG_AFTER;
 use crate::system::{body, client};
 
 /// Runs a kvstore whose disk can be made full.
@@ -295,8 +293,8 @@ impl Cluster {
         self.start_store(n);
     }
 
-    /// Stops a store, overwrites every second page of its database, and starts it again. Returns its exit status and its error message.
-    pub(crate) async fn start_on_damage(&mut self, n: usize) -> (ExitStatus, String) {
+    /// Stops a store, overwrites every second page of its database, and starts it again.
+    pub(crate) fn start_on_damage(&mut self, n: usize) {
         // A proper stop moves everything from the write-ahead log into the database file.
         self.stores[n].stop();
         let path = database(self.dir.path(), n);
@@ -308,13 +306,7 @@ impl Cluster {
             file.write_all_at(&nonsense, page * PAGE_BYTES)
                 .expect("room for the same bytes");
         }
-        let settings = self.stores[n].settings.iter().map(|(k, v)| (k.as_str(), v.as_str()));
-        let mut command = tokio::process::Command::new(program("kvstore"));
-        command.env("LISTEN", "127.0.0.1:0").envs(settings);
-        command.stdin(Stdio::null()).kill_on_drop(true);
-        let output = timeout(HUNG_AFTER, command.output()).await;
-        let output = output.expect("it ends soon").expect("the program runs");
-        (output.status, String::from_utf8_lossy(&output.stderr).into_owned())
+        self.start_store(n);
     }
 
     /// Makes every write of a store fail as on a full disk, or lets writes succeed again.

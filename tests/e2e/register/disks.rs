@@ -41,22 +41,17 @@ async fn a_full_disk_and_room_again() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 3)]
 #[ignore = "long: a fault run"]
-async fn a_damaged_database_is_refused_and_replaced() {
+async fn a_damaged_database_is_kept_and_its_node_refilled() {
     let _turn = busy_turn().await;
     let mut scene = Scene::start("damage", 9).await;
     scene.load.watch_gaps();
-    let (ended, said) = scene.cluster.start_on_damage(1).await;
-    let path = scene.cluster.database(1);
-    assert!(!ended.success(), "it took a damaged database: {said}");
-    assert!(
-        said.contains(path.to_str().expect("UTF-8")),
-        "it does not name {path:?}: {said}"
-    );
+    scene.cluster.start_on_damage(1);
     scene
         .goes_on("kvstore 1 without a usable database", &[0, 1], SHORT_FAULT)
         .await;
-    scene.cluster.replace_disk(1).await;
     scene.recovers().await;
+    let kept = format!("{}-damaged-1", scene.cluster.database(1).display());
+    assert!(std::path::Path::new(&kept).is_dir(), "there is no {kept}");
     scene.cluster.kill_store(0);
     scene.goes_on("kvstore 0 killed after that", &[0, 1], SHORT_FAULT).await;
     scene.ends_well().await;
