@@ -47,9 +47,10 @@ def test_a_tool_places_orders_and_the_backlog_is_removed(system: System, load: s
     assert "Non-2xx" not in output
     placed = wait_for(lambda: count(system, "pending"), WAIT_SEC)
     assert placed
-    cancelled = re.fullmatch(r" *(\d+) 200\n", run(system, CANCEL))
-    assert cancelled
-    assert int(cancelled[1]) >= placed
+    statuses = run(system, CANCEL)
+    assert re.fullmatch(r" *\d+ 200\n( *\d+ (409|503)\n)*", statuses), statuses
+    # A random order may be out of range, and fail first.
+    assert sum(map(int, statuses.split()[::2])) >= placed - count(system, "failed")
     # The requests that wrk abandoned may be stored late. Without a backlog, the command prints nothing.
     assert wait_for(lambda: not run(system, CANCEL), WAIT_SEC)
     assert count(system, "pending") == 0

@@ -14,10 +14,11 @@ TRIP = {"origin": {"lat": 41.89, "lon": 12.49}, "destination": {"lat": 41.91, "l
 REFERENCES = ["007", "=1+1", "'quoted'", "#12", 'Caffè; "Roma", 1.5']
 SHOW_EVERY_BADGE = """async () => {
   const { DRONE_STATUSES, ORDER_STATUSES } = await import("/dashboard/store.js");
-  const badges = [...DRONE_STATUSES, ...ORDER_STATUSES]
-    .map((tone) => `<span class="badge" data-tone="${tone}">${tone}</span>`);
-  document.body.insertAdjacentHTML("afterbegin",
-    `<div class="panel"><table><tr id="badges"><td>${badges.join(" ")}</table></div>`);
+  const { el } = await import("/dashboard/dom.js");
+  const badge = (tone) => el("span", { class: "badge", "data-tone": tone }, tone);
+  const row = el("tr", { id: "badges" }, el("td", {}, ...[...DRONE_STATUSES, ...ORDER_STATUSES].map(badge)));
+  document.body.prepend(el("div", { class: "panel" }, el("table", {}, el("tbody", {}, row))));
+  row.closest(".panel").style.minHeight = "3rem";
 }"""
 
 
