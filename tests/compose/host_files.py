@@ -12,10 +12,10 @@ def check_host_files(page: Page) -> None:
     file = page.system.folder / "my orders, 08:00.csv"
     file.write_text(ORDERS, encoding="utf-8")
     file.chmod(0o600)
-    verified = "verified: each of 1 accepted"
+    accepted = "ended: 1 accepted"
     for command, pattern in (
-        (f"ordergen --replay '{file.name}' --verify", verified),
-        (f"cat '{file}' | ordergen --lb-url {page.system.lb} --replay - --verify", verified),
+        (f"ordergen --replay '{file.name}'", accepted),
+        (f"cat '{file}' | ordergen --lb-url {page.system.lb} --replay -", accepted),
         ("ordergen --replay missing.csv || echo code $?", "missing.csv cannot be read.*code 1"),
         ("dronedispatch slo --window 1h", REPORT),
         ("dronedispatch slo --print-slo >s.json; compose logs lb >log; dronedispatch slo --slo=s.json log", REPORT),

@@ -5,7 +5,7 @@ from pathlib import Path
 from typing import Literal
 
 import pytest
-from one_process import LOGS, PROGRAM
+from one_process import LOGS, PROGRAM, wait_for
 from people import serious_faults
 from playwright.sync_api import Page, expect
 from small_system import WAIT_SEC, System, running
@@ -57,8 +57,9 @@ def test_exported_orders_are_replayed_unchanged(page: Page, system: System, tmp_
             with page.expect_download() as download:
                 page.get_by_role("button", name=button).first.click()
             file = download.value.path()
-            replay = [PROGRAM.with_name("ordergen"), "--lb-url", other.lb, "--replay", "-", "--verify"]
+            replay = [PROGRAM.with_name("ordergen"), "--lb-url", other.lb, "--replay", "-"]
             subprocess.run(list(map(str, replay)), input=Path(file).read_bytes(), timeout=WAIT_SEC, check=True)
             subprocess.run([PROGRAM, "simulate", "--orders", file], timeout=WAIT_SEC, check=True)
+        wait_for(lambda: other.call("GET", "/deliveries")["count"] == len(exports) * len(orders), WAIT_SEC)
         replayed = [{name: item[name] for name in orders[0]} for item in other.call("GET", "/deliveries")["items"]]
     assert [replayed.count(order) for order in orders] == [len(exports)] * len(orders), replayed
