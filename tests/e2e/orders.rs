@@ -128,14 +128,12 @@ async fn lists_zones_drones_and_the_page() {
     assert!(drones["items"][0]["zone"].is_string(), "{drones}");
     let one = get("/drones/drone-1").await;
     assert_eq!((&one["id"], &one["type"]), (&json!("drone-1"), &json!("light")));
-    assert_eq!(
-        system
-            .kv
-            .get("drones_index")
-            .await
-            .and_then(|ids| ids.as_array().map(Vec::len)),
-        Some(18)
-    );
+    // drone-sim writes the index after the drones.
+    wait_until(speed::HUNG_AFTER, "the index names every drone", async || {
+        let ids = system.kv.get("drones_index").await;
+        ids.and_then(|ids| ids.as_array().map(Vec::len)) == Some(18)
+    })
+    .await;
     for n in 0..3 {
         assert_eq!(system.order(&order(n), None).await.status(), 201);
     }
