@@ -75,6 +75,12 @@ impl Membership {
         let mut compared: BTreeMap<usize, (u64, u64)> = BTreeMap::new();
         for _ in 0..PLANS_MAX {
             self.report(&seen);
+            if front.ring.document().has_lost_its_only_node(&seen) {
+                return self.beat.failed(
+                    "the ring's only node is empty: if it has left the ring, correct BACKENDS and restart this kvfront; to start \
+                     without keys, stop all kvfronts and empty the node again",
+                );
+            }
             if !may_plan(&front, &seen) {
                 return;
             }

@@ -237,7 +237,10 @@ impl World<'_> {
             time: HlcTime::from_unix_ms(now_ms + 2 * MAX_SKEW_MS),
             incarnation: 0,
         };
-        let said = plan(&seen, view.document.ring.may_be_missing(), above);
+        let mut said = plan(&seen, view.document.ring.may_be_missing(), above);
+        if view.document.has_lost_its_only_node(&seen) {
+            said.clear();
+        }
         let all_vote = seen.iter().all(|seen| {
             seen.status
                 .as_ref()

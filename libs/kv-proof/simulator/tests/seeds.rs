@@ -6,7 +6,7 @@ use simulator::{Counts, Failure, Kind, MUTANTS, Runner, Spec, Sweep, Wrong, comm
 
 /// Worlds that once failed, each with its mistake. Three older mistakes have no seed here: `a write-back asked a node that held the state
 /// already`, and two with fences. The kinds `plain` and `fences` reveal them.
-const REGRESSIONS: [(&str, u64, &str); 11] = [
+const REGRESSIONS: [(&str, u64, &str); 13] = [
     (
         "fences",
         59,
@@ -53,6 +53,16 @@ const REGRESSIONS: [(&str, u64, &str); 11] = [
         "ring-damage",
         798_709_582_000_004_041,
         "a driver returned to the joint phase before the old list had restored the records that the next one needed",
+    ),
+    (
+        "ring-damage",
+        798_713_150_000_002_250,
+        "a driver returned to the joint phase before the refill that the old list needed beside a damaged record",
+    ),
+    (
+        "ring-rf",
+        798_713_150_000_003_790,
+        "under an outdated ring of one node, a coordinator admitted that node after it had left and been wiped",
     ),
 ];
 

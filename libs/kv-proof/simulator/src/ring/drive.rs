@@ -73,7 +73,10 @@ impl World<'_> {
         let counts = |node: usize, key| votes(node) && !(self.calm && self.nodes[node].disk.damage(key).is_some());
         let has_quorum = |(key, ranked): (usize, &Ranked)| {
             let ranks = (0..ranked.nodes.len()).filter(|rank| counts(usize::from(ranked.nodes[*rank]), key));
-            ranked.lists.is_future_quorum(ranks)
+            // Beside a damaged record, the old list may need a node that is being refilled.
+            let is_damaged = |node: &u8| self.calm && self.nodes[usize::from(*node)].disk.damage(key).is_some();
+            ranked.lists.is_future_quorum(ranks.clone())
+                && (!ranked.nodes.iter().any(is_damaged) || ranked.lists.is_quorum(ranks))
         };
         let is_ready =
             NodeSet(view.members.0 & !view.settled.0).iter().all(votes) && view.keys.iter().enumerate().all(has_quorum);
