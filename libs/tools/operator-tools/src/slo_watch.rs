@@ -156,7 +156,7 @@ async fn watch(args: &Args, shutdown: Shutdown) -> anyhow::Result<u8> {
         as_text(&intervals, missed.as_deref())
     };
     // If nobody reads the pipe any more, nothing is lost: the exit code has the result too.
-    let _ = screen::print(&text);
+    screen::answer(&text)?;
     if !args.assert && !args.json {
         // Without a verdict, scripts take the total from the end of standard output.
         intervals.basis().text().lines().for_each(screen::complain);

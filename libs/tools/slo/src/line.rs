@@ -76,6 +76,9 @@ impl Request<'_> {
 #[must_use]
 pub fn read(line: &[u8]) -> Line<'_> {
     let line = line.trim_ascii_end();
+    if has_several_objects(line) {
+        return Line::Other;
+    }
     let (at_ms, body) = prefix::off(line);
     let found = match body.first() {
         Some(b'[') => text(body, at_ms),
@@ -85,17 +88,25 @@ pub fn read(line: &[u8]) -> Line<'_> {
     found.or_else(|| behind_anything(line)).unwrap_or(Line::Other)
 }
 
+/// Whether JSON requests were joined, as by `jq -s`. One of them must not pass for the whole line.
+fn has_several_objects(line: &[u8]) -> bool {
+    let has_status = |part: &[u8]| memmem::find(part, br#""status":"#).is_some();
+    memchr(b'}', line).is_some_and(|end| has_status(&line[end..]) && has_status(&line[..end]))
+}
+
 /// Whether a line that [`read`] does not understand is a damaged request, and not just some other message.
 pub(crate) fn is_damaged(line: &[u8]) -> bool {
     // The start of each format, and that of JSON inside a log driver's JSON.
     const MARKS: [&[u8]; 4] = [b"[access]", b" - - [", br#"{"bytes":"#, br#"{\"bytes\":"#];
     // What remains without the start: the middle of JSON and of `combined`, and the zeros of a hole or of UTF-16.
-    const REMAINS: [&[u8]; 3] = [br#","stream":false,"#, b" HTTP/1.1\" ", b"\0"];
+    // The first is from JSON that was spread over several lines.
+    const REMAINS: [&[u8]; 4] = [br#" "ms": "#, br#","stream":false,"#, b" HTTP/1.1\" ", b"\0"];
     MARKS
         .iter()
         .chain(&REMAINS)
         .any(|mark| memmem::find(line, mark).is_some())
         || ends_like_text(line)
+        || has_several_objects(line)
 }
 
 /// Whether a line ends with a status and a latency.
@@ -326,7 +337,7 @@ mod tests {
     use proptest::prelude::{ProptestConfig, any, prop};
     use proptest::proptest;
 
-    use super::{Line, Request, read};
+    use super::{Line, Request, is_damaged, read};
 
     fn request(at_ms: Option<u64>, took: Option<u32>) -> Line<'static> {
         Line::Request(Request {
@@ -342,6 +353,19 @@ mod tests {
     const JSON: &str = r#"{"bytes":17,"client":"192.0.2.1","method":"POST","ms":12.3,"path":"/deliveries","request_id":"7f","status":201,"stream":false,"time":1763704765.25,"upstream":"127.0.0.1:8000","upstream_ms":10.0}"#;
     const COMBINED: &str = r#"192.0.2.1 - - [21/Nov/2025:05:59:25 +0000] "POST /deliveries HTTP/1.1" 201 17 "-" "curl/8 %22x%22 | [access]""#;
     const TEXT: &str = "[access] POST /deliveries 201 12.3ms";
+
+    #[test]
+    fn joined_or_spread_json_is_damage() {
+        let one = r#"{"method":"GET","ms":3.0,"path":"/}","status":200}"#;
+        assert!(matches!(read(one.as_bytes()), Line::Request(_)));
+        let one = one.replace("/}", "/");
+        for line in [format!("[{one},{one}]"), one.repeat(2), r#"  "ms": 3.0,"#.to_owned()] {
+            assert!(
+                read(line.as_bytes()) == Line::Other && is_damaged(line.as_bytes()),
+                "{line}"
+            );
+        }
+    }
 
     #[test]
     fn each_format_with_and_without_what_stands_in_front() {

@@ -170,7 +170,7 @@ impl Watcher<'_> {
         self.ask_for_orders().await?;
         let report = self.report_at(now_ms);
         // If nobody reads the pipe any more, nothing is lost: the exit code has the result too.
-        let _ = screen::print(&self.show(&report)?);
+        screen::answer(&self.show(&report)?)?;
         Ok(report.exit_code)
     }
 
