@@ -232,7 +232,7 @@ fn cluster() -> [Route<Api>; 8] {
         post("/damage/rescue", Right::Admin, damage::rescue)
             .doc("rescueKey", "Accept the newest surviving copy of an unrestorable key")
             .description("Writes that reached only the damaged nodes are lost. All nodes of the key must respond.")
-            .errors(&[404, 409]),
+            .errors(&[404, 409, 422]),
         get("/explain/{*key}", Right::Kv, explain::explain)
             .doc("explainKey", "Show each node's copy of a key")
             .description("This is not a quorum read: a version that fewer than `quorum` nodes hold may be discarded.")
