@@ -5,7 +5,7 @@
 //! 2. All other nodes raise their floors to it: nothing that counted on answers of the lost disk can be chosen any more.
 //! 3. Every key of every other node goes through [`Refill`]. A key that is being changed meanwhile is tried again; a pass counts only when
 //!    none is left. Others that are being filled themselves are left out, as long as not more have lost their disks than may be missing.
-//!    If damaged records leave a key without a quorum, the node is told to abstain for it.
+//!    If damaged records leave a key without a quorum, the node abstains for it.
 //! 4. The others are told to remember the node, then it votes.
 //!
 //! "The others" are the nodes of the settled ring, which hold all that is chosen. While the ring is copying, the node is also given the keys

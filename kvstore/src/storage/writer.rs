@@ -45,7 +45,7 @@ pub(crate) struct Writer {
     /// The node's place as committed.
     pub(super) placement: Arc<Placement>,
     pub(super) sweep: Sweep,
-    /// When damage is next [mended](super::damage), and the last damaged key that was read again.
+    /// When the next [repair](super::damage) is due, and the last damaged key that was read again.
     pub(super) mend_at: Instant,
     pub(super) retried: Option<Key>,
     pub(super) open_files: OpenFiles,

@@ -1,6 +1,6 @@
 //! Tells a kvfront from a kvstore, also in earlier releases.
 //!
-//! A kvstore has the same routes, but serves them from its own replica, and one of an earlier release ignores whom a request is meant for.
+//! A kvstore has the same routes, but serves them from its own replica, and one of an earlier release ignores a request's addressee.
 //! Its response to a write would reveal it too late, so each new connection is probed first.
 
 use std::io;

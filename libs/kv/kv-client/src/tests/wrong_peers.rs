@@ -1,4 +1,4 @@
-//! A server of an earlier release, which ignores whom a request is meant for, turns from a kvfront into a kvstore.
+//! A server of an earlier release, which ignores a request's addressee, turns from a kvfront into a kvstore.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
