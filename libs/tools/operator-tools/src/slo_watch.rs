@@ -1,6 +1,7 @@
 //! `dronedispatch slo-watch`: requests, errors and percentiles per interval, compared with simple thresholds. Flags,
 //! output and exit codes are the same as in `tests/slo_watch.sh`, which calls it and which existing scripts use.
 
+use std::collections::HashSet;
 use std::process::{Command, ExitCode};
 use std::time::Duration;
 
@@ -123,6 +124,11 @@ async fn watch(args: &Args, shutdown: Shutdown) -> anyhow::Result<u8> {
         .path
         .clone()
         .map(|pattern| -> PathFilter { Box::new(move |path| pattern.is_match(path)) });
+    for name in args.repeated_files() {
+        screen::complain(&format!(
+            "slo-watch: {name} is named again, so its requests count again"
+        ));
+    }
     let mut intervals = Intervals::new(filter);
     let mut unseen = Vec::new();
     count(args, &mut intervals, &mut unseen, &shutdown).await?;
@@ -288,6 +294,13 @@ async fn count(
 }
 
 impl Args {
+    /// Names of files that an earlier name leads to as well, as with `access.log access.log*`.
+    fn repeated_files(&self) -> impl Iterator<Item = &String> {
+        let mut seen = HashSet::new();
+        let names = self.input.iter().chain(&self.more);
+        names.filter(move |name| std::fs::canonicalize(name).is_ok_and(|path| !seen.insert(path)))
+    }
+
     async fn thresholds(&self) -> anyhow::Result<Thresholds> {
         let mut thresholds = Thresholds {
             max_error_percent: self.max_error_percent,
