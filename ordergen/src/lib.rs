@@ -29,7 +29,7 @@ mod report;
 mod schedule;
 mod survey;
 
-use std::io::Write as _;
+use std::io::{ErrorKind, Write as _};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -82,7 +82,7 @@ pub fn run(config: Config, shutdown: Shutdown) -> Running {
 /// Like [`run`]. Also prints the result to standard output if this is a load test or if it was asked for.
 ///
 /// # Errors
-/// Like [`run`], and if an order was lost.
+/// Like [`run`], and if an order was lost or the result cannot be written.
 pub async fn run_and_report(config: Config, shutdown: Shutdown) -> anyhow::Result<()> {
     let report = measure(&config, shutdown, Pauses::default()).await?;
     tracing::info!("ended: {}", report.summary);
@@ -94,7 +94,11 @@ pub async fn run_and_report(config: Config, shutdown: Shutdown) -> anyhow::Resul
         String::new()
     };
     // A closed pipe is ignored, because nobody reads the report then.
-    let _ = std::io::stdout().write_all(text.as_bytes());
+    if let Err(error) = std::io::stdout().write_all(text.as_bytes())
+        && error.kind() != ErrorKind::BrokenPipe
+    {
+        bail!("the report cannot be written: {error}");
+    }
     // The cycle may run for weeks. There, orders that were given up are part of the demonstration.
     let lost = if config.is_measured() {
         report.lost()
@@ -145,6 +149,7 @@ pub async fn measure(config: &Config, shutdown: Shutdown, pauses: Pauses) -> any
     });
     let progress = Progress::new(config.is_measured() || plan.len().is_some(), plan.len());
     let mut run = Run {
+        start: Instant::now(),
         total: config.total,
         concurrency: config.concurrency,
         may_wait: config.is_measured(),
@@ -159,12 +164,14 @@ pub async fn measure(config: &Config, shutdown: Shutdown, pauses: Pauses) -> any
         progress,
     };
     tracing::info!(url = %run.sender.url, total = config.total, seed = config.seed, "sending orders");
-    let start = Instant::now();
-    run.follow(start).await;
+    run.follow().await;
     run.finish().await;
-    let took = start.elapsed();
+    let took = run.start.elapsed();
     let survey = run.survey(config).await;
     run.progress.clear();
+    if let unsent @ 1.. = run.plan.unsent() {
+        tracing::warn!("REPLAY (--replay): the run ended before the file did; orders not sent: {unsent}");
+    }
     let (tracked, verified) = survey?;
     Ok(Report {
         summary: run.summary,
@@ -183,6 +190,7 @@ fn deliveries_url(base: &Url) -> anyhow::Result<Url> {
 
 /// The state of a run. One task owns it, and each order is a separate task.
 struct Run {
+    start: Instant,
     total: u64,
     concurrency: usize,
     /// What happens to an order while too many are under way: it waits, or it is skipped.
@@ -211,8 +219,8 @@ struct FinishedOrder {
 
 impl Run {
     /// Follows the plan until it ends, all orders are accepted, or the stop signal arrives.
-    async fn follow(&mut self, start: Instant) {
-        let shutdown = self.sender.shutdown.clone();
+    async fn follow(&mut self) {
+        let (start, shutdown) = (self.start, self.sender.shutdown.clone());
         while !self.is_done() {
             let Some(step) = self.plan.step() else {
                 return self.wait_for_all(start.checked_add(self.plan.end())).await;
@@ -342,7 +350,7 @@ impl Run {
         }
         if self.keeps_ledger {
             match delivered.id {
-                Some(id) => self.ledger.accepted(id, content),
+                Some(id) => self.ledger.accepted(id, content, self.start.elapsed()),
                 None => self.ledger.uncertain(content),
             }
         }

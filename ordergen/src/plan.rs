@@ -92,6 +92,14 @@ impl Plan {
         self.len
     }
 
+    /// The number of a file's orders that have not been taken.
+    pub(crate) fn unsent(&self) -> usize {
+        match &self.source {
+            OrderSource::Recorded(rest) => rest.len(),
+            OrderSource::Random(_) => 0,
+        }
+    }
+
     /// When the run ends: after its set duration, unless the orders ran out before.
     pub(crate) fn end(&self) -> Duration {
         self.until.filter(|_| self.is_cut).unwrap_or_default()

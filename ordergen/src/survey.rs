@@ -35,6 +35,8 @@ pub(crate) struct Ledger {
     accepted: HashMap<String, u64>,
     /// Contents of orders without a final answer. Each may exist once or not at all.
     uncertain: HashMap<u64, u64>,
+    /// When the run began by the gateways' clock, Unix milliseconds. Equal orders from before are no duplicates.
+    began_ms: u64,
 }
 
 /// What [`Survey::verify`] found.
@@ -96,12 +98,21 @@ pub(crate) struct Survey<'a> {
 }
 
 impl Ledger {
-    pub(crate) fn accepted(&mut self, id: String, content: u64) {
+    /// Records an order whose response had arrived when the run was `elapsed` old.
+    pub(crate) fn accepted(&mut self, id: String, content: u64, elapsed: Duration) {
+        // The id was made before its response, so each one gives a lower bound. Our own clock may differ from the gateways'.
+        let elapsed_ms = u64::try_from(elapsed.as_millis() + 1).unwrap_or(u64::MAX);
+        let began_ms = ms_of(&id).unwrap_or_default().saturating_sub(elapsed_ms);
+        self.began_ms = self.began_ms.max(began_ms);
         self.accepted.insert(id, content);
     }
 
     pub(crate) fn uncertain(&mut self, content: u64) {
         *self.uncertain.entry(content).or_default() += 1;
+    }
+
+    fn is_from_before(&self, id: &str) -> bool {
+        ms_of(id).is_some_and(|ms| ms < self.began_ms)
     }
 
     /// The time in the oldest id, less [`BEFORE_MS`]; `None` without any.
@@ -158,7 +169,8 @@ impl Survey<'_> {
             let content = content_of(&record.order);
             // Paging should never return a record twice, even while records are added. If it does, that is not a
             // duplicate order.
-            if !seen.insert(record.id.clone()) || is_accepted || !ours.contains(&content) {
+            let is_ours = ours.contains(&content) && !ledger.is_from_before(&record.id);
+            if !seen.insert(record.id.clone()) || is_accepted || !is_ours {
                 return;
             }
             match may_exist.get_mut(&content) {
@@ -290,6 +302,18 @@ mod tests {
     use domain::priority::Priority;
 
     use super::*;
+
+    #[test]
+    fn orders_of_an_earlier_run_are_no_duplicates() {
+        let id = |ms: u64| format!("{ms:012x}");
+        let mut ledger = Ledger::default();
+        // The run began at 50,000. The first response was slow, and the last repeats an old order.
+        for (made_ms, elapsed_ms) in [(50_010, 9_000), (59_500, 9_505), (1_000, 9_600)] {
+            ledger.accepted(id(made_ms), 1, Duration::from_millis(elapsed_ms));
+        }
+        assert!(ledger.is_from_before(&id(49_990)));
+        assert!(!ledger.is_from_before(&id(50_000)));
+    }
 
     #[test]
     fn content_and_time_are_told_from_orders_and_ids() {

@@ -285,3 +285,31 @@ async fn closed_outputs_change_neither_the_run_nor_its_exit_code() {
     }
     assert_eq!(server.inner.lock().unwrap().records.len(), 1);
 }
+
+#[cfg(target_os = "linux")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn unsent_orders_and_a_lost_report_are_reported() {
+    let (addr, _) = Server::start(Duration::ZERO, |_| Deed::Keep).await;
+    let mut file = tempfile::NamedTempFile::new().unwrap();
+    writeln!(
+        file,
+        "time,origin_lat,origin_lon,destination_lat,destination_lon,weight"
+    )
+    .unwrap();
+    writeln!(file, "0,41.9,12.5,41.8,12.4,1\n60,41.9,12.5,41.8,12.4,2").unwrap();
+    let output = std::process::Command::new(env!("CARGO_BIN_EXE_ordergen"))
+        .args([
+            &format!("--lb-url=http://{addr}"),
+            "--duration=0.1",
+            "--json",
+            "--replay",
+        ])
+        .arg(file.path())
+        .stdout(std::fs::File::create("/dev/full").unwrap())
+        .output()
+        .unwrap();
+    let errors = String::from_utf8_lossy(&output.stderr);
+    assert!(errors.contains("orders not sent: 1"), "{errors}");
+    assert!(errors.contains("the report cannot be written"), "{errors}");
+    assert_eq!(output.status.code(), Some(1));
+}
