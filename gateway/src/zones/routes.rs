@@ -7,7 +7,7 @@ use axum::Extension;
 use axum::body::Body;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
-use city_file::{Options, Report, Source};
+use city_file::{Note, Options, Report, Source};
 use city_store::{Follower, Status};
 use domain::city::NAME_MAX_CHARS;
 use domain::zones::ZonesConfig;
@@ -22,7 +22,7 @@ use service::http::{ApiError, FixedBody, Json, Query, Warnings, body_text, detac
 use tokio::time::timeout;
 
 use super::replace::{Change, blocking};
-use super::{Current, UPLOADS_MAX, Zones};
+use super::{Current, UPLOADS_MAX};
 use crate::api::asset::Asset;
 use crate::api::body::BodyLimit;
 use crate::api::handler::Shared;
@@ -83,7 +83,8 @@ pub(crate) fn routes() -> [Route<Arc<App>>; 4] {
             .doc("setZones", "Set the city")
             .description(
                 "What the documents do not have, such as the area, is kept. With the document `{\"add\": true}` their zones are added \
-                 to the present ones, and `{\"remove\": [NAME]}` removes single zones. The body may be compressed with gzip.",
+                 to the present ones, and `{\"remove\": [NAME]}` removes single zones. The response warns if zones are removed, \
+                 or if routes can leave the region whose zones the city knows. The body may be compressed with gzip.",
             )
             .header::<String>("If-Match", IF_MATCH_DOC)
             .request::<CityDocuments>()
@@ -148,11 +149,6 @@ async fn set(
     body: Body,
 ) -> Result<Json<Report>, ApiError> {
     warnings.reject_misspelt(&["dry_run"])?;
-    // Ignoring it would replace all zones.
-    if warnings.unknown_paths().iter().any(|name| name == "add") {
-        let detail = r#"add is not a query parameter; expected it in the body: [{"add": true}, ZONES]"#;
-        return Err(ApiError::malformed(detail).with_field("add"));
-    }
     // Rejects other compressions than gzip, which `city_file` unpacks itself.
     body_text(packed(&headers), &[], CITY_BODY.max_bytes)?;
     let options = Options {
@@ -164,14 +160,15 @@ async fn set(
         is_reset: false,
         headers,
     };
-    let report = detached(async move { upload(&app.zones, &change, body, options).await }).await?;
-    for note in report.notes.iter().filter(|note| note.kind.is_warning()) {
-        warnings.add(format!("{}; see notes", note.message));
+    let report = detached(async move { upload(&app, &change, body, options).await }).await?;
+    for warning in report.notes.iter().filter_map(Note::warning) {
+        warnings.add(format!("{warning}; see notes"));
     }
     Ok(Json(report))
 }
 
-async fn upload(zones: &Zones, change: &Change, body: Body, options: Options) -> Result<Report, ApiError> {
+async fn upload(app: &App, change: &Change, body: Body, options: Options) -> Result<Report, ApiError> {
+    let (zones, battery_per_km) = (&app.zones, app.energy.battery_per_km);
     let Ok(Ok(_place)) = timeout(UPLOAD_WAIT, zones.uploads.acquire()).await else {
         let detail = format!("{UPLOADS_MAX} other cities are being received; send this one again later");
         return Err(ApiError::unavailable(detail).retry_after_sec(UPLOAD_WAIT.as_secs()));
@@ -179,10 +176,11 @@ async fn upload(zones: &Zones, change: &Change, body: Body, options: Options) ->
     let bytes = CITY_BODY.read(body).await?;
     let source = blocking(move || Source::decode("body", &bytes).map_err(|error| rejection(&error)));
     let sources = [source.await??];
-    let import = move |current: &ZonesConfig| match city_file::read(&sources, current, &options) {
-        Ok(import) => Ok((import.city, import.report)),
-        Err(error) => Err(rejection(&error)),
-    };
+    let import =
+        move |current: &ZonesConfig| match city_file::read_for_fleet(&sources, current, &options, battery_per_km) {
+            Ok(import) => Ok((import.city, import.report)),
+            Err(error) => Err(rejection(&error)),
+        };
     zones.replace(change, import).await
 }
 

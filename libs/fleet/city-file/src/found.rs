@@ -122,6 +122,10 @@ pub(crate) struct Settings {
     pub(crate) cols: Option<u32>,
     /// Cells with their charge points.
     pub(crate) grid: Option<ZonesConfig>,
+    /// The document with those cells, which is a whole city as `GET /zones` returns it.
+    pub(crate) saved: Option<Place>,
+    /// The rectangle beyond which a saved city lacks zones.
+    pub(crate) known: Option<Bounds>,
     pub(crate) replace: bool,
     pub(crate) except: Vec<String>,
     /// There is a list of chargers, even if it is empty.
@@ -141,6 +145,11 @@ impl Settings {
     /// Whether single zones are added or removed.
     pub(crate) fn is_edit(&self) -> bool {
         self.add || !self.remove.is_empty()
+    }
+
+    /// Whether the feature at `place` belongs to a saved city.
+    pub(crate) fn is_saved(&self, place: &Place) -> bool {
+        self.saved.as_ref().is_some_and(|saved| saved.file == place.file)
     }
 
     /// The ceiling of the new city.

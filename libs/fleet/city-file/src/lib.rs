@@ -2,6 +2,7 @@
 //!
 //! - What cannot be represented errs on the safe side: a zone only grows, in space and in time.
 //! - Whatever is left out, assumed or widened is in the [`Report`]. An [`Error`] names file, feature and reason.
+//! - Zones are kept as far out as a route can go. A change that removes zones, or lets routes go farther, gets a warning.
 //! - A zone that cannot be read rejects its file only if it may concern the area.
 //! - The work is bounded by [`BYTES_MAX`], [`FEATURES_MAX`] and [`CORNERS_MAX`]. There is no I/O and no clock.
 //!
@@ -18,6 +19,8 @@ mod shape;
 mod source;
 
 use domain::zones::ZonesConfig;
+
+use crate::build::Detour;
 
 pub use error::{Error, Reason};
 pub use found::Role;
@@ -53,10 +56,36 @@ pub struct Import {
     pub report: Report,
 }
 
+impl Import {
+    /// Whether its city is `stored`, apart from zones that `stored` has left out for their distance.
+    #[must_use]
+    pub fn completes(&self, stored: &ZonesConfig) -> bool {
+        build::completes(&self.city, stored)
+    }
+}
+
 /// Reads a city from `files`. The area, chargers or zones that they lack are those of `current`, as far as they lie in the new area.
 ///
 /// # Errors
 /// The first thing that cannot be used.
 pub fn read(files: &[Source], current: &ZonesConfig, options: &Options) -> Result<Import, Error> {
-    build::city(parse::files(files)?, current, options)
+    build::city(parse::files(files)?, current, options, Detour::DEFAULT)
+}
+
+/// Like [`read`], for drones that spend `battery_per_km` percent on a kilometre. Below the default of 2, zones are kept farther out.
+///
+/// # Errors
+/// The first thing that cannot be used.
+pub fn read_for_fleet(
+    files: &[Source],
+    current: &ZonesConfig,
+    options: &Options,
+    battery_per_km: f64,
+) -> Result<Import, Error> {
+    build::city(
+        parse::files(files)?,
+        current,
+        options,
+        Detour::of_consumption(battery_per_km),
+    )
 }

@@ -14,6 +14,9 @@ use crate::shape::Shape;
 /// Most items that one note lists.
 const ITEMS_MAX: usize = 20;
 
+/// Begins the message of a note that is a warning although its kind is not always one. Released clients reject new kinds, and print this.
+const WARNING_PREFIX: &str = "Warning: ";
+
 /// A city in figures, and how its files were read.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "CityReport")]
@@ -96,7 +99,7 @@ pub enum NoteKind {
 }
 
 impl NoteKind {
-    /// Whether an operator should act on it. Such notes come first.
+    /// Whether every note of this kind [is a warning](Note::is_warning).
     #[must_use]
     pub fn is_warning(self) -> bool {
         matches!(
@@ -105,7 +108,7 @@ impl NoteKind {
         )
     }
 
-    fn message(self) -> &'static str {
+    pub(crate) fn message(self) -> &'static str {
         match self {
             Self::AreaChosen => "Taken as the area, as no polygon has the property \"kind\": \"area\"",
             Self::ZoneAssumed => "Taken as no-fly zones, as they have no known \"kind\"",
@@ -117,7 +120,7 @@ impl NoteKind {
             Self::NoZoneNear => {
                 "No zone of the files is in or near the area; for another city, add a file with its area"
             }
-            Self::OutsideArea => "Zones outside the area, left out",
+            Self::OutsideArea => "Zones far outside the area, left out",
             Self::NearArea => "Zones outside the area, kept because a route or a detour could reach them",
             Self::Expired => "Zones that have expired, left out",
             Self::Outdated => "Files past their own end of validity, which are still used",
@@ -155,22 +158,56 @@ impl NoteKind {
 pub(crate) struct Notes(BTreeMap<NoteKind, Note>);
 
 impl Notes {
-    pub(crate) fn add(&mut self, kind: NoteKind, item: impl fmt::Display) {
-        let note = self.0.entry(kind).or_insert_with(|| Note {
+    fn of_kind(&mut self, kind: NoteKind) -> &mut Note {
+        self.0.entry(kind).or_insert_with(|| Note {
             kind,
             message: kind.message().to_owned(),
             count: 0,
             items: Vec::new(),
-        });
+        })
+    }
+
+    pub(crate) fn add(&mut self, kind: NoteKind, item: impl fmt::Display) {
+        let note = self.of_kind(kind);
         note.count += 1;
         if note.items.len() < ITEMS_MAX {
             note.items.push(item.to_string());
         }
     }
 
+    /// Makes the note of this kind a warning with its own message.
+    pub(crate) fn escalate(&mut self, kind: NoteKind, warning: impl fmt::Display) {
+        self.of_kind(kind).message = format!("{WARNING_PREFIX}{warning}");
+    }
+
+    /// Like [`Self::escalate`], with `advice` as the first item.
+    pub(crate) fn warn(&mut self, kind: NoteKind, warning: &str, advice: &str) {
+        self.escalate(kind, warning);
+        let note = self.of_kind(kind);
+        note.count += 1;
+        note.items.insert(0, advice.to_owned());
+        note.items.truncate(ITEMS_MAX);
+    }
+
+    /// Adds the findings of `later` behind these.
+    pub(crate) fn append(&mut self, later: Self) {
+        for (kind, other) in later.0 {
+            let note = self.of_kind(kind);
+            note.count += other.count;
+            note.items.extend(other.items);
+            note.items.truncate(ITEMS_MAX);
+        }
+    }
+
     pub(crate) fn into_list(self) -> Vec<Note> {
         let mut notes: Vec<Note> = self.0.into_values().collect();
-        notes.sort_by_key(|note| (!note.kind.is_warning(), note.kind == NoteKind::PropertyIgnored));
+        notes.sort_by_key(|note| {
+            (
+                !note.kind.is_warning(),
+                !note.is_warning(),
+                note.kind == NoteKind::PropertyIgnored,
+            )
+        });
         notes
     }
 
@@ -198,6 +235,19 @@ impl Notes {
 }
 
 impl Note {
+    /// Whether an operator should act on it. Such notes come first.
+    #[must_use]
+    pub fn is_warning(&self) -> bool {
+        self.warning().is_some()
+    }
+
+    /// The text of its warning, if it is one.
+    #[must_use]
+    pub fn warning(&self) -> Option<&str> {
+        let by_kind = self.kind.is_warning().then_some(self.message.as_str());
+        self.message.strip_prefix(WARNING_PREFIX).or(by_kind)
+    }
+
     /// The zones of `old` that `new` lacks, if any. The last come first, as those were added singly and are in no file.
     #[must_use]
     pub fn of_lost_zones(old: &ZonesConfig, new: &ZonesConfig) -> Option<Self> {
@@ -260,7 +310,7 @@ impl fmt::Display for Report {
 
 impl fmt::Display for Note {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let level = if self.kind.is_warning() { "Warning: " } else { "" };
+        let level = if self.kind.is_warning() { WARNING_PREFIX } else { "" };
         writeln!(f, "{level}{}:", self.message)?;
         self.items.iter().try_for_each(|item| writeln!(f, "  {item}"))?;
         match self.count.saturating_sub(self.items.len()) {

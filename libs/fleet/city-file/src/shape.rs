@@ -46,6 +46,18 @@ impl Frame {
         let rect = self.ring(&outline.vertices).bounding_rect();
         rect.expect("an outline has corners")
     }
+
+    pub(crate) fn rects<'a>(self, zones: impl IntoIterator<Item = &'a NoFlyZone>) -> Vec<Rect> {
+        zones.into_iter().map(|zone| self.rect(&outline_of(zone))).collect()
+    }
+
+    pub(crate) fn rect_of(self, bounds: Bounds) -> Rect {
+        let turn = ((self.0 - f64::midpoint(bounds.lon_min, bounds.lon_max)) / 360.0).round() * 360.0;
+        Rect::new(
+            (bounds.lon_min + turn, bounds.lat_min),
+            (bounds.lon_max + turn, bounds.lat_max),
+        )
+    }
 }
 
 /// One or more polygons, indexed for many tests.
@@ -173,6 +185,27 @@ pub(crate) fn around(a: Rect, b: Rect) -> Rect {
         (a.min().x.min(b.min().x), a.min().y.min(b.min().y)),
         (a.max().x.max(b.max().x), a.max().y.max(b.max().y)),
     )
+}
+
+/// The surface that both have in common, if any.
+pub(crate) fn overlap(a: Rect, b: Rect) -> Option<Rect> {
+    let min = (a.min().x.max(b.min().x), a.min().y.max(b.min().y));
+    let max = (a.max().x.min(b.max().x), a.max().y.min(b.max().y));
+    (min.0 < max.0 && min.1 < max.1).then(|| Rect::new(min, max))
+}
+
+/// Whether `inner` lies in `outer`, but for a millimetre of rounding.
+pub(crate) fn covers(outer: Rect, inner: Rect) -> bool {
+    grown(outer, 1e-6).contains(&inner)
+}
+
+pub(crate) fn bounds_of_rect(rect: Rect) -> Bounds {
+    Bounds {
+        lat_min: rect.min().y,
+        lat_max: rect.max().y,
+        lon_min: rect.min().x,
+        lon_max: rect.max().x,
+    }
 }
 
 /// The rectangle around `points`, which must not be empty, with at least `km` more on each side.

@@ -80,6 +80,19 @@ impl ZonesConfig {
         self.bounds.contains(point) && (self.area.is_empty() || self.area.iter().any(|outline| outline.contains(point)))
     }
 
+    /// The rectangle in which the city has all no-fly zones of its files; `None` if that was not recorded. Routing ignores it.
+    #[must_use]
+    pub fn no_fly_known_within(&self) -> Option<Bounds> {
+        self.no_fly.known
+    }
+
+    /// The same city with this [rectangle](Self::no_fly_known_within).
+    #[must_use]
+    pub fn with_no_fly_known_within(mut self, known: Option<Bounds>) -> Self {
+        self.no_fly.known = known;
+        self
+    }
+
     /// Where drones charge: at the `chargers`, or without any at the `charge` of each cell. A charge point is known by its index here.
     pub fn charge_points(&self) -> impl ExactSizeIterator<Item = Point> + Clone + '_ {
         let count = if self.chargers.is_empty() {

@@ -225,13 +225,14 @@ impl ZonesConfig {
         Ok(self.with_airspace(no_fly))
     }
 
-    /// The same city with these no-fly zones, wherever they lie. It keeps its ceiling, and its fence follows the present `area`.
+    /// The same city with these no-fly zones, wherever they lie. It keeps its ceiling and known region, and its fence follows `area`.
     #[must_use]
     pub fn with_airspace(self, no_fly: NoFly) -> Self {
-        let (stays, ceiling_m) = (self.stays_in_area(), self.ceiling_m());
+        let (stays, ceiling_m, known) = (self.stays_in_area(), self.ceiling_m(), self.no_fly.known);
         Self { no_fly, ..self }
             .with_stay_in_area(stays)
             .with_ceiling_m(ceiling_m)
+            .with_no_fly_known_within(known)
     }
 
     /// Whether routes keep inside the served area.

@@ -7,15 +7,13 @@ use domain::geo::Point;
 use domain::zones::ZonesConfig;
 
 use super::area::Site;
+use super::region::CHARGER_OUTSIDE_MAX_KM;
 use super::{check_exchanged, of_current};
 use crate::error::{Error, Reason};
 use crate::found::{Found, Role, Station};
 use crate::place::{Place, shown};
 use crate::report::{NoteKind, Notes};
 use crate::shape::Shape;
-
-/// A depot may lie this far outside the area. A charger farther away belongs to another city.
-const OUTSIDE_MAX_KM: f64 = 20.0;
 
 /// Before the area is chosen: a file that is named after zones is a whole city only if no other file describes the city.
 pub(super) fn drop_from_zone_files(found: &mut Found) {
@@ -55,7 +53,7 @@ fn drop_assumed(found: &mut Found, mut documents: BTreeSet<usize>) {
 /// A file that is declared to hold chargers may hold those of other cities too.
 fn drop_far(found: &mut Found, area: &Shape) {
     let is_far = |station: &Station| {
-        area.km_from(station.charger.pos) > OUTSIDE_MAX_KM && !area.contains_exchanged(station.charger.pos)
+        area.km_from(station.charger.pos) > CHARGER_OUTSIDE_MAX_KM && !area.contains_exchanged(station.charger.pos)
     };
     if found.chargers.iter().all(is_far) {
         return;
@@ -112,7 +110,7 @@ pub(super) fn select(
 fn check_near(site: &Site, area: &Shape, at: Point, place: &Place) -> Result<(), Error> {
     check_exchanged(area, at, place)?;
     let km = area.km_from(at);
-    if km > OUTSIDE_MAX_KM {
+    if km > CHARGER_OUTSIDE_MAX_KM {
         let area = site.grid.bounds;
         return Err(Reason::FarCharger { at, km, area }.at(place));
     }

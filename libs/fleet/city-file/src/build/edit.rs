@@ -6,18 +6,21 @@ use domain::geo::Point;
 use domain::no_fly::NoFlyZone;
 use domain::zones::ZonesConfig;
 
-use super::{of_current, zones};
+use super::known::Coverage;
+use super::of_current;
+use super::region::Detour;
+use super::zones::{self, Selection};
 use crate::error::{Error, Reason};
 use crate::found::{Found, Removal, Role};
 use crate::place::{Place, shown};
 use crate::report::NoteKind;
-use crate::shape::{Shape, outline_of};
+use crate::shape::{Shape, grown, outline_of};
 
 /// Most zones that a message suggests.
 const SUGGESTED_MAX: usize = 10;
 
 /// The zones of the city after the edit.
-pub(super) fn zones(found: &mut Found, current: &ZonesConfig, now: f64) -> Result<Vec<(Place, NoFlyZone)>, Error> {
+pub(super) fn zones(found: &mut Found, current: &ZonesConfig, now: f64, detour: Detour) -> Result<Selection, Error> {
     check_only_zones(found)?;
     let (present, removals) = (current.no_fly.zones(), &found.settings.remove);
     // Not an error: a request may be repeated after it has taken effect.
@@ -31,14 +34,16 @@ pub(super) fn zones(found: &mut Found, current: &ZonesConfig, now: f64) -> Resul
         .filter(|(_, zone)| !removals.iter().any(|removal| selects(removal, zone)))
         .map(|(index, zone)| (of_current("no_fly", index, zone.name.as_ref()), zone.clone()))
         .collect();
+    let area = Shape::area_of(current);
     if !found.settings.add {
-        return Ok(all);
+        let coverage = Coverage::Inherited(grown(area.rect, detour.horizon_km()));
+        return Ok(Selection { zones: all, coverage });
     }
     for zone in &mut found.surfaces {
         zone.place.name = found.settings.zone_name.clone().or(zone.place.name.take());
     }
     let stops: Vec<Point> = current.charge_points().collect();
-    let added = zones::select(found, current, &Shape::area_of(current), &stops, now)?;
+    let Selection { zones: added, coverage } = zones::select(found, current, &area, &stops, now, detour)?;
     if added.is_empty() {
         // A success would suggest that the airspace is now closed.
         let got = format!("without effect ({})", found.notes.omissions());
@@ -56,7 +61,7 @@ pub(super) fn zones(found: &mut Found, current: &ZonesConfig, now: f64) -> Resul
             all.push((place, zone));
         }
     }
-    Ok(all)
+    Ok(Selection { zones: all, coverage })
 }
 
 fn check_only_zones(found: &Found) -> Result<(), Error> {

@@ -1,10 +1,13 @@
 //! Makes a city of what was found, and of the current city.
 
 mod area;
+mod capacity;
 mod chargers;
 mod choice;
 mod districts;
 mod edit;
+mod known;
+mod region;
 mod union;
 mod zones;
 
@@ -13,10 +16,13 @@ use domain::geo::Point;
 use domain::no_fly::NoFly;
 use domain::zones::{ZonesConfig, ZonesError};
 
+use self::known::Coverage;
+pub(crate) use self::known::completes;
+pub(crate) use self::region::Detour;
 use crate::error::{Error, Reason};
 use crate::found::Found;
-use crate::place::Place;
-use crate::report::{NoteKind, Notes, Report};
+use crate::place::{Place, shown};
+use crate::report::{NoteKind, Report};
 use crate::shape::Shape;
 use crate::{Import, Options};
 
@@ -24,15 +30,23 @@ use crate::{Import, Options};
 /// Alexandria is about where Cairo would be.
 const EXCHANGED_MIN_KM: f64 = 300.0;
 
+/// Most removed zones that the warning names.
+const NAMED_MAX: usize = 3;
+
 /// Where the chargers and zones of the city came from, by their index in it.
 struct Origins {
     chargers: Vec<Place>,
     zones: Vec<Place>,
 }
 
-pub(crate) fn city(mut found: Found, current: &ZonesConfig, options: &Options) -> Result<Import, Error> {
+pub(crate) fn city(
+    mut found: Found,
+    current: &ZonesConfig,
+    options: &Options,
+    detour: Detour,
+) -> Result<Import, Error> {
     let make = if found.settings.is_edit() { edited } else { described };
-    let (mut city, origins) = make(&mut found, current, options.now)?;
+    let (mut city, origins, coverage) = make(&mut found, current, options.now, detour)?;
     let name = options.name.clone().or(city.name);
     city.name = name.map(|name| name.trim().to_owned()).filter(|name| !name.is_empty());
     let city = city
@@ -40,8 +54,16 @@ pub(crate) fn city(mut found: Found, current: &ZonesConfig, options: &Options) -
         .with_stay_in_area(found.settings.stays_in_area(current));
     city.check().map_err(|error| origins.locate(error))?;
 
+    let city = known::record(
+        city,
+        current,
+        coverage,
+        (&origins.chargers, &origins.zones),
+        detour,
+        &mut found,
+    );
     chargers::note_closed(&city, &origins.chargers, &mut found.notes);
-    note_removed(&mut found.notes, current, &city);
+    note_removed(&mut found, current, &city);
     for (place, _) in found.ends.iter().filter(|(_, end)| *end < options.now) {
         found.notes.add(NoteKind::Outdated, place);
     }
@@ -53,9 +75,15 @@ pub(crate) fn city(mut found: Found, current: &ZonesConfig, options: &Options) -
 }
 
 /// The current city with some zones more or fewer.
-fn edited(found: &mut Found, current: &ZonesConfig, now: f64) -> Result<(ZonesConfig, Origins), Error> {
+fn edited(
+    found: &mut Found,
+    current: &ZonesConfig,
+    now: f64,
+    detour: Detour,
+) -> Result<(ZonesConfig, Origins, Coverage), Error> {
     chargers::drop_among_zones(found);
-    let (places, zones) = edit::zones(found, current, now)?.into_iter().unzip();
+    let selection = edit::zones(found, current, now, detour)?;
+    let (places, zones) = selection.zones.into_iter().unzip();
     let chargers = current.chargers.iter().enumerate();
     let origins = Origins {
         chargers: chargers
@@ -66,11 +94,16 @@ fn edited(found: &mut Found, current: &ZonesConfig, now: f64) -> Result<(ZonesCo
     let mut city = current.clone();
     city.no_fly = NoFly::new(zones).map_err(|error| origins.locate(error.into()))?;
     city.name = found.settings.name.take().or(city.name);
-    Ok((city, origins))
+    Ok((city, origins, selection.coverage))
 }
 
 /// The city of the files, completed by the current one.
-fn described(found: &mut Found, current: &ZonesConfig, now: f64) -> Result<(ZonesConfig, Origins), Error> {
+fn described(
+    found: &mut Found,
+    current: &ZonesConfig,
+    now: f64,
+    detour: Detour,
+) -> Result<(ZonesConfig, Origins, Coverage), Error> {
     chargers::drop_from_zone_files(found);
     choice::mark_area(found, current)?;
     chargers::drop_among_zones(found);
@@ -79,8 +112,8 @@ fn described(found: &mut Found, current: &ZonesConfig, now: f64) -> Result<(Zone
     let (charger_places, chargers): (Vec<_>, Vec<_>) =
         chargers::select(found, current, &site, &shape)?.into_iter().unzip();
     let stops: Vec<Point> = chargers.iter().map(|charger| charger.pos).collect();
-    let (zone_places, zones): (Vec<_>, Vec<_>) =
-        zones::select(found, current, &shape, &stops, now)?.into_iter().unzip();
+    let selection = zones::select(found, current, &shape, &stops, now, detour)?;
+    let (zone_places, zones): (Vec<_>, Vec<_>) = selection.zones.into_iter().unzip();
     let origins = Origins {
         chargers: charger_places,
         zones: zone_places,
@@ -105,7 +138,7 @@ fn described(found: &mut Found, current: &ZonesConfig, now: f64) -> Result<(Zone
     if city.chargers.is_empty() && site.is_grid_new {
         chargers::spread(&mut city, &shape, &mut found.notes);
     }
-    Ok((city, origins))
+    Ok((city, origins, selection.coverage))
 }
 
 /// Rejects a place whose latitude and longitude are surely exchanged.
@@ -121,7 +154,8 @@ fn of_current(list: &str, index: usize, name: Option<&String>) -> Place {
     Place::file("the current city").entry(list, index).named(name.cloned())
 }
 
-fn note_removed(notes: &mut Notes, current: &ZonesConfig, city: &ZonesConfig) {
+fn note_removed(found: &mut Found, current: &ZonesConfig, city: &ZonesConfig) {
+    let notes = &mut found.notes;
     if current.stays_in_area() && !city.stays_in_area() {
         notes.add(NoteKind::Removed, "stay_in_area");
     }
@@ -133,10 +167,37 @@ fn note_removed(notes: &mut Notes, current: &ZonesConfig, city: &ZonesConfig) {
             notes.add(NoteKind::Removed, of_current("chargers", index, charger.name.as_ref()));
         }
     }
+    let mut names = Vec::new();
     for (index, zone) in current.no_fly.zones().iter().enumerate() {
         if !city.no_fly.zones().contains(zone) {
             notes.add(NoteKind::Removed, of_current("no_fly", index, zone.name.as_ref()));
+            names.push(zone.name.as_deref());
         }
+    }
+    if !names.is_empty() {
+        notes.escalate(NoteKind::Removed, removal_warning(&names, found.settings.is_edit()));
+    }
+}
+
+/// Names the last zones, as those were added singly and are in no file.
+fn removal_warning(names: &[Option<&str>], is_edit: bool) -> String {
+    let quoted = |name: &Option<&str>| {
+        name.map_or_else(
+            || "one without a name".to_owned(),
+            |name| format!("\"{}\"", shown(name)),
+        )
+    };
+    let mut list: Vec<String> = names.iter().rev().take(NAMED_MAX).map(quoted).collect();
+    if names.len() > NAMED_MAX {
+        list.push(format!("and {} more", names.len() - NAMED_MAX));
+    }
+    let list = list.join(", ");
+    if is_edit {
+        format!("No-fly zones are removed ({list})")
+    } else {
+        format!(
+            r#"No-fly zones are removed or changed ({list}); `city add`, or the body [{{"add": true}}, ZONES], keeps the present ones"#
+        )
     }
 }
 

@@ -1,13 +1,15 @@
-//! The no-fly zones of the city: those of the files that a drone could reach.
+//! The no-fly zones of the city: those of the files that a drone could reach, now or after a later change.
 
 use std::collections::BTreeSet;
 
-use domain::city::Outline;
 use domain::geo::Point;
 use domain::no_fly::{self, NO_FLY_MAX, NoFlyZone};
 use domain::zones::ZonesConfig;
 use geo::{Intersects as _, Rect};
 
+use super::capacity::{self, ADD_PERCENT, SET_PERCENT};
+use super::known::Coverage;
+use super::region::{self, Detour, MARGIN_KM};
 use super::{check_exchanged, of_current};
 use crate::error::{Error, Reason};
 use crate::found::{Broken, Found, Role, Surface};
@@ -15,25 +17,26 @@ use crate::place::{Place, shown};
 use crate::report::{NoteKind, Notes};
 use crate::shape::{Shape, around, box_around, corner_count, grown, outline_of};
 
-/// Routes keep a distance from zones, and real drones drift. A zone this near to where they may fly is kept.
-const MARGIN_KM: f64 = 1.0;
-
-/// How far beyond the area and its chargers a detour is followed. Going there and back takes most of a battery.
-const DETOUR_MAX_KM: f64 = 20.0;
-
 /// A broken zone may have lost corners, so one this near to the area may have been meant to reach into it.
 const BROKEN_MARGIN_KM: f64 = 3.0;
 
-/// The zones of the files, or without any near the area those of the current city.
+/// The zones of a new city.
+pub(super) struct Selection {
+    pub(super) zones: Vec<(Place, NoFlyZone)>,
+    pub(super) coverage: Coverage,
+}
+
+/// The zones of the files, and without any near the area those of the current city too.
 pub(super) fn select(
     found: &mut Found,
     current: &ZonesConfig,
     area: &Shape,
     chargers: &[Point],
     now: f64,
-) -> Result<Vec<(Place, NoFlyZone)>, Error> {
-    let stops = chargers.iter().map(|at| area.frame.coord(*at));
-    let flown = stops.map(|at| Rect::new(at, at)).fold(area.rect, around);
+    detour: Detour,
+) -> Result<Selection, Error> {
+    let flown = region::flown(area, chargers.iter().copied());
+    let horizon = grown(area.rect, detour.horizon_km());
     note_markers(found, area, grown(flown, BROKEN_MARGIN_KM));
     let mut zones = std::mem::take(&mut found.surfaces);
     zones
@@ -44,18 +47,19 @@ pub(super) fn select(
         .chain(found.broken.iter().map(|broken| &broken.extent))
         .try_for_each(|zone| check_exchanged(area, zone.first_corner(), &zone.place))?;
 
-    let is_any_near = zones.iter().any(|zone| reaches(zone, area, grown(flown, MARGIN_KM)));
-    if !is_any_near && !found.settings.add {
-        let files: BTreeSet<&str> = zones.iter().map(|zone| &*zone.place.file).collect();
-        files
-            .iter()
-            .for_each(|file| found.notes.add(NoteKind::NoZoneNear, file));
-    }
     let given = zones.len();
     let ceiling_m = found.settings.ceiling_m(current);
-    if !is_any_near && !found.settings.lists_zones && !found.settings.replace && !found.settings.add {
+    let is_inherited =
+        found.settings.add || keeps_current(found, &zones, current, area, grown(flown, MARGIN_KM), horizon);
+    if is_inherited && !found.settings.add {
         check_ceiling(ceiling_m, current, area, &mut found.notes)?;
-        zones.extend(current.no_fly.zones().iter().enumerate().map(surface_of));
+        let again: Vec<_> = zones
+            .iter()
+            .filter(|zone| reaches(zone, area, horizon))
+            .flat_map(polygons)
+            .collect();
+        let present = current.no_fly.zones().iter().enumerate();
+        zones.extend(present.filter(|(_, zone)| !again.contains(zone)).map(surface_of));
     }
 
     let mut exceptions = Exceptions::new(&found.settings.except);
@@ -70,47 +74,109 @@ pub(super) fn select(
         found.notes.add(NoteKind::BrokenSkipped, inactive.error);
     }
     exceptions.note_unused(&mut found.notes);
-    let active = zones.iter().zip(&verdicts).filter(|(_, verdict)| verdict.is_none());
-    let active = active
-        .map(|(zone, _)| zone)
-        .chain(broken.iter().map(|broken| &broken.extent));
-    let mut obstacles: Vec<Rect> = active
-        .flat_map(|zone| &zone.outlines)
-        .map(|part| area.frame.rect(part))
-        .collect();
-    if found.settings.add {
-        obstacles.extend(
-            current
-                .no_fly
-                .zones()
-                .iter()
-                .map(|zone| area.frame.rect(&outline_of(zone))),
-        );
-    }
-    let region = region(flown, obstacles);
 
-    let (mut selected, mut kept) = (Selected::default(), 0);
+    // A zone that a city has already is not dropped to make room.
+    let is_pinned = |index: usize, zone: &Surface| index >= given || found.settings.is_saved(&zone.place);
+    let mut present = if found.settings.add {
+        current.no_fly.zones().to_vec()
+    } else {
+        Vec::new()
+    };
+    let mut new: Vec<_> = broken.iter().flat_map(|broken| polygons(&broken.extent)).collect();
+    for (index, zone) in zones.iter().enumerate().filter(|(index, _)| verdicts[*index].is_none()) {
+        let list = if is_pinned(index, zone) { &mut present } else { &mut new };
+        list.extend(polygons(zone));
+    }
+    let core = region::core(flown, area.frame.rects(present.iter().chain(&new)));
+    let widest = around(core, horizon);
+    let candidates: Vec<_> = (area.frame.rects(&new).into_iter().zip(new))
+        .filter(|(rect, zone)| rect.intersects(&widest) && !present.contains(zone))
+        .collect();
+    let percent = if found.settings.add { ADD_PERCENT } else { SET_PERCENT };
+    let region = capacity::widest_region((area.rect, core), detour.horizon_km(), &present, &candidates, percent);
+    // It may have been loaded for drones with a longer range.
+    let is_same_area = found.settings.saved.is_some() || area.rect == Shape::area_of(current).rect;
+    let pinned_region = if is_same_area {
+        grown(flown, Detour::LONGEST.horizon_km())
+    } else {
+        widest
+    };
+
+    // Notes on distant zones come last, so that a national file does not bury what matters.
+    let (mut selected, mut kept, mut distant) = (Selected::default(), 0, Notes::default());
     for (index, (zone, verdict)) in zones.into_iter().zip(verdicts).enumerate() {
+        let region = if is_pinned(index, &zone) { pinned_region } else { region };
         let is_near = reaches(&zone, area, region);
+        let notes = if reaches(&zone, area, core) {
+            &mut found.notes
+        } else {
+            &mut distant
+        };
         match verdict {
             None if is_near => {
                 kept += usize::from(index >= given);
-                selected.add(zone, area, region, &mut found.notes)?;
+                selected.add(zone, area, region, notes)?;
             }
             // It is reported as removed.
             _ if index >= given => {}
-            Some(kind) if is_near => found.notes.add(kind, &zone.place),
-            _ => note_outside(&zone, area, &mut found.notes),
+            Some(kind) if is_near => notes.add(kind, &zone.place),
+            _ => note_outside(&zone, area, notes),
         }
     }
     broken
         .into_iter()
         .try_for_each(|broken| selected.add_broken(broken, area, region, &mut found.notes))?;
+    found.notes.append(distant);
     if kept > 0 {
-        let item = format_args!("no-fly zones: {kept}; if the area has grown, set their files again");
-        found.notes.add(NoteKind::Kept, item);
+        found.notes.add(NoteKind::Kept, format_args!("no-fly zones: {kept}"));
     }
-    Ok(selected.zones)
+    let coverage = if is_inherited {
+        Coverage::Inherited
+    } else {
+        Coverage::Fresh
+    };
+    Ok(Selection {
+        zones: selected.zones,
+        coverage: coverage(region),
+    })
+}
+
+/// Whether the current zones stay beside the `given` ones. The file of a neighbouring town must not remove those `near` the area.
+fn keeps_current(
+    found: &mut Found,
+    given: &[Surface],
+    current: &ZonesConfig,
+    area: &Shape,
+    near: Rect,
+    horizon: Rect,
+) -> bool {
+    let has_any_in = |region: Rect| given.iter().any(|zone| reaches(zone, area, region));
+    if has_any_in(near) {
+        return false;
+    }
+    let is_elsewhere = !has_any_in(horizon);
+    let files: BTreeSet<&str> = given.iter().map(|zone| &*zone.place.file).collect();
+    for file in files {
+        found.notes.add(NoteKind::NoZoneNear, file);
+    }
+    if is_elsewhere && !given.is_empty() {
+        found
+            .notes
+            .escalate(NoteKind::NoZoneNear, NoteKind::NoZoneNear.message());
+    }
+    let present = area.frame.rects(current.no_fly.zones());
+    !found.settings.lists_zones
+        && !found.settings.replace
+        && (is_elsewhere || present.iter().any(|zone| zone.intersects(&near)))
+}
+
+fn polygons(zone: &Surface) -> impl Iterator<Item = NoFlyZone> {
+    zone.outlines.iter().map(|outline| NoFlyZone {
+        name: zone.place.name.clone(),
+        vertices: outline.vertices.clone(),
+        holes: outline.holes.clone(),
+        valid: zone.valid.clone(),
+    })
 }
 
 /// A point among zones may stand for a circle, so one that is `near` gets a warning.
@@ -203,24 +269,6 @@ fn note_outside(zone: &Surface, area: &Shape, notes: &mut Notes) {
     notes.add(NoteKind::OutsideArea, format_args!("{}{hint}", zone.place));
 }
 
-/// Where drones may fly: `flown`, and around each zone in their way, which may lead them to further zones.
-fn region(flown: Rect, mut zones: Vec<Rect>) -> Rect {
-    let limit = grown(flown, DETOUR_MAX_KM);
-    zones.retain(|zone| zone.intersects(&limit));
-    let mut reached = flown;
-    loop {
-        let region = grown(reached, MARGIN_KM);
-        let Some(met) = zones.extract_if(.., |zone| zone.intersects(&region)).reduce(around) else {
-            let (min, max) = (region.min(), region.max());
-            return Rect::new(
-                (min.x.max(limit.min().x), min.y.max(limit.min().y)),
-                (max.x.min(limit.max().x), max.y.min(limit.max().y)),
-            );
-        };
-        reached = around(reached, met);
-    }
-}
-
 /// The entries of `except`, compared without case.
 struct Exceptions<'a> {
     entries: &'a [String],
@@ -266,10 +314,9 @@ struct Selected {
 }
 
 impl Selected {
-    fn add(&mut self, zone: Surface, area: &Shape, region: Rect, notes: &mut Notes) -> Result<(), Error> {
-        let place = zone.place;
-        let (near, far): (Vec<_>, Vec<_>) = zone
-            .outlines
+    fn add(&mut self, mut zone: Surface, area: &Shape, region: Rect, notes: &mut Notes) -> Result<(), Error> {
+        let place = zone.place.clone();
+        let (near, far): (Vec<_>, Vec<_>) = std::mem::take(&mut zone.outlines)
             .into_iter()
             .partition(|part| area.frame.rect(part).intersects(&region));
         if !far.is_empty() {
@@ -287,23 +334,14 @@ impl Selected {
         remarks
             .into_iter()
             .flatten()
-            .chain(zone.remarks)
+            .chain(zone.remarks.iter().copied())
             .for_each(|kind| match kind {
                 NoteKind::AboveCeiling => notes.add(kind, format_args!("{place}: only its upper volumes")),
                 _ => notes.add(kind, &place),
             });
-        self.zones.extend(near.into_iter().map(|Outline { vertices, holes }| {
-            let (name, valid) = (place.name.clone(), zone.valid.clone());
-            (
-                place.clone(),
-                NoFlyZone {
-                    name,
-                    vertices,
-                    holes,
-                    valid,
-                },
-            )
-        }));
+        zone.outlines = near;
+        self.zones
+            .extend(polygons(&zone).map(|polygon| (place.clone(), polygon)));
         Ok(())
     }
 

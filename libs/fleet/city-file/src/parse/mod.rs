@@ -61,13 +61,6 @@ fn unwrap(reader: &mut Reader, node: &Node<'_>, place: &Place, role: Option<Role
         });
     }
     let object = node.object().map_err(at)?;
-    // Ignoring it would replace all zones.
-    let is_foreign = ["document", "value", "features", "UASZoneList", "type", "geometry"]
-        .iter()
-        .any(|member| object.has(member));
-    if let Some(add) = object.get("add").filter(|_| is_foreign) {
-        return Err(at(add.wrong("it in a document of its own: [{\"add\": true}, ZONES]")));
-    }
     if let Some(document) = object
         .get("document")
         .filter(|_| object.has("file") || object.has("role"))

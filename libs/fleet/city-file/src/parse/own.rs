@@ -15,9 +15,9 @@ use crate::found::{Ceiling, Removal, Role, Settings, Surface};
 use crate::place::Place;
 
 #[rustfmt::skip]
-const FIELDS: [&str; 17] = [
+const FIELDS: [&str; 18] = [
     "name", "bounds", "bbox", "rows", "cols", "zones", "adjacency", "area", "chargers", "no_fly", "replace", "except",
-    "ceiling_m", "stay_in_area", "add", "zone_name", "remove",
+    "ceiling_m", "stay_in_area", "add", "zone_name", "remove", "no_fly_known_within",
 ];
 const CHARGER_FIELDS: [&str; 6] = ["name", "pos", "lat", "lon", "lng", "slots"];
 const SURFACE_FIELDS: [&str; 6] = ["name", "vertices", "holes", "center", "radius_m", "valid"];
@@ -35,8 +35,9 @@ const CELLS: &str = "the cells of the grid as `GET /zones` returns them; no-fly 
 pub(super) fn read(reader: &mut Reader, city: &Object<'_>, place: &Place) -> Result<(), Error> {
     let at = |reason: Reason| reason.at(place);
     for (got, _) in city.unknown(&FIELDS) {
-        if let Some(meant) = field_for_zones(&got) {
-            return Err(at(Reason::Misspelt { got, meant }));
+        // The usual check of spelling misses `no_fly_zones`, and ignoring it would lose zones.
+        if got.starts_with("no_fly") {
+            return Err(at(Reason::Misspelt { got, meant: "no_fly" }));
         }
     }
     reader.check_members(city, &FIELDS, &FIELDS, place).map_err(at)?;
@@ -76,14 +77,6 @@ pub(super) fn read(reader: &mut Reader, city: &Object<'_>, place: &Place) -> Res
     Ok(())
 }
 
-/// The field that an `unknown` one stands for, where ignoring it would lose zones and the usual check of spelling misses it.
-fn field_for_zones(unknown: &str) -> Option<&'static str> {
-    if unknown.starts_with("no_fly") {
-        return Some("no_fly");
-    }
-    (strsim::osa_distance(unknown, "add") <= 1).then_some("add")
-}
-
 fn read_settings(settings: &mut Settings, city: &Object<'_>, place: &Place) -> Result<(), Reason> {
     if let Some(name) = city.get("name") {
         settings.name = Some(name.parse("a text")?);
@@ -104,6 +97,14 @@ fn read_settings(settings: &mut Settings, city: &Object<'_>, place: &Place) -> R
         settings.grid = Some(grid(settings, city, &cells)?);
         // With its grid it is a whole city, in which an absent list is an empty one.
         settings.replace = true;
+        settings.saved = Some(place.clone());
+    }
+    if let Some(node) = city.get("no_fly_known_within") {
+        let known: Bounds = node.parse(BOUNDS)?;
+        if !known.is_sound() {
+            return Err(node.wrong(BOUNDS));
+        }
+        settings.known = Some(known);
     }
     if let Some(replace) = city.get("replace") {
         settings.replace |= replace.parse::<bool>("true or false")?;

@@ -102,21 +102,24 @@ fn zones_of_another_place_remove_none() {
 }
 
 #[test]
-fn zones_on_a_detour_are_kept() {
+fn zones_that_a_route_could_ever_reach_are_kept() {
     let mut zones = vec![
         zone("beyond the wall", square(7.575, 46.95, 0.01)),
         zone("wall", square(7.48, 46.9, 0.09)),
         zone("apart", square(7.25, 46.95, 0.01)),
     ];
-    zones.extend((0..30).map(|n| zone("far", square(8.0 + f64::from(n) * 0.1, 47.0, 0.01))));
+    zones.extend((0..30).map(|n| zone("far", square(8.2 + f64::from(n) * 0.1, 47.0, 0.01))));
     let import = in_bern(&collection(&zones)).unwrap();
-    assert_eq!(zone_names(&import.city), ["beyond the wall", "wall"]);
+    assert_eq!(zone_names(&import.city), ["beyond the wall", "wall", "apart"]);
     assert_eq!(
         items(&import, NoteKind::NearArea),
-        ["f.json, features[0] \"beyond the wall\""]
+        [
+            "f.json, features[0] \"beyond the wall\"",
+            "f.json, features[2] \"apart\""
+        ]
     );
     assert_eq!(items(&import, NoteKind::OutsideArea).len(), 20);
-    assert!(import.report.to_string().contains("  and 11 more\n"));
+    assert!(import.report.to_string().contains("  and 10 more\n"));
 }
 
 #[test]

@@ -9,6 +9,7 @@ mod airspace;
 mod area;
 mod geojson;
 mod geozones;
+mod known;
 mod own;
 mod published;
 mod random;

@@ -31,6 +31,7 @@ async fn a_small_city_is_whole_in_the_key_and_a_large_one_leaves_only_its_grid_t
 #[tokio::test]
 async fn the_fence_follows_an_area_that_is_in_the_chunks() {
     let city = large("a").with_stay_in_area(true).with_ceiling_m(Some(120.0));
+    let city = city.with_no_fly_known_within(Some(domain::zones::ROME));
     let fake = FakeKv::start().await;
     set(&fake, city.clone()).await;
     let read = seen(&fake).await;

@@ -54,6 +54,7 @@ impl NoFly {
         self.applying.is_some().then(|| Self {
             checked: self.applying.clone(),
             applying: None,
+            known: None,
         })
     }
 }

@@ -74,6 +74,8 @@ pub struct NoFly {
     checked: Option<Arc<Checked>>,
     /// In the result of [`in_force`](Self::in_force): the zones that apply already, if others do not yet.
     applying: Option<Arc<Checked>>,
+    /// Where the zones are complete. It is not part of `checked`, so that setting it builds no router.
+    pub(crate) known: Option<Bounds>,
 }
 
 struct Checked {
@@ -121,6 +123,7 @@ impl NoFly {
         Self {
             checked,
             applying: None,
+            known: None,
         }
     }
 
@@ -144,7 +147,10 @@ impl NoFly {
             return self.clone();
         }
         let city_indices = (0..self.zones().len()).map(|zone| self.city_index(zone));
-        Self::of_checked(self.zones().to_vec(), city_indices.collect(), envelope)
+        Self {
+            known: self.known,
+            ..Self::of_checked(self.zones().to_vec(), city_indices.collect(), envelope)
+        }
     }
 
     /// The same zones, fenced in by the polygons of `area`, or by `bounds` if it has none. `None` removes the fence.
@@ -364,6 +370,7 @@ impl PartialEq for NoFly {
     fn eq(&self, other: &Self) -> bool {
         (std::ptr::eq(self.zones(), other.zones()) || self.zones() == other.zones())
             && self.envelope() == other.envelope()
+            && self.known == other.known
     }
 }
 

@@ -47,6 +47,10 @@ pub(super) struct Document {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "f64")]
     ceiling_m: Option<f64>,
+    /// The rectangle in which `no_fly` has all zones of the imported files; absent if that was not recorded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Bounds")]
+    no_fly_known_within: Option<Bounds>,
 }
 
 fn has_no_zones(no_fly: &NoFly) -> bool {
@@ -68,6 +72,7 @@ impl From<Document> for ZonesConfig {
         };
         city.with_stay_in_area(document.stay_in_area)
             .with_ceiling_m(document.ceiling_m)
+            .with_no_fly_known_within(document.no_fly_known_within)
     }
 }
 
@@ -76,6 +81,7 @@ impl From<ZonesConfig> for Document {
         Self {
             stay_in_area: city.stays_in_area(),
             ceiling_m: city.ceiling_m(),
+            no_fly_known_within: city.no_fly_known_within(),
             name: city.name,
             bounds: city.bounds,
             rows: city.rows,

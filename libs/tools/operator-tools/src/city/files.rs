@@ -11,6 +11,9 @@ use domain::zones::ZonesConfig;
 /// Most bytes that are read of one file. UTF-16 takes twice the bytes of UTF-8, and a few more show that the limit is exceeded.
 const READ_MAX_BYTES: u64 = 2 * BYTES_MAX as u64 + 8;
 
+/// The default of `BATTERY_PER_KM`, for callers without that setting.
+pub(super) const DEFAULT_BATTERY_PER_KM: f64 = 2.0;
+
 /// The path `-` stands for standard input.
 pub(super) fn read(paths: &[PathBuf]) -> anyhow::Result<Vec<Source>> {
     let source = |path: &PathBuf| {
@@ -60,10 +63,11 @@ pub(super) fn whole_city(
     mut sources: Vec<Source>,
     default: &ZonesConfig,
     options: &Options,
+    battery_per_km: f64,
 ) -> Result<Import, city_file::Error> {
     sources.push(Source::from(&Choices {
         replace: true,
         except: Vec::new(),
     }));
-    city_file::read(&sources, default, options)
+    city_file::read_for_fleet(&sources, default, options, battery_per_km)
 }

@@ -12,7 +12,10 @@ const LINES_MAX: usize = 40;
 
 pub(super) fn of(city: &ZonesConfig) -> String {
     let now = unix_sec();
-    let zones = city.no_fly.zones().iter().map(|zone| zone_line(zone, now));
+    // The list is cut off, and most zones of a national file lie outside.
+    let mut zones: Vec<_> = city.no_fly.zones().iter().collect();
+    zones.sort_by_cached_key(|zone| !zone.vertices.iter().any(|at| city.bounds.contains(*at)));
+    let zones = zones.into_iter().map(|zone| zone_line(zone, now));
     rules(city) + &list("Chargers", city.chargers.iter().map(charger_line)) + &list("No-fly zones", zones)
 }
 

@@ -245,7 +245,7 @@ impl FileArgs {
     }
 
     /// The city that the files would make. Without a system they are read as a whole city.
-    async fn import(&self) -> anyhow::Result<Import> {
+    async fn import(&self, battery_per_km: f64) -> anyhow::Result<Import> {
         let sources = self.sources()?;
         let options = Options {
             name: self.name.clone(),
@@ -259,14 +259,14 @@ impl FileArgs {
                 .await
         };
         let unavailable = match current.await {
-            Ok(current) => return Ok(city_file::read(&sources, &current, &options)?),
+            Ok(current) => return Ok(city_file::read_for_fleet(&sources, &current, &options, battery_per_km)?),
             Err(error) => error,
         };
         screen::complain(&format!(
             "note: the files are read as a whole city, because the current one is unknown: {unavailable:#}"
         ));
         let default = ZonesConfig::rome(DEFAULT_GRID_ROWS, DEFAULT_GRID_COLS)?;
-        Ok(files::whole_city(sources, &default, &options)?)
+        Ok(files::whole_city(sources, &default, &options, battery_per_km)?)
     }
 }
 
@@ -336,7 +336,7 @@ async fn check(args: &CheckArgs) -> anyhow::Result<()> {
         #[serde(flatten)]
         reach: Reach,
     }
-    let Import { city, report } = args.city.import().await?;
+    let Import { city, report } = args.city.import(args.battery_per_km).await?;
     let energy = EnergyModel {
         battery_per_km: args.battery_per_km,
         safety_margin_pct: args.safety_margin_pct,
@@ -358,7 +358,7 @@ async fn show(args: &FileArgs) -> anyhow::Result<()> {
         }
         city
     } else {
-        let Import { city, report } = args.import().await?;
+        let Import { city, report } = args.import(files::DEFAULT_BATTERY_PER_KM).await?;
         for note in &report.notes {
             screen::complain(note.to_string().trim_end());
         }

@@ -43,6 +43,19 @@ impl StartingCity {
     /// # Errors
     /// If a file cannot be read or used.
     pub fn read_with(paths: &[PathBuf], layers: &Layers, default: ZonesConfig) -> anyhow::Result<Self> {
+        Self::read_for_fleet(paths, layers, default, files::DEFAULT_BATTERY_PER_KM)
+    }
+
+    /// Like [`Self::read_with`], for drones that spend `battery_per_km` percent on a kilometre.
+    ///
+    /// # Errors
+    /// If a file cannot be read or used.
+    pub fn read_for_fleet(
+        paths: &[PathBuf],
+        layers: &Layers,
+        default: ZonesConfig,
+        battery_per_km: f64,
+    ) -> anyhow::Result<Self> {
         let sources = layers.sources(paths)?;
         let checksum = checksum(&sources);
         let options = Options {
@@ -50,7 +63,7 @@ impl StartingCity {
             now: unix_sec(),
         };
         Ok(Self {
-            import: files::whole_city(sources, &default, &options)?,
+            import: files::whole_city(sources, &default, &options, battery_per_km)?,
             default,
             checksum,
         })
@@ -102,7 +115,7 @@ impl StartingCity {
     /// Whether `stored` is a later change of these files' city. A return to the default city is not.
     fn is_superseded_by(&self, stored: &Snapshot) -> bool {
         let has_key = stored.origin == Origin::Stored || stored.problem.is_some();
-        let is_other = *stored.city != self.import.city || stored.problem.is_some();
+        let is_other = !self.import.completes(&stored.city) || stored.problem.is_some();
         has_key && is_other && *stored.city != self.default
     }
 }
