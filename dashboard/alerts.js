@@ -1,6 +1,6 @@
 // The gateway's alerts as lines of the banner. Many alerts of one kind share a line.
 
-import { actionWords, reasonWords } from "/dashboard/drone-trouble.js";
+import { actionWords, FAULTS, reasonWords } from "/dashboard/drone-trouble.js";
 import { clock, point, shortId } from "/dashboard/format.js";
 import { addWords, isWord, t } from "/dashboard/i18n.js";
 import { notice } from "/dashboard/notice.js";
@@ -77,6 +77,7 @@ export const orderName = (alert) => alert.reference ?? shortId(alert.delivery_id
 const severityOf = (alerts) => (alerts.every(({ severity }) => severity === "warning") ? "warning" : "critical");
 
 function sentence(alert, trouble) {
+  if (alert.kind === "mission_interrupted" && Object.hasOwn(FAULTS, alert.detail)) return `${alert.drone_id} ${reasonWords(alert.detail)}.`;
   const [field, exact] = EXACT[alert.kind] ?? [];
   const key = alert[field] ? exact : `alert.${alert.kind}`;
   const text = t(key, {

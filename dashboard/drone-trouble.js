@@ -14,6 +14,10 @@ addWords({
   "drone.why.no_fly_zone": ["blocked by a no-fly zone", "fermato da un divieto di volo"],
   "drone.why.no_route": ["no open route", "nessun percorso aperto"],
   "drone.why.out_of_range": ["too far for a full battery", "troppo lontano anche a batteria piena"],
+  "drone.why.not_moving": ["does not move", "non si muove"],
+  "drone.why.not_charging": ["does not charge fully", "non si ricarica del tutto"],
+  "drone.why.old_parcel": ["still has an old parcel on board", "ha ancora a bordo un vecchio pacco"],
+  "drone.why.out_of_service": ["out of service", "fuori servizio"],
   "drone.stranded": ["stranded", "bloccato"],
   "drone.noCharger": ["its battery reaches no charger", "la batteria non basta per raggiungere una ricarica"],
   "drone.silent": ["it has stopped reporting", "non dà più notizie"],
@@ -26,6 +30,9 @@ addWords({
 const ALERTS_MAX = 1000; // the limit of GET /alerts
 const ALERTS_MAX_AGE_MS = 3000;
 const URGENCY = { critical: 3, warning: 2, grounded: 1 };
+
+/** For the `detail` of each fault's alert, its field in a drone's `faults`. */
+export const FAULTS = { old_parcel: "old_parcel", not_moving: "not_moving", not_charging: "battery_limit" };
 
 /** The alerts that say more than a drone's record, by kind and drone. */
 const alerted = { drone_in_no_fly_zone: new Map(), drone_outside_area: new Map(), drone_lost: new Map() };
@@ -58,6 +65,8 @@ export function troubleOf(drone) {
   if (trouble?.action === "hold" && trouble.reason === "low_battery") return found(drone, "critical", t("drone.noCharger"));
   const inside = alerted.drone_in_no_fly_zone.get(id);
   if (inside) return found(drone, "critical", t(inside.no_fly_zone ? "drone.inNamedZone" : "drone.inZone", { zone: inside.no_fly_zone }));
+  const fault = Object.keys(FAULTS).find((name) => drone.faults?.[FAULTS[name]] !== undefined);
+  if (fault) return found(drone, "warning", reasonWords(fault));
   if (trouble?.action) return found(drone, "warning", reasonWords(trouble.reason));
   if (alerted.drone_outside_area.has(id)) return found(drone, "warning", t("drone.outside"));
   return isInvalid ? found(drone, "warning", t("drone.invalid")) : null;

@@ -1,7 +1,7 @@
 //! Which drones go to charge, and when they are done: pure functions over a snapshot and the policy's plan.
 //!
 //! **Low battery.** An idle drone goes to charge at or below `CRITICAL_BATTERY`, or when it has been infeasible for `EARLY_CHARGE_THRESHOLD`
-//! distinct orders and is not full. It is done at `FULL_AFTER`. A retiring drone becomes inactive then.
+//! distinct orders and is not full. It is done at `FULL_AFTER`, or when its battery takes no more. A retiring drone becomes inactive then.
 //!
 //! **On demand.** An order may get no drone only because the idle ones have too little battery. The best suited of them then becomes the
 //! order's *helper*:
@@ -65,6 +65,8 @@ pub fn plan(snapshot: &Snapshot<'_>, plan: &Plan<'_>, rules: &Rules) -> Vec<Dron
     for drone in &snapshot.drones {
         match drone.status {
             _ if assigned.contains(drone.id.as_str()) || !drone.is_consistent() => {}
+            // Its battery takes no more, so it neither tops up nor helps an order.
+            DroneStatus::Idle if drone.faults().charge_ended => {}
             _ if drone.is_available() => match must_charge(drone, rules) {
                 Some(why) => needy.push((drone, why)),
                 None => idle.push(drone),

@@ -35,6 +35,7 @@ pub mod store;
 #[cfg(test)]
 mod testing;
 mod traces;
+mod watchdog;
 
 use std::sync::Arc;
 use std::time::Duration;

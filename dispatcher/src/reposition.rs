@@ -54,6 +54,34 @@ impl Move {
     }
 }
 
+/// The trips to waiting places since an order was last flown. Waiting drains a real battery, so a drone that was sent out after every
+/// charge would shuttle for ever.
+#[derive(Debug, Default)]
+pub(crate) struct Trips {
+    out: HashSet<String>,
+    returned: HashSet<String>,
+}
+
+impl Trips {
+    pub(crate) fn note<'a>(&mut self, fleet: impl Iterator<Item = &'a Drone>) {
+        for drone in fleet {
+            if drone.is_withheld() {
+                // An operator has ended this trip, not the battery.
+                self.out.remove(&drone.id);
+            } else if drone.is_sent_to_charge() {
+                self.returned.extend(self.out.take(&drone.id));
+            } else if drone.wait_at().is_some() && !self.out.contains(&drone.id) {
+                self.out.insert(drone.id.clone());
+            }
+        }
+    }
+
+    /// Whether the drone `id` has gone out to wait, and then had to charge.
+    pub(crate) fn has_returned(&self, id: &str) -> bool {
+        self.returned.contains(id)
+    }
+}
+
 /// Equal demand wherever an order can begin.
 pub(crate) fn demand(zones: &ZonesConfig, rules: &Rules) -> Demand {
     let (bounds, plane) = (&zones.bounds, Plane::new(&zones.bounds));

@@ -11,6 +11,9 @@
 //! **Limits.** A drone that flies an order is lost after `DRONE_LOST_SEC`. Any other drone's record may change only at heartbeats, so it
 //! must also miss [`BEATS`] of them. It is never lost if its record has no heartbeats, as when a script wrote it. A drone that gets an
 //! order has `DRONE_LOST_SEC` from then on to report, unless it misses its heartbeats first: until then it was allowed to be quiet.
+//!
+//! **Work on the ground.** No silence counts while a drone [may be switched off](Drone::may_be_switched_off). One that stands at a charger
+//! with a parcel has time for a battery swap even if nobody has stopped it.
 
 use std::collections::HashMap;
 
@@ -24,6 +27,9 @@ pub const GAP_SHARE: f64 = 1.0 / 3.0;
 
 /// Heartbeats that a standing drone may miss.
 pub const BEATS: f64 = 3.0;
+
+/// Seconds that a crew has to swap the battery of a drone with a parcel, without stopping it.
+const BATTERY_SWAP_SEC: f64 = 15.0 * 60.0;
 
 /// When each drone was last heard of.
 #[derive(Debug, Default)]
@@ -66,6 +72,10 @@ impl Silence {
             let since = heard.busy_at_sec.unwrap_or(self.clock_sec);
             heard.busy_at_sec = (drone.status == DroneStatus::Busy).then_some(since);
             heard.has_heartbeats = drone.seen_at.is_some();
+            if drone.may_be_switched_off() {
+                // Once resumed, it has the whole limit to start up.
+                heard.at_sec = self.clock_sec;
+            }
         }
     }
 
@@ -134,7 +144,13 @@ impl Silence {
             if drone.status == DroneStatus::Lost {
                 return heard.is_back.then_some((Change::Found, "reporting again"));
             }
-            let is_lost = self.has_lasted(&drone.id, limit_sec(drone.status, drone.seen_at.is_some(), lost_sec)?);
+            let swap_sec = if is_swapping_battery(drone) {
+                BATTERY_SWAP_SEC
+            } else {
+                0.0
+            };
+            let limit_sec = limit_sec(drone.status, drone.seen_at.is_some(), lost_sec)?.max(swap_sec);
+            let is_lost = self.has_lasted(&drone.id, limit_sec);
             is_lost.then_some((Change::Lose { last: heard.sign? }, "silent for too long"))
         };
         drones
@@ -148,6 +164,11 @@ impl Silence {
             })
             .collect()
     }
+}
+
+/// Whether a battery swap would explain the silence of `drone`: it has landed at a charger with its parcel.
+pub(crate) fn is_swapping_battery(drone: &Drone) -> bool {
+    drone.is_at_its_charger() && drone.keeps_parcel() && drone.landed() != Some(false)
 }
 
 /// After how many seconds of silence a drone is lost; `None` for one that may be silent.
@@ -167,6 +188,7 @@ mod tests {
 
     use domain::drone::{Drone, DroneStatus};
     use domain::geo::Point;
+    use domain::mission::{Action, Reason, Trouble};
 
     use super::Silence;
     use crate::testing::drone;
@@ -243,6 +265,35 @@ mod tests {
         // One sign of life resets the silence.
         watched.pass(0.5, &[0]);
         assert_eq!(watched.planned(), []);
+    }
+
+    #[test]
+    fn a_stopped_drone_may_be_switched_off_only_on_the_ground() {
+        let mut drones = fleet();
+        drones[1] = drones[1].with_landed(Some(true)).taken_out(None, 0.0);
+        drones[2] = drones[2].taken_out(None, 0.0);
+        let mut watched = Watched::new(drones);
+        watched.pass(2_000.0, &[0]);
+        assert_eq!(watched.planned(), lose("drone-3"));
+        watched.fleet[1].out_of_service = None;
+        watched.pass(28.0, &[0, 2]);
+        assert_eq!(watched.planned(), []);
+        watched.pass(3.0, &[0, 2]);
+        assert_eq!(watched.planned(), lose("drone-2"));
+    }
+
+    #[test]
+    fn a_drone_with_a_parcel_at_a_charger_has_time_for_a_battery_swap() {
+        let mut trouble = Trouble::new(Action::ChargeFirst, Reason::LowBattery);
+        trouble.delivery_id = Some("parcel".to_owned());
+        let mut drones = fleet();
+        drones[1] = drones[1].charge(None).unwrap().with_trouble(Some(&trouble));
+        drones[1].at_charge = true;
+        let mut watched = Watched::new(drones);
+        watched.pass(890.0, &[0, 2]);
+        assert_eq!(watched.planned(), []);
+        watched.pass(20.0, &[0, 2]);
+        assert_eq!(watched.planned(), lose("drone-2"));
     }
 
     #[test]

@@ -117,7 +117,9 @@ fn carry_on(drone: &Drone, delivery: &Delivery, zones: &ZonesConfig, rules: &Rul
         };
         return Repair::Drone(resume, "its parcel is on board");
     }
-    let can_gain = !drone.stranded && zones.nearest_charge(drone.pos).is_some() && !drone.is_charged(FULL_PCT);
+    // A charger that gives nothing may be repaired, so only a full battery ends the order.
+    let is_full = drone.is_at_its_charger() && drone.battery >= FULL_PCT;
+    let can_gain = !drone.stranded && zones.nearest_charge(drone.pos).is_some() && !is_full;
     if can_gain { Repair::None } else { Repair::DroneLost }
 }
 

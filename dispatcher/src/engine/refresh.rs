@@ -79,6 +79,7 @@ impl Engine {
             let lost_sec = self.parts.rules.drone_lost_sec;
             self.mirror.silence.looked(now, lost_sec, |id| present.contains(id));
             self.fleet_due.done(now);
+            self.watch_fleet(now).await?;
         } else if !hinted.is_empty() {
             let ids: Vec<String> = hinted
                 .into_iter()

@@ -3,15 +3,13 @@
 use std::sync::Arc;
 
 use dispatch_policies::Demand;
-use domain::keys;
 use domain::zones::ZonesConfig;
-use kv_client::{KvError, Swap, op};
+use kv_client::KvError;
 
 use super::Engine;
-use crate::limits::CAS_ATTEMPTS;
-use crate::mirror::{Stored, Timer};
+use crate::mirror::Timer;
 use crate::policy::Promise;
-use crate::reposition::{self, Move};
+use crate::reposition::{self, Move, Trips};
 
 /// Least seconds between two plans, per drone. A large fleet cannot afford one per event.
 const PLAN_PER_DRONE_SEC: f64 = 0.001;
@@ -25,6 +23,7 @@ pub(super) struct Repositioning {
     /// The mirror's count of changes at the last plan.
     seen: Option<u64>,
     due: Timer,
+    trips: Trips,
 }
 
 impl Engine {
@@ -59,6 +58,14 @@ impl Engine {
         {
             state.demand = reposition::demand(&self.zones, &self.parts.rules);
             (state.zones, state.seen) = (Some(Arc::clone(&self.zones)), None);
+            state.trips = Trips::default();
+        }
+        if self.mirror.flights().next().is_some() {
+            state.trips = Trips::default();
+        } else {
+            state
+                .trips
+                .note(self.mirror.drones.values().map(|stored| &stored.record));
         }
         if state.seen == changes
             || !state
@@ -69,46 +76,20 @@ impl Engine {
         }
         state.seen = changes;
         state.due.done(now);
-        let demand = &self.repositioning.as_ref()?.demand;
-        Some(reposition::plan(
-            &self.snapshot(now, false),
-            promised,
-            demand,
-            &self.parts.rules,
-        ))
+        let state = self.repositioning.as_ref()?;
+        let mut moves = reposition::plan(&self.snapshot(now, false), promised, &state.demand, &self.parts.rules);
+        moves.retain(|planned| !state.trips.has_returned(&planned.drone_id));
+        Some(moves)
     }
 
-    /// A flying drone's record changes all the time, so a move that loses the race is retried on the new record.
-    async fn write_moves(&mut self, mut moves: Vec<Move>) -> Result<(), KvError> {
-        for _ in 0..CAS_ATTEMPTS {
-            let (mut ops, mut sent) = (Vec::new(), Vec::new());
-            for planned in std::mem::take(&mut moves) {
-                if let Some(stored) = self.mirror.drones.get(&planned.drone_id)
-                    && let Some(next) = planned.apply(&stored.record, &self.zones, &self.parts.rules)
-                {
-                    ops.push(op::cas(keys::drone(&planned.drone_id), Some(&stored.version), &next)?);
-                    sent.push((planned, next));
-                }
-            }
-            if ops.is_empty() {
-                break;
-            }
-            let results = self.batch(ops).await?;
-            for ((planned, record), result) in sent.into_iter().zip(results) {
-                match result.into_swap() {
-                    Ok(Swap::Done(version)) => {
-                        self.parts.metrics.drone_change("reposition");
-                        self.mirror.put_drone(Stored { record, version });
-                    }
-                    Ok(swap) => {
-                        self.parts.metrics.lost_race("drone");
-                        self.adopt_drone(&planned.drone_id, &swap);
-                        moves.push(planned);
-                    }
-                    Err(error) => self.note_failure("drone not repositioned", &planned.drone_id, &error),
-                }
-            }
-        }
-        Ok(())
+    async fn write_moves(&mut self, moves: Vec<Move>) -> Result<(), KvError> {
+        let edits = moves
+            .into_iter()
+            .map(|planned| (planned.drone_id.clone(), planned))
+            .collect();
+        self.edit_drones("reposition", edits, |engine, drone, planned: &Move| {
+            planned.apply(drone, &engine.zones, &engine.parts.rules)
+        })
+        .await
     }
 }

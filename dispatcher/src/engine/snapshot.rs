@@ -13,11 +13,13 @@ impl Engine {
     ///
     /// - Orders and drones that are held off for a while, and stranded drones without an order.
     /// - Drones that an operator withholds, that stand in a no-fly zone, or that keep a parcel.
+    /// - Unreliable drones, unless an order has no other: see [`super::faults`].
     /// - Pending orders that a drone is already busy with. Reconciling finishes these half-made assignments.
     /// - Drones that an order names but that do not hold it. Reconciling decides whether they resume it or charge for it.
     pub(super) fn snapshot(&self, now: f64, wants_swaps: bool) -> Snapshot<'_> {
         let (mirror, rules) = (&self.mirror, &self.parts.rules);
-        let free_to_touch = |id: &str| !self.hold_off.contains_key(id);
+        let sidelined = self.sidelined(now);
+        let free_to_touch = |id: &str| !self.hold_off.contains_key(id) && !sidelined.contains(id);
         let claimed = mirror.claimed();
         let all = mirror.drones.values().map(|stored| &stored.record);
         let fleet = all

@@ -14,6 +14,7 @@ mod confirmations;
 mod control;
 mod crashes;
 mod energy;
+mod faults;
 mod fleet_size;
 mod flights;
 mod lost_drones;

@@ -2,6 +2,7 @@
 
 use domain::control::OutOfService;
 use domain::drone::{DroneStatus, HEARTBEAT_SEC};
+use domain::faults::{FAULTS_FIELD, Faults};
 use domain::geo::Point;
 use domain::mission::Trouble;
 use domain::telemetry::ERROR_FIELD;
@@ -33,6 +34,8 @@ pub(super) struct State {
     out_of_service: Option<OutOfService>,
     pub(super) is_stranded: bool,
     pub(super) trouble: Option<Trouble>,
+    pub(super) faults: Faults,
+    landed: Option<bool>,
     pub(super) current_delivery: Option<String>,
     /// Why the record is no valid report.
     pub(super) telemetry_error: Option<String>,
@@ -96,6 +99,8 @@ impl State {
             out_of_service: field(record, "out_of_service"),
             is_stranded: field(record, "stranded").unwrap_or(false),
             trouble: field(record, "trouble"),
+            faults: field(record, FAULTS_FIELD).unwrap_or_default(),
+            landed: field(record, "landed"),
             current_delivery: field(record, "current_delivery"),
             telemetry_error: field(record, ERROR_FIELD),
             sign: Sign {
@@ -106,6 +111,11 @@ impl State {
             },
             next_report_at: field(record, "next_report_at"),
         }
+    }
+
+    /// Whether an operator has taken this very drone out of service, and so knows of it.
+    pub(super) fn is_out_by_itself(&self) -> bool {
+        self.out_of_service.as_ref().is_some_and(|mark| !mark.fleet)
     }
 
     fn announced_sec(&self) -> Option<f64> {
@@ -171,11 +181,11 @@ impl Contact {
         self.heard_sec.is_some() || self.sign.seen_at.is_some()
     }
 
-    /// Whether its silence is no news: it is out of service at a charger, or an operator took it out after its last report. A drone that
+    /// Whether its silence is no news: it is out of service on the ground, or an operator took it out after its last report. A drone that
     /// was taken out or recalled in flight is still missed.
     pub(super) fn is_excused(&self) -> bool {
         self.state.out_of_service.as_ref().is_some_and(|mark| {
-            self.sign.at_charge || (!mark.fleet && self.reported_at.is_none_or(|at| at < mark.since))
+            self.is_on_ground() || (!mark.fleet && self.reported_at.is_none_or(|at| at < mark.since))
         })
     }
 
@@ -193,6 +203,10 @@ impl Contact {
         }
     }
 
+    fn is_on_ground(&self) -> bool {
+        self.state.landed.unwrap_or(self.sign.at_charge)
+    }
+
     fn note_report(&mut self, now: Now) {
         (self.reported_at, self.heard_sec) = (Some(now.unix_sec), Some(now.steady_sec));
     }
@@ -202,7 +216,7 @@ impl Contact {
             Some(DroneStatus::Busy) => true,
             // The dispatcher does not miss a standing drone without heartbeats either. One that is out of service may be switched off.
             Some(DroneStatus::Idle | DroneStatus::Charging | DroneStatus::Retiring) => {
-                self.sign.seen_at.is_some() && !(self.state.out_of_service.is_some() && self.sign.at_charge)
+                self.sign.seen_at.is_some() && !(self.state.out_of_service.is_some() && self.is_on_ground())
             }
             Some(DroneStatus::Inactive | DroneStatus::Lost) | None => false,
         };

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, HashSet};
 
 use domain::alert::{Alert, AlertKind};
 use domain::drone::DroneStatus;
+use domain::faults::Fault;
 use domain::keys;
 use domain::mission::{Action, Reason};
 use kv_client::Versioned;
@@ -124,6 +125,18 @@ impl Findings {
             // A stored alert never changes, so another decision is another alert.
             let decision = format!("{} {}", trouble.action.name(), trouble.reason.name());
             self.present.insert(key_of(alert.kind, id, Some(&decision)), alert);
+        }
+        for fault in state.faults.list().filter(|_| !is_lost && !state.is_out_by_itself()) {
+            let delivery_id = match fault {
+                Fault::OldParcel(id) => Some(id.to_owned()),
+                _ => state.current_delivery.clone().or_else(|| trouble?.delivery_id.clone()),
+            };
+            let alert = Alert {
+                delivery_id,
+                detail: Some(fault.name().to_owned()),
+                ..about(AlertKind::MissionInterrupted, format!("{id} {fault}."))
+            };
+            self.present.insert(key_of(alert.kind, id, Some(fault.name())), alert);
         }
         for visit in &contact.visits {
             let (kind, zone_name) = match &visit.place {

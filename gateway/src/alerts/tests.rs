@@ -293,3 +293,20 @@ fn each_decision_is_one_alert_and_a_battery_that_reaches_nothing_is_critical() {
         "-drone_stranded -mission_interrupted +drone_lost"
     );
 }
+
+#[test]
+fn each_fault_is_one_alert_until_it_ends_or_the_drone_is_stopped() {
+    let mut watched = Watched::new();
+    watched.write(
+        "a",
+        &json!({"status": "idle", "faults": {"not_moving": true, "battery_limit": 92}}),
+    );
+    assert_eq!(watched.pass(1.0), ["+mission_interrupted"; 2]);
+    let mut record = json!({"status": "idle", "faults": {"battery_limit": 92}});
+    watched.write("a", &record);
+    assert_eq!(watched.pass(1.0)[2..], ["-mission_interrupted"]);
+    assert_eq!(watched.stored[0].value.message, "a does not charge beyond 92%.");
+    record["out_of_service"] = json!({"since": 1});
+    watched.write("a", &record);
+    assert_eq!(watched.pass(1.0)[3..], ["-mission_interrupted"]);
+}

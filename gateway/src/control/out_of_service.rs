@@ -3,8 +3,9 @@
 //! A drone's mark is written without parsing the rest of its record, because a drone that reports nonsense must be stopped too.
 
 use axum::extract::{Request, State};
-use domain::control::OutOfService;
 use domain::control::requests::{FleetService, Note, OutOfServiceRequest};
+use domain::control::{OutOfService, Recall};
+use domain::faults::FAULTS_FIELD;
 use domain::keys::FLEET_OUT_OF_SERVICE;
 use kv_client::KvError;
 use serde::Deserialize;
@@ -29,7 +30,8 @@ pub(super) async fn take_drone_out(
     detached(async move {
         let change = |stored: &Stored| {
             let mark = OutOfService::renewed(mark_of(stored).as_ref(), reason.as_ref(), false, app.now());
-            with_mark(stored, Some(&mark))
+            let recall = stored.get("recall").and_then(|recall| Recall::deserialize(recall).ok());
+            with_mark(stored, Some(&mark.after(recall, app.now())))
         };
         let drone = records::update_stored(&app, &id, &change).await?;
         tracing::info!(drone = id, "taken out of service");
@@ -45,7 +47,13 @@ pub(super) async fn put_drone_back(
 ) -> Result<Record<ZonedDrone>, ApiError> {
     detached(async move {
         let stop = fleet_stop(&app).await?;
-        let drone = records::update_stored(&app, &id, &|stored| with_mark(stored, stop.as_ref())).await?;
+        // The operator vouches for the drone. A fault that persists is found again.
+        let change = |stored: &Stored| {
+            let mut next = with_mark(stored, stop.as_ref())?;
+            next.remove(FAULTS_FIELD);
+            Ok(next)
+        };
+        let drone = records::update_stored(&app, &id, &change).await?;
         if stop.is_some() {
             warnings.add("the drone gets no orders yet, because the whole fleet is out of service");
         }

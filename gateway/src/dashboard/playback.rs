@@ -35,7 +35,7 @@ const ANSWER_FRAMES_MIN: usize = 3;
 /// An answer takes no further frame beyond this size, once it has [`ANSWER_FRAMES_MIN`].
 const ANSWER_BYTES: usize = 512 << 10;
 /// The fields of a drone that the page shows.
-const DRONE_FIELDS: [&str; 15] = [
+const DRONE_FIELDS: [&str; 16] = [
     "id",
     "type",
     "status",
@@ -49,6 +49,7 @@ const DRONE_FIELDS: [&str; 15] = [
     "out_of_service",
     "recall",
     "trouble",
+    "faults",
     "stranded",
     "wait_at",
 ];

@@ -3,8 +3,10 @@
 use std::sync::Arc;
 
 use domain::chargers;
+use domain::control::OutOfService;
 use domain::delivery::Delivery;
 use domain::drone::{Drone, DroneStatus};
+use domain::jump::{Jump, JumpFilter};
 use domain::keys;
 use domain::mission::{Decision, Goal, Rule};
 use domain::parcel::Confirmation;
@@ -19,7 +21,7 @@ use service::metrics::Metrics;
 use service::metrics::prometheus_client::metrics::counter::Counter;
 
 use super::body::{Report, invalid};
-use super::confirmation::{Accepted, Rejection, judge};
+use super::confirmation::{Accepted, Rejection, judge, track_old_parcel};
 use super::fleet::Fleet;
 use super::record::{check_id, merge};
 use crate::clock::Clock;
@@ -59,6 +61,7 @@ pub(crate) struct Reports {
     clock: Clock,
     fleet: Fleet,
     rule: Rule,
+    jumps: JumpFilter,
     arrive_eps_km: f64,
     charger_slots: u32,
     accepted: Counter,
@@ -69,6 +72,7 @@ pub(crate) struct Reports {
 struct Stored {
     drone: Drone,
     decision: Decision,
+    jump: Option<Jump>,
     verdict: Option<Result<Accepted, Rejection>>,
 }
 
@@ -99,7 +103,9 @@ impl Reports {
             kv,
             zones,
             clock,
-            rule: Rule::new(config.energy(), config.arrive_eps_km),
+            rule: Rule::new(config.energy(), config.arrive_eps_km)
+                .cruising(config.speed_base_kmh * config.time_scale / 3_600.0),
+            jumps: JumpFilter::new(config.energy(), config.speed_base_kmh * config.time_scale / 3600.0),
             arrive_eps_km: config.arrive_eps_km,
             charger_slots: config.charger_slots,
             accepted: counter("reports_accepted", "Reports of drones that were stored"),
@@ -140,8 +146,12 @@ impl Reports {
         let Stored {
             drone,
             decision,
+            jump,
             verdict,
         } = stored.map_err(|failure| api_error(&failure.error))??;
+        if let Some(jump) = jump {
+            warnings.add(jump.to_string());
+        }
         if drone.status == DroneStatus::Idle && !drone.at_charge && !zones.bounds.contains(drone.pos) {
             warnings.add("pos is outside the served area; the drone gets only orders that its battery reaches");
         }
@@ -168,13 +178,14 @@ impl Reports {
             .and_then(|found| serde_json::from_str(found.value.get()).ok());
         let fields: Map<String, Value> = fields.unwrap_or_default();
         let now = (self.clock)();
-        let mut drone = merge(id, &fields, report, zones, now)
+        let (mut drone, jump) = merge(id, &fields, report, &self.jumps, zones, now)
             .map_err(|error| ApiError::internal(format!("the record of drone {id:?} cannot be repaired: {error}")))?;
         let order = self.order(drone.order_id()).await?;
         let verdict = match report.confirmation() {
             Some(confirmation) => Some(self.confirm(&mut drone, confirmation).await?),
             None => None,
         };
+        let drone = self.follow_fleet_stop(drone, zones).await?;
         let (rule, city) = (self.rule, Arc::clone(zones));
         let (drone, decision) = routing(move || {
             let decision = rule.decide(&drone, order.as_ref(), &city, now);
@@ -193,8 +204,25 @@ impl Reports {
         Ok(Stored {
             drone,
             decision,
+            jump,
             verdict,
         })
+    }
+
+    /// A stop of the fleet holds from its response on, so a drone on the ground cannot wait for the dispatcher to mark it.
+    async fn follow_fleet_stop(&self, drone: Drone, zones: &ZonesConfig) -> Result<Drone, KvError> {
+        // In a large fleet most reports change nothing under a stop, and they save the read.
+        let rests = zones
+            .charge_points()
+            .any(|at| drone.pos.is_at_charge(at) && !zones.no_fly.closes(at))
+            && matches!(drone.status, DroneStatus::Idle | DroneStatus::Inactive)
+            && drone.wait_at().is_none()
+            && !drone.keeps_parcel();
+        if rests || !drone.marked(Some(OutOfService::default())).is_on_ground(zones) {
+            return Ok(drone);
+        }
+        let found = self.kv.get::<Value>(keys::FLEET_OUT_OF_SERVICE).await?;
+        Ok(drone.under_fleet_stop(found.map(|found| OutOfService::of_fleet(found.value)).as_ref()))
     }
 
     /// Judges the confirmation, and puts a new one into the record.
@@ -206,6 +234,7 @@ impl Reports {
         let named = self.order(Some(&confirmation.delivery_id)).await?;
         // Even a rejected confirmation shows that the drone does not want to be judged by its position.
         drone.confirms = true;
+        track_old_parcel(&confirmation, drone, named.as_ref());
         // A handover counts even if the drone was told to charge while it took place.
         let resumed = drone.order_id().and_then(|id| drone.resume(id).ok());
         let carrier = resumed.unwrap_or_else(|| drone.clone());

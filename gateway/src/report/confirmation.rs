@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-use domain::delivery::{Delivery, DeliveryStatus, Leg};
-use domain::drone::Drone;
+use domain::delivery::{Delivery, DeliveryStatus, Leg, REASON_DRONE_LOST};
+use domain::drone::{Drone, DroneStatus};
 use domain::parcel::{Confirmation, ParcelState};
 
 /// A confirmation that is not rejected.
@@ -40,6 +40,29 @@ impl fmt::Display for Rejection {
             ),
         }
     }
+}
+
+/// Notes what `confirmation` shows about a parcel that `drone` was lost with, although it no longer counts for `order`.
+pub(super) fn track_old_parcel(confirmation: &Confirmation, drone: &mut Drone, order: Option<&Delivery>) {
+    let id = confirmation.delivery_id.as_str();
+    match confirmation.state {
+        ParcelState::Loaded if order.is_some_and(|order| was_lost_with(drone, order)) => {
+            *drone = drone.with_old_parcel(Some(id));
+        }
+        ParcelState::Unloaded if drone.faults().old_parcel.as_deref() == Some(id) => {
+            *drone = drone.with_old_parcel(None);
+        }
+        _ => {}
+    }
+}
+
+fn was_lost_with(drone: &Drone, order: &Delivery) -> bool {
+    let is_it = |id: Option<&String>| id == Some(&drone.id);
+    if is_it(order.drone_id.as_ref()) && !order.status.is_open() {
+        return order.reason.as_deref() == Some(REASON_DRONE_LOST);
+    }
+    // It has loaded the parcel during its silence, so the order was taken from it.
+    drone.status == DroneStatus::Lost && order.history.iter().any(|entry| is_it(entry.drone_id.as_ref()))
 }
 
 /// Judges `confirmation` by the drone's new record and by `order`, the delivery that it names.

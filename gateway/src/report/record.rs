@@ -1,6 +1,7 @@
 //! The record of a drone after a report.
 
 use domain::drone::{Drone, DroneType};
+use domain::jump::{Jump, JumpFilter};
 use domain::telemetry::{self, TelemetryError};
 use domain::zones::ZonesConfig;
 use serde_json::{Map, Value};
@@ -23,24 +24,31 @@ pub(super) fn check_id(id: &str) -> Result<(), TelemetryError> {
     Err(TelemetryError::new("id", Some(&id.into()), expected))
 }
 
-/// The `stored` record with the values of `report`. A new drone has no stored fields, and an invalid record keeps its valid ones.
+/// The `stored` record with the values of `report`, except for a position that is a jump. A new drone has no stored fields, and an
+/// invalid record keeps its valid ones.
 pub(super) fn merge(
     id: &str,
     stored: &Map<String, Value>,
     report: &Report,
+    jumps: &JumpFilter,
     zones: &ZonesConfig,
     now: f64,
-) -> Result<Drone, serde_json::Error> {
-    let before = Drone::from_fields(id, stored).or_else(|_| repair(stored, zones))?;
+) -> Result<(Drone, Option<Jump>), serde_json::Error> {
+    let mut valid = Drone::from_fields(id, stored).ok();
+    let jump = valid
+        .as_mut()
+        .and_then(|before| jumps.screen(before, report.pos, zones, now));
+    let before = valid.map_or_else(|| repair(stored, zones), Ok)?;
+    let pos = if jump.is_some() { before.pos } else { report.pos };
     let mut charge_points = before.charge_at.into_iter().chain(zones.charge_points());
     let new_kind = report.kind.filter(|kind| *kind != before.kind);
     let mut drone = Drone {
         id: id.to_owned(),
         kind: new_kind.unwrap_or(before.kind),
         speed: new_kind.map_or(before.speed, DroneType::fraction),
-        pos: report.pos,
+        pos,
         battery: report.battery,
-        at_charge: charge_points.any(|charge| report.pos.is_at_charge(charge)),
+        at_charge: charge_points.any(|charge| pos.is_at_charge(charge)),
         seen_at: Some(now),
         next_report_at: Some(now + NEXT_REPORT_SEC),
         self_reporting: true,
@@ -48,7 +56,7 @@ pub(super) fn merge(
         ..before.with_landed(report.landed)
     };
     drone.note_parking(&before, zones);
-    Ok(drone)
+    Ok((drone, jump))
 }
 
 /// An idle, light drone with the valid fields of `stored`. The caller replaces its id and telemetry.

@@ -38,7 +38,7 @@ pub enum AlertKind {
     DroneStranded,
     /// A drone's position lies outside the area of a city with `stay_in_area`.
     DroneOutsideArea,
-    /// A drone holds, charges first, returns its parcel or stays on the ground, because it cannot go on safely.
+    /// A drone holds, charges first, returns its parcel or stays on the ground, because it cannot go on safely; or it has `faults`.
     MissionInterrupted,
     /// An operator has taken the whole fleet out of service.
     FleetStopped,
@@ -208,7 +208,7 @@ pub struct Alert {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String")]
     pub no_fly_zone: Option<String>,
-    /// The cause: a drone's invalid telemetry or the `reason` of its `trouble`, the operator's reason, the city's problem, or the names of objectives.
+    /// The cause: a drone's invalid telemetry, its fault or the `reason` of its `trouble`, the operator's reason, the city's problem, or the names of objectives.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String")]
     pub detail: Option<String>,

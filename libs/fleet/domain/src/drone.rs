@@ -19,6 +19,7 @@ use serde_json::{Map, Value};
 pub use crate::class::DroneType;
 use crate::control::marks::{OutOfService, Recall};
 use crate::energy::FULL_PCT;
+use crate::faults::{FAULTS_FIELD, Faults};
 use crate::geo::Point;
 use crate::mission::trouble::{DIVERSIONS_FIELD, Trouble};
 use crate::parcel::{Confirmation, ParcelState};
@@ -180,6 +181,10 @@ struct DroneExtra {
     landed: bool,
     /// With `REPOSITION=1`: where this idle drone is flying, to wait there for orders.
     wait_at: Point,
+    /// Present while its reports show that it does not move, does not charge, or carries an old parcel.
+    faults: Faults,
+    /// How many of its latest reports had a position that it cannot have flown to. `pos` is from the report before them.
+    ignored_positions: u32,
 }
 
 /// The fields that only the drone's simulator or autopilot writes. As long as they stay the same, the drone is silent.
@@ -295,11 +300,58 @@ impl Drone {
             .unwrap_or(self.pos)
     }
 
-    /// True when it stands where it is to charge and has at least `full_after_pct`.
+    /// True when it stands where it is to charge.
+    #[must_use]
+    pub fn is_at_its_charger(&self) -> bool {
+        self.at_charge && self.charge_at.is_none_or(|charge| self.pos.is_at_charge(charge))
+    }
+
+    /// True when it stands where it is to charge, and has at least `full_after_pct` or all that its battery takes.
     #[must_use]
     pub fn is_charged(&self, full_after_pct: f64) -> bool {
-        let where_sent = self.charge_at.is_none_or(|charge| self.pos.is_at_charge(charge));
-        self.at_charge && where_sent && self.battery >= full_after_pct
+        self.is_at_its_charger() && (self.battery >= full_after_pct || self.faults().charge_ended)
+    }
+
+    /// Whether its silence is expected: it is out of service, and known to be on the ground.
+    #[must_use]
+    pub fn may_be_switched_off(&self) -> bool {
+        self.out_of_service.is_some() && self.recall.is_none() && self.landed().unwrap_or(self.at_charge)
+    }
+
+    /// The faults in its record.
+    #[must_use]
+    pub fn faults(&self) -> Faults {
+        let stored = self.extra.get(FAULTS_FIELD);
+        stored
+            .and_then(|faults| Faults::deserialize(faults).ok())
+            .unwrap_or_default()
+    }
+
+    /// The record with these faults.
+    #[must_use]
+    pub fn with_faults(&self, faults: &Faults) -> Self {
+        let mut next = self.clone();
+        if *faults == Faults::default() {
+            next.extra.remove(FAULTS_FIELD);
+        } else {
+            next.extra.insert(FAULTS_FIELD.to_owned(), serde_json::json!(faults));
+        }
+        next
+    }
+
+    /// Whether it still carries the parcel that it was lost with.
+    #[must_use]
+    pub fn has_old_parcel(&self) -> bool {
+        self.faults().old_parcel.is_some()
+    }
+
+    /// The record with the parcel of this delivery as its old parcel, or without any.
+    #[must_use]
+    pub fn with_old_parcel(&self, delivery_id: Option<&str>) -> Self {
+        self.with_faults(&Faults {
+            old_parcel: delivery_id.map(str::to_owned),
+            ..self.faults()
+        })
     }
 
     /// The simulator's merge: the new place, battery (clamped to [0, 100]) and whether that is a charge point.
@@ -386,9 +438,9 @@ impl Drone {
     /// idle, or charging to top up → busy with `delivery_id`. Clears the list of infeasible orders.
     ///
     /// # Errors
-    /// [`DroneError::Status`] from any other status, [`DroneError::Withheld`] when it is out of service or recalled.
+    /// [`DroneError::Status`] from any other status, [`DroneError::Withheld`] when it is out of service, is recalled or has an old parcel.
     pub fn take(&self, delivery_id: &str) -> Result<Self, DroneError> {
-        if self.is_withheld() {
+        if self.is_withheld() || self.has_old_parcel() {
             return Err(DroneError::Withheld { id: self.id.clone() });
         }
         if !self.is_topping_up() {

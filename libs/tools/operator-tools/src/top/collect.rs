@@ -64,6 +64,7 @@ pub(super) struct Drone {
     pub(super) stranded: bool,
     /// Parsed later, because a drone may write anything here.
     pub(super) trouble: Value,
+    pub(super) faults: Value,
     pub(super) telemetry_error: Option<String>,
     pub(super) out_of_service: Option<OutOfService>,
 }

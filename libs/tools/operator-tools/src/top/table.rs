@@ -3,6 +3,7 @@
 use std::cmp::Ordering;
 
 use domain::alert::{Alert, AlertKind, Severity};
+use domain::faults::Faults;
 use domain::mission::{Action, Reason, Trouble};
 use serde::Deserialize;
 
@@ -201,7 +202,9 @@ fn notes(drone: &Drone, trouble: Option<&Trouble>, alerts: &[Alert]) -> Vec<(Str
         note(has(AlertKind::DroneOutsideArea), "outside the area", warning),
         note(drone.out_of_service.is_some(), "out of service", None),
     ];
-    notes.into_iter().flatten().collect()
+    let faults = Faults::deserialize(&drone.faults).unwrap_or_default();
+    let faults = faults.list().map(|fault| (fault.name().to_owned(), warning));
+    notes.into_iter().flatten().chain(faults).collect()
 }
 
 fn or_dash(text: Option<String>) -> String {
