@@ -13,8 +13,8 @@ addWords({
   "drone.out.button": ["Take out of service", "Metti fuori servizio"],
   "drone.out": ["Take {id} out of service?", "Mettere {id} fuori servizio?"],
   "drone.out.text": [
-    "It gets no new orders. An order that it has not picked up waits for another drone; a parcel on board is still delivered.",
-    "Non riceve nuovi ordini. Un ordine non ancora ritirato attende un altro drone; un pacco a bordo viene consegnato.",
+    "It gets no new orders. An order that it has not picked up waits for another drone. On the ground it stays there; in the air it still delivers its parcel.",
+    "Non riceve nuovi ordini. Un ordine non ancora ritirato attende un altro drone. Se è a terra vi resta; se è in volo consegna il suo pacco.",
   ],
   "drone.out.yes": ["Yes, take it out", "Sì, mettilo fuori servizio"],
   "drone.out.done": ["{id} is out of service.", "{id} è fuori servizio."],

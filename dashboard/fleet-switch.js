@@ -10,8 +10,8 @@ addWords({
   "fleet.out.button": ["Take fleet out of service", "Metti la flotta fuori servizio"],
   "fleet.out": ["Take the whole fleet out of service?", "Mettere tutta la flotta fuori servizio?"],
   "fleet.out.text": [
-    "Orders are still accepted, and wait. Drones on their way to a pick-up return to a charger; parcels on board are still delivered.",
-    "Gli ordini sono ancora accettati e attendono. I droni diretti a un ritiro tornano alla ricarica; i pacchi a bordo vengono consegnati.",
+    "Orders are still accepted, and wait. Drones on the ground stay there. Those in the air deliver their parcel, or return to a charger.",
+    "Gli ordini sono ancora accettati e attendono. I droni a terra vi restano. Quelli in volo consegnano il pacco o tornano alla ricarica.",
   ],
   "fleet.out.yes": ["Yes, stop the fleet", "Sì, ferma la flotta"],
   "fleet.out.done": ["The fleet is out of service.", "La flotta è fuori servizio."],

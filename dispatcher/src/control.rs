@@ -1,7 +1,7 @@
 //! What becomes of drones that an operator withholds ([`domain::control`]): pure functions of their records.
 //!
 //! Policies, charging and fleet sizing do not see these drones, so their charging is planned here. A recalled drone flies to its charger
-//! as soon as it is free. A drone that is out of service stays where it is, unless its battery is critical.
+//! as soon as it is free. A drone that is out of service stays where it is, unless it is in the air with a critical battery.
 
 use std::collections::HashMap;
 
@@ -20,7 +20,12 @@ use crate::rules::Rules;
 pub fn plan(drone: &Drone, zones: &ZonesConfig, rules: &Rules) -> Option<DroneChange> {
     let full_after_pct = rules.full_after_pct;
     let recall = drone.recall;
-    let send_home = || home_of(drone, zones, rules).map(|at| Change::SendHome { at, recall });
+    let may_go = |at: &Point| drone.pos.is_at_charge(*at) || !drone.is_grounded(zones);
+    let send_home = || {
+        home_of(drone, zones, rules)
+            .filter(may_go)
+            .map(|at| Change::SendHome { at, recall })
+    };
     let (change, why) = match drone.status {
         DroneStatus::Busy | DroneStatus::Lost => return None,
         _ if drone.keeps_parcel() => return None,

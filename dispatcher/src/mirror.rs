@@ -28,14 +28,24 @@ impl<T> From<Versioned<T>> for Stored<T> {
     }
 }
 
+/// The result of checking an order against the city.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Screening {
+    /// It is not checked yet.
+    Due,
+    /// It lies in the area, outside no-fly zones and within range.
+    Flyable,
+    /// It can be flown once temporary no-fly zones have ended.
+    Blocked,
+}
+
 /// An open order.
 #[derive(Debug)]
 pub(crate) struct Order {
     pub(crate) stored: Stored<Delivery>,
     /// When it was last read, Unix seconds.
     pub(crate) read_at: f64,
-    /// True once it is known to lie in the area, outside no-fly zones and within range.
-    pub(crate) flyable: bool,
+    pub(crate) screening: Screening,
     /// When its outlook was last written by this dispatcher, Unix seconds.
     pub(crate) told_at: f64,
 }
@@ -63,19 +73,19 @@ impl Mirror {
             self.changes += u64::from(self.orders.remove(&id).is_some());
             return;
         }
-        // An order that comes with a drone was checked by another dispatcher. A known one keeps the result of its earlier check.
+        // An order that comes with a drone is checked if it loses it. A known one keeps the result of its earlier check.
         let known = self.orders.get(&id);
         let state = |record: &Delivery| (record.status, record.leg);
         let is_news = known.is_none_or(|known| state(&known.stored.record) != state(&stored.record));
         self.changes += u64::from(is_news);
         let told_at = known.map_or(0.0, |order| order.told_at);
-        let flyable = known.map_or(stored.record.status.has_drone(), |order| order.flyable);
+        let screening = known.map_or(Screening::Due, |order| order.screening);
         self.orders.insert(
             id,
             Box::new(Order {
                 stored,
                 read_at: now,
-                flyable,
+                screening,
                 told_at,
             }),
         );
@@ -84,7 +94,7 @@ impl Mirror {
     /// The zones have changed: orders have to be checked against them again, now or when they lose their drone.
     pub(crate) fn screen_again(&mut self) {
         for order in self.orders.values_mut() {
-            order.flyable = false;
+            order.screening = Screening::Due;
         }
     }
 
@@ -135,9 +145,14 @@ impl Mirror {
 
     /// Waiting orders that could be flown, oldest first.
     pub(crate) fn pending(&self) -> impl Iterator<Item = &Delivery> {
+        self.waiting(Screening::Flyable)
+    }
+
+    /// Waiting orders with this result, oldest first.
+    pub(crate) fn waiting(&self, screening: Screening) -> impl Iterator<Item = &Delivery> {
         self.orders
             .values()
-            .filter(|order| order.flyable && order.stored.record.status == DeliveryStatus::Pending)
+            .filter(move |order| order.screening == screening && order.stored.record.status == DeliveryStatus::Pending)
             .map(|order| &order.stored.record)
     }
 

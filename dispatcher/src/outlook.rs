@@ -46,11 +46,18 @@ pub fn flying(order: &Delivery, drone: &Drone, now: f64, zones: &ZonesConfig, ru
 
 /// The outlook of the order of a drone that does not go on; `None` if it does.
 pub(crate) fn interrupted(drone: &Drone) -> Option<Outlook> {
+    if drone.faults().not_moving && !drone.may_be_switched_off() {
+        return Some(Outlook {
+            waits_for: Some("its drone does not move".to_owned()),
+            ..Outlook::default()
+        });
+    }
     let trouble = drone.trouble()?;
     let why = match (trouble.action, trouble.reason) {
         (Action::ReturnParcel, _) => "out of range; its drone returns the parcel",
         (Action::ChargeFirst, Reason::LowBattery) => "its drone has to charge first",
         (_, Reason::LowBattery) => "its drone cannot reach a charger",
+        (_, Reason::OutOfService) => "its drone is out of service",
         _ => return Some(without_way()),
     };
     Some(Outlook {
@@ -63,6 +70,14 @@ pub(crate) fn interrupted(drone: &Drone) -> Option<Outlook> {
 fn without_way() -> Outlook {
     Outlook {
         waits_for: Some("no way around the no-fly zones".to_owned()),
+        ..Outlook::default()
+    }
+}
+
+/// The outlook of an order that no drone can fly until temporary zones have ended.
+pub(crate) fn blocked() -> Outlook {
+    Outlook {
+        waits_for: Some("a temporary no-fly zone is in the way".to_owned()),
         ..Outlook::default()
     }
 }

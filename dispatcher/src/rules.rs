@@ -53,7 +53,9 @@ impl Rules {
     /// The rule for missions under these settings.
     #[must_use]
     pub const fn mission(&self) -> Rule {
-        Rule::new(self.energy, self.arrive_eps_km).full_after(self.full_after_pct)
+        Rule::new(self.energy, self.arrive_eps_km)
+            .full_after(self.full_after_pct)
+            .cruising(self.pace.speed_base_kmh * self.pace.time_scale / 3_600.0)
     }
 
     /// Whether a drone of class `drone` may carry a parcel of class `parcel`.

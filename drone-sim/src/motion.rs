@@ -17,7 +17,7 @@ use domain::delivery::Delivery;
 use domain::drone::{Drone, DroneStatus, number_of};
 use domain::energy::{EnergyModel, FULL_PCT};
 use domain::geo::Point;
-use domain::mission::Rule;
+use domain::mission::{Action, Decision, Rule};
 use domain::zones::ZonesConfig;
 
 /// Below this many percent a battery counts as empty.
@@ -48,6 +48,18 @@ pub struct Course {
     to: Point,
     /// How long it lasts.
     pub(crate) ticks: f64,
+}
+
+/// The result of the mission rule for a simulated drone.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Steering {
+    /// Where it flies; `None` if it stays in place.
+    pub target: Option<Point>,
+    /// Its next record, if the rule takes it off its order.
+    pub diverted: Option<Drone>,
+    /// The way to `target` must be routed in its [`Decision::airspace`].
+    pub decision: Decision,
 }
 
 /// How the distance flown in a tick is computed.
@@ -110,16 +122,34 @@ impl Flight {
         zones: &ZonesConfig,
         now: f64,
     ) -> (Option<Point>, Option<Drone>) {
+        let steering = self.steering(drone, order, zones, now);
+        (steering.target, steering.diverted)
+    }
+
+    /// As [`Self::steer`], with the decision.
+    #[must_use]
+    pub fn steering(&self, drone: &Drone, order: Option<&Delivery>, zones: &ZonesConfig, now: f64) -> Steering {
         let energy = EnergyModel {
             battery_per_km: self.battery_per_km,
             safety_margin_pct: STEERING_MARGIN_PCT,
         };
-        let decision = Rule::new(energy, SNAP_KM).decide(drone, order, zones, now);
+        let rule = match self.model {
+            Model::Cruise { base_km_per_sec } => Rule::new(energy, SNAP_KM).cruising(base_km_per_sec),
+            Model::Fraction => Rule::new(energy, SNAP_KM),
+        };
+        let decision = rule.decide(drone, order, zones, now);
         let next = order.and_then(|_| decision.apply(drone));
-        (
-            decision.target(drone, zones),
-            next.filter(|next| next.status != drone.status),
-        )
+        // Without an order the simulator changes no status, so it takes off only when the record says so.
+        let is_held = drone
+            .trouble()
+            .is_some_and(|trouble| trouble.action == Action::StayOnGround);
+        let is_sent = !is_held && (drone.is_sent_to_charge() || drone.wait_at().is_some());
+        let may_fly = order.is_some() || is_sent || !drone.is_on_ground(zones);
+        Steering {
+            target: decision.target(drone, zones).filter(|_| may_fly),
+            diverted: next.filter(|next| next.status != drone.status),
+            decision,
+        }
     }
 
     /// The record after this number of ticks (also fractions) on the way to `target`; `None` when nothing

@@ -27,6 +27,7 @@ use domain::chargers::{self, Place};
 use domain::drone::{Drone, DroneStatus, HEARTBEAT_SEC};
 use domain::events::DroneUpdate;
 use domain::geo::Point;
+use domain::mission::Decision;
 use domain::zones::ZonesConfig;
 use kv_api::MAX_BATCH_OPS;
 use kv_client::{Kv, KvError, OpResult, Swap, Version, Versioned, op};
@@ -351,10 +352,10 @@ impl Simulator {
         if let Some(relocated) = self.flight.relocated(drone, &self.zones) {
             return Progress::Changed(Box::new(self.stamped(relocated, now)));
         }
-        let (steered, target) = self.steered(drone, now);
+        let (steered, target, decision) = self.steered(drone, now);
         let course = self
             .report_sec
-            .and_then(|_| self.flight.course(&steered, target, &self.zones));
+            .and_then(|_| self.flight.course(&steered, target, decision.airspace(&self.zones)));
         let schedule = &mut self.track(&drone.id, now).schedule;
         if steered != *drone {
             schedule.hasten(now.steady_sec);
@@ -362,7 +363,9 @@ impl Simulator {
         let Some(ticks) = schedule.ticks(course, now.steady_sec) else {
             return Progress::NotDue;
         };
-        let next = self.flight.step(&steered, target, &self.zones, ticks, now.unix_sec);
+        let next = self
+            .flight
+            .step(&steered, target, decision.airspace(&self.zones), ticks, now.unix_sec);
         let mut next = next.unwrap_or(steered);
         next.note_parking(drone, &self.zones);
         if next == *drone {
@@ -374,25 +377,26 @@ impl Simulator {
     /// What a drone goes on with after it was written; `None` if the next tick has to look at it.
     fn onward_course(&self, drone: &Drone, now: Now) -> Option<Course> {
         self.report_sec?;
-        let (steered, target) = self.steered(drone, now);
+        let (steered, target, decision) = self.steered(drone, now);
         self.flight
-            .course(drone, target, &self.zones)
+            .course(drone, target, decision.airspace(&self.zones))
             .filter(|_| steered == *drone)
     }
 
-    /// The record after the mission rule and the queue at its charger, and where the drone flies.
-    fn steered(&self, drone: &Drone, now: Now) -> (Drone, Option<Point>) {
+    /// The record after the mission rule and the queue at its charger, where the drone flies, and why.
+    fn steered(&self, drone: &Drone, now: Now) -> (Drone, Option<Point>, Decision) {
         // Checked again below, because the drone may have been sent elsewhere since.
         let place = self.places.get(&drone.id).copied();
         // A shared slot belongs to one stay of a drone at the point. A drone that was sent elsewhere or came
         // again must take a new slot.
         let place = place.filter(|place| self.slots.is_none() || place.is_of(drone, now.unix_sec));
-        let (target, diverted) = self
+        let steering = self
             .flight
-            .steer(drone, self.legs.order(drone), &self.zones, now.unix_sec);
-        let placed =
-            diverted.unwrap_or_else(|| drone.placed(place.filter(|_| chargers::stands_at_charger(drone, &self.zones))));
-        (placed, target)
+            .steering(drone, self.legs.order(drone), &self.zones, now.unix_sec);
+        let placed = steering
+            .diverted
+            .unwrap_or_else(|| drone.placed(place.filter(|_| chargers::stands_at_charger(drone, &self.zones))));
+        (placed, steering.target, steering.decision)
     }
 
     /// Counts the drones that charge, wait for a slot, or are on their way.

@@ -104,7 +104,7 @@ pub struct Config {
     pub stats_window_sec: f64,
 
     /// Cruising speed of a medium drone, km/h; must match drone-sim. GET /stats uses it for the best possible delivery
-    /// time
+    /// time, and reports for whether a drone gets home before a zone applies
     #[arg(long, env = "SPEED_BASE_KMH", default_value = "120", value_parser = positive, value_name = "KMH",
         help_heading = "Fleet")]
     pub speed_base_kmh: f64,

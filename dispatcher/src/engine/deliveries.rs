@@ -1,18 +1,16 @@
-//! Changes deliveries: fails those that no drone can fly, advances those whose drone has made progress, and cleans up after ended ones.
+//! Changes deliveries: advances those whose drone has made progress, and cleans up after ended ones.
 
-use domain::delivery::{Delivery, DeliveryStatus, REASON_NO_FLY_ZONE, REASON_OUT_OF_AREA, REASON_OUT_OF_RANGE};
+use domain::delivery::{Delivery, DeliveryStatus, REASON_OUT_OF_RANGE};
 use domain::drone::{Drone, DroneStatus};
-use domain::energy::loaded_and_home_km;
 use domain::events::DeliveryEvent;
 use domain::keys;
 use domain::mission::Reason;
-use domain::zones::ZonesConfig;
 use kv_client::{KvError, Swap, op};
 
 use super::Engine;
 use crate::advance;
 use crate::fleet::{Change, DroneChange};
-use crate::limits::{OUTLOOK_EVERY_SEC, PICKUP_ATTEMPTS_MAX};
+use crate::limits::PICKUP_ATTEMPTS_MAX;
 use crate::mirror::Stored;
 use crate::traces;
 
@@ -63,49 +61,7 @@ fn ran_low(drone: &Drone) -> bool {
     }
 }
 
-/// Whether an end of `order` lies in a no-fly zone, or zones cut the ends off from each other or from all charge points.
-fn is_cut_off(order: &Delivery, zones: &ZonesConfig) -> bool {
-    let is_inside = |end| zones.no_fly.zone_of(end).is_some();
-    is_inside(order.origin)
-        || is_inside(order.destination)
-        || loaded_and_home_km(order.origin, order.destination, zones).is_infinite()
-}
-
 impl Engine {
-    /// Checks each new order once, and again when the zones change. An order outside the area, in a no-fly zone or beyond every drone's
-    /// range fails at once instead of waiting for ever. Any other order is marked as flyable. Returns false, and fails none, if the city
-    /// turns out to have changed.
-    pub(super) async fn screen(&mut self) -> Result<bool, KvError> {
-        let now = self.now();
-        let (zones, energy) = (&self.zones, &self.parts.rules.energy);
-        let mut failed = Vec::new();
-        let orders = self.mirror.orders.values_mut();
-        for order in orders.filter(|order| !order.flyable && !order.stored.record.status.has_drone()) {
-            let record = &order.stored.record;
-            let reason = if !zones.serves(record.origin) || !zones.serves(record.destination) {
-                REASON_OUT_OF_AREA
-            } else if is_cut_off(record, zones) {
-                REASON_NO_FLY_ZONE
-            } else if !energy.could_ever_fly(record.origin, record.destination, zones) {
-                REASON_OUT_OF_RANGE
-            } else {
-                order.flyable = true;
-                continue;
-            };
-            if let Ok(next) = record.fail(reason, now) {
-                failed.push(Transition {
-                    next,
-                    events: vec![DeliveryEvent::DeliveryFailed],
-                });
-            }
-        }
-        // A failure is final, and the order may have been placed for a city that was stored a moment ago.
-        if !failed.is_empty() && !self.read_zones().await? {
-            return Ok(false);
-        }
-        self.change_deliveries(failed).await.map(|_| true)
-    }
-
     /// Advances every delivery whose drone has started to move or has arrived.
     pub(super) async fn advance(&mut self) -> Result<(), KvError> {
         let now = self.now();
@@ -122,29 +78,6 @@ impl Engine {
         self.change_deliveries(steps).await.map(drop)
     }
 
-    /// Fails orders that zones have cut off before the pick-up, so that their drones need not hold. A paused simulation is left as it is.
-    /// This searches routes, so it runs only as often as the outlooks are updated.
-    pub(super) async fn fail_cut_off(&mut self) -> Result<(), KvError> {
-        let now = self.now();
-        if !self.outlook_due.is_due(now, OUTLOOK_EVERY_SEC) || self.zones.no_fly.is_empty() {
-            return Ok(());
-        }
-        let cut_off = self.mirror.flights().filter(|(order, drone)| {
-            (drone.self_reporting || !drone.is_frozen(now))
-                && order.record.picked_up_at.is_none()
-                && is_cut_off(&order.record, &self.zones)
-        });
-        let failed = cut_off.filter_map(|(order, _)| order.record.fail(REASON_NO_FLY_ZONE, now).ok());
-        let events = vec![DeliveryEvent::DeliveryFailed];
-        let failed = failed
-            .map(|next| Transition {
-                next,
-                events: events.clone(),
-            })
-            .collect();
-        self.change_deliveries(failed).await.map(drop)
-    }
-
     /// Marks drones as lost that have been silent for too long, and takes their orders from them. Lost drones that report again return to
     /// service. The drone's record is written first, so that every reader sees that it flies nothing. After a crash in between, the next
     /// round finishes the job, because it handles every order whose drone is lost.
@@ -158,6 +91,7 @@ impl Engine {
         }
         self.change_drones(changes).await?;
         self.lose_invalid().await?;
+        self.note_old_parcels().await?;
         let orphaned = self.mirror.orphaned(self.parts.rules.drone_lost_sec);
         let taken = orphaned
             .filter_map(|record| Transition::drone_lost(record, now))

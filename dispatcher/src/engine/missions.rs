@@ -15,6 +15,7 @@ use kv_client::{KvError, Swap, op};
 
 use super::Engine;
 use super::deliveries::Transition;
+use crate::fleet::Change;
 use crate::limits::CAS_ATTEMPTS;
 use crate::mirror::Stored;
 
@@ -27,14 +28,25 @@ struct Correction {
 }
 
 impl Engine {
-    /// Whether the rule alone moves `drone`: it keeps a parcel, or may not start anything where it is.
+    /// Whether the rule alone moves `drone`: it keeps a parcel, shelters from a zone, or may not start anything where it is.
     pub(super) fn is_left_to_rule(&self, drone: &Drone, now: f64) -> bool {
         drone.status != DroneStatus::Busy
             && (drone.keeps_parcel()
+                || drone.is_sheltering()
                 || drone
                     .trouble()
                     .is_some_and(|trouble| trouble.action == Action::StayOnGround)
                 || mission::is_in_closed_airspace(drone.pos, &self.zones, now))
+    }
+
+    /// Whether `change` would overrule the rule, or make a stopped drone take off.
+    pub(super) fn must_not_apply(&self, change: &Change, drone: &Drone) -> bool {
+        let stays = match change {
+            Change::Charged { .. } => true,
+            Change::SendHome { at, .. } => drone.pos.is_at_charge(*at),
+            _ => false,
+        };
+        change.steers() && (self.is_left_to_rule(drone, self.now()) || (!stays && drone.is_grounded(&self.zones)))
     }
 
     /// Interrupts and resumes missions, and keeps each drone's `trouble` current.
@@ -63,7 +75,10 @@ impl Engine {
     fn corrections<'a>(&self, drones: impl Iterator<Item = &'a Stored<Drone>>, now: f64) -> Vec<Correction> {
         let rule = self.parts.rules.mission();
         // A pickup can be recorded just after the drone has turned away, whose record then names no order.
-        let diverted = self.mirror.carriers().filter(|(drone, _)| drone.trouble().is_some());
+        let diverted = self
+            .mirror
+            .carriers()
+            .filter(|(drone, _)| drone.trouble().is_some() || drone.is_grounded(&self.zones));
         let parcels: HashMap<&str, &Delivery> = diverted.map(|(drone, order)| (drone.id.as_str(), order)).collect();
         let correction = |drone: &Drone| {
             let order_id = drone
@@ -77,7 +92,9 @@ impl Engine {
                 has_returned_parcel: decision.has_returned_parcel(),
             })
         };
-        drones.filter_map(|stored| correction(&stored.record)).collect()
+        // A drone whose record lacks the fleet's stop must not resume. The next round marks it.
+        let current = drones.filter(|stored| stored.record.follows_fleet(self.fleet_stop.as_ref()));
+        current.filter_map(|stored| correction(&stored.record)).collect()
     }
 
     /// Writes the drones, and then fails the orders of returned parcels. Returns the drones that another writer has changed first.

@@ -43,9 +43,12 @@ use crate::scale;
 use crate::scheduled::Scheduled;
 use crate::store::Store;
 use crate::traces::Traces;
+use crate::watchdog::Watchdog;
 
 mod assign;
 mod deliveries;
+mod edits;
+mod faults;
 mod invalid_drones;
 mod lost_parcels;
 mod missions;
@@ -55,6 +58,7 @@ mod reconcile;
 mod refresh;
 mod reposition;
 mod scheduled;
+mod screen;
 mod snapshot;
 mod take_back;
 mod withhold;
@@ -84,6 +88,7 @@ pub struct Engine {
     /// The city with the no-fly zones that are in force.
     zones: Arc<ZonesConfig>,
     mirror: Mirror,
+    watchdog: Watchdog,
     scheduled: Scheduled,
     zones_due: Timer,
     fleet_due: Timer,
@@ -137,6 +142,7 @@ impl Engine {
             zones: Arc::clone(&city.snapshot().in_force),
             city,
             mirror: Mirror::default(),
+            watchdog: Watchdog::default(),
             scheduled: Scheduled::default(),
             zones_due: Timer::default(),
             fleet_due: Timer::default(),
@@ -189,9 +195,10 @@ impl Engine {
         self.advance().await?;
         self.lose_silent().await?;
         self.check_reach().await?;
-        self.fail_cut_off().await?;
+        self.release_cut_off().await?;
         self.reconcile().await?;
         self.stand_down().await?;
+        self.relieve_faulty().await?;
         self.wake().await?;
         let again = self.match_and_charge().await?;
         self.retire().await?;
@@ -235,12 +242,12 @@ impl Engine {
         self.parts.clock.now_unix_sec()
     }
 
-    /// The drones that fleet sizing counts and changes. Withheld and grounded ones are left out, so others replace them.
+    /// The drones that fleet sizing counts and changes. Withheld, faulty and grounded ones are left out, so others replace them.
     fn scalable(&self) -> Vec<&Drone> {
         let drones = self.mirror.drones.values().map(|stored| &stored.record);
         let now = self.now();
         drones
-            .filter(|drone| !self.withholds(drone) && !self.is_left_to_rule(drone, now))
+            .filter(|drone| !self.withholds(drone) && !self.is_faulty(drone) && !self.is_left_to_rule(drone, now))
             .collect()
     }
 
@@ -337,7 +344,7 @@ impl Engine {
                 let Some(stored) = self.mirror.drones.get(&change.drone_id) else {
                     continue;
                 };
-                if change.change.steers() && self.is_left_to_rule(&stored.record, self.now()) {
+                if self.must_not_apply(&change.change, &stored.record) {
                     continue;
                 }
                 if !charging::is_within_reach(&change.change, &stored.record, &self.zones, &self.parts.rules) {

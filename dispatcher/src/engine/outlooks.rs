@@ -7,7 +7,8 @@ use kv_client::KvError;
 
 use super::Engine;
 use super::deliveries::Transition;
-use crate::limits::{OUTLOOK_AFTER_SEC, OUTLOOK_WRITES_MAX};
+use crate::limits::{OUTLOOK_AFTER_SEC, OUTLOOK_ORDERS_MAX, OUTLOOK_WRITES_MAX};
+use crate::mirror::Screening;
 use crate::outlook;
 
 impl Engine {
@@ -30,10 +31,13 @@ impl Engine {
             let is_due = record.status == DeliveryStatus::Pending && now - record.due_at() >= OUTLOOK_AFTER_SEC;
             is_due.then_some((record, outlook))
         });
+        // No more than are forecast afterwards, so that none keeps this text for long.
+        let blocked = self.mirror.waiting(Screening::Blocked).take(OUTLOOK_ORDERS_MAX);
         let told_at = |record: &Delivery| self.mirror.orders.get(&record.id).map_or(0.0, |order| order.told_at);
         let mut news: Vec<(f64, Delivery)> = flying
             .chain(interrupted)
             .chain(waiting)
+            .chain(blocked.map(|record| (record, outlook::blocked())))
             .map(|(record, outlook)| (told_at(record), record, outlook))
             .filter(|(told_at, record, outlook)| outlook::is_news(record, outlook, now, now - told_at))
             .map(|(told_at, record, outlook)| (told_at, record.clone().expecting(outlook)))

@@ -34,7 +34,7 @@ impl Engine {
 }
 
 fn plan(drone: &Drone, zones: &ZonesConfig, rules: &Rules, now: f64) -> Option<DroneChange> {
-    let is_stranded = drone.status != DroneStatus::Lost && rules.energy.is_stranded(drone, zones);
+    let is_stranded = drone.status != DroneStatus::Lost && rules.mission().is_stranded(drone, zones, now);
     let (change, why) = match (drone.stranded, is_stranded) {
         (was, true) if !was || drone.is_sent_to_charge() => (Change::Strand, "it cannot reach any charger"),
         (true, false) => (Change::Unstrand, "it is no longer stranded"),

@@ -74,8 +74,15 @@ impl Engine {
         }
         let now = self.now();
         self.read_orders(&ids, now).await?;
-        let changes = self.withdrawable().map(|(order, drone)| self.withdrawal(order, drone));
-        let applied = self.change_drones(changes.collect()).await?;
+        let changes = self
+            .withdrawable()
+            .map(|(order, drone)| self.withdrawal(order, drone, "an operator has withheld it"));
+        self.withdraw(changes.collect(), now).await
+    }
+
+    /// Applies [withdrawals](Self::withdrawal), and lets their orders wait again.
+    pub(super) async fn withdraw(&mut self, withdrawals: Vec<DroneChange>, now: f64) -> Result<(), KvError> {
+        let applied = self.change_drones(withdrawals).await?;
         let transitions = applied.iter().filter_map(|applied| match &applied.change {
             Change::Withdraw { delivery_id, .. } => {
                 Transition::drone_lost(&self.mirror.orders.get(delivery_id)?.stored.record, now)
@@ -93,13 +100,14 @@ impl Engine {
     }
 
     /// A drone that has taken off flies to a charger, so that it is not left in the air. A recalled one gets its charger next.
-    fn withdrawal(&self, order: &Delivery, drone: &Drone) -> DroneChange {
+    pub(super) fn withdrawal(&self, order: &Delivery, drone: &Drone, why: &'static str) -> DroneChange {
         let has_taken_off = order.status == DeliveryStatus::InFlight || self.mirror.has_moved(drone);
-        let home = has_taken_off.then(|| control::home_of(drone, &self.zones, &self.parts.rules));
+        let flies = has_taken_off && !drone.is_grounded(&self.zones);
+        let home = flies.then(|| control::home_of(drone, &self.zones, &self.parts.rules));
         let change = Change::Withdraw {
             delivery_id: order.id.clone(),
             home: home.flatten(),
         };
-        DroneChange::new(drone, change, "an operator has withheld it")
+        DroneChange::new(drone, change, why)
     }
 }

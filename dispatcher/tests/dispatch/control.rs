@@ -83,7 +83,7 @@ async fn a_drone_that_loses_its_order_in_the_air_lands_at_a_charger() {
 }
 
 #[tokio::test]
-async fn a_parcel_on_board_is_delivered_and_the_drone_then_stays_unless_its_battery_is_critical() {
+async fn a_parcel_on_board_is_delivered_and_the_drone_then_stays_even_with_a_critical_battery() {
     for policy in Policy::value_variants() {
         let (mut world, id, number) = flying(*policy, 1, true).await;
         take_out(&world, number);
@@ -93,7 +93,7 @@ async fn a_parcel_on_board_is_delivered_and_the_drone_then_stays_unless_its_batt
         assert_eq!(world.delivery(&next).history.len(), 1);
         assert_eq!(world.drone(number).pos, NEAR_B);
         world.edit_drone(number, |drone| drone.battery = 20.0);
-        assert!(world.until(60.0, |world| world.drone(number).battery > 90.0).await);
+        assert!(!world.until(5.0, |world| world.drone(number).pos != NEAR_B).await);
         world.edit_drone(number, |drone| drone.out_of_service = None);
         assert!(world.until(60.0, delivered(&next)).await);
     }

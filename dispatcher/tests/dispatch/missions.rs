@@ -61,6 +61,9 @@ async fn a_parcel_waits_at_a_charger_through_restart_autoscaling_and_a_stop() {
     assert!(!world.until(3.0, leaves).await);
     assert!(world.delivery(&id).waits_for.is_some());
     world.draw("");
+    assert!(!world.until(5.0, leaves).await);
+    assert_eq!(world.delivery(&id).waits_for.unwrap(), "its drone is out of service");
+    world.edit_drone(1, |drone| drone.out_of_service = None);
     assert!(world.until(5.0, |world| world.delivery(&id).waits_for.is_none()).await);
     assert_eq!(
         (world.drone(1).current_delivery, world.drone(1).trouble()),

@@ -4,6 +4,8 @@ use dispatcher::policy::Policy;
 use domain::delivery::{DeliveryStatus, REASON_NO_FLY_ZONE};
 use domain::drone::{DroneStatus, DroneType};
 use domain::geo::Point;
+use domain::keys;
+use domain::no_fly::{NoFly, Period};
 
 use crate::support::{NEAR_A, NEAR_B, World, delivered, rules};
 
@@ -101,4 +103,38 @@ async fn a_flight_that_is_cut_off_says_so_and_goes_on_when_the_zones_are_gone() 
     world.draw("");
     world.edit_drone(1, |drone| drone.freeze_until = None);
     assert!(world.until(600.0, delivered(&id)).await);
+}
+
+#[tokio::test]
+async fn orders_wait_for_zones_that_end_within_a_day() {
+    for (lasts_sec, waits) in [(86_000.0, true), (87_000.0, false)] {
+        let mut world = World::new(1, rules());
+        world.km_per_step = 0.01;
+        let ids = [(); 2].map(|()| world.order(NEAR_A, YARD, 1.0));
+        world.step().await;
+        assert!(world.status(&ids[0]).has_drone());
+        let mut zones = FENCE.parse::<NoFly>().unwrap().zones().to_vec();
+        zones[0].valid = vec![Period {
+            until: Some(world.now() + lasts_sec),
+            ..Period::default()
+        }];
+        let city = world.zones.clone().with_airspace(NoFly::new(zones).unwrap());
+        world.kv.set(keys::ZONES_CONFIG, &city);
+        world.until(10.0, |_| false).await;
+        for order in ids.iter().map(|id| world.delivery(id)) {
+            assert_eq!(
+                order.waits_for.as_deref(),
+                waits.then_some("a temporary no-fly zone is in the way")
+            );
+            assert_eq!(order.reason.as_deref(), (!waits).then_some(REASON_NO_FLY_ZONE));
+        }
+        world.clock.advance(lasts_sec);
+        world.km_per_step = 1.0;
+        assert!(
+            !waits
+                || world
+                    .until(60.0, |world| ids.iter().all(|id| delivered(id)(world)))
+                    .await
+        );
+    }
 }

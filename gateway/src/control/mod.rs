@@ -38,7 +38,10 @@ pub(crate) fn fleet_routes() -> [Route<Arc<App>>; 7] {
     [
         of_drone(put(drone, Right::Operate, out_of_service::take_drone_out))
             .doc("takeDroneOutOfService", "Take a drone out of service")
-            .description("An order that is not picked up waits again. A parcel on board is still delivered.")
+            .description(
+                "An order that is not picked up waits again. A drone in the air still delivers its parcel. One on the \
+                 ground stays there until it is put back or recalled.",
+            )
             .request::<OutOfServiceRequest>()
             .optional_body(),
         of_drone(delete(drone, Right::Operate, out_of_service::put_drone_back))

@@ -97,7 +97,7 @@ async fn return_parcel(
         .map_or_else(|| own_words("the drone brings the parcel to a charger"), Ok)?;
     let change = |drone: &Drone| {
         let reason = own_words(&with_former_reason(&carries, drone))?;
-        Ok(recalled(drone)?.taken_out(Some(&reason), app.now()))
+        recalled(&drone.taken_out(Some(&reason), app.now()))
     };
     records::update(app, drone_id, &change).await?;
     match end::end(app, order_id, Ending::Failed, REASON_DRONE_RECALLED, &note).await {

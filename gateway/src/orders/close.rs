@@ -98,13 +98,9 @@ async fn free_drone(app: &App, drone_id: &str, delivery_id: &str) -> Result<(), 
             return Ok(());
         };
         // The drone does not have this delivery: nothing to free.
-        let Ok(mut idle) = found.value.release(delivery_id) else {
+        let Ok(idle) = found.value.relieved(delivery_id, &app.zones.known(), app.now()) else {
             return Ok(());
         };
-        // It gets no next order, and must not be left in the air.
-        if idle.out_of_service.is_some() && idle.recall.is_none() && !idle.at_charge {
-            idle = idle.recalled(None, app.now());
-        }
         if app
             .kv
             .cas_version(&key, Some(&found.version), &idle, None)

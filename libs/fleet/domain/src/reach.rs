@@ -106,7 +106,7 @@ impl Drone {
     /// is always named, because a drone that knows only the grid might choose one beyond its reach.
     #[must_use]
     pub fn aimed(&self, zones: &ZonesConfig) -> Option<Self> {
-        if !self.is_sent_to_charge() {
+        if !self.is_sent_to_charge() || self.is_grounded(zones) || self.is_sheltering() {
             return None;
         }
         let fits = match self.charge_at {

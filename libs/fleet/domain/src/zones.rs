@@ -311,6 +311,15 @@ impl ZonesConfig {
         }
     }
 
+    /// The same city with only the no-fly zones that stay in force for over a day from `now`, Unix seconds. Orders wait for the others.
+    #[must_use]
+    pub fn lasting(&self, now: f64) -> Self {
+        Self {
+            no_fly: self.no_fly.lasting(now),
+            ..self.clone()
+        }
+    }
+
     /// The shortest way from `from` to `to` that keeps out of the no-fly zones: see [`crate::no_fly`].
     #[must_use]
     pub fn way(&self, from: Point, to: Point) -> Way {

@@ -7,6 +7,9 @@ use serde_json::Value;
 use super::note::Note;
 use crate::geo::Point;
 
+/// How much a stop is dated after a recall that it follows, at least. The clocks of two gateways may disagree. Seconds.
+const AFTER_RECALL_SEC: f64 = 0.001;
+
 /// Since when and why a drone or the fleet gets no orders.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct OutOfService {
@@ -41,6 +44,19 @@ impl OutOfService {
             reason: reason.map(Note::to_string).or_else(|| earlier?.reason.clone()),
             fleet,
         }
+    }
+
+    /// This mark for a request at `now`, which overrides the drone's `recall` even if it repeats an earlier stop.
+    #[must_use]
+    pub fn after(self, recall: Option<Recall>, now: f64) -> Self {
+        let since = recall.filter(|_| !self.overrides(recall));
+        let since = since.map_or(self.since, |recall| now.max(recall.since + AFTER_RECALL_SEC));
+        Self { since, ..self }
+    }
+
+    /// Whether the stop is the operator's latest request.
+    pub(crate) fn overrides(&self, recall: Option<Recall>) -> bool {
+        recall.is_none_or(|recall| recall.since < self.since)
     }
 }
 

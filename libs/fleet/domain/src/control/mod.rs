@@ -13,6 +13,7 @@ use self::requests::{Ending, Note};
 use crate::delivery::{Delivery, DeliveryStatus, TransitionError};
 use crate::drone::{Drone, DroneError, DroneStatus};
 use crate::geo::Point;
+use crate::zones::ZonesConfig;
 
 /// `reason`: an operator ended it after the pick-up.
 pub const REASON_ENDED_BY_OPERATOR: &str = "ended_by_operator";
@@ -59,10 +60,34 @@ impl Drone {
         self.is_out_by_itself() || self.out_of_service.as_ref() == stop
     }
 
-    /// Called back to `charger`, or to the nearest. It keeps its status until [`Self::sent_home`].
+    /// With the mark of `stop`, the stop of the whole fleet, unless it has one of its own.
+    #[must_use]
+    pub fn under_fleet_stop(self, stop: Option<&OutOfService>) -> Self {
+        if self.follows_fleet(stop) {
+            self
+        } else {
+            self.marked(stop.cloned())
+        }
+    }
+
+    /// The record after the delivery `delivery_id` was cancelled or ended. A stopped drone gets no next order, so one in the air is
+    /// recalled.
+    ///
+    /// # Errors
+    /// Those of [`Self::release`].
+    pub fn relieved(&self, delivery_id: &str, zones: &ZonesConfig, now: f64) -> Result<Self, DroneError> {
+        let idle = self.release(delivery_id)?;
+        let is_left_in_air = self.out_of_service.is_some() && self.recall.is_none() && !self.is_on_ground(zones);
+        Ok(if is_left_in_air { idle.recalled(None, now) } else { idle })
+    }
+
+    /// Called back to `charger`, or to the nearest, even if it is stopped. It keeps its status until [`Self::sent_home`].
     #[must_use]
     pub fn recalled(&self, charger: Option<Point>, now: f64) -> Self {
-        let since = self.recall.map_or(now, |earlier| earlier.since);
+        let since = match &self.out_of_service {
+            Some(stop) if stop.overrides(self.recall) => now.max(stop.since),
+            _ => self.recall.map_or(now, |earlier| earlier.since),
+        };
         Self {
             recall: Some(Recall { since, charger }),
             ..self.clone()

@@ -1,5 +1,7 @@
 //! What the rule has decided, where the drone flies for it, and the record that follows from it.
 
+use std::sync::Arc;
+
 use super::trouble::{Action, Reason, Trouble};
 use crate::drone::{Drone, DroneStatus};
 use crate::geo::{Plane, Point};
@@ -25,11 +27,23 @@ impl Task {
     }
 }
 
+/// Where a drone may fly for its task.
+#[derive(Debug, Clone, PartialEq)]
+pub(super) enum Clearance {
+    /// Around the zones in force.
+    Usual,
+    /// Around the zones of this city, which lacks those that begin after the drone has landed.
+    Within(Arc<ZonesConfig>),
+    /// Nowhere: it does its task where it stands.
+    NoTakeOff,
+}
+
 /// What a drone does now.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Decision {
     pub(super) task: Task,
     pub(super) trouble: Option<Trouble>,
+    pub(super) clearance: Clearance,
     /// The order that the task belongs to.
     pub(super) delivery_id: Option<String>,
     /// Whether the drone is at the place of its task.
@@ -63,18 +77,39 @@ impl Decision {
         self.destination(zones).or_else(|| self.exit(drone.pos, zones))
     }
 
+    /// The city in which the way to the [target](Self::target) is routed. That is `zones`, unless the drone flies home before a closure.
+    #[must_use]
+    pub fn airspace<'a>(&'a self, zones: &'a ZonesConfig) -> &'a ZonesConfig {
+        match &self.clearance {
+            Clearance::Within(airspace) => airspace,
+            Clearance::Usual | Clearance::NoTakeOff => zones,
+        }
+    }
+
     /// The record of `drone` after this decision; `None` if it stays the same. Its status tells drones that read the KV what to do.
     #[must_use]
     pub fn apply(&self, drone: &Drone) -> Option<Drone> {
         let next = self.redirected(drone);
-        (next.is_some() || drone.trouble() != self.trouble)
-            .then(|| next.as_ref().unwrap_or(drone).with_trouble(self.trouble()))
+        if next.is_none() && drone.trouble() == self.trouble {
+            return None;
+        }
+        let mut next = next.as_ref().unwrap_or(drone).with_trouble(self.trouble());
+        next.stranded &= !matches!(self.clearance, Clearance::Within(_));
+        // A crew comes for a drone that has to land, and an old recall must not start it in their hands.
+        let must_land = self.action() == Some(Action::Hold) && self.stop() == Some(Reason::LowBattery);
+        if must_land && next.out_of_service.is_some() {
+            next.recall = None;
+        }
+        Some(next)
     }
 
     fn redirected(&self, drone: &Drone) -> Option<Drone> {
+        let stands = self.clearance == Clearance::NoTakeOff;
         match (self.action(), self.task) {
             _ if self.keeps_status => None,
             (_, Task::Stay) if drone.wait_at().is_some() => Some(drone.with_wait_at(None)),
+            (_, Task::Charge(at)) if stands => self.sent_to(at, drone),
+            (_, Task::Stay) if stands && drone.is_sent_to_charge() => Some(interrupted(drone, DroneStatus::Idle, None)),
             (Some(Action::StayOnGround), _) => {
                 let has_task = drone.status == DroneStatus::Busy || drone.is_sent_to_charge();
                 has_task.then(|| interrupted(drone, DroneStatus::Idle, None))
@@ -91,8 +126,9 @@ impl Decision {
     }
 
     fn sent_to(&self, charger: Point, drone: &Drone) -> Option<Drone> {
-        // Without `charge_at` a drone flies to the nearest charger anyway.
-        if drone.is_sent_to_charge() && drone.charge_at.is_none_or(|at| at == charger) && self.trouble.is_none() {
+        // Without `charge_at` a drone flies to the nearest open charger anyway.
+        let is_aimed = (drone.charge_at).map_or(self.clearance == Clearance::Usual, |at| at == charger);
+        if drone.is_sent_to_charge() && is_aimed && self.trouble.is_none() {
             return None;
         }
         let next =
@@ -117,13 +153,14 @@ impl Decision {
 
     /// Why the drone must not fly to its task.
     pub(super) fn stop(&self) -> Option<Reason> {
-        let trouble = self.trouble()?;
+        let trouble = self.trouble().filter(|_| self.clearance != Clearance::NoTakeOff)?;
         matches!(trouble.action, Action::Hold | Action::StayOnGround).then_some(trouble.reason)
     }
 
     /// The place of the task, if the drone may fly there. One that has arrived beside a zone does its task where it is.
     pub(super) fn destination(&self, zones: &ZonesConfig) -> Option<Point> {
-        (self.task.pos()).filter(|pos| self.stop().is_none() && zones.no_fly.zone_of(*pos).is_none())
+        let may_fly = self.stop().is_none() && self.clearance != Clearance::NoTakeOff;
+        (self.task.pos()).filter(|pos| may_fly && self.airspace(zones).no_fly.zone_of(*pos).is_none())
     }
 
     /// Where a drone at `pos` leaves the zone that it flies in: beyond the nearest edge if there is room, so that it does not hover on it.

@@ -14,7 +14,7 @@ use crate::zones::ZonesConfig;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum GoalAction {
-    /// It has no task.
+    /// It has no task, or it is stopped on the ground.
     Stay,
     /// Fly to the origin, and load the parcel.
     PickUp,
@@ -71,7 +71,11 @@ impl Goal {
             Task::Charge(_) => (GoalAction::Charge, None),
         };
         let waypoints = match decision.destination(zones) {
-            Some(to) => zones.no_fly.way_with_clearance(drone.pos, to).waypoints(),
+            Some(to) => decision
+                .airspace(zones)
+                .no_fly
+                .way_with_clearance(drone.pos, to)
+                .waypoints(),
             None => decision.exit(drone.pos, zones).into_iter().collect(),
         };
         let is_open =

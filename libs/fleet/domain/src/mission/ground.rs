@@ -15,6 +15,9 @@ use crate::zones::ZonesConfig;
 const LANDED_FIELD: &str = "landed";
 const PARKED_AT_FIELD: &str = "parked_at";
 
+/// A battery that gains this much from one report to the next was swapped, so the drone has landed. Percent.
+const SWAP_GAIN_PCT: f64 = 10.0;
+
 impl Drone {
     /// Whether it is on the ground; `None` if it does not report that.
     #[must_use]
@@ -35,7 +38,10 @@ impl Drone {
             None
         } else if self.self_reporting {
             let has_lost_charger = before.at_charge && !zones.charge_points().any(|at| before.pos.is_at_charge(at));
-            has_lost_charger.then_some(before.pos).or_else(|| before.parked_at())
+            let has_new_battery = before.self_reporting && self.battery >= before.battery + SWAP_GAIN_PCT;
+            (has_lost_charger || has_new_battery)
+                .then_some(before.pos)
+                .or_else(|| before.parked_at())
         } else {
             before.is_on_ground(zones).then_some(before.pos)
         };
@@ -45,14 +51,22 @@ impl Drone {
         };
     }
 
-    /// A real drone that does not say so may be hovering anywhere but at a charger.
-    pub(crate) fn is_on_ground(&self, zones: &ZonesConfig) -> bool {
-        let is_parked =
-            self.status == DroneStatus::Inactive || self.parked_at().is_some_and(|at| self.has_stayed_at(at));
+    /// Whether a stop holds it on the ground. Only a recall that came after the stop lifts that.
+    #[must_use]
+    pub fn is_grounded(&self, zones: &ZonesConfig) -> bool {
+        (self.out_of_service.as_ref()).is_some_and(|stop| stop.overrides(self.recall)) && self.is_on_ground(zones)
+    }
+
+    /// Whether it is known to be on the ground. A real drone that does not say so may be hovering anywhere but at a charger.
+    #[must_use]
+    pub fn is_on_ground(&self, zones: &ZonesConfig) -> bool {
+        let has_stayed = self.parked_at().is_some_and(|at| self.has_stayed_at(at));
+        let is_parked = has_stayed || self.status == DroneStatus::Inactive;
         match self.landed() {
             Some(landed) => landed,
             None if self.at_charge => true,
-            // It may have taken off all the same. In a zone, a take-off is the greater risk.
+            // It may have taken off all the same. After a stop and in a zone, a take-off is the greater risk.
+            None if has_stayed && self.out_of_service.is_some() => true,
             None if self.self_reporting => is_parked && zones.no_fly.zone_of(self.pos).is_some(),
             None => is_parked || self.has_nowhere_to_fly(),
         }

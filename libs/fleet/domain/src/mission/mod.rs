@@ -3,13 +3,14 @@
 //! [`Rule::decide`] is a pure function of a drone's record, its order and the zones in force. The dispatcher, the report API and drone-sim
 //! all follow it, so none of them needs another to keep a drone safe.
 //!
-//! - No drone is sent into a zone in force, and none takes off inside a zone that applies.
+//! - No drone is sent into a zone in force, except to land at a charger before the zone applies.
+//! - No drone takes off inside a zone that applies, or while it is stopped and not recalled.
 //! - A drone turns to a charger while it still has a reserve for the way there.
 //! - Decisions do not alternate. [`Decision::apply`] notes an interruption in the record, and resuming takes more battery than going on.
 //!
 //! | module | job |
 //! |---|---|
-//! | `rule` | decides |
+//! | `rule` | decides; `rule::stop` for stopped drones, and `rule::notice` before a closure |
 //! | `ground` | whether a drone is on the ground |
 //! | `reserve` | the battery levels at which decisions change |
 //! | `stopover` | the chargers over which a parcel reaches its destination |

@@ -3,7 +3,7 @@
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::trouble::{DIVERSIONS_FIELD, TROUBLE_FIELD, Trouble};
+use super::trouble::{Action, DIVERSIONS_FIELD, Reason, TROUBLE_FIELD, Trouble};
 use crate::drone::Drone;
 
 impl Drone {
@@ -30,6 +30,13 @@ impl Drone {
     #[must_use]
     pub fn keeps_parcel(&self) -> bool {
         self.current_delivery.is_none() && self.order_id().is_some()
+    }
+
+    /// Whether a no-fly zone has sent it to a charger, or keeps it there. Only the rule chooses that charger, which may be a closed one.
+    #[must_use]
+    pub fn is_sheltering(&self) -> bool {
+        let is_for_zone = |trouble: Trouble| trouble.reason == Reason::NoFlyZone && trouble.action != Action::Hold;
+        self.is_sent_to_charge() && self.trouble().is_some_and(is_for_zone)
     }
 
     /// How often a low battery has turned it away with its latest parcel.

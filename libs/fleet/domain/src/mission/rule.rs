@@ -1,6 +1,9 @@
 //! Decides what a drone does now.
 
-use super::decision::{Decision, Task};
+mod notice;
+mod stop;
+
+use super::decision::{Clearance, Decision, Task};
 use super::reserve::Reserve;
 use super::stopover::{self, Onward};
 use super::trouble::{Action, Reason, Trouble};
@@ -27,6 +30,7 @@ pub struct Rule {
     energy: EnergyModel,
     arrive_eps_km: f64,
     full_after_pct: f64,
+    km_per_sec: f64,
 }
 
 impl Rule {
@@ -37,6 +41,7 @@ impl Rule {
             energy,
             arrive_eps_km,
             full_after_pct: FULL_PCT,
+            km_per_sec: f64::INFINITY,
         }
     }
 
@@ -46,19 +51,43 @@ impl Rule {
         Self { full_after_pct, ..self }
     }
 
-    /// What `drone` does at `now`, Unix seconds. `order` is the record of its [`Drone::order_id`], and `zones` has the zones in force.
+    /// The same, where a medium drone flies `km_per_sec` kilometres per second of the clock. Without this, any notice of a zone counts as
+    /// long enough for the flight to a charger.
     #[must_use]
-    pub fn decide(&self, drone: &Drone, order: Option<&Delivery>, zones: &ZonesConfig, now: f64) -> Decision {
-        let order = order.filter(|order| is_bound(drone, order));
-        let case = Case {
+    pub const fn cruising(self, km_per_sec: f64) -> Self {
+        Self { km_per_sec, ..self }
+    }
+
+    /// As [`EnergyModel::is_stranded`], but not for a drone that waits out a closure at a charger, or gets to one before it begins.
+    #[must_use]
+    pub fn is_stranded(&self, drone: &Drone, zones: &ZonesConfig, now: f64) -> bool {
+        self.energy.is_stranded(drone, zones) && {
+            let case = self.case(drone, zones, now);
+            !(case.is_on_ground && case.pad().is_some()) && case.shelter().is_none()
+        }
+    }
+
+    fn case<'a>(&'a self, drone: &'a Drone, zones: &'a ZonesConfig, now: f64) -> Case<'a> {
+        Case {
             rule: self,
             drone,
             zones,
             now,
             before: drone.trouble(),
             is_on_ground: drone.is_on_ground(zones),
-        };
-        let Choice { task, mut trouble } = case.choose(order);
+        }
+    }
+
+    /// What `drone` does at `now`, Unix seconds. `order` is the record of its [`Drone::order_id`], and `zones` has the zones in force.
+    #[must_use]
+    pub fn decide(&self, drone: &Drone, order: Option<&Delivery>, zones: &ZonesConfig, now: f64) -> Decision {
+        let order = order.filter(|order| is_bound(drone, order));
+        let case = self.case(drone, zones, now);
+        let Choice {
+            task,
+            mut trouble,
+            clearance,
+        } = case.choose(order);
         let parcel = order.filter(|order| order.is_on_board());
         if let (Some(trouble), Some(parcel)) = (&mut trouble, parcel) {
             trouble.delivery_id = Some(parcel.id.clone());
@@ -67,6 +96,7 @@ impl Rule {
         Decision {
             task,
             trouble,
+            clearance,
             delivery_id: served.map(|order| order.id.clone()),
             arrived: case.is_at(task),
             is_on_ground: case.is_on_ground,
@@ -104,17 +134,30 @@ fn task_of(order: &Delivery) -> Task {
 struct Choice {
     task: Task,
     trouble: Option<Trouble>,
+    clearance: Clearance,
 }
 
 impl Choice {
     const fn go_on(task: Task) -> Self {
-        Self { task, trouble: None }
+        Self {
+            task,
+            trouble: None,
+            clearance: Clearance::Usual,
+        }
     }
 
     const fn instead(action: Action, reason: Reason, task: Task) -> Self {
         Self {
             task,
             trouble: Some(Trouble::new(action, reason)),
+            clearance: Clearance::Usual,
+        }
+    }
+
+    fn without_take_off(self) -> Self {
+        Self {
+            clearance: Clearance::NoTakeOff,
+            ..self
         }
     }
 
@@ -153,20 +196,26 @@ impl Case<'_> {
                 Choice::instead(Action::StayOnGround, Reason::NoFlyZone, task)
             };
         }
-        if let Some(order) = order {
-            return self.with_order(order, unloads);
-        }
-        let choice = if self.drone.is_sent_to_charge() {
-            self.sent_to_charge()
-        } else {
-            self.without_task()
+        let mut choice = match order {
+            _ if self.drone.is_grounded(self.zones) => self.stopped(order),
+            Some(order) => self.with_order(order, unloads),
+            None => self.without_order(),
         };
         // A returned parcel is on board until an operator puts the drone back into service.
-        let has_parcel = self.did(Action::ReturnParcel) && self.drone.is_out_by_itself();
-        if has_parcel && choice.trouble.is_none() {
-            return Choice::instead(Action::ReturnParcel, Reason::OutOfRange, choice.task);
+        if order.is_none() && self.did(Action::ReturnParcel) && self.drone.is_out_by_itself() {
+            choice
+                .trouble
+                .get_or_insert(Trouble::new(Action::ReturnParcel, Reason::OutOfRange));
         }
         choice
+    }
+
+    fn without_order(&self) -> Choice {
+        match self.before_closure(None) {
+            Some(choice) => choice,
+            None if self.drone.is_sent_to_charge() => self.sent_to_charge(),
+            None => self.without_task(),
+        }
     }
 
     fn without_task(&self) -> Choice {
@@ -232,6 +281,11 @@ impl Case<'_> {
         };
         if rest.is_ok_and(lasts) {
             return Choice::go_on(task);
+        }
+        if !(unloads && self.is_on_ground)
+            && let Some(choice) = self.before_closure(Some(order))
+        {
+            return choice;
         }
         let home = match self.home() {
             Ok(home) => home,
@@ -362,7 +416,7 @@ impl Case<'_> {
     /// Whether a drone that was diverted may begin a flight of `km`.
     fn may_resume(&self, km: f64) -> bool {
         let diversions = self.drone.diversions();
-        let is_full = self.drone.battery >= self.rule.full_after_pct;
+        let is_full = self.drone.battery >= self.rule.full_after_pct || self.drone.faults().charge_ended;
         let is_ready = is_full || (diversions < DIVERSIONS_UNTIL_FULL && self.has(Reserve::Ample, km));
         is_ready && diversions < DIVERSIONS_MAX && self.has(Reserve::Planned, km)
     }
@@ -372,6 +426,14 @@ impl Case<'_> {
         let at = self.drone.charge_at.filter(|_| self.drone.is_sent_to_charge())?;
         let km = self.km_to_charger(at);
         (km <= 0.0 || self.has(Reserve::InFlight, km)).then_some(at)
+    }
+
+    /// The charger at the drone's position, unless that is closed for over a day.
+    fn pad(&self) -> Option<Point> {
+        let here = self.zones.charge_points().filter(|at| self.drone.pos.is_at_charge(*at));
+        let usable = here.filter(|at| !self.zones.no_fly.closes_for_long(*at, self.now));
+        // Two chargers can be so close that it stands at both.
+        usable.min_by_key(|at| self.drone.charge_at != Some(*at))
     }
 
     /// The nearest open charger, or why the drone gets to none.

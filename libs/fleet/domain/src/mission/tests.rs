@@ -1,3 +1,6 @@
+mod closures;
+mod stops;
+
 use super::{Action, Goal, GoalAction, Reason, Rule};
 use crate::city::Charger;
 use crate::delivery::Delivery;
@@ -13,7 +16,7 @@ const ENERGY: EnergyModel = EnergyModel {
     battery_per_km: 2.0,
     safety_margin_pct: 5.0,
 };
-const RULE: Rule = Rule::new(ENERGY, 0.02);
+const RULE: Rule = Rule::new(ENERGY, 0.02).cruising(1.0 / 60.0);
 const NOW: f64 = 1e9;
 
 fn place(east_km: f64, north_km: f64) -> Point {

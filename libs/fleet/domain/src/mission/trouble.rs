@@ -43,7 +43,7 @@ impl Action {
 #[schemars(rename = "HoldReason")]
 #[non_exhaustive]
 pub enum Reason {
-    /// The drone, its goal or its order's destination lies in a no-fly zone that is in force.
+    /// The drone, its goal, its charger or its order's destination lies in a no-fly zone that is in force.
     NoFlyZone,
     /// No-fly zones enclose the drone or its goal, or lengthen the route beyond its range for a while.
     NoRoute,
@@ -51,6 +51,8 @@ pub enum Reason {
     LowBattery,
     /// No full battery takes the parcel to its destination.
     OutOfRange,
+    /// An operator has stopped it. No goal has this reason.
+    OutOfService,
 }
 
 impl Reason {
@@ -62,6 +64,7 @@ impl Reason {
             Self::NoRoute => "no_route",
             Self::LowBattery => "low_battery",
             Self::OutOfRange => "out_of_range",
+            Self::OutOfService => "out_of_service",
         }
     }
 }
@@ -106,9 +109,11 @@ impl fmt::Display for Trouble {
             (Action::ChargeFirst, Reason::LowBattery) => "its battery is too low",
             (_, Reason::LowBattery) => "its battery reaches no open charger",
             (Action::StayOnGround, Reason::NoFlyZone) => "it is in a no-fly zone",
+            (Action::ChargeFirst, Reason::NoFlyZone) => "a no-fly zone closes its goal or its way to a charger",
             (_, Reason::NoFlyZone) => "a no-fly zone covers it or its goal",
             (_, Reason::NoRoute) => "there is no way around the no-fly zones",
             (_, Reason::OutOfRange) => "no full battery reaches the destination",
+            (_, Reason::OutOfService) => "it is out of service",
         };
         write!(f, "{action}: {reason}")
     }

@@ -14,6 +14,15 @@ impl NoFly {
         self == other && self.applying() == other.applying()
     }
 
+    /// Whether some of these zones do not apply at `now`, Unix seconds.
+    pub(crate) fn has_announced(&self, now: f64) -> bool {
+        let timed = self
+            .checked
+            .as_deref()
+            .map_or(&[][..], |checked| checked.in_force.timed());
+        timed.iter().any(|zone| !self.zones()[*zone].applies(now, now))
+    }
+
     /// Whether `from` is only in announced zones, and the straight line to `exit` crosses a zone that applies.
     pub(crate) fn is_exit_closed(&self, from: Point, exit: Point) -> bool {
         let applying = self.applying_around(from);

@@ -23,15 +23,19 @@ impl<T: Clone> InForce<T> {
         }
     }
 
-    /// What `build` makes of the indices of the zones that apply between `now` and `until`, Unix seconds. `None` if all do.
+    /// The indices of the zones that do not always apply.
+    pub(super) fn timed(&self) -> &[usize] {
+        &self.timed
+    }
+
+    /// What `build` makes of the indices of the zones that always apply, and of the others that count. `None` if all do.
     pub(super) fn subset(
         &self,
         zones: &[NoFlyZone],
-        now: f64,
-        until: f64,
+        counts: impl Fn(&NoFlyZone) -> bool,
         build: impl FnOnce(&[usize]) -> T,
     ) -> Option<T> {
-        let is_left_out = |zone: &usize| !zones[*zone].applies(now, until);
+        let is_left_out = |zone: &usize| !counts(&zones[*zone]);
         let left_out: Vec<usize> = self.timed.iter().copied().filter(is_left_out).collect();
         if left_out.is_empty() {
             return None;

@@ -24,6 +24,9 @@ pub const APART_KM: f64 = 0.001;
 /// A zone is avoided this many seconds before it applies, so that no flight is under way there when it begins.
 pub const LEAD_SEC: f64 = 1_800.0;
 
+/// Orders wait for a zone that ends within this many seconds: a day.
+pub(super) const TEMPORARY_SEC: f64 = 86_400.0;
+
 /// The distance from the zones that waypoints for real drones keep, km: twice the usual error of a satellite fix.
 pub const CLEARANCE_KM: f64 = 0.010;
 

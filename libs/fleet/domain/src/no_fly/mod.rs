@@ -223,7 +223,13 @@ impl NoFly {
     /// the result is a clone of the former one.
     #[must_use]
     pub fn in_force(&self, now: f64) -> Self {
-        let (in_force, applying) = (self.between(now, now + LEAD_SEC), self.between(now, now));
+        self.applying_within(now, LEAD_SEC)
+    }
+
+    /// As [`in_force`](Self::in_force), with another lead time.
+    pub(crate) fn applying_within(&self, now: f64, lead_sec: f64) -> Self {
+        let in_force = self.subset(|zone| zone.applies(now, now + lead_sec));
+        let applying = self.subset(|zone| zone.applies(now, now));
         let is_mixed = (1..in_force.zones().len()).contains(&applying.zones().len());
         Self {
             applying: applying.checked.filter(|_| is_mixed),
@@ -231,9 +237,14 @@ impl NoFly {
         }
     }
 
-    fn between(&self, now: f64, until: f64) -> Self {
+    /// The zones that stay in force for over a day from `now`.
+    pub(crate) fn lasting(&self, now: f64) -> Self {
+        self.subset(|zone| zone.is_lasting(now))
+    }
+
+    fn subset(&self, counts: impl Fn(&NoFlyZone) -> bool) -> Self {
         let subset = self.checked.as_deref().and_then(|checked| {
-            checked.in_force.subset(&checked.zones, now, until, |indices| {
+            checked.in_force.subset(&checked.zones, counts, |indices| {
                 let zones = indices.iter().map(|index| checked.zones[*index].clone());
                 let city_indices = indices.iter().map(|index| checked.city_indices[*index]);
                 Self::of_checked(zones.collect(), city_indices.collect(), self.envelope())
@@ -321,6 +332,13 @@ impl NoFly {
     #[must_use]
     pub fn closes(&self, charge: Point) -> bool {
         (self.router()).is_some_and(|router| router.walls.zones_near_charge(charge).next().is_some())
+            || self.is_outside_area(charge)
+    }
+
+    /// Whether `charge` is [closed](Self::closes) by the fence, or by a zone that applies at `now` and does not end within a day.
+    pub(crate) fn closes_for_long(&self, charge: Point, now: f64) -> bool {
+        let counts = |zone: usize| self.zones()[zone].applies(now, now) && self.zones()[zone].is_lasting(now);
+        (self.router()).is_some_and(|router| router.walls.zones_near_charge(charge).any(counts))
             || self.is_outside_area(charge)
     }
 

@@ -112,9 +112,19 @@ impl Period {
     /// Whether the zone applies at some moment from `begin` to `end`, Unix seconds.
     #[must_use]
     pub fn meets(&self, begin: f64, end: f64) -> bool {
+        self.applies_until(begin, end).is_some()
+    }
+
+    /// The end of the last stretch of time that [meets](Self::meets) this span; infinite if it has none.
+    pub(super) fn applies_until(&self, begin: f64, end: f64) -> Option<f64> {
         let begin = self.from.map_or(begin, |from| from.max(begin));
-        let end = self.until.map_or(end, |until| until.min(end));
-        begin <= end && (self.weekly.is_empty() || self.weekly.iter().any(|window| window.meets(begin, end)))
+        let until = self.until.unwrap_or(f64::INFINITY);
+        let end = until.min(end);
+        if self.weekly.is_empty() || begin > end {
+            return (begin <= end).then_some(until);
+        }
+        let ends = self.weekly.iter().flat_map(|window| window.latest_ends(end));
+        ends.filter(|at| *at >= begin).reduce(f64::max).map(|at| at.min(until))
     }
 }
 
@@ -143,13 +153,14 @@ impl WeeklyWindow {
         Ok(())
     }
 
-    fn meets(&self, begin: f64, end: f64) -> bool {
-        self.days.iter().any(|day| {
+    /// For each of its days, the end of the last window that has begun by `end`.
+    fn latest_ends(&self, end: f64) -> impl Iterator<Item = f64> {
+        self.days.iter().map(move |day| {
             // Unix time began on a Thursday.
             let days = f64::from(*day as u8) - f64::from(Weekday::Thu as u8);
             let first = days * DAY_SEC + f64::from(self.start_sec) - f64::from(self.utc_offset_sec);
             let latest = first + ((end - first) / WEEK_SEC).floor() * WEEK_SEC;
-            latest + f64::from(self.duration_sec) >= begin
+            latest + f64::from(self.duration_sec)
         })
     }
 }

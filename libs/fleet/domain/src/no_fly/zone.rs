@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::limits::{NAME_MAX_CHARS, VERTICES_MAX};
+use super::limits::{LEAD_SEC, NAME_MAX_CHARS, TEMPORARY_SEC, VERTICES_MAX};
 use super::validity::Period;
 use crate::geo::Point;
 
@@ -46,6 +46,23 @@ impl NoFlyZone {
     pub fn is_permanent(&self) -> bool {
         let is_endless = |period: &Period| period.until.is_none() && period.weekly.is_empty();
         self.valid.is_empty() || self.valid.iter().any(is_endless)
+    }
+
+    /// Whether it stays in force for over a day from `now`, Unix seconds. A pause of less than [`LEAD_SEC`] opens nothing.
+    pub(super) fn is_lasting(&self, now: f64) -> bool {
+        let mut at = now;
+        // Any two turns advance by `LEAD_SEC` at least.
+        loop {
+            let ends = self
+                .valid
+                .iter()
+                .filter_map(|period| period.applies_until(at, at + LEAD_SEC));
+            match ends.reduce(f64::max) {
+                None => return self.valid.is_empty(),
+                Some(end) if end > now + TEMPORARY_SEC => return true,
+                Some(end) => at = end.next_up(),
+            }
+        }
     }
 
     /// Its corners, those of the holes included.

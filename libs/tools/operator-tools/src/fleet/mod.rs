@@ -53,7 +53,7 @@ pub struct Args {
 enum Action {
     /// Show what is out of service or recalled (the default)
     Status,
-    /// Take a drone or the whole fleet out of service; parcels on board are still delivered
+    /// Take a drone or the whole fleet out of service; drones on the ground stay there, and those in the air still deliver
     #[command(visible_alias = "out-of-service")]
     Stop {
         #[command(flatten)]

@@ -1,0 +1,63 @@
+//! Drones that an operator has stopped.
+
+use super::{Flight, NOW, at};
+use crate::drone::DroneStatus;
+use crate::mission::{Action, GoalAction, Reason};
+
+#[test]
+fn a_stopped_drone_keeps_its_parcel_on_the_ground_until_it_is_resumed() {
+    for (charger_km, landed, action) in [(0.0, Some(true), GoalAction::Stay), (1.02, None, GoalAction::Charge)] {
+        let mut flight = Flight::loaded(100.0, 10.0, &[charger_km]);
+        flight.drone = flight.drone.with_landed(landed).taken_out(None, NOW);
+        for _ in 0..2 {
+            let goal = flight.report();
+            assert_eq!((goal.action, goal.waypoints, goal.reason), (action, vec![], None));
+            assert_eq!(flight.trouble(), Some((Action::StayOnGround, Reason::OutOfService)));
+            assert!(flight.drone.keeps_parcel());
+        }
+        flight.drone.out_of_service = None;
+        assert_eq!(flight.report().waypoints, [at(10.0)]);
+    }
+}
+
+#[test]
+fn a_stopped_drone_in_the_air_delivers_and_unloads_after_landing() {
+    let mut flight = Flight::loaded(100.0, 10.0, &[0.0]);
+    flight.drone = flight.drone.taken_out(None, NOW);
+    assert_eq!(flight.fly(1.0), [GoalAction::Deliver]);
+    flight.drone = flight.drone.with_landed(Some(true));
+    flight.drone.confirms = true;
+    assert!(flight.report().confirm.is_some());
+}
+
+#[test]
+fn the_later_of_a_stop_and_a_recall_decides_even_if_clocks_disagree() {
+    let mut flight = Flight::fetching(50.0, 10.0, &[0.0]);
+    flight.drone = flight.drone.with_landed(Some(true)).taken_out(None, NOW);
+    assert_eq!(flight.report().waypoints, []);
+    flight.drone = flight.drone.relieved("a", &flight.zones, NOW).unwrap();
+    assert_eq!(flight.drone.recall, None);
+    for now in [NOW - 5.0, NOW + 5.0] {
+        flight.drone = flight.drone.recalled(None, now).sent_home(at(0.0)).unwrap();
+        assert_eq!(flight.report().waypoints, [at(0.0)]);
+        let stop = flight.drone.out_of_service.take().unwrap();
+        flight.drone.out_of_service = Some(stop.after(flight.drone.recall, now));
+        assert_eq!(
+            (flight.report().waypoints, flight.drone.status),
+            (vec![], DroneStatus::Idle)
+        );
+    }
+}
+
+#[test]
+fn a_new_battery_after_a_forced_landing_starts_no_stopped_drone() {
+    let mut flight = Flight::loaded(1.0, 10.0, &[0.0]);
+    flight.drone = flight.drone.taken_out(None, NOW).recalled(None, NOW);
+    assert_eq!(flight.report().reason, Some(Reason::LowBattery));
+    for _ in 0..2 {
+        let before = flight.drone.clone();
+        flight.drone.battery = 100.0;
+        flight.drone.note_parking(&before, &flight.zones);
+        assert_eq!(flight.report().waypoints, []);
+    }
+}
