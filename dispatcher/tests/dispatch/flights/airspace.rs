@@ -1,7 +1,7 @@
 //! The judge's own geometry, which shares no code with the router. Zones must be convex and counter-clockwise.
 
 use domain::geo::Point;
-use domain::no_fly::{LEAD_SEC, NoFlyZone};
+use domain::no_fly::NoFlyZone;
 
 /// A route may touch an edge, so a zone begins this far behind it: about a centimetre.
 const EDGE_DEG: f64 = 1e-7;
@@ -19,12 +19,12 @@ pub(super) fn meets_closed(zones: &[NoFlyZone], from: Point, waypoints: &[Point]
     })
 }
 
-/// Whether the route enters a zone in force, or ends in one. It may begin with the way out of zones.
-pub(super) fn enters(zones: &[NoFlyZone], mut from: Point, waypoints: &[Point], now: f64) -> bool {
+/// Whether the route enters a zone that applies within `lead_sec`, or ends in one. It may begin with the way out of zones.
+pub(super) fn enters(zones: &[NoFlyZone], mut from: Point, waypoints: &[Point], now: f64, lead_sec: f64) -> bool {
     let (mut inside, mut length) = (Vec::new(), 0.0);
     for to in waypoints {
         let piece = (to.lat - from.lat).hypot(to.lon - from.lon);
-        let in_force = zones.iter().filter(|zone| applies(zone, now, LEAD_SEC));
+        let in_force = zones.iter().filter(|zone| applies(zone, now, lead_sec));
         for (begin, end) in in_force.filter_map(|zone| clip(zone, from, *to)) {
             inside.push((length + begin * piece, length + end * piece));
         }
@@ -41,7 +41,7 @@ pub(super) fn enters(zones: &[NoFlyZone], mut from: Point, waypoints: &[Point], 
     length > 0.0 && exit >= length
 }
 
-fn applies(zone: &NoFlyZone, now: f64, lead_sec: f64) -> bool {
+pub(super) fn applies(zone: &NoFlyZone, now: f64, lead_sec: f64) -> bool {
     zone.valid.is_empty()
         || zone.valid.iter().any(|period| {
             period.from.is_none_or(|from| from <= now + lead_sec) && period.until.is_none_or(|until| now <= until)
@@ -79,6 +79,6 @@ fn a_route_may_only_pass_or_leave_a_zone() {
         ([(1, 1), (2, 2), (3, 3)], true),
     ] {
         let route = route.map(at);
-        assert_eq!(enters(&zones, route[0], &route[1..], 0.0), is_wrong, "{route:?}");
+        assert_eq!(enters(&zones, route[0], &route[1..], 0.0, 0.0), is_wrong, "{route:?}");
     }
 }

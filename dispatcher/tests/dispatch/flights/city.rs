@@ -2,6 +2,7 @@
 
 use std::f64::consts::{FRAC_PI_2, TAU};
 
+use city_file::{Options, Source};
 use domain::city::{Charger, City, Outline};
 use domain::geo::{Bounds, Plane, Point};
 use domain::no_fly::{LEAD_SEC, NoFly, NoFlyZone, Period};
@@ -9,7 +10,9 @@ use domain::zones::ZonesConfig;
 use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
+use serde_json::{Value, json};
 
+use super::mutants::Mutant;
 use super::simulation::Simulation;
 
 /// Beyond this many zones the oldest are lifted.
@@ -69,7 +72,8 @@ pub(super) fn place(bounds: &Bounds, random: &mut StdRng) -> Point {
 
 /// Adds or lifts zones, or opens and closes some of `chargers`.
 pub(super) fn change(sim: &mut Simulation, chargers: &[Charger], random: &mut StdRng) {
-    let mut zones = sim.world.zones.no_fly.zones().to_vec();
+    let all = sim.world.zones.no_fly.zones().iter().cloned();
+    let (published, mut zones): (Vec<_>, Vec<_>) = all.partition(|zone| sim.judge.published.contains(zone));
     match random.random_range(0..10) {
         0..5 => {
             let valid = validity(sim.world.now(), random);
@@ -89,6 +93,68 @@ pub(super) fn change(sim: &mut Simulation, chargers: &[Charger], random: &mut St
             }
         }
     }
+    set_zones(sim, [published, zones].concat());
+}
+
+/// Announces a zone over one charger or over each, which begins in `notice_sec`.
+pub(super) fn close_chargers(sim: &mut Simulation, notice_sec: f64, random: &mut StdRng) {
+    let (city, now) = (&sim.world.zones, sim.world.now());
+    let period = Period {
+        from: Some(now + notice_sec),
+        until: Some(now + notice_sec + random.random_range(5.0..30.0)),
+        weekly: Vec::new(),
+    };
+    let count = if random.random_bool(0.5) { 1 } else { usize::MAX };
+    let closures = city.open_charge_points().take(count).map(|at| NoFlyZone {
+        valid: vec![period.clone()],
+        ..rectangle(at, 0.15, 0.15)
+    });
+    let current = city
+        .no_fly
+        .zones()
+        .iter()
+        .filter(|zone| zone.applies(now, now + 2.0 * LEAD_SEC));
+    let zones = current.cloned().chain(closures).collect();
+    set_zones(sim, zones);
+}
+
+/// Loads an airport east of the area, and then adds a fire whose shortest detour leads over it.
+pub(super) fn publish_airport(sim: &mut Simulation) {
+    let bounds = sim.world.zones.bounds;
+    let edge = Point::new(bounds.center().lat, bounds.lon_max);
+    let airport = rectangle(shifted(edge, 0.0, (1.7, 0.0)), 1.0, 0.5);
+    let fire = rectangle(shifted(edge, 0.0, (-1.5, 0.0)), 2.5, 0.1);
+    if sim.mutant != Some(Mutant::ForgetsOuterZones) {
+        load(sim, &json!({"no_fly": [airport]}));
+    }
+    load(sim, &json!({"add": true, "no_fly": [fire]}));
+    sim.judge.published.push(airport);
+}
+
+fn load(sim: &mut Simulation, document: &Value) {
+    let source = Source {
+        name: "zones.json".to_owned(),
+        text: document.to_string(),
+    };
+    let options = Options {
+        name: None,
+        now: sim.world.now(),
+    };
+    sim.world.zones = city_file::read(&[source], &sim.world.zones, &options).unwrap().city;
+    sim.store_city();
+}
+
+/// A zone that reaches so many km to either side of `middle`.
+fn rectangle(middle: Point, east_km: f64, north_km: f64) -> NoFlyZone {
+    let corners = [(-1.0, -1.0), (1.0, -1.0), (1.0, 1.0), (-1.0, 1.0)];
+    NoFlyZone::new(
+        corners
+            .map(|(x, y)| shifted(middle, 0.0, (x * east_km, y * north_km)))
+            .into(),
+    )
+}
+
+fn set_zones(sim: &mut Simulation, zones: Vec<NoFlyZone>) {
     let city = ZonesConfig {
         no_fly: NoFly::new(zones).unwrap(),
         ..sim.world.zones.clone()

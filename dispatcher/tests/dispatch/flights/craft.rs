@@ -47,13 +47,19 @@ pub(super) struct Response {
 #[derive(Debug)]
 pub(super) struct Craft {
     pub(super) id: String,
-    kind: DroneType,
+    pub(super) kind: DroneType,
     pub(super) pilot: Pilot,
     pub(super) pos: Point,
     pub(super) battery: f64,
     pub(super) is_landed: bool,
     /// The share by which its battery drains faster than planned.
     pub(super) extra_drain: f64,
+    /// The level beyond which its battery does not charge.
+    pub(super) capacity_pct: f64,
+    /// It cannot take off until then, Unix seconds.
+    pub(super) stuck_until: f64,
+    /// Whether it is about to send one report with a far position.
+    pub(super) has_glitch: bool,
     pub(super) link: Link,
     /// Its radio is down until then, Unix seconds.
     pub(super) silent_until: f64,
@@ -73,6 +79,9 @@ impl Craft {
             battery: drone.battery,
             is_landed: true,
             extra_drain: 0.0,
+            capacity_pct: FULL_PCT,
+            stuck_until: now,
+            has_glitch: false,
             link: Link::Up,
             silent_until: now,
             response: Response {
@@ -117,9 +126,13 @@ impl Craft {
     }
 
     /// Flies, hovers or charges for `minutes` of flight.
-    pub(super) fn fly(&mut self, minutes: f64, rules: &Rules, zones: &ZonesConfig) {
+    pub(super) fn fly(&mut self, minutes: f64, rules: &Rules, zones: &ZonesConfig, now: f64) {
         let km_per_min = rules.pace.km_per_min(self.kind);
-        let km = self.follow_waypoints(minutes * km_per_min);
+        let km = if self.stuck_until > now {
+            0.0
+        } else {
+            self.follow_waypoints(minutes * km_per_min)
+        };
         if self.response.waypoints.is_empty() {
             self.is_landed |= self.lands_here(zones);
         }
@@ -129,7 +142,9 @@ impl Craft {
         }
         self.battery -= planned_pct * (1.0 + self.extra_drain);
         if self.response.may_charge && self.is_landed && self.is_at_charger(zones) {
-            self.battery = (self.battery + rules.pace.charged_pct(minutes)).min(FULL_PCT);
+            self.battery = (self.battery + rules.pace.charged_pct(minutes))
+                .min(self.capacity_pct)
+                .max(self.battery);
         }
     }
 

@@ -1,58 +1,29 @@
 //! The invariants. They are judged from where aircraft really are, what they were told, and the stored records.
 
 use std::collections::BTreeMap;
-use std::fmt::Debug;
 
 use domain::delivery::{Delivery, DeliveryStatus};
 use domain::drone::Drone;
 use domain::mission::GoalAction;
-use domain::no_fly::CLEARANCE_DETOUR_MAX_KM;
+use domain::no_fly::{CLEARANCE_DETOUR_MAX_KM, LEAD_SEC, NoFlyZone};
 use domain::zones::ZonesConfig;
 
-use super::airspace;
 use super::bounds::{EXTRA_MARGIN_SHARE_MAX, EXTRA_WITH_GAP_SHARE_MAX, GAP_MAX_MIN};
+use super::breach::{Breach, Violation};
+use super::conduct::{self, Conduct};
 use super::craft::{Craft, Pilot};
-use super::tally::{MISSIONS, Tally};
+use super::tally::{MISSIONS, Tally, WAYS_HOME};
+use super::{airspace, closures};
 use crate::support::World;
 
 /// How long an order or a drone may wait before its record says why, seconds.
 const UNEXPLAINED_MAX_SEC: f64 = 20.0;
 
+/// How long a dispatcher may still act on a zone that was lifted, seconds.
+const CITY_LAG_SEC: f64 = 10.0;
+
 /// What a drone needs to spare for a charger to count as in reach again, percent.
 const REGAIN_PCT: f64 = 2.0;
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Breach {
-    RanEmpty,
-    Stranded,
-    SentIntoZone,
-    TookOffInZone,
-    TwoDronesForParcel,
-    TwoParcelsOnDrone,
-    /// A pickup or delivery was recorded for a drone that was not there.
-    ParcelTeleported,
-    OrderWaitsUnexplained,
-    DroneHoldsUnexplained,
-    OrderNeverEnds,
-}
-
-#[derive(Debug)]
-pub(crate) struct Violation {
-    pub(super) breach: Breach,
-    pub(super) evidence: String,
-}
-
-impl Breach {
-    pub(super) fn unless(self, is_fine: bool, evidence: &dyn Debug) -> Result<(), Violation> {
-        if is_fine {
-            return Ok(());
-        }
-        Err(Violation {
-            breach: self,
-            evidence: format!("{evidence:?}"),
-        })
-    }
-}
 
 /// Whether an aircraft gets to an open charger at its real drain, or else what took that from it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -73,6 +44,8 @@ struct CraftLog {
     /// Whether the city has changed since its last response.
     has_missed_change: bool,
     was_hovering: bool,
+    /// Whether at its last response only the notice of a zone left it a charger.
+    depends_on_notice: bool,
     /// At its last response.
     battery: f64,
     holds_unexplained_since: Option<f64>,
@@ -89,6 +62,11 @@ pub(super) struct Judge {
     crafts: BTreeMap<String, CraftLog>,
     orders: BTreeMap<String, OrderLog>,
     pub(super) tally: Tally,
+    pub(super) conduct: Conduct,
+    /// Zones outside the area that were in the city's file, whether or not the city has kept them.
+    pub(super) published: Vec<NoFlyZone>,
+    /// When the city last had a zone without an end, Unix seconds.
+    permanent_zone_at: f64,
 }
 
 impl Judge {
@@ -107,6 +85,7 @@ impl Judge {
         in_force: &ZonesConfig,
     ) -> Result<(), Violation> {
         let (zones, now, evidence) = (world.zones.no_fly.zones(), world.now(), &(craft, drone));
+        let mut uses_notice = false;
         if craft.is_under_way() {
             // The record of a drone that does not report `landed` shows it on the ground only at a charger.
             let is_known = craft.pilot != Pilot::Hovering || craft.is_at_charger(in_force);
@@ -115,13 +94,26 @@ impl Judge {
             Breach::TookOffInZone.unless(!(is_parked && meets_closed()), evidence)?;
             let is_in_closed = airspace::meets_closed(zones, craft.pos, &[craft.pos], now);
             Breach::SentIntoZone.unless(is_in_closed || !meets_closed(), evidence)?;
-            Breach::SentIntoZone.unless(
-                !airspace::enters(zones, craft.pos, &craft.response.waypoints, now),
-                evidence,
-            )?;
+            Breach::TookOffWhileStopped.unless(!(is_parked && conduct::is_stopped(craft, drone, world)), evidence)?;
+            let enters = |zones| airspace::enters(zones, craft.pos, &craft.response.waypoints, now, LEAD_SEC);
+            if enters(zones) {
+                Breach::SentIntoZone.unless(closures::is_timely_way_home(craft, world, in_force), evidence)?;
+                self.tally.count(WAYS_HOME);
+                uses_notice = true;
+            }
+            Breach::SentIntoPublishedZone.unless(is_in_closed || !enters(&self.published), evidence)?;
         }
         let log = self.crafts.entry(craft.id.clone()).or_default();
         log.update_reach(craft, world, in_force);
+        if uses_notice {
+            log.reach = Reach::LostToCityChange;
+        }
+        log.depends_on_notice = log.reach != Reach::Kept && !craft.is_landed && closures::notice_suffices(craft, world);
+        let is_left = !craft.is_under_way() && matches!(craft.response.action, GoalAction::Stay | GoalAction::Hold);
+        // A busy drone without a goal waits a moment for the records to agree, and holding costs a simulated one nothing.
+        let is_excused =
+            craft.pilot == Pilot::Simulated || (drone.current_delivery.is_some() && drone.trouble().is_none());
+        Breach::NoticeUnused.unless(!(log.depends_on_notice && is_left) || is_excused, evidence)?;
         Breach::Stranded.unless(
             !(log.reach == Reach::Wasted && craft.is_landed && drone.stranded),
             evidence,
@@ -140,6 +132,8 @@ impl Judge {
         in_force: &ZonesConfig,
     ) -> Result<(), Violation> {
         let log = self.crafts.entry(craft.id.clone()).or_default();
+        let was_told = world.rules.pace.minutes(world.now() - craft.answered_at) <= GAP_MAX_MIN;
+        Breach::NoticeUnused.unless(!(log.depends_on_notice && was_told), craft)?;
         log.update_reach(craft, world, in_force);
         self.tally.count(format!("empty: reach {:?}", log.reach));
         Breach::RanEmpty.unless(log.reach != Reach::Wasted, craft)
@@ -147,6 +141,12 @@ impl Judge {
 
     /// Judges the orders after a round.
     pub(super) fn check_orders(&mut self, crafts: &[Craft], world: &World) -> Result<(), Violation> {
+        for craft in crafts {
+            self.conduct.check(craft, world)?;
+        }
+        if world.zones.no_fly.zones().iter().any(|zone| zone.valid.is_empty()) {
+            self.permanent_zone_at = world.now();
+        }
         for order in world.kv.open_deliveries() {
             let new = OrderLog {
                 carrier: None,
@@ -168,6 +168,9 @@ impl Judge {
         }
         for order in ended {
             self.orders.remove(&order.id);
+            self.conduct.note_end(&order, world);
+            let all_end = world.now() - self.permanent_zone_at > CITY_LAG_SEC;
+            Breach::OrderEndedByClosure.unless(!(all_end && closures::has_failed_for_zones(&order, world)), &order)?;
             if order.history.iter().any(|entry| entry.drone_id.is_some()) {
                 self.tally.count(MISSIONS);
                 self.tally.count(format!(

@@ -4,7 +4,8 @@ use domain::delivery::Delivery;
 use domain::drone::Drone;
 use domain::energy::FULL_PCT;
 use domain::geo::Point;
-use domain::mission::GoalAction;
+use domain::mission::{Decision, GoalAction, Rule};
+use domain::no_fly::NoFly;
 use domain::zones::ZonesConfig;
 
 use super::craft::{Craft, Pilot};
@@ -19,9 +20,46 @@ pub(super) enum Mutant {
     TakesOffInZone,
     /// A simulated drone flies on where a real one holds.
     SimulatorIgnoresHold,
+    /// The rule does not see that a drone is stopped.
+    IgnoresStop,
+    /// The dispatcher does not see that a zone will end.
+    IgnoresEnds,
+    /// No notice counts as long enough for the flight home.
+    IgnoresNotice,
+    /// Loading drops the zones outside the area.
+    ForgetsOuterZones,
+    /// Every reported position counts.
+    BelievesGlitch,
+    /// No fault stays in a drone's record.
+    IgnoresFaults,
 }
 
 impl Mutant {
+    /// What the rule decides for a real drone.
+    pub(super) fn decide(
+        self,
+        rule: Rule,
+        drone: &Drone,
+        order: Option<&Delivery>,
+        zones: &ZonesConfig,
+        now: f64,
+    ) -> Decision {
+        match self {
+            Self::IgnoresStop => rule.decide(&drone.marked(None), order, zones, now),
+            Self::IgnoresNotice => rule.cruising(1e-9).decide(drone, order, zones, now),
+            _ => rule.decide(drone, order, zones, now),
+        }
+    }
+
+    /// The city that the dispatcher reads instead of `city`.
+    pub(super) fn city(self, city: &ZonesConfig) -> Option<ZonesConfig> {
+        let mut zones = (self == Self::IgnoresEnds).then(|| city.no_fly.zones().to_vec())?;
+        for period in zones.iter_mut().flat_map(|zone| &mut zone.valid) {
+            period.until = None;
+        }
+        Some(city.clone().with_airspace(NoFly::new(zones).unwrap()))
+    }
+
     /// The battery that the rule sees, percent.
     pub(super) fn battery(self, craft: &Craft) -> f64 {
         match (self, craft.response.action) {

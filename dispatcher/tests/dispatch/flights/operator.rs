@@ -38,7 +38,7 @@ pub(super) fn act(sim: &Simulation, random: &mut StdRng) {
     sim.trace(format_args!("operator: {act:?} {id}"));
     match act {
         Act::EndOrder => end_order(world, &drone),
-        Act::TakeOut => world.kv.set_drone(drone.taken_out(None, now)),
+        Act::TakeOut => stop(world, &drone),
         Act::Recall => recall(sim, &drone, random),
         Act::RecallWithParcel => {
             end_order(world, &drone.taken_out(None, now));
@@ -50,6 +50,13 @@ pub(super) fn act(sim: &Simulation, random: &mut StdRng) {
             &OutOfService::renewed(None, None, true, now),
         ),
     }
+}
+
+pub(super) fn stop(world: &World, drone: &Drone) {
+    let mark = OutOfService::renewed(drone.out_of_service.as_ref(), None, false, world.now());
+    world
+        .kv
+        .set_drone(drone.marked(Some(mark.after(drone.recall, world.now()))));
 }
 
 /// Puts the fleet and each drone back into service.
@@ -82,10 +89,7 @@ fn end_order(world: &World, drone: &Drone) {
     let Ok(ended) = ended else { return };
     world.kv.set(&keys::delivery(&order.id), &ended);
     world.kv.delete(&keys::open(&order.id));
-    if let Ok(idle) = drone.release(&order.id) {
-        let is_left_in_air = idle.out_of_service.is_some() && idle.recall.is_none() && !idle.at_charge;
-        world
-            .kv
-            .set_drone(if is_left_in_air { idle.recalled(None, now) } else { idle });
+    if let Ok(idle) = drone.relieved(&order.id, &world.zones, now) {
+        world.kv.set_drone(idle);
     }
 }

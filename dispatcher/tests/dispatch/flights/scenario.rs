@@ -2,14 +2,16 @@
 
 use dispatcher::policy::Policy;
 use domain::drone::Drone;
+use domain::energy::FULL_PCT;
 use domain::zones::ZonesConfig;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 
 use super::bounds::{EXTRA_DRAIN_MAX, GAP_MAX_MIN, LOSS_MAX};
+use super::breach::{Breach, Violation};
 use super::craft::{Link, Pilot};
-use super::judge::{Breach, Violation};
+use super::ground::{self, Ground};
 use super::mutants::Mutant;
 use super::simulation::Simulation;
 use super::tally::Tally;
@@ -30,6 +32,8 @@ pub(super) struct Options {
     pub(super) drone_report_sec: Option<f64>,
     pub(super) mutant: Option<Mutant>,
     pub(super) traces: bool,
+    /// Leaves out the faults of `ground`.
+    pub(super) calm_ground: bool,
 }
 
 /// Events per second. Each kind of fault is absent from some runs, so that it cannot hide the others.
@@ -46,6 +50,7 @@ struct Scenario {
     sim: Simulation,
     random: StdRng,
     rates: Rates,
+    ground: Option<Ground>,
     /// The share of reports that get no response.
     loss: f64,
     /// The city without zones, and with all chargers open.
@@ -125,6 +130,7 @@ impl Scenario {
         ));
         Self {
             open_city: sim.world.zones.clone(),
+            ground: (!options.calm_ground).then(|| Ground::draw(seed, &mut sim)),
             sim,
             random,
             rates,
@@ -140,6 +146,7 @@ impl Scenario {
             self.sim.step().await?;
         }
         self.sim.world.zones = self.open_city.clone();
+        self.sim.judge.published.clear();
         self.sim.store_city();
         while !self.sim.is_done() && self.sim.elapsed_sec() < FAULTS_FOR_SEC + END_WITHIN_SEC {
             self.restore_fleet();
@@ -166,6 +173,9 @@ impl Scenario {
 
     fn disturb(&mut self) {
         let now = self.sim.world.now();
+        if let Some(ground) = &mut self.ground {
+            ground.disturb(&mut self.sim);
+        }
         if self.happens(self.rates.city_changes) {
             city::change(&mut self.sim, &self.open_city.chargers, &mut self.random);
         }
@@ -174,6 +184,7 @@ impl Scenario {
         }
         if self.happens(self.rates.operators) {
             operator::resume(&self.sim.world);
+            ground::unload_old_parcels(&mut self.sim);
         }
         if self.happens(self.rates.crashes) && now > self.sim.dispatcher_down_until + 15.0 {
             let mode = pick(&mut self.random, &[CrashMode::Before, CrashMode::After]);
@@ -203,10 +214,12 @@ impl Scenario {
         }
     }
 
-    /// Operators put all drones back into service, and crews recover the stranded ones.
+    /// Operators put all drones back into service, and crews replace worn batteries and recover stranded drones.
     fn restore_fleet(&mut self) {
         operator::resume(&self.sim.world);
+        ground::unload_old_parcels(&mut self.sim);
         for craft in &mut self.sim.crafts {
+            craft.capacity_pct = FULL_PCT;
             if craft.is_landed && self.sim.world.kv.drone(&craft.id).stranded {
                 craft.recover(self.open_city.charge_point(0).unwrap());
             }

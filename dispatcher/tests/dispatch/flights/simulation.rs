@@ -6,6 +6,9 @@ use dispatcher::hints::Hints;
 use domain::chargers;
 use domain::delivery::{Delivery, Leg};
 use domain::drone::{Drone, DroneStatus, HEARTBEAT_SEC};
+use domain::faults::Faults;
+use domain::geo::Point;
+use domain::jump::JumpFilter;
 use domain::keys;
 use domain::mission::{Action, Goal, GoalAction, Rule};
 use domain::parcel::Confirmation;
@@ -13,8 +16,10 @@ use domain::zones::ZonesConfig;
 use drone_sim::motion::{Flight, Model};
 use drone_sim::schedule::Schedule;
 
+use super::breach::{Breach, Violation};
+use super::conduct::fleet_stop;
 use super::craft::{Craft, Link, Pilot, Response};
-use super::judge::{Judge, Violation};
+use super::judge::Judge;
 use super::mutants::Mutant;
 use super::reporting::Reporting;
 use super::tally::STEPS_UNREPORTED;
@@ -22,6 +27,12 @@ use crate::support::World;
 
 /// How long a crew takes to recover an empty drone, seconds. It is lost by then.
 const RECOVERY_SEC: f64 = 40.0;
+
+/// A real drone whose reports are further apart counts as silent, seconds.
+const REPORT_DUE_SEC: f64 = 4.0;
+
+/// How far north or south a false position is: about 4,000 km.
+const GLITCH_DEG: f64 = 36.0;
 
 /// What a drone's last response was based on.
 #[derive(PartialEq)]
@@ -116,6 +127,7 @@ impl Simulation {
             );
             self.trace(format_args!("the dispatcher has crashed"));
             self.world.restart();
+            self.judge.conduct.note_restart();
         }
         self.report_all()?;
         self.judge.check_orders(&self.crafts, &self.world)?;
@@ -137,7 +149,10 @@ impl Simulation {
 
     pub(super) fn store_city(&self) {
         self.world.zones.check().unwrap();
-        self.world.kv.set(keys::ZONES_CONFIG, &self.world.zones);
+        let mutated = self.mutant.and_then(|mutant| mutant.city(&self.world.zones));
+        self.world
+            .kv
+            .set(keys::ZONES_CONFIG, mutated.as_ref().unwrap_or(&self.world.zones));
     }
 
     fn report_all(&mut self) -> Result<(), Violation> {
@@ -148,11 +163,35 @@ impl Simulation {
                 continue;
             }
             self.report(index)?;
+            if std::mem::take(&mut self.crafts[index].has_glitch) {
+                self.report_glitch(&self.crafts[index])?;
+            }
             if self.crafts[index].link == Link::Up {
                 self.crafts[index].answered_at = now;
             }
         }
         Ok(())
+    }
+
+    /// A report with a far position must get the same response as a true one.
+    fn report_glitch(&self, craft: &Craft) -> Result<(), Violation> {
+        let stored = self.world.kv.drone(&craft.id);
+        let order = stored.order_id().and_then(|id| self.world.kv.delivery(id));
+        let far = Point::new(craft.pos.lat - GLITCH_DEG.copysign(craft.pos.lat), craft.pos.lon);
+        let (filter, mut misled) = (
+            JumpFilter::new(self.world.rules.energy, self.km_per_sec()),
+            stored.clone(),
+        );
+        let jump = filter.screen(&mut misled, far, &self.in_force, self.world.now());
+        if jump.is_none() || self.mutant == Some(Mutant::BelievesGlitch) {
+            misled.pos = far;
+        }
+        let action = |drone| self.ask_report_api(drone, order.as_deref()).1.action;
+        Breach::MisledByGlitch.unless(action(&misled) == action(&stored), craft)
+    }
+
+    fn km_per_sec(&self) -> f64 {
+        self.world.rules.pace.speed_base_kmh * self.world.rules.pace.time_scale / 3_600.0
     }
 
     fn report(&mut self, index: usize) -> Result<(), Violation> {
@@ -162,9 +201,17 @@ impl Simulation {
         let order = order.as_deref();
         let mut basis = Basis::new(craft.reported(&stored, zones), order);
         basis.drone.battery = self.mutant.map_or(craft.battery, |mutant| mutant.battery(craft));
+        let is_real = craft.pilot != Pilot::Simulated;
+        if is_real && craft.is_landed {
+            basis.drone = basis.drone.under_fleet_stop(fleet_stop(&self.world).as_ref());
+        }
+        if self.mutant == Some(Mutant::IgnoresFaults) {
+            basis.drone = basis.drone.with_faults(&Faults::default());
+        }
+        let every_sec = if is_real { REPORT_DUE_SEC } else { HEARTBEAT_SEC };
         // The same report would get the same response. Leaving it out saves most of the run time.
-        let is_due = stored.seen_at.is_none_or(|at| now - at >= HEARTBEAT_SEC) || stored.charge_queue > Some(0);
-        if !is_due && self.bases[index].as_ref() == Some(&basis) {
+        let is_due = stored.seen_at.is_none_or(|at| now - at >= every_sec) || stored.charge_queue > Some(0);
+        if !is_due && basis.drone.extra == stored.extra && self.bases[index].as_ref() == Some(&basis) {
             return Ok(());
         }
         basis.drone.seen_at = Some(now);
@@ -221,8 +268,11 @@ impl Simulation {
 
     /// The record and the response that a gateway makes of a report.
     fn ask_report_api(&self, reported: &Drone, order: Option<&Delivery>) -> (Drone, Response) {
-        let rule = Rule::new(self.world.rules.energy, self.world.rules.arrive_eps_km);
-        let decision = rule.decide(reported, order, &self.in_force, self.world.now());
+        let rule = Rule::new(self.world.rules.energy, self.world.rules.arrive_eps_km).cruising(self.km_per_sec());
+        let decision = match self.mutant {
+            Some(mutant) => mutant.decide(rule, reported, order, &self.in_force, self.world.now()),
+            None => rule.decide(reported, order, &self.in_force, self.world.now()),
+        };
         let drone = self.placed(decision.apply(reported).unwrap_or_else(|| reported.clone()));
         let goal = Goal::of(&drone, &decision, &self.in_force);
         let confirm = goal.confirm.zip(goal.delivery_id.clone());
@@ -243,7 +293,7 @@ impl Simulation {
         let pace = self.world.rules.pace;
         let flight = Flight {
             model: Model::Cruise {
-                base_km_per_sec: pace.speed_base_kmh * pace.time_scale / 3_600.0,
+                base_km_per_sec: self.km_per_sec(),
             },
             tick_sec: self.report_sec,
             battery_per_km: self.world.rules.energy.battery_per_km,
@@ -252,8 +302,9 @@ impl Simulation {
         };
         let order =
             order.filter(|order| reported.current_delivery.is_some() && order.drone_id.as_ref() == Some(&reported.id));
-        let (target, diverted) = flight.steer(reported, order, &self.in_force, self.world.now());
-        let drone = self.placed(diverted.unwrap_or_else(|| reported.clone()));
+        let steering = flight.steering(reported, order, &self.in_force, self.world.now());
+        let (target, airspace) = (steering.target, steering.decision.airspace(&self.in_force));
+        let drone = self.placed(steering.diverted.unwrap_or_else(|| reported.clone()));
         let holds = drone.trouble().is_some_and(|trouble| trouble.action == Action::Hold);
         let action = match order {
             _ if drone.is_sent_to_charge() => GoalAction::Charge,
@@ -265,11 +316,11 @@ impl Simulation {
         let response = Response {
             action,
             waypoints: target
-                .map(|to| self.in_force.way(drone.pos, to).waypoints())
+                .map(|to| airspace.way(drone.pos, to).waypoints())
                 .unwrap_or_default(),
             delivery_id: order.map(|order| order.id.clone()),
             confirm: None,
-            course: flight.course(&drone, target, &self.in_force),
+            course: flight.course(&drone, target, airspace),
             is_repositioning: drone.wait_at().is_some(),
             may_charge: self.may_charge(&drone),
         };
@@ -320,7 +371,7 @@ impl Simulation {
                 self.judge.tally.count(STEPS_UNREPORTED);
                 continue;
             };
-            craft.fly(minutes * steps, &self.world.rules, &self.in_force);
+            craft.fly(minutes * steps, &self.world.rules, &self.in_force, self.world.now());
             if craft.is_empty() {
                 self.judge.check_empty(craft, &self.world, &self.in_force)?;
                 craft.recover(self.in_force.charge_point(0).unwrap());

@@ -6,6 +6,9 @@ use std::fmt;
 /// Orders that got a drone.
 pub(super) const MISSIONS: &str = "missions";
 
+/// Responses that lead through an announced zone to a charger.
+pub(super) const WAYS_HOME: &str = "ways home before a closure";
+
 /// Steps in which a simulated drone was not written because of its report interval.
 pub(super) const STEPS_UNREPORTED: &str = "steps between reports";
 

@@ -10,10 +10,10 @@ use domain::drone::HEARTBEAT_SEC;
 
 use super::Simulation;
 use super::bounds::GAP_MAX_MIN;
-use super::judge::Breach;
+use super::breach::Breach;
 use super::mutants::Mutant;
 use super::scenario::{Options, run};
-use super::tally::{MISSIONS, STEPS_UNREPORTED, Tally};
+use super::tally::{MISSIONS, STEPS_UNREPORTED, Tally, WAYS_HOME};
 use crate::support::{NEAR_A, NEAR_B, World, delivered, rules};
 
 /// A planted fault must be found within this many seeds.
@@ -40,9 +40,10 @@ fn replay(seed: u64, options: Options) -> String {
     let interval = options.report_sec.map(|sec| format!(" --report-sec {sec}"));
     let simulated = options.drone_report_sec.map(|sec| format!(" --drone-report-sec {sec}"));
     format!(
-        "scripts/simulate-flights --trace {seed}{}{}",
+        "scripts/simulate-flights --trace {seed}{}{}{}",
         interval.unwrap_or_default(),
-        simulated.unwrap_or_default()
+        simulated.unwrap_or_default(),
+        if options.calm_ground { " --calm-ground true" } else { "" }
     )
 }
 
@@ -68,6 +69,8 @@ fn a_short_run_is_clean_and_meets_the_hard_cases() {
         "charge_first: low_battery",
         "charge_first: no_fly_zone",
         "stay_on_ground: no_fly_zone",
+        "stay_on_ground: out_of_service",
+        WAYS_HOME,
     ] {
         assert!(tally.of(case) > 0, "no {case} in\n{tally}");
     }
@@ -96,6 +99,14 @@ fn planted_faults_are_found() {
         (Mutant::HoldsUntilEmpty, Breach::RanEmpty, 10),
         (Mutant::TakesOffInZone, Breach::TookOffInZone, 0),
         (Mutant::SimulatorIgnoresHold, Breach::SentIntoZone, 7),
+        (Mutant::IgnoresStop, Breach::TookOffWhileStopped, 0),
+        (Mutant::IgnoresEnds, Breach::OrderEndedByClosure, 0),
+        (Mutant::IgnoresNotice, Breach::NoticeUnused, 0),
+        (Mutant::ForgetsOuterZones, Breach::SentIntoPublishedZone, 0),
+        (Mutant::BelievesGlitch, Breach::MisledByGlitch, 0),
+        (Mutant::IgnoresFaults, Breach::StuckUnnoticed, 0),
+        (Mutant::IgnoresFaults, Breach::ChargesForEver, 0),
+        (Mutant::IgnoresFaults, Breach::TwoParcelsOnDrone, 0),
     ] {
         let options = Options {
             mutant: Some(mutant),
@@ -127,6 +138,7 @@ fn from_fresh_seeds() {
         drone_report_sec: setting("FLIGHTS_DRONE_REPORT_SEC", "seconds"),
         mutant: None,
         traces: traced.is_some(),
+        calm_ground: setting("FLIGHTS_CALM_GROUND", "true or false").unwrap_or(false),
     };
     let max_sec = rules().pace.clock_sec(GAP_MAX_MIN);
     if let Some(sec) = options.report_sec {
