@@ -315,7 +315,8 @@ impl Drone {
     /// Whether its silence is expected: it is out of service, and known to be on the ground.
     #[must_use]
     pub fn may_be_switched_off(&self) -> bool {
-        self.out_of_service.is_some() && self.recall.is_none() && self.landed().unwrap_or(self.at_charge)
+        let is_stopped = (self.out_of_service.as_ref()).is_some_and(|stop| stop.overrides(self.recall));
+        is_stopped && self.landed().unwrap_or(self.at_charge)
     }
 
     /// The faults in its record.
