@@ -1,8 +1,13 @@
 //! Checks that the broker accepts messages. During an alarm its port stays open, and all services stay ready.
 
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 use std::process::Command;
 
+use futures_util::future::join_all;
 use http_client::Credentials;
+use serde::Deserialize;
+use serde::de::{DeserializeOwned, IgnoredAny};
 
 use super::finding::Finding;
 use super::machine::{Container, stdout_of};
@@ -10,12 +15,28 @@ use super::place::Place;
 use super::services::{ASK_TIMEOUT, Ready, is_well};
 use crate::gateway::Gateway;
 
-const ALARM_ADVICE: &str = "it accepts no messages, which delays orders: give it more memory (RABBIT_MEMORY) or disk space, \
+const ALARM_ADVICE: &str = "it accepts no messages, which delays orders: give it more memory (RABBIT_MEMORY in Compose) or disk space, \
                             or empty its longest queue (`rabbitmqctl list_queues`)";
 /// The arguments of `docker exec` that list the alarms, with a timeout in seconds.
 const LIST_ALARMS: [&str; 5] = ["rabbitmq-diagnostics", "alarms", "--quiet", "--timeout", "10"];
 
-/// Queries the broker's container, or else a gateway, which knows how its last notification fared.
+/// The part of a gateway's `GET /cluster` that names all gateways.
+#[derive(Deserialize)]
+struct Cluster {
+    lb: LbSource,
+}
+
+#[derive(Deserialize)]
+struct LbSource {
+    says: LbCounters,
+}
+
+#[derive(Deserialize)]
+struct LbCounters {
+    backends: BTreeMap<SocketAddr, IgnoredAny>,
+}
+
+/// Queries the broker's container, or else the gateways. Each knows only how its own last notification fared.
 pub(super) async fn examine(
     place: Place<'_>,
     running: &[(&str, u16)],
@@ -26,13 +47,14 @@ pub(super) async fn examine(
         return is_well(&broker.status).then(|| alarms(broker))?;
     }
     let (name, port) = running.iter().find(|(name, _)| *name == "gateway")?;
-    let gateway = Gateway::with_credentials(&place.url(name, *port), credentials).ok()?;
-    // A gateway that fails here has a finding of its own.
-    let ready: Ready = gateway.with_timeout(ASK_TIMEOUT).get("/ready").await.ok()?;
-    let error = ready.error_of("hints")?;
+    let urls = gateway_urls(place, place.url(name, *port), credentials).await;
+    let responses = join_all(urls.iter().map(|url| get::<Ready>(url, "/ready", credentials))).await;
+    let errors = responses.iter().flatten().filter_map(|ready| ready.error_of("hints"));
+    let error = errors.max_by_key(|error| error.contains(bus::BLOCKED_REASON))?;
     let found = format!("a gateway's last notification failed: {error}");
     Some(if error.contains(bus::BLOCKED_REASON) {
-        Finding::ill("rabbitmq", found, ALARM_ADVICE)
+        let advice = format!("{ALARM_ADVICE}. After the alarm, this stays until that gateway's next order");
+        Finding::ill("rabbitmq", found, advice)
     } else {
         Finding::hint(
             "rabbitmq",
@@ -40,6 +62,25 @@ pub(super) async fn examine(
             "the system keeps working, with more latency; look at the broker's log",
         )
     })
+}
+
+/// The `first` gateway, and those that lb knows.
+async fn gateway_urls(place: Place<'_>, first: String, credentials: &Credentials) -> BTreeSet<String> {
+    let cluster = get::<Cluster>(&first, "/cluster", credentials).await;
+    let addresses = cluster
+        .into_iter()
+        .flat_map(|cluster| cluster.lb.says.backends.into_keys());
+    let url = |address: SocketAddr| match place {
+        Place::Host(_) => place.url("gateway", address.port()),
+        Place::Compose => format!("http://{address}"),
+    };
+    addresses.map(url).chain([first]).collect()
+}
+
+/// A gateway that does not respond says nothing about the broker.
+async fn get<T: DeserializeOwned>(url: &str, path: &str, credentials: &Credentials) -> Option<T> {
+    let gateway = Gateway::with_credentials(url, credentials).ok()?;
+    gateway.with_timeout(ASK_TIMEOUT).get(path).await.ok()
 }
 
 fn alarms(broker: &Container) -> Option<Finding> {

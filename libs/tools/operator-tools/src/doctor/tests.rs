@@ -262,7 +262,7 @@ async fn services_are_asked() {
 }
 
 #[tokio::test]
-async fn a_ready_gateway_reveals_the_brokers_trouble() {
+async fn any_ready_gateway_reveals_the_brokers_trouble() {
     let blocked = bus::PublishError::NotConfirmed {
         topic: "orders".to_owned(),
         reason: bus::BLOCKED_REASON.to_owned(),
@@ -275,9 +275,16 @@ async fn a_ready_gateway_reveals_the_brokers_trouble() {
     ] {
         let error = error.map(|error| error.to_string());
         let ready = json!({"status": "ready", "checks": {"hints": {"ok": true, "error": error}}});
-        let running = [("gateway", serve(Router::new().route("/ready", get(Json(ready)))).await)];
-        let finding = super::broker::examine(Place::Host("127.0.0.1"), &running, &[], &Default::default()).await;
-        assert_eq!(finding.map(|finding| finding.state), expected);
+        let troubled = serve(Router::new().route("/ready", get(Json(ready)))).await;
+        let cluster = json!({"lb": {"says": {"backends": {format!("127.0.0.1:{troubled}"): {}}}}});
+        let other = Router::new()
+            .route("/ready", get(Json(json!({"status": "ready"}))))
+            .route("/cluster", get(Json(cluster)));
+        for first in [troubled, serve(other).await] {
+            let running = [("gateway", first)];
+            let finding = super::broker::examine(Place::Host("127.0.0.1"), &running, &[], &Default::default()).await;
+            assert_eq!(finding.map(|finding| finding.state), expected);
+        }
     }
 }
 
