@@ -46,7 +46,7 @@ pub struct Args {
     #[arg(value_name = "MORE")]
     pub more: Vec<String>,
 
-    /// The input is the log of a running lb: with --assert, it must not end before Ctrl-C
+    /// The input is a pipe from a running lb, such as `tail -n0 -F access.log`: with --assert, it must not end before Ctrl-C
     #[arg(long)]
     pub live: bool,
 
