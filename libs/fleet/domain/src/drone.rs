@@ -312,13 +312,6 @@ impl Drone {
         self.is_at_its_charger() && (self.battery >= full_after_pct || self.faults().charge_ended)
     }
 
-    /// Whether its silence is expected: it is out of service, and known to be on the ground.
-    #[must_use]
-    pub fn may_be_switched_off(&self) -> bool {
-        let is_stopped = (self.out_of_service.as_ref()).is_some_and(|stop| stop.overrides(self.recall));
-        is_stopped && self.landed().unwrap_or(self.at_charge)
-    }
-
     /// The faults in its record.
     #[must_use]
     pub fn faults(&self) -> Faults {

@@ -3,6 +3,9 @@
 //! A real drone can report that as `landed`. For others, `parked_at` remembers it, so that a new task or the removal of a charger does not
 //! make them count as flying. That is a position and not a flag, because writers that do not know the field preserve it when they move
 //! the drone.
+//!
+//! A stopped drone's position can also change by a bad fix, or because its crew carries it. So it counts as flying only once its battery
+//! has fallen too. `parked_battery` remembers the level meanwhile.
 
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -14,6 +17,10 @@ use crate::zones::ZonesConfig;
 
 const LANDED_FIELD: &str = "landed";
 const PARKED_AT_FIELD: &str = "parked_at";
+const PARKED_BATTERY_FIELD: &str = "parked_battery";
+
+/// A battery that has lost this much shows a flight. One step of a rounded reading does not. Percent.
+const FLIGHT_DRAIN_PCT: f64 = 1.5;
 
 /// A battery that gains this much from one report to the next was swapped, so the drone has landed. Percent.
 const SWAP_GAIN_PCT: f64 = 10.0;
@@ -34,18 +41,28 @@ impl Drone {
     /// Updates `parked_at` after a step or report that followed `before`: a drone on the ground remains there until it moves. The
     /// field is left out where `at_charge` or `landed` says enough.
     pub fn note_parking(&mut self, before: &Self, zones: &ZonesConfig) {
-        let place = if self.at_charge || self.landed().is_some() {
+        let is_evident = self.at_charge || self.landed().is_some();
+        let was_grounded = self.self_reporting && before.self_reporting && before.is_grounded(zones);
+        let place = if is_evident {
             None
         } else if self.self_reporting {
             let has_lost_charger = before.at_charge && !zones.charge_points().any(|at| before.pos.is_at_charge(at));
             let has_new_battery = before.self_reporting && self.battery >= before.battery + SWAP_GAIN_PCT;
-            (has_lost_charger || has_new_battery)
+            (has_lost_charger || has_new_battery || (was_grounded && before.landed().is_some()))
                 .then_some(before.pos)
                 .or_else(|| before.parked_at())
         } else {
             before.is_on_ground(zones).then_some(before.pos)
         };
-        match place.filter(|place| self.has_stayed_at(*place)) {
+        let has_stayed = place.is_some_and(|place| self.has_stayed_at(place));
+        let level = (was_grounded && !is_evident && !has_stayed && !before.was_sent_off())
+            .then(|| before.parked_battery().unwrap_or(before.battery).max(self.battery))
+            .filter(|pct| self.has_kept(*pct));
+        match level {
+            Some(pct) => self.extra.insert(PARKED_BATTERY_FIELD.to_owned(), json!(pct)),
+            None => self.extra.remove(PARKED_BATTERY_FIELD),
+        };
+        match place.filter(|_| has_stayed || level.is_some()) {
             Some(place) => self.extra.insert(PARKED_AT_FIELD.to_owned(), json!(place)),
             None => self.extra.remove(PARKED_AT_FIELD),
         };
@@ -57,19 +74,48 @@ impl Drone {
         (self.out_of_service.as_ref()).is_some_and(|stop| stop.overrides(self.recall)) && self.is_on_ground(zones)
     }
 
+    /// Whether its silence is expected: it is out of service, and known to be on the ground.
+    #[must_use]
+    pub fn may_be_switched_off(&self) -> bool {
+        let is_stopped = (self.out_of_service.as_ref()).is_some_and(|stop| stop.overrides(self.recall));
+        let is_parked = || self.at_charge || (self.self_reporting && self.has_not_flown());
+        is_stopped && self.landed().unwrap_or_else(is_parked)
+    }
+
     /// Whether it is known to be on the ground. A real drone that does not say so may be hovering anywhere but at a charger.
     #[must_use]
     pub fn is_on_ground(&self, zones: &ZonesConfig) -> bool {
-        let has_stayed = self.parked_at().is_some_and(|at| self.has_stayed_at(at));
-        let is_parked = has_stayed || self.status == DroneStatus::Inactive;
+        let is_parked =
+            self.status == DroneStatus::Inactive || self.parked_at().is_some_and(|at| self.has_stayed_at(at));
         match self.landed() {
             Some(landed) => landed,
             None if self.at_charge => true,
             // It may have taken off all the same. After a stop and in a zone, a take-off is the greater risk.
-            None if has_stayed && self.out_of_service.is_some() => true,
+            None if self.out_of_service.is_some() && self.has_not_flown() => true,
             None if self.self_reporting => is_parked && zones.no_fly.zone_of(self.pos).is_some(),
             None => is_parked || self.has_nowhere_to_fly(),
         }
+    }
+
+    /// Whether its position or its battery shows that it is still parked.
+    fn has_not_flown(&self) -> bool {
+        self.parked_at().is_some_and(|at| self.has_stayed_at(at))
+            || self.parked_battery().is_some_and(|pct| self.has_kept(pct))
+    }
+
+    /// Whether its last goal may have made it take off.
+    fn was_sent_off(&self) -> bool {
+        self.status == DroneStatus::Busy
+            || self.wait_at().is_some()
+            || (self.is_sent_to_charge() && !self.is_at_its_charger())
+    }
+
+    fn has_kept(&self, pct: f64) -> bool {
+        self.battery > pct - FLIGHT_DRAIN_PCT
+    }
+
+    fn parked_battery(&self) -> Option<f64> {
+        self.extra.get(PARKED_BATTERY_FIELD)?.as_f64()
     }
 
     /// A real drone's position jitters, so it has the tolerance of a charger.

@@ -61,3 +61,26 @@ fn a_new_battery_after_a_forced_landing_starts_no_stopped_drone() {
         assert_eq!(flight.report().waypoints, []);
     }
 }
+
+#[test]
+fn a_held_drone_counts_as_flying_only_if_it_has_both_moved_and_drained() {
+    for (charger_km, landed) in [(0.0, Some(true)), (1.0, None)] {
+        let mut flight = Flight::loaded(100.0, 10.0, &[charger_km]);
+        flight.drone = flight.drone.with_landed(landed).taken_out(None, NOW);
+        assert_eq!(flight.report().waypoints, []);
+        for (km, battery, flies) in [
+            (1.0, 100.0, false),
+            (1.07, 100.0, false),
+            (1.0, 90.0, false),
+            (1.2, 89.0, false),
+            (1.2, 88.0, true),
+        ] {
+            let before = flight.drone.clone();
+            let at_charge = at(km).is_at_charge(at(charger_km));
+            flight.drone = before.with_landed(None).moved(at(km), battery, at_charge);
+            flight.drone.note_parking(&before, &flight.zones);
+            assert_eq!(flight.drone.may_be_switched_off(), !flies);
+            assert_eq!(flight.report().waypoints.is_empty(), !flies, "{km} km, {battery}%");
+        }
+    }
+}
