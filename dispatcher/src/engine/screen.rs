@@ -13,6 +13,9 @@ use super::deliveries::Transition;
 use crate::limits::OUTLOOK_EVERY_SEC;
 use crate::mirror::Screening;
 
+/// Zones that take turns can block an order for ever. Their schedules repeat weekly, so no order waits longer for them. Seconds.
+const BLOCKED_MAX_SEC: f64 = 7.0 * 86_400.0;
+
 impl Engine {
     /// Checks each new order once, and again when the zones change. An order outside the area, in a no-fly zone or beyond every drone's
     /// range fails at once, unless that is due to zones that end within a day. Returns false, and fails none, if the city turns out to
@@ -37,9 +40,10 @@ impl Engine {
             if order.screening != Screening::Due || record.status.has_drone() {
                 continue;
             }
+            let may_wait = now - record.due_at() <= BLOCKED_MAX_SEC;
             if obstacle(record, zones, energy).is_none() {
                 order.screening = Screening::Flyable;
-            } else if let Some(reason) = obstacle(record, &lasting, energy) {
+            } else if let Some(reason) = obstacle(record, if may_wait { &lasting } else { zones }, energy) {
                 failed.extend(failure(record, reason, now));
             } else {
                 order.screening = Screening::Blocked;

@@ -138,3 +138,30 @@ async fn orders_wait_for_zones_that_end_within_a_day() {
         );
     }
 }
+
+#[tokio::test]
+async fn an_order_waits_no_longer_than_a_week_for_zones_that_take_turns() {
+    const TURN_SEC: f64 = 80_000.0;
+    let mut world = World::new(1, rules());
+    let walls: NoFly = FENCE.parse().unwrap();
+    let mut zones = vec![walls.zones()[0].clone(); 2];
+    for turn in 0..10_u8 {
+        let from = world.now() + f64::from(turn) * TURN_SEC;
+        zones[usize::from(turn % 2)].valid.push(Period {
+            from: Some(from),
+            until: Some(from + TURN_SEC),
+            ..Period::default()
+        });
+    }
+    zones.extend_from_slice(&walls.zones()[1..]);
+    let city = world.zones.clone().with_airspace(NoFly::new(zones).unwrap());
+    world.kv.set(keys::ZONES_CONFIG, &city);
+    let id = world.order(NEAR_A, YARD, 1.0);
+    for _ in 0..8 {
+        world.step().await;
+        assert_eq!(world.status(&id), DeliveryStatus::Pending);
+        world.clock.advance(TURN_SEC);
+    }
+    world.step().await;
+    assert_eq!(world.delivery(&id).reason.as_deref(), Some(REASON_NO_FLY_ZONE));
+}
