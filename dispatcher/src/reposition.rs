@@ -76,9 +76,10 @@ impl Trips {
         }
     }
 
-    /// Whether the drone `id` has gone out to wait, and then had to charge.
-    pub(crate) fn has_returned(&self, id: &str) -> bool {
-        self.returned.contains(id)
+    /// Notes that the drone `id` is sent out. Returns false if it must stay, because its last trip has ended at a charger.
+    pub(crate) fn begin(&mut self, id: &str) -> bool {
+        self.out.insert(id.to_owned());
+        !self.returned.contains(id)
     }
 }
 

@@ -78,7 +78,8 @@ impl Engine {
         state.due.done(now);
         let state = self.repositioning.as_ref()?;
         let mut moves = reposition::plan(&self.snapshot(now, false), promised, &state.demand, &self.parts.rules);
-        moves.retain(|planned| !state.trips.has_returned(&planned.drone_id));
+        let trips = &mut self.repositioning.as_mut()?.trips;
+        moves.retain(|planned| trips.begin(&planned.drone_id));
         Some(moves)
     }
 
