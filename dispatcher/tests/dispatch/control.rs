@@ -153,6 +153,8 @@ async fn the_mark_outlasts_being_lost_and_found() {
     let mut world = World::new(2, rules());
     world.step().await;
     take_out(&world, 1);
+    // At its charger it could be switched off.
+    world.edit_drone(1, |drone| (drone.pos, drone.at_charge) = (NEAR_B, false));
     let until = world.now() + 60.0;
     world.edit_drone(1, |drone| drone.freeze_until = Some(until));
     let id = world.order(NEAR_A, NEAR_B, 1.0);

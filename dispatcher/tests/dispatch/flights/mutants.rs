@@ -32,6 +32,8 @@ pub(super) enum Mutant {
     BelievesGlitch,
     /// No fault stays in a drone's record.
     IgnoresFaults,
+    /// The dispatcher forgets earlier reports before they can show a fault.
+    ForgetsReports,
 }
 
 impl Mutant {

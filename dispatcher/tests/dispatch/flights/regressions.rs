@@ -79,3 +79,9 @@ fn the_way_back_into_the_area_is_no_dead_end() {
 fn the_allowance_for_rounding_does_not_empty_a_simulated_drone() {
     clean(974_688_950, large_fleet());
 }
+
+#[test]
+fn a_simulated_drone_turns_home_before_its_status_shows_it() {
+    clean(18, Options::default());
+    clean(49, Options::default());
+}

@@ -31,6 +31,9 @@ const RECOVERY_SEC: f64 = 40.0;
 /// A real drone whose reports are further apart counts as silent, seconds.
 const REPORT_DUE_SEC: f64 = 4.0;
 
+/// The memory of [`Mutant::ForgetsReports`], seconds.
+const FORGET_EVERY_SEC: f64 = 15.0;
+
 /// How far north or south a false position is: about 4,000 km.
 const GLITCH_DEG: f64 = 36.0;
 
@@ -119,6 +122,9 @@ impl Simulation {
     pub(crate) async fn step(&mut self) -> Result<(), Violation> {
         self.follow_city();
         self.report_all()?;
+        if self.mutant == Some(Mutant::ForgetsReports) && self.elapsed_sec() % FORGET_EVERY_SEC < self.report_sec {
+            self.world.restart();
+        }
         let is_up = self.world.now() >= self.dispatcher_down_until;
         if is_up && let Err(error) = self.world.engine.round(Hints::default()).await {
             assert!(
@@ -306,8 +312,10 @@ impl Simulation {
         let (target, airspace) = (steering.target, steering.decision.airspace(&self.in_force));
         let drone = self.placed(steering.diverted.unwrap_or_else(|| reported.clone()));
         let holds = drone.trouble().is_some_and(|trouble| trouble.action == Action::Hold);
+        // Without an order, or before a pickup is recorded, only the dispatcher changes its status.
+        let turns_away = (steering.decision.trouble()).is_some_and(|trouble| trouble.action == Action::ChargeFirst);
         let action = match order {
-            _ if drone.is_sent_to_charge() => GoalAction::Charge,
+            _ if drone.is_sent_to_charge() || (turns_away && target.is_some()) => GoalAction::Charge,
             _ if drone.status != DroneStatus::Busy && !holds => GoalAction::Stay,
             Some(order) if target == Some(order.destination) => GoalAction::Deliver,
             Some(order) if target == Some(order.origin) => GoalAction::PickUp,

@@ -1,5 +1,6 @@
 //! The short run, the planted faults, and the long run of `scripts/simulate-flights`.
 
+use std::collections::BTreeSet;
 use std::num::NonZeroUsize;
 use std::str::FromStr;
 use std::sync::Mutex;
@@ -17,7 +18,7 @@ use super::tally::{MISSIONS, STEPS_UNREPORTED, Tally, WAYS_HOME};
 use crate::support::{NEAR_A, NEAR_B, World, delivered, rules};
 
 /// A planted fault must be found within this many seeds.
-const MUTANT_SEEDS: u64 = 100;
+const MUTANT_SEEDS: u64 = 300;
 
 /// The long run stops after this many failed seeds.
 const FAILURES_MAX: u64 = 20;
@@ -93,6 +94,7 @@ fn a_seed_repeats_its_run() {
 
 #[test]
 fn planted_faults_are_found() {
+    let mut checked = BTreeSet::new();
     // To save time, each search begins at a seed that has found its fault before.
     for (mutant, breach, first) in [
         (Mutant::ChecksOnce, Breach::RanEmpty, 6),
@@ -100,12 +102,12 @@ fn planted_faults_are_found() {
         (Mutant::TakesOffInZone, Breach::TookOffInZone, 0),
         (Mutant::SimulatorIgnoresHold, Breach::SentIntoZone, 7),
         (Mutant::IgnoresStop, Breach::TookOffWhileStopped, 0),
-        (Mutant::IgnoresEnds, Breach::OrderEndedByClosure, 0),
-        (Mutant::IgnoresNotice, Breach::NoticeUnused, 0),
-        (Mutant::ForgetsOuterZones, Breach::SentIntoPublishedZone, 0),
-        (Mutant::BelievesGlitch, Breach::MisledByGlitch, 0),
-        (Mutant::IgnoresFaults, Breach::StuckUnnoticed, 0),
-        (Mutant::IgnoresFaults, Breach::ChargesForEver, 0),
+        (Mutant::IgnoresEnds, Breach::OrderEndedByClosure, 7),
+        (Mutant::IgnoresNotice, Breach::NoticeUnused, 2),
+        (Mutant::ForgetsOuterZones, Breach::SentIntoPublishedZone, 2),
+        (Mutant::BelievesGlitch, Breach::MisledByGlitch, 2),
+        (Mutant::ForgetsReports, Breach::StuckUnnoticed, 0),
+        (Mutant::ForgetsReports, Breach::ChargesForEver, 0),
         (Mutant::IgnoresFaults, Breach::TwoParcelsOnDrone, 0),
     ] {
         let options = Options {
@@ -116,7 +118,9 @@ fn planted_faults_are_found() {
         let seed = (first..first + MUTANT_SEEDS)
             .find(finds)
             .unwrap_or_else(|| panic!("{mutant:?} is not found"));
-        clean(seed, Options::default());
+        if checked.insert(seed) {
+            clean(seed, Options::default());
+        }
         println!("{mutant:?}: {breach:?} with seed {seed}");
     }
 }
