@@ -98,14 +98,14 @@ impl From<ApiError> for Failure {
 impl Reports {
     pub(crate) fn new(config: &Config, kv: Kv, zones: Arc<Zones>, clock: Clock, metrics: &Metrics) -> Self {
         let counter = |name, help| metrics.register(name, help, Counter::default());
+        let km_per_sec = config.speed_base_kmh * config.time_scale / 3_600.0;
         Self {
             fleet: Fleet::new(kv.clone()),
             kv,
             zones,
             clock,
-            rule: Rule::new(config.energy(), config.arrive_eps_km)
-                .cruising(config.speed_base_kmh * config.time_scale / 3_600.0),
-            jumps: JumpFilter::new(config.energy(), config.speed_base_kmh * config.time_scale / 3600.0),
+            rule: Rule::new(config.energy(), config.arrive_eps_km).cruising(km_per_sec),
+            jumps: JumpFilter::new(config.energy(), km_per_sec),
             arrive_eps_km: config.arrive_eps_km,
             charger_slots: config.charger_slots,
             accepted: counter("reports_accepted", "Reports of drones that were stored"),

@@ -7,7 +7,7 @@ use axum::Extension;
 use axum::body::Body;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
-use city_file::{Note, Options, Report, Source};
+use city_file::{Options, Report, Source, Warning};
 use city_store::{Follower, Status};
 use domain::city::NAME_MAX_CHARS;
 use domain::zones::ZonesConfig;
@@ -160,14 +160,14 @@ async fn set(
         is_reset: false,
         headers,
     };
-    let report = detached(async move { upload(&app, &change, body, options).await }).await?;
-    for warning in report.notes.iter().filter_map(Note::warning) {
-        warnings.add(format!("{warning}; see notes"));
+    let (report, findings) = detached(async move { upload(&app, &change, body, options).await }).await?;
+    for Warning { message, .. } in findings {
+        warnings.add(format!("{message}; see notes"));
     }
     Ok(Json(report))
 }
 
-async fn upload(app: &App, change: &Change, body: Body, options: Options) -> Result<Report, ApiError> {
+async fn upload(app: &App, change: &Change, body: Body, options: Options) -> Result<(Report, Vec<Warning>), ApiError> {
     let (zones, battery_per_km) = (&app.zones, app.energy.battery_per_km);
     let Ok(Ok(_place)) = timeout(UPLOAD_WAIT, zones.uploads.acquire()).await else {
         let detail = format!("{UPLOADS_MAX} other cities are being received; send this one again later");
@@ -178,7 +178,7 @@ async fn upload(app: &App, change: &Change, body: Body, options: Options) -> Res
     let sources = [source.await??];
     let import =
         move |current: &ZonesConfig| match city_file::read_for_fleet(&sources, current, &options, battery_per_km) {
-            Ok(import) => Ok((import.city, import.report)),
+            Ok((import, warnings)) => Ok((import.city, (import.report, warnings))),
             Err(error) => Err(rejection(&error)),
         };
     zones.replace(change, import).await

@@ -26,7 +26,7 @@ pub use error::{Error, Reason};
 pub use found::Role;
 pub use place::Place;
 pub use reach::Reach;
-pub use report::{Note, NoteKind, Report};
+pub use report::{Note, NoteKind, Report, Warning};
 pub use source::{Choices, Source, bundle};
 
 /// Most bytes of all files together, as UTF-8.
@@ -69,10 +69,11 @@ impl Import {
 /// # Errors
 /// The first thing that cannot be used.
 pub fn read(files: &[Source], current: &ZonesConfig, options: &Options) -> Result<Import, Error> {
-    build::city(parse::files(files)?, current, options, Detour::DEFAULT)
+    build::city(parse::files(files)?, current, options, Detour::DEFAULT).map(|(import, _)| import)
 }
 
 /// Like [`read`], for drones that spend `battery_per_km` percent on a kilometre. Below the default of 2, zones are kept farther out.
+/// Also returns the warnings among the notes of the report.
 ///
 /// # Errors
 /// The first thing that cannot be used.
@@ -81,7 +82,7 @@ pub fn read_for_fleet(
     current: &ZonesConfig,
     options: &Options,
     battery_per_km: f64,
-) -> Result<Import, Error> {
+) -> Result<(Import, Vec<Warning>), Error> {
     build::city(
         parse::files(files)?,
         current,

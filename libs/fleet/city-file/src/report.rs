@@ -1,6 +1,6 @@
 //! What was read, and what was left out, assumed or widened.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use domain::geo::Bounds;
@@ -14,7 +14,7 @@ use crate::shape::Shape;
 /// Most items that one note lists.
 const ITEMS_MAX: usize = 20;
 
-/// Begins the message of a note that is a warning although its kind is not always one. Released clients reject new kinds, and print this.
+/// Marks a warning for people.
 const WARNING_PREFIX: &str = "Warning: ";
 
 /// A city in figures, and how its files were read.
@@ -53,6 +53,16 @@ pub struct Note {
     pub count: usize,
     /// The first 20 of them, usually as file, feature and name.
     pub items: Vec<String>,
+}
+
+/// A finding that an operator should act on. Its note has the details, and comes before the others.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Warning {
+    /// The kind of its note.
+    pub kind: NoteKind,
+    /// The finding, for people.
+    pub message: String,
 }
 
 /// What a note is about. Later versions may add kinds.
@@ -99,7 +109,7 @@ pub enum NoteKind {
 }
 
 impl NoteKind {
-    /// Whether every note of this kind [is a warning](Note::is_warning).
+    /// Whether every note of this kind is a [`Warning`].
     #[must_use]
     pub fn is_warning(self) -> bool {
         matches!(
@@ -155,11 +165,15 @@ impl NoteKind {
 
 /// Collects findings by kind.
 #[derive(Debug, Default)]
-pub(crate) struct Notes(BTreeMap<NoteKind, Note>);
+pub(crate) struct Notes {
+    by_kind: BTreeMap<NoteKind, Note>,
+    /// Warnings of kinds that are not always one. They have no kinds of their own, because released clients reject new ones.
+    escalated: BTreeSet<NoteKind>,
+}
 
 impl Notes {
     fn of_kind(&mut self, kind: NoteKind) -> &mut Note {
-        self.0.entry(kind).or_insert_with(|| Note {
+        self.by_kind.entry(kind).or_insert_with(|| Note {
             kind,
             message: kind.message().to_owned(),
             count: 0,
@@ -177,7 +191,8 @@ impl Notes {
 
     /// Makes the note of this kind a warning with its own message.
     pub(crate) fn escalate(&mut self, kind: NoteKind, warning: impl fmt::Display) {
-        self.of_kind(kind).message = format!("{WARNING_PREFIX}{warning}");
+        self.of_kind(kind).message = warning.to_string();
+        self.escalated.insert(kind);
     }
 
     /// Like [`Self::escalate`], with `advice` as the first item.
@@ -191,7 +206,7 @@ impl Notes {
 
     /// Adds the findings of `later` behind these.
     pub(crate) fn append(&mut self, later: Self) {
-        for (kind, other) in later.0 {
+        for (kind, other) in later.by_kind {
             let note = self.of_kind(kind);
             note.count += other.count;
             note.items.extend(other.items);
@@ -199,15 +214,31 @@ impl Notes {
         }
     }
 
+    pub(crate) fn warnings(&self) -> Vec<Warning> {
+        let notes = self.by_kind.values();
+        notes
+            .filter(|note| note.kind.is_warning() || self.escalated.contains(&note.kind))
+            .map(|note| Warning {
+                kind: note.kind,
+                message: note.message.clone(),
+            })
+            .collect()
+    }
+
     pub(crate) fn into_list(self) -> Vec<Note> {
-        let mut notes: Vec<Note> = self.0.into_values().collect();
+        let mut notes: Vec<Note> = self.by_kind.into_values().collect();
+        let is_escalated = |note: &Note| self.escalated.contains(&note.kind);
         notes.sort_by_key(|note| {
             (
                 !note.kind.is_warning(),
-                !note.is_warning(),
+                !is_escalated(note),
                 note.kind == NoteKind::PropertyIgnored,
             )
         });
+        // Clients mark only the kinds that are always warnings.
+        for note in notes.iter_mut().filter(|note| is_escalated(note)) {
+            note.message.insert_str(0, WARNING_PREFIX);
+        }
         notes
     }
 
@@ -226,7 +257,7 @@ impl Notes {
             NoGeometry,
             FeatureIgnored,
         ];
-        let notes = kinds.iter().filter_map(|kind| self.0.get(kind));
+        let notes = kinds.iter().filter_map(|kind| self.by_kind.get(kind));
         let lines = notes.map(|note| format!("{}: {}", note.message, note.items[0]));
         lines
             .reduce(|all, line| format!("{all}. {line}"))
@@ -235,19 +266,6 @@ impl Notes {
 }
 
 impl Note {
-    /// Whether an operator should act on it. Such notes come first.
-    #[must_use]
-    pub fn is_warning(&self) -> bool {
-        self.warning().is_some()
-    }
-
-    /// The text of its warning, if it is one.
-    #[must_use]
-    pub fn warning(&self) -> Option<&str> {
-        let by_kind = self.kind.is_warning().then_some(self.message.as_str());
-        self.message.strip_prefix(WARNING_PREFIX).or(by_kind)
-    }
-
     /// The zones of `old` that `new` lacks, if any. The last come first, as those were added singly and are in no file.
     #[must_use]
     pub fn of_lost_zones(old: &ZonesConfig, new: &ZonesConfig) -> Option<Self> {

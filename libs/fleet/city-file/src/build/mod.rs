@@ -22,7 +22,7 @@ pub(crate) use self::region::Detour;
 use crate::error::{Error, Reason};
 use crate::found::Found;
 use crate::place::{Place, shown};
-use crate::report::{NoteKind, Report};
+use crate::report::{NoteKind, Report, Warning};
 use crate::shape::Shape;
 use crate::{Import, Options};
 
@@ -44,7 +44,7 @@ pub(crate) fn city(
     current: &ZonesConfig,
     options: &Options,
     detour: Detour,
-) -> Result<Import, Error> {
+) -> Result<(Import, Vec<Warning>), Error> {
     let make = if found.settings.is_edit() { edited } else { described };
     let (mut city, origins, coverage) = make(&mut found, current, options.now, detour)?;
     let name = options.name.clone().or(city.name);
@@ -67,11 +67,12 @@ pub(crate) fn city(
     for (place, _) in found.ends.iter().filter(|(_, end)| *end < options.now) {
         found.notes.add(NoteKind::Outdated, place);
     }
+    let warnings = found.notes.warnings();
     let report = Report {
         notes: found.notes.into_list(),
         ..Report::of(&city)
     };
-    Ok(Import { city, report })
+    Ok((Import { city, report }, warnings))
 }
 
 /// The current city with some zones more or fewer.

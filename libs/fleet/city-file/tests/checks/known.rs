@@ -1,6 +1,6 @@
 //! No route crosses a published zone unless a warning said so.
 
-use city_file::{Import, Note, NoteKind, Options};
+use city_file::{Import, Note, NoteKind, Options, Report, Warning};
 use domain::geo::Point;
 use domain::no_fly::{NO_FLY_MAX, NoFly};
 use domain::zones::ZonesConfig;
@@ -9,7 +9,7 @@ use proptest::collection::vec;
 use proptest::prelude::{Just, ProptestConfig, Strategy, any, prop_assert, prop_oneof, proptest};
 use serde_json::{Value, json};
 
-use crate::{read, rome, source, zone_names};
+use crate::{rome, source, zone_names};
 
 /// The town is on the equator and on longitude 180°. Places are in km east and north of its middle.
 const KM_PER_DEG: f64 = 111.195;
@@ -52,11 +52,25 @@ fn charger(east: f64, north: f64) -> Value {
     json!({"chargers": [{"pos": at(east, north)}]})
 }
 
-fn apply(document: &Value, city: &ZonesConfig) -> Import {
-    read(&[source("f.json", document)], city).unwrap()
+#[derive(Debug)]
+struct Outcome {
+    city: ZonesConfig,
+    report: Report,
+    warnings: Vec<Warning>,
 }
 
-fn town(zones: &[Value]) -> Import {
+fn try_apply(document: &Value, city: &ZonesConfig) -> Result<Outcome, city_file::Error> {
+    let files = [source("f.json", document)];
+    let (Import { city, report }, warnings) = city_file::read_for_fleet(&files, city, &Options::default(), 2.0)?;
+    assert_eq!(report.to_string().matches("Warning: ").count(), warnings.len());
+    Ok(Outcome { city, report, warnings })
+}
+
+fn apply(document: &Value, city: &ZonesConfig) -> Outcome {
+    try_apply(document, city).unwrap()
+}
+
+fn town(zones: &[Value]) -> Outcome {
     apply(&json!([area(block(0.0, 0.0, 5.0)), {"no_fly": zones}]), &rome())
 }
 
@@ -94,12 +108,8 @@ fn released_town(zones: &[Rect]) -> ZonesConfig {
     town(&kept).city.with_no_fly_known_within(None)
 }
 
-fn warns(import: &Import, kind: NoteKind) -> bool {
-    import
-        .report
-        .notes
-        .iter()
-        .any(|note| note.kind == kind && note.is_warning())
+fn warns(outcome: &Outcome, kind: NoteKind) -> bool {
+    outcome.warnings.iter().any(|warning| warning.kind == kind)
 }
 
 #[test]
@@ -108,7 +118,7 @@ fn later_zones_and_chargers_find_the_airport() {
     for change in [fire(), charger(0.0, 24.9), area(block(0.0, 0.0, 12.0))] {
         let import = apply(&change, &city);
         assert!(zone_names(&import.city).contains(&"Airport"));
-        assert!(!import.report.notes.iter().any(Note::is_warning), "{}", import.report);
+        assert_eq!(import.warnings, []);
     }
     for elsewhere in [block(0.0, 0.0, 60.0), block(300.0, 0.0, 5.0)] {
         assert!(warns(&apply(&area(elsewhere), &city), NoteKind::OutsideArea));
@@ -142,7 +152,8 @@ fn a_released_city_warns_until_its_zones_are_set_again() {
 
 #[test]
 fn the_same_files_complete_a_released_city_but_not_an_edited_one() {
-    let (old, new) = (released_town(&[block(3.0, -3.0, 0.5)]), town(&national()));
+    let Outcome { city, report, .. } = town(&national());
+    let (old, new) = (released_town(&[block(3.0, -3.0, 0.5)]), Import { city, report });
     assert!(new.completes(&old) && new.completes(&new.city));
     for edit in [fire(), charger(1.0, 1.0), json!({"remove": "Prison"})] {
         assert!(!new.completes(&apply(&edit, &old).city));
@@ -166,7 +177,8 @@ fn a_longer_range_keeps_zones_farther_out() {
         json!({"no_fly": [zone("Far", block(100.0, 0.0, 1.0))]}),
     )];
     for (battery_per_km, kept) in [(2.0, 0), (0.5, 1), (0.0, 1)] {
-        let import = city_file::read_for_fleet(&files, &town(&[]).city, &Options::default(), battery_per_km).unwrap();
+        let (import, _) =
+            city_file::read_for_fleet(&files, &town(&[]).city, &Options::default(), battery_per_km).unwrap();
         assert_eq!(import.report.no_fly_zones, kept);
         assert_eq!(apply(&charger(1.0, 1.0), &import.city).report.no_fly_zones, kept);
     }
@@ -262,7 +274,7 @@ proptest! {
                 Change::StayInArea(stays) => json!({"stay_in_area": stays}),
                 Change::SaveAndRestore => json!(city),
             };
-            let import = match read(&[source("f.json", document)], &city) {
+            let import = match try_apply(&document, &city) {
                 // More than 20 km outside.
                 Err(_) if matches!(step, Change::Charger(..)) => continue,
                 result => result.unwrap(),

@@ -69,5 +69,5 @@ pub(super) fn whole_city(
         replace: true,
         except: Vec::new(),
     }));
-    city_file::read_for_fleet(&sources, default, options, battery_per_km)
+    city_file::read_for_fleet(&sources, default, options, battery_per_km).map(|(import, _)| import)
 }

@@ -259,7 +259,10 @@ impl FileArgs {
                 .await
         };
         let unavailable = match current.await {
-            Ok(current) => return Ok(city_file::read_for_fleet(&sources, &current, &options, battery_per_km)?),
+            Ok(current) => {
+                let (import, _) = city_file::read_for_fleet(&sources, &current, &options, battery_per_km)?;
+                return Ok(import);
+            }
             Err(error) => error,
         };
         screen::complain(&format!(
