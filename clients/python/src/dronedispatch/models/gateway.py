@@ -40,7 +40,7 @@ What an alert is about, the gravest first. Later releases may add kinds.
 - `drone_lost`: A drone has the status `lost`.
 - `drone_stranded`: A drone's battery reaches no charger.
 - `drone_outside_area`: A drone's position lies outside the area of a city with `stay_in_area`.
-- `mission_interrupted`: A drone holds, charges first, returns its parcel or stays on the ground, because it cannot go on safely.
+- `mission_interrupted`: A drone holds, charges first, returns its parcel or stays on the ground, because it cannot go on safely; or it has `faults`.
 - `fleet_stopped`: An operator has taken the whole fleet out of service.
 - `city_unusable`: The stored city cannot be used, so the last good one applies.
 - `promise_broken`: A service level objective for orders is not met.
@@ -330,6 +330,19 @@ class Dispatchers(TypedDict):
     """How many of `items` run."""
 
 
+class DroneFaults(TypedDict):
+    """The faults of one drone."""
+
+    battery_limit: NotRequired[float]
+    """The percentage at which its battery stopped charging."""
+    charge_ended: NotRequired[bool]
+    """It has just reached `battery_limit`, and counts as charged."""
+    not_moving: NotRequired[bool]
+    """It kept reporting the same place although it had to fly, and has not moved since."""
+    old_parcel: NotRequired[str]
+    """The delivery whose parcel it had on board when it was lost. It gets no order meanwhile."""
+
+
 DroneStatus: TypeAlias = Literal["inactive", "idle", "busy", "charging", "retiring", "lost"]
 """
 What a drone is doing.
@@ -381,7 +394,7 @@ GoalAction: TypeAlias = Literal["stay", "pick_up", "deliver", "charge", "hold"]
 """
 What a drone is to do.
 
-- `stay`: It has no task.
+- `stay`: It has no task, or it is stopped on the ground.
 - `pick_up`: Fly to the origin, and load the parcel.
 - `deliver`: Fly to the destination, and unload the parcel.
 - `charge`: Fly to the charger.
@@ -395,14 +408,15 @@ class Health(TypedDict):
     status: Literal["ok"]
 
 
-HoldReason: TypeAlias = Literal["no_fly_zone", "no_route", "low_battery", "out_of_range"]
+HoldReason: TypeAlias = Literal["no_fly_zone", "no_route", "low_battery", "out_of_range", "out_of_service"]
 """
 Why a drone must not fly to its goal.
 
-- `no_fly_zone`: The drone, its goal or its order's destination lies in a no-fly zone that is in force.
+- `no_fly_zone`: The drone, its goal, its charger or its order's destination lies in a no-fly zone that is in force.
 - `no_route`: No-fly zones enclose the drone or its goal, or lengthen the route beyond its range for a while.
 - `low_battery`: Its battery is too low. With `hold` it reaches no charger, and should land.
 - `out_of_range`: No full battery takes the parcel to its destination.
+- `out_of_service`: An operator has stopped it. No goal has this reason.
 """
 
 
@@ -524,7 +538,7 @@ class PlaybackFrame(TypedDict):
     """When it was recorded, Unix seconds."""
     deliveries: Counts
     drones: list[dict[str, Any]]
-    """Each drone with `id`, `type`, `status`, `battery`, `pos`, `zone`, `current_delivery`, `at_charge`, `charge_at`, `charge_queue`, `out_of_service`, `recall`, `trouble`, `stranded`, `wait_at`, if its record has them."""
+    """Each drone with `id`, `type`, `status`, `battery`, `pos`, `zone`, `current_delivery`, `at_charge`, `charge_at`, `charge_queue`, `out_of_service`, `recall`, `trouble`, `faults`, `stranded`, `wait_at`, if its record has them."""
     every_sec: float
     """The time until the next frame is due."""
 
@@ -713,7 +727,7 @@ class Alert(TypedDict):
     delivery_id: NotRequired[str]
     """The order whose parcel is lost, or whose mission is interrupted."""
     detail: NotRequired[str]
-    """The cause: a drone's invalid telemetry or the `reason` of its `trouble`, the operator's reason, the city's problem, or the names of objectives."""
+    """The cause: a drone's invalid telemetry, its fault or the `reason` of its `trouble`, the operator's reason, the city's problem, or the names of objectives."""
     drone_id: NotRequired[str]
     """The drone concerned."""
     ended_at: NotRequired[float]
@@ -1092,6 +1106,8 @@ class Drone(TypedDict):
     """The delivery it flies; set exactly while busy."""
     diversions: NotRequired[int]
     """How often a low battery has turned it to a charger with its latest parcel."""
+    faults: NotRequired[DroneFaults]
+    """Present while its reports show that it does not move, does not charge, or carries an old parcel."""
     feas_miss: NotRequired[int]
     """How many distinct orders it had too little battery for since it last charged or flew."""
     feas_miss_set: NotRequired[list[str]]
@@ -1100,6 +1116,8 @@ class Drone(TypedDict):
     """While this (Unix seconds) is in the future the simulator leaves the drone alone."""
     id: str
     """`drone-1` … `drone-N`."""
+    ignored_positions: NotRequired[int]
+    """How many of its latest reports had a position that it cannot have flown to. `pos` is from the report before them."""
     landed: NotRequired[bool]
     """Whether it is on the ground; absent if its last report did not say."""
     next_report_at: NotRequired[float]
@@ -1177,6 +1195,8 @@ class Zones(TypedDict):
     """The name of the city; absent if it has none."""
     no_fly: NotRequired[list[NoFlyZone]]
     """Areas that drones fly around; absent when there are none."""
+    no_fly_known_within: NotRequired[Bounds]
+    """The rectangle in which `no_fly` has all zones of the imported files; absent if that was not recorded."""
     rows: int
     """Number of rows."""
     stay_in_area: NotRequired[bool]
