@@ -68,7 +68,8 @@ impl Trips {
             if drone.is_withheld() {
                 // An operator has ended this trip, not the battery.
                 self.out.remove(&drone.id);
-            } else if drone.is_sent_to_charge() {
+            } else if drone.is_sent_to_charge() || (drone.at_charge && drone.wait_at().is_none()) {
+                // A short charge can begin and end between two rounds.
                 self.returned.extend(self.out.take(&drone.id));
             } else if drone.wait_at().is_some() && !self.out.contains(&drone.id) {
                 self.out.insert(drone.id.clone());
@@ -76,9 +77,8 @@ impl Trips {
         }
     }
 
-    /// Notes that the drone `id` is sent out. Returns false if it must stay, because its last trip has ended at a charger.
-    pub(crate) fn begin(&mut self, id: &str) -> bool {
-        self.out.insert(id.to_owned());
+    /// Whether the drone `id` may be sent out: not if its last trip has ended at a charger.
+    pub(crate) fn allows(&self, id: &str) -> bool {
         !self.returned.contains(id)
     }
 }

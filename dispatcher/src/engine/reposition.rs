@@ -42,8 +42,23 @@ impl Engine {
             .map(|drone| Move::new(drone, None))
             .collect();
         self.write_moves(ended).await?;
-        let moves = self.plan_moves(promised).unwrap_or_default();
-        self.write_moves(moves).await
+        self.note_trips();
+        if let Some(moves) = self.plan_moves(promised) {
+            self.write_moves(moves).await?;
+            self.note_trips();
+        }
+        Ok(())
+    }
+
+    fn note_trips(&mut self) {
+        let Some(Repositioning { trips, .. }) = &mut self.repositioning else {
+            return;
+        };
+        if self.mirror.flights().next().is_some() {
+            *trips = Trips::default();
+        } else {
+            trips.note(self.mirror.drones.values().map(|stored| &stored.record));
+        }
     }
 
     /// Plans only after a change of an order, of a drone's status or of the city, so a fleet without orders comes to rest.
@@ -60,13 +75,6 @@ impl Engine {
             (state.zones, state.seen) = (Some(Arc::clone(&self.zones)), None);
             state.trips = Trips::default();
         }
-        if self.mirror.flights().next().is_some() {
-            state.trips = Trips::default();
-        } else {
-            state
-                .trips
-                .note(self.mirror.drones.values().map(|stored| &stored.record));
-        }
         if state.seen == changes
             || !state
                 .due
@@ -78,8 +86,7 @@ impl Engine {
         state.due.done(now);
         let state = self.repositioning.as_ref()?;
         let mut moves = reposition::plan(&self.snapshot(now, false), promised, &state.demand, &self.parts.rules);
-        let trips = &mut self.repositioning.as_mut()?.trips;
-        moves.retain(|planned| trips.begin(&planned.drone_id));
+        moves.retain(|planned| state.trips.allows(&planned.drone_id));
         Some(moves)
     }
 
