@@ -54,6 +54,8 @@ def test_a_new_battery_starts_no_stopped_drone_but_a_recall_does(town: Town) -> 
     town.system.call("PUT", "/drones/a/out-of-service", {"reason": "crew on site"})
     drone.battery = 100
     stays_until_the_order_says_why(drone, order)
+    # An autopilot that restarts after the swap may not report `landed` yet.
+    assert drone.report()["action"] == "stay"
     town.system.call("POST", "/drones/a/recall", {"parcel": "deliver"})
     assert report(drone, landed=True)["action"] == "deliver"
     town.system.call("PUT", "/drones/a/out-of-service", {})
