@@ -10,7 +10,7 @@
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::trouble::Action;
+use super::trouble::{Action, Reason};
 use crate::drone::{Drone, DroneStatus};
 use crate::geo::Point;
 use crate::zones::ZonesConfig;
@@ -45,6 +45,9 @@ impl Drone {
         let was_grounded = self.self_reporting && before.self_reporting && before.is_grounded(zones);
         let place = if is_evident {
             None
+        } else if before.was_told_to_land() && before.out_of_service.is_some() && self.battery > before.battery {
+            // Until its crew has charged it, the goal keeps telling it to land, because a response can be lost.
+            Some(self.pos)
         } else if self.self_reporting {
             let has_lost_charger = before.at_charge && !zones.charge_points().any(|at| before.pos.is_at_charge(at));
             let has_new_battery = before.self_reporting && self.battery >= before.battery + SWAP_GAIN_PCT;
@@ -74,11 +77,11 @@ impl Drone {
         (self.out_of_service.as_ref()).is_some_and(|stop| stop.overrides(self.recall)) && self.is_on_ground(zones)
     }
 
-    /// Whether its silence is expected: it is out of service, and known to be on the ground.
+    /// Whether its silence is expected: it is out of service, and is on the ground or was told to land.
     #[must_use]
     pub fn may_be_switched_off(&self) -> bool {
         let is_stopped = (self.out_of_service.as_ref()).is_some_and(|stop| stop.overrides(self.recall));
-        let is_parked = || self.at_charge || (self.self_reporting && self.has_not_flown());
+        let is_parked = || self.at_charge || self.was_told_to_land() || (self.self_reporting && self.has_not_flown());
         is_stopped && self.landed().unwrap_or_else(is_parked)
     }
 
@@ -101,6 +104,12 @@ impl Drone {
     fn has_not_flown(&self) -> bool {
         self.parked_at().is_some_and(|at| self.has_stayed_at(at))
             || self.parked_battery().is_some_and(|pct| self.has_kept(pct))
+    }
+
+    fn was_told_to_land(&self) -> bool {
+        self.self_reporting
+            && (self.trouble())
+                .is_some_and(|trouble| (trouble.action, trouble.reason) == (Action::Hold, Reason::LowBattery))
     }
 
     /// Whether its last goal may have made it take off.

@@ -63,7 +63,7 @@ impl Rule {
     pub fn is_stranded(&self, drone: &Drone, zones: &ZonesConfig, now: f64) -> bool {
         self.energy.is_stranded(drone, zones) && {
             let case = self.case(drone, zones, now);
-            !(case.is_on_ground && case.pad().is_some()) && case.shelter().is_none()
+            !((case.is_on_ground || case.is_landing()) && case.pad().is_some()) && case.shelter().is_none()
         }
     }
 

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use super::{Case, Choice};
+use super::{Case, Choice, is_in_closed_airspace};
 use crate::delivery::Delivery;
 use crate::drone::DroneStatus;
 use crate::energy::FULL_PCT;
@@ -47,6 +47,12 @@ impl Case<'_> {
                 Choice::instead(Action::StayOnGround, Reason::NoFlyZone, Task::Charge(pad)).without_take_off()
             });
         }
+        // Landing clears the airspace sooner than leaving, and there is nowhere to leave for.
+        if self.is_landing()
+            && let Some(pad) = self.pad().filter(|_| !self.keeps_reserve(true))
+        {
+            return Some(Choice::charge_first(Reason::NoFlyZone, pad).without_take_off());
+        }
         if !self.zones.no_fly.has_announced(self.now) {
             return None;
         }
@@ -67,6 +73,13 @@ impl Case<'_> {
             clearance: Clearance::Within(Arc::new(shelter.airspace)),
             ..Choice::charge_first(Reason::NoFlyZone, shelter.at)
         })
+    }
+
+    /// Whether a zone has begun while the drone was over the charger that it was sent to.
+    pub(super) fn is_landing(&self) -> bool {
+        self.drone.is_sent_to_charge()
+            && self.drone.is_at_its_charger()
+            && is_in_closed_airspace(self.drone.pos, self.zones, self.now)
     }
 
     /// The nearest shelter, if the battery reaches it. A drone on the ground is safe, so it needs time and battery to spare.

@@ -33,6 +33,19 @@ fn a_drone_flies_to_the_closing_depot_if_it_arrives_in_time() {
 }
 
 #[test]
+fn a_drone_over_the_depot_finishes_its_landing_when_the_closure_begins() {
+    let mut flight = Flight::loaded(95.0, 10.0, &[1.0]);
+    flight.drone = flight.drone.with_landed(Some(false));
+    for notice_sec in [10.0, -1.0] {
+        flight.close(1.0, 0.5, two_minutes_in(notice_sec));
+        let goal = flight.report();
+        assert_eq!((goal.action, goal.arrived), (GoalAction::Charge, true));
+        assert!(goal.waypoints.iter().all(|to| *to == at(1.0)));
+        assert!(!RULE.is_stranded(&flight.drone, &flight.zones, NOW));
+    }
+}
+
+#[test]
 fn an_open_charger_within_the_reserve_is_preferred() {
     let mut flight = Flight::fetching(20.0, 10.0, &[0.0, -5.0]);
     flight.close(0.0, 0.5, two_minutes_in(1_500.0));

@@ -84,3 +84,17 @@ fn a_held_drone_counts_as_flying_only_if_it_has_both_moved_and_drained() {
         }
     }
 }
+
+#[test]
+fn a_stopped_drone_that_was_told_to_land_may_be_switched_off_moved_and_charged_slowly() {
+    let mut flight = Flight::loaded(1.0, 10.0, &[0.0]);
+    flight.drone = flight.drone.taken_out(None, NOW);
+    assert_eq!(flight.report().reason, Some(Reason::LowBattery));
+    for battery in 2..=100 {
+        assert!(flight.drone.may_be_switched_off());
+        let before = flight.drone.clone();
+        flight.drone = before.moved(at(1.2), f64::from(battery), false);
+        flight.drone.note_parking(&before, &flight.zones);
+        assert_eq!(flight.report().waypoints, []);
+    }
+}
