@@ -21,16 +21,16 @@ const STALL_MIN: f64 = 5.0;
 const STALL_FLOOR_SEC: f64 = 20.0;
 
 /// A real drone has moved once it is this far away. Less may be the jitter of its position.
-const MOVED_KM: f64 = 0.05;
+const MOVED_KM: f64 = 0.1;
 
 /// Charging has stalled if the time that is planned for this many percent brings nothing. Real batteries charge slowly when nearly full.
 const PLANNED_GAIN_PCT: f64 = 10.0;
 
-/// The least rise above the highest reading so far that counts as charging, percent.
+/// The least rise beyond the noise of the readings that counts as charging, percent.
 const GAIN_PCT: f64 = 0.1;
 
 /// Readings of an unchanged battery differ by at most this, percent.
-const JITTER_PCT: f64 = 1.0;
+const JITTER_PCT: f64 = 2.0;
 
 /// A drone whose charge has ended may be sent to charge again after this many times the limit, because the charger may be repaired.
 const RETRY_FACTOR: f64 = 3.0;
@@ -98,6 +98,9 @@ struct Track {
     /// The battery level that it has not exceeded for `flat_sec`.
     peak_pct: f64,
     flat_sec: f64,
+    last_pct: f64,
+    /// The largest fall between two readings of this charge. A rise of that size shows nothing.
+    noise_pct: f64,
 }
 
 impl Track {
@@ -113,6 +116,8 @@ impl Track {
             still_sec: 0.0,
             peak_pct: drone.battery,
             flat_sec: 0.0,
+            last_pct: drone.battery,
+            noise_pct: 0.0,
         }
     }
 
@@ -157,12 +162,21 @@ impl Track {
         let is_usable = drone.battery > rules.critical_battery_pct;
         let is_full = drone.battery >= rules.full_after_pct && !faults.charge_ended;
         faults.battery_limit = (faults.battery_limit).filter(|pct| drone.battery <= pct + JITTER_PCT && !is_full);
+        let must_gain = must_gain(drone, rules);
+        let fall_pct = std::mem::replace(&mut self.last_pct, drone.battery) - drone.battery;
+        if !must_gain {
+            // The fall on the last stretch to the charger is no noise.
+            (self.last_pct, self.noise_pct) = (0.0, 0.0);
+        } else if fall_pct <= JITTER_PCT {
+            self.noise_pct = self.noise_pct.max(fall_pct);
+        }
         // A battery that was swapped for an emptier one charges from there.
-        let has_changed = drone.battery >= self.peak_pct + GAIN_PCT || drone.battery < self.peak_pct - PLANNED_GAIN_PCT;
+        let has_changed = drone.battery >= self.peak_pct + self.noise_pct + GAIN_PCT
+            || drone.battery < self.peak_pct - PLANNED_GAIN_PCT;
         if faults.charge_ended {
             let is_recent = self.flat_sec < RETRY_FACTOR * limit_sec;
             faults.charge_ended = faults.battery_limit.is_some() && drone.at_charge && is_usable && is_recent;
-        } else if has_changed || !must_gain(drone, rules) {
+        } else if has_changed || !must_gain {
             (self.peak_pct, self.flat_sec) = (drone.battery, 0.0);
         } else if self.flat_sec > limit_sec {
             (faults.battery_limit, faults.charge_ended) = (Some(self.peak_pct), is_usable);

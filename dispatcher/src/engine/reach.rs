@@ -1,6 +1,7 @@
 //! Keeps the drones' records in step with what their batteries reach: see [`domain::reach`].
 
 use domain::drone::{Drone, DroneStatus};
+use domain::no_fly::LEAD_SEC;
 use domain::zones::ZonesConfig;
 use kv_client::KvError;
 
@@ -39,7 +40,9 @@ fn plan(drone: &Drone, zones: &ZonesConfig, rules: &Rules, now: f64) -> Option<D
         (was, true) if !was || drone.is_sent_to_charge() => (Change::Strand, "it cannot reach any charger"),
         (true, false) => (Change::Unstrand, "it is no longer stranded"),
         (_, true) => return None,
-        _ if must_leave(drone, zones, now) => (Change::Charge { at: None }, "a no-fly zone will soon apply there"),
+        _ if must_leave(drone, zones, now) && !waits_out(drone, zones, rules, now) => {
+            (Change::Charge { at: None }, "a no-fly zone will soon apply there")
+        }
         _ => {
             let at = drone.aimed(zones)?.charge_at?;
             (Change::Aim { at }, "its record names no open charger")
@@ -56,4 +59,15 @@ fn plan(drone: &Drone, zones: &ZonesConfig, rules: &Rules, now: f64) -> Option<D
 fn must_leave(drone: &Drone, zones: &ZonesConfig, now: f64) -> bool {
     let is_free = drone.status == DroneStatus::Idle && drone.out_of_service.is_none();
     is_free && zones.no_fly.zone_of(drone.pos).is_some() && zones.no_fly.applying_at(drone.pos, now).is_none()
+}
+
+/// Whether `drone` stands at a charger that opens again before it could be back from the next one.
+fn waits_out(drone: &Drone, zones: &ZonesConfig, rules: &Rules, now: f64) -> bool {
+    let is_open_after = |(zone, (_, km)): (usize, (_, f64))| {
+        let back_at = now + rules.pace.clock_sec(2.0 * km / rules.pace.km_per_min(drone.kind));
+        km.is_finite() && !zones.no_fly.zones()[zone].applies(back_at, back_at + LEAD_SEC)
+    };
+    drone.at_charge
+        && drone.is_on_ground(zones)
+        && (zones.no_fly.zone_of(drone.pos).zip(zones.nearest_charge(drone.pos))).is_some_and(is_open_after)
 }

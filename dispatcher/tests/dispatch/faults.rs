@@ -40,7 +40,7 @@ async fn a_drone_that_only_jitters_loses_its_order_and_gets_none_until_it_moves(
     for policy in Policy::value_variants() {
         let mut world = town(*policy, 4, rules());
         let id = world.order(NEAR_A, NEAR_B, 1.0);
-        let mut jitter_deg = 0.0001;
+        let mut jitter_deg = 0.0006;
         let mut jitter = |drone: &mut Drone| {
             jitter_deg = -jitter_deg;
             drone.pos.lat += jitter_deg;
@@ -81,7 +81,7 @@ async fn a_stuck_drone_keeps_its_order_without_a_spare_or_with_the_parcel() {
 async fn loading_slow_flight_and_outages_are_no_faults() {
     let mut world = town(Policy::Optimal, 1, rules());
     world.order(NEAR_A, NEAR_B, 1.0);
-    report(&mut world, 30.0, |drone| drone.pos.lat -= 0.000_01).await;
+    report(&mut world, 30.0, |drone| drone.pos.lat -= 0.000_02).await;
     world.clock.advance(600.0);
     report(&mut world, 1.0, |_| {}).await;
     assert_eq!(world.drone(1).faults(), Faults::default());
@@ -129,6 +129,18 @@ async fn a_charge_ends_where_the_battery_stops_unless_that_is_critical() {
         let drone = world.drone(1);
         assert_eq!((drone.status, drone.faults()), (DroneStatus::Idle, Faults::default()));
     }
+}
+
+#[tokio::test]
+async fn noisy_readings_do_not_count_as_charging() {
+    let mut world = town(Policy::Optimal, 1, rules());
+    report(&mut world, 1.0, |drone| drone.battery = 10.0).await;
+    for high_pct in [92.2, 92.4, 92.6, 92.8, 93.0] {
+        for pct in [high_pct, 91.0] {
+            report(&mut world, 2.5, |drone| drone.battery = pct).await;
+        }
+    }
+    assert_eq!(world.drone(1).faults().battery_limit, Some(92.2));
 }
 
 #[tokio::test]
@@ -183,13 +195,13 @@ async fn a_drone_that_drains_while_it_waits_goes_out_once_between_orders() {
     world.repositions = true;
     world.restart();
     let zones = world.zones.clone();
-    for _ in 0..2 {
+    for charges_between_rounds in [false, true] {
         let mut departures = 0;
         report(&mut world, 30.0, |drone| {
             if let Some(place) = drone.wait_at() {
                 departures += u32::from(drone.at_charge);
                 drone.pos = place;
-            } else if drone.is_sent_to_charge() {
+            } else if drone.is_sent_to_charge() || (charges_between_rounds && !drone.at_charge) {
                 (drone.pos, drone.battery) = (drone.charge_target(&zones), 100.0);
             } else if !drone.at_charge {
                 drone.battery -= 1.0;

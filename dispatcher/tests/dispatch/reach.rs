@@ -157,6 +157,22 @@ async fn an_idle_drone_leaves_before_a_zone_applies() {
 }
 
 #[tokio::test]
+async fn an_idle_drone_waits_out_a_closure_that_is_shorter_than_the_round_trip() {
+    for (ends_in_sec, leaves) in [(5.0, false), (600.0, true)] {
+        let mut world = World::new(1, rules());
+        move_to_bern(&mut world, &[(WEST, 0), (MIDDLE, 0)]);
+        let soon = Period {
+            from: Some(world.now() + 4.0),
+            until: Some(world.now() + ends_in_sec),
+            ..Period::default()
+        };
+        draw_over_the_middle(&mut world, soon);
+        put(&world, 1, MIDDLE, 100.0);
+        assert_eq!(world.until(8.0, |world| world.drone(1).pos != MIDDLE).await, leaves);
+    }
+}
+
+#[tokio::test]
 async fn an_order_that_loses_its_drone_is_checked_against_the_new_zones() {
     let mut world = World::new(2, rules());
     world.km_per_step = 0.01;

@@ -106,9 +106,9 @@ fn planted_faults_are_found() {
         (Mutant::IgnoresNotice, Breach::NoticeUnused, 2),
         (Mutant::ForgetsOuterZones, Breach::SentIntoPublishedZone, 2),
         (Mutant::BelievesGlitch, Breach::MisledByGlitch, 2),
-        (Mutant::ForgetsReports, Breach::StuckUnnoticed, 0),
-        (Mutant::ForgetsReports, Breach::ChargesForEver, 0),
-        (Mutant::IgnoresFaults, Breach::TwoParcelsOnDrone, 0),
+        (Mutant::ForgetsReports, Breach::StuckUnnoticed, 4),
+        (Mutant::ForgetsReports, Breach::ChargesForEver, 5),
+        (Mutant::IgnoresFaults, Breach::TwoParcelsOnDrone, 70),
     ] {
         let options = Options {
             mutant: Some(mutant),
