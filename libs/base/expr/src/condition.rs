@@ -2,7 +2,7 @@
 
 use crate::evaluate::Evaluator;
 use crate::syntax::Node;
-use crate::{Evaluated, NoExpression, NoValue, Path, Values};
+use crate::{Evaluated, NoExpression, NoValue, Path, Read, Values};
 
 /// A condition.
 #[derive(Debug)]
@@ -37,6 +37,17 @@ impl Condition {
     #[must_use]
     pub fn paths(&self) -> Vec<Path> {
         Path::read_by(&self.0)
+    }
+
+    /// The data that [`evaluate`](Self::evaluate) relies on with these values. A bare `a.b` tests for the value, so it may be absent.
+    pub fn reads(&self, values: &Values) -> Evaluated<Vec<Read>> {
+        Evaluator::run(values, |evaluator| {
+            evaluator.record_reads(|evaluator| {
+                let value = evaluator.expression(self.0.as_ref()?)?;
+                evaluator.excuse_absence(0, &value);
+                Ok(())
+            })
+        })
     }
 
     /// Whether it holds for these values. It fails on a division by zero, for example, or if it needs too much time or memory.

@@ -21,6 +21,7 @@ mod json;
 mod language;
 mod outcome;
 mod path;
+mod reads;
 mod syntax;
 mod template;
 #[cfg(test)]
@@ -31,6 +32,7 @@ pub use crate::condition::Condition;
 pub use crate::json::{Json, Number};
 pub use crate::outcome::{Evaluated, NoExpression, NoValue, Warning};
 pub use crate::path::Path;
+pub use crate::reads::{Presence, Read};
 pub use crate::syntax::LENGTH_MAX;
 pub use crate::template::{Template, expression_end};
 pub use crate::values::{NOW, Values};

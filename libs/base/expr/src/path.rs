@@ -28,7 +28,7 @@ impl Path {
         paths.into_iter().collect()
     }
 
-    fn at_start_of(node: &Node) -> Option<Self> {
+    pub(crate) fn at_start_of(node: &Node) -> Option<Self> {
         let Start::Name(name) = &node.start else { return None };
         let name = name.to_string();
         let fields = node.steps.iter().map_while(|step| match step {

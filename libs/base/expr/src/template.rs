@@ -7,7 +7,7 @@ use text::shorten;
 use crate::evaluate::Evaluator;
 use crate::json::NESTING_MAX;
 use crate::syntax::Node;
-use crate::{Evaluated, Json, NoExpression, NoValue, Path, Values};
+use crate::{Evaluated, Json, NoExpression, NoValue, Path, Read, Values};
 
 /// Most characters of a text that an error shows.
 const SHOWN_MAX: usize = 200;
@@ -72,6 +72,13 @@ impl Template {
     #[must_use]
     pub fn paths(&self) -> Vec<Path> {
         Path::read_by(self.expressions())
+    }
+
+    /// The data that [`render`](Self::render) relies on with these values.
+    pub fn reads(&self, values: &Values) -> Evaluated<Vec<Read>> {
+        Evaluator::run(values, |evaluator| {
+            evaluator.record_reads(|evaluator| self.0.as_ref()?.render(evaluator, 0))
+        })
     }
 
     /// Fills in the values. It fails if an expression does, if all together need too much time, or if the inserted values exceed

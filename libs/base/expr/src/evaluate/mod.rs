@@ -6,6 +6,7 @@ mod encoding;
 mod filters;
 mod ordering;
 mod output;
+mod reads;
 mod time;
 pub(crate) mod value;
 mod warnings;
@@ -20,7 +21,7 @@ use self::budget::{Budget, CALL, VISIT};
 use self::value::{Map, check_valid, fields, items, rounded};
 use crate::language::{LANGUAGE, Operator, catch_panic, describe, function};
 use crate::syntax::{Argument, ArgumentKind, Comparison, Node, Start, Step};
-use crate::{Evaluated, NoValue, Values, Warning};
+use crate::{Evaluated, NoValue, Read, Values, Warning};
 
 /// Units of the budget for one of minijinja's fuel.
 const UNITS_PER_FUEL: u64 = 64;
@@ -38,6 +39,8 @@ pub(crate) struct Evaluator<'a> {
     inserted: usize,
     /// Whether the value of the current expression gets percent-encoded, so that `urlencode` must not do that too.
     is_encoded_later: bool,
+    /// `None` unless reads are recorded.
+    reads: Option<Vec<Read>>,
 }
 
 /// The evaluated arguments of a call. The operand of a filter or test is not among them.
@@ -86,6 +89,7 @@ impl<'a> Evaluator<'a> {
             search_left: warnings::SEARCH_MAX,
             inserted: 0,
             is_encoded_later: false,
+            reads: None,
         };
         let result = work(&mut evaluator);
         let levels = evaluator.state.take().and_then(|state| state.fuel_levels());
@@ -116,6 +120,9 @@ impl<'a> Evaluator<'a> {
     }
 
     fn node(&mut self, node: &Node) -> Result<Value, NoValue> {
+        if self.reads.is_some() {
+            return self.recorded_node(node);
+        }
         let mut value = self.start(&node.start)?;
         for (index, step) in node.steps.iter().enumerate() {
             self.budget.spend(VISIT)?;
@@ -142,7 +149,9 @@ impl<'a> Evaluator<'a> {
             Start::Map(nodes) => self.nodes(nodes).and_then(|entries| self.map_literal(&entries)),
             Start::If(nodes) => {
                 let [condition, then, otherwise] = &**nodes;
+                let first = self.read_count();
                 let condition = self.node(condition)?;
+                self.forget_reads(first);
                 let holds = self.holds(&condition);
                 self.node(if holds { then } else { otherwise })
             }
