@@ -64,7 +64,7 @@ pub(crate) async fn check(storage: &Storage, channels: &Channels, id: &Destinati
     let reply = certified
         .as_ref()
         .unwrap_or(channels.http_for(creator))
-        .send(request)
+        .send_for_status(request)
         .await;
     Ok(Checked {
         destination: id.clone(),

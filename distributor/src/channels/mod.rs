@@ -101,7 +101,7 @@ impl Channels {
         let missing = |setting: &str| Err(Failure::Outage(format!("{setting} is missing")));
         let certified = self.certified_http(&message.configuration, message.creator)?;
         let http = certified.as_ref().unwrap_or(self.http_for(message.creator));
-        match message.configuration.protocol {
+        let reply = match message.configuration.protocol {
             Protocol::Rest => rest::send(http, message, now).await,
             Protocol::Slack => rest::send_to_slack(http, message, now).await,
             Protocol::Email => match &self.mail {
@@ -117,6 +117,7 @@ impl Channels {
             Protocol::Kafka => Box::pin(self.kafka.send(http, message, now)).await,
             Protocol::Jdbc => Box::pin(self.jdbc.send(http, message)).await,
             Protocol::MobilePush => push::send(http, message).await,
-        }
+        }?;
+        Ok(response::with_masked_location(reply, &message.configuration))
     }
 }

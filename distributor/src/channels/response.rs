@@ -2,6 +2,14 @@
 
 use std::io::Read;
 
+use http::HeaderValue;
+use http::header::LOCATION;
+use outbound::Reply;
+use url::Url;
+
+use crate::model::destinations::configuration::Configuration;
+use crate::model::secrets::masked_url::mask;
+
 /// Characters that are kept.
 const KEPT_CHARACTERS: usize = 1_000;
 /// Bytes that are unpacked, enough for these characters.
@@ -16,6 +24,17 @@ pub(crate) fn excerpt(body: &[u8]) -> String {
         // Only the beginning of a long body was received, so its decoding may end with an error.
         _ => storable(&String::from_utf8_lossy(&plain)),
     }
+}
+
+/// Makes `Location` absolute, and masks it like an endpoint. Errors show it, and it often repeats the request's URL with its secrets.
+pub(super) fn with_masked_location(mut reply: Reply, configuration: &Configuration) -> Reply {
+    let masked = reply.headers.remove(LOCATION).and_then(|location| {
+        let endpoint = Url::parse(&configuration.endpoint).ok()?;
+        let target = endpoint.join(&String::from_utf8_lossy(location.as_bytes())).ok()?;
+        HeaderValue::try_from(mask(target.as_str(), configuration.protocol)).ok()
+    });
+    reply.headers.extend(masked.map(|location| (LOCATION, location)));
+    reply
 }
 
 /// Shortens a text that comes from a receiver, and replaces NUL, which PostgreSQL cannot store.

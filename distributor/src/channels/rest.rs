@@ -30,7 +30,7 @@ pub(super) async fn send_to_slack(http: &Outbound, message: &Message, sent_at: T
 /// Sends a request, and tells a timeout from a connection that the server closed.
 pub(super) async fn exchange(http: &Outbound, request: Request<'_>) -> Result<Reply, Failure> {
     let deadline = Instant::now() + request.timeout;
-    http.send(request).await.map_err(|error| match error {
+    http.send_for_status(request).await.map_err(|error| match error {
         SendError::NoAnswer(why) if Instant::now() >= deadline => Failure::Timeout(why),
         error => error.into(),
     })

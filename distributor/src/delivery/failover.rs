@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use clock::Clock;
 use outbound::Reply;
+use outbound::meaning::{Class, Meaning};
 
 use crate::channels::{Channels, Failure, Message, storable};
 use crate::model::routing::diagnostics::Diagnostics;
@@ -22,13 +23,14 @@ enum Fault {
 
 /// None if the result is final: another endpoint of the same receiver would decide likewise.
 fn fault_of(result: &Result<Reply, Failure>) -> Option<Fault> {
-    match result.as_ref().map(|reply| reply.status.as_u16()) {
-        Ok(410) => Some(Fault::Gone),
+    match result.as_ref().map(|reply| Meaning::of_write(reply.status).class) {
+        Ok(Class::Gone) => Some(Fault::Gone),
         Err(Failure::Permanent(_)) => Some(Fault::Unusable),
-        Ok(429 | 502..=504) | Err(Failure::Outage(_) | Failure::Timeout(_)) => Some(Fault::Unavailable),
+        Ok(Class::Outage | Class::GatewayTimeout | Class::ResponseTimeout)
+        | Err(Failure::Outage(_) | Failure::Timeout(_)) => Some(Fault::Unavailable),
         // An endpoint that was taken down often leaves a server behind that answers 404.
-        Ok(404 | 408 | 500..) | Err(_) => Some(Fault::Error),
-        Ok(_) => None,
+        Ok(Class::NotFound | Class::SlowRequest | Class::ServerError) | Err(_) => Some(Fault::Error),
+        Ok(Class::Success | Class::SeeOther | Class::Blocked | Class::Conflict | Class::Rejected) => None,
     }
 }
 
@@ -61,7 +63,7 @@ pub(super) async fn send_to_any(
         channels.rotations.record(destination, &urls, index, failed_at);
         let Some(fault) = fault else { return result };
         let why = match &result {
-            Ok(reply) => format!("it answered {}", reply.status),
+            Ok(reply) => format!("it answered {}", reply.status_text()),
             Err(failure) => storable(&failure.to_string()),
         };
         diagnostics.add(format!("configuration.{} failed: {why}", fields[index]));

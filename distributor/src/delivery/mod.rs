@@ -19,7 +19,7 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use service::metrics::Metrics;
 
-use self::verdict::{Verdict, classify, failed};
+use self::verdict::{Verdict, classify, failed, redirect_warning};
 use crate::channels::{Channels, Failure, Message, excerpt, storable};
 use crate::model::destinations::placement::Placement;
 use crate::model::destinations::transform::Transform;
@@ -162,6 +162,9 @@ pub(crate) async fn attempt(storage: &Storage, channels: &Channels, job: &Job) -
         .await
     };
     let reply = result.as_ref().ok();
+    if let Some(warning) = reply.and_then(redirect_warning) {
+        diagnostics.add(warning);
+    }
     let sent = Exchange {
         started_at,
         response_time_ms: (storage.clock.timestamp().as_millis() - started_at.as_millis()).max(0),

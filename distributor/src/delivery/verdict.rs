@@ -2,6 +2,7 @@
 
 use jobs::queue::{LaneHealth, Outcome};
 use outbound::Reply;
+use outbound::meaning::{Class, Meaning};
 
 use crate::channels::{Failure, storable};
 
@@ -23,11 +24,10 @@ impl From<Outcome> for Verdict {
 
 /// Classifies a response or failure. `retries` is the message's `max_retries`.
 pub(super) fn classify(result: &Result<Reply, Failure>, retries: Option<i64>) -> Verdict {
-    let failure = match result {
-        Ok(reply) => return outcome_of(reply, retries).into(),
-        Err(failure) => failure,
-    };
-    classify_failure(failure, retries)
+    match result {
+        Ok(reply) => classify_reply(reply, retries),
+        Err(failure) => classify_failure(failure, retries),
+    }
 }
 
 fn classify_failure(failure: &Failure, retries: Option<i64>) -> Verdict {
@@ -76,20 +76,35 @@ pub(super) fn failed(error: String, retries: Option<i64>) -> Outcome {
     }
 }
 
-fn outcome_of(reply: &Reply, retries: Option<i64>) -> Outcome {
-    if reply.status.is_success() {
-        return Outcome::Done;
-    }
-    let error = format!("the receiver answered {}", reply.status);
-    match reply.status.as_u16() {
-        410 => Outcome::Dead { error },
-        // Proxies answer 502 and 504 while their upstream is down.
-        429 | 502..=504 => Outcome::Unavailable {
-            error,
+fn classify_reply(reply: &Reply, retries: Option<i64>) -> Verdict {
+    let error = || format!("the receiver answered {}", reply.status_text());
+    match Meaning::of_write(reply.status).class {
+        Class::Success | Class::SeeOther => Outcome::Done.into(),
+        Class::Gone => Outcome::Dead { error: error() }.into(),
+        Class::Outage | Class::GatewayTimeout => Outcome::Unavailable {
+            error: error(),
             retry_after: reply.retry_after(),
-        },
-        _ => failed(error, retries),
+        }
+        .into(),
+        Class::ResponseTimeout => classify_failure(&Failure::Timeout(error()), retries),
+        // Even a rejection is retried, because the receiver's owner may repair its cause.
+        Class::Blocked
+        | Class::NotFound
+        | Class::SlowRequest
+        | Class::Conflict
+        | Class::Rejected
+        | Class::ServerError => failed(error(), retries).into(),
     }
+}
+
+/// A warning for a redirect that counts as delivered. Only the destination's owner can tell whether it leads to a login page.
+pub(super) fn redirect_warning(reply: &Reply) -> Option<String> {
+    (Meaning::of_write(reply.status).class == Class::SeeOther).then(|| {
+        format!(
+            "the receiver answered {}, which counts as delivered",
+            reply.status_text()
+        )
+    })
 }
 
 #[cfg(test)]
@@ -118,14 +133,22 @@ mod tests {
         };
         for status in 200..600 {
             let verdict = verdict(status);
-            let is_outage = [429, 502, 503, 504].contains(&status);
-            assert_eq!(pauses(&verdict), is_outage, "{status}");
+            let is_outage = [429, 502, 503, 504, 521, 522, 523, 525, 526, 530].contains(&status);
+            assert_eq!(pauses(&verdict), is_outage || status == 524, "{status}");
+            assert_eq!(
+                matches!(verdict.outcome, Outcome::Unavailable { .. }),
+                is_outage,
+                "{status}"
+            );
             match verdict.outcome {
-                Outcome::Done => assert!(status < 300),
+                Outcome::Done => assert!(status < 300 || status == 303),
                 Outcome::Dead { .. } => assert_eq!(status, 410),
                 Outcome::Unavailable { retry_after, .. } => assert_eq!(retry_after, Some(Duration::from_secs(7))),
                 Outcome::Failed { repeats_max, .. } => {
-                    assert!(status >= 300 && status != 410 && repeats_max == Some(3), "{status}");
+                    assert!(
+                        status >= 300 && ![303, 410].contains(&status) && repeats_max == Some(3),
+                        "{status}"
+                    );
                 }
                 Outcome::Later(_) => panic!("{status} is no result"),
             }

@@ -7,8 +7,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use http::{HeaderMap, Method, StatusCode};
-use http_client::{Client, Error, Options, Rules};
+use http::header::{CONTENT_LENGTH, TRANSFER_ENCODING};
+use http::{HeaderMap, HeaderValue, Method, StatusCode};
+use http_client::{Client, Error, Options, Response, Rules};
 use rustls::ClientConfig;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use tokio::net::TcpStream;
@@ -20,6 +21,8 @@ use crate::tls;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Idle connections kept for one server.
 const IDLE_PER_SERVER: usize = 10;
+/// How long a body is awaited if the status decides.
+const OPTIONAL_BODY_TIMEOUT: Duration = Duration::from_secs(2);
 /// Bytes of an answer that are enough for an error message.
 pub const SHORT_REPLY_BYTES: usize = 4 * 1024;
 
@@ -51,6 +54,17 @@ pub struct Reply {
     pub body: Bytes,
     /// How long it took.
     pub took: Duration,
+}
+
+/// How the body of a response has ended.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum BodyEnd {
+    /// At its declared end, or at the request's `reply_max_bytes`.
+    Complete,
+    /// With the connection, because no end was declared. Only the content can show whether a part is missing.
+    Closed,
+    /// Early, for this reason.
+    Interrupted(String),
 }
 
 /// Why there is no answer.
@@ -145,33 +159,80 @@ impl Outbound {
         connect_to(&self.rules.unencrypted_addresses(host, port).await?).await
     }
 
-    /// Sends a request and returns the answer.
+    /// Sends a request and returns the response. An interrupted body is an error, so this suits requests that are safe to repeat.
     ///
     /// # Errors
     /// See [`SendError`].
     pub async fn send(&self, request: Request<'_>) -> Result<Reply, SendError> {
+        match self.send_for_body(request).await? {
+            (_, BodyEnd::Interrupted(why)) => Err(SendError::NoAnswer(why)),
+            (reply, BodyEnd::Complete | BodyEnd::Closed) => Ok(reply),
+        }
+    }
+
+    /// Sends a request whose status decides. The response has as much of the body as arrives promptly.
+    ///
+    /// # Errors
+    /// No status has arrived.
+    pub async fn send_for_status(&self, request: Request<'_>) -> Result<Reply, SendError> {
+        Ok(self.exchange(request, OPTIONAL_BODY_TIMEOUT).await?.0)
+    }
+
+    /// Sends a request. The response has as much of the body as arrives within the request's timeout.
+    ///
+    /// # Errors
+    /// No status has arrived.
+    pub async fn send_for_body(&self, request: Request<'_>) -> Result<(Reply, BodyEnd), SendError> {
+        self.exchange(request, Duration::MAX).await
+    }
+
+    async fn exchange(&self, mut request: Request<'_>, body_timeout: Duration) -> Result<(Reply, BodyEnd), SendError> {
+        // hyper omits the length of an empty body, and some servers respond to that with 411.
+        if request.body.is_empty() && [Method::POST, Method::PUT, Method::PATCH].contains(&request.method) {
+            request.headers.insert(CONTENT_LENGTH, HeaderValue::from_static("0"));
+        }
+        let timeout_sec = request.timeout.as_secs_f64();
         let failed = |error| match error {
-            Error::Timeout => SendError::NoAnswer(format!("no answer within {} s", request.timeout.as_secs_f64())),
+            Error::Timeout => SendError::NoAnswer(format!("no answer within {timeout_sec} s")),
             error => error.into(),
         };
         let (begun, call) = (Instant::now(), self.client.request(request.method, request.url));
         let call = call.headers(request.headers).body(request.body);
         let response = call.timeout(request.timeout).send().await.map_err(failed)?;
-        let (status, headers) = (response.status(), response.headers().clone());
-        // One byte more, so that a body that just fits is read to its end and its connection can be used again.
-        let body = response.beginning(request.reply_max_bytes.saturating_add(1)).await;
-        let mut body = body.map_err(|error| match error {
-            Error::Broken(why) => SendError::NoAnswer(format!("the response was interrupted: {why}")),
-            error => failed(error),
-        })?;
+        let (status, headers, mut body) = (response.status(), response.headers().clone(), Vec::new());
+        let read = timeout(body_timeout, read_body(response, &mut body, request.reply_max_bytes)).await;
+        let end = match read.unwrap_or(Err(Error::Timeout)) {
+            Ok(end) => end,
+            Err(Error::Timeout) => BodyEnd::Interrupted(format!("the response did not end within {timeout_sec} s")),
+            Err(error) => BodyEnd::Interrupted(format!("the response was interrupted: {error}")),
+        };
         body.truncate(request.reply_max_bytes);
-        Ok(Reply {
+        let reply = Reply {
             status,
             headers,
             body: body.into(),
             took: begun.elapsed(),
-        })
+        };
+        Ok((reply, end))
     }
+}
+
+/// Reads into `body`, which keeps what arrived before an error.
+async fn read_body(mut response: Response, body: &mut Vec<u8>, max_bytes: usize) -> Result<BodyEnd, Error> {
+    let headers = response.headers();
+    let has_declared_end = headers.contains_key(CONTENT_LENGTH) || headers.contains_key(TRANSFER_ENCODING);
+    // A body that just fits is read to its end, so that its connection can be used again.
+    while body.len() <= max_bytes {
+        match response.chunk().await {
+            Ok(Some(piece)) => body.extend_from_slice(&piece),
+            Ok(None) if has_declared_end || body.is_empty() => break,
+            Ok(None) => return Ok(BodyEnd::Closed),
+            // Many servers close without TLS's `close_notify`, or with a reset.
+            Err(Error::Broken(_)) if !has_declared_end => return Ok(BodyEnd::Closed),
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(BodyEnd::Complete)
 }
 
 async fn connect_to(addresses: &[SocketAddr]) -> Result<TcpStream, SendError> {
