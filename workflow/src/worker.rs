@@ -18,7 +18,7 @@ use workflow_api::WorkflowId;
 use workflow_api::progress::ProgressBatch;
 
 use crate::callbacks::CallbackTokens;
-use crate::client::responses::{self, classify};
+use crate::client::responses::{self, classify, classify_undo};
 use crate::client::{ServiceClient, ServiceRequest};
 use crate::engine::transition::LockedWorkflow;
 use crate::engine::{Engine, schedules, start};
@@ -232,10 +232,11 @@ impl Worker {
         if request.calls_back {
             headers.insert(CALLBACK, self.callback_url(job, call).await?);
         }
+        let method = Method::try_from(request.method.as_str()).unwrap_or(Method::POST);
         let sent = ServiceRequest {
             owner: &call.owner,
             service: &request.service,
-            method: Method::try_from(request.method.as_str()).unwrap_or(Method::POST),
+            method: method.clone(),
             path: &request.path,
             parameters: request.parameters.as_ref(),
             timeout: Duration::from_millis(request.timeout_ms.max(1)),
@@ -243,11 +244,13 @@ impl Worker {
             chain: &call.chain,
             headers,
         };
-        let reply = self.client.send(sent).await?;
+        let (reply, end) = self.client.send(sent).await?;
         let result = if request.calls_back && reply.status == StatusCode::ACCEPTED {
             AttemptResult::Accepted
+        } else if matches!(purpose, Purpose::Undo(_)) {
+            classify_undo(&method, &reply, &end, request.empty_value.as_deref())
         } else {
-            classify(&reply, purpose)
+            classify(&method, &reply, &end)
         };
         Ok(Attempt {
             reply: Some(reply),
@@ -306,7 +309,7 @@ impl Worker {
             headers: HeaderMap::new(),
         };
         match self.client.send(sent).await {
-            Ok(reply) => classify(&reply, Purpose::Call),
+            Ok((reply, end)) => classify(&Method::POST, &reply, &end),
             Err(result) => result,
         }
     }
@@ -405,7 +408,10 @@ fn call_outcome(next: NextAttempt) -> Outcome {
 
 fn notify_outcome(job: &Job, result: &AttemptResult) -> Outcome {
     match result {
-        AttemptResult::Done(_) | AttemptResult::Unusable(_) | AttemptResult::Accepted => Outcome::Done,
+        AttemptResult::Done(_)
+        | AttemptResult::Incomplete(_)
+        | AttemptResult::Unusable(_)
+        | AttemptResult::Accepted => Outcome::Done,
         AttemptResult::Rejected(error) => {
             tracing::error!(job = job.id, error, "the distributor rejected a notification");
             Outcome::Done
@@ -421,7 +427,9 @@ fn notify_outcome(job: &Job, result: &AttemptResult) -> Outcome {
             error: error.clone(),
             retry_after: *retry_after,
         },
-        AttemptResult::MaybeRejected(error)
+        // The distributor never redirects, so something else has responded.
+        AttemptResult::Redirected(error)
+        | AttemptResult::MaybeRejected(error)
         | AttemptResult::Conflict(error)
         | AttemptResult::Failed(error)
         | AttemptResult::Unclear(error) => Outcome::Failed {

@@ -11,7 +11,7 @@ use db::Database;
 use expr::Json;
 use http::header::{AUTHORIZATION, CONTENT_TYPE};
 use http::{HeaderMap, HeaderName, HeaderValue, Method};
-use outbound::{Outbound, Reply, SendError};
+use outbound::{BodyEnd, Outbound, Reply, SendError};
 use url::Url;
 use workflow_api::ServiceName;
 use workflow_api::services::Endpoint;
@@ -80,7 +80,7 @@ impl ServiceClient {
         self.cache.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(crate) async fn send(&self, sent: ServiceRequest<'_>) -> Result<Reply, AttemptResult> {
+    pub(crate) async fn send(&self, sent: ServiceRequest<'_>) -> Result<(Reply, BodyEnd), AttemptResult> {
         let service = self.find(sent.owner, sent.service).await?;
         let service = service
             .ok_or_else(|| AttemptResult::unavailable(format!("no service {:?} is registered", sent.service)))?;
@@ -96,6 +96,10 @@ impl ServiceClient {
             reject_credentials(&headers, &["authorization"], sent.service)?;
         }
         add_headers(&mut headers, &service, sent.key)?;
+        // Some servers reject an empty body that is announced as JSON.
+        if parameters.is_some() {
+            headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
+        }
         if is_internal {
             // Any of them, because a name may stand for lb, which chooses by the path.
             headers.insert(
@@ -112,9 +116,12 @@ impl ServiceClient {
             timeout: sent.timeout,
             reply_max_bytes: BODY_MAX_BYTES + 1,
         };
+        // Our own services are known to honour the key, so a retry recovers an interrupted body.
+        let complete = |reply| (reply, BodyEnd::Complete);
         let reply = match &self.internal {
-            Some(internal) if is_internal => internal.send(sent.service, sent.owner, request).await,
-            _ => self.http.send(request).await,
+            _ if !is_internal => self.http.send_for_body(request).await,
+            Some(internal) => internal.send(sent.service, sent.owner, request).await.map(complete),
+            None => self.http.send(request).await.map(complete),
         };
         reply.map_err(|error| match error {
             SendError::Unusable(error) => AttemptResult::Rejected(error),
@@ -172,7 +179,6 @@ fn reject_credentials(headers: &HeaderMap, names: &[&str], service: &str) -> Res
 }
 
 fn add_headers(headers: &mut HeaderMap, service: &Endpoint, key: &str) -> Result<(), AttemptResult> {
-    headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
     // Ids are ASCII.
     if let Ok(key) = HeaderValue::try_from(key) {
         headers.insert(HeaderName::from_static("idempotency-key"), key);

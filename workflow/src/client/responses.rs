@@ -4,10 +4,11 @@ use std::borrow::Cow;
 
 use encoding_rs::{Encoding, ISO_2022_JP, UTF_16BE, UTF_16LE};
 use expr::Json;
-use http::StatusCode;
+use http::Method;
 use http::header::{CONTENT_ENCODING, CONTENT_TYPE};
 use mime::Mime;
-use outbound::Reply;
+use outbound::meaning::{Class, Effect, Meaning};
+use outbound::{BodyEnd, Reply};
 use service::http::{Packed, WARNING_HEADER, packed};
 use text::TextError;
 use workflow_document::size::check_size;
@@ -39,30 +40,65 @@ enum BodyError {
 }
 
 /// Classifies a response as the result of an attempt.
-pub(crate) fn classify(reply: &Reply, purpose: Purpose) -> AttemptResult {
-    if reply.status.is_success() {
-        return result(reply).map_or_else(|error| AttemptResult::Unusable(error.to_string()), AttemptResult::Done);
-    }
-    let text = readable(reply);
-    // PostgreSQL cannot store NUL in a text.
-    let quoted: String = text.chars().filter(|c| *c != '\0').take(QUOTED_MAX).collect();
-    let error = format!("{}: {quoted}", reply.status);
-    let is_outcome_unknown = || text.parse::<Json>().is_ok_and(|body| body["outcome"] == "unknown");
-    match reply.status.as_u16() {
-        // A resource that does not exist needs no undo.
-        404 | 410 if matches!(purpose, Purpose::Undo(_)) => AttemptResult::Done(Json::Null),
-        401 | 403 | 404 | 408 => AttemptResult::MaybeRejected(error),
-        409 => AttemptResult::Conflict(error),
-        // A proxy answers 502 when the service behind it is down, and also when it fails in the middle of a request.
-        429 | 502 | 503 => AttemptResult::Unavailable {
-            error,
-            retry_after: reply.retry_after(),
-            may_have_acted: reply.status == StatusCode::BAD_GATEWAY || is_outcome_unknown(),
+pub(crate) fn classify(method: &Method, reply: &Reply, end: &BodyEnd) -> AttemptResult {
+    let meaning = Meaning::of(method, reply.status);
+    let error = || {
+        // PostgreSQL cannot store NUL in a text.
+        let quoted: String = readable(reply)
+            .chars()
+            .filter(|c| *c != '\0')
+            .take(QUOTED_MAX)
+            .collect();
+        format!("{}: {quoted}", reply.status_text())
+    };
+    let is_outcome_unknown = || {
+        meaning.effect == Effect::Unknown
+            || readable(reply)
+                .parse::<Json>()
+                .is_ok_and(|body| body["outcome"] == "unknown")
+    };
+    match meaning.class {
+        Class::Success => match interruption(reply, end) {
+            Some(why) => AttemptResult::Incomplete(format!("{}: {why}", reply.status_text())),
+            None => result(reply).map_or_else(|error| AttemptResult::Unusable(error.to_string()), AttemptResult::Done),
         },
-        504 => AttemptResult::Unclear(error),
-        500..=599 if is_outcome_unknown() => AttemptResult::Unclear(error),
-        500..=599 => AttemptResult::Failed(error),
-        _ => AttemptResult::Rejected(error),
+        Class::SeeOther => AttemptResult::Redirected(reply.status_text()),
+        Class::Blocked | Class::NotFound | Class::SlowRequest => AttemptResult::MaybeRejected(error()),
+        Class::Conflict => AttemptResult::Conflict(error()),
+        Class::Gone | Class::Rejected => AttemptResult::Rejected(error()),
+        Class::Outage => AttemptResult::Unavailable {
+            error: error(),
+            retry_after: reply.retry_after(),
+            may_have_acted: is_outcome_unknown(),
+        },
+        // The lost part of a body may have said that the outcome is unknown.
+        Class::ServerError if !is_outcome_unknown() && interruption(reply, end).is_none() => {
+            AttemptResult::Failed(error())
+        }
+        Class::ServerError | Class::GatewayTimeout | Class::ResponseTimeout => AttemptResult::Unclear(error()),
+    }
+}
+
+/// Like [`classify`], for an undo. A resource that does not exist needs none, unless `empty_value` may have been its id.
+pub(crate) fn classify_undo(method: &Method, reply: &Reply, end: &BodyEnd, empty_value: Option<&str>) -> AttemptResult {
+    match (Meaning::of(method, reply.status).class, empty_value) {
+        (Class::NotFound | Class::Gone, None) => AttemptResult::Done(Json::Null),
+        (Class::NotFound | Class::Gone, Some(path)) => {
+            AttemptResult::Rejected(format!("{}, perhaps because {path} is empty", reply.status_text()))
+        }
+        _ => classify(method, reply, end),
+    }
+}
+
+/// Why a part of the body is missing, if one is. JSON shows its own end, whatever became of the connection.
+fn interruption<'a>(reply: &Reply, end: &'a BodyEnd) -> Option<&'a str> {
+    let parsed = || readable(reply).parse::<Json>();
+    match end {
+        BodyEnd::Complete => None,
+        BodyEnd::Closed => (is_meant_as_json(reply) && parsed().is_err_and(|error| error.is_eof()))
+            .then_some("the connection was closed before the end of the JSON"),
+        BodyEnd::Interrupted(_) if matches!(parsed(), Ok(Json::Object(_) | Json::Array(_))) => None,
+        BodyEnd::Interrupted(why) => Some(why),
     }
 }
 
@@ -167,20 +203,24 @@ mod tests {
 
     use flate2::Compression;
     use flate2::write::GzEncoder;
+    use http::StatusCode;
 
     use super::*;
 
     const ORDER: &str = r#"{"id":12345678901234567890123,"name":"Müller €","price":1.10}"#;
 
     fn classified(status: u16, headers: &[(&str, &str)], body: &[u8]) -> AttemptResult {
+        classify(&Method::POST, &reply(status, headers, body), &BodyEnd::Complete)
+    }
+
+    fn reply(status: u16, headers: &[(&str, &str)], body: &[u8]) -> Reply {
         let header = |(name, value): &(&str, &str)| (name.parse().unwrap(), value.parse().unwrap());
-        let reply = Reply {
+        Reply {
             status: StatusCode::from_u16(status).unwrap(),
             headers: headers.iter().map(header).collect(),
             body: body.to_vec().into(),
             took: Duration::ZERO,
-        };
-        classify(&reply, Purpose::Call)
+        }
     }
 
     fn gzip(bytes: &[u8]) -> Vec<u8> {
@@ -264,6 +304,42 @@ mod tests {
             AttemptResult::Done("%PDF-1.7".into())
         );
         assert!(json_error(&r#"{"score":NaN}"#.into()).is_some() && json_error(&"OK".into()).is_none());
+    }
+
+    #[test]
+    fn a_body_is_a_result_only_if_it_is_whole() {
+        let cut = BodyEnd::Interrupted("cut".to_owned());
+        for (body, end, is_whole) in [
+            (ORDER, &BodyEnd::Closed, true),
+            (ORDER, &cut, true),
+            ("[ok] stored", &BodyEnd::Closed, true),
+            ("", &BodyEnd::Closed, true),
+            (&ORDER[..9], &BodyEnd::Closed, false),
+            (&ORDER[..9], &cut, false),
+            ("12", &cut, false),
+            ("", &cut, false),
+        ] {
+            match classify(&Method::POST, &reply(201, &[], body.as_bytes()), end) {
+                AttemptResult::Done(_) if is_whole => {}
+                AttemptResult::Incomplete(_) if !is_whole => {}
+                other => panic!("{body:?}, {end:?}: {other:?}"),
+            }
+        }
+    }
+
+    #[test]
+    fn every_status_has_the_effect_of_the_shared_table() {
+        for status in 200..600 {
+            let effect = match classified(status, &[], b"") {
+                AttemptResult::Done(_) | AttemptResult::Redirected(_) => Effect::Done,
+                AttemptResult::Unclear(_)
+                | AttemptResult::Unavailable {
+                    may_have_acted: true, ..
+                } => Effect::Unknown,
+                _ => Effect::NotDone,
+            };
+            assert_eq!(effect, Meaning::of_write(status.try_into().unwrap()).effect, "{status}");
+        }
     }
 
     #[test]

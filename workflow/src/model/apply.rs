@@ -141,7 +141,13 @@ impl Machine<'_> {
         }
         match result {
             CallResult::Done(result) => self.succeeded(job, work, result),
+            CallResult::WithoutResult(why) => {
+                self.state.steps[job.step].has_lost_result = true;
+                self.warn(job.step, format!("done, but without a result: {why}"));
+                self.succeeded(job, work, Json::Null);
+            }
             CallResult::Unusable(error) => {
+                self.state.steps[job.step].has_lost_result = true;
                 self.complete(job.step, Json::Null);
                 self.state.steps[job.step].has_effect = work.until.is_none();
                 self.fail(job.step, &error);

@@ -13,6 +13,7 @@ use workflow_document::definition::{DELAY_DEFAULT, Definition, Kind, MAX_DELAY_D
 
 use super::evaluate::warning_text;
 use super::event::{CallPlan, CallResult, Event, Purpose};
+use super::readers::is_result_needed;
 use super::state::State;
 
 /// Services remember idempotency keys for a day. After that, a repetition could take effect once more.
@@ -26,6 +27,10 @@ const RETRY_AFTER_MAX: Duration = Duration::from_hours(1);
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum AttemptResult {
     Done(Json),
+    /// It was done, and the service redirects to the result.
+    Redirected(String),
+    /// It was done, but the body did not arrive completely.
+    Incomplete(String),
     /// It was done, but the result cannot be used.
     Unusable(String),
     /// The service has begun, and will call back.
@@ -54,8 +59,9 @@ impl AttemptResult {
     /// What went wrong with an attempt that was made.
     pub(crate) fn error(&self) -> Option<&str> {
         match self {
-            Self::Done(_) | Self::Accepted | Self::Expired => None,
+            Self::Done(_) | Self::Redirected(_) | Self::Accepted | Self::Expired => None,
             Self::Unusable(error)
+            | Self::Incomplete(error)
             | Self::Rejected(error)
             | Self::MaybeRejected(error)
             | Self::Conflict(error)
@@ -157,6 +163,17 @@ pub(crate) fn decide(
     let error = match attempt {
         AttemptResult::Done(result) => return Decision::end(plan, CallResult::Done(result.clone())),
         AttemptResult::Unusable(error) => return Decision::end(plan, CallResult::Unusable(error.clone())),
+        AttemptResult::Redirected(why) => return Decision::end(plan, CallResult::WithoutResult(why.clone())),
+        AttemptResult::Incomplete(why)
+            if purpose != Purpose::Call || !is_result_needed(definition, state, plan.job.step) =>
+        {
+            return Decision::end(plan, CallResult::WithoutResult(why.clone()));
+        }
+        // Only a read is repeated for the sake of its body.
+        AttemptResult::Incomplete(why) if plan.request.method != "GET" || has_undo => {
+            let error = format!("it was done, but its result is needed and did not arrive: {why}");
+            return Decision::end(plan, CallResult::Unusable(error));
+        }
         AttemptResult::Rejected(error) => return Decision::end(plan, CallResult::Rejected(error.clone())),
         AttemptResult::MaybeRejected(error) | AttemptResult::Conflict(error) if unclear_since.is_none() => {
             return Decision::end(plan, CallResult::Rejected(error.clone()));
@@ -168,6 +185,7 @@ pub(crate) fn decide(
         | AttemptResult::Conflict(error)
         | AttemptResult::Failed(error)
         | AttemptResult::Unclear(error)
+        | AttemptResult::Incomplete(error)
         | AttemptResult::Unavailable { error, .. } => error,
     };
     let is_exhausted = match attempt {
@@ -289,6 +307,8 @@ fn decide_poll(
         | AttemptResult::MaybeRejected(error)
         | AttemptResult::Conflict(error)
         | AttemptResult::Failed(error)
+        | AttemptResult::Redirected(error)
+        | AttemptResult::Incomplete(error)
         | AttemptResult::Unclear(error) => (after_failure, Some(error.clone())),
     };
     let has_changed = error != step.error || !warnings.is_empty();

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use error::Error;
-use expr::{Evaluated, Warning};
+use expr::{Evaluated, Read, Warning};
 
 use super::event::Command;
 use super::machine::Machine;
@@ -64,6 +64,17 @@ impl Machine<'_> {
             self.warn(step, warning_text(field, warning));
         }
         evaluated.result.map_err(|error| StepError::new(field, error))
+    }
+
+    /// Lists the reads of an expression that was just evaluated, without repeating its warnings.
+    pub(super) fn reads(
+        &mut self,
+        step: usize,
+        field: &str,
+        list: impl FnOnce() -> Evaluated<Vec<Read>>,
+    ) -> Result<Vec<Read>, StepError> {
+        let warnings = Vec::new();
+        self.evaluate(step, field, || Evaluated { warnings, ..list() })
     }
 
     /// Records a warning about a step, once.

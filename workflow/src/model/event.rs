@@ -108,6 +108,8 @@ pub(crate) enum Purpose {
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum CallResult {
     Done(Json),
+    /// It was done, and the workflow goes on without the result. The text says why there is none.
+    WithoutResult(String),
     /// The service rejected the call permanently and did nothing.
     Rejected(String),
     /// No attempt has done anything.
@@ -179,6 +181,9 @@ pub(crate) struct Request {
     /// Whether the service may answer 202 and report the result later by callback.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub(crate) calls_back: bool,
+    /// For an undo, the path of an empty value that it took from a result. That may be why the service finds nothing to undo.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) empty_value: Option<String>,
 }
 
 impl Request {

@@ -37,7 +37,7 @@ impl Line {
             Event::Started => Self::new(LogEvent::Begun, None, None),
             Event::CallEnded(job, result) | Event::CalledBack(job, result) => {
                 let error = match result {
-                    CallResult::Done(_) => None,
+                    CallResult::Done(_) | CallResult::WithoutResult(_) => None,
                     CallResult::Rejected(error)
                     | CallResult::Failed(error)
                     | CallResult::Unclear(error)

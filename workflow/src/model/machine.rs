@@ -74,6 +74,7 @@ impl<'a> Machine<'a> {
             state.result = result;
             self.end_step(step, StepStatus::Completed);
         } else {
+            state.has_lost_result = true;
             self.fail(
                 step,
                 &format!("the results of this workflow have more than {RESULTS_MAX} bytes"),

@@ -9,7 +9,7 @@
 //! - `apply`: the transition function; `machine`: its basic changes; `start`: how steps start; `undo`: compensation
 //! - `race`: the branches that lose a `join: any`; `retry`: what runs again when a person retries
 //! - `children`: `for_each` and child workflows; `key_prefix`: idempotency keys that outlast a restore
-//! - `evaluate`: the errors and warnings of expressions
+//! - `evaluate`: the errors and warnings of expressions; `readers`: which of them read a step's result
 //! - `attempt`: when a call is retried; `history`: what is kept of each attempt
 //! - `schedule`: which ticks start a workflow; `progress`: which starts and steps are published
 //! - `start_request`, `external`, `services`: what requests may contain; `statistics`: figures about past runs
@@ -31,6 +31,7 @@ pub(crate) mod progress;
 mod race;
 #[cfg(test)]
 mod random;
+mod readers;
 mod retry;
 #[cfg(test)]
 mod scenarios;

@@ -1,6 +1,7 @@
 //! Single courses of a workflow, event by event: retries, joins, waits, and expressions that fail or warn.
 
 mod options;
+mod results;
 
 use std::time::Duration;
 

@@ -10,6 +10,7 @@ use workflow_api::StepStatus;
 use workflow_document::definition::{Call, CallStep, Kind, Time};
 use workflow_document::duration;
 use workflow_document::headers::HEADERS_BYTES_MAX;
+use workflow_document::query::nesting_warning;
 use workflow_document::size::{check_size, memory_bytes};
 
 use super::evaluate::StepError;
@@ -146,6 +147,11 @@ impl Machine<'_> {
             if call.method == "GET" && !json.is_object() && !json.is_null() {
                 self.warn(step, format!("{field}: not sent; the query of a GET must be an object"));
             }
+            if call.method == "GET"
+                && let Some(issue) = nesting_warning(&json)
+            {
+                self.warn(step, format!("{field} {issue}"));
+            }
             parameters = Some(json);
         }
         let headers = self.headers(step, prefix, call, values)?;
@@ -163,6 +169,7 @@ impl Machine<'_> {
             headers,
             timeout_ms: call.timeout.as_millis().try_into().unwrap_or(u64::MAX),
             calls_back: call.calls_back,
+            empty_value: None,
         })
     }
 

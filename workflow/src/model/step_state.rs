@@ -42,6 +42,9 @@ pub(crate) struct StepState {
     /// The effect stayed, because the condition of its undo did not hold. After a retry, that may change.
     #[serde(skip_serializing_if = "Not::not")]
     pub(crate) has_kept_effect: bool,
+    /// The call took effect, but its result is not known.
+    #[serde(skip_serializing_if = "Not::not")]
+    pub(crate) has_lost_result: bool,
     /// Since when a call may have taken effect although there was no clear answer.
     #[serde(skip_serializing_if = "Option::is_none", with = "clock::millis::option")]
     pub(crate) unclear_since: Option<Timestamp>,

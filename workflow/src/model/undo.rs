@@ -2,12 +2,14 @@
 
 use std::time::Duration;
 
+use expr::{Presence, Read, Values};
 use workflow_api::{StepStatus, WorkflowStatus};
-use workflow_document::definition::Compensation;
+use workflow_document::definition::{Call, Compensation};
 
 use super::evaluate::StepError;
 use super::event::{CallPlan, CallResult, Command, JobKey, Purpose};
 use super::machine::Machine;
+use super::readers::{is_own_result, is_result_of, templates_of};
 
 /// Attempts of an undo before a person has to decide.
 const ATTEMPTS: u32 = 10;
@@ -63,7 +65,8 @@ impl Machine<'_> {
             return Ok(None);
         }
         let values = self.values().with("result", &self.state.steps[number].result);
-        let request = self.request(number, "compensate.", call, &values)?;
+        let mut request = self.request(number, "compensate.", call, &values)?;
+        request.empty_value = self.check_undo_values(number, call, &values)?;
         let state = &self.state.steps[number];
         Ok(Some(CallPlan {
             job: JobKey {
@@ -78,14 +81,51 @@ impl Machine<'_> {
         }))
     }
 
-    /// True if there is no condition.
+    /// Fails if the step's result lacks what the undo needs to name the effect. Otherwise returns the path of an empty value
+    /// that it takes from any result, which may or may not be optional.
+    fn check_undo_values(&mut self, number: usize, call: &Call, values: &Values) -> Result<Option<String>, StepError> {
+        let mut reads = Vec::new();
+        for template in templates_of(call) {
+            reads.extend(self.reads(number, "compensate", || template.reads(values))?);
+        }
+        let steps = &self.definition.steps;
+        let is_own = |read: &&Read| is_own_result(&read.path, &steps[number]);
+        let own = |presence| reads.iter().filter(is_own).find(|read| read.presence == presence);
+        if let Some(read) = own(Presence::Missing) {
+            return Err(StepError::new("compensate", format!("{} is missing", read.path)));
+        }
+        if let (Some(read), None) = (own(Presence::Empty), own(Presence::Present)) {
+            return Err(StepError::new("compensate", format!("{} is empty", read.path)));
+        }
+        let mut absent = reads.iter().filter(|read| read.presence != Presence::Present);
+        let empty = absent.find(|read| is_own(read) || steps.iter().any(|step| is_result_of(&read.path, step)));
+        Ok(empty.map(|read| read.path.to_string()))
+    }
+
+    /// True if there is no condition. It fails if the condition may be false only for lack of the step's result.
     pub(super) fn undo_condition_holds(&mut self, number: usize) -> Result<bool, StepError> {
         let compensation = self.definition.steps[number].kind.compensation();
         let Some(condition) = compensation.and_then(|undo| undo.condition.as_ref()) else {
             return Ok(true);
         };
         let values = self.values().with("result", &self.state.steps[number].result);
-        self.evaluate(number, "compensate.condition", || condition.evaluate(&values))
+        let (field, step) = ("compensate.condition", &self.definition.steps[number]);
+        if self.evaluate(number, field, || condition.evaluate(&values))? {
+            return Ok(true);
+        }
+        let missing = if self.state.steps[number].has_lost_result {
+            condition.paths()
+        } else {
+            let reads = self.reads(number, field, || condition.reads(&values))?.into_iter();
+            reads
+                .filter(|read| read.presence == Presence::Missing)
+                .map(|read| read.path)
+                .collect()
+        };
+        match missing.iter().find(|path| is_own_result(path, step)) {
+            Some(path) => Err(StepError::new(field, format!("{path} is missing"))),
+            None => Ok(false),
+        }
     }
 
     /// Applies the result of an undo.
@@ -96,8 +136,11 @@ impl Machine<'_> {
         }
         state.is_undoing = false;
         let error = match result {
-            CallResult::Done(_) | CallResult::Unusable(_) => {
+            CallResult::Done(_) | CallResult::WithoutResult(_) | CallResult::Unusable(_) => {
                 (state.status, state.has_effect, state.unclear_since) = (StepStatus::Compensated, false, None);
+                if let CallResult::WithoutResult(why) = result {
+                    self.warn(job.step, format!("compensate: counts as done after {why}"));
+                }
                 return;
             }
             CallResult::Rejected(error) | CallResult::Failed(error) => {

@@ -5,7 +5,7 @@
 //! - `definition`: checked documents; `parse`: reads them; `graph`: the order of their steps
 //! - `inputs`: declared inputs, and the check of a start
 //! - [`Level`]: what a stored document means
-//! - `size`: the limits of JSON; `duration`, `headers`: those of durations and headers
+//! - `size`: the limits of JSON; `duration`, `headers`, `query`: those of durations, headers and queries
 //! - `schema`: the JSON Schema for editors
 //! - `item`: the document of an item of a `for_each`
 
@@ -22,6 +22,7 @@ pub mod inputs;
 pub mod item;
 mod level;
 mod parse;
+pub mod query;
 mod read;
 mod review;
 #[cfg(test)]

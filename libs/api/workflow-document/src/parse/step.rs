@@ -20,6 +20,7 @@ use crate::definition::{
     Call, CallStep, Compensation, Definition, ForEach, Item, Kind, Referent, Source, Step, Time, Until,
 };
 use crate::inputs::Inputs;
+use crate::query::nesting_warning;
 
 /// The default timeout of one attempt.
 const ATTEMPT_TIMEOUT_DEFAULT: Duration = Duration::from_mins(1);
@@ -366,6 +367,11 @@ impl<'a> StepParser<'a> {
         let may_be_object = |json: &Json| json.is_object() || json.as_str().is_some_and(|text| text.starts_with("${"));
         if matches!(action, Ok(("GET", _))) && !parameters.is_none_or(may_be_object) {
             fields.reject("parameters", "is not sent; the query of a GET must be an object");
+        }
+        if matches!(action, Ok(("GET", _)))
+            && let Some(issue) = parameters.and_then(nesting_warning)
+        {
+            fields.warn("parameters", issue);
         }
         let (retry, headers) = (retry::parse(self.fields), headers::parse(&expressions));
         let path = action.and_then(|(_, path)| expressions.template("action", &path.into()));
