@@ -16,7 +16,7 @@ use crate::access_entry::Entry;
 use crate::buffer::Buffer;
 use crate::clients::ConnectionLimitReached;
 use crate::connection_state::Connection;
-use crate::download::own_head;
+use crate::download::{begin_own_head, own_head};
 use crate::error::{BodyError, ProxyError};
 use crate::exchange::Outcome;
 use crate::head::Framing;
@@ -353,8 +353,7 @@ impl Connection {
     /// Answers a browser's CORS preflight request.
     async fn answer_preflight(&mut self, request: &Request) -> bool {
         let keep_alive = request.keep_alive && RemainingBody::of(request.framing) == RemainingBody::Nothing;
-        self.out.clear();
-        self.out.extend_from_slice(b"HTTP/1.1 204 No Content\r\n");
+        begin_own_head(&mut self.out, StatusCode::NO_CONTENT);
         self.out.extend_from_slice(&self.entry.cors);
         if !keep_alive {
             self.out.extend_from_slice(b"connection: close\r\n");

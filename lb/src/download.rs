@@ -4,7 +4,10 @@
 //! accepts. If the gateway breaks off, the client's connection is closed before the end of the body, so that the client
 //! notices.
 
-use std::io;
+use std::io::{self, Write as _};
+use std::time::SystemTime;
+
+use httpdate::HttpDate;
 
 use crate::access_entry::Entry;
 use crate::buffer::Buffer;
@@ -213,6 +216,19 @@ impl Sink<'_, '_, '_> {
     }
 }
 
+/// Replaces `out` with the status line of the load balancer's own response, and its `Date` (RFC 9110, section 6.6.1).
+pub(crate) fn begin_own_head(out: &mut Vec<u8>, status: http::StatusCode) {
+    out.clear();
+    // Writing into memory cannot fail.
+    let _ = write!(
+        out,
+        "HTTP/1.1 {} {}\r\ndate: {}\r\n",
+        status.as_u16(),
+        status.canonical_reason().unwrap_or_default(),
+        HttpDate::from(SystemTime::now())
+    );
+}
+
 /// Writes the head of the load balancer's own answer with a body of the given length. `headers` and `cors` are added to
 /// the headers that every answer has.
 pub(crate) fn own_head(
@@ -223,15 +239,8 @@ pub(crate) fn own_head(
     cors: &[u8],
     keep_alive: bool,
 ) {
-    use std::io::Write as _;
-    out.clear();
-    // Writing into memory cannot fail.
-    let _ = write!(
-        out,
-        "HTTP/1.1 {} {}\r\ncontent-type: {content_type}\r\n",
-        status.as_u16(),
-        status.canonical_reason().unwrap_or_default()
-    );
+    begin_own_head(out, status);
+    let _ = write!(out, "content-type: {content_type}\r\n");
     for (name, number) in headers {
         let _ = write!(out, "{name}: {number}\r\n");
     }

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use crate::support::{Lb, PATIENCE, raw_gateway, read_head, until};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -62,6 +62,25 @@ async fn nothing_ambiguous_reaches_a_gateway() {
         assert!(answer.contains("connection: close"), "{answer}");
     }
     assert_eq!(requests.load(Ordering::SeqCst), 0);
+}
+
+#[tokio::test]
+async fn own_responses_have_a_date() {
+    let earliest = SystemTime::now() - Duration::from_secs(1);
+    let lb = Lb::start(&[answers(OK, Arc::default()).await], &[]).await;
+    for (status, line, header) in [
+        (400, "GET /", "Host: second"),
+        (413, "POST /", "Content-Length: 99999999999"),
+        (417, "POST /", "Expect: more"),
+        (200, "GET /metrics", "Accept: */*"),
+    ] {
+        let request = format!("{line} HTTP/1.1\r\nHost: x\r\n{header}\r\nConnection: close\r\n\r\n");
+        let response = lb.raw(&request).await;
+        assert!(response.starts_with(&format!("HTTP/1.1 {status} ")), "{response}");
+        let date = response.lines().find_map(|line| line.strip_prefix("date: "));
+        let date = httpdate::parse_http_date(date.expect(&response)).unwrap();
+        assert!((earliest..=SystemTime::now()).contains(&date), "{response}");
+    }
 }
 
 #[tokio::test]

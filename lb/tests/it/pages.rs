@@ -91,6 +91,7 @@ async fn a_page_of_this_machine_is_told_once_that_it_may_read() {
             leave.starts_with("HTTP/1.1 204 ") && leave.contains("access-control-allow-headers: idempotency-key\r\n"),
             "{leave}"
         );
+        assert!(leave.contains("\r\ndate: "), "{leave}");
         let answer = ask(&lb, "POST /deliveries", &own).await;
         assert!(
             answer.starts_with("HTTP/1.1 201 ") && answer.contains("location: /deliveries/1\r\n"),
