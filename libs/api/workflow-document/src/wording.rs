@@ -30,6 +30,16 @@ pub(crate) fn suggestion(name: &str, known: &[&str]) -> String {
     nearest(name, known).map_or_else(String::new, |near| format!("; did you mean {near:?}?"))
 }
 
+/// What is wrong with a template that begins or ends with white space.
+pub(crate) fn padded(text: &str) -> String {
+    let (space, advice) = if text.ends_with('\n') {
+        ("the line break", "in YAML, write >- instead of > or |")
+    } else {
+        ("the white space", "remove it")
+    };
+    format!("{} becomes a text that includes {space}; {advice}", quoted(text))
+}
+
 /// A finding outside the steps, without a position.
 pub(crate) fn finding(field: &str, message: String) -> Finding {
     Finding {

@@ -10,6 +10,7 @@ use super::fields::Fields;
 use super::findings::{Reported, Result};
 use super::outline::{ITEM_NAMES, Outline};
 use crate::definition::{ChildWorkflow, Kind, Referent};
+use crate::wording::padded;
 
 /// The condition of a step with `for_each`: that of each item if it reads the item, or else that of the whole step.
 pub(super) fn condition(
@@ -39,6 +40,9 @@ pub(super) fn list(fields: &Fields<'_>, outline: &Outline<'_>, step: usize) -> R
         }
         Json::Array(_) => {}
         Json::String(text) if text.starts_with("${") && fixed_text(text) == "_" => {}
+        Json::String(text) if text.contains("${") && fixed_text(text).trim() == "_" => {
+            return Err(fields.invalid("for_each", padded(text)));
+        }
         other => return Err(fields.unexpected("for_each", other, expected)),
     }
     let expressions = Expressions {

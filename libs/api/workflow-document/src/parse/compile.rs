@@ -9,7 +9,7 @@ use super::findings::{Reported, Result};
 use crate::definition::Source;
 use crate::inputs::Shape;
 use crate::read::{Pointer, is_in_name};
-use crate::wording::{quoted, suggestion};
+use crate::wording::{padded, quoted, suggestion};
 
 /// Most names that an error lists.
 const LISTED_MAX: usize = 20;
@@ -166,6 +166,15 @@ pub(super) fn template(
     let errors_before = fields.error_count();
     for_each_string(json, &mut String::new(), &mut |below, text| {
         let below = if below.len() <= BELOW_MAX { below } else { "" };
+        if has_stray_space(field, text) {
+            let site = Site {
+                fields,
+                field,
+                below,
+                written: text.trim(),
+            };
+            site.warn(&[], padded(text));
+        }
         for (written, expression) in placeholders(text).take_while(|_| !fields.has_enough_errors()) {
             let site = Site {
                 fields,
@@ -190,6 +199,23 @@ pub(super) fn template(
         Some(defect) => return Err(fields.invalid(field, defect)),
     }
     Ok(template)
+}
+
+/// Whether white space around `text`, such as the line break that ends a block in YAML, changes its meaning.
+fn has_stray_space(field: &str, text: &str) -> bool {
+    match field {
+        // It is only shown to people.
+        "question" => false,
+        // They are compared exactly.
+        "event" | "key" | "business_key" | "data_subject" => text != text.trim(),
+        // A single expression would keep the type of its value.
+        _ => {
+            text != text.trim()
+                && placeholders(text)
+                    .next()
+                    .is_some_and(|(written, _)| written == text.trim())
+        }
+    }
 }
 
 /// Calls `visit` with the path and the text of each string.

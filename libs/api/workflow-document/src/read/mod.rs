@@ -3,6 +3,7 @@
 mod json;
 mod positions;
 mod scalar;
+mod spaces;
 #[cfg(test)]
 mod tests;
 mod yaml;
@@ -41,9 +42,9 @@ pub fn decode(bytes: &[u8]) -> Result<String, Finding> {
 pub fn read(text: &str) -> Result<Located, Finding> {
     let text = normalized(text)?;
     if begins_like_json(&text) {
-        json::read(text)
+        spaces::read_with(json::read, text)
     } else {
-        yaml::read(text)
+        spaces::read_with(yaml::read, text)
     }
 }
 
@@ -52,7 +53,7 @@ pub fn read(text: &str) -> Result<Located, Finding> {
 /// # Errors
 /// The first syntax error.
 pub fn read_yaml(text: &str) -> Result<Located, Finding> {
-    json::read(normalized(text)?).or_else(|_| yaml::read(normalized(text)?))
+    json::read(normalized(text)?).or_else(|_| spaces::read_with(yaml::read, normalized(text)?))
 }
 
 fn normalized(text: &str) -> Result<String, Finding> {

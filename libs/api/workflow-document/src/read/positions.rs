@@ -118,24 +118,38 @@ pub struct Positions {
 
 /// Warnings about notation that may not mean what its author thinks.
 #[derive(Debug, Default)]
-pub(super) struct Remarks(Vec<Finding>);
+pub(super) struct Remarks {
+    all: Vec<Finding>,
+    /// The index of the first one that is about a false space.
+    false_space: Option<usize>,
+}
 
 impl Remarks {
     /// `path` has the names and indexes that lead to the value, each with its `.` or brackets.
     pub(super) fn add(&mut self, path: &[String], at: Mark, issue: impl Display) {
-        if self.0.len() < REMARKS_MAX {
+        if self.all.len() < REMARKS_MAX {
             let path = path.concat();
             let field = crate::wording::shortened(path.trim_start_matches('.'));
-            self.0.push(at.place(finding(&field, format!("{field} {issue}"))));
+            self.all.push(at.place(finding(&field, format!("{field} {issue}"))));
         }
+    }
+
+    pub(super) fn add_false_space(&mut self, path: &[String], at: Mark, issue: impl Display) {
+        self.false_space.get_or_insert(self.all.len());
+        self.add(path, at, issue);
     }
 }
 
 impl Positions {
+    /// The first warning about a character that only looks like a space.
+    pub(crate) fn false_space(&self) -> Option<&Finding> {
+        self.remarks.all.get(self.remarks.false_space?)
+    }
+
     /// Warnings about notation that may not mean what its author thinks, such as `007` in YAML.
     #[must_use]
     pub fn warnings(&self) -> &[Finding] {
-        &self.remarks.0
+        &self.remarks.all
     }
 
     /// The line and the column of a field such as `steps[1].action`, or of the nearest field that encloses it.

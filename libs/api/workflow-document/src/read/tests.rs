@@ -82,6 +82,9 @@ fn doubtful_notation_is_a_warning() {
         ("a:\n  b: {kg: 2,5}", "a.b has a field \"5\" without a value"),
         ("a:\n  b: {note: ring, then wait, c: 1}", "a text with a comma"),
         ("a:\n  b: 2,5", "a.b is read as the text"),
+        ("a:\n\u{A0}\u{A0}b: 1", "no-break space"),
+        ("a:\n  b:\u{A0}1", "no-break space"),
+        ("a:\n  b: true\u{200B}", "invisible character (U+200B)"),
         ("a:\n  b: no", "true or false"),
         ("a:\n  b: Order #${input.n}", "begins a comment"),
         ("{\"a\": [{\"b\": 1,\n\"b\": 2}]}", "a[0].b appears twice"),
@@ -94,4 +97,26 @@ fn doubtful_notation_is_a_warning() {
     }
     let plain = read("a: [yes, no] # 2 options\nb: '007'\nc: 5m\nd: 1.2.3\ne: {f: , 5 : null, g: [2,5]}\nh:").unwrap();
     assert_eq!(plain.positions.warnings(), []);
+}
+
+#[test]
+fn a_false_space_is_named_where_it_breaks_the_syntax() {
+    for (text, line, column) in [
+        ("a: 1\nb:~2\nc: 3", 2, 3),
+        ("a: 5~kg\nb:\n  - c: 1\n  ~ d: 2", 4, 3),
+        ("a: 1\n~\nb: 2", 2, 1),
+        ("a: 'x'~\nb: 2", 1, 7),
+        ("a: >~\n  x", 1, 5),
+        ("{\"a\": \"5~kg\",\n~\"b\": 1}", 2, 1),
+    ] {
+        for (space, name) in [("\u{A0}", "no-break space (U+00A0)"), ("\u{3000}", "U+3000")] {
+            let error = read(&text.replace('~', space)).unwrap_err();
+            assert!(error.message.contains(name), "{text}: {error:?}");
+            assert_eq!((error.line, error.column), (Some(line), Some(column)), "{text}");
+        }
+    }
+    let unrelated = read("a: 5\u{A0}kg\nb: c: d").unwrap_err();
+    assert!(unrelated.message.contains("in quotes"), "{unrelated:?}");
+    let meant = read("a: 5\u{A0}kg\nb: '\u{A0}'").unwrap();
+    assert_eq!(meant.positions.warnings(), []);
 }

@@ -7,7 +7,7 @@ use expr::Json;
 use saphyr_parser::{Event, Marker, Parser, ScalarStyle, Span, StrInput, Tag};
 
 use super::positions::{Mark, Remarks, Spot};
-use super::{Located, Positions, scalar};
+use super::{Located, Positions, scalar, spaces};
 use crate::size::memory_bytes;
 use crate::wording::quoted;
 
@@ -119,6 +119,7 @@ impl<'a> Reader<'a> {
     }
 
     fn plain(&mut self, text: &str, spot: &Spot) -> Json {
+        self.check_spaces(text, spot.start);
         let json = scalar::value(text);
         let is_field = self.path.last().is_some_and(|last| last.starts_with('.'));
         if json.is_string()
@@ -135,6 +136,14 @@ impl<'a> Reader<'a> {
             self.remarks.add(&self.path, spot.start, issue);
         }
         json
+    }
+
+    /// A false space neither indents nor separates: it becomes part of a name or value that has no quotes.
+    fn check_spaces(&mut self, text: &str, at: Mark) {
+        if let Some((_, letter)) = spaces::misplaced(text) {
+            let issue = format!("is read as the text {}, with {}", quoted(text), spaces::advice(letter));
+            self.remarks.add_false_space(&self.path, at, issue);
+        }
     }
 
     fn list(&mut self, spot: &mut Spot) -> Result<Json, Finding> {
@@ -167,6 +176,9 @@ impl<'a> Reader<'a> {
                 }
             };
             self.path.push(format!(".{name}"));
+            if style == ScalarStyle::Plain {
+                self.check_spaces(&name, at);
+            }
             let (event, span) = self.next()?;
             let (value, place) = self.node(event, span)?;
             self.path.pop();

@@ -84,6 +84,13 @@ impl<'a> Review<'a> {
             errors: errors.kept.into_iter().map(locate).collect(),
             warnings: warnings.kept.into_iter().map(locate).collect(),
         };
+        // It is the likely cause of the errors, and a rejection shows no warnings.
+        if let Some(cause) = positions
+            .and_then(Positions::false_space)
+            .filter(|_| !review.errors.is_empty())
+        {
+            review.errors.insert(0, cause.clone());
+        }
         let is_new = |remark: &&Finding| review.errors.iter().all(|error| place(error) != place(remark));
         let remarks = positions.into_iter().flat_map(Positions::warnings);
         review.warnings.extend(remarks.filter(is_new).cloned());

@@ -355,3 +355,46 @@ fn a_step_that_starts_a_workflow_by_request_is_told_of_children() {
         );
     }
 }
+
+#[test]
+fn a_line_break_after_a_single_expression_is_reported() {
+    let call = |field: &str| {
+        check(&format!(
+            "id: a\nsteps:\n- id: b\n  service: shop\n  action: POST pay\n  {field}\n"
+        ))
+    };
+    let weight = |value: &str| call(&format!("parameters:\n    kg: {value}"));
+    for (report, advice) in [
+        (weight(">\n      ${input.kg\n      * 2}"), "write >-"),
+        (weight("|\n      ${input.kg}"), "write >-"),
+        (weight("[' ${input.kg}']"), "remove it"),
+        (call("\nbusiness_key: >\n  order-${input.n}"), "write >-"),
+    ] {
+        assert_eq!((report.errors.len(), report.warnings.len()), (0, 1), "{report:?}");
+        assert!(report.warnings[0].message.contains(advice), "{report:?}");
+    }
+    for meant in [">-\n      ${input.kg}", ">\n      ${input.kg} kg"] {
+        assert_eq!(weight(meant).warnings, []);
+    }
+    let report = call("for_each: >\n    ${input.parcels}");
+    assert!(report.errors[0].message.contains("write >-"), "{report:?}");
+}
+
+#[test]
+fn a_rejection_begins_with_the_no_break_space_that_caused_it() {
+    let text = "id: a\nsteps:\n  - id: b\n    type: wait\n    for: 5m\n";
+    assert_eq!(check(text).errors, []);
+    let each = text
+        .match_indices(' ')
+        .map(|(at, _)| format!("{}\u{A0}{}", &text[..at], &text[at + 1..]));
+    for text in each.chain([text.replace("  ", "\u{A0}\u{A0}"), text.replace(' ', "\u{A0}")]) {
+        let message = match read(&text) {
+            Ok(located) => {
+                let review = Review::new(&located.json, Some(&located.positions), Source::Definition);
+                review.accept().unwrap_err().message().to_owned()
+            }
+            Err(error) => error.message,
+        };
+        assert!(message.contains("no-break space"), "{text:?}: {message}");
+    }
+}
