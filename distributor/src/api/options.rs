@@ -8,9 +8,9 @@ use service::http::{self, ApiError, Warnings};
 
 use super::app::Result;
 use super::{misspelt, order_fields};
-use crate::model::destinations::client_certificate;
 use crate::model::destinations::configuration::Configuration;
 use crate::model::destinations::destination::Destination;
+use crate::model::destinations::{client_certificate, masked_fields};
 use crate::model::events::event::matches;
 use crate::model::events::event_types::order_events;
 
@@ -59,6 +59,13 @@ pub(super) fn warn(destination: &Destination, configuration: &Configuration, war
         warnings.add(
             "filter has no effect without configuration.events; messages that name a destination are not filtered",
         );
+    }
+    let masks = destination
+        .transform
+        .iter()
+        .flat_map(|transform| &transform.masked_fields);
+    for warning in masks.filter_map(|path| masked_fields::warning(path)) {
+        warnings.add(format!("transform_config.masked_fields: {warning}"));
     }
     let template = destination
         .transform

@@ -278,3 +278,18 @@ async fn a_rule_that_blanks_a_destinations_template_is_warned_of() {
         assert_warns(&response, "reads data.kilos", false);
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn two_paths_in_one_string_cause_a_warning() {
+    let (distributor, receiver) = tokio::join!(Distributor::start(), Receiver::start());
+    let masks = json!({ "transform_config": { "masked_fields": ["data.email, data.phone"] } });
+    let body = shop(&receiver.url(), masks.clone());
+    let (_, registered) = distributor.call(Method::POST, "/destinations/register", body).await;
+    let path = format!("/destinations/{}", registered["destination_id"].as_str().unwrap());
+    for response in [registered, patch(&distributor, &path, masks).await] {
+        assert!(
+            response["warnings"].to_string().contains("is read as one path"),
+            "{response}"
+        );
+    }
+}

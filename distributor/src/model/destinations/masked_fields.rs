@@ -29,6 +29,24 @@ pub(crate) fn check(field: &str, paths: &[String]) -> Result<()> {
     }
 }
 
+/// Why a valid path probably masks nothing. It is no error, because a field can have any name.
+pub(crate) fn warning(path: &str) -> Option<String> {
+    let is_separator = |letter: char| !letter.is_alphanumeric() && !matches!(letter, '.' | '_' | '-');
+    let has_second_root = path
+        .match_indices(ROOT)
+        .any(|(at, _)| path[..at].ends_with(is_separator));
+    let is_invisible =
+        |letter: char| (letter.is_whitespace() && letter != ' ') || matches!(letter, '\u{200B}' | '\u{FEFF}');
+    let issue = if has_second_root || path.contains([',', ';', '|']) {
+        r#"is read as one path, so the fields that it lists are not masked; give each path its own string, as in ["data.a", "data.b"]"#
+    } else if path.contains(is_invisible) {
+        "has an invisible character, and masks only a field whose name has it too"
+    } else {
+        return None;
+    };
+    Some(format!("{path:?} {issue}"))
+}
+
 /// Adds the paths at which messages of the type `kind` repeat the masked fields of an order.
 pub(crate) fn with_copies(paths: &[String], kind: &str) -> Vec<String> {
     let (mut all, report) = (paths.to_vec(), ReportType::from_name(kind));
@@ -125,6 +143,29 @@ mod tests {
             check("masked_fields", &paths).unwrap();
             apply(&mut data, &paths);
             assert_eq!(data.to_string(), expected.replace('X', "\"********\""), "{path}");
+        }
+    }
+
+    #[test]
+    fn several_paths_in_one_string_cause_a_warning() {
+        for rest in [
+            ", data.b",
+            ",b",
+            " data.b",
+            "; b",
+            "\ndata.b",
+            "+data.b",
+            " and data.b",
+            ",",
+        ] {
+            assert!(
+                warning(&format!("data.a{rest}")).unwrap().contains("one path"),
+                "{rest}"
+            );
+        }
+        assert!(warning("data.a\u{A0}").unwrap().contains("invisible"));
+        for path in ["data.first name", "data.data.a", "data.metadata.a", "data.user_data.*"] {
+            assert_eq!(warning(path), None);
         }
     }
 
