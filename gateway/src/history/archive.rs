@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::Context as _;
-use db::{Database, Migrations, params};
+use db::{Database, DbError, Migrations, params};
 use domain::delivery::DeliveryStatus;
 use kv_api::RawValue;
 use rustls::ClientConfig;
@@ -131,7 +131,10 @@ impl Archive {
             let sql = format!(
                 "SELECT id::text AS key, record::text AS text FROM {table} WHERE {conditions} ORDER BY id DESC LIMIT {limit}"
             );
-            db.read(move |tx| tx.query_as::<Row>(&sql, &values)).await
+            match db.read(move |tx| tx.query_as::<Row>(&sql, &values)).await {
+                Err(error) if error.is_not_encodable() => Ok(Vec::new()),
+                found => found,
+            }
         };
         let rows = timeout(RETRY_FOR, read)
             .await
@@ -140,9 +143,32 @@ impl Archive {
         rows.into_iter().map(parsed).collect()
     }
 
-    /// Stores ended orders in one transaction, and returns those that the table can hold.
+    /// Stores ended orders, and returns those that the table can hold.
     pub(super) async fn store(&self, mut records: Vec<Record>) -> anyhow::Result<Vec<Record>> {
         records.retain(fits);
+        let is_not_encodable = |error: &anyhow::Error| error.downcast_ref().is_some_and(DbError::is_not_encodable);
+        match self.insert(&records).await {
+            Err(error) if is_not_encodable(&error) => {}
+            inserted => return inserted.map(|()| records),
+        }
+        let mut stored = Vec::new();
+        for record in records {
+            match self.insert(std::slice::from_ref(&record)).await {
+                Ok(()) => stored.push(record),
+                Err(error) if is_not_encodable(&error) => {
+                    tracing::warn!(
+                        id = record.id,
+                        "this order is not archived, and stays in the KV: {error:#}"
+                    );
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(stored)
+    }
+
+    /// Stores all of them, or none.
+    async fn insert(&self, records: &[Record]) -> anyhow::Result<()> {
         if !records.is_empty() {
             let row = |record: &Record| format!("[\"{}\",{},{}]", record.id, record.text, json!(record.ended_at));
             let table = &self.connect().await.context("ARCHIVE_URL")?.table;
@@ -152,7 +178,7 @@ impl Archive {
             )
             .await?;
         }
-        Ok(records)
+        Ok(())
     }
 
     /// The id up to which all orders have ended and are in the table.

@@ -1,5 +1,9 @@
 //! Why a transaction failed.
 
+/// Begins the text of an encoding error. A variant of its own would break callers that match on [`DbError`].
+const NOT_ENCODABLE: &str =
+    "a text has a character that the database's encoding cannot store; the database must use UTF8";
+
 /// Why a transaction failed. The texts come from the database: they are for logs, not for clients.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum DbError {
@@ -24,6 +28,16 @@ impl DbError {
         matches!(self, Self::Unavailable(_) | Self::OutcomeUnknown(_))
     }
 
+    /// Whether a text has a character that the encoding of a PostgreSQL database lacks.
+    #[must_use]
+    pub fn is_not_encodable(&self) -> bool {
+        matches!(self, Self::Unexpected(text) if text.starts_with(NOT_ENCODABLE))
+    }
+
+    pub(crate) fn not_encodable(detail: &str) -> Self {
+        Self::Unexpected(format!("{NOT_ENCODABLE}: {detail}"))
+    }
+
     pub(crate) fn closed() -> Self {
         Self::Unavailable("it is closed".to_owned())
     }
@@ -32,6 +46,8 @@ impl DbError {
 impl From<DbError> for error::Error {
     fn from(cause: DbError) -> Self {
         match cause {
+            // A sender would retry after a server error, and hold back its later events.
+            _ if cause.is_not_encodable() => Self::invalid("request", NOT_ENCODABLE).with_cause(cause),
             DbError::Conflict(_) | DbError::Unexpected(_) => Self::internal(cause),
             DbError::Unavailable(_) => Self::unavailable("the database is unavailable; retry later").with_cause(cause),
             DbError::OutcomeUnknown(_) => {

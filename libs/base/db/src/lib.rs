@@ -53,7 +53,7 @@ pub use crate::error::DbError;
 pub use crate::hold::Hold;
 pub use crate::json::Json;
 pub use crate::migrations::{MigrationError, Migrations};
-pub use crate::postgres::{URL_FORM, check_url};
+pub use crate::postgres::{LIFT_SERVER_TIMEOUTS, URL_FORM, check_url};
 pub use crate::sql::columns;
 pub use crate::transaction::{CommitAction, Transaction};
 pub use crate::under_way::UnderWay;

@@ -46,6 +46,7 @@ pub(crate) fn is_unfinished(tx: &mut dyn Transaction, schema: Schema) -> Result<
 }
 
 pub(crate) fn begin(tx: &mut dyn Transaction, schema: Schema, begin: &Begin) -> Result<(), Error> {
+    lift_server_timeouts(tx, schema)?;
     let steps = schema.migrations.0.get(..begin.version);
     let steps = steps.filter(|steps| !steps.is_empty()).ok_or_else(|| {
         let (version, newest) = (begin.version, schema.newest_version());
@@ -79,6 +80,7 @@ pub(crate) fn begin(tx: &mut dyn Transaction, schema: Schema, begin: &Begin) -> 
 }
 
 pub(crate) fn add(tx: &mut dyn Transaction, schema: Schema, rows: &Rows) -> Result<(), Error> {
+    lift_server_timeouts(tx, schema)?;
     let progress = progress_of(tx, schema, &rows.backup)?;
     let end = rows.offset.saturating_add(rows.page.rows.len() as u64);
     if end <= progress.loaded_rows {
@@ -98,6 +100,7 @@ pub(crate) fn add(tx: &mut dyn Transaction, schema: Schema, rows: &Rows) -> Resu
 }
 
 pub(crate) fn finish(tx: &mut dyn Transaction, schema: Schema, finish: &Finish) -> Result<(), Error> {
+    lift_server_timeouts(tx, schema)?;
     let progress = progress_of(tx, schema, &finish.backup)?;
     if progress.is_finished {
         return Ok(());
@@ -146,6 +149,13 @@ fn insert(tx: &mut dyn Transaction, schema: Schema, page: &Page) -> Result<(), E
             return Err(Error::invalid(format!("page.rows[{index}]"), issue));
         }
         tx.send(&sql, &row.iter().map(Value::from).collect::<Vec<_>>())?;
+    }
+    Ok(())
+}
+
+fn lift_server_timeouts(tx: &mut dyn Transaction, schema: Schema) -> Result<(), DbError> {
+    if schema.is_postgres {
+        tx.execute(db::LIFT_SERVER_TIMEOUTS, &[])?;
     }
     Ok(())
 }

@@ -25,6 +25,10 @@ const UNSENT_MAX: usize = 30;
 const REPLY_TIMEOUT: Duration = Duration::from_mins(1);
 /// The same for migrations and snapshots, whose statements go through whole tables.
 const LONG_REPLY_TIMEOUT: Duration = Duration::from_hours(24);
+/// A PostgreSQL statement that exempts its transaction from the timeouts that only an administrator sets. Unlike `SET`, it also
+/// works on a server that lacks one of them.
+pub const LIFT_SERVER_TIMEOUTS: &str = "SELECT set_config(name, '0', true) FROM pg_catalog.pg_settings
+     WHERE name IN ('transaction_timeout', 'lock_timeout') AND setting <> '0'";
 
 /// A client and the future that drives its I/O.
 pub(super) struct Traffic {
@@ -206,6 +210,7 @@ impl Open<'_> {
     /// Lets this transaction take long. The connection is not to be used for others afterwards.
     pub(super) fn lift_timeouts(&mut self) -> Result<(), DbError> {
         self.io.reply_timeout = LONG_REPLY_TIMEOUT;
+        self.batch(LIFT_SERVER_TIMEOUTS)?;
         self.batch("SET LOCAL statement_timeout TO 0; SET LOCAL idle_in_transaction_session_timeout TO 0")
     }
 

@@ -10,6 +10,8 @@ use crate::error::DbError;
 /// The classes of SQLSTATE that a retry may get past: connection exception (which PgBouncer uses for all its errors),
 /// transaction rollback, insufficient resources, operator intervention and system error.
 const TRANSIENT_CLASSES: [&str; 5] = ["08", "40", "53", "57", "58"];
+/// The SQLSTATE of `transaction_timeout`, since PostgreSQL 17.
+const TRANSACTION_TIMEOUT: &str = "25P04";
 
 pub(super) fn with_cause(error: &Error) -> String {
     let cause = error.source().map(|cause| format!(": {cause}")).unwrap_or_default();
@@ -39,6 +41,8 @@ pub(super) fn db_error(error: &Error) -> DbError {
     let text = with_cause(error);
     match error.code() {
         Some(&SqlState::UNIQUE_VIOLATION) => DbError::Conflict(text),
+        Some(&SqlState::UNTRANSLATABLE_CHARACTER) => DbError::not_encodable(&text),
+        Some(code) if code.code() == TRANSACTION_TIMEOUT => DbError::Unavailable(text),
         Some(
             &SqlState::READ_ONLY_SQL_TRANSACTION
             | &SqlState::IDLE_IN_TRANSACTION_SESSION_TIMEOUT

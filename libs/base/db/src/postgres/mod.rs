@@ -18,6 +18,7 @@ use anyhow::anyhow;
 use rustls::ClientConfig;
 use tokio::sync::Semaphore;
 
+pub use self::connection::LIFT_SERVER_TIMEOUTS;
 use self::connection::{Attempt, Connection};
 use self::connector::Connector;
 use self::url::ServerUrl;
@@ -99,7 +100,7 @@ impl Postgres {
     pub(super) fn lock_results(&self, limit: Duration) -> Result<ResultsLock, DbError> {
         let mut connection = self.0.connector.connect(Access::Write)?;
         let lock = format!(
-            "SET LOCAL idle_in_transaction_session_timeout TO {}; SELECT pg_advisory_xact_lock({})",
+            "{LIFT_SERVER_TIMEOUTS}; SET LOCAL idle_in_transaction_session_timeout TO {}; SELECT pg_advisory_xact_lock({})",
             (limit + HOLD_MARGIN).as_millis(),
             self.0.connector.results_lock_id()
         );

@@ -6,6 +6,7 @@ use anyhow::{anyhow, bail};
 
 use super::connector::{Connector, LOCK_CLASS};
 use crate::call::Access;
+use crate::error::DbError;
 use crate::migrations::Migrations;
 use crate::transaction::Transaction;
 
@@ -20,6 +21,7 @@ pub(super) fn migrate(connector: &Connector, tables: Migrations) -> anyhow::Resu
     connector.has_advisory_locks.store(has_locks, Ordering::Relaxed);
 
     let mut open = connection.begin(Access::Read);
+    warn_of_encoding(&mut open, connector.schema)?;
     let are_done = tables.are_done(&mut open) == Ok(true);
     if open.end(false).is_ok() && are_done {
         return Ok(());
@@ -34,6 +36,20 @@ pub(super) fn migrate(connector: &Connector, tables: Migrations) -> anyhow::Resu
     provide_schema(&mut open, connector.schema)?;
     tables.run(&mut open)?;
     open.end(true)?;
+    Ok(())
+}
+
+/// It is no error, because a database that is in use must still open.
+fn warn_of_encoding(tx: &mut dyn Transaction, schema: &str) -> Result<(), DbError> {
+    let encoding: String = tx.query_one("SELECT current_setting('server_encoding')", &[])?;
+    // SQL_ASCII stores any bytes unconverted.
+    if !matches!(encoding.as_str(), "UTF8" | "SQL_ASCII") {
+        tracing::warn!(
+            schema,
+            "the database's encoding is {encoding}, so texts with other characters cannot be stored; \
+             move the data to a database made with `CREATE DATABASE <name> ENCODING 'UTF8' LOCALE 'C' TEMPLATE template0`"
+        );
+    }
     Ok(())
 }
 
