@@ -183,6 +183,12 @@ groups:
         annotations:
           summary: 'destinations keep failing'
           description: '`dronedispatch webhooks list --all-tenants` shows their errors and backlogs.'
+      - alert: EventsPostponed
+        expr: 'max(distributor_records_postponed) > 0'
+        labels: { severity: ticket }
+        annotations:
+          summary: 'the events of some orders or alerts cannot be stored'
+          description: 'The log and `/ready` of the distributor name the record and the error: docs/webhooks/distributor.md.'
       - alert: WorkflowsStandStill
         expr: 'workflow_stuck > 0'
         for: 5m

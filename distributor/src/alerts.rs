@@ -13,7 +13,7 @@ use domain::keys::{ALERT_PREFIX, ENDED_ALERT_PREFIX, OPEN_ALERT_PREFIX};
 use error::{Error, Result};
 use kv_api::RawValue;
 
-use crate::follow::{Follower, PAGE, Source, TRANSACTION_TIME};
+use crate::follow::{Follower, Intake, PAGE, Record, Source, TRANSACTION_TIME};
 use crate::model::events::alert::start_type;
 use crate::model::events::event::Event;
 use crate::model::events::order::timestamp;
@@ -31,23 +31,23 @@ pub(crate) struct AlertEvents;
 impl Source for AlertEvents {
     const PREFIX: &'static str = ALERT_PREFIX;
 
-    async fn read_all(&mut self, follower: &Follower) -> Result<()> {
+    async fn read_all(intake: &mut Intake<'_, Self>) -> Result<()> {
         // In the order in which an alert moves, so that none is missed.
         for prefix in [OPEN_ALERT_PREFIX, ENDED_ALERT_PREFIX] {
             let mut after = Some(prefix.to_owned());
             while let Some(from) = after.take() {
-                let page = follower.kv.scan(prefix, Some(&from), PAGE, false).await;
+                let page = intake.follower.kv.scan(prefix, Some(&from), PAGE, false).await;
                 let page = page.map_err(Error::internal)?;
                 after.clone_from(&page.next);
                 let records = page.into_good().map(|item| (item.key, item.value)).collect();
-                self.process(follower, records).await?;
+                intake.take(records).await?;
             }
         }
         Ok(())
     }
 
-    async fn process(&mut self, follower: &Follower, records: Vec<(String, Box<RawValue>)>) -> Result<()> {
-        let parse = |(key, record): (String, Box<RawValue>)| {
+    async fn process(&mut self, follower: &Follower, records: Vec<Record>) -> Result<()> {
+        let parse = |(key, record): Record| {
             let alert = serde_json::from_str(record.get());
             let alert =
                 alert.inspect_err(|error| tracing::warn!(key, %error, "event skipped: the record is not an alert"));

@@ -1,14 +1,20 @@
 //! Follows records in the KV while somebody subscribes, so that their changes become events.
+//!
+//! An outage is waited out. A record that fails for another reason is postponed, so that it does not hold up the others.
 
-use std::time::Duration;
+use std::pin::pin;
+use std::time::{Duration, Instant};
 
-use error::Result;
+use error::{Error, ErrorKind, Result};
 use kv_api::RawValue;
 use kv_client::{Change, Kv, WatchEvent};
+use prometheus_client::metrics::gauge::Gauge;
 use service::{Heartbeat, Shutdown};
 use tokio::sync::watch;
+use tokio::time::{sleep, timeout_at};
 
 use crate::operations::{Context, Storage};
+use crate::postponed::Postponed;
 
 /// Records read at a time.
 pub(crate) const PAGE: usize = 500;
@@ -16,17 +22,27 @@ pub(crate) const PAGE: usize = 500;
 pub(crate) const TRANSACTION_TIME: Duration = Duration::from_secs(1);
 /// Pause after an error.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
+/// After this time a round of retries ends, so that new changes get their turn.
+const RETRY_TIME: Duration = Duration::from_millis(200);
 
-/// Records that cause events. Both calls may be repeated, and must then create no event twice.
+/// A key of the KV and its value.
+pub(crate) type Record = (String, Box<RawValue>);
+
+/// Records that cause events. All calls may be repeated, and must then create no event twice.
 pub(crate) trait Source: Default {
     /// The prefix of their keys.
     const PREFIX: &'static str;
 
-    /// Processes all records that may have changed unnoticed.
-    async fn read_all(&mut self, follower: &Follower) -> Result<()>;
+    /// Passes all records that may have changed unnoticed to `intake`.
+    async fn read_all(intake: &mut Intake<'_, Self>) -> Result<()>;
 
-    /// Creates the new events of these records, which are given with their keys.
-    async fn process(&mut self, follower: &Follower, records: Vec<(String, Box<RawValue>)>) -> Result<()>;
+    /// Creates the new events of these records.
+    async fn process(&mut self, follower: &Follower, records: Vec<Record>) -> Result<()>;
+
+    /// Makes sure that [`Self::read_all`] finds a postponed record, however old it gets.
+    async fn remember(_follower: &Follower, _key: &str) -> Result<()> {
+        Ok(())
+    }
 }
 
 /// What following a [`Source`] needs.
@@ -38,6 +54,8 @@ pub(crate) struct Follower {
     pub(crate) subscribed: watch::Receiver<bool>,
     /// Whether the database has room. Without it, events wait in the KV.
     pub(crate) room: watch::Receiver<bool>,
+    /// The number of postponed records.
+    pub(crate) postponed: Gauge,
 }
 
 impl Follower {
@@ -50,8 +68,8 @@ impl Follower {
                 () = shutdown.stopped() => return,
             }
             tokio::select! {
-                () = self.follow(S::default(), &beat) => {}
-                () = nobody(self.subscribed.clone()) => {}
+                () = Intake::<S>::new(&self, &beat).follow() => {}
+                () = nobody(self.subscribed.clone()) => beat.ok(),
                 () = shutdown.stopped() => return,
             }
         }
@@ -70,29 +88,55 @@ impl Follower {
         store.wake.notify_one();
         Ok(count)
     }
+}
 
-    /// Follows a source for ever.
-    async fn follow<S: Source>(&self, mut source: S, beat: &Heartbeat) {
-        let mut feed = self.kv.watch(S::PREFIX);
-        let mut is_complete = false;
+/// A source while it is followed.
+pub(crate) struct Intake<'a, S> {
+    pub(crate) follower: &'a Follower,
+    beat: &'a Heartbeat,
+    source: S,
+    postponed: Postponed,
+    /// Whether the current outage has been logged.
+    is_waiting: bool,
+}
+
+impl<'a, S: Source> Intake<'a, S> {
+    fn new(follower: &'a Follower, beat: &'a Heartbeat) -> Self {
+        Self {
+            follower,
+            beat,
+            source: S::default(),
+            postponed: Postponed::new(follower.postponed.clone()),
+            is_waiting: false,
+        }
+    }
+
+    /// Follows the source for ever.
+    async fn follow(mut self) {
+        let mut feed = self.follower.kv.watch(S::PREFIX);
+        let (mut is_complete, mut retry_at) = (false, Instant::now());
         loop {
-            let event = match feed.next().await {
+            let mut next = pin!(feed.next());
+            let event = loop {
+                if retry_at <= Instant::now() {
+                    self.retry_postponed().await;
+                    retry_at = Instant::now() + RETRY_PAUSE;
+                }
+                if let Ok(event) = timeout_at(retry_at.into(), &mut next).await {
+                    break event;
+                }
+            };
+            let event = match event {
                 Ok(event) => event,
                 Err(error) => {
-                    beat.failed(error);
+                    self.beat.failed(error);
                     continue;
                 }
             };
-            is_complete &= !matches!(event, WatchEvent::Gap { .. });
             // The records are read after the feed has begun, so no change is missed in between.
-            while !is_complete {
-                match source.read_all(self).await {
-                    Ok(()) => is_complete = true,
-                    Err(error) => {
-                        beat.failed(error);
-                        tokio::time::sleep(RETRY_PAUSE).await;
-                    }
-                }
+            if !is_complete || matches!(event, WatchEvent::Gap { .. }) {
+                self.catch_up().await;
+                is_complete = true;
             }
             if let WatchEvent::Change(Change {
                 key,
@@ -100,12 +144,90 @@ impl Follower {
                 ..
             }) = event
             {
-                while let Err(error) = source.process(self, vec![(key.clone(), value.clone())]).await {
-                    beat.failed(error);
-                    tokio::time::sleep(RETRY_PAUSE).await;
+                while let Err(error) = self.take_one(key.clone(), value.clone()).await {
+                    self.pause_after(error).await;
                 }
             }
-            beat.ok();
+            self.report_progress();
+        }
+    }
+
+    async fn catch_up(&mut self) {
+        while let Err(error) = S::read_all(self).await {
+            self.pause_after(error).await;
+        }
+    }
+
+    /// Creates the events of each record, or postpones it. It fails only in an outage.
+    pub(crate) async fn take(&mut self, records: Vec<Record>) -> Result<()> {
+        if self.source.process(self.follower, records.clone()).await.is_ok() {
+            records.iter().for_each(|(key, _)| self.postponed.remove(key));
+            return Ok(());
+        }
+        // Also after what looks like an outage: together they may have exceeded a timeout of the server.
+        for (key, value) in records {
+            self.take_one(key, value).await?;
+        }
+        Ok(())
+    }
+
+    /// Like [`Self::take`], for one record.
+    pub(crate) async fn take_one(&mut self, key: String, value: Box<RawValue>) -> Result<()> {
+        match self.source.process(self.follower, vec![(key.clone(), value)]).await {
+            Ok(()) => self.postponed.remove(&key),
+            Err(error) if error.kind() == ErrorKind::Unavailable => return Err(error),
+            Err(error) => {
+                if !self.postponed.contains(&key) {
+                    match S::remember(self.follower, &key).await {
+                        Err(outage) if outage.kind() == ErrorKind::Unavailable => return Err(outage),
+                        // The key itself may be what the database rejects.
+                        Err(error) => tracing::warn!(key, %error, "a restart may forget this postponed record"),
+                        Ok(()) => {}
+                    }
+                    tracing::error!(key, %error, "the events of a record cannot be stored, and are postponed");
+                }
+                self.postponed.add(key, error, Instant::now());
+            }
+        }
+        Ok(())
+    }
+
+    async fn retry_postponed(&mut self) {
+        let started = Instant::now();
+        while let Some(key) = self.postponed.due(started).filter(|_| started.elapsed() < RETRY_TIME) {
+            match self.retry(&key).await {
+                Ok(()) => self.report_progress(),
+                Err(error) => self.postponed.add(key, error, Instant::now()),
+            }
+        }
+        if self.postponed.take_overflow() {
+            self.catch_up().await;
+            self.report_progress();
+        }
+    }
+
+    async fn retry(&mut self, key: &str) -> Result<()> {
+        let Some(found) = self.follower.kv.get(key).await.map_err(Error::internal)? else {
+            tracing::warn!(key, "a postponed record has left the KV, and is no longer retried");
+            self.postponed.remove(key);
+            return Ok(());
+        };
+        self.take_one(key.to_owned(), found.value).await
+    }
+
+    async fn pause_after(&mut self, error: Error) {
+        if !std::mem::replace(&mut self.is_waiting, true) {
+            tracing::warn!(prefix = S::PREFIX, %error, "events wait for the database or the KV");
+        }
+        self.beat.failed(error);
+        sleep(RETRY_PAUSE).await;
+    }
+
+    fn report_progress(&mut self) {
+        self.is_waiting = false;
+        match self.postponed.summary() {
+            Some(summary) => self.beat.failed(summary),
+            None => self.beat.ok(),
         }
     }
 }

@@ -35,6 +35,7 @@ mod model;
 mod monitor;
 mod operations;
 mod orders;
+mod postponed;
 mod reporting;
 mod retention;
 mod run;

@@ -22,7 +22,7 @@ use serde::Deserialize;
 use service::auth::tenant_of;
 use tokio::sync::{Mutex, watch};
 
-use crate::follow::{Follower, PAGE, Source, TRANSACTION_TIME};
+use crate::follow::{Follower, Intake, PAGE, Record, Source, TRANSACTION_TIME};
 use crate::model::events::event::Event;
 use crate::model::events::order::{LOOK_BACK, Progress, event_of, key_of_time, name_of, timestamp};
 use crate::model::events::order_step::record_at;
@@ -69,9 +69,9 @@ impl Default for OrderEvents {
 impl Source for OrderEvents {
     const PREFIX: &'static str = DELIVERY_PREFIX;
 
-    /// Reads all orders that may have new entries: those of the last day, and those that were open.
-    async fn read_all(&mut self, follower: &Follower) -> Result<()> {
-        let Follower { kv, storage, .. } = follower;
+    /// Reads all orders that may have new entries: those of the last day, and those that were open or postponed.
+    async fn read_all(intake: &mut Intake<'_, Self>) -> Result<()> {
+        let Follower { kv, storage, .. } = intake.follower;
         let db = &storage.store.db;
         let last = db.read(orders::last_step_at).await?;
         let now = storage.clock.timestamp();
@@ -82,7 +82,7 @@ impl Source for OrderEvents {
             let page = page.map_err(Error::internal)?;
             after.clone_from(&page.next);
             let records = page.into_good().map(|item| (item.key, item.value)).collect();
-            self.process(follower, records).await?;
+            intake.take(records).await?;
         }
         for id in db.read(orders::open).await? {
             let key = keys::delivery(&id);
@@ -90,14 +90,14 @@ impl Source for OrderEvents {
                 continue;
             }
             match kv.get(&key).await.map_err(Error::internal)? {
-                Some(found) => self.process(follower, vec![(key, found.value)]).await?,
+                Some(found) => intake.take_one(key, found.value).await?,
                 None => db.write(move |tx| orders::delete(tx, &id)).await?,
             }
         }
         Ok(())
     }
 
-    async fn process(&mut self, follower: &Follower, records: Vec<(String, Box<RawValue>)>) -> Result<()> {
+    async fn process(&mut self, follower: &Follower, records: Vec<Record>) -> Result<()> {
         let mut changed = Vec::new();
         for (key, record) in records {
             let (Some(id), Ok(order)) = (keys::delivery_id(&key), serde_json::from_str::<Order>(record.get())) else {
@@ -129,6 +129,15 @@ impl Source for OrderEvents {
                 }
             }
         }
+        Ok(())
+    }
+
+    async fn remember(follower: &Follower, key: &str) -> Result<()> {
+        let Some(id) = keys::delivery_id(key).map(str::to_owned) else {
+            return Ok(());
+        };
+        // Locking an unknown order stores it as open.
+        follower.storage.store.db.write(move |tx| orders::lock(tx, &id)).await?;
         Ok(())
     }
 }

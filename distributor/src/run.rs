@@ -9,6 +9,7 @@ use anyhow::Context;
 use db_service::{Location, OPTIONAL, Runtime, SecondServer, Settings};
 use jobs::lanes::CAREFUL;
 use outbound::Outbound;
+use prometheus_client::metrics::gauge::Gauge;
 use service::http::Limits;
 use service::program::Program;
 use service::{Running, Shutdown};
@@ -95,6 +96,11 @@ async fn serve(config: Config, listener: TcpListener, shutdown: Shutdown) -> any
         storage: storage.clone(),
         subscribed: interest.subscribe(),
         room: runtime.has_room(),
+        postponed: runtime.metrics.register(
+            "records_postponed",
+            "Orders and alerts whose events cannot be stored",
+            Gauge::default(),
+        ),
     };
     tasks.spawn("order events", OPTIONAL, |beat, shutdown| {
         follower.clone().run::<OrderEvents>(beat, shutdown)

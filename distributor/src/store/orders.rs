@@ -32,9 +32,9 @@ pub(crate) fn advance(tx: &mut dyn Transaction, id: &str, progress: &Progress, i
     )
 }
 
-/// The time of the newest step of any order.
+/// The time of the newest step of any order. A postponed order may have none yet.
 pub(crate) fn last_step_at(tx: &mut dyn Transaction) -> Result<Option<Timestamp>> {
-    tx.query_one("SELECT max(last_at) FROM orders_followed", &[])
+    tx.query_one("SELECT max(last_at) FROM orders_followed WHERE last_at >= 0", &[])
 }
 
 /// The ids of the orders that have not ended.
