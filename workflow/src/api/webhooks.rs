@@ -9,6 +9,7 @@ use distributor_api::destination::{ConfigurationChange, DestinationChange, NewDe
 use error::Error;
 use http::header::CONTENT_TYPE;
 use http::{HeaderMap, HeaderValue, Method};
+use outbound::BodyEnd;
 use service::http::{ApiError, Json, Warnings};
 use workflow_api::events::Webhook;
 
@@ -56,11 +57,13 @@ pub(super) async fn register(
         headers: HeaderMap::new(),
     };
     match app.client.send(sent).await {
-        Ok(reply) => {
+        Ok((_, BodyEnd::Interrupted(error))) | Err(AttemptResult::Unclear(error)) => {
+            Err(ApiError::outcome_unknown(format!("the distributor: {error}")))
+        }
+        Ok((reply, _)) => {
             let json = (CONTENT_TYPE, HeaderValue::from_static("application/json"));
             Ok((reply.status, [json], reply.body).into_response())
         }
-        Err(AttemptResult::Unclear(error)) => Err(ApiError::outcome_unknown(format!("the distributor: {error}"))),
         Err(AttemptResult::Unavailable { error, .. }) => {
             Err(ApiError::unavailable(format!("the distributor: {error}")).retry_after_sec(1))
         }
