@@ -72,7 +72,7 @@ impl Silence {
             let since = heard.busy_at_sec.unwrap_or(self.clock_sec);
             heard.busy_at_sec = (drone.status == DroneStatus::Busy).then_some(since);
             heard.has_heartbeats = drone.seen_at.is_some();
-            if drone.may_be_switched_off() {
+            if is_excused(drone) {
                 // Once resumed, it has the whole limit to start up.
                 heard.at_sec = self.clock_sec;
             }
@@ -164,6 +164,12 @@ impl Silence {
             })
             .collect()
     }
+}
+
+/// Whether `drone` may be switched off. A recall ends that only with its next report, because until then it knows of none.
+pub(crate) fn is_excused(drone: &Drone) -> bool {
+    let has_missed_recall = (drone.recall.zip(drone.seen_at)).is_some_and(|(recall, seen_at)| seen_at < recall.since);
+    drone.may_be_switched_off() || (has_missed_recall && drone.recall_cancelled().may_be_switched_off())
 }
 
 /// Whether a battery swap would explain the silence of `drone`: it has landed at a charger with its parcel.

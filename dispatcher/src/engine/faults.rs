@@ -15,7 +15,7 @@ use super::deliveries::Transition;
 use crate::control;
 use crate::fleet::{Change, DroneChange};
 use crate::policy::is_at_pickup;
-use crate::silence::is_swapping_battery;
+use crate::silence::{is_excused, is_swapping_battery};
 
 impl Engine {
     /// Updates the drones' faults after a complete scan of the fleet.
@@ -33,7 +33,7 @@ impl Engine {
             // It does not become lost, which would free its slot.
             if drone.self_reporting
                 && drone.charge_since.is_some()
-                && (drone.may_be_switched_off() || is_swapping_battery(drone))
+                && (is_excused(drone) || is_swapping_battery(drone))
                 && self.watchdog.quiet_sec(drone) > rules.drone_lost_sec
             {
                 switched_off.push((drone.id.clone(), drone.sign()));

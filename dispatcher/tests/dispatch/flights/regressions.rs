@@ -85,3 +85,8 @@ fn a_simulated_drone_turns_home_before_its_status_shows_it() {
     clean(18, Options::default());
     clean(49, Options::default());
 }
+
+#[test]
+fn a_recall_does_not_lose_a_drone_that_is_switched_off() {
+    clean(1_337_558_195, Options::default());
+}
