@@ -37,7 +37,8 @@ pub(crate) fn padded(text: &str) -> String {
     } else {
         ("the white space", "remove it")
     };
-    format!("{} becomes a text that includes {space}; {advice}", quoted(text))
+    let text = shorten::to_chars(text, QUOTED_MAX);
+    format!("{text:?} becomes a text that includes {space}; {advice}")
 }
 
 /// A finding outside the steps, without a position.

@@ -8,7 +8,7 @@ use super::fields::Fields;
 use super::findings::{Reported, Result};
 use crate::definition::Source;
 use crate::inputs::Shape;
-use crate::read::{Pointer, is_in_name};
+use crate::read::{Pointer, is_in_name, spaces};
 use crate::wording::{padded, quoted, suggestion};
 
 /// Most names that an error lists.
@@ -103,7 +103,8 @@ impl Site<'_> {
         let parsed = Condition::stored(text);
         if let Some(defect) = parsed.defect() {
             let (word, hint) = foreign_operator(text).unwrap_or_default();
-            reject(&[word.to_owned()], format!("{defect}{hint}"));
+            let space = spaces::hint(text, |text| Condition::stored(text).defect().is_none()).unwrap_or_default();
+            reject(&[word.to_owned()], format!("{defect}{hint}{space}"));
             return Vec::new();
         }
         let mut paths = parsed.paths();

@@ -3,7 +3,7 @@
 mod json;
 mod positions;
 mod scalar;
-mod spaces;
+pub(crate) mod spaces;
 #[cfg(test)]
 mod tests;
 mod yaml;

@@ -12,6 +12,16 @@ fn is_false_space(letter: char) -> bool {
     !letter.is_ascii() && (letter.is_whitespace() || ZERO_WIDTH.contains(&letter))
 }
 
+fn repaired(text: &str) -> String {
+    text.replace(ZERO_WIDTH, "").replace(is_false_space, " ")
+}
+
+/// The end of an error about `text`, if it would be valid without its false spaces.
+pub(crate) fn hint(text: &str, is_valid: impl Fn(&str) -> bool) -> Option<String> {
+    let letter = text.chars().find(|letter| is_false_space(*letter))?;
+    is_valid(&repaired(text)).then(|| format!("; it has {}", advice(letter)))
+}
+
 /// Names the character, and says what to do.
 pub(super) fn advice(letter: char) -> String {
     let code = format!("U+{:04X}", u32::from(letter));
@@ -40,8 +50,7 @@ pub(super) fn read_with(read: fn(String) -> Result<Located, Finding>, text: Stri
         return read(text);
     };
     read(text.clone()).map_err(|error| {
-        let repaired = text.replace(ZERO_WIDTH, "").replace(is_false_space, " ");
-        if read(repaired).is_err_and(|remaining| remaining.line <= error.line) {
+        if read(repaired(&text)).is_err_and(|remaining| remaining.line <= error.line) {
             return error;
         }
         // A parser may notice it some lines later.

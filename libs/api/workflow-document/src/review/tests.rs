@@ -387,7 +387,12 @@ fn a_rejection_begins_with_the_no_break_space_that_caused_it() {
     let each = text
         .match_indices(' ')
         .map(|(at, _)| format!("{}\u{A0}{}", &text[..at], &text[at + 1..]));
-    for text in each.chain([text.replace("  ", "\u{A0}\u{A0}"), text.replace(' ', "\u{A0}")]) {
+    let in_expression = format!("{text}    condition: input.a\u{A0}and input.b");
+    for text in each.chain([
+        in_expression,
+        text.replace("  ", "\u{A0}\u{A0}"),
+        text.replace(' ', "\u{A0}"),
+    ]) {
         let message = match read(&text) {
             Ok(located) => {
                 let review = Review::new(&located.json, Some(&located.positions), Source::Definition);
