@@ -1,17 +1,21 @@
 """The services' own database rejects an event, has another encoding than UTF-8, or limits the time of transactions."""
 
 import contextlib
+import http.server
 import json
 import os
 import shutil
 import socket
 import sqlite3
 import subprocess
+import threading
 import time
 import urllib.request
 import uuid
-from concurrent.futures import ThreadPoolExecutor
+from collections.abc import Callable, Iterator
+from concurrent.futures import Future, ThreadPoolExecutor
 from pathlib import Path
+from typing import Any
 
 import psycopg
 import pytest
@@ -20,15 +24,19 @@ from processes import TIMEOUT_SEC, running, running_kv, running_postgres, status
 
 from distributor import Distributor
 
+Service = Callable[..., contextlib.AbstractContextManager[Distributor]]
+
+RESULT = {"text": "Müller: 5 € ✓ 🚁"}
+
 
 @pytest.fixture
-def kv(programs, tmp_path):
+def kv(programs: Path, tmp_path: Path) -> Iterator[str]:
     with running_kv(programs, tmp_path) as address:
         yield address
 
 
 @pytest.fixture
-def nobody():
+def nobody() -> Iterator[str]:
     """An address that accepts no connection."""
     with socket.socket() as reserved:
         reserved.bind(("127.0.0.1", 0))
@@ -36,9 +44,9 @@ def nobody():
 
 
 @pytest.fixture
-def service(programs, tmp_path, kv):
+def service(programs: Path, tmp_path: Path, kv: str) -> Service:
     @contextlib.contextmanager
-    def started(name, **settings):
+    def started(name: str, **settings: str) -> Iterator[Distributor]:
         settings |= {"DB_FILE": str(tmp_path / "service.db"), "SECRETS_KEY_FILE": str(tmp_path / "key")}
         settings |= {"KV_URL": f"http://{kv}", "STAFF_NETS": "127.0.0.0/8"}
         with running(programs / name, tmp_path, settings) as address:
@@ -47,30 +55,30 @@ def service(programs, tmp_path, kv):
     return started
 
 
-def sql(url, statement):
+def sql(url: str, statement: str) -> object:
     with psycopg.connect(url, autocommit=True) as database:
         cursor = database.execute(statement)
         return cursor.fetchall() if cursor.description else None
 
 
-def new_database(server, encoding="UTF8"):
+def new_database(server: str, encoding: str = "UTF8") -> str:
     name = f"test_{uuid.uuid4().hex}"
     sql(server, f"CREATE DATABASE {name} ENCODING '{encoding}' LOCALE 'C' TEMPLATE template0")
     return f"{server.rpartition('/')[0]}/{name}"
 
 
-def fetch(client, path, body=None):
+def fetch(client: Distributor, path: str, body: object = None) -> str:
     data = None if body is None else json.dumps(body).encode()
     request = urllib.request.Request(f"http://{client.address}{path}", data, {"content-type": "application/json"})
     with urllib.request.urlopen(request, timeout=TIMEOUT_SEC) as response:
-        return response.read().decode()
+        return str(response.read().decode())
 
 
-def check_error(client, name):
+def check_error(client: Distributor, name: str) -> str:
     return json.loads(fetch(client, "/ready"))["checks"][name]["error"] or ""
 
 
-def wait_for_messages(client, references):
+def wait_for_messages(client: Distributor, references: list[str]) -> None:
     client.wait(
         "/messages",
         lambda found: sorted(each.get("reference") or "" for each in found["messages"]) == references,
@@ -78,12 +86,14 @@ def wait_for_messages(client, references):
 
 
 @pytest.mark.parametrize("database", ["sqlite", "postgresql"])
-def test_a_rejected_order_is_postponed_until_the_database_is_repaired(database, request, service, tmp_path, nobody):
+def test_a_rejected_order_is_postponed_until_the_database_is_repaired(
+    database: str, request: pytest.FixtureRequest, service: Service, tmp_path: Path, nobody: str
+) -> None:
     settings = {}
     if database == "postgresql":
         settings["DATABASE_URL"] = new_database(request.getfixturevalue("postgres_url"))
 
-    def administer(on_sqlite, on_postgres):
+    def administer(on_sqlite: str, on_postgres: str) -> None:
         if settings:
             sql(settings["DATABASE_URL"], f"ALTER TABLE distributor.distribution_jobs {on_postgres}")
             return
@@ -100,7 +110,7 @@ def test_a_rejected_order_is_postponed_until_the_database_is_repaired(database, 
         bad = client.place_order("pending", "cancelled", reference="bad")
         client.place_order("pending", reference="one")
         wait_for_messages(client, ["one"])
-        assert client.log.read_text().count(bad) == 1
+        assert sum("postponed" in line and bad in line for line in client.log.read_text().splitlines()) == 1
 
     # After a restart, the rejected order shares a page with this one.
     client.place_order("pending", reference="two")
@@ -114,7 +124,9 @@ def test_a_rejected_order_is_postponed_until_the_database_is_repaired(database, 
         assert "distributor_records_postponed 0\n" in fetch(client, "/metrics")
 
 
-def test_orders_and_alerts_outside_latin1_do_not_stop_the_others(service, postgres_url, kv, nobody):
+def test_orders_and_alerts_outside_latin1_do_not_stop_the_others(
+    service: Service, postgres_url: str, kv: str, nobody: str
+) -> None:
     with service("distributor", DATABASE_URL=new_database(postgres_url, "LATIN1")) as client:
         client.register("shop", "REST", f"http://{nobody}/", events=["delivery_*", "alert_*"])
         for number, text in enumerate(["5 €", "Müller"]):
@@ -128,8 +140,8 @@ def test_orders_and_alerts_outside_latin1_do_not_stop_the_others(service, postgr
 
 
 @pytest.mark.parametrize("name", ["distributor", "workflow"])
-def test_latin1_causes_a_warning_and_a_clear_rejection(name, service, postgres_url):
-    def send(text):
+def test_latin1_causes_a_warning_and_a_clear_rejection(name: str, service: Service, postgres_url: str) -> None:
+    def send(text: str) -> tuple[int, Any]:
         if name == "workflow":
             return client.request("POST", "/events", {"event": "paid", "key": text})
         return client.request("POST", "/distribution/submit", {"data_type": "paid", "payload": {"reference": text}})
@@ -142,22 +154,59 @@ def test_latin1_causes_a_warning_and_a_clear_rejection(name, service, postgres_u
         assert "encoding is LATIN1" in client.log.read_text()
 
 
-def test_the_archive_leaves_out_only_the_order_that_latin1_cannot_hold(service, postgres_url, nobody):
+class Shop(http.server.BaseHTTPRequestHandler):
+    def do_POST(self) -> None:
+        self.rfile.read(int(self.headers["content-length"]))
+        self.send_response(200)
+        self.send_header("content-type", "application/json")
+        self.end_headers()
+        self.wfile.write(json.dumps(RESULT, ensure_ascii=False).encode())
+
+
+@pytest.fixture
+def shop() -> Iterator[str]:
+    with http.server.HTTPServer(("127.0.0.1", 0), Shop) as server:
+        threading.Thread(target=server.serve_forever).start()
+        yield f"http://127.0.0.1:{server.server_port}"
+        server.shutdown()
+
+
+@pytest.mark.parametrize("encoding", ["LATIN1", "WIN1252"])
+def test_a_response_outside_the_encoding_is_recorded(
+    encoding: str, service: Service, postgres_url: str, shop: str
+) -> None:
+    url = new_database(postgres_url, encoding)
+    with service("distributor", DATABASE_URL=url) as client:
+        client.register("shop", "REST", shop)
+        distribution = client.submit("shop", {"n": 1})
+        assert client.ended(distribution)["status"] == "completed"
+        assert "Müller" in client.first_attempt(distribution)["response_body"]
+    with service("workflow", DATABASE_URL=url, SERVICES=f"shop={shop}") as client:
+        steps = [{"id": "pay", "service": "shop", "action": "POST pay", "parameters": {"n": 1}}]
+        started = client.post("/workflows", {"id": "pay", "steps": steps, "output": "${steps.pay.result}"})
+        ended = client.wait(f"/workflows/{started['workflow_id']}", lambda found: found["status"] == "completed")
+        assert ended["output"] == RESULT
+
+
+def test_the_archive_leaves_out_only_the_order_that_latin1_cannot_hold(
+    service: Service, postgres_url: str, nobody: str
+) -> None:
     url = new_database(postgres_url, "LATIN1")
     with service("gateway", ARCHIVE_URL=url, RABBIT_URL=f"amqp://{nobody}/%2f") as client:
         bad = client.place_order("pending", "delivered", timestamp=time.time(), reference="5 €")
         client.place_order("pending", "delivered", timestamp=time.time(), reference="Müller")
 
-        def archived():
+        def archived() -> object:
             with contextlib.suppress(psycopg.errors.UndefinedTable):
                 return sql(url, "SELECT record->>'reference' FROM public.deliveries")
+            return None
 
         assert wait_for("an order is archived", archived) == [("Müller",)]
         wait_for("the log names the other one", lambda: bad in client.log.read_text())
 
 
 @pytest.fixture(scope="module")
-def recent_postgres():
+def recent_postgres() -> Iterator[str]:
     """A server that has `transaction_timeout`."""
     require(shutil.which("micromamba"), "micromamba")
     # Under root the server runs as another user, who cannot read root's home.
@@ -172,11 +221,13 @@ def recent_postgres():
     ("name", "path", "table"),
     [("distributor", "distribution", "callback_secrets"), ("workflow", "workflows", "secrets")],
 )
-def test_a_backup_outlasts_the_timeouts_of_the_server(name, path, table, service, recent_postgres):
+def test_a_backup_outlasts_the_timeouts_of_the_server(
+    name: str, path: str, table: str, service: Service, recent_postgres: str
+) -> None:
     url = new_database(recent_postgres)
     backup = f"/api/v1/{path}/backup"
 
-    def wait_until_overdue(request):
+    def wait_until_overdue(request: Future[str]) -> None:
         query = f"""SELECT 1 FROM pg_stat_activity WHERE application_name = '{name}' AND wait_event_type = 'Lock'
                     AND xact_start < now() - interval '1.5 s'"""
         wait_for("the timeouts have passed", lambda: request.done() or sql(recent_postgres, query))

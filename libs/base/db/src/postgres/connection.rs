@@ -1,10 +1,12 @@
 //! One connection and its transactions. The thread that waits for a reply also drives the connection's I/O. A separate task would
 //! add two thread switches, which cost more than most statements take on the server.
 
+use std::borrow::Cow;
 use std::collections::HashMap;
 use std::future::ready;
 use std::mem::take;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::{FusedFuture, try_join_all};
@@ -12,6 +14,7 @@ use futures_util::try_join;
 use tokio::runtime::Handle;
 use tokio_postgres::{Client, Error, SimpleQueryMessage, Statement};
 
+use super::charset::Charset;
 use super::errors::{db_error, is_disconnect, is_read_only};
 use super::values::{parameters, rows};
 use crate::call::{Access, Call};
@@ -107,6 +110,8 @@ impl Io {
 
 /// What the transactions of a connection need.
 pub(super) struct Session {
+    /// `None` unless the database has a single-byte encoding.
+    pub(super) charset: Option<Arc<Charset>>,
     /// The statements that follow the start of each transaction behind a pooler. `None` on a direct connection.
     pub(super) local_settings: Option<String>,
     /// `None` if the server has no advisory locks.
@@ -162,6 +167,7 @@ impl Connection {
             io: &mut self.traffic.io,
             statements: &mut self.statements,
             access,
+            charset: self.session.charset.as_deref().filter(|_| access == Access::Record),
             is_pooled: self.session.local_settings.is_some(),
             begin: Some(begin),
             unsent: Vec::new(),
@@ -190,6 +196,8 @@ pub(super) struct Open<'a> {
     io: &'a mut Io,
     statements: &'a mut HashMap<String, Statement>,
     access: Access,
+    /// Set if characters outside it are to be escaped.
+    charset: Option<&'a Charset>,
     is_pooled: bool,
     /// The statements that start the transaction. `None` once they are sent.
     begin: Option<String>,
@@ -298,6 +306,13 @@ impl Open<'_> {
         self.seen(checked)
     }
 
+    fn encodable<'v>(&self, values: &'v [Value]) -> Cow<'v, [Value]> {
+        match self.charset {
+            Some(charset) => values.iter().map(|value| charset.escape(value)).collect(),
+            None => Cow::Borrowed(values),
+        }
+    }
+
     fn prepare(&mut self, sql: &str) -> Result<Statement, DbError> {
         if let Some(statement) = self.statements.get(sql) {
             return Ok(statement.clone());
@@ -318,19 +333,19 @@ impl Open<'_> {
 
 impl Transaction for Open<'_> {
     fn query(&mut self, sql: &str, values: &[Value]) -> Result<Vec<Row>, DbError> {
-        let statement = self.prepare(sql)?;
-        let found = self.wait(self.client.query(&statement, &parameters(values)))?;
+        let (statement, values) = (self.prepare(sql)?, self.encodable(values));
+        let found = self.wait(self.client.query(&statement, &parameters(&values)))?;
         self.seen(rows(&found))
     }
 
     fn execute(&mut self, sql: &str, values: &[Value]) -> Result<u64, DbError> {
-        let statement = self.prepare(sql)?;
-        self.wait(self.client.execute(&statement, &parameters(values)))
+        let (statement, values) = (self.prepare(sql)?, self.encodable(values));
+        self.wait(self.client.execute(&statement, &parameters(&values)))
     }
 
     fn send(&mut self, sql: &str, values: &[Value]) -> Result<(), DbError> {
-        let statement = self.prepare(sql)?;
-        self.unsent.push((statement, values.to_vec()));
+        let (statement, values) = (self.prepare(sql)?, self.encodable(values));
+        self.unsent.push((statement, values.into_owned()));
         if self.unsent.len() < UNSENT_MAX {
             return Ok(());
         }

@@ -5,6 +5,7 @@
 //! which is how it is recognised; behind one, each transaction makes its own settings.
 
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures_util::FutureExt;
@@ -14,6 +15,7 @@ use tokio_postgres::config::TargetSessionAttrs;
 use tokio_postgres::{Config, Error};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
+use super::charset::Charset;
 use super::connection::{Connection, Session, Traffic};
 use super::errors::{db_error, has_class};
 use super::url::ServerUrl;
@@ -46,6 +48,8 @@ pub(super) struct Connector {
     rejects_options: AtomicBool,
     /// Some distributed databases have none.
     pub(super) has_advisory_locks: AtomicBool,
+    /// Set at start if the database has a single-byte encoding.
+    pub(super) charset: OnceLock<Arc<Charset>>,
 }
 
 impl Connector {
@@ -74,6 +78,7 @@ impl Connector {
             tls: MakeRustlsConnect::new(tls),
             rejects_options: AtomicBool::new(false),
             has_advisory_locks: AtomicBool::new(false),
+            charset: OnceLock::new(),
         }
     }
 
@@ -99,6 +104,7 @@ impl Connector {
         let is_direct = traffic.ask(&format!("SELECT current_setting('{DIRECT}', true) = 'on'"))?;
         let set_local = |(name, value): (&str, String)| format!("; SET LOCAL {name} TO {value}");
         let session = Session {
+            charset: self.charset.get().cloned(),
             local_settings: (!is_direct).then(|| self.settings().into_iter().map(set_local).collect()),
             results_lock_id: self
                 .has_advisory_locks

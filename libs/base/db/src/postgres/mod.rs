@@ -3,6 +3,7 @@
 //! A transaction is retried after a broken connection or a conflict: a deadlock, or a row that another transaction inserted
 //! first. The retry sees that row. A server that has turned read-only is left for the next one that the URL names.
 
+mod charset;
 mod connection;
 mod connector;
 mod errors;

@@ -1,9 +1,13 @@
 //! Creates the schema and migrates its tables, asking for no privilege that is not needed.
 
+use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use anyhow::{anyhow, bail};
 
+use super::charset::Charset;
+use super::connection::Connection;
 use super::connector::{Connector, LOCK_CLASS};
 use crate::call::Access;
 use crate::error::DbError;
@@ -19,9 +23,9 @@ pub(super) fn migrate(connector: &Connector, tables: Migrations) -> anyhow::Resu
         probed => probed.is_ok(),
     };
     connector.has_advisory_locks.store(has_locks, Ordering::Relaxed);
+    check_encoding(connector, &mut connection)?;
 
     let mut open = connection.begin(Access::Read);
-    warn_of_encoding(&mut open, connector.schema)?;
     let are_done = tables.are_done(&mut open) == Ok(true);
     if open.end(false).is_ok() && are_done {
         return Ok(());
@@ -39,18 +43,37 @@ pub(super) fn migrate(connector: &Connector, tables: Migrations) -> anyhow::Resu
     Ok(())
 }
 
-/// It is no error, because a database that is in use must still open.
-fn warn_of_encoding(tx: &mut dyn Transaction, schema: &str) -> Result<(), DbError> {
-    let encoding: String = tx.query_one("SELECT current_setting('server_encoding')", &[])?;
+/// Warns of an encoding that lacks characters, and learns which it has. It is no error: a database that is in use must still open.
+fn check_encoding(connector: &Connector, connection: &mut Connection) -> Result<(), DbError> {
+    let encoding = read_text(connection, "SELECT current_setting('server_encoding')")?;
     // SQL_ASCII stores any bytes unconverted.
-    if !matches!(encoding.as_str(), "UTF8" | "SQL_ASCII") {
-        tracing::warn!(
-            schema,
-            "the database's encoding is {encoding}, so texts with other characters cannot be stored; \
-             move the data to a database made with `CREATE DATABASE <name> ENCODING 'UTF8' LOCALE 'C' TEMPLATE template0`"
-        );
+    if matches!(encoding.as_str(), "UTF8" | "SQL_ASCII") {
+        return Ok(());
     }
+    tracing::warn!(
+        schema = connector.schema,
+        "the database's encoding is {encoding}, so texts with other characters cannot be stored; \
+         move the data to a database made with `CREATE DATABASE <name> ENCODING 'UTF8' LOCALE 'C' TEMPLATE template0`"
+    );
+    let mut letters = BTreeSet::new();
+    for byte in 0x80..=u8::MAX {
+        match read_text(connection, &format!("SELECT chr({byte})")) {
+            Ok(letter) => letters.extend(letter.chars()),
+            // The encoding does not use this byte.
+            Err(error) if error.is_not_encodable() => {}
+            Err(error) if error.is_transient() => return Err(error),
+            // `chr` cannot list a multi-byte encoding.
+            Err(_) => return Ok(()),
+        }
+    }
+    connector.charset.get_or_init(|| Arc::new(Charset(letters)));
     Ok(())
+}
+
+fn read_text(connection: &mut Connection, sql: &str) -> Result<String, DbError> {
+    let mut open = connection.begin(Access::Read);
+    let text = <dyn Transaction>::query_one(&mut open, sql, &[]);
+    open.end(false).and(text)
 }
 
 /// Creates the schema if it is missing. `CREATE SCHEMA IF NOT EXISTS` would need a privilege on the database even if it exists.
