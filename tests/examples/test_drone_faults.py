@@ -33,6 +33,12 @@ def report_with(drone: Drone, **fields: Any) -> Any:
     return drone.town.system.call("POST", f"/drones/{drone.id}/report", body)
 
 
+def loaded(drone: Drone, destination: float) -> Callable[[], Any]:
+    order = drone.town.order(drone.place, destination)
+    report_until(lambda: drone.goal["action"] == "deliver", drone)
+    return order
+
+
 def interruptions(town: Town) -> list[tuple[str, str]]:
     alerts = town.system.call("GET", "/alerts?kind=mission_interrupted")["items"]
     return [(alert["drone_id"], alert["detail"]) for alert in alerts]
@@ -73,8 +79,8 @@ def test_a_battery_that_stops_at_92_percent_alerts_and_flies(town: Town) -> None
 
 
 def test_a_far_position_counts_only_when_it_is_repeated(town: Town) -> None:
-    drone, order = Drone(town, "glitch", 1), town.order(1, 8)
-    report_until(lambda: drone.goal["action"] == "deliver", drone)
+    drone = Drone(town, "glitch", 1)
+    order = loaded(drone, destination=8)
     response = report_with(drone, pos=point(4001))
     assert response["goal"] == drone.goal
     assert "4000 km from the last position" in response["warnings"][0]
@@ -96,20 +102,26 @@ def test_without_orders_a_drone_stays_at_its_charger_after_one_trip(town: Town) 
     assert drone.report()["waypoints"] == []
 
 
+@IMPATIENT
 def test_a_battery_swap_loses_neither_drone_nor_parcel(town: Town) -> None:
-    drone, order = Drone(town, "swapped", 1), town.order(1, -10)
-    report_until(lambda: drone.goal["action"] == "deliver", drone)
-    drone.place, drone.battery = 0, 12
-    assert drone.report()["action"] == "charge"
-    town.system.call("PUT", "/drones/swapped/out-of-service", {"reason": "battery swap"})
+    orders = []
+    at_charger, in_field = Drone(town, "at-charger", 1), Drone(town, "in-field", 1)
+    for drone, place, battery, action in ((at_charger, 0, 12, "charge"), (in_field, -3, 2, "hold")):
+        orders.append(loaded(drone, destination=-10))
+        drone.place, drone.battery = place, battery
+        assert drone.report()["action"] == action
+    town.system.call("PUT", "/drones/in-field/out-of-service", {"reason": "battery swap"})
+    in_field.report()
     # It falls silent later, so its loss shows that the limit has passed.
     witness = Drone(town, "witness", 4)
     witness.report()
     report_until(lambda: witness.record()["status"] == "lost", Drone(town, "other", 5))
-    assert (drone.record()["status"], order()["status"]) == ("charging", "in_flight")
-    drone.battery = 100
-    town.system.call("DELETE", "/drones/swapped/out-of-service")
-    drone.fly_until(lambda: order()["status"] == "delivered")
+    assert [drone.record()["status"] for drone in (at_charger, in_field)].count("lost") == 0
+    assert not in_field.record().get("silent")
+    at_charger.battery = in_field.battery = 100
+    at_charger.fly_until(lambda: orders[0]()["status"] == "delivered")
+    town.system.call("DELETE", "/drones/in-field/out-of-service")
+    in_field.fly_until(lambda: orders[1]()["status"] == "delivered")
 
 
 @IMPATIENT

@@ -1,7 +1,7 @@
 //! What a gateway knows of one drone: its state, when it last reported, and the forbidden places that it was seen in.
 
 use domain::control::OutOfService;
-use domain::drone::{DroneStatus, HEARTBEAT_SEC};
+use domain::drone::{Drone, DroneStatus, HEARTBEAT_SEC};
 use domain::faults::{FAULTS_FIELD, Faults};
 use domain::geo::Point;
 use domain::mission::Trouble;
@@ -36,6 +36,8 @@ pub(super) struct State {
     pub(super) trouble: Option<Trouble>,
     pub(super) faults: Faults,
     landed: Option<bool>,
+    /// The dispatcher does not miss it.
+    may_be_switched_off: bool,
     pub(super) current_delivery: Option<String>,
     /// Why the record is no valid report.
     pub(super) telemetry_error: Option<String>,
@@ -101,6 +103,9 @@ impl State {
             trouble: field(record, "trouble"),
             faults: field(record, FAULTS_FIELD).unwrap_or_default(),
             landed: field(record, "landed"),
+            may_be_switched_off: record.contains_key("out_of_service")
+                && Drone::from_fields(field(record, "id").unwrap_or_default(), record)
+                    .is_ok_and(|drone| drone.may_be_switched_off()),
             current_delivery: field(record, "current_delivery"),
             telemetry_error: field(record, ERROR_FIELD),
             sign: Sign {
@@ -204,7 +209,7 @@ impl Contact {
     }
 
     fn is_on_ground(&self) -> bool {
-        self.state.landed.unwrap_or(self.sign.at_charge)
+        self.state.may_be_switched_off || self.state.landed.unwrap_or(self.sign.at_charge)
     }
 
     fn note_report(&mut self, now: Now) {
@@ -213,7 +218,7 @@ impl Contact {
 
     fn update_expectation(&mut self, now: Now) {
         let is_expected = match self.state.status {
-            Some(DroneStatus::Busy) => true,
+            Some(DroneStatus::Busy) => !self.state.may_be_switched_off,
             // The dispatcher does not miss a standing drone without heartbeats either. One that is out of service may be switched off.
             Some(DroneStatus::Idle | DroneStatus::Charging | DroneStatus::Retiring) => {
                 self.sign.seen_at.is_some() && !(self.state.out_of_service.is_some() && self.is_on_ground())
