@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from one_process import wait_for
 from scripted_drone import BATTERY_PER_KM, Drone, Place, Town, corners, point
-from small_system import WAIT_SEC, System
+from small_system import WAIT_SEC, System, request
 
 SETTINGS = {"AUTOSCALE_DISABLED": "1", "BATTERY_PER_KM": str(BATTERY_PER_KM), "TIME_SCALE": "1"}
 
@@ -84,6 +84,8 @@ def test_a_short_closure_of_the_depot_is_waited_for_there(town: Town, chargers: 
     hovering, landed = Drone(town, "a", place=3j, battery=60), Drone(town, "b", place=0.4, battery=20)
     assert wait_for(lambda: hovering.report()["action"] == "pick_up", WAIT_SEC, 0.02)
     announce_closure(town)
+    from_depot = {"origin": point(0), "destination": point(3), "weight": 1}
+    assert "or a not_before after" in request("POST", f"{town.system.lb}/deliveries", from_depot).text
     assert report(landed, landed=True)["waypoints"] == [point(0)]
     assert report(hovering, landed=False)["waypoints"] == [point(0)]
 

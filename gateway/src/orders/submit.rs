@@ -26,7 +26,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use domain::delivery::{Delivery, OpenEntry};
 use domain::events::DeliveryRequest;
 use domain::keys;
-use domain::order::NewOrder;
+use domain::order::{NewOrder, due_at};
 use error::Outcome;
 use futures_util::future::BoxFuture;
 use http::HeaderMap;
@@ -189,8 +189,20 @@ fn check_allowed(app: &App, order: &NewOrder) -> Result<(), ApiError> {
     let zones = app.zones.known();
     order
         .check_exchanged(&zones.bounds)
-        .and_then(|()| order.check_no_fly_when_due(&zones.no_fly, app.now()))
         .map_err(|error| ApiError::invalid(error.to_string()).with_field(error.field))?;
+    order.check_no_fly_when_due(&zones.no_fly, app.now()).map_err(|error| {
+        let due = due_at(app.now(), order.not_before);
+        let is_temporary = [order.origin, order.destination]
+            .into_iter()
+            .filter_map(|end| zones.no_fly.zone_in_force_at(end, due))
+            .all(|index| !zones.no_fly.zones()[index].is_permanent());
+        let alternative = if is_temporary {
+            ", or a not_before after the zone has ended"
+        } else {
+            ""
+        };
+        ApiError::invalid(format!("{error}{alternative}")).with_field(error.field)
+    })?;
     app.weight_limit.check(order.weight)
 }
 
