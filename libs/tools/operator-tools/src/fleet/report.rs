@@ -51,6 +51,13 @@ pub(super) fn drone(drone: &DroneState) -> String {
             Some(at) => format!("recalled to the charger at {:.5},{:.5}", at.lat, at.lon),
             None => "recalled to the nearest charger".to_owned(),
         });
+        if drone
+            .out_of_service
+            .as_ref()
+            .is_some_and(|stop| stop.since > recall.since)
+        {
+            parts.push("unless the later stop holds it on the ground".to_owned());
+        }
     }
     parts.push(match &drone.out_of_service {
         None => "in service".to_owned(),
