@@ -1,4 +1,4 @@
-"""A published zone outside the area is avoided when a later change leads routes there. `Drone.step` checks each move."""
+"""A published zone outside the area is avoided when a later change leads routes there."""
 
 import json
 import subprocess
@@ -6,7 +6,7 @@ import subprocess
 import pytest
 from one_process import PROGRAM
 from scripted_drone import BATTERY_PER_KM, Drone, Town, corners, point
-from small_system import WAIT_SEC
+from small_system import WAIT_SEC, System
 
 SETTINGS = {"AUTOSCALE_DISABLED": "1", "BATTERY_PER_KM": str(BATTERY_PER_KM)}
 PRISON = (3 - 4j, 4 - 3j)
@@ -18,19 +18,19 @@ SET_HANGAR = (["set", "--chargers", "-"], {"chargers": [{"pos": point(HANGAR)}]}
 
 
 @pytest.fixture
-def town(system):
+def town(system: System) -> Town:
     town = Town(system)
     town.build(chargers=[-3 + 4j], area=corners((-5 - 5j, 5 + 5j)))
     town.set_zones(PRISON, AIRPORT)
     return town
 
 
-def city(town, words, document):
-    command = [PROGRAM, "city", *words, "--url", town.system.lb]
+def city(town: Town, words: list[str], document: object) -> str:
+    command = [str(PROGRAM), "city", *words, "--url", town.system.lb]
     return subprocess.check_output(command, input=json.dumps(document), text=True, timeout=WAIT_SEC)
 
 
-def test_a_detour_around_an_added_zone_avoids_the_airport(town):
+def test_a_detour_around_an_added_zone_avoids_the_airport(town: Town) -> None:
     assert "Warning" not in city(town, *ADD_FIRE)
     town.zones += (FIRE,)
     drone = Drone(town, "a", -3 + 4j)
@@ -39,7 +39,7 @@ def test_a_detour_around_an_added_zone_avoids_the_airport(town):
     drone.fly_until(lambda: order()["status"] == "delivered")
 
 
-def test_the_way_from_a_new_charger_avoids_the_airport(town):
+def test_the_way_from_a_new_charger_avoids_the_airport(town: Town) -> None:
     assert "Warning" not in city(town, *SET_HANGAR)
     drone = Drone(town, "a", HANGAR)
     drone.report()
@@ -49,7 +49,7 @@ def test_the_way_from_a_new_charger_avoids_the_airport(town):
     drone.fly_until(lambda: abs(drone.place - HANGAR) < 0.1)
 
 
-def test_a_city_that_lacks_the_airport_and_a_removal_get_warnings(town):
+def test_a_city_that_lacks_the_airport_and_a_removal_get_warnings(town: Town) -> None:
     released = town.system.call("GET", "/zones")
     released.pop("no_fly_known_within", None)
     released["no_fly"] = released["no_fly"][:1]
