@@ -1,4 +1,4 @@
-"""Webhooks and workflows against web frameworks that others wrote: the manual's examples, and the table of responses."""
+"""Webhooks and workflows against other people's web frameworks: the manual's examples, and the table of responses."""
 
 import contextlib
 import dataclasses

@@ -248,7 +248,7 @@ impl Worker {
         let result = if request.calls_back && reply.status == StatusCode::ACCEPTED {
             AttemptResult::Accepted
         } else if matches!(purpose, Purpose::Undo(_)) {
-            classify_undo(&method, &reply, &end, request.empty_value.as_deref())
+            classify_undo(&method, &reply, &end)
         } else {
             classify(&method, &reply, &end)
         };
@@ -429,6 +429,7 @@ fn notify_outcome(job: &Job, result: &AttemptResult) -> Outcome {
         },
         // The distributor never redirects, so something else has responded.
         AttemptResult::Redirected(error)
+        | AttemptResult::NothingToUndo(error)
         | AttemptResult::MaybeRejected(error)
         | AttemptResult::Conflict(error)
         | AttemptResult::Failed(error)

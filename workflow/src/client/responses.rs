@@ -79,13 +79,10 @@ pub(crate) fn classify(method: &Method, reply: &Reply, end: &BodyEnd) -> Attempt
     }
 }
 
-/// Like [`classify`], for an undo. A resource that does not exist needs none, unless `empty_value` may have been its id.
-pub(crate) fn classify_undo(method: &Method, reply: &Reply, end: &BodyEnd, empty_value: Option<&str>) -> AttemptResult {
-    match (Meaning::of(method, reply.status).class, empty_value) {
-        (Class::NotFound | Class::Gone, None) => AttemptResult::Done(Json::Null),
-        (Class::NotFound | Class::Gone, Some(path)) => {
-            AttemptResult::Rejected(format!("{}, perhaps because {path} is empty", reply.status_text()))
-        }
+/// Like [`classify`], for an undo.
+pub(crate) fn classify_undo(method: &Method, reply: &Reply, end: &BodyEnd) -> AttemptResult {
+    match Meaning::of(method, reply.status).class {
+        Class::NotFound | Class::Gone => AttemptResult::NothingToUndo(reply.status_text()),
         _ => classify(method, reply, end),
     }
 }

@@ -13,7 +13,7 @@ use workflow_document::definition::{DELAY_DEFAULT, Definition, Kind, MAX_DELAY_D
 
 use super::evaluate::warning_text;
 use super::event::{CallPlan, CallResult, Event, Purpose};
-use super::readers::is_result_needed;
+use super::readers::{empty_undo_value, is_result_needed, is_result_read};
 use super::state::State;
 
 /// Services remember idempotency keys for a day. After that, a repetition could take effect once more.
@@ -31,6 +31,8 @@ pub(crate) enum AttemptResult {
     Redirected(String),
     /// It was done, but the body did not arrive completely.
     Incomplete(String),
+    /// The service does not know the resource that an undo names.
+    NothingToUndo(String),
     /// It was done, but the result cannot be used.
     Unusable(String),
     /// The service has begun, and will call back.
@@ -59,7 +61,7 @@ impl AttemptResult {
     /// What went wrong with an attempt that was made.
     pub(crate) fn error(&self) -> Option<&str> {
         match self {
-            Self::Done(_) | Self::Redirected(_) | Self::Accepted | Self::Expired => None,
+            Self::Done(_) | Self::Redirected(_) | Self::NothingToUndo(_) | Self::Accepted | Self::Expired => None,
             Self::Unusable(error)
             | Self::Incomplete(error)
             | Self::Rejected(error)
@@ -121,6 +123,11 @@ pub(crate) struct Decision {
 }
 
 impl Decision {
+    fn lacks_result(plan: &CallPlan, why: &str) -> Self {
+        let error = format!("it was done, but its result is needed and did not arrive: {why}");
+        Self::end(plan, CallResult::Unusable(error))
+    }
+
     fn end(plan: &CallPlan, result: CallResult) -> Self {
         Self {
             events: vec![Event::CallEnded(plan.job, result)],
@@ -163,6 +170,16 @@ pub(crate) fn decide(
     let error = match attempt {
         AttemptResult::Done(result) => return Decision::end(plan, CallResult::Done(result.clone())),
         AttemptResult::Unusable(error) => return Decision::end(plan, CallResult::Unusable(error.clone())),
+        AttemptResult::NothingToUndo(status) => {
+            let result = match empty_undo_value(definition, state, plan.job.step, now) {
+                Some(path) => CallResult::Rejected(format!("{status}, perhaps because {path} is empty")),
+                None => CallResult::Done(Json::Null),
+            };
+            return Decision::end(plan, result);
+        }
+        AttemptResult::Redirected(why) if purpose == Purpose::Call && is_result_read(definition, plan.job.step) => {
+            return Decision::lacks_result(plan, why);
+        }
         AttemptResult::Redirected(why) => return Decision::end(plan, CallResult::WithoutResult(why.clone())),
         AttemptResult::Incomplete(why)
             if purpose != Purpose::Call || !is_result_needed(definition, state, plan.job.step) =>
@@ -171,8 +188,7 @@ pub(crate) fn decide(
         }
         // Only a read is repeated for the sake of its body.
         AttemptResult::Incomplete(why) if plan.request.method != "GET" || has_undo => {
-            let error = format!("it was done, but its result is needed and did not arrive: {why}");
-            return Decision::end(plan, CallResult::Unusable(error));
+            return Decision::lacks_result(plan, why);
         }
         AttemptResult::Rejected(error) => return Decision::end(plan, CallResult::Rejected(error.clone())),
         AttemptResult::MaybeRejected(error) | AttemptResult::Conflict(error) if unclear_since.is_none() => {
@@ -308,6 +324,7 @@ fn decide_poll(
         | AttemptResult::Conflict(error)
         | AttemptResult::Failed(error)
         | AttemptResult::Redirected(error)
+        | AttemptResult::NothingToUndo(error)
         | AttemptResult::Incomplete(error)
         | AttemptResult::Unclear(error) => (after_failure, Some(error.clone())),
     };

@@ -181,9 +181,6 @@ pub(crate) struct Request {
     /// Whether the service may answer 202 and report the result later by callback.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub(crate) calls_back: bool,
-    /// For an undo, the path of an empty value that it took from a result. That may be why the service finds nothing to undo.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) empty_value: Option<String>,
 }
 
 impl Request {

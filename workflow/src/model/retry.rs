@@ -8,6 +8,7 @@ use super::children::messages::Action;
 use super::event::{Command, JobKey, Purpose};
 use super::machine::Machine;
 use super::state::StepState;
+use super::undo::Initiator;
 
 impl Machine<'_> {
     /// Repeats what needs a decision. If nothing does, runs a failed or cancelled workflow again.
@@ -114,7 +115,7 @@ impl Machine<'_> {
         let state = &mut self.state.steps[step];
         state.needs = None;
         if state.unclear_since.is_none() {
-            return self.undo(step);
+            return self.undo(step, Initiator::Person);
         }
         state.unclear_since = Some(self.now);
         state.is_undoing = state.status != StepStatus::Running;

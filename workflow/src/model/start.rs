@@ -169,7 +169,6 @@ impl Machine<'_> {
             headers,
             timeout_ms: call.timeout.as_millis().try_into().unwrap_or(u64::MAX),
             calls_back: call.calls_back,
-            empty_value: None,
         })
     }
 

@@ -2,19 +2,26 @@
 
 use std::time::Duration;
 
-use expr::{Presence, Read, Values};
+use expr::{Json, Path, Presence, Read, Values};
 use workflow_api::{StepStatus, WorkflowStatus};
 use workflow_document::definition::{Call, Compensation};
 
 use super::evaluate::StepError;
 use super::event::{CallPlan, CallResult, Command, JobKey, Purpose};
 use super::machine::Machine;
-use super::readers::{is_own_result, is_result_of, templates_of};
+use super::readers::{is_own_result, templates_of};
 
 /// Attempts of an undo before a person has to decide.
 const ATTEMPTS: u32 = 10;
 /// How long an undo waits for an unavailable service before a person has to decide.
 const UNDO_TIMEOUT: Duration = Duration::from_hours(31 * 24);
+
+/// The origin of an undo. A person's retry confirms that a missing value is optional.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Initiator {
+    Workflow,
+    Person,
+}
 
 impl Machine<'_> {
     /// Begins the next undo once all calls have ended. Ends the workflow if nothing is left to undo.
@@ -25,7 +32,7 @@ impl Machine<'_> {
             }
             let last = self.summary().effects.last();
             match last {
-                Some(last) => self.undo(last),
+                Some(last) => self.undo(last, Initiator::Workflow),
                 None => return self.end(self.state.ends_as.unwrap_or(WorkflowStatus::Failed)),
             }
         }
@@ -38,11 +45,11 @@ impl Machine<'_> {
     }
 
     /// Begins to undo a step.
-    pub(super) fn undo(&mut self, number: usize) {
+    pub(super) fn undo(&mut self, number: usize, initiator: Initiator) {
         if self.state.steps[number].children.is_some() {
             return self.undo_children(number);
         }
-        match self.undo_plan(number) {
+        match self.undo_plan(number, initiator) {
             Ok(Some(plan)) => {
                 self.state.steps[number].is_undoing = true;
                 self.commands.push(Command::Call(plan));
@@ -57,16 +64,17 @@ impl Machine<'_> {
     }
 
     /// The call that undoes a step. None: there is nothing to undo.
-    fn undo_plan(&mut self, number: usize) -> Result<Option<CallPlan>, StepError> {
+    fn undo_plan(&mut self, number: usize, initiator: Initiator) -> Result<Option<CallPlan>, StepError> {
         let Some(Compensation { call, .. }) = self.definition.steps[number].kind.compensation() else {
             return Ok(None);
         };
         if !self.undo_condition_holds(number)? {
+            self.warn_of_kept_effect(number);
             return Ok(None);
         }
         let values = self.values().with("result", &self.state.steps[number].result);
-        let mut request = self.request(number, "compensate.", call, &values)?;
-        request.empty_value = self.check_undo_values(number, call, &values)?;
+        let request = self.request(number, "compensate.", call, &values)?;
+        self.check_undo_values(number, initiator, call, &values)?;
         let state = &self.state.steps[number];
         Ok(Some(CallPlan {
             job: JobKey {
@@ -81,9 +89,39 @@ impl Machine<'_> {
         }))
     }
 
-    /// Fails if the step's result lacks what the undo needs to name the effect. Otherwise returns the path of an empty value
-    /// that it takes from any result, which may or may not be optional.
-    fn check_undo_values(&mut self, number: usize, call: &Call, values: &Values) -> Result<Option<String>, StepError> {
+    /// Warns if an undo's false condition tests a value that the result lacks. The result may have an unexpected shape.
+    fn warn_of_kept_effect(&mut self, number: usize) {
+        let undo = self.definition.steps[number].kind.compensation();
+        let Some(condition) = undo.and_then(|undo| undo.condition.as_ref()) else {
+            return;
+        };
+        let result = &self.state.steps[number].result;
+        let is_missing = |path: &Path| match path.segments() {
+            [name] => name == "result" && result.is_null(),
+            [name, fields @ ..] => {
+                name == "result"
+                    && result
+                        .pointer(&format!("/{}", fields.join("/")))
+                        .is_none_or(Json::is_null)
+            }
+            [] => false,
+        };
+        if let Some(path) = condition.paths().into_iter().find(is_missing) {
+            self.warn(
+                number,
+                format!("compensate.condition: it is false and {path} has no value, so the step was not undone"),
+            );
+        }
+    }
+
+    /// Fails if the step's result lacks what the undo needs to name the effect.
+    fn check_undo_values(
+        &mut self,
+        number: usize,
+        initiator: Initiator,
+        call: &Call,
+        values: &Values,
+    ) -> Result<(), StepError> {
         let mut reads = Vec::new();
         for template in templates_of(call) {
             reads.extend(self.reads(number, "compensate", || template.reads(values))?);
@@ -91,15 +129,16 @@ impl Machine<'_> {
         let steps = &self.definition.steps;
         let is_own = |read: &&Read| is_own_result(&read.path, &steps[number]);
         let own = |presence| reads.iter().filter(is_own).find(|read| read.presence == presence);
-        if let Some(read) = own(Presence::Missing) {
-            return Err(StepError::new("compensate", format!("{} is missing", read.path)));
-        }
-        if let (Some(read), None) = (own(Presence::Empty), own(Presence::Present)) {
-            return Err(StepError::new("compensate", format!("{} is empty", read.path)));
-        }
-        let mut absent = reads.iter().filter(|read| read.presence != Presence::Present);
-        let empty = absent.find(|read| is_own(read) || steps.iter().any(|step| is_result_of(&read.path, step)));
-        Ok(empty.map(|read| read.path.to_string()))
+        let issue = match (own(Presence::Missing), own(Presence::Empty), own(Presence::Present)) {
+            (Some(read), _, None) => Some(format!("{} is missing", read.path)),
+            (None, Some(read), None) => Some(format!("{} is empty", read.path)),
+            (Some(read), ..) if initiator == Initiator::Workflow => Some(format!(
+                "{} is missing; a retry sends the request without it",
+                read.path
+            )),
+            _ => None,
+        };
+        issue.map_or(Ok(()), |issue| Err(StepError::new("compensate", issue)))
     }
 
     /// True if there is no condition. It fails if the condition may be false only for lack of the step's result.

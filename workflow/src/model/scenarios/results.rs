@@ -6,7 +6,7 @@ use workflow_document::definition::Definition;
 
 use super::{Run, call};
 use crate::model::attempt::{AttemptResult, NextAttempt};
-use crate::model::event::Purpose;
+use crate::model::event::{Event, Purpose};
 
 /// A run in which `b` follows `a`, each with further fields.
 fn pair(a: &Value, b: &Value) -> Run {
@@ -94,6 +94,46 @@ fn a_condition_keeps_no_effect_for_lack_of_a_result() {
 }
 
 #[test]
+fn a_condition_that_finds_no_value_warns() {
+    for (condition, count) in [("result.id", 1), ("result.zero", 0), ("not result.lines[0].n", 0)] {
+        let run = undoing("condition", &json!(condition), &charged());
+        assert_eq!(run.warnings().len(), count, "{condition}");
+    }
+}
+
+#[test]
+fn a_retry_sends_an_undo_that_has_another_value() {
+    for (text, is_sent) in [("${result.key} ${result.id}", true), ("${result.id}", false)] {
+        let mut run = undoing("parameters", &json!(text), &charged());
+        run.apply(Event::Retried(None));
+        assert_eq!(run.step("a").is_undoing, is_sent, "{text}");
+    }
+}
+
+#[test]
+fn not_found_ends_only_an_undo_that_had_its_values() {
+    let sent = |text: &str, attempt| undoing("parameters", &json!(text), &attempt);
+    // An earlier release sent an undo whatever the result was.
+    let mut upgraded = sent("${result.key}", charged());
+    upgraded.state.steps[0].result = json!({ "x": 1 }).into();
+    for (mut run, is_undone) in [
+        (sent("${result.key}${result.id|default(0)}", charged()), true),
+        (sent("${result.key}${result.null}", charged()), false),
+        (sent("${steps.b.result.id}", charged()), false),
+        (sent("${result.id|default(0)}", cut()), false),
+        (upgraded, false),
+    ] {
+        run.attempt("a", 1, &AttemptResult::NothingToUndo("404".to_owned()));
+        let step = run.step("a");
+        assert_eq!(
+            (step.status == StepStatus::Compensated, step.needs.is_none()),
+            (is_undone, is_undone),
+            "{step:?}"
+        );
+    }
+}
+
+#[test]
 fn an_incomplete_body_fails_a_step_only_if_it_is_needed() {
     let undoable = json!({ "compensate": { "action": "refunds" } });
     for (next, is_needed) in [
@@ -109,6 +149,9 @@ fn an_incomplete_body_fails_a_step_only_if_it_is_needed() {
             true,
         ),
     ] {
+        let mut redirected = pair(&undoable, &next);
+        redirected.attempt("a", 1, &AttemptResult::Redirected("303".to_owned()));
+        assert_eq!(redirected.step("a").is_undoing, is_needed, "{next}");
         let mut run = pair(&undoable, &next);
         assert_eq!(run.attempt("a", 1, &cut()), NextAttempt::None);
         assert_eq!(run.step("a").is_undoing, is_needed, "{next}");
