@@ -371,7 +371,7 @@ services:
       BATTERY_PER_KM: ${BATTERY_PER_KM:-2}
       DRONE_UPDATES_QUEUE:
       DRONE_REPORT_SEC:
-      SHARD: # several processes that fly the fleet: docs/operations/operations.md
+      SHARD: # several processes that fly the fleet: docs/fleet/large-fleets.md
       CHARGE_PER_TICK:
       CHARGER_SLOTS:
       SPEED_BASE_KMH:
