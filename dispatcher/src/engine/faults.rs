@@ -11,7 +11,6 @@ use domain::energy::FULL_PCT;
 use kv_client::KvError;
 
 use super::Engine;
-use super::deliveries::Transition;
 use crate::control;
 use crate::fleet::{Change, DroneChange};
 use crate::policy::is_at_pickup;
@@ -153,14 +152,7 @@ impl Engine {
             let unplanned = self.faulty().filter(|drone| sidelined.contains(drone.id.as_str()));
             changes.extend(unplanned.filter_map(|drone| control::plan(drone, zones, rules)));
         }
-        let applied = self.change_drones(changes).await?;
-        let transitions = applied.iter().filter_map(|applied| match &applied.change {
-            Change::Withdraw { delivery_id, .. } => {
-                Transition::drone_lost(&self.mirror.orders.get(delivery_id)?.stored.record, now)
-            }
-            _ => None,
-        });
-        self.change_deliveries(transitions.collect()).await.map(drop)
+        self.withdraw(changes, now).await
     }
 
     fn faulty(&self) -> impl Iterator<Item = &Drone> {
