@@ -18,7 +18,7 @@ use super::tally::{MISSIONS, STEPS_UNREPORTED, Tally, WAYS_HOME};
 use crate::support::{NEAR_A, NEAR_B, World, delivered, rules};
 
 /// A planted fault must be found within this many seeds.
-const MUTANT_SEEDS: u64 = 300;
+const MUTANT_SEEDS: u64 = 100;
 
 /// The long run stops after this many failed seeds.
 const FAILURES_MAX: u64 = 20;
