@@ -2,4 +2,4 @@
 
 import { runView } from "/dashboard/api.js";
 
-runView("webhooks", "/dashboard/webhooks-view.js", "/dashboard/webhooks-view.css");
+runView("webhooks", "/dashboard/webhooks/view.js", "/dashboard/webhooks/view.css");

@@ -42,4 +42,4 @@ async function followWaiting() {
 
 onLanguage(() => showWaiting(waiting));
 followWaiting();
-runView("workflows", "/dashboard/workflows-view.js", "/dashboard/workflows-view.css");
+runView("workflows", "/dashboard/workflows/view.js", "/dashboard/workflows/view.css");

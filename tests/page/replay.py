@@ -274,7 +274,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         elif path.path in ("/dashboard", "/"):
             self._file("index.html")
         elif path.path.startswith("/dashboard/"):
-            self._file(path.path.rsplit("/", 1)[-1])
+            self._file(path.path.removeprefix("/dashboard/").replace("..", ""))
         elif path.path.startswith("/track/"):
             self._file("track.html")
         elif path.path.startswith("/drones/"):

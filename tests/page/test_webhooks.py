@@ -66,7 +66,7 @@ def test_a_new_user_finds_out_why_a_shop_gets_nothing_and_fixes_it(page: Page, s
     page.on("request", lambda sent: loaded.append(sent.url))
     page.goto(f"{system.lb}/dashboard")
     expect(page.locator("#link-state")).to_have_text("live")
-    assert not [url for url in loaded if "/webhooks-" in url]
+    assert not [url for url in loaded if "/webhooks/" in url]
     page.get_by_role("link", name="Webhooks").click()
     system.call("POST", "/deliveries", TRIP | {"reference": "A-1"})
     expect(row).to_have_text(re.compile("failing.*switched off.*Failing since.*410 Gone"))

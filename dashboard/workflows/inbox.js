@@ -4,9 +4,9 @@ import { timeOf } from "/dashboard/api.js";
 import { el, setText } from "/dashboard/dom.js";
 import { get } from "/dashboard/view-api.js";
 import { verbatim } from "/dashboard/view-parts.js";
-import { Approval } from "/dashboard/workflows-approval.js";
-import { PagedList } from "/dashboard/workflows-list.js";
-import { itemName, panel, runAddress, setLink, word } from "/dashboard/workflows-parts.js";
+import { Approval } from "/dashboard/workflows/approval.js";
+import { PagedList } from "/dashboard/workflows/list.js";
+import { itemName, panel, runAddress, setLink, word } from "/dashboard/workflows/parts.js";
 
 /** Each row has its run's input, of up to 256 KiB. */
 const PAGE_ROWS = 20;

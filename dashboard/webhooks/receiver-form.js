@@ -1,10 +1,10 @@
 // The form that adds, edits or shows a receiver. An edit sends only what was changed, so stored secrets need not be typed again.
 
 import { send } from "/dashboard/view-api.js";
-import { getWhole, mayChange } from "/dashboard/webhooks-api.js";
-import { conflictAt, openForm } from "/dashboard/webhooks-dialog.js";
-import { word } from "/dashboard/webhooks-parts.js";
-import { pathOf, showSecret } from "/dashboard/webhooks-receiver-actions.js";
+import { getWhole, mayChange } from "/dashboard/webhooks/api.js";
+import { conflictAt, openForm } from "/dashboard/webhooks/dialog.js";
+import { word } from "/dashboard/webhooks/parts.js";
+import { pathOf, showSecret } from "/dashboard/webhooks/receiver-actions.js";
 
 const PROTOCOLS = ["REST", "EMAIL", "SLACK", "MOBILE_PUSH", "AMQP", "KAFKA", "JDBC", "S3", "SFTP"];
 const WITH_TLS = ["REST", "SLACK", "MOBILE_PUSH", "KAFKA", "JDBC", "S3"];

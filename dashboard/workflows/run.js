@@ -8,11 +8,11 @@ import { notice } from "/dashboard/notice.js";
 import { isAdmin, mayOperate } from "/dashboard/session.js";
 import { get, send } from "/dashboard/view-api.js";
 import { verbatim } from "/dashboard/view-parts.js";
-import { Graph } from "/dashboard/workflows-graph.js";
-import { Items } from "/dashboard/workflows-items.js";
-import { action, catchFocus, dataBox, facts, fold, go, itemName, orMissing, runAddress, runPath, setLink, setUsable, showState, stepState, stepsOf, word, worded } from "/dashboard/workflows-parts.js";
-import { live } from "/dashboard/workflows-steady.js";
-import { confirmed, StepPanel } from "/dashboard/workflows-step.js";
+import { Graph } from "/dashboard/workflows/graph.js";
+import { Items } from "/dashboard/workflows/items.js";
+import { action, catchFocus, dataBox, facts, fold, go, itemName, orMissing, runAddress, runPath, setLink, setUsable, showState, stepState, stepsOf, word, worded } from "/dashboard/workflows/parts.js";
+import { live } from "/dashboard/workflows/steady.js";
+import { confirmed, StepPanel } from "/dashboard/workflows/step.js";
 
 /** The states that open a step while the user has chosen none, the most urgent first. */
 const URGENT = ["needs_decision", "approval", "retrying", "failed"];

@@ -1,6 +1,6 @@
 // The texts of the Workflows view: English, Italian.
 
-import { addViewWords } from "/dashboard/workflows-parts.js";
+import { addViewWords } from "/dashboard/workflows/parts.js";
 
 addViewWords({
   tabs: ["Parts of the Workflows view", "Parti della vista Flussi"],

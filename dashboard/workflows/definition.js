@@ -4,10 +4,10 @@ import { timeOf } from "/dashboard/api.js";
 import { el, Keyed, setText } from "/dashboard/dom.js";
 import { get } from "/dashboard/view-api.js";
 import { setLine, verbatim } from "/dashboard/view-parts.js";
-import { Graph } from "/dashboard/workflows-graph.js";
-import { PagedList } from "/dashboard/workflows-list.js";
-import { addressWith, catchFocus, dataBox, facts, fold, named, orMissing, runAddress, setLink, showState, stepsOf, word, worded } from "/dashboard/workflows-parts.js";
-import { live } from "/dashboard/workflows-steady.js";
+import { Graph } from "/dashboard/workflows/graph.js";
+import { PagedList } from "/dashboard/workflows/list.js";
+import { addressWith, catchFocus, dataBox, facts, fold, named, orMissing, runAddress, setLink, showState, stepsOf, word, worded } from "/dashboard/workflows/parts.js";
+import { live } from "/dashboard/workflows/steady.js";
 
 /** The version that a start without one would use, or else the newest. */
 export function mainVersion(versions) {

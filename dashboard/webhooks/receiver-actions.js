@@ -4,8 +4,8 @@ import { el, setText } from "/dashboard/dom.js";
 import { notice } from "/dashboard/notice.js";
 import { serverTime } from "/dashboard/request.js";
 import { send } from "/dashboard/view-api.js";
-import { openDialog, openForm } from "/dashboard/webhooks-dialog.js";
-import { action, word, worded } from "/dashboard/webhooks-parts.js";
+import { openDialog, openForm } from "/dashboard/webhooks/dialog.js";
+import { action, word, worded } from "/dashboard/webhooks/parts.js";
 
 /** The period that a replay offers. */
 const REPLAYED_DAYS = 30;

@@ -5,8 +5,8 @@ import { t } from "/dashboard/i18n.js";
 import { notice } from "/dashboard/notice.js";
 import { causeOf } from "/dashboard/request.js";
 import { exclusive } from "/dashboard/view-parts.js";
-import { Field } from "/dashboard/webhooks-fields.js";
-import { action, word, worded } from "/dashboard/webhooks-parts.js";
+import { Field } from "/dashboard/webhooks/fields.js";
+import { action, word, worded } from "/dashboard/webhooks/parts.js";
 
 /** Why a change failed, and whether it may have taken effect. */
 export const failure = (error) => t(error.status < 500 ? "control.rejected" : "control.unknown", { why: causeOf(error) });
@@ -32,7 +32,7 @@ export function openDialog(title, ...children) {
  * @typedef {object} FormSpec
  * @property {string} title
  * @property {string} [text] what the action does
- * @property {import("/dashboard/webhooks-fields.js").FieldSpec[]} [fields]
+ * @property {import("/dashboard/webhooks/fields.js").FieldSpec[]} [fields]
  * @property {object} [values] the body that the fields begin with
  * @property {boolean} [isPatch] only changed fields are sent; otherwise all that are not blank
  * @property {string} [yes] the key of the button's text

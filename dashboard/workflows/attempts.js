@@ -5,7 +5,7 @@ import { el, Keyed, setText } from "/dashboard/dom.js";
 import { duration } from "/dashboard/format.js";
 import { pretty } from "/dashboard/view-api.js";
 import { setLine, setState, verbatim } from "/dashboard/view-parts.js";
-import { dataBox, named, word, worded } from "/dashboard/workflows-parts.js";
+import { dataBox, named, word, worded } from "/dashboard/workflows/parts.js";
 
 /** A request or a response as HTTP writes it. */
 function message(firstLine, { headers, body, is_truncated: isTruncated }) {

@@ -6,13 +6,13 @@ import { count } from "/dashboard/format.js";
 import { onLanguage, translate } from "/dashboard/i18n.js";
 import { causeOf } from "/dashboard/request.js";
 import { get, newestOnly, onChange } from "/dashboard/view-api.js";
-import { seesAllTenants } from "/dashboard/webhooks-api.js";
-import "/dashboard/webhooks-form-words.js";
-import { Messages } from "/dashboard/webhooks-messages.js";
-import { word, worded } from "/dashboard/webhooks-parts.js";
-import { isFailing, Receivers } from "/dashboard/webhooks-receivers.js";
-import { RoutingList, RULES, SUBSCRIPTIONS } from "/dashboard/webhooks-routing.js";
-import "/dashboard/webhooks-words.js";
+import { seesAllTenants } from "/dashboard/webhooks/api.js";
+import "/dashboard/webhooks/form-words.js";
+import { Messages } from "/dashboard/webhooks/messages.js";
+import { word, worded } from "/dashboard/webhooks/parts.js";
+import { isFailing, Receivers } from "/dashboard/webhooks/receivers.js";
+import { RoutingList, RULES, SUBSCRIPTIONS } from "/dashboard/webhooks/routing.js";
+import "/dashboard/webhooks/words.js";
 
 /** Rules and subscriptions change rarely, and each request counts against the tenant's rate limit. */
 const ROUTING_EVERY_MS = 10_000;

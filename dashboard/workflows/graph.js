@@ -2,8 +2,8 @@
 
 import { button, el, setAttribute, setText, svg } from "/dashboard/dom.js";
 import { Rows, verbatim } from "/dashboard/view-parts.js";
-import { layOut, STEP_HEIGHT } from "/dashboard/workflows-layout.js";
-import { describe, lookOf, stepState, word } from "/dashboard/workflows-parts.js";
+import { layOut, STEP_HEIGHT } from "/dashboard/workflows/layout.js";
+import { describe, lookOf, stepState, word } from "/dashboard/workflows/parts.js";
 
 /** In rem. Two narrow steps fit a phone. */
 const STEP_WIDTH = { narrow: 8.75, wide: 12 };

@@ -6,11 +6,11 @@ import { count } from "/dashboard/format.js";
 import { mayOperate } from "/dashboard/session.js";
 import { get, send } from "/dashboard/view-api.js";
 import { Rows, setLine, setState, verbatim } from "/dashboard/view-parts.js";
-import { isOwn, mayChange } from "/dashboard/webhooks-api.js";
-import { orNotice } from "/dashboard/webhooks-dialog.js";
-import { action, facts, origin, panel, word, worded } from "/dashboard/webhooks-parts.js";
-import { pathOf, remove, replay, rotate, switchOff, switchOn } from "/dashboard/webhooks-receiver-actions.js";
-import { addReceiver, editReceiver } from "/dashboard/webhooks-receiver-form.js";
+import { isOwn, mayChange } from "/dashboard/webhooks/api.js";
+import { orNotice } from "/dashboard/webhooks/dialog.js";
+import { action, facts, origin, panel, word, worded } from "/dashboard/webhooks/parts.js";
+import { pathOf, remove, replay, rotate, switchOff, switchOn } from "/dashboard/webhooks/receiver-actions.js";
+import { addReceiver, editReceiver } from "/dashboard/webhooks/receiver-form.js";
 
 /** Rows at first, and added by each "Show more". */
 const ROWS_STEP = 10;

@@ -3,9 +3,9 @@
 import { el, Keyed, setText } from "/dashboard/dom.js";
 import { causeOf } from "/dashboard/request.js";
 import { exclusive, verbatim } from "/dashboard/view-parts.js";
-import { Field } from "/dashboard/webhooks-fields.js";
-import { readMessage } from "/dashboard/webhooks-message.js";
-import { action, word, worded } from "/dashboard/webhooks-parts.js";
+import { Field } from "/dashboard/webhooks/fields.js";
+import { readMessage } from "/dashboard/webhooks/message.js";
+import { action, word, worded } from "/dashboard/webhooks/parts.js";
 
 const TYPING_PAUSE_MS = 300;
 

@@ -4,8 +4,8 @@ import { el, setText } from "/dashboard/dom.js";
 import { count } from "/dashboard/format.js";
 import { get } from "/dashboard/view-api.js";
 import { setLine } from "/dashboard/view-parts.js";
-import { PagedList } from "/dashboard/workflows-list.js";
-import { itemName, lookOf, runAddress, runState, setLink, showState, word, worded } from "/dashboard/workflows-parts.js";
+import { PagedList } from "/dashboard/workflows/list.js";
+import { itemName, lookOf, runAddress, runState, setLink, showState, word, worded } from "/dashboard/workflows/parts.js";
 
 const PAGE_ROWS = 25;
 const COUNTS = ["completed", "running", "needs_decision", "failed", "cancelled", "pending"];

@@ -1,6 +1,6 @@
 // The texts of the Webhooks view, except those of its fields: English, Italian.
 
-import { addViewWords } from "/dashboard/webhooks-parts.js";
+import { addViewWords } from "/dashboard/webhooks/parts.js";
 
 addViewWords({
   figures: ["Webhooks in figures", "I webhook in cifre"],

@@ -1,6 +1,6 @@
 // The labels, hints and errors of the Webhooks view's fields: English, Italian.
 
-import { addViewWords } from "/dashboard/webhooks-parts.js";
+import { addViewWords } from "/dashboard/webhooks/parts.js";
 
 addViewWords({
   masked: [

@@ -6,10 +6,10 @@ import { button, el, setAttribute, setText } from "/dashboard/dom.js";
 import { count } from "/dashboard/format.js";
 import { get, newestOnly } from "/dashboard/view-api.js";
 import { isInUse, Rows, setLine, verbatim } from "/dashboard/view-parts.js";
-import { isOwn } from "/dashboard/webhooks-api.js";
-import { Filters, finder } from "/dashboard/webhooks-filters.js";
-import { MessageDialog, showStatus, waitingWords } from "/dashboard/webhooks-message.js";
-import { action, panel, word, worded } from "/dashboard/webhooks-parts.js";
+import { isOwn } from "/dashboard/webhooks/api.js";
+import { Filters, finder } from "/dashboard/webhooks/filters.js";
+import { MessageDialog, showStatus, waitingWords } from "/dashboard/webhooks/message.js";
+import { action, panel, word, worded } from "/dashboard/webhooks/parts.js";
 
 const PAGE_ROWS = 25;
 const COLUMNS = ["created", "field.type", "field.destination_id", "field.reference", "field.messageStatus", "attempts", "result"];

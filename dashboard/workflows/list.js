@@ -2,8 +2,8 @@
 
 import { button, el } from "/dashboard/dom.js";
 import { Rows, setLine, verbatim } from "/dashboard/view-parts.js";
-import { action, word } from "/dashboard/workflows-parts.js";
-import { live } from "/dashboard/workflows-steady.js";
+import { action, word } from "/dashboard/workflows/parts.js";
+import { live } from "/dashboard/workflows/steady.js";
 
 /** Most rows of a list that only grows. */
 const KEPT_MAX = 200;

@@ -7,12 +7,12 @@ import { onLanguage, translate } from "/dashboard/i18n.js";
 import { causeOf } from "/dashboard/request.js";
 import { onChange } from "/dashboard/view-api.js";
 import { countWaiting, showWaiting } from "/dashboard/workflows.js";
-import { Definitions } from "/dashboard/workflows-definitions.js";
-import { Inbox } from "/dashboard/workflows-inbox.js";
-import { addressWith, word, worded } from "/dashboard/workflows-parts.js";
-import { Runs } from "/dashboard/workflows-runs.js";
-import { live, removeSlack, steadily } from "/dashboard/workflows-steady.js";
-import "/dashboard/workflows-words.js";
+import { Definitions } from "/dashboard/workflows/definitions.js";
+import { Inbox } from "/dashboard/workflows/inbox.js";
+import { addressWith, word, worded } from "/dashboard/workflows/parts.js";
+import { Runs } from "/dashboard/workflows/runs.js";
+import { live, removeSlack, steadily } from "/dashboard/workflows/steady.js";
+import "/dashboard/workflows/words.js";
 
 const parts = { runs: new Runs(), approvals: new Inbox(), definitions: new Definitions() };
 const waiting = el("span", { class: "flow-count", role: "status", "data-testid": "waiting" });

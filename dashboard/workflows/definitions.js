@@ -2,9 +2,9 @@
 
 import { el, setAttribute, setText } from "/dashboard/dom.js";
 import { get } from "/dashboard/view-api.js";
-import { DefinitionPane, mainVersion } from "/dashboard/workflows-definition.js";
-import { makeRow, PagedList } from "/dashboard/workflows-list.js";
-import { addressWith, catchFocus, go, panel, showState, word } from "/dashboard/workflows-parts.js";
+import { DefinitionPane, mainVersion } from "/dashboard/workflows/definition.js";
+import { makeRow, PagedList } from "/dashboard/workflows/list.js";
+import { addressWith, catchFocus, go, panel, showState, word } from "/dashboard/workflows/parts.js";
 
 const PAGE_ROWS = 50;
 

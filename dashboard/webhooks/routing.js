@@ -5,9 +5,9 @@ import { notice } from "/dashboard/notice.js";
 import { mayOperate } from "/dashboard/session.js";
 import { get, send } from "/dashboard/view-api.js";
 import { Rows, setLine, setState, verbatim } from "/dashboard/view-parts.js";
-import { getWhole, mayChange } from "/dashboard/webhooks-api.js";
-import { conflictAt, openForm, orNotice } from "/dashboard/webhooks-dialog.js";
-import { action, origin, panel, word, worded } from "/dashboard/webhooks-parts.js";
+import { getWhole, mayChange } from "/dashboard/webhooks/api.js";
+import { conflictAt, openForm, orNotice } from "/dashboard/webhooks/dialog.js";
+import { action, origin, panel, word, worded } from "/dashboard/webhooks/parts.js";
 
 /** Rows at first, and added by each "Show more". */
 const ROWS_STEP = 10;

@@ -6,7 +6,7 @@ import { causeOf } from "/dashboard/request.js";
 import { isAdmin, mayOperate } from "/dashboard/session.js";
 import { send } from "/dashboard/view-api.js";
 import { verbatim } from "/dashboard/view-parts.js";
-import { dataBox, isUsable, setUsable, stepPath, word } from "/dashboard/workflows-parts.js";
+import { dataBox, isUsable, setUsable, stepPath, word } from "/dashboard/workflows/parts.js";
 
 /** Those of a `human_task` that names none. */
 const OPTIONS = ["approve", "reject"];

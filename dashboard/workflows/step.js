@@ -7,10 +7,10 @@ import { count } from "/dashboard/format.js";
 import { mayOperate } from "/dashboard/session.js";
 import { get, send } from "/dashboard/view-api.js";
 import { setLine, verbatim } from "/dashboard/view-parts.js";
-import { Approval } from "/dashboard/workflows-approval.js";
-import { Attempts } from "/dashboard/workflows-attempts.js";
-import { asks, dataBox, describe, facts, fold, isUsable, orMissing, runAddress, setLink, setUsable, showState, stepPath, stepState, word } from "/dashboard/workflows-parts.js";
-import { live } from "/dashboard/workflows-steady.js";
+import { Approval } from "/dashboard/workflows/approval.js";
+import { Attempts } from "/dashboard/workflows/attempts.js";
+import { asks, dataBox, describe, facts, fold, isUsable, orMissing, runAddress, setLink, setUsable, showState, stepPath, stepState, word } from "/dashboard/workflows/parts.js";
+import { live } from "/dashboard/workflows/steady.js";
 
 /** A button that asks before it sends. `name` begins the keys of its words, and `request` gives what `confirmAction` needs. */
 export function confirmed(name, request, attributes = {}) {
@@ -30,7 +30,7 @@ function retryFacts(retry) {
 
 /** There is one for each step that the user opens. A control that has appeared stays, so that the focus is never lost. */
 export class StepPanel {
-  /** @param {string} runId @param {object} step as the document has it @param {import("/dashboard/workflows-items.js").Items} items */
+  /** @param {string} runId @param {object} step as the document has it @param {import("/dashboard/workflows/items.js").Items} items */
   constructor(runId, step, items) {
     Object.assign(this, { step, items, path: stepPath(runId, step.id), approval: null, calls: { attempts: [] } });
     this.heading = verbatim("h3", { id: "step-title", tabindex: -1 }, step.id);

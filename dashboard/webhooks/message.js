@@ -8,8 +8,8 @@ import { causeOf } from "/dashboard/request.js";
 import { mayOperate } from "/dashboard/session.js";
 import { get, newestOnly, pretty, send } from "/dashboard/view-api.js";
 import { setLine, setState, verbatim } from "/dashboard/view-parts.js";
-import { failure, openDialog } from "/dashboard/webhooks-dialog.js";
-import { action, facts, word, worded } from "/dashboard/webhooks-parts.js";
+import { failure, openDialog } from "/dashboard/webhooks/dialog.js";
+import { action, facts, word, worded } from "/dashboard/webhooks/parts.js";
 
 const TONES = { success: "delivered", failed: "failed", cancelled: "cancelled", processing: "in_flight" };
 

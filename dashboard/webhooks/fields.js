@@ -4,7 +4,7 @@ import { el, setText } from "/dashboard/dom.js";
 import { isWord } from "/dashboard/i18n.js";
 import { parseExactly, pretty } from "/dashboard/view-api.js";
 import { verbatim } from "/dashboard/view-parts.js";
-import { word, worded } from "/dashboard/webhooks-parts.js";
+import { word, worded } from "/dashboard/webhooks/parts.js";
 
 /**
  * @typedef {object} FieldSpec

@@ -5,9 +5,9 @@ import { timeOf } from "/dashboard/api.js";
 import { el, setAttribute, setText } from "/dashboard/dom.js";
 import { get } from "/dashboard/view-api.js";
 import { setLine } from "/dashboard/view-parts.js";
-import { makeRow, PagedList } from "/dashboard/workflows-list.js";
-import { catchFocus, go, panel, runAddress, runState, showState, worded } from "/dashboard/workflows-parts.js";
-import { RunPane } from "/dashboard/workflows-run.js";
+import { makeRow, PagedList } from "/dashboard/workflows/list.js";
+import { catchFocus, go, panel, runAddress, runState, showState, worded } from "/dashboard/workflows/parts.js";
+import { RunPane } from "/dashboard/workflows/run.js";
 
 const PAGE_ROWS = 50;
 const TYPING_PAUSE_MS = 300;
