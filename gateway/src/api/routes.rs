@@ -73,10 +73,7 @@ struct Stats {
 /// The gateway's own routes.
 pub(crate) fn routes(pages: page::Pages) -> Routes<Arc<App>> {
     let serve = |page: page::Page| move |headers: HeaderMap| async move { page.answer(&headers) };
-    let file = async |Path(file): Path<String>, headers: HeaderMap| page::file(&file, &headers);
-    let versioned = async |Path((version, file)): Path<(String, String)>, headers: HeaderMap| {
-        page::versioned(&version, &file, &headers)
-    };
+    let file = async |Path(names): Path<Vec<String>>, headers: HeaderMap| page::file(&names.join("/"), &headers);
     let reference = Arc::new(openapi::Reference::new(pages.needs_login));
     let docs =
         move |State(app): Shared, headers: HeaderMap| async move { reference.answer(&app.zones.known(), &headers) };
@@ -103,7 +100,8 @@ pub(crate) fn routes(pages: page::Pages) -> Routes<Arc<App>> {
         .get("/dashboard", Right::Public, serve(pages.dashboard))
         .get("/dashboard/", Right::Public, async || Redirect::permanent("/dashboard"))
         .get("/dashboard/{file}", Right::Public, file)
-        .get("/dashboard/{version}/{file}", Right::Public, versioned)
+        .get("/dashboard/{version}/{file}", Right::Public, file)
+        .get("/dashboard/{version}/{folder}/{*file}", Right::Public, file)
         .hidden()
         .group("deliveries", delivery_routes().into_iter().chain([track]))
         .group("deliveries", control::delivery_routes())

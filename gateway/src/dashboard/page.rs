@@ -31,35 +31,8 @@ const FOR_EVER: &str = "public, max-age=31536000, immutable";
 /// For paths without it: browsers ask each time, and the entity tag makes that cheap.
 const ASK: &str = "no-cache";
 
-/// Names and contents of files in the folder `dashboard`.
-macro_rules! files {
-    ($($name:literal)*) => { &[$(($name, include_str!(concat!("../../../dashboard/", $name)))),*] };
-}
-
-/// Everything that is served below `/dashboard/`.
-const FILES: &[(&str, &str)] = files! {
-    "alerts.css" "alerts.js" "drone-trouble.js" "last-report.js" "map-zone-tip.js"
-    "address.js" "api.js" "app.js" "basemap.js" "camera.js" "card.js" "chaos.js" "cluster-change-words.js"
-    "cluster-change.js" "cluster-journey.js" "cluster-nodes.js" "cluster-ring.js" "cluster-words.js" "cluster.css"
-    "cluster.js" "docs.css" "dom.js" "experiments-ring.js" "experiments.js" "export.js" "filters.js" "format.js"
-    "history.js" "i18n.js" "icon.svg" "index.html" "legend.js"
-    "map-drones.js" "map-orders.js" "map-parking.js" "map.js" "notice.js" "order-actions.js" "order-form.js"
-    "panel.js" "past.js" "playback.js" "plot.js" "print.css" "promises.js" "recording.js" "request.js" "rome.js"
-    "selection.js" "session.js" "slo.js" "sprites.js" "store.js" "stream.js" "style.css" "swarm-gl.js" "swarm-pixels.js" "swarm.js"
-    "order-search.js" "order-terms.css" "order-terms.js"
-    "control-dialog.js" "control.css" "drone-actions.js" "end-order.js" "fleet-switch.js" "withheld.js"
-    "table.js" "tables.js" "tiles.js" "track.html" "track.js" "tracks.js" "trouble.js" "turns.js" "webhooks.js" "workflows.js"
-    "city-cards.js" "city-feed.js" "city.js" "cluster-dispatchers.js" "light.js" "map-labels.js" "map-no-fly.js" "shape.js"
-    "experiments-concepts.js" "experiments-concepts-words.js" "experiments-tables.js"
-    "tab-title.js" "validity.js" "ways.js"
-    "webhooks-api.js" "webhooks-dialog.js" "webhooks-fields.js" "webhooks-filters.js" "webhooks-form-words.js" "webhooks-message.js"
-    "webhooks-messages.js" "webhooks-parts.js" "webhooks-receiver-actions.js" "webhooks-receiver-form.js" "webhooks-receivers.js"
-    "webhooks-routing.js" "webhooks-view.css" "webhooks-view.js" "webhooks-words.js"
-    "view-api.js" "view-parts.css" "view-parts.js" "workflows-approval.js" "workflows-attempts.js" "workflows-definition.js"
-    "workflows-definitions.js" "workflows-graph.js" "workflows-inbox.js" "workflows-items.js" "workflows-layout.js"
-    "workflows-list.js" "workflows-parts.js" "workflows-run.js" "workflows-runs.js" "workflows-steady.js" "workflows-step.js"
-    "workflows-view.css" "workflows-view.js" "workflows-words.js"
-};
+/// The paths and contents of the files in the folder `dashboard`, as listed by `build.rs`.
+const FILES: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/dashboard_files.rs"));
 
 fn media_type(name: &str) -> &'static str {
     match name.rsplit('.').next() {
@@ -91,6 +64,13 @@ impl Assets {
             files: files.collect(),
             version,
         }
+    }
+
+    /// `FOLDER/NAME` is also found as `FOLDER-NAME`, its address in releases without folders.
+    fn find(&self, name: &str) -> Option<&Asset> {
+        self.files
+            .get(name)
+            .or_else(|| self.files.get(name.replacen('-', "/", 1).as_str()))
     }
 }
 
@@ -157,22 +137,20 @@ pub(crate) fn escaped(text: &str) -> String {
     text.replace('&', "&amp;").replace('"', "&quot;").replace('<', "&lt;")
 }
 
-/// The file `name` of this version, or 304 when the browser has it already. A path with another version comes
+/// The file at `NAME` or `VERSION/NAME`, or 304 when the browser has it already. A path with another version comes
 /// from a page that another release sent. It gets the current file, which must not be cached.
-pub(crate) fn versioned(version: &str, name: &str, request: &HeaderMap) -> Response {
-    answer(name, request, if version == ASSETS.version { FOR_EVER } else { ASK })
-}
-
-/// The file `name`, or 304 when the browser has it already.
-pub(crate) fn file(name: &str, request: &HeaderMap) -> Response {
-    answer(name, request, ASK)
-}
-
-fn answer(name: &str, request: &HeaderMap, keep: &'static str) -> Response {
-    let Some(asset) = ASSETS.files.get(name) else {
-        return ApiError::not_found("Not Found").into_response();
-    };
-    respond(asset, request, keep, HeaderValue::from_static(POLICY))
+pub(crate) fn file(path: &str, request: &HeaderMap) -> Response {
+    let found = ASSETS.find(path).map(|asset| (asset, ASK)).or_else(|| {
+        let (version, name) = path.split_once('/')?;
+        Some((
+            ASSETS.find(name)?,
+            if version == ASSETS.version { FOR_EVER } else { ASK },
+        ))
+    });
+    match found {
+        Some((asset, keep)) => respond(asset, request, keep, HeaderValue::from_static(POLICY)),
+        None => ApiError::not_found("Not Found").into_response(),
+    }
 }
 
 fn respond(asset: &Asset, request: &HeaderMap, keep: &'static str, policy: HeaderValue) -> Response {
@@ -190,16 +168,28 @@ mod tests {
 
     use super::*;
 
-    /// Checks that no file is missing in [`FILES`].
+    fn versioned(version: &str, name: &str, request: &HeaderMap) -> Response {
+        file(&format!("{version}/{name}"), request)
+    }
+
+    #[test]
+    fn a_file_in_a_folder_keeps_its_released_address() {
+        let tag = |path: &str| file(path, &HeaderMap::new()).headers()[ETAG].clone();
+        for path in [
+            "webhooks-form-words.js",
+            "0123/webhooks-form-words.js",
+            "0123/webhooks/form-words.js",
+        ] {
+            assert_eq!(tag(path), tag("webhooks/form-words.js"), "{path}");
+        }
+        assert_ne!(tag("webhooks/api.js"), tag("api.js"), "a folder is not a version");
+    }
+
     #[test]
     fn every_file_that_is_referred_to_is_served() {
         for (name, text) in FILES {
             for reference in text.split('"').filter_map(|part| part.strip_prefix("/dashboard/")) {
-                assert_eq!(
-                    file(reference, &HeaderMap::new()).status(),
-                    200,
-                    "{name} refers to {reference}"
-                );
+                assert!(ASSETS.files.contains_key(reference), "{name} refers to {reference}");
             }
             assert!(!text.contains("innerHTML"), "{name}: data must not become markup");
             // A namespace, and a command that is shown as text. Neither is fetched.
@@ -257,7 +247,7 @@ mod tests {
     /// Largest sum of the files that browsers get at the start, bytes.
     const ZIPPED_MAX: usize = 170 * 1024;
     /// The files whose names begin so are loaded when their view is first shown. Both views need those with `view-`.
-    const LAZY_PREFIXES: [&str; 3] = ["webhooks-", "workflows-", "view-"];
+    const LAZY_PREFIXES: [&str; 3] = ["webhooks/", "workflows/", "view-"];
     /// Largest sum of the files with one of those prefixes, bytes.
     const LAZY_ZIPPED_MAX: usize = 40 * 1024;
 
