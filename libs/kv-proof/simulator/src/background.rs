@@ -15,7 +15,7 @@ use crate::world::World;
 
 /// A promise without an accepted value is dropped at this age, in milliseconds. No operation waits that long.
 const LONE_PROMISE_MS: u64 = 10_000;
-/// Where the ring changes, a pass is skipped while so many tasks are under way.
+/// Where the ring changes, a pass is skipped while so many tasks are in progress.
 const TASKS_MAX: u32 = 4;
 
 /// Whether nodes under these rules take such a request. A coordinator begins no task that they would refuse.
@@ -125,7 +125,7 @@ impl World<'_> {
         }
     }
 
-    /// A node deletes tombstones by its own clock. No node may do that; only a deliberate mistake does.
+    /// A node deletes tombstones by its own clock. No node may do that; only a mutant does.
     pub(crate) fn sweep_by_own_clock(&mut self, index: usize) {
         const OLD_MS: u64 = 300;
         let wall_ms = self.wall_ms(self.nodes[index].offset_ms);

@@ -1,4 +1,4 @@
-//! The deliberate mistakes ("mutants"), and the kinds of worlds that reveal them.
+//! The deliberate mutants ("mutants"), and the kinds of worlds that reveal them.
 
 use register::mutants::Mutant;
 

@@ -120,7 +120,7 @@ impl World<'_> {
     /// A call arrives at a coordinator.
     pub(crate) fn called(&mut self, id: Id, front: usize) {
         if !self.is_serving(front) {
-            // The coordinator refuses at once, and the client later tries a random coordinator.
+            // The coordinator rejects at once, and the client later tries a random coordinator.
             let front = self.rng.index(self.fronts.len());
             let after = self.rng.range(US_PER_MS, ASK_AGAIN_US);
             return self.after(
@@ -155,7 +155,7 @@ impl World<'_> {
         self.start_operation(front, key, operation, Owner::Call(id, turn));
     }
 
-    /// A call has ended, with or without an answer.
+    /// A call has ended, with or without a response.
     pub(crate) fn call_ended(&mut self, id: Id, outcome: Outcome) {
         let Some(mut call) = self.calls().remove(id) else {
             return;
@@ -172,7 +172,7 @@ impl World<'_> {
         let now = self.now_us;
         let place = call.entry as usize;
         match outcome {
-            // The entry stays pending: an earlier attempt may have acquired a lock that has ended since. The answer only describes the
+            // The entry stays pending: an earlier attempt may have acquired a lock that has ended since. The response only describes the
             // current state, as an inspection does.
             Outcome::Answered {
                 answer: Answer::LockHeld { owner, fence, .. },
@@ -221,7 +221,7 @@ impl World<'_> {
         }
     }
 
-    /// Remembers what the answer says about the key, for the client's next calls.
+    /// Remembers what the response says about the key, for the client's next calls.
     fn remember(&mut self, client: usize, key: usize, op: &Op, (value, version): (Option<u32>, Option<Ballot>)) {
         let keep = match op {
             Op::Read(_) | Op::Write(_) | Op::CasMissed { .. } => true,
@@ -246,7 +246,7 @@ impl World<'_> {
     }
 }
 
-/// Writes an answer into its entry. Returns the value and the version that the answer contains; `None` if the answer does not fit the
+/// Writes a response into its entry. Returns the value and the version that the response contains; `None` if the response does not fit the
 /// operation.
 fn record_answer(entry: &mut Entry, command: &Command, answer: &Answer) -> Option<(Option<u32>, Option<Ballot>)> {
     let number = |text: &Arc<str>| text.parse::<u32>().ok();

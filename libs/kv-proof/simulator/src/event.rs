@@ -16,7 +16,7 @@ pub(crate) struct Message {
     pub(crate) key: u16,
     pub(crate) round: u32,
     pub(crate) to: Address,
-    /// A repetition of a message. Nobody waits for its answer.
+    /// A repetition of a message. Nobody waits for its response.
     pub(crate) copy: bool,
     /// The ring document that it was sent under.
     pub(crate) document: DocumentId,
@@ -32,7 +32,7 @@ pub(crate) enum SimEvent {
     Arrive(Box<Message>),
     /// A node's writer commits.
     Commit { node: u8, start: u32 },
-    /// An answer reaches a coordinator.
+    /// A response reaches a coordinator.
     Answer {
         to: Address,
         round: u32,
@@ -40,7 +40,7 @@ pub(crate) enum SimEvent {
         clock: HlcTime,
         reply: Box<Reply>,
     },
-    /// A coordinator learns that no answer will come.
+    /// A coordinator learns that no response will come.
     Fail {
         to: Address,
         round: u32,
@@ -80,7 +80,7 @@ pub(crate) enum SimEvent {
         clock: HlcTime,
         request: Box<Under<NodeRequest>>,
     },
-    /// The node's answer arrives.
+    /// The node's response arrives.
     NodeTold {
         front: u8,
         start: u32,
@@ -90,7 +90,7 @@ pub(crate) enum SimEvent {
         raised: Option<Ballot>,
         status: Box<Under<NodeStatus>>,
     },
-    /// A coordinator evaluates the answers of the nodes.
+    /// A coordinator evaluates the responses of the nodes.
     NodePlan { front: u8, start: u32 },
     /// Something about the ring happens at a node.
     RingAtNode { node: u8, what: AtNode },
@@ -100,6 +100,6 @@ pub(crate) enum SimEvent {
     Strike(Nemesis),
     /// A fault ends.
     Heal(Heal),
-    /// A node deletes old tombstones by its own clock. Only a deliberate mistake schedules this.
+    /// A node deletes old tombstones by its own clock. Only a mutant schedules this.
     SweepByOwnClock { node: u8 },
 }

@@ -14,7 +14,7 @@ use crate::world::World;
 const HOUR_MS: i64 = 3_600_000;
 
 /// Replacing a node's disk takes at least this long, in microseconds. This is longer than a coordinator's pass over all nodes. A
-/// coordinator compares a returning node with what the others remember of it, so their answers must be newer than the node's last changes.
+/// coordinator compares a returning node with what the others remember of it, so their responses must be newer than the node's last changes.
 const OTHER_DISK_US: u64 = 500 * US_PER_MS;
 
 impl World<'_> {

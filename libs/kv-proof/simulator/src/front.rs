@@ -335,7 +335,7 @@ impl World<'_> {
         self.fronts[front].serving
     }
 
-    /// Restarts a coordinator. It loses everything that was under way and remembers nothing.
+    /// Restarts a coordinator. It loses everything that was in progress and remembers nothing.
     pub(crate) fn restart_front(&mut self, index: usize) {
         let fresh = self.new_incarnation();
         let seed = self.rng.next();
@@ -360,7 +360,7 @@ impl World<'_> {
         self.look_at_nodes_soon();
         self.say_hello(index);
         self.ring_pass_soon(index);
-        // Its messages are still in flight, but their answers find no receiver.
+        // Its messages are still in flight, but their responses find no receiver.
         let died = self.machines().ids(|machine| usize::from(machine.front) == index);
         for id in died {
             if let Some(Machine {

@@ -2,7 +2,7 @@
 
 use crate::slab::Id;
 
-/// The receiver of an answer.
+/// The receiver of a response.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Address {
     pub(crate) front: u8,

@@ -769,7 +769,7 @@ impl Kind {
         Self::FIXED.iter().chain(ring::KINDS).collect()
     }
 
-    /// Whether its histories must be linearizable. They need not be if some operations accept a single answer.
+    /// Whether its histories must be linearizable. They need not be if some operations accept a single response.
     pub(crate) fn is_judged(&self) -> bool {
         self.work.one_per_mille == 0
     }

@@ -1,4 +1,4 @@
-//! The program `simulate-kv`: runs simulated clusters of registers from seeds, and checks the answers that their clients got.
+//! The program `simulate-kv`: runs simulated clusters of registers from seeds, and checks the responses that their clients got.
 
 use std::io::Write;
 use std::path::PathBuf;

@@ -1,4 +1,4 @@
-//! Measures how soon deliberate mistakes are found.
+//! Measures how soon deliberate mutants are found.
 
 use std::fmt::Write;
 

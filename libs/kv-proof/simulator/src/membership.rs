@@ -17,7 +17,7 @@ use crate::task::Task;
 use crate::time::{MAX_SKEW_MS, US_PER_MS};
 use crate::world::World;
 
-/// How long a coordinator collects the answers of the nodes before it evaluates them, in microseconds.
+/// How long a coordinator collects the responses of the nodes before it evaluates them, in microseconds.
 const LISTEN_US: u64 = 100 * US_PER_MS;
 /// Where the ring changes, it mostly waits only this long, so that many changes fit into a world.
 const LISTEN_BRIEFLY_US: u64 = 6 * US_PER_MS;
@@ -72,7 +72,7 @@ impl World<'_> {
         self.after(after, SimEvent::NodePass { front, start });
     }
 
-    /// How long a coordinator collects answers in one pass.
+    /// How long a coordinator collects responses in one pass.
     pub(crate) fn listen_us(&mut self) -> u64 {
         if self.kind.changes.is_some() && self.rng.per_mille(900) {
             LISTEN_BRIEFLY_US
@@ -203,7 +203,7 @@ impl World<'_> {
         {
             filling.raised |= 1 << node;
         }
-        // Ignore answers from an earlier pass: they may be out of date, and an admission may depend on them.
+        // Ignore responses from an earlier pass: they may be out of date, and an admission may depend on them.
         if shell.pass == pass
             && let Some(seen) = shell.seen.get_mut(usize::from(node))
         {
@@ -211,7 +211,7 @@ impl World<'_> {
         }
     }
 
-    /// Evaluates the answers and sends the requests that follow from them.
+    /// Evaluates the responses and sends the requests that follow from them.
     pub(crate) fn node_plan(&mut self, front: u8, start: u32) {
         let index = usize::from(front);
         if self.fronts[index].start != start {

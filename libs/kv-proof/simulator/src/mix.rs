@@ -141,7 +141,7 @@ impl World<'_> {
     }
 
     /// A condition that only one value meets is a compare-and-swap for the checker. One that many values meet is a write, or a read if it
-    /// is refused.
+    /// is rejected.
     fn choose_write_if(&mut self, number: u32, seen: LastSeen) -> NextCall {
         let work = self.kind.work;
         let new = self.rng.per_mille(800).then_some(number);

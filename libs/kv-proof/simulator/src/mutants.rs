@@ -1,4 +1,4 @@
-//! Deliberately wrong protocols ("mutants"). They prove that the simulator can find mistakes.
+//! Deliberately wrong protocols ("mutants"). They prove that the simulator can find mutants.
 
 use std::fmt;
 
@@ -6,16 +6,16 @@ use register::mutants::Mutant;
 
 use crate::kind::Kind;
 
-/// Mistakes outside the protocol's own code, in what a node or a coordinator does around it.
+/// Mutants outside the protocol's own code, in what a node or a coordinator does around it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum ShellMutant {
     /// A node forgets its promises when it crashes.
     PromiseNotPersisted,
-    /// A node answers before the change is durable.
+    /// A node responses before the change is durable.
     AckBeforeFsync,
     /// A node forgets its floor when it crashes.
     FloorNotPersisted,
-    /// A node answers reads from changes that are not durable yet.
+    /// A node responses reads from changes that are not durable yet.
     ReadsUncommitted,
     /// A restarted coordinator draws ballots under its previous incarnation.
     IncarnationReused,
@@ -38,7 +38,7 @@ pub enum ShellMutant {
 }
 
 impl ShellMutant {
-    /// All of these mistakes.
+    /// All of these mutants.
     pub const ALL: [Self; 13] = [
         Self::PromiseNotPersisted,
         Self::AckBeforeFsync,
@@ -56,23 +56,23 @@ impl ShellMutant {
     ];
 }
 
-/// A mistake, either in the protocol or around it.
+/// A mutant, either in the protocol or around it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Wrong {
-    /// A mistake in `libs/kv/register`.
+    /// A mutant in `libs/kv/register`.
     Protocol(Mutant),
-    /// A mistake in the simulated node or coordinator.
+    /// A mutant in the simulated node or coordinator.
     Shell(ShellMutant),
 }
 
 impl Wrong {
-    /// All mistakes.
+    /// All mutants.
     pub fn all() -> impl Iterator<Item = Self> {
         let protocol = Mutant::ALL.into_iter().map(Self::Protocol);
         protocol.chain(ShellMutant::ALL.into_iter().map(Self::Shell))
     }
 
-    /// The mistake with this name.
+    /// The mutant with this name.
     ///
     /// # Errors
     /// If there is none.
@@ -95,7 +95,7 @@ impl fmt::Display for Wrong {
 /// A mutant, and the worlds that reveal it.
 #[derive(Debug, Clone, Copy)]
 pub struct Catalogued {
-    /// The mistake.
+    /// The mutant.
     pub wrong: Wrong,
     /// The kinds of worlds that reveal it, the best ones first.
     pub shown_by: &'static [&'static str],

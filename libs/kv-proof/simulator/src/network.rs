@@ -8,7 +8,7 @@ use crate::mutants::ShellMutant;
 use crate::time::US_PER_MS;
 use crate::world::{Trouble, World};
 
-/// A node that is down refuses a connection within this time, in microseconds.
+/// A node that is down rejects a connection within this time, in microseconds.
 const REFUSED_WITHIN_US: u64 = 2_000;
 /// If the sender notices a lost message, it does so within this time, in milliseconds. This is the timeout of the transport.
 const TRANSPORT_TIMEOUT_MS: u64 = 3_000;
@@ -112,7 +112,7 @@ impl World<'_> {
         }
     }
 
-    /// Delivers the same message again later. By then anything may have happened. Its answer has no receiver.
+    /// Delivers the same message again later. By then anything may have happened. Its response has no receiver.
     fn send_copy(&mut self, message: &Message) {
         let copy = Message {
             copy: true,
@@ -135,14 +135,14 @@ impl World<'_> {
         );
     }
 
-    /// Decides all queued requests, makes the changes durable, and answers.
+    /// Decides all queued requests, makes the changes durable, and responses.
     pub(crate) fn commit(&mut self, index: usize, start: u32) {
         let node = &mut self.nodes[index];
         if node.start != start {
             return;
         }
         let mut batch = std::mem::take(&mut node.waiting);
-        // A crash right after a commit would lose the answers. Lost messages have the same effect, so there is no separate fault for it.
+        // A crash right after a commit would lose the responses. Lost messages have the same effect, so there is no separate fault for it.
         for message in batch.drain(..) {
             // The node may have taken a document since the message arrived.
             if !self.takes(index, message.document) {

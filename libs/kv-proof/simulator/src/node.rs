@@ -1,8 +1,8 @@
 //! A node, modelled on kvstore: the register's acceptor with a disk, a clock, and a writer that commits queued requests together.
 //!
 //! Changes wait in a queue until the writer's next commit. The commit decides all of them in order of arrival, makes them durable, and then
-//! answers. A crash before that loses the queue. No client has got an answer to these requests, so a crash never has to undo anything,
-//! unless a deliberate mistake is active.
+//! responses. A crash before that loses the queue. No client has got a response to these requests, so a crash never has to undo anything,
+//! unless a mutant is active.
 
 use std::collections::BTreeMap;
 
@@ -137,7 +137,7 @@ pub(crate) struct Node {
     changed: bool,
     /// Events that arrived while it was paused.
     pub(crate) deferred: Vec<SimEvent>,
-    /// What a crash has to undo, because it was answered too early. Always empty unless a deliberate mistake is active.
+    /// What a crash has to undo, because it was answered too early. Always empty unless a mutant is active.
     undo: Vec<(usize, Option<Record>, Ballot)>,
 }
 
@@ -159,22 +159,22 @@ impl Node {
         }
     }
 
-    /// Merges the sender's clock and every ballot of the message, or refuses the message.
+    /// Merges the sender's clock and every ballot of the message, or rejects the message.
     pub(crate) fn observe(&mut self, message: &Message, wall_ms: u64) -> Result<(), SkewError> {
         self.observe_clock(message.clock.max(message.request.newest()), wall_ms)
     }
 
-    /// Merges a sender's clock, or refuses it.
+    /// Merges a sender's clock, or rejects it.
     pub(crate) fn observe_clock(&mut self, clock: HlcTime, wall_ms: u64) -> Result<(), SkewError> {
         self.clock.observe(clock, wall_ms)
     }
 
-    /// A clock reading for an answer.
+    /// A clock reading for a response.
     pub(crate) fn reading(&mut self, wall_ms: u64) -> HlcTime {
         self.clock.tick(wall_ms)
     }
 
-    /// Answers a read from durable state.
+    /// Responses a read from durable state.
     pub(crate) fn read(&self, key: usize, request: &Request, wrong: Option<ShellMutant>) -> Reply {
         let status = &self.disk.status;
         if wrong != Some(ShellMutant::ReadsUncommitted) {
@@ -203,7 +203,7 @@ impl Node {
         apply(&mut self.disk.records[key], &mut self.disk.status.floor, decision)
     }
 
-    /// Like [`Self::change`], but a crash before [`Self::made_durable`] undoes it. Only a deliberate mistake uses this.
+    /// Like [`Self::change`], but a crash before [`Self::made_durable`] undoes it. Only a mutant uses this.
     pub(crate) fn change_in_memory(&mut self, key: usize, request: &Request) -> Reply {
         self.undo
             .push((key, self.disk.records[key].clone(), self.disk.status.floor));

@@ -15,7 +15,7 @@ use crate::world::{Trouble, World};
 const ROUNDS: u32 = 12;
 /// Time between two rounds, in microseconds. It is longer than any two clocks differ.
 const ROUND_US: u64 = 2_000 * US_PER_MS;
-/// Longest time to wait for operations and tasks under way, in microseconds. It is longer than any timeout.
+/// Longest time to wait for operations and tasks in progress, in microseconds. It is longer than any timeout.
 const DRY_US: u64 = 12_000 * US_PER_MS;
 /// The wait after clocks have jumped by an hour, in microseconds. After it, timestamps from clocks that were ahead are accepted again.
 const HOUR_US: u64 = 3_700_000 * US_PER_MS;

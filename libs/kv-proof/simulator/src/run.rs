@@ -26,7 +26,7 @@ pub struct Spec {
     pub nemeses: Option<Nemeses>,
     /// How much of the world to run.
     pub limits: Limits,
-    /// The deliberate mistake, if any.
+    /// The mutant, if any.
     pub wrong: Option<Wrong>,
     /// Whether to record every event; see [`Runner::trace`].
     pub traced: bool,
@@ -56,7 +56,7 @@ pub struct Counts {
     pub operations: u64,
     /// How many of them had an unknown outcome.
     pub unknown: u64,
-    /// How many of them were refused as unavailable.
+    /// How many of them were rejected as unavailable.
     pub unavailable: u64,
     /// Number of faults, such as crashes, cuts and clock jumps. Lost messages do not count.
     pub faults: u64,
@@ -95,9 +95,9 @@ impl Counts {
 /// Why a world failed.
 #[derive(Debug, Clone)]
 pub enum Failure {
-    /// The clients got answers that no register could have given.
+    /// The clients got responses that no register could have given.
     History(Box<Violation>),
-    /// Two states had the same ballot, an answer contradicted itself, or the world did not come to rest at the end.
+    /// Two states had the same ballot, a response contradicted itself, or the world did not come to rest at the end.
     World(String),
     /// An assertion failed.
     Panic(String),
@@ -211,11 +211,11 @@ fn judge(kind: &Kind, checker: &mut Checker, history: &[Entry]) -> Result<(), Fa
     Ok(())
 }
 
-/// Removes from the history the refusals that may stem from the fence of an operation that has not taken effect (yet).
+/// Removes from the history the rejections that may stem from the fence of an operation that has not taken effect (yet).
 ///
 /// A fence counts as soon as any node has *seen* it. If a write reached only one node, its fence is kept, because nobody can tell whether
-/// the write was chosen. Its value may appear later, or never. So such a refusal is correct if somebody has used that fence by then. It
-/// says nothing about the value, which the other operations check. A refusal due to a fence that had taken effect stays in the history and
+/// the write was chosen. Its value may appear later, or never. So such a rejection is correct if somebody has used that fence by then. It
+/// says nothing about the value, which the other operations check. A rejection due to a fence that had taken effect stays in the history and
 /// is checked in full.
 fn without_early_refusals(history: &[Entry]) -> Result<Vec<Entry>, Failure> {
     let mut strict = Vec::with_capacity(history.len());

@@ -29,7 +29,7 @@ pub struct Sweep {
     pub jobs: usize,
     /// These nemeses replace those that each seed would draw.
     pub nemeses: Option<Nemeses>,
-    /// The deliberate mistake, if any.
+    /// The mutant, if any.
     pub wrong: Option<Wrong>,
 }
 

@@ -23,7 +23,7 @@ pub struct Work {
     pub ttl_per_mille: u32,
     /// Time to live of these values, in milliseconds.
     pub ttl_ms: u64,
-    /// Share of gets, puts and deletes that accept a single answer.
+    /// Share of gets, puts and deletes that accept a single response.
     pub one_per_mille: u32,
     /// Share of changes that a client retries with the same id if the outcome is unknown.
     pub retry_per_mille: u32,

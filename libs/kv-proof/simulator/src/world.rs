@@ -37,7 +37,7 @@ const STEPS_MAX: u64 = 3_000_000;
 pub(crate) enum Trouble {
     /// Two states had the same ballot.
     Corrupt(String),
-    /// An answer did not fit its request, or contradicted another one.
+    /// A response did not fit its request, or contradicted another one.
     Absurd(String),
     /// The world did not come to rest at the end.
     Restless(String),
@@ -155,7 +155,7 @@ impl<'a> World<'a> {
         world
     }
 
-    /// Activates a deliberate mistake.
+    /// Activates a mutant.
     pub(crate) fn inject(&mut self, wrong: Option<Wrong>) {
         let (protocol, shell) = match wrong {
             Some(Wrong::Protocol(mutant)) => (Some(mutant), None),

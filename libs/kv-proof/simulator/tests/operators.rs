@@ -16,7 +16,7 @@ use register::{Ballot, Epoch, Standing};
 /// Worlds in one run. `SIMULATE_SEED` gives the first seed.
 const WORLDS: u64 = 10_000;
 const STEPS: usize = 120;
-/// Rounds without faults after which the cluster must be whole.
+/// Rounds without faults after which the cluster must have recovered.
 const HEALING_ROUNDS: usize = 8;
 const FRONTS: usize = 3;
 const EPOCH: Epoch = Epoch(1);

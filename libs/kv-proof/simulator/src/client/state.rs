@@ -14,7 +14,7 @@ pub(crate) struct LastSeen {
     pub(crate) version: Option<Ballot>,
 }
 
-/// A simulated client. It has one call or one batch under way at a time.
+/// A simulated client. It has one call or one batch in progress at a time.
 #[derive(Debug)]
 pub(crate) struct Client {
     pub(super) left: u32,
@@ -34,7 +34,7 @@ impl Client {
     }
 }
 
-/// A call under way.
+/// A call in progress.
 #[derive(Debug)]
 pub(crate) struct Call {
     pub(super) client: u8,

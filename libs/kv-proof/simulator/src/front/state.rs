@@ -33,7 +33,7 @@ pub(crate) struct Front {
     pub(super) learnt: u32,
     /// The nodes that its requests do not reach, one bit each.
     pub(crate) requests_cut: u32,
-    /// The nodes whose answers do not reach it, one bit each.
+    /// The nodes whose responses do not reach it, one bit each.
     pub(crate) answers_cut: u32,
     /// Number of its passes that requested the status of all nodes.
     pub(crate) pass: u32,
@@ -142,7 +142,7 @@ pub(crate) struct Filling {
     pub(crate) above: Ballot,
     /// The nodes that have raised their floors, one bit each.
     pub(crate) raised: u32,
-    /// Number of keys under way; none if they have not been listed yet.
+    /// Number of keys in progress; none if they have not been listed yet.
     pub(crate) under_way: Option<usize>,
     /// One of the keys failed, so all have to be processed again.
     pub(crate) again: bool,

@@ -26,7 +26,7 @@ const FROM_PAGES_PER_MILLE: u32 = 400;
 const DIES_UNTOLD_PER_MILLE: u32 = 100;
 
 impl World<'_> {
-    /// Acts on the answers of a pass.
+    /// Acts on the responses of a pass.
     pub(super) fn drive(&mut self, front: usize) {
         let Some(changes) = &self.kind.changes else { return };
         let view = Rc::clone(self.view_of(front));

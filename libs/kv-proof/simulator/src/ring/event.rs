@@ -56,7 +56,7 @@ pub(crate) struct Report {
     pub(crate) status: NodeStatus,
 }
 
-/// A node's answer to a question.
+/// A node's response to a question.
 #[derive(Debug)]
 pub(crate) struct Told {
     pub(crate) node: u8,
@@ -81,9 +81,9 @@ pub(crate) enum AtNode {
 pub(crate) enum AtFront {
     /// It asks all nodes about the ring.
     Pass,
-    /// It evaluates their answers.
+    /// It evaluates their responses.
     Decide,
-    /// An answer arrives.
+    /// A response arrives.
     Told(Box<Told>),
     /// A node has rejected a message that was sent under another document than its own.
     Rejected { node: u8 },

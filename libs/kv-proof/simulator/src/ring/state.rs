@@ -13,11 +13,11 @@ pub(crate) struct Following {
     pub(crate) document: DocumentId,
     /// Number of its passes.
     pub(super) pass: u32,
-    /// A pass is scheduled or under way.
+    /// A pass is scheduled or in progress.
     pub(super) is_passing: bool,
     /// The nodes that it is asking because of a rejection, one bit each.
     pub(super) asking: u32,
-    /// The answers of the current pass, by node.
+    /// The responses of the current pass, by node.
     pub(super) reports: Vec<Option<Report>>,
     /// Its work under this document.
     pub(super) driving: Driving,
@@ -54,7 +54,7 @@ pub(crate) enum Step {
 #[derive(Debug, Default)]
 pub(crate) struct Driving {
     pub(super) passes: u32,
-    /// An operation on the next document's register is under way.
+    /// An operation on the next document's register is in progress.
     pub(super) is_choosing: bool,
     pub(super) verifying: Verifying,
 }
