@@ -11,10 +11,10 @@ use register::paxos::proposer::turns::{Began, Change};
 use register::paxos::proposer::{Operation, Outcome};
 
 use self::state::{Call, LastSeen};
+use crate::coordinator::state::Owner;
 use crate::event::SimEvent;
-use crate::front::state::Owner;
+use crate::generator::NextCall;
 use crate::ids::small;
-use crate::mix::NextCall;
 use crate::slab::Id;
 use crate::time::{CLOCKS_APART_US, US_PER_MS};
 use crate::world::{Trouble, World};

@@ -1,8 +1,8 @@
 //! What defines a kind of world.
 
+use crate::overrides::Tilt;
 use crate::ring::Changes;
-use crate::tilt::Tilt;
-use crate::work::Work;
+use crate::workload::Work;
 
 /// A kind of world: its size, the calls of its clients, and the possible faults.
 #[derive(Debug, Clone, Copy)]

@@ -3,10 +3,10 @@
 use register::paxos::proposer::Limits;
 
 use crate::kind::Kind;
+use crate::overrides::{Burden, Sort, Tilt};
 use crate::ring;
 use crate::rng::Rng;
-use crate::tilt::{Burden, Sort, Tilt};
-use crate::work::Work;
+use crate::workload::Work;
 
 /// Quorums that differ from round to round, and quick restorations whose last step may be late.
 const GAPS: Tilt = Tilt {

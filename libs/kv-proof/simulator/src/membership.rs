@@ -8,8 +8,8 @@ use register::reconfiguration::Stage;
 use register::repair::refill::Refill;
 use register::{Ballot, HlcTime, Standing};
 
+use crate::coordinator::state::Filling;
 use crate::event::SimEvent;
-use crate::front::state::Filling;
 use crate::ids::{small, small_key};
 use crate::mutants::ShellMutant;
 use crate::ring::{DocumentId, NodeSet, Under, View};

@@ -4,8 +4,8 @@ use register::paxos::proposer::Limits;
 
 use crate::kind::Kind;
 use crate::nemesis::Nemeses;
+use crate::overrides::Tilt;
 use crate::rng::Rng;
-use crate::tilt::Tilt;
 use crate::time::{MAX_OFFSET_MS, US_PER_MS};
 
 /// The shortest fault lasts half of this time, in microseconds.

@@ -2,20 +2,20 @@
 //!
 //! - `documents`: those chosen so far. `view`: the lists that each gives the keys. Every world has at least the first.
 //! - `node`: a node takes documents, rejects messages under other ones, and sweeps stale partitions.
-//! - `follow`: a coordinator learns documents and moves its operations. `state`: what it knows.
-//! - `drive`: a coordinator advances a change. `verification`: its verification of the keys while joint.
+//! - `propagation`: a coordinator learns documents and moves its operations. `state`: what it knows.
+//! - `driver`: a coordinator advances a change. `verification`: its verification of the keys while joint.
 //! - `operator`: which change is requested. `changes`: within which limits.
 //! - `kinds`: the kinds of such worlds. `counts`: what happened in them.
 
 mod changes;
 mod counts;
 mod documents;
-mod drive;
+mod driver;
 mod event;
-mod follow;
 mod kinds;
 mod node;
 mod operator;
+mod propagation;
 mod state;
 mod verification;
 mod view;

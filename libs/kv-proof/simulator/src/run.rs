@@ -12,7 +12,7 @@ use crate::plan::Plan;
 use crate::ring::RingCounts;
 use crate::rng::Rng;
 use crate::time::{CLOCKS_APART_US, US_PER_MS};
-use crate::work::LONG_TTL_MS;
+use crate::workload::LONG_TTL_MS;
 use crate::world::{Arena, Limits, Trouble, World};
 
 /// Specifies one world.

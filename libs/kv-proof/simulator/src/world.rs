@@ -14,8 +14,8 @@ use register::Key;
 use register::mutants::inject;
 
 use crate::client::state::{Call, Client, Versions};
+use crate::coordinator::state::{Front, Machine};
 use crate::event::SimEvent;
-use crate::front::state::{Front, Machine};
 use crate::ids::small;
 use crate::kind::Kind;
 use crate::mutants::{ShellMutant, Wrong};

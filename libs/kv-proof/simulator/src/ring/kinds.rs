@@ -4,8 +4,8 @@ use register::paxos::proposer::Limits;
 
 use super::changes::Changes;
 use crate::kind::Kind;
-use crate::tilt::{Burden, Sort, Tilt};
-use crate::work::Work;
+use crate::overrides::{Burden, Sort, Tilt};
+use crate::workload::Work;
 
 /// Any change, a few times a second.
 const ANY: Changes = Changes {

@@ -8,7 +8,7 @@ use register::{Ballot, State};
 use crate::client::holder;
 use crate::ids::small;
 use crate::time::US_PER_MS;
-use crate::work::LONG_TTL_MS;
+use crate::workload::LONG_TTL_MS;
 use crate::world::{Trouble, World};
 
 /// Rounds of background work after which everything must be in place.

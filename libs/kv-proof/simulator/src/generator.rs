@@ -10,7 +10,7 @@ use register::paxos::proposer::Consistency;
 
 use crate::client::state::LastSeen;
 use crate::time::US_PER_MS;
-use crate::work::LONG_TTL_MS;
+use crate::workload::LONG_TTL_MS;
 use crate::world::World;
 
 /// A client's next operation.

@@ -11,7 +11,7 @@ use register::{Request, RequestId, Standing};
 use super::changes::Changes;
 use super::state::Step;
 use super::view::{NodeSet, Ranked, View};
-use crate::front::state::Owner;
+use crate::coordinator::state::Owner;
 use crate::ids::small_key;
 use crate::task::Task;
 use crate::world::{Trouble, World};
