@@ -14,7 +14,7 @@ use crate::time::US_PER_MS;
 use crate::world::World;
 
 /// A promise without an accepted value is dropped at this age, in milliseconds. No operation waits that long.
-const LONE_PROMISE_MS: u64 = 10_000;
+const UNUSED_PROMISE_MS: u64 = 10_000;
 /// Where the ring changes, a pass is skipped while so many tasks are in progress.
 const TASKS_MAX: u32 = 4;
 
@@ -34,13 +34,13 @@ impl World<'_> {
 
     /// A coordinator's pass over the records of the nodes that it can reach.
     pub(crate) fn background(&mut self, front: usize, start: u32) {
-        if self.fronts[front].start != start || self.calm {
+        if self.fronts[front].start != start || self.faults_stopped {
             return;
         }
         if !self.is_serving(front) {
-            self.say_hello(front);
+            self.request_clocks(front);
         } else if self.has_room_for_tasks(front) {
-            self.look_after(front);
+            self.repair_keys(front);
         }
         self.background_soon(front);
     }
@@ -66,20 +66,20 @@ impl World<'_> {
         }
     }
 
-    pub(crate) fn look_after(&mut self, front: usize) {
+    pub(crate) fn repair_keys(&mut self, front: usize) {
         self.restore_damaged(front);
         for key in 0..self.placements.len() {
-            self.look_after_key(front, key);
+            self.repair_key(front, key);
         }
     }
 
-    fn look_after_key(&mut self, front: usize, key: usize) {
+    fn repair_key(&mut self, front: usize, key: usize) {
         let view = self.view_of(front);
         let (document, rules) = (view.id(), view.document.rules());
         let settled = Rc::clone(self.view(view.settled_id()));
         let ranked = &settled.keys[key];
         let (homes, list) = (ranked.lists.homes(), ranked.nodes.len());
-        let cut = self.fronts[front].requests_cut | self.fronts[front].answers_cut;
+        let cut = self.fronts[front].requests_cut | self.fronts[front].responses_cut;
         let now_ms = self.wall_ms(self.fronts[front].offset_ms);
         let mut differs = false;
         let mut home_holds = None;
@@ -87,7 +87,7 @@ impl World<'_> {
         for rank in 0..list {
             let index = usize::from(ranked.nodes[rank]);
             let node = &self.nodes[index];
-            if !node.votes() || node.paused || cut >> index & 1 == 1 || !self.takes(index, document) {
+            if !node.votes() || node.paused || cut >> index & 1 == 1 || !self.accepts_document(index, document) {
                 continue;
             }
             if node.disk.damage(key).is_some() {
@@ -101,9 +101,9 @@ impl World<'_> {
             }
             let Some(record) = record else { continue };
             let Some(state) = &record.state else {
-                let oldest = HlcTime::from_unix_ms(now_ms.saturating_sub(LONE_PROMISE_MS));
+                let oldest = HlcTime::from_unix_ms(now_ms.saturating_sub(UNUSED_PROMISE_MS));
                 let ballot = record.promised;
-                if (ballot.time < oldest || self.calm) && is_allowed(&rules, &Request::Collect { ballot }) {
+                if (ballot.time < oldest || self.faults_stopped) && is_allowed(&rules, &Request::Collect { ballot }) {
                     self.begin_soon(front, small_key(key), Task::DropPromise { ballot, rank });
                 }
                 continue;
@@ -111,7 +111,10 @@ impl World<'_> {
             ended |= state.is_expired(now_ms);
             let collect = rank < homes && may_be_collected(&self.placements[key].key, record.accepted, state);
             let (ballot, state) = (record.accepted, state.clone());
-            if collect && is_allowed(&rules, &Request::Collect { ballot }) && (self.calm || self.rng.per_mille(500)) {
+            if collect
+                && is_allowed(&rules, &Request::Collect { ballot })
+                && (self.faults_stopped || self.rng.per_mille(500))
+            {
                 let task = Task::Collect(CollectTombstone::new(ballot, state, list));
                 self.begin_soon(front, small_key(key), task);
             } else if rank >= homes && is_allowed(&rules, &Request::Forget { ballot }) {
@@ -120,7 +123,7 @@ impl World<'_> {
             }
         }
         // Settle the key if its value has expired, or if anti-entropy finds that its copies differ.
-        if ended || differs && (self.calm || self.rng.per_mille(250)) {
+        if ended || differs && (self.faults_stopped || self.rng.per_mille(250)) {
             self.settle(front, small_key(key));
         }
     }
@@ -141,7 +144,7 @@ impl World<'_> {
                 }
             }
         }
-        if !self.calm {
+        if !self.faults_stopped {
             self.after(100 * US_PER_MS, SimEvent::SweepByOwnClock { node: small(index) });
         }
     }

@@ -17,10 +17,10 @@ use crate::generator::NextCall;
 use crate::ids::small;
 use crate::slab::Id;
 use crate::time::{CLOCKS_APART_US, US_PER_MS};
-use crate::world::{Trouble, World};
+use crate::world::{World, WorldError};
 
 /// A client whose coordinator has not started yet tries again within this time, in microseconds.
-const ASK_AGAIN_US: u64 = 300 * US_PER_MS;
+const RECONNECT_WITHIN_US: u64 = 300 * US_PER_MS;
 
 /// Retries of a client after its first attempt.
 const ATTEMPTS_MAX: u32 = 3;
@@ -66,7 +66,7 @@ impl World<'_> {
         entry.fence = fence;
         self.operations += 1;
         let is_change = !command.is_read();
-        let place = self.history().len();
+        let index = self.history().len();
         self.history().push(entry);
         if let Some(ttl_ms) = ends_after_ms {
             let from = now + (ttl_ms * US_PER_MS).saturating_sub(CLOCKS_APART_US);
@@ -81,7 +81,7 @@ impl World<'_> {
         let call = Call {
             client: small(client),
             key: crate::ids::small_key(key),
-            entry: u32::try_from(place).unwrap_or(u32::MAX),
+            entry: u32::try_from(index).unwrap_or(u32::MAX),
             command,
             consistency,
             request: number,
@@ -93,14 +93,14 @@ impl World<'_> {
             then,
         };
         let id = self.calls().insert(call);
-        self.ask(id, client);
+        self.send_call(id, client);
     }
 
     fn is_counter(&self, key: usize) -> bool {
         self.kind.work.incr > 0 && !self.placements[key].is_lock
     }
 
-    fn ask(&mut self, id: Id, client: usize) {
+    fn send_call(&mut self, id: Id, client: usize) {
         let front = if self.rng.per_mille(self.plan.loyal_per_mille) {
             client % self.fronts.len()
         } else {
@@ -122,7 +122,7 @@ impl World<'_> {
         if !self.is_serving(front) {
             // The coordinator rejects at once, and the client later tries a random coordinator.
             let front = self.rng.index(self.fronts.len());
-            let after = self.rng.range(US_PER_MS, ASK_AGAIN_US);
+            let after = self.rng.range(US_PER_MS, RECONNECT_WITHIN_US);
             return self.after(
                 after,
                 SimEvent::Called {
@@ -135,7 +135,7 @@ impl World<'_> {
         let Some(call) = self.calls().get(id) else { return };
         if turns && !call.command.is_read() {
             let (key, change) = (call.key, Change::new(call.command.clone(), call.retry()));
-            self.take_turn(front, key, id, change);
+            self.enqueue_change(front, key, id, change);
         } else {
             self.begin_call(front, id, None);
         }
@@ -170,7 +170,7 @@ impl World<'_> {
         let was_tried_before = call.attempts > 0;
         let (client, key) = (usize::from(call.client), usize::from(call.key));
         let now = self.now_us;
-        let place = call.entry as usize;
+        let index = call.entry as usize;
         match outcome {
             // The entry stays pending: an earlier attempt may have acquired a lock that has ended since. The response only describes the
             // current state, as an inspection does.
@@ -181,7 +181,7 @@ impl World<'_> {
                 let op = Op::Inspect(fence.map(|fence| holder(owner.as_deref(), fence)));
                 let Entry {
                     client, key, called, ..
-                } = self.history()[place];
+                } = self.history()[index];
                 self.history().push(Entry::new(client, key, called, now, op));
             }
             Outcome::Answered {
@@ -189,24 +189,27 @@ impl World<'_> {
                 ..
             } if was_tried_before => {}
             Outcome::Answered { answer, .. } => {
-                let mut entry = self.history()[place];
+                let mut entry = self.history()[index];
                 entry.returned = now;
-                match record_answer(&mut entry, &call.command, &answer) {
+                match record_response(&mut entry, &call.command, &answer) {
                     Some(seen) => self.remember(client, key, &entry.op, seen),
-                    None => self.bad(Trouble::Absurd(format!("{:?} was answered with {answer:?}", entry.op))),
+                    None => self.fail(WorldError::Inconsistent(format!(
+                        "{:?} was answered with {answer:?}",
+                        entry.op
+                    ))),
                 }
-                self.history()[place] = entry;
+                self.history()[index] = entry;
             }
             // Certainly nothing was written (or read). The checker relies on that: the entry leaves the history.
             Outcome::Unavailable { .. } if !was_tried_before => {
                 self.unavailable += 1;
-                self.history()[place].called = NEVER;
+                self.history()[index].called = NEVER;
             }
             // The entry stays pending for ever: the operation may take effect at any time, or never.
             Outcome::Unavailable { .. } | Outcome::Unknown { .. } | Outcome::Corrupt { .. } => {
                 self.unknown += 1;
                 if call.command.is_read() {
-                    self.history()[place].called = NEVER;
+                    self.history()[index].called = NEVER;
                 }
             }
         }
@@ -234,12 +237,12 @@ impl World<'_> {
             self.clients[client].seen[key] = LastSeen { value, version };
         }
         // A counter may have the same value several times.
-        if self.kind.is_judged()
+        if self.kind.must_be_linearizable()
             && !self.is_counter(key)
             && let (Some(number), Some(version)) = (value, version)
             && let Err(other) = self.versions.agree(number, version)
         {
-            self.bad(Trouble::Absurd(format!(
+            self.fail(WorldError::Inconsistent(format!(
                 "key {key}: the value {number} has the versions {other} and {version}"
             )));
         }
@@ -248,13 +251,13 @@ impl World<'_> {
 
 /// Writes a response into its entry. Returns the value and the version that the response contains; `None` if the response does not fit the
 /// operation.
-fn record_answer(entry: &mut Entry, command: &Command, answer: &Answer) -> Option<(Option<u32>, Option<Ballot>)> {
+fn record_response(entry: &mut Entry, command: &Command, answer: &Answer) -> Option<(Option<u32>, Option<Ballot>)> {
     let number = |text: &Arc<str>| text.parse::<u32>().ok();
     if let Answer::FenceTooLow { seen } = answer {
         entry.refused_below = Some(*seen);
         return Some((None, None));
     }
-    let told = match (&mut entry.op, answer) {
+    let observed = match (&mut entry.op, answer) {
         (Op::Read(seen), Answer::Value { value, version }) => {
             *seen = Some(number(value)?);
             (*seen, Some(*version))
@@ -264,7 +267,7 @@ fn record_answer(entry: &mut Entry, command: &Command, answer: &Answer) -> Optio
             (None, None)
         }
         (Op::Write(value), Answer::Written { version } | Answer::Swapped { version }) => (*value, Some(*version)),
-        (Op::Write(_), Answer::NotSwapped { current, version }) if is_refusable(command, *version) => {
+        (Op::Write(_), Answer::NotSwapped { current, version }) if fails_precondition(command, *version) => {
             let found = match current {
                 Some(text) => Some(number(text)?),
                 None => None,
@@ -318,7 +321,7 @@ fn record_answer(entry: &mut Entry, command: &Command, answer: &Answer) -> Optio
         }
         _ => return None,
     };
-    Some(told)
+    Some(observed)
 }
 
 /// An owner is named by the number of its token. Any other name becomes 0, which is no token.
@@ -328,6 +331,6 @@ pub(crate) fn holder(owner: Option<&str>, fence: u64) -> Holder {
 }
 
 /// Whether the command has a precondition that this version does not meet.
-fn is_refusable(command: &Command, version: Option<Ballot>) -> bool {
+fn fails_precondition(command: &Command, version: Option<Ballot>) -> bool {
     matches!(command, Command::WriteIf { expect: Expect::Versions(expected), .. } if !expected.holds(version))
 }

@@ -9,71 +9,71 @@ use crate::client::holder;
 use crate::ids::small;
 use crate::time::US_PER_MS;
 use crate::workload::LONG_TTL_MS;
-use crate::world::{Trouble, World};
+use crate::world::{World, WorldError};
 
 /// Rounds of background work after which everything must be in place.
 const ROUNDS: u32 = 12;
 /// Time between two rounds, in microseconds. It is longer than any two clocks differ.
 const ROUND_US: u64 = 2_000 * US_PER_MS;
 /// Longest time to wait for operations and tasks in progress, in microseconds. It is longer than any timeout.
-const DRY_US: u64 = 12_000 * US_PER_MS;
+const DRAIN_US: u64 = 12_000 * US_PER_MS;
 /// The wait after clocks have jumped by an hour, in microseconds. After it, timestamps from clocks that were ahead are accepted again.
 const HOUR_US: u64 = 3_700_000 * US_PER_MS;
 /// The client number of the final reads in the history.
 const LAST_READER: u32 = 99;
 
 impl World<'_> {
-    pub(crate) fn come_to_rest(&mut self) {
-        self.calm = true;
+    pub(crate) fn converge(&mut self) {
+        self.faults_stopped = true;
         for front in 0..self.fronts.len() {
             self.fronts[front].requests_cut = 0;
-            self.fronts[front].answers_cut = 0;
+            self.fronts[front].responses_cut = 0;
             self.fronts[front].offset_ms = 0;
-            self.front_goes_on(front);
+            self.resume_coordinator(front);
         }
         for node in 0..self.nodes.len() {
             self.nodes[node].full = false;
             self.nodes[node].offset_ms = 0;
-            self.node_goes_on(node);
+            self.resume_node(node);
             self.start_node(node);
         }
-        self.run_dry(DRY_US);
+        self.drain_events(DRAIN_US);
         if self.plan.nemeses.has('h') {
             self.now_us += HOUR_US;
         }
         for round in 0..ROUNDS {
-            if self.trouble.is_some() {
+            if self.error.is_some() {
                 return;
             }
             self.now_us += ROUND_US;
-            self.mend_unrestorable();
+            self.heal_unrestorable();
             let all = self.fronts.len();
             for front in 0..all {
                 if !self.is_serving(front) {
-                    self.say_hello(front);
+                    self.request_clocks(front);
                 }
                 self.ring_pass_soon(front);
             }
-            self.run_dry(DRY_US);
-            if !self.kind.first_start && self.restlessness().is_none() {
+            self.drain_events(DRAIN_US);
+            if !self.kind.first_start && self.divergence().is_none() {
                 break;
             }
-            self.look_at_nodes_soon();
-            self.look_after(round as usize % all);
-            self.run_dry(DRY_US);
+            self.poll_nodes_soon();
+            self.repair_keys(round as usize % all);
+            self.drain_events(DRAIN_US);
         }
-        if self.trouble.is_some() {
+        if self.error.is_some() {
             return;
         }
-        if let Some(what) = self.restlessness() {
-            return self.bad(Trouble::Restless(what));
+        if let Some(what) = self.divergence() {
+            return self.fail(WorldError::NotConverged(what));
         }
-        self.read_what_is_left();
+        self.record_final_reads();
     }
 
     /// Why the world is not at rest, if so: the ring is not settled for all, a member does not vote, or a record has not reached its final
     /// place.
-    fn restlessness(&self) -> Option<String> {
+    fn divergence(&self) -> Option<String> {
         let view = self.newest_view();
         let id = view.id();
         if view.document.stage() != Stage::Settled {
@@ -102,10 +102,10 @@ impl World<'_> {
                 self.nodes[node].disk.damaged
             ));
         }
-        (0..self.placements.len()).find_map(|key| self.restless_key(key))
+        (0..self.placements.len()).find_map(|key| self.key_divergence(key))
     }
 
-    fn restless_key(&self, key: usize) -> Option<String> {
+    fn key_divergence(&self, key: usize) -> Option<String> {
         let place = &self.placements[key];
         let view = self.newest_view();
         let ranked = &view.keys[key];
@@ -154,8 +154,8 @@ impl World<'_> {
     }
 
     /// Adds a final read of every key as the homes hold it, so that the checker notices lost values.
-    fn read_what_is_left(&mut self) {
-        if !self.kind.is_judged() {
+    fn record_final_reads(&mut self) {
+        if !self.kind.must_be_linearizable() {
             return;
         }
         for key in 0..self.placements.len() {

@@ -13,11 +13,11 @@ use self::state::{Machine, Owner, Running};
 use crate::event::{Message, SimEvent};
 use crate::ids::{Address, small, small_key};
 use crate::mutants::ShellMutant;
-use crate::ring::{DocumentId, Following};
+use crate::ring::{DocumentId, RingState};
 use crate::slab::Id;
 use crate::task::Task;
 use crate::time::US_PER_MS;
-use crate::world::{Trouble, World};
+use crate::world::{World, WorldError};
 
 /// A background task that takes longer is left to the next pass. Simulated microseconds.
 const TASK_TIMEOUT_US: u64 = 5_000 * US_PER_MS;
@@ -31,7 +31,7 @@ impl World<'_> {
             let front = &self.fronts[front];
             let unreachable = !self.nodes[node].up
                 || self.nodes[node].paused
-                || (front.requests_cut | front.answers_cut) >> node & 1 == 1;
+                || (front.requests_cut | front.responses_cut) >> node & 1 == 1;
             let often = if unreachable { 500 } else { 10 };
             suspected.push(self.chance(often));
         }
@@ -43,25 +43,25 @@ impl World<'_> {
     }
 
     /// Starts a change, or queues it until its turn comes.
-    pub(crate) fn take_turn(&mut self, front: usize, key: u16, call: Id, change: Change) {
+    pub(crate) fn enqueue_change(&mut self, front: usize, key: u16, call: Id, change: Change) {
         let name = self.placements[usize::from(key)].key.clone();
-        if let Some(began) = self.fronts[front].turns.join(&name, || change, || call) {
+        if let Some(began) = self.fronts[front].key_queues.join(&name, || change, || call) {
             self.begin_call(front, call, Some(began));
         }
     }
 
     /// An operation that had a turn has ended.
-    fn turn_ended(&mut self, front: usize, key: u16, began: Began, ended: &Operation) {
+    fn advance_key_queue(&mut self, front: usize, key: u16, began: Began, ended: &Operation) {
         let name = self.placements[usize::from(key)].key.clone();
         let copies = self.view_of(front).keys[usize::from(key)].lists.fewest_for_quorum();
-        for (call, answer) in self.fronts[front].turns.refuted(&name, began, ended, |_| false) {
-            self.note_begun(format_args!("  f{front} refuses a call that waits: {answer:?}"));
+        for (call, answer) in self.fronts[front].key_queues.refuted(&name, began, ended, |_| false) {
+            self.trace_line(format_args!("  f{front} refuses a call that waits: {answer:?}"));
             self.call_ended(call, Outcome::Answered { answer, copies });
         }
-        if !self.fronts[front].turns.leave(&name) {
+        if !self.fronts[front].key_queues.leave(&name) {
             return;
         }
-        while let Some((call, began)) = self.fronts[front].turns.next(&name, Some(ended)) {
+        while let Some((call, began)) = self.fronts[front].key_queues.next(&name, Some(ended)) {
             self.begin_call(front, call, Some(began));
         }
     }
@@ -70,7 +70,7 @@ impl World<'_> {
     pub(crate) fn start_operation(&mut self, front: usize, key: u16, operation: Operation, owner: Owner) {
         if self.traced {
             let what = format!("{operation:?}");
-            self.note_begun(format_args!("f{front} begins on key {key}: {what}"));
+            self.trace_line(format_args!("f{front} begins on key {key}: {what}"));
         }
         let document = self.fronts[front].following.document;
         let machine = Machine {
@@ -81,7 +81,7 @@ impl World<'_> {
             running: Running::Operation(operation, owner),
         };
         let id = self.machines().insert(machine);
-        self.give(id, Event::Start);
+        self.dispatch(id, Event::Start);
     }
 
     /// Commits the current state of the key again.
@@ -102,7 +102,7 @@ impl World<'_> {
 
     /// Schedules a background task. It starts a moment after its key was listed.
     pub(crate) fn begin_soon(&mut self, front: usize, key: u16, task: Task) {
-        self.note_begun(format_args!("f{front} will begin on key {key}: {task:?}"));
+        self.trace_line(format_args!("f{front} will begin on key {key}: {task:?}"));
         let view = self.view_of(front);
         let machine = Machine {
             front: small(front),
@@ -126,11 +126,11 @@ impl World<'_> {
     }
 
     pub(crate) fn begin(&mut self, to: Address) {
-        self.give(to.machine, Event::Start);
+        self.dispatch(to.machine, Event::Start);
     }
 
     /// Aborts a task whose messages were lost. The next pass does it again.
-    pub(crate) fn give_up(&mut self, to: Address) {
+    pub(crate) fn abort_task(&mut self, to: Address) {
         if let Some(Machine {
             front,
             running: Running::Task(task),
@@ -142,17 +142,17 @@ impl World<'_> {
     }
 
     pub(crate) fn wake(&mut self, to: Address, timer: u32) {
-        self.give(to.machine, Event::Wake { timer });
+        self.dispatch(to.machine, Event::Wake { timer });
     }
 
-    pub(crate) fn answered(&mut self, to: Address, round: u32, rank: u8, clock: HlcTime, reply: Reply) {
+    pub(crate) fn on_response(&mut self, to: Address, round: u32, rank: u8, clock: HlcTime, reply: Reply) {
         let front = usize::from(to.front);
         let wall_ms = self.wall_ms(self.fronts[front].offset_ms);
         if self.fronts[front].clock().observe(clock, wall_ms).is_err() {
             return self.failed(to, round, rank, true);
         }
         let rank = usize::from(rank);
-        self.give(to.machine, Event::Reply { round, rank, reply });
+        self.dispatch(to.machine, Event::Reply { round, rank, reply });
     }
 
     pub(crate) fn failed(&mut self, to: Address, round: u32, rank: u8, delivered: bool) {
@@ -162,17 +162,17 @@ impl World<'_> {
             delivered,
             reason: String::new(),
         };
-        self.give(to.machine, failed);
+        self.dispatch(to.machine, failed);
     }
 
-    fn give(&mut self, id: Id, event: Event) {
+    fn dispatch(&mut self, id: Id, event: Event) {
         match self.machines().get_mut(id).map(|machine| &machine.running) {
             Some(Running::Operation(..)) => {
                 self.advance(id, |operation, coordinator, now_ms| {
                     operation.handle(coordinator, now_ms, event)
                 });
             }
-            Some(Running::Task(_)) => self.give_task(id, event),
+            Some(Running::Task(_)) => self.dispatch_to_task(id, event),
             None => {}
         }
     }
@@ -214,9 +214,9 @@ impl World<'_> {
             return;
         };
         let front = usize::from(front);
-        self.note_begun(format_args!("  f{front} {id} ends: {outcome:?}"));
+        self.trace_line(format_args!("  f{front} {id} ends: {outcome:?}"));
         if let Outcome::Corrupt { ballot } = &outcome {
-            self.bad(Trouble::Corrupt(format!(
+            self.fail(WorldError::Corrupt(format!(
                 "a coordinator found two states under {ballot}"
             )));
         }
@@ -224,7 +224,7 @@ impl World<'_> {
             Owner::Call(call, turn) => {
                 self.call_ended(call, outcome);
                 if let Some(began) = turn {
-                    self.turn_ended(front, key, began, &ended);
+                    self.advance_key_queue(front, key, began, &ended);
                 }
             }
             Owner::Background => {}
@@ -270,7 +270,7 @@ impl World<'_> {
         });
     }
 
-    fn give_task(&mut self, id: Id, event: Event) {
+    fn dispatch_to_task(&mut self, id: Id, event: Event) {
         let Some(Machine {
             front,
             key,
@@ -336,7 +336,7 @@ impl World<'_> {
     }
 
     /// Restarts a coordinator. It loses everything that was in progress and remembers nothing.
-    pub(crate) fn restart_front(&mut self, index: usize) {
+    pub(crate) fn restart_coordinator(&mut self, index: usize) {
         let fresh = self.new_incarnation();
         let seed = self.rng.next();
         let front = &mut self.fronts[index];
@@ -349,16 +349,16 @@ impl World<'_> {
         front.deferred.clear();
         front.start += 1;
         front.serving = false;
-        front.learnt = 0;
+        front.known_clocks = 0;
         front.seen.clear();
-        front.asks_again = false;
+        front.poll_scheduled = false;
         front.tasks = 0;
         front.filling = None;
-        front.following = Following::default();
-        let mut lines = std::mem::take(&mut front.turns);
+        front.following = RingState::default();
+        let mut queues = std::mem::take(&mut front.key_queues);
         self.background_soon(index);
-        self.look_at_nodes_soon();
-        self.say_hello(index);
+        self.poll_nodes_soon();
+        self.request_clocks(index);
         self.ring_pass_soon(index);
         // Its messages are still in flight, but their responses find no receiver.
         let died = self.machines().ids(|machine| usize::from(machine.front) == index);
@@ -372,16 +372,16 @@ impl World<'_> {
             }
         }
         for place in 0..self.placements.len() {
-            for call in lines.abandon(&self.placements[place].key) {
+            for call in queues.abandon(&self.placements[place].key) {
                 self.call_ended(call, Outcome::Unknown { reason: String::new() });
             }
         }
     }
 
-    pub(crate) fn say_hello(&mut self, front: usize) {
+    pub(crate) fn request_clocks(&mut self, front: usize) {
         let start = self.fronts[front].start;
         for node in 0..self.nodes.len() {
-            if self.fronts[front].learnt >> node & 1 == 0 {
+            if self.fronts[front].known_clocks >> node & 1 == 0 {
                 let after = self.delay_us();
                 let (front, node) = (small(front), small(node));
                 self.after(after, SimEvent::Hello { front, start, node });
@@ -389,7 +389,7 @@ impl World<'_> {
         }
     }
 
-    pub(crate) fn hello_back(&mut self, front: u8, start: u32, node: u8, clock: HlcTime) {
+    pub(crate) fn on_clock_response(&mut self, front: u8, start: u32, node: u8, clock: HlcTime) {
         let index = usize::from(front);
         let wall_ms = self.wall_ms(self.fronts[index].offset_ms);
         let shell = &mut self.fronts[index];
@@ -397,11 +397,11 @@ impl World<'_> {
             return;
         }
         if shell.clock().observe(clock, wall_ms).is_ok() {
-            shell.learnt |= 1 << node;
+            shell.known_clocks |= 1 << node;
         }
         // The coordinator serves once it knows the clocks of a quorum of every key's nodes.
         let view = self.view_of(index);
-        let missing = (view.settled.0 & !self.fronts[index].learnt).count_ones();
+        let missing = (view.settled.0 & !self.fronts[index].known_clocks).count_ones();
         self.fronts[index].serving = missing as usize <= view.document.ring.may_be_missing();
     }
 }

@@ -30,7 +30,7 @@ impl World<'_> {
         let key = held[self.rng.index(held.len())];
         let disk = &mut self.nodes[node].disk;
         disk.mark_damaged(key, disk.records[key].clone());
-        self.note_begun(format_args!("n{node} cannot read key {key}"));
+        self.trace_line(format_args!("n{node} cannot read key {key}"));
         // A key that stays without a quorum would show the checker nothing.
         if !self.is_restorable(self.newest_view(), key) || self.rng.per_mille(TRANSIENT_PER_MILLE) {
             let (node, key) = (small(node), small_key(key));
@@ -95,10 +95,10 @@ impl World<'_> {
     }
 
     /// Ends the damage that the protocol cannot end.
-    pub(crate) fn mend_unrestorable(&mut self) {
+    pub(crate) fn heal_unrestorable(&mut self) {
         for key in 0..=self.successor_slot() {
             if (0..self.fronts.len()).any(|front| !self.is_restorable(self.view_of(front), key)) {
-                self.nodes.iter_mut().for_each(|node| node.disk.mend(key));
+                self.nodes.iter_mut().for_each(|node| node.disk.make_readable(key));
             }
         }
     }

@@ -33,7 +33,7 @@ pub(crate) enum SimEvent {
     /// A node's writer commits.
     Commit { node: u8, start: u32 },
     /// A response reaches a coordinator.
-    Answer {
+    Response {
         to: Address,
         round: u32,
         rank: u8,

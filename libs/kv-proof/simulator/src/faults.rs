@@ -15,12 +15,12 @@ const HOUR_MS: i64 = 3_600_000;
 
 /// Replacing a node's disk takes at least this long, in microseconds. This is longer than a coordinator's pass over all nodes. A
 /// coordinator compares a returning node with what the others remember of it, so their responses must be newer than the node's last changes.
-const OTHER_DISK_US: u64 = 500 * US_PER_MS;
+const DISK_SWAP_US: u64 = 500 * US_PER_MS;
 
 impl World<'_> {
     /// Causes one fault of this kind, if one is possible now, and schedules the next.
-    pub(crate) fn strike(&mut self, nemesis: Nemesis) {
-        if self.calm {
+    pub(crate) fn inject_fault(&mut self, nemesis: Nemesis) {
+        if self.faults_stopped {
             return;
         }
         let mut after = self.plan.fault_pause_us(&mut self.rng);
@@ -36,7 +36,7 @@ impl World<'_> {
         let node = self.rng.index(self.nodes.len());
         let front = self.rng.index(self.fronts.len());
         let lasts = self.plan.fault_lasts_us(&mut self.rng);
-        let struck = match nemesis.letter() {
+        let injected = match nemesis.letter() {
             'c' => self.crash(node, lasts),
             'p' => self.pause_node(node, lasts),
             'i' => self.cut(node, front, lasts),
@@ -44,15 +44,15 @@ impl World<'_> {
             'b' => self.roll_back(node, lasts),
             'f' => self.fill_disk(node, lasts),
             'x' => self.damage_record(node, lasts),
-            'k' => self.bend_clock(node, front, lasts, Self::small_jump),
-            'h' => self.bend_clock(node, front, lasts, Self::big_jump),
-            's' => self.pause_front(front, lasts),
+            'k' => self.skew_clock(node, front, lasts, Self::small_jump),
+            'h' => self.skew_clock(node, front, lasts, Self::big_jump),
+            's' => self.pause_coordinator(front, lasts),
             'a' => self.crash_all(lasts),
-            'r' => self.kill_front(front),
+            'r' => self.kill_coordinator(front),
             // Faults of messages are drawn per message.
             _ => false,
         };
-        self.faults += u32::from(struck);
+        self.faults += u32::from(injected);
     }
 
     /// Whether one more node may fail. At most a minority of each key's nodes fails at a time, so that operations can succeed.
@@ -74,7 +74,7 @@ impl World<'_> {
         let cut_off = self
             .fronts
             .iter()
-            .all(|front| (front.requests_cut | front.answers_cut) >> node & 1 == 1);
+            .all(|front| (front.requests_cut | front.responses_cut) >> node & 1 == 1);
         let node = &self.nodes[node];
         let wrong_clock = node.offset_ms.unsigned_abs() > MAX_OFFSET_MS;
         !node.votes() || node.paused || node.full || wrong_clock || cut_off
@@ -130,7 +130,7 @@ impl World<'_> {
         };
         for front in fronts {
             self.fronts[front].requests_cut |= requests;
-            self.fronts[front].answers_cut |= answers;
+            self.fronts[front].responses_cut |= answers;
             let front = small(front);
             self.after(
                 lasts_us,
@@ -179,7 +179,7 @@ impl World<'_> {
         if let Some(disk) = self.nodes[node].backup.take() {
             self.nodes[node].disk = disk;
         }
-        self.after(lasts_us.max(OTHER_DISK_US), SimEvent::Heal(Heal::Node(small(node))));
+        self.after(lasts_us.max(DISK_SWAP_US), SimEvent::Heal(Heal::Node(small(node))));
         true
     }
 
@@ -226,7 +226,7 @@ impl World<'_> {
         if self.rng.per_mille(500) { ms } else { -ms }
     }
 
-    fn bend_clock(&mut self, node: usize, front: usize, lasts_us: u64, jump: fn(&mut Self) -> i64) -> bool {
+    fn skew_clock(&mut self, node: usize, front: usize, lasts_us: u64, jump: fn(&mut Self) -> i64) -> bool {
         let offset_ms = jump(self);
         let far = offset_ms.unsigned_abs() > MAX_OFFSET_MS;
         if self.rng.per_mille(500) {
@@ -246,7 +246,7 @@ impl World<'_> {
         true
     }
 
-    fn pause_front(&mut self, front: usize, lasts_us: u64) -> bool {
+    fn pause_coordinator(&mut self, front: usize, lasts_us: u64) -> bool {
         if self.fronts[front].paused {
             return false;
         }
@@ -255,8 +255,8 @@ impl World<'_> {
         true
     }
 
-    fn kill_front(&mut self, front: usize) -> bool {
-        self.restart_front(front);
+    fn kill_coordinator(&mut self, front: usize) -> bool {
+        self.restart_coordinator(front);
         true
     }
 
@@ -264,10 +264,10 @@ impl World<'_> {
     pub(crate) fn heal(&mut self, heal: Heal) {
         match heal {
             Heal::Node(node) => self.start_node(usize::from(node)),
-            Heal::NodeGoesOn(node) => self.node_goes_on(usize::from(node)),
-            Heal::FrontGoesOn(front) => self.front_goes_on(usize::from(front)),
+            Heal::NodeGoesOn(node) => self.resume_node(usize::from(node)),
+            Heal::FrontGoesOn(front) => self.resume_coordinator(usize::from(front)),
             Heal::Disk(node) => self.nodes[usize::from(node)].full = false,
-            Heal::Record { node, key } => self.nodes[usize::from(node)].disk.mend(usize::from(key)),
+            Heal::Record { node, key } => self.nodes[usize::from(node)].disk.make_readable(usize::from(key)),
             Heal::NodeClock(node) => self.nodes[usize::from(node)].offset_ms = 0,
             Heal::FrontClock(front) => self.fronts[usize::from(front)].offset_ms = 0,
             Heal::Link {
@@ -277,7 +277,7 @@ impl World<'_> {
             } => {
                 let front = &mut self.fronts[usize::from(front)];
                 front.requests_cut &= !requests;
-                front.answers_cut &= !answers;
+                front.responses_cut &= !answers;
             }
         }
     }
@@ -286,12 +286,12 @@ impl World<'_> {
         if !self.nodes[node].up {
             self.nodes[node].restart();
             self.sweep_soon(node);
-            self.look_at_nodes_soon();
+            self.poll_nodes_soon();
         }
     }
 
     /// Processes everything that arrived while the node was paused, in the same order.
-    pub(crate) fn node_goes_on(&mut self, node: usize) {
+    pub(crate) fn resume_node(&mut self, node: usize) {
         self.nodes[node].paused = false;
         let deferred = std::mem::take(&mut self.nodes[node].deferred);
         for (place, what) in (0..).zip(deferred) {
@@ -300,7 +300,7 @@ impl World<'_> {
     }
 
     /// A resumed coordinator finds its sockets and timers ready at the same time, and handles them in any order.
-    pub(crate) fn front_goes_on(&mut self, front: usize) {
+    pub(crate) fn resume_coordinator(&mut self, front: usize) {
         self.fronts[front].paused = false;
         let deferred = std::mem::take(&mut self.fronts[front].deferred);
         for what in deferred {

@@ -770,7 +770,7 @@ impl Kind {
     }
 
     /// Whether its histories must be linearizable. They need not be if some operations accept a single response.
-    pub(crate) fn is_judged(&self) -> bool {
+    pub(crate) fn must_be_linearizable(&self) -> bool {
         self.work.one_per_mille == 0
     }
 

@@ -83,7 +83,7 @@ fn kind(name: &str) -> Result<&'static Kind, String> {
 fn main() -> ExitCode {
     let options = Options::parse();
     if options.list {
-        say(&list());
+        print_line(&list());
         return ExitCode::SUCCESS;
     }
     let limits = Limits {
@@ -129,22 +129,22 @@ fn main() -> ExitCode {
     // A panic counts as a failure of its world and is reported with it.
     std::panic::set_hook(Box::new(|_| {}));
     let swept = sweep.run();
-    say(&format!(
+    print_line(&format!(
         "seeds from {seed}: {}",
         summary(&swept.counts, swept.took, sweep.jobs)
     ));
     if let Some((spec, failure)) = swept.failures.first() {
-        tell(&options, spec, failure);
+        report_failure(&options, spec, failure);
     }
     for (spec, failure) in swept.failures.iter().skip(1) {
         let text = failure.to_string();
         let reason = text.lines().next().unwrap_or_default();
-        say(&format!("{} {}: {reason}", spec.kind.name, spec.seed));
+        print_line(&format!("{} {}: {reason}", spec.kind.name, spec.seed));
     }
     if swept.failures.is_empty() {
         ExitCode::SUCCESS
     } else {
-        say(&format!("{} worlds failed", swept.failures.len()));
+        print_line(&format!("{} worlds failed", swept.failures.len()));
         ExitCode::FAILURE
     }
 }
@@ -152,26 +152,26 @@ fn main() -> ExitCode {
 fn run_one(options: &Options, spec: &Spec) -> ExitCode {
     let mut runner = Runner::new();
     let result = runner.run(spec);
-    say(runner.trace());
+    print_line(runner.trace());
     match result {
         Ok(counts) => {
-            say(&format!("passed: {counts:?}"));
+            print_line(&format!("passed: {counts:?}"));
             ExitCode::SUCCESS
         }
         Err(failed) => {
-            tell(options, spec, &failed.0);
+            report_failure(options, spec, &failed.0);
             ExitCode::FAILURE
         }
     }
 }
 
-fn tell(options: &Options, spec: &Spec, failure: &simulator::Failure) {
+fn report_failure(options: &Options, spec: &Spec, failure: &simulator::Failure) {
     let report = explain(spec, failure);
-    say(&report.text);
+    print_line(&report.text);
     match write_svg(&report, spec, &options.out) {
-        Ok(Some(path)) => say(&format!("drawn in {}", path.display())),
+        Ok(Some(path)) => print_line(&format!("drawn in {}", path.display())),
         Ok(None) => {}
-        Err(error) => say(&format!("no drawing: {}: {error}", options.out.display())),
+        Err(error) => print_line(&format!("no drawing: {}: {error}", options.out.display())),
     }
 }
 
@@ -208,13 +208,13 @@ fn measure_mutants(options: &Options, seed: u64, cores: usize) -> ExitCode {
         seed,
         jobs: options.jobs.unwrap_or(cores).max(1),
     };
-    say(&format!("seed {seed}\n\n{TABLE_HEAD}"));
+    print_line(&format!("seed {seed}\n\n{TABLE_HEAD}"));
     let mut all_found = true;
     let wanted = |mutant: &&Catalogued| options.mutant.is_none_or(|wrong| wrong == mutant.wrong);
     for mutant in MUTANTS.iter().filter(wanted) {
         let measured = measure(mutant, &effort);
         all_found &= measured.found.iter().all(Option::is_some);
-        say(&measured.row());
+        print_line(&measured.row());
     }
     if all_found {
         ExitCode::SUCCESS
@@ -232,11 +232,11 @@ fn write_pins(options: &Options, cores: usize) -> ExitCode {
     let jobs = options.jobs.unwrap_or(cores).max(1);
     let (text, missing) = repin(options.operations.unwrap_or(REPIN_OPERATIONS), jobs);
     if let Err(error) = std::fs::write(PINS_FILE, text) {
-        say(&format!("{PINS_FILE}: {error}"));
+        print_line(&format!("{PINS_FILE}: {error}"));
         return ExitCode::FAILURE;
     }
     let names: Vec<String> = missing.iter().map(ToString::to_string).collect();
-    say(&format!(
+    print_line(&format!(
         "{PINS_FILE} is written; no world was found for: {}",
         names.join(", ")
     ));
@@ -244,7 +244,7 @@ fn write_pins(options: &Options, cores: usize) -> ExitCode {
 }
 
 /// Prints a line. A closed pipe, as with `| head`, is no error: the exit code has the result.
-fn say(line: &str) {
+fn print_line(line: &str) {
     let _ = writeln!(std::io::stdout(), "{line}");
 }
 

@@ -120,8 +120,8 @@ pub fn repin(operations: u64, jobs: usize) -> (String, Vec<Wrong>) {
     );
     let mut missing = Vec::new();
     for mutant in MUTANTS {
-        let kept = pinned(mutant.wrong).filter(|(kind, seed)| shows(mutant.wrong, kind, *seed));
-        let found = kept.or_else(|| look_for(mutant, operations, jobs));
+        let kept = pinned(mutant.wrong).filter(|(kind, seed)| detects(mutant.wrong, kind, *seed));
+        let found = kept.or_else(|| find_seed(mutant, operations, jobs));
         match found {
             // Writing to a string cannot fail.
             Some((kind, seed)) => _ = writeln!(text, "{} {} {seed}", mutant.wrong, kind.name),
@@ -131,7 +131,7 @@ pub fn repin(operations: u64, jobs: usize) -> (String, Vec<Wrong>) {
     (text, missing)
 }
 
-fn look_for(mutant: &Catalogued, operations: u64, jobs: usize) -> Option<(&'static Kind, u64)> {
+fn find_seed(mutant: &Catalogued, operations: u64, jobs: usize) -> Option<(&'static Kind, u64)> {
     let sweep = Sweep {
         operations,
         jobs,
@@ -140,11 +140,13 @@ fn look_for(mutant: &Catalogued, operations: u64, jobs: usize) -> Option<(&'stat
     };
     let swept = sweep.run();
     let worlds = swept.failures.iter().map(|(spec, _)| (spec.kind, spec.seed));
-    worlds.into_iter().find(|(kind, seed)| shows(mutant.wrong, kind, *seed))
+    worlds
+        .into_iter()
+        .find(|(kind, seed)| detects(mutant.wrong, kind, *seed))
 }
 
 /// Whether a world fails with a mutant, and passes without it.
-fn shows(wrong: Wrong, kind: &'static Kind, seed: u64) -> bool {
+fn detects(wrong: Wrong, kind: &'static Kind, seed: u64) -> bool {
     let mut runner = Runner::new();
     let mut fails = |wrong| runner.run(&Spec::new(kind, seed, wrong)).is_err();
     fails(Some(wrong)) && !fails(None)

@@ -22,13 +22,13 @@ const LISTEN_US: u64 = 100 * US_PER_MS;
 /// Where the ring changes, it mostly waits only this long, so that many changes fit into a world.
 const LISTEN_BRIEFLY_US: u64 = 6 * US_PER_MS;
 /// After a node's start, each coordinator requests its status within this time, in microseconds.
-const LOOK_WITHIN_US: u64 = 200 * US_PER_MS;
+const POLL_WITHIN_US: u64 = 200 * US_PER_MS;
 
 impl World<'_> {
     /// At the start, either all nodes vote and know each other, or no node knows any other.
-    pub(crate) fn acquaint(&mut self) {
+    pub(crate) fn init_membership(&mut self) {
         if self.kind.first_start {
-            self.look_at_nodes_soon();
+            self.poll_nodes_soon();
             return;
         }
         let view = Rc::clone(self.newest_view());
@@ -56,15 +56,15 @@ impl World<'_> {
     }
 
     /// A node has started, so coordinators will request its status.
-    pub(crate) fn look_at_nodes_soon(&mut self) {
+    pub(crate) fn poll_nodes_soon(&mut self) {
         for front in 0..self.fronts.len() {
-            self.node_pass_soon(front, LOOK_WITHIN_US);
+            self.node_pass_soon(front, POLL_WITHIN_US);
         }
     }
 
     pub(crate) fn node_pass_soon(&mut self, front: usize, within_us: u64) {
-        if std::mem::replace(&mut self.fronts[front].asks_again, true) {
-            self.fronts[front].and_again = true;
+        if std::mem::replace(&mut self.fronts[front].poll_scheduled, true) {
+            self.fronts[front].poll_again = true;
             return;
         }
         let after = self.rng.range(US_PER_MS, within_us);
@@ -82,7 +82,7 @@ impl World<'_> {
     }
 
     /// A coordinator has taken a newer document. A pass over the nodes and a refilling lie wholly under one.
-    pub(crate) fn restart_upkeep(&mut self, front: usize) {
+    pub(crate) fn reset_maintenance(&mut self, front: usize) {
         let front = &mut self.fronts[front];
         front.seen.fill(None);
         front.filling = None;
@@ -99,13 +99,13 @@ impl World<'_> {
         self.fronts[index].pass += 1;
         self.fronts[index].seen = vec![None; nodes];
         for node in self.view_of(index).members.iter() {
-            self.ask_node(index, node, NodeRequest::Status);
+            self.send_node_request(index, node, NodeRequest::Status);
         }
         let after = self.listen_us();
         self.after(after, SimEvent::NodePlan { front, start });
     }
 
-    fn ask_node(&mut self, front: usize, node: usize, request: NodeRequest) {
+    fn send_node_request(&mut self, front: usize, node: usize, request: NodeRequest) {
         let wall_ms = self.wall_ms(self.fronts[front].offset_ms);
         let what = SimEvent::NodeAsk {
             front: small(front),
@@ -124,7 +124,7 @@ impl World<'_> {
         }
     }
 
-    pub(crate) fn node_ask(
+    pub(crate) fn on_node_request(
         &mut self,
         front: u8,
         (start, pass): (u32, u32),
@@ -141,7 +141,7 @@ impl World<'_> {
         if self.nodes[index].observe_clock(clock, wall_ms).is_err() {
             return;
         }
-        if !self.takes(index, document) {
+        if !self.accepts_document(index, document) {
             self.reject(index, from);
             return;
         }
@@ -151,7 +151,7 @@ impl World<'_> {
         if shell.full && decision.status.is_some() {
             return;
         }
-        shell.keep(decision.status, decision.drop);
+        shell.apply_membership(decision.status, decision.drop);
         let raised = match request {
             NodeRequest::Raise { floor } if decision.done => Some(*floor),
             _ => None,
@@ -168,14 +168,14 @@ impl World<'_> {
                 what: shell.disk.status.clone(),
             }),
         };
-        let cut = self.fronts[from].answers_cut >> index & 1 == 1;
+        let cut = self.fronts[from].responses_cut >> index & 1 == 1;
         if !cut && !self.chance(self.plan.loss_per_mille) {
             let after = self.delay_us();
             self.after(after, what);
         }
     }
 
-    pub(crate) fn node_told(
+    pub(crate) fn on_node_response(
         &mut self,
         front: u8,
         (start, pass): (u32, u32),
@@ -217,8 +217,8 @@ impl World<'_> {
         if self.fronts[index].start != start {
             return;
         }
-        self.fronts[index].asks_again = false;
-        let and_again = std::mem::take(&mut self.fronts[index].and_again);
+        self.fronts[index].poll_scheduled = false;
+        let poll_again = std::mem::take(&mut self.fronts[index].poll_again);
         let view = Rc::clone(self.view_of(index));
         let members: Vec<usize> = view.members.iter().collect();
         let mut statuses = std::mem::take(&mut self.fronts[index].seen);
@@ -237,24 +237,24 @@ impl World<'_> {
             time: HlcTime::from_unix_ms(now_ms + 2 * MAX_SKEW_MS),
             incarnation: 0,
         };
-        let mut said = plan(&seen, view.document.ring.may_be_missing(), above);
+        let mut requests = plan(&seen, view.document.ring.may_be_missing(), above);
         if view.document.has_lost_its_only_node(&seen) {
-            said.clear();
+            requests.clear();
         }
         let all_vote = seen.iter().all(|seen| {
             seen.status
                 .as_ref()
                 .is_some_and(|status| status.standing == Standing::Voting)
         });
-        for (place, request) in said {
-            self.ask_node(index, members[place], request);
+        for (place, request) in requests {
+            self.send_node_request(index, members[place], request);
         }
         if view.document.stage() != Stage::Joint {
             self.fill(index, &view, &seen);
         }
-        if !all_vote || and_again {
-            self.node_pass_soon(index, 2 * LOOK_WITHIN_US);
-        } else if self.plan.watches_nodes && !self.calm {
+        if !all_vote || poll_again {
+            self.node_pass_soon(index, 2 * POLL_WITHIN_US);
+        } else if self.plan.watches_nodes && !self.faults_stopped {
             self.node_pass_soon(index, self.plan.membership_us);
         }
     }
@@ -282,7 +282,7 @@ impl World<'_> {
                 incarnation,
                 above,
                 raised: 1 << node,
-                under_way: None,
+                in_flight: None,
                 again: false,
             });
         }
@@ -292,23 +292,23 @@ impl World<'_> {
         let lacking = NodeSet(view.settled.0 & !filling.raised);
         if lacking != NodeSet::default() {
             for other in lacking.iter() {
-                self.ask_node(front, other, NodeRequest::Raise { floor: above });
+                self.send_node_request(front, other, NodeRequest::Raise { floor: above });
             }
             return;
         }
-        if filling.under_way.is_none() {
+        if filling.in_flight.is_none() {
             self.refill_keys(front, view, node, above);
         }
     }
 
     /// Lists the records that the other nodes of the settled ring hold of the node's keys, and starts a task for each.
     fn refill_keys(&mut self, front: usize, view: &View, target: usize, above: Ballot) {
-        let cut = self.fronts[front].requests_cut | self.fronts[front].answers_cut;
+        let cut = self.fronts[front].requests_cut | self.fronts[front].responses_cut;
         let is_filling = |node: &usize| matches!(self.nodes[*node].disk.status.standing, Standing::Filling { .. });
         let reachable = |node: usize| {
             let shell = &self.nodes[node];
-            let answers = shell.up && !shell.paused && cut >> node & 1 == 0 && self.takes(node, view.id());
-            answers && (shell.votes() || is_filling(&node))
+            let responds = shell.up && !shell.paused && cut >> node & 1 == 0 && self.accepts_document(node, view.id());
+            responds && (shell.votes() || is_filling(&node))
         };
         // Several nodes may have slept through a ring. They are filled together if the ring can do without them.
         let lost = view.settled.iter().filter(|node| *node == target || is_filling(node));
@@ -334,7 +334,7 @@ impl World<'_> {
         let Some(filling) = &mut self.fronts[front].filling else {
             return;
         };
-        filling.under_way = Some(keys.len());
+        filling.in_flight = Some(keys.len());
         filling.again = false;
         let filling = filling.number;
         for (key, rank) in &keys {
@@ -363,9 +363,9 @@ impl World<'_> {
             return;
         }
         filling.again |= !done;
-        if let Some(under_way) = &mut filling.under_way {
-            *under_way = under_way.saturating_sub(1);
-            if *under_way == 0 {
+        if let Some(in_flight) = &mut filling.in_flight {
+            *in_flight = in_flight.saturating_sub(1);
+            if *in_flight == 0 {
                 self.filled(front);
             }
         }
@@ -380,14 +380,14 @@ impl World<'_> {
             incarnation: filling.incarnation,
             above: filling.above,
         };
-        filling.under_way = None;
+        filling.in_flight = None;
         // The lost disk may have answered under a document that is chosen already. It must not vote under the one before.
         let may_have_proposal =
             self.has_proposal(node) || self.nodes[node].disk.damage(self.successor_slot()).is_some();
         if !again && !may_have_proposal {
-            self.ask_node(front, node, vote);
+            self.send_node_request(front, node, vote);
         }
-        self.node_pass_soon(front, LOOK_WITHIN_US);
+        self.node_pass_soon(front, POLL_WITHIN_US);
     }
 
     /// Whether every other member remembers a later state of a node than its backup has. Only then can the backup be recognised as an old

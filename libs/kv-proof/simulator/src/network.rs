@@ -6,7 +6,7 @@ use crate::event::{Message, SimEvent};
 use crate::ids::small;
 use crate::mutants::ShellMutant;
 use crate::time::US_PER_MS;
-use crate::world::{Trouble, World};
+use crate::world::{World, WorldError};
 
 /// A node that is down rejects a connection within this time, in microseconds.
 const REFUSED_WITHIN_US: u64 = 2_000;
@@ -15,25 +15,25 @@ const TRANSPORT_TIMEOUT_MS: u64 = 3_000;
 
 impl World<'_> {
     pub(crate) fn delay_us(&mut self) -> u64 {
-        if self.calm {
+        if self.faults_stopped {
             return US_PER_MS / 2;
         }
         self.plan.delay_us(&mut self.rng)
     }
 
     pub(crate) fn chance(&mut self, per_mille: u32) -> bool {
-        !self.calm && self.rng.per_mille(per_mille)
+        !self.faults_stopped && self.rng.per_mille(per_mille)
     }
 
     /// Sends a request. It may get lost.
     pub(crate) fn send(&mut self, message: Message) {
         if self.chance(self.plan.loss_per_mille) {
-            return self.maybe_notice(&message);
+            return self.maybe_report_loss(&message);
         }
         let mut late_us = 0;
         if let Some(burden) = self.kind.tilt.burden(&message.request, message.rank) {
             if self.chance(burden.lost_per_mille) {
-                return self.maybe_notice(&message);
+                return self.maybe_report_loss(&message);
             }
             if self.chance(burden.late_per_mille) {
                 late_us = burden.late_us(&mut self.rng);
@@ -44,14 +44,14 @@ impl World<'_> {
     }
 
     /// The transport may report a lost message after a while. It cannot know whether the message was delivered.
-    fn maybe_notice(&mut self, message: &Message) {
+    fn maybe_report_loss(&mut self, message: &Message) {
         if !message.copy && self.rng.per_mille(300) {
             let after = self.rng.range(1, TRANSPORT_TIMEOUT_MS) * US_PER_MS;
-            self.tell_failure(message, after, self.wrong == Some(ShellMutant::DeliveryDenied));
+            self.report_failure(message, after, self.wrong == Some(ShellMutant::DeliveryDenied));
         }
     }
 
-    fn tell_failure(&mut self, message: &Message, after_us: u64, undelivered: bool) {
+    fn report_failure(&mut self, message: &Message, after_us: u64, undelivered: bool) {
         if !message.copy {
             let what = SimEvent::Fail {
                 to: message.to,
@@ -67,22 +67,22 @@ impl World<'_> {
         let (index, front) = (usize::from(message.node), usize::from(message.to.front));
         if !self.nodes[index].up {
             let after = self.rng.range(100, REFUSED_WITHIN_US);
-            return self.tell_failure(&message, after, true);
+            return self.report_failure(&message, after, true);
         }
         if self.fronts[front].requests_cut >> index & 1 == 1 {
-            return self.maybe_notice(&message);
+            return self.maybe_report_loss(&message);
         }
         let wall_ms = self.wall_ms(self.nodes[index].offset_ms);
         let node = &mut self.nodes[index];
         if node.observe(&message, wall_ms).is_err() {
             let after = self.delay_us();
-            return self.tell_failure(&message, after, true);
+            return self.report_failure(&message, after, true);
         }
-        if !self.takes(index, message.document) {
+        if !self.accepts_document(index, message.document) {
             return self.reject_message(&message);
         }
-        if self.chance(self.plan.copies_per_mille) && !message.copy {
-            self.send_copy(&message);
+        if self.chance(self.plan.duplicates_per_mille) && !message.copy {
+            self.send_duplicate(&message);
         }
         let key = usize::from(message.key);
         if message.request.is_read() {
@@ -107,13 +107,13 @@ impl World<'_> {
             return;
         }
         match self.reject(usize::from(message.node), usize::from(message.to.front)) {
-            Some(after) => self.tell_failure(message, after, true),
-            None => self.maybe_notice(message),
+            Some(after) => self.report_failure(message, after, true),
+            None => self.maybe_report_loss(message),
         }
     }
 
     /// Delivers the same message again later. By then anything may have happened. Its response has no receiver.
-    fn send_copy(&mut self, message: &Message) {
+    fn send_duplicate(&mut self, message: &Message) {
         let copy = Message {
             copy: true,
             request: message.request.clone(),
@@ -145,13 +145,13 @@ impl World<'_> {
         // A crash right after a commit would lose the responses. Lost messages have the same effect, so there is no separate fault for it.
         for message in batch.drain(..) {
             // The node may have taken a document since the message arrived.
-            if !self.takes(index, message.document) {
+            if !self.accepts_document(index, message.document) {
                 self.reject_message(&message);
                 continue;
             }
             let reply = self.nodes[index].change(usize::from(message.key), &message.request);
             if let Reply::Corrupt { ballot } = &reply {
-                self.bad(Trouble::Corrupt(format!("a node found two states under {ballot}")));
+                self.fail(WorldError::Corrupt(format!("a node found two states under {ballot}")));
             }
             self.reply(&message, reply);
         }
@@ -165,11 +165,11 @@ impl World<'_> {
             return;
         }
         let (index, front) = (usize::from(message.node), usize::from(message.to.front));
-        if self.fronts[front].answers_cut >> index & 1 == 1 || self.chance(self.plan.loss_per_mille) {
-            return self.maybe_notice(message);
+        if self.fronts[front].responses_cut >> index & 1 == 1 || self.chance(self.plan.loss_per_mille) {
+            return self.maybe_report_loss(message);
         }
         let wall_ms = self.wall_ms(self.nodes[index].offset_ms);
-        let what = SimEvent::Answer {
+        let what = SimEvent::Response {
             to: message.to,
             round: message.round,
             rank: message.rank,
@@ -180,9 +180,9 @@ impl World<'_> {
         self.after(after, what);
     }
 
-    pub(crate) fn hello(&mut self, front: u8, start: u32, node: u8) {
+    pub(crate) fn on_clock_request(&mut self, front: u8, start: u32, node: u8) {
         let index = usize::from(node);
-        let cut = self.fronts[usize::from(front)].requests_cut | self.fronts[usize::from(front)].answers_cut;
+        let cut = self.fronts[usize::from(front)].requests_cut | self.fronts[usize::from(front)].responses_cut;
         if !self.nodes[index].up || cut >> index & 1 == 1 || self.chance(self.plan.loss_per_mille) {
             return;
         }

@@ -90,7 +90,7 @@ impl Disk {
     }
 
     /// A record becomes readable again, unless it was lost or replaced.
-    pub(crate) fn mend(&mut self, key: usize) {
+    pub(crate) fn make_readable(&mut self, key: usize) {
         if let Some(record) = self.damaged.get_mut(&key).and_then(|damage| damage.unreadable.take()) {
             self.damaged.remove(&key);
             self.records[key] = Some(record);
@@ -262,7 +262,7 @@ impl Node {
     }
 
     /// Applies a membership decision.
-    pub(crate) fn keep(&mut self, status: Option<NodeStatus>, drop: DropRecords) {
+    pub(crate) fn apply_membership(&mut self, status: Option<NodeStatus>, drop: DropRecords) {
         if let Some(status) = status {
             self.disk.status = status;
         }

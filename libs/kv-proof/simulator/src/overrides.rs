@@ -80,8 +80,8 @@ impl Tilt {
 
     /// The extra faults for a request to the node with this rank, if any.
     pub(crate) fn burden(&self, request: &Request, rank: u8) -> Option<&'static Burden> {
-        let is_borne = |burden: &&Burden| burden.of.includes(request) && burden.rank.is_none_or(|only| only == rank);
-        self.requests.iter().find(is_borne)
+        let applies = |burden: &&Burden| burden.of.includes(request) && burden.rank.is_none_or(|only| only == rank);
+        self.requests.iter().find(applies)
     }
 }
 

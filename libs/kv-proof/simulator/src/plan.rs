@@ -13,7 +13,7 @@ const MIN_FAULT_US: u64 = 10 * US_PER_MS;
 /// Shortest time between two background passes of a coordinator, in microseconds.
 const MIN_BACKGROUND_US: u64 = 20 * US_PER_MS;
 /// Where the ring changes, the statuses are requested this many times as often: each change waits for the admission of its newcomers.
-const RING_HASTE: u64 = 4;
+const RING_POLL_FACTOR: u64 = 4;
 
 /// The parameters of one world.
 #[derive(Debug, Clone)]
@@ -27,7 +27,7 @@ pub(crate) struct Plan {
     /// Share of messages that are lost, in each direction.
     pub(crate) loss_per_mille: u32,
     /// Share of messages that arrive a second time.
-    pub(crate) copies_per_mille: u32,
+    pub(crate) duplicates_per_mille: u32,
     /// Share of messages with a long delay.
     slow_per_mille: u32,
     /// The longest delay.
@@ -75,7 +75,7 @@ impl Plan {
             } else {
                 chance(rng, &[0, 5])
             },
-            copies_per_mille: if nemeses.has('u') {
+            duplicates_per_mille: if nemeses.has('u') {
                 chance(rng, &[30, 100, 300])
             } else {
                 0
@@ -95,14 +95,15 @@ impl Plan {
             loyal_per_mille: [0, 500, 950][rng.index(3)],
             skew: nemeses.has('k') || nemeses.has('h'),
             watches_nodes: nemeses.has('w') || nemeses.has('b'),
-            membership_us: [500, 3_000][rng.index(2)] * US_PER_MS / if kind.changes.is_some() { RING_HASTE } else { 1 },
+            membership_us: [500, 3_000][rng.index(2)] * US_PER_MS
+                / if kind.changes.is_some() { RING_POLL_FACTOR } else { 1 },
             nemeses,
         }
-        .tilted(&kind.tilt)
+        .with_overrides(&kind.tilt)
     }
 
     /// Replaces the parameters that the tilt fixes.
-    fn tilted(self, tilt: &Tilt) -> Self {
+    fn with_overrides(self, tilt: &Tilt) -> Self {
         let us = |ms: Option<u64>, drawn_us| ms.map_or(drawn_us, |ms| ms * US_PER_MS);
         Self {
             limits: tilt.limits.unwrap_or(self.limits),

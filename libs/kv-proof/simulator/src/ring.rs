@@ -24,5 +24,5 @@ pub use changes::Changes;
 pub use counts::RingCounts;
 pub(crate) use event::{AtFront, AtNode, Under};
 pub(crate) use kinds::KINDS;
-pub(crate) use state::{Following, Step};
+pub(crate) use state::{DriverStep, RingState};
 pub(crate) use view::{DocumentId, KeyPlacement, NodeSet, View};

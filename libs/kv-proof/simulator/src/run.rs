@@ -13,7 +13,7 @@ use crate::ring::RingCounts;
 use crate::rng::Rng;
 use crate::time::{CLOCKS_APART_US, US_PER_MS};
 use crate::workload::LONG_TTL_MS;
-use crate::world::{Arena, Limits, Trouble, World};
+use crate::world::{Arena, Limits, World, WorldError};
 
 /// Specifies one world.
 #[derive(Debug, Clone, Copy)]
@@ -134,18 +134,18 @@ impl Runner {
     pub fn run(&mut self, spec: &Spec) -> Result<Counts, Box<(Failure, Counts)>> {
         let Self { arena, checker } = self;
         let mut counts = Counts::default();
-        let mut judge = || {
-            let trouble = run_world(spec, arena, &mut counts);
-            if let Some(trouble) = trouble {
-                return Err(Failure::World(match trouble {
-                    Trouble::Corrupt(what) => format!("corruption: {what}"),
-                    Trouble::Absurd(what) => what,
-                    Trouble::Restless(what) => format!("it does not come to rest: {what}"),
+        let mut run_and_check = || {
+            let error = run_world(spec, arena, &mut counts);
+            if let Some(error) = error {
+                return Err(Failure::World(match error {
+                    WorldError::Corrupt(what) => format!("corruption: {what}"),
+                    WorldError::Inconsistent(what) => what,
+                    WorldError::NotConverged(what) => format!("it does not come to rest: {what}"),
                 }));
             }
-            judge(spec.kind, checker, &arena.history)
+            check_history(spec.kind, checker, &arena.history)
         };
-        let result = catch_unwind(AssertUnwindSafe(&mut judge)).unwrap_or_else(|panic| {
+        let result = catch_unwind(AssertUnwindSafe(&mut run_and_check)).unwrap_or_else(|panic| {
             let text = panic
                 .downcast_ref::<String>()
                 .cloned()
@@ -175,7 +175,7 @@ impl Runner {
     }
 }
 
-fn run_world(spec: &Spec, arena: &mut Arena, counts: &mut Counts) -> Option<Trouble> {
+fn run_world(spec: &Spec, arena: &mut Arena, counts: &mut Counts) -> Option<WorldError> {
     let mut rng = Rng::new(spec.seed);
     let plan = Plan::draw(spec.kind, spec.nemeses, &mut rng);
     let mut world = World::new(spec.kind, spec.seed, plan, rng, spec.limits, arena);
@@ -190,16 +190,16 @@ fn run_world(spec: &Spec, arena: &mut Arena, counts: &mut Counts) -> Option<Trou
         faults: u64::from(world.faults),
         ring: world.ring_counts,
     };
-    world.trouble.take()
+    world.error.take()
 }
 
-fn judge(kind: &Kind, checker: &mut Checker, history: &[Entry]) -> Result<(), Failure> {
-    if !kind.is_judged() {
+fn check_history(kind: &Kind, checker: &mut Checker, history: &[Entry]) -> Result<(), Failure> {
+    if !kind.must_be_linearizable() {
         return Ok(());
     }
     let work = &kind.work;
     if work.fence_per_mille > 0 {
-        let strict = without_early_refusals(history)?;
+        let strict = without_early_rejections(history)?;
         checker.check(&strict).map_err(Failure::History)?;
     } else {
         checker.check(history).map_err(Failure::History)?;
@@ -217,7 +217,7 @@ fn judge(kind: &Kind, checker: &mut Checker, history: &[Entry]) -> Result<(), Fa
 /// the write was chosen. Its value may appear later, or never. So such a rejection is correct if somebody has used that fence by then. It
 /// says nothing about the value, which the other operations check. A rejection due to a fence that had taken effect stays in the history and
 /// is checked in full.
-fn without_early_refusals(history: &[Entry]) -> Result<Vec<Entry>, Failure> {
+fn without_early_rejections(history: &[Entry]) -> Result<Vec<Entry>, Failure> {
     let mut strict = Vec::with_capacity(history.len());
     for entry in history {
         let Some(seen) = entry.refused_below else {

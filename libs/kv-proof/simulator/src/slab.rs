@@ -36,42 +36,42 @@ impl<T> Slab<T> {
         self.free.clear();
     }
 
-    pub(crate) fn insert(&mut self, thing: T) -> Id {
+    pub(crate) fn insert(&mut self, value: T) -> Id {
         if let Some(slot) = self.free.pop() {
             let (turn, place) = &mut self.slots[slot as usize];
-            *place = Some(thing);
+            *place = Some(value);
             return Id { slot, turn: *turn };
         }
-        self.slots.push((0, Some(thing)));
+        self.slots.push((0, Some(value)));
         let slot = u32::try_from(self.slots.len() - 1).unwrap_or(u32::MAX);
         Id { slot, turn: 0 }
     }
 
     pub(crate) fn get_mut(&mut self, id: Id) -> Option<&mut T> {
-        let (turn, thing) = self.slots.get_mut(id.slot as usize)?;
-        if *turn == id.turn { thing.as_mut() } else { None }
+        let (turn, value) = self.slots.get_mut(id.slot as usize)?;
+        if *turn == id.turn { value.as_mut() } else { None }
     }
 
     pub(crate) fn get(&self, id: Id) -> Option<&T> {
-        let (turn, thing) = self.slots.get(id.slot as usize)?;
-        if *turn == id.turn { thing.as_ref() } else { None }
+        let (turn, value) = self.slots.get(id.slot as usize)?;
+        if *turn == id.turn { value.as_ref() } else { None }
     }
 
     pub(crate) fn remove(&mut self, id: Id) -> Option<T> {
-        let (turn, thing) = self.slots.get_mut(id.slot as usize)?;
+        let (turn, value) = self.slots.get_mut(id.slot as usize)?;
         if *turn != id.turn {
             return None;
         }
-        let thing = thing.take()?;
+        let value = value.take()?;
         *turn += 1;
         self.free.push(id.slot);
-        Some(thing)
+        Some(value)
     }
 
     /// The ids of all values that `wanted` accepts, in the order of their slots.
     pub(crate) fn ids(&self, wanted: impl Fn(&T) -> bool) -> Vec<Id> {
         let all = (0..).zip(&self.slots);
-        all.filter(|(_, (_, thing))| thing.as_ref().is_some_and(&wanted))
+        all.filter(|(_, (_, value))| value.as_ref().is_some_and(&wanted))
             .map(|(slot, (turn, _))| Id { slot, turn: *turn })
             .collect()
     }
@@ -82,7 +82,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_number_dies_with_its_thing() {
+    fn an_id_stays_invalid_after_removal() {
         let mut slab = Slab::default();
         let first = slab.insert('a');
         assert_eq!(slab.remove(first), Some('a'));

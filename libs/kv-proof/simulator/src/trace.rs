@@ -12,17 +12,17 @@ use crate::world::World;
 
 impl World<'_> {
     /// Records an event that is about to happen.
-    pub(crate) fn note(&mut self, what: &SimEvent) {
+    pub(crate) fn trace_event(&mut self, what: &SimEvent) {
         let text = match what {
             SimEvent::Arrive(message) => arrive(message),
-            SimEvent::Answer {
+            SimEvent::Response {
                 to, round, rank, reply, ..
             } => {
                 format!(
                     "  to f{} {}: round {round} rank {rank}: {}",
                     to.front,
                     to.machine,
-                    shown(reply)
+                    reply_text(reply)
                 )
             }
             SimEvent::Fail {
@@ -46,7 +46,7 @@ impl World<'_> {
     }
 
     /// Records the start or the end of an operation or task.
-    pub(crate) fn note_begun(&mut self, what: std::fmt::Arguments<'_>) {
+    pub(crate) fn trace_line(&mut self, what: std::fmt::Arguments<'_>) {
         if self.traced {
             let _ = writeln!(self.arena.trace, "{:>12} {what}", self.now_us);
         }
@@ -86,7 +86,7 @@ fn state(state: &State) -> String {
     )
 }
 
-fn shown(reply: &Reply) -> String {
+fn reply_text(reply: &Reply) -> String {
     match reply {
         Reply::Holds(held) | Reply::Promised(held) => {
             let word = if matches!(reply, Reply::Holds(_)) {

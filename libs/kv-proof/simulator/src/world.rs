@@ -14,7 +14,7 @@ use register::Key;
 use register::mutants::inject;
 
 use crate::client::state::{Call, Client, Versions};
-use crate::coordinator::state::{Front, Machine};
+use crate::coordinator::state::{Machine, SimCoordinator};
 use crate::event::SimEvent;
 use crate::ids::small;
 use crate::kind::Kind;
@@ -34,13 +34,13 @@ const STEPS_MAX: u64 = 3_000_000;
 
 /// A failure other than a wrong history.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Trouble {
+pub(crate) enum WorldError {
     /// Two states had the same ballot.
     Corrupt(String),
     /// A response did not fit its request, or contradicted another one.
-    Absurd(String),
+    Inconsistent(String),
     /// The world did not come to rest at the end.
-    Restless(String),
+    NotConverged(String),
 }
 
 /// How much of a world to run. Used to find the smallest world that still fails.
@@ -93,12 +93,12 @@ pub(crate) struct World<'a> {
     pub(crate) limits: Limits,
     pub(crate) wrong: Option<ShellMutant>,
     /// Set at the end: no more faults, and no more clients.
-    pub(crate) calm: bool,
+    pub(crate) faults_stopped: bool,
     pub(crate) rng: Rng,
     pub(crate) now_us: u64,
     pub(crate) arena: &'a mut Arena,
     pub(crate) nodes: Vec<Node>,
-    pub(crate) fronts: Vec<Front>,
+    pub(crate) fronts: Vec<SimCoordinator>,
     pub(crate) clients: Vec<Client>,
     /// Number of clients that are not done.
     pub(crate) busy_clients: usize,
@@ -106,7 +106,7 @@ pub(crate) struct World<'a> {
     /// The ring documents that are known to be chosen, in their order.
     pub(crate) views: Vec<Rc<View>>,
     pub(crate) ring_counts: RingCounts,
-    pub(crate) trouble: Option<Trouble>,
+    pub(crate) error: Option<WorldError>,
     pub(crate) traced: bool,
     pub(crate) versions: Versions,
     pub(crate) next_number: u32,
@@ -130,7 +130,7 @@ impl<'a> World<'a> {
             plan,
             limits,
             wrong: None,
-            calm: false,
+            faults_stopped: false,
             rng,
             now_us: 0,
             arena,
@@ -141,7 +141,7 @@ impl<'a> World<'a> {
             placements: Vec::new(),
             views: Vec::new(),
             ring_counts: RingCounts::default(),
-            trouble: None,
+            error: None,
             traced: false,
             versions: Versions::default(),
             next_number: 0,
@@ -202,11 +202,11 @@ impl<'a> World<'a> {
             let coordinator = self
                 .kind
                 .coordinator(incarnation, self.plan.limits, seed ^ front as u64);
-            self.fronts.push(Front::new(coordinator, offset_ms));
+            self.fronts.push(SimCoordinator::new(coordinator, offset_ms));
             self.background_soon(front);
             self.ring_pass_soon(front);
         }
-        self.acquaint();
+        self.init_membership();
         let clients = u32::from(self.plan.clients).min(self.limits.clients);
         for client in 0..clients {
             let calls = self.plan.calls(&mut self.rng).min(self.limits.calls);
@@ -258,8 +258,8 @@ impl<'a> World<'a> {
         &mut self.arena.history
     }
 
-    pub(crate) fn bad(&mut self, trouble: Trouble) {
-        self.trouble.get_or_insert(trouble);
+    pub(crate) fn fail(&mut self, error: WorldError) {
+        self.error.get_or_insert(error);
     }
 
     // ---- time ----
@@ -267,7 +267,7 @@ impl<'a> World<'a> {
     /// Runs until the clients are done, then brings the world to rest.
     pub(crate) fn run(&mut self) {
         let mut steps = 0_u64;
-        while self.busy_clients > 0 && self.trouble.is_none() {
+        while self.busy_clients > 0 && self.error.is_none() {
             let Some((time, what)) = self.arena.queue.pop(END_US) else {
                 break;
             };
@@ -275,18 +275,18 @@ impl<'a> World<'a> {
             self.step(what);
             steps += 1;
             if steps > STEPS_MAX {
-                self.bad(Trouble::Restless(format!("{STEPS_MAX} events, and no end")));
+                self.fail(WorldError::NotConverged(format!("{STEPS_MAX} events, and no end")));
             }
         }
-        self.come_to_rest();
+        self.converge();
         inject(None);
     }
 
     /// Runs all remaining events, but only for this many microseconds.
-    pub(crate) fn run_dry(&mut self, most_us: u64) {
+    pub(crate) fn drain_events(&mut self, most_us: u64) {
         let end = self.now_us + most_us;
         while let Some((time, what)) = self.arena.queue.pop(end) {
-            if self.trouble.is_some() {
+            if self.error.is_some() {
                 return;
             }
             // Time may have been moved forward, past events that were left over.
@@ -297,19 +297,19 @@ impl<'a> World<'a> {
 
     fn step(&mut self, what: SimEvent) {
         if self.traced {
-            self.note(&what);
+            self.trace_event(&what);
         }
         let Some(what) = self.defer(what) else { return };
         match what {
             SimEvent::Arrive(message) => self.arrive(*message),
             SimEvent::Commit { node, start } => self.commit(usize::from(node), start),
-            SimEvent::Answer {
+            SimEvent::Response {
                 to,
                 round,
                 rank,
                 clock,
                 reply,
-            } => self.answered(to, round, rank, clock, *reply),
+            } => self.on_response(to, round, rank, clock, *reply),
             SimEvent::Fail {
                 to,
                 round,
@@ -321,14 +321,14 @@ impl<'a> World<'a> {
             SimEvent::Called { call, front } => self.called(call, usize::from(front)),
             SimEvent::Background { front, start } => self.background(usize::from(front), start),
             SimEvent::Begin { to } => self.begin(to),
-            SimEvent::GiveUp { to } => self.give_up(to),
-            SimEvent::Hello { front, start, node } => self.hello(front, start, node),
+            SimEvent::GiveUp { to } => self.abort_task(to),
+            SimEvent::Hello { front, start, node } => self.on_clock_request(front, start, node),
             SimEvent::HelloBack {
                 front,
                 start,
                 node,
                 clock,
-            } => self.hello_back(front, start, node, clock),
+            } => self.on_clock_response(front, start, node, clock),
             SimEvent::NodePass { front, start } => self.node_pass(front, start),
             SimEvent::NodeAsk {
                 front,
@@ -337,7 +337,7 @@ impl<'a> World<'a> {
                 node,
                 clock,
                 request,
-            } => self.node_ask(front, (start, pass), node, clock, &request),
+            } => self.on_node_request(front, (start, pass), node, clock, &request),
             SimEvent::NodeTold {
                 front,
                 start,
@@ -346,11 +346,11 @@ impl<'a> World<'a> {
                 clock,
                 raised,
                 status,
-            } => self.node_told(front, (start, pass), node, clock, raised, *status),
+            } => self.on_node_response(front, (start, pass), node, clock, raised, *status),
             SimEvent::RingAtNode { node, what } => self.ring_at_node(usize::from(node), what),
             SimEvent::RingAtFront { front, start, what } => self.ring_at_front(usize::from(front), start, what),
             SimEvent::NodePlan { front, start } => self.node_plan(front, start),
-            SimEvent::Strike(nemesis) => self.strike(nemesis),
+            SimEvent::Strike(nemesis) => self.inject_fault(nemesis),
             SimEvent::Heal(heal) => self.heal(heal),
             SimEvent::SweepByOwnClock { node } => self.sweep_by_own_clock(usize::from(node)),
         }
@@ -373,7 +373,7 @@ impl<'a> World<'a> {
             return None;
         }
         match &what {
-            SimEvent::Answer { to, .. }
+            SimEvent::Response { to, .. }
             | SimEvent::Fail { to, .. }
             | SimEvent::Wake { to, .. }
             | SimEvent::Begin { to }

@@ -88,7 +88,7 @@ fn assert_clean(runner: &mut Runner, spec: &Spec) -> Counts {
 }
 
 #[test]
-fn what_once_failed_stays_mended() {
+fn regression_seeds_pass() {
     let mut runner = Runner::new();
     for (kind, seed, what) in REGRESSIONS {
         let spec = spec(kind, seed, None);
@@ -114,7 +114,7 @@ fn each_mutant_is_seen_in_its_pinned_world_and_only_with_it() {
 }
 
 #[test]
-fn every_mistake_is_in_the_catalogue() {
+fn every_mutant_is_in_the_catalog() {
     for wrong in Wrong::all() {
         let count = MUTANTS.iter().filter(|mutant| mutant.wrong == wrong).count();
         assert_eq!(count, 1, "{wrong}");
@@ -130,7 +130,7 @@ fn every_mistake_is_in_the_catalogue() {
 }
 
 #[test]
-fn common_mistakes_are_found_from_fresh_seeds() {
+fn common_mutants_are_found_from_fresh_seeds() {
     for mutant in MUTANTS.iter().filter(|mutant| mutant.often) {
         let sweep = Sweep {
             operations: OFTEN_OPERATIONS,

@@ -9,7 +9,7 @@ use register::paxos::proposer::{Coordinator, Limits, Operation};
 
 use crate::event::SimEvent;
 use crate::kind::Kind;
-use crate::ring::{DocumentId, Following, Step};
+use crate::ring::{DocumentId, DriverStep, RingState};
 use crate::slab::Id;
 use crate::task::Task;
 use crate::time::MAX_SKEW_MS;
@@ -19,7 +19,7 @@ const SHARED_INCARNATION: u64 = u64::MAX;
 
 /// One simulated coordinator.
 #[derive(Debug)]
-pub(crate) struct Front {
+pub(crate) struct SimCoordinator {
     pub(crate) coordinator: Coordinator,
     pub(super) limits: Limits,
     /// Error of its wall clock.
@@ -30,32 +30,32 @@ pub(crate) struct Front {
     /// Whether it knows the clocks of enough nodes to draw ballots.
     pub(super) serving: bool,
     /// The nodes whose clocks it knows, one bit each.
-    pub(super) learnt: u32,
+    pub(super) known_clocks: u32,
     /// The nodes that its requests do not reach, one bit each.
     pub(crate) requests_cut: u32,
     /// The nodes whose responses do not reach it, one bit each.
-    pub(crate) answers_cut: u32,
+    pub(crate) responses_cut: u32,
     /// Number of its passes that requested the status of all nodes.
     pub(crate) pass: u32,
     /// The statuses received in the current pass.
     pub(crate) seen: Vec<Option<NodeStatus>>,
     /// The next pass is scheduled already.
-    pub(crate) asks_again: bool,
+    pub(crate) poll_scheduled: bool,
     /// Another pass must follow the scheduled one, because something has happened since it was scheduled.
-    pub(crate) and_again: bool,
+    pub(crate) poll_again: bool,
     /// Number of background tasks that hold back the next pass over all keys; see `background`.
     pub(crate) tasks: u32,
     /// The node that it is refilling.
     pub(crate) filling: Option<Filling>,
     /// What it knows of the ring.
-    pub(crate) following: Following,
+    pub(crate) following: RingState,
     /// Events that arrived while it was paused.
     pub(crate) deferred: Vec<SimEvent>,
     /// Calls that wait for their turn.
-    pub(super) turns: Turns<Id>,
+    pub(super) key_queues: Turns<Id>,
 }
 
-impl Front {
+impl SimCoordinator {
     pub(crate) fn new(coordinator: Coordinator, offset_ms: i64) -> Self {
         Self {
             limits: coordinator.limits,
@@ -65,18 +65,18 @@ impl Front {
             start: 0,
             // Nothing has been written when the world begins, so any clock is good enough.
             serving: true,
-            learnt: 0,
+            known_clocks: 0,
             requests_cut: 0,
-            answers_cut: 0,
+            responses_cut: 0,
             pass: 0,
             seen: Vec::new(),
-            asks_again: false,
-            and_again: false,
+            poll_scheduled: false,
+            poll_again: false,
             tasks: 0,
             filling: None,
-            following: Following::default(),
+            following: RingState::default(),
             deferred: Vec::new(),
-            turns: Turns::default(),
+            key_queues: Turns::default(),
         }
     }
 
@@ -117,7 +117,7 @@ pub(crate) enum Owner {
     /// Nobody: it is background work.
     Background,
     /// The driver of a ring change.
-    Driver(Step),
+    Driver(DriverStep),
 }
 
 #[derive(Debug)]
@@ -143,7 +143,7 @@ pub(crate) struct Filling {
     /// The nodes that have raised their floors, one bit each.
     pub(crate) raised: u32,
     /// Number of keys in progress; none if they have not been listed yet.
-    pub(crate) under_way: Option<usize>,
+    pub(crate) in_flight: Option<usize>,
     /// One of the keys failed, so all have to be processed again.
     pub(crate) again: bool,
 }

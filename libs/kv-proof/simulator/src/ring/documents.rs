@@ -11,7 +11,7 @@ use register::{Epoch, Key, Lists};
 
 use super::view::{DocumentId, NodeSet, Ranked, View, rank};
 use crate::ids::small;
-use crate::world::{Trouble, World};
+use crate::world::{World, WorldError};
 
 /// The epoch of every world's first ring.
 const FIRST_EPOCH: Epoch = Epoch(1);
@@ -80,7 +80,7 @@ impl World<'_> {
             keys,
             settled,
             members,
-            told: NodeSet(members.0 | NodeSet::of(&document.left).0),
+            recipients: NodeSet(members.0 | NodeSet::of(&document.left).0),
             document,
         }));
     }
@@ -90,9 +90,9 @@ impl World<'_> {
         let id = DocumentId(document.number);
         match self.views.get(id.index()) {
             Some(known) if known.document == document => {}
-            Some(_) => self.bad(Trouble::Absurd(format!("{id:?} was chosen twice"))),
+            Some(_) => self.fail(WorldError::Inconsistent(format!("{id:?} was chosen twice"))),
             None => {
-                self.note_begun(format_args!("chosen: {}", Summary(&document)));
+                self.trace_line(format_args!("chosen: {}", Summary(&document)));
                 self.add_view(document);
                 self.count_newest_document();
             }

@@ -9,12 +9,12 @@ use register::reconfiguration::{CopyKey, Document, Stage};
 use register::{Request, RequestId, Standing};
 
 use super::changes::Changes;
-use super::state::Step;
+use super::state::DriverStep;
 use super::view::{NodeSet, Ranked, View};
 use crate::coordinator::state::Owner;
 use crate::ids::small_key;
 use crate::task::Task;
-use crate::world::{Trouble, World};
+use crate::world::{World, WorldError};
 
 /// A coordinator goes back to copying when the joint phase has lasted so many of its passes.
 const JOINT_PASSES_MAX: u32 = 12;
@@ -23,7 +23,7 @@ const READS_PROPOSAL_PER_MILLE: u32 = 300;
 /// Share of the copies that are made from pages, without reading the key again.
 const FROM_PAGES_PER_MILLE: u32 = 400;
 /// Where coordinators die: the share of those that do so between seeing a document chosen and telling anybody.
-const DIES_UNTOLD_PER_MILLE: u32 = 100;
+const CRASH_BEFORE_ANNOUNCE_PER_MILLE: u32 = 100;
 
 impl World<'_> {
     /// Acts on the responses of a pass.
@@ -35,8 +35,8 @@ impl World<'_> {
         let mut reports = following.reports.iter().flatten();
         let is_proposed = reports.any(|report| report.has_proposal && report.document == view.id());
         let is_settled = view.document.stage() == Stage::Settled;
-        if is_proposed && (self.calm && is_settled || self.rng.per_mille(READS_PROPOSAL_PER_MILLE)) {
-            return self.choose_successor(front, Command::Get, Step::ReadSuccessor);
+        if is_proposed && (self.faults_stopped && is_settled || self.rng.per_mille(READS_PROPOSAL_PER_MILLE)) {
+            return self.choose_successor(front, Command::Get, DriverStep::ReadSuccessor);
         }
         let next = match view.document.stage() {
             Stage::Settled => self.requested_change(front, &view, changes),
@@ -70,17 +70,19 @@ impl World<'_> {
         };
         // No node is refilled while joint, so a next list that needs one for its quorum has to wait for it here.
         // Nor is a damaged record restored while joint, if the next list needs it. kvfront leaves time for that after a failed joint phase.
-        let counts = |node: usize, key| votes(node) && !(self.calm && self.nodes[node].disk.damage(key).is_some());
+        let counts =
+            |node: usize, key| votes(node) && !(self.faults_stopped && self.nodes[node].disk.damage(key).is_some());
         let has_quorum = |(key, ranked): (usize, &Ranked)| {
             let ranks = (0..ranked.nodes.len()).filter(|rank| counts(usize::from(ranked.nodes[*rank]), key));
             // Beside a damaged record, the old list may need a node that is being refilled.
-            let is_damaged = |node: &u8| self.calm && self.nodes[usize::from(*node)].disk.damage(key).is_some();
+            let is_damaged =
+                |node: &u8| self.faults_stopped && self.nodes[usize::from(*node)].disk.damage(key).is_some();
             ranked.lists.is_future_quorum(ranks.clone())
                 && (!ranked.nodes.iter().any(is_damaged) || ranked.lists.is_quorum(ranks))
         };
         let is_ready =
             NodeSet(view.members.0 & !view.settled.0).iter().all(votes) && view.keys.iter().enumerate().all(has_quorum);
-        if is_ready && (self.calm || self.rng.per_mille(changes.join_per_mille)) {
+        if is_ready && (self.faults_stopped || self.rng.per_mille(changes.join_per_mille)) {
             view.document.join()
         } else {
             None
@@ -97,8 +99,8 @@ impl World<'_> {
         }
         let shown = |node: &u8| {
             let node = usize::from(*node);
-            let answers = self.nodes[node].votes() && self.takes(node, view.id());
-            let record = self.nodes[node].disk.record(key).filter(|_| answers)?;
+            let responds = self.nodes[node].votes() && self.accepts_document(node, view.id());
+            let record = self.nodes[node].disk.record(key).filter(|_| responds)?;
             Some((record.accepted, record.state.as_ref()?))
         };
         let homes = &ranked.nodes[..ranked.lists.homes()];
@@ -110,21 +112,21 @@ impl World<'_> {
 
     pub(super) fn propose(&mut self, front: usize, next: Option<Document>) {
         if let Some(next) = next {
-            self.choose_successor(front, next.proposal(), Step::Propose(Box::new(next)));
+            self.choose_successor(front, next.proposal(), DriverStep::Propose(Box::new(next)));
         }
     }
 
-    fn choose_successor(&mut self, front: usize, command: Command, step: Step) {
+    fn choose_successor(&mut self, front: usize, command: Command, step: DriverStep) {
         if !std::mem::replace(&mut self.fronts[front].following.driving.is_choosing, true) {
             self.start_step(front, self.successor_slot(), command, step);
         }
     }
 
-    pub(super) fn start_step(&mut self, front: usize, key: usize, command: Command, step: Step) {
+    pub(super) fn start_step(&mut self, front: usize, key: usize, command: Command, step: DriverStep) {
         let (name, members) = (self.key_name(front, key), self.members(front, key));
         let request = RequestId(u64::from(self.new_number()));
         let operation = match step {
-            Step::Settle => Operation::settle(name, request, members),
+            DriverStep::Settle => Operation::settle(name, request, members),
             _ => {
                 let retry = Retry::Never(request);
                 Operation::new(
@@ -141,17 +143,17 @@ impl World<'_> {
     }
 
     /// An operation of a driver has ended. It lay wholly under the coordinator's present document.
-    pub(crate) fn step_ended(&mut self, front: usize, key: usize, step: Step, outcome: &Outcome) {
-        if matches!(step, Step::Get | Step::Settle) {
-            return self.carried(front, key, &step, outcome);
+    pub(crate) fn step_ended(&mut self, front: usize, key: usize, step: DriverStep, outcome: &Outcome) {
+        if matches!(step, DriverStep::Get | DriverStep::Settle) {
+            return self.transfer_ended(front, key, &step, outcome);
         }
         self.fronts[front].following.driving.is_choosing = false;
         let Outcome::Answered { answer, .. } = outcome else {
             return;
         };
         let chosen = match (answer, step) {
-            (Answer::Swapped { .. }, Step::Propose(own)) => Ok(*own),
-            (Answer::Absent, Step::ReadSuccessor) => return,
+            (Answer::Swapped { .. }, DriverStep::Propose(own)) => Ok(*own),
+            (Answer::Absent, DriverStep::ReadSuccessor) => return,
             (Answer::Value { value, .. }, _) => Document::from_json(value).map_err(|error| error.to_string()),
             (
                 Answer::NotSwapped {
@@ -163,12 +165,19 @@ impl World<'_> {
         };
         let id = match chosen {
             Ok(document) => self.record_chosen(document),
-            Err(what) => return self.bad(Trouble::Absurd(format!("the next document is no document: {what}"))),
+            Err(what) => {
+                return self.fail(WorldError::Inconsistent(format!(
+                    "the next document is no document: {what}"
+                )));
+            }
         };
-        if self.plan.nemeses.has('r') && self.faults < self.limits.faults && self.chance(DIES_UNTOLD_PER_MILLE) {
+        if self.plan.nemeses.has('r')
+            && self.faults < self.limits.faults
+            && self.chance(CRASH_BEFORE_ANNOUNCE_PER_MILLE)
+        {
             self.faults += 1;
-            self.note_begun(format_args!("f{front} dies"));
-            self.restart_front(front);
+            self.trace_line(format_args!("f{front} dies"));
+            self.restart_coordinator(front);
         } else {
             self.announce(front, id);
         }

@@ -26,7 +26,7 @@ impl<T: fmt::Debug> fmt::Debug for Under<T> {
 
 /// What a coordinator asks a node about the ring.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Question {
+pub(crate) enum RingQuery {
     /// Which document do you have? A `RingRequest` without an adoption.
     Probe,
     /// Take my document.
@@ -38,7 +38,7 @@ pub(crate) enum Question {
 /// A question on its way.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Asked {
-    pub(crate) question: Question,
+    pub(crate) question: RingQuery,
     pub(crate) front: u8,
     pub(crate) start: u32,
     /// The coordinator's pass that it belongs to.
@@ -63,7 +63,7 @@ pub(crate) struct Told {
     pub(crate) asked: Asked,
     pub(crate) clock: HlcTime,
     pub(crate) report: Report,
-    /// For [`Question::Ballots`]: the accepted ballot of each key.
+    /// For [`RingQuery::Ballots`]: the accepted ballot of each key.
     pub(crate) ballots: Vec<Option<Ballot>>,
 }
 

@@ -42,7 +42,7 @@ const PACE: Tilt = Tilt {
 };
 
 /// Rounds that are given up soon, on disks that are quick.
-const BRISK: Tilt = Tilt {
+const FAST_ROUNDS: Tilt = Tilt {
     limits: Some(Limits {
         deadline_ms: 2_000,
         phase_ms: 60,
@@ -66,7 +66,7 @@ const RING: Kind = Kind {
 };
 
 /// Keys are created and deleted, and mostly read.
-const COME_AND_GO: Work = Work {
+const KEY_CHURN: Work = Work {
     get: 55,
     put: 15,
     delete: 20,
@@ -167,7 +167,7 @@ pub(crate) const KINDS: &[Kind] = &[
             fault_pause_ms: Some(400),
             background_ms: Some(50),
             fault_lasts_ms: Some(100),
-            ..BRISK
+            ..FAST_ROUNDS
         },
         ..RING
     },
@@ -178,7 +178,7 @@ pub(crate) const KINDS: &[Kind] = &[
         fronts: (4, 4),
         clients: (4, 4),
         calls: (10, 20),
-        work: COME_AND_GO,
+        work: KEY_CHURN,
         always: "s",
         nemeses: "ul",
         changes: Some(Changes {
@@ -209,7 +209,7 @@ pub(crate) const KINDS: &[Kind] = &[
         keys: (4, 8),
         clients: (2, 3),
         calls: (15, 30),
-        work: COME_AND_GO,
+        work: KEY_CHURN,
         always: "c",
         nemeses: "u",
         changes: Some(Changes {
@@ -225,7 +225,7 @@ pub(crate) const KINDS: &[Kind] = &[
             think_ms: Some(150),
             fault_pause_ms: Some(200),
             fault_lasts_ms: Some(2_000),
-            ..BRISK
+            ..FAST_ROUNDS
         },
         ..RING
     },
@@ -235,7 +235,7 @@ pub(crate) const KINDS: &[Kind] = &[
         keys: (3, 8),
         clients: (2, 4),
         calls: (10, 25),
-        work: COME_AND_GO,
+        work: KEY_CHURN,
         always: "",
         nemeses: "uic",
         changes: Some(Changes {
@@ -254,7 +254,7 @@ pub(crate) const KINDS: &[Kind] = &[
             ],
             background_ms: Some(40),
             think_ms: Some(60),
-            ..BRISK
+            ..FAST_ROUNDS
         },
         ..RING
     },
@@ -312,7 +312,7 @@ pub(crate) const KINDS: &[Kind] = &[
             background_ms: Some(4_000),
             think_ms: Some(10),
             loyal_per_mille: Some(1_000),
-            ..BRISK
+            ..FAST_ROUNDS
         },
         ..RING
     },
@@ -372,7 +372,7 @@ pub(crate) const KINDS: &[Kind] = &[
                 backoff_ms: 4,
             }),
             background_ms: Some(60),
-            ..BRISK
+            ..FAST_ROUNDS
         },
         ..RING
     },
@@ -413,7 +413,7 @@ pub(crate) const KINDS: &[Kind] = &[
         keys: (3, 8),
         clients: (2, 4),
         calls: (10, 25),
-        work: COME_AND_GO,
+        work: KEY_CHURN,
         always: "x",
         nemeses: "uc",
         changes: Some(Changes {
@@ -428,7 +428,7 @@ pub(crate) const KINDS: &[Kind] = &[
             think_ms: Some(60),
             fault_pause_ms: Some(200),
             fault_lasts_ms: Some(100),
-            ..BRISK
+            ..FAST_ROUNDS
         },
         ..RING
     },

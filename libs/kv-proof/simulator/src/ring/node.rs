@@ -3,17 +3,17 @@
 use register::reconfiguration::{AdoptionError, adopt};
 use register::scan::Partitions;
 
-use super::event::{Asked, AtFront, AtNode, Question, Report, Told};
+use super::event::{Asked, AtFront, AtNode, Report, RingQuery, Told};
 use super::view::DocumentId;
 use crate::event::SimEvent;
 use crate::ids::small;
 use crate::mutants::ShellMutant;
 use crate::time::US_PER_MS;
-use crate::world::{Trouble, World};
+use crate::world::{World, WorldError};
 
 impl World<'_> {
     /// Whether a node takes messages that were sent under this document. A node with a new database takes all, and votes on none.
-    pub(crate) fn takes(&self, node: usize, under: DocumentId) -> bool {
+    pub(crate) fn accepts_document(&self, node: usize, under: DocumentId) -> bool {
         let disk = &self.nodes[node].disk;
         let epoch = self.view(under).document.epoch;
         disk.status.epoch.is_none_or(|own| own == epoch)
@@ -22,7 +22,7 @@ impl World<'_> {
 
     /// A node tells a coordinator that their documents differ. Returns when that arrives; none if it is lost.
     pub(crate) fn reject(&mut self, node: usize, front: usize) -> Option<u64> {
-        if self.fronts[front].answers_cut >> node & 1 == 1 || self.chance(self.plan.loss_per_mille) {
+        if self.fronts[front].responses_cut >> node & 1 == 1 || self.chance(self.plan.loss_per_mille) {
             return None;
         }
         let after = self.delay_us();
@@ -35,12 +35,12 @@ impl World<'_> {
             return;
         }
         match what {
-            AtNode::Ask(asked) => self.answer_question(node, *asked),
+            AtNode::Ask(asked) => self.on_ring_request(node, *asked),
             AtNode::Sweep => self.sweep(node),
         }
     }
 
-    fn answer_question(&mut self, node: usize, asked: Asked) {
+    fn on_ring_request(&mut self, node: usize, asked: Asked) {
         let front = usize::from(asked.front);
         let wall_ms = self.wall_ms(self.nodes[node].offset_ms);
         let is_cut = self.fronts[front].requests_cut >> node & 1 == 1;
@@ -49,14 +49,14 @@ impl World<'_> {
         }
         let mut ballots = Vec::new();
         match asked.question {
-            Question::Probe => {}
-            Question::Adopt if self.nodes[node].full => return,
-            Question::Adopt => self.adopt(node, asked.under),
-            Question::Ballots if !self.takes(node, asked.under) => {
+            RingQuery::Probe => {}
+            RingQuery::Adopt if self.nodes[node].full => return,
+            RingQuery::Adopt => self.adopt(node, asked.under),
+            RingQuery::Ballots if !self.accepts_document(node, asked.under) => {
                 self.reject(node, front);
                 return;
             }
-            Question::Ballots => {
+            RingQuery::Ballots => {
                 let disk = &self.nodes[node].disk;
                 let accepted = |key| disk.record(key).map(|record| record.accepted).unwrap_or_default();
                 let is_shown =
@@ -64,10 +64,10 @@ impl World<'_> {
                 ballots.extend((0..self.placements.len()).map(|key| is_shown(key).then(|| accepted(key))));
             }
         }
-        if self.fronts[front].answers_cut >> node & 1 == 1 || self.chance(self.plan.loss_per_mille) {
+        if self.fronts[front].responses_cut >> node & 1 == 1 || self.chance(self.plan.loss_per_mille) {
             return;
         }
-        let told = Told {
+        let response = Told {
             node: small(node),
             asked,
             clock: self.nodes[node].reading(wall_ms),
@@ -77,7 +77,7 @@ impl World<'_> {
         let what = SimEvent::RingAtFront {
             front: asked.front,
             start: asked.start,
-            what: AtFront::Told(Box::new(told)),
+            what: AtFront::Told(Box::new(response)),
         };
         let after = self.delay_us();
         self.after(after, what);
@@ -115,7 +115,7 @@ impl World<'_> {
             }
             // A node that has left may have got a new disk since.
             Ok(None) | Err(AdoptionError::Stranger) => {}
-            Err(error) => self.bad(Trouble::Absurd(format!("node {node} rejects {id:?}: {error}"))),
+            Err(error) => self.fail(WorldError::Inconsistent(format!("node {node} rejects {id:?}: {error}"))),
         }
     }
 

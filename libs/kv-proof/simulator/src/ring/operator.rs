@@ -39,7 +39,7 @@ impl World<'_> {
         let now_ms = self.wall_ms(self.fronts[front].offset_ms);
         let begun = view.document.begin_change(next, &seen, now_ms);
         begun
-            .inspect_err(|obstacle| self.note_begun(format_args!("f{front} rejects a change: {obstacle}")))
+            .inspect_err(|obstacle| self.trace_line(format_args!("f{front} rejects a change: {obstacle}")))
             .ok()
     }
 
@@ -53,7 +53,7 @@ impl World<'_> {
             && self.rng.per_mille(EMPTIED_PER_MILLE)
             && self.lose_disk(node, EMPTYING_US)
         {
-            self.note_begun(format_args!("n{node} is outside the ring, and gets a new disk"));
+            self.trace_line(format_args!("n{node} is outside the ring, and gets a new disk"));
         }
     }
 

@@ -3,8 +3,8 @@
 use register::Standing;
 use register::reconfiguration::Stage;
 
-use super::event::{Asked, AtFront, AtNode, Question, Told};
-use super::state::Driving;
+use super::event::{Asked, AtFront, AtNode, RingQuery, Told};
+use super::state::DriverState;
 use super::view::DocumentId;
 use crate::event::SimEvent;
 use crate::ids::small;
@@ -16,7 +16,7 @@ const DRIVERS: usize = 2;
 /// The other coordinators ask the nodes this many times less often, so they mostly learn of a document by being rejected.
 const FOLLOWERS_SLOWER: u64 = 20;
 /// Share of the nodes that a coordinator tells at once of a document that it has seen chosen. The others hear of it later.
-const TOLD_AT_ONCE_PER_MILLE: u32 = 850;
+const ANNOUNCED_PER_MILLE: u32 = 850;
 /// A coordinator that sees a member without a vote plans its admission within this time, in microseconds.
 const ADMIT_WITHIN_US: u64 = 10 * US_PER_MS;
 
@@ -33,7 +33,7 @@ impl World<'_> {
         match what {
             AtFront::Pass => self.ring_pass(front),
             AtFront::Decide => self.end_ring_pass(front),
-            AtFront::Told(told) => self.told(front, *told),
+            AtFront::Told(response) => self.on_ring_response(front, *response),
             AtFront::Rejected { node } => self.compare_documents(front, usize::from(node)),
             AtFront::Move { to } => self.move_operation(to),
         }
@@ -52,18 +52,18 @@ impl World<'_> {
     fn ring_pass(&mut self, front: usize) {
         let following = &mut self.fronts[front].following;
         following.pass += 1;
-        following.asking = 0;
+        following.probing = 0;
         following.reports.clear();
         following.reports.resize_with(self.nodes.len(), || None);
         let view = self.view_of(front);
         let (members, is_joint) = (view.members, view.document.stage() == Stage::Joint);
         for node in 0..self.nodes.len() {
-            self.ask_about_ring(front, node, Question::Probe);
+            self.send_ring_request(front, node, RingQuery::Probe);
         }
         if is_joint && front < DRIVERS {
             self.fronts[front].following.driving.verifying.forget_ballots();
             for node in members.iter() {
-                self.ask_about_ring(front, node, Question::Ballots);
+                self.send_ring_request(front, node, RingQuery::Ballots);
             }
         }
         let after = self.listen_us();
@@ -73,7 +73,7 @@ impl World<'_> {
     fn end_ring_pass(&mut self, front: usize) {
         self.fronts[front].following.is_passing = false;
         let drives = front < DRIVERS;
-        if !self.calm || drives && self.view_of(front).document.stage() != Stage::Settled {
+        if !self.faults_stopped || drives && self.view_of(front).document.stage() != Stage::Settled {
             self.ring_pass_soon(front);
         }
         if drives && self.is_serving(front) {
@@ -83,14 +83,14 @@ impl World<'_> {
 
     /// Asks a node for its document, in order to take it or to tell the own one.
     pub(crate) fn compare_documents(&mut self, front: usize, node: usize) {
-        let asking = &mut self.fronts[front].following.asking;
-        if *asking >> node & 1 == 0 {
-            *asking |= 1 << node;
-            self.ask_about_ring(front, node, Question::Probe);
+        let probing = &mut self.fronts[front].following.probing;
+        if *probing >> node & 1 == 0 {
+            *probing |= 1 << node;
+            self.send_ring_request(front, node, RingQuery::Probe);
         }
     }
 
-    fn ask_about_ring(&mut self, front: usize, node: usize, question: Question) {
+    fn send_ring_request(&mut self, front: usize, node: usize, question: RingQuery) {
         if self.chance(self.plan.loss_per_mille) {
             return;
         }
@@ -109,36 +109,42 @@ impl World<'_> {
         self.after(after, SimEvent::RingAtNode { node, what });
     }
 
-    fn told(&mut self, front: usize, told: Told) {
+    fn on_ring_response(&mut self, front: usize, response: Told) {
         let wall_ms = self.wall_ms(self.fronts[front].offset_ms);
-        if self.fronts[front].clock().observe(told.clock, wall_ms).is_err() {
+        if self.fronts[front].clock().observe(response.clock, wall_ms).is_err() {
             return;
         }
-        let node = usize::from(told.node);
-        self.fronts[front].following.asking &= !(1 << node);
-        self.take_document(front, told.report.document);
+        let node = usize::from(response.node);
+        self.fronts[front].following.probing &= !(1 << node);
+        self.adopt_document(front, response.report.document);
         let view = self.view_of(front);
         let (own, is_member) = (view.id(), view.members.contains(node));
-        if told.report.document < own && view.told.contains(node) && told.asked.question == Question::Probe {
-            self.ask_about_ring(front, node, Question::Adopt);
+        if response.report.document < own
+            && view.recipients.contains(node)
+            && response.asked.question == RingQuery::Probe
+        {
+            self.send_ring_request(front, node, RingQuery::Adopt);
         }
-        if is_member && told.report.status.standing != Standing::Voting && !self.fronts[front].asks_again {
+        if is_member && response.report.status.standing != Standing::Voting && !self.fronts[front].poll_scheduled {
             self.node_pass_soon(front, ADMIT_WITHIN_US);
         }
         let following = &mut self.fronts[front].following;
-        let is_current = told.asked.pass == following.pass;
-        match told.asked.question {
-            Question::Ballots => {
-                if is_current && told.asked.under == own && told.report.status.standing == Standing::Voting {
-                    following.driving.verifying.show(node, told.ballots);
+        let is_current = response.asked.pass == following.pass;
+        match response.asked.question {
+            RingQuery::Ballots => {
+                if is_current && response.asked.under == own && response.report.status.standing == Standing::Voting {
+                    following.driving.verifying.record_ballots(node, response.ballots);
                 }
             }
-            Question::Probe | Question::Adopt => {
-                if told.report.document == own {
-                    following.driving.verifying.hear(node, told.clock, &told.report.status);
+            RingQuery::Probe | RingQuery::Adopt => {
+                if response.report.document == own {
+                    following
+                        .driving
+                        .verifying
+                        .hear(node, response.clock, &response.report.status);
                 }
                 if let Some(report) = following.reports.get_mut(node).filter(|_| is_current) {
-                    *report = Some(told.report);
+                    *report = Some(response.report);
                 }
             }
         }
@@ -146,29 +152,29 @@ impl World<'_> {
 
     /// A coordinator that has seen a document chosen takes it and tells the nodes.
     pub(super) fn announce(&mut self, front: usize, id: DocumentId) {
-        self.take_document(front, id);
-        for node in self.view_of(front).told.iter() {
-            if self.calm || self.rng.per_mille(TOLD_AT_ONCE_PER_MILLE) {
-                self.ask_about_ring(front, node, Question::Adopt);
+        self.adopt_document(front, id);
+        for node in self.view_of(front).recipients.iter() {
+            if self.faults_stopped || self.rng.per_mille(ANNOUNCED_PER_MILLE) {
+                self.send_ring_request(front, node, RingQuery::Adopt);
             }
         }
     }
 
     /// A coordinator goes on under this document, if that is newer than its own.
-    fn take_document(&mut self, front: usize, id: DocumentId) {
+    fn adopt_document(&mut self, front: usize, id: DocumentId) {
         let following = &mut self.fronts[front].following;
         if id <= following.document {
             return;
         }
         following.document = id;
-        following.driving = Driving::default();
-        self.note_begun(format_args!("f{front} takes {id:?}"));
-        self.restart_upkeep(front);
+        following.driving = DriverState::default();
+        self.trace_line(format_args!("f{front} takes {id:?}"));
+        self.reset_maintenance(front);
         for to in self.leave_document(front) {
             let after = if self.rng.per_mille(500) { 0 } else { self.delay_us() };
             self.at_front(front, after, AtFront::Move { to });
         }
-        if self.calm {
+        if self.faults_stopped {
             self.ring_pass_soon(front);
         }
     }

@@ -9,37 +9,37 @@ use super::view::{DocumentId, Ranked, View};
 
 /// What a coordinator knows of the ring.
 #[derive(Debug)]
-pub(crate) struct Following {
+pub(crate) struct RingState {
     pub(crate) document: DocumentId,
     /// Number of its passes.
     pub(super) pass: u32,
     /// A pass is scheduled or in progress.
     pub(super) is_passing: bool,
     /// The nodes that it is asking because of a rejection, one bit each.
-    pub(super) asking: u32,
+    pub(super) probing: u32,
     /// The responses of the current pass, by node.
     pub(super) reports: Vec<Option<Report>>,
     /// Its work under this document.
-    pub(super) driving: Driving,
+    pub(super) driving: DriverState,
 }
 
-impl Default for Following {
+impl Default for RingState {
     /// A coordinator starts with the ring of its settings.
     fn default() -> Self {
         Self {
             document: DocumentId::FIRST,
             pass: 0,
             is_passing: false,
-            asking: 0,
+            probing: 0,
             reports: Vec::new(),
-            driving: Driving::default(),
+            driving: DriverState::default(),
         }
     }
 }
 
 /// What an operation of a driver is for.
 #[derive(Debug)]
-pub(crate) enum Step {
+pub(crate) enum DriverStep {
     /// Proposes this as the next document.
     Propose(Box<Document>),
     /// Reads the next document.
@@ -52,7 +52,7 @@ pub(crate) enum Step {
 
 /// A coordinator's work under one document.
 #[derive(Debug, Default)]
-pub(crate) struct Driving {
+pub(crate) struct DriverState {
     pub(super) passes: u32,
     /// An operation on the next document's register is in progress.
     pub(super) is_choosing: bool,
@@ -64,11 +64,11 @@ pub(crate) struct Driving {
 pub(super) struct Verifying {
     pub(super) verification: Verification,
     /// The nodes that have shown their accepted ballots in this pass; none for a damaged record.
-    pub(super) shown: Vec<(usize, Vec<Option<Ballot>>)>,
+    pub(super) reported: Vec<(usize, Vec<Option<Ballot>>)>,
     /// The keys that have passed, one bit each.
     pub(super) passed: u32,
     /// The keys that an operation is carrying over, one bit each.
-    pub(super) under_way: u32,
+    pub(super) in_flight: u32,
 }
 
 impl Verifying {
@@ -76,16 +76,16 @@ impl Verifying {
         self.verification.hear(node, clock, status);
     }
 
-    pub(super) fn show(&mut self, node: usize, ballots: Vec<Option<Ballot>>) {
-        self.shown.push((node, ballots));
+    pub(super) fn record_ballots(&mut self, node: usize, ballots: Vec<Option<Ballot>>) {
+        self.reported.push((node, ballots));
     }
 
     pub(super) fn forget_ballots(&mut self) {
-        self.shown.clear();
+        self.reported.clear();
     }
 
     pub(super) fn ballot(&self, node: usize, key: usize) -> Option<Ballot> {
-        let (_, ballots) = self.shown.iter().find(|(shower, _)| *shower == node)?;
+        let (_, ballots) = self.reported.iter().find(|(reporter, _)| *reporter == node)?;
         ballots[key]
     }
 

@@ -6,7 +6,7 @@ use register::command::Command;
 use register::paxos::proposer::Outcome;
 use register::reconfiguration::{Document, Verification};
 
-use super::state::{Step, changing};
+use super::state::{DriverStep, changing};
 use super::view::View;
 use crate::world::World;
 
@@ -15,30 +15,30 @@ impl World<'_> {
     pub(super) fn verify(&mut self, front: usize, view: &View) -> Option<Document> {
         for (key, ranked, nodes) in changing(view) {
             let verifying = &mut self.fronts[front].following.driving.verifying;
-            if (verifying.passed | verifying.under_way) >> key & 1 == 1 {
+            if (verifying.passed | verifying.in_flight) >> key & 1 == 1 {
                 continue;
             }
-            let shown = |node| verifying.ballot(node, key);
-            if verifying.verification.is_alike(&ranked.lists, &nodes, shown) {
+            let reported = |node| verifying.ballot(node, key);
+            if verifying.verification.is_alike(&ranked.lists, &nodes, reported) {
                 verifying.passed |= 1 << key;
-            } else if !verifying.shown.is_empty() {
-                verifying.under_way |= 1 << key;
-                self.start_step(front, key, Command::Get, Step::Get);
+            } else if !verifying.reported.is_empty() {
+                verifying.in_flight |= 1 << key;
+                self.start_step(front, key, Command::Get, DriverStep::Get);
             }
         }
         self.fronts[front].following.driving.verifying.completion(view)
     }
 
     /// An operation that was to carry a key over has ended.
-    pub(super) fn carried(&mut self, front: usize, key: usize, step: &Step, outcome: &Outcome) {
-        let is_answered = matches!(outcome, Outcome::Answered { .. });
-        if is_answered && matches!(step, Step::Get) && !Verification::is_carried_by(outcome) {
-            return self.start_step(front, key, Command::Get, Step::Settle);
+    pub(super) fn transfer_ended(&mut self, front: usize, key: usize, step: &DriverStep, outcome: &Outcome) {
+        let succeeded = matches!(outcome, Outcome::Answered { .. });
+        if succeeded && matches!(step, DriverStep::Get) && !Verification::is_carried_by(outcome) {
+            return self.start_step(front, key, Command::Get, DriverStep::Settle);
         }
         let view = Rc::clone(self.view_of(front));
         let verifying = &mut self.fronts[front].following.driving.verifying;
-        verifying.under_way &= !(1 << key);
-        verifying.passed |= u32::from(is_answered) << key;
+        verifying.in_flight &= !(1 << key);
+        verifying.passed |= u32::from(succeeded) << key;
         let next = verifying.completion(&view);
         self.propose(front, next);
     }

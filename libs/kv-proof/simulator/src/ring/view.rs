@@ -69,7 +69,7 @@ pub(crate) struct View {
     /// The nodes of both rings.
     pub(crate) members: NodeSet,
     /// The members, and the nodes that have just left.
-    pub(crate) told: NodeSet,
+    pub(crate) recipients: NodeSet,
 }
 
 impl View {
