@@ -12,7 +12,6 @@ use register::{HlcTime, Reply, Request, RequestId};
 use self::state::{Machine, Owner, Running};
 use crate::event::{Message, SimEvent};
 use crate::ids::{Address, small, small_key};
-use crate::mutants::ShellMutant;
 use crate::ring::{DocumentId, RingState};
 use crate::slab::Id;
 use crate::task::Task;
@@ -259,7 +258,7 @@ impl World<'_> {
         self.ring_counts.moved += 1;
         self.ring_counts.overslept += u64::from(machine.document.0 <= view.document.formed_from);
         machine.document = view.id();
-        if self.wrong == Some(ShellMutant::OperationCrossesRings) {
+        if !self.rules.moves_operations_to_new_ring() {
             return;
         }
         machine.ranked_by = view.id();
@@ -340,9 +339,10 @@ impl World<'_> {
         let fresh = self.new_incarnation();
         let seed = self.rng.next();
         let front = &mut self.fronts[index];
-        let incarnation = match self.wrong {
-            Some(ShellMutant::IncarnationReused) => front.coordinator.clock.incarnation(),
-            _ => fresh,
+        let incarnation = if self.rules.renews_incarnation() {
+            fresh
+        } else {
+            front.coordinator.clock.incarnation()
         };
         front.coordinator = self.kind.coordinator(incarnation, front.limits, seed);
         front.paused = false;

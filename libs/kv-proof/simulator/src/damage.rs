@@ -10,7 +10,6 @@ use register::repair::refill::Refill;
 
 use crate::event::SimEvent;
 use crate::ids::{small, small_key};
-use crate::mutants::ShellMutant;
 use crate::nemesis::Heal;
 use crate::ring::View;
 use crate::task::Task;
@@ -80,7 +79,7 @@ impl World<'_> {
             .record(key)
             .or(unreadable)
             .is_some_and(|record| record.accepted > above);
-        if !is_given && self.wrong != Some(ShellMutant::RefillWithoutAbstaining) {
+        if !is_given && self.rules.abstains_for_unfilled_keys() {
             node.disk.mark_damaged(key, None);
         }
         true

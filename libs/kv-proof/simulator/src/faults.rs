@@ -85,7 +85,7 @@ impl World<'_> {
         if !self.nodes[node].up || !self.nodes[node].paused && !self.may_break(node) {
             return false;
         }
-        self.nodes[node].crash(self.wrong);
+        self.nodes[node].crash(self.rules);
         self.after(lasts_us, SimEvent::Heal(Heal::Node(small(node))));
         true
     }
@@ -96,7 +96,7 @@ impl World<'_> {
             return false;
         }
         for node in 0..self.nodes.len() {
-            self.nodes[node].crash(self.wrong);
+            self.nodes[node].crash(self.rules);
             let after = self.rng.below(lasts_us);
             self.after(after, SimEvent::Heal(Heal::Node(small(node))));
         }
@@ -153,7 +153,7 @@ impl World<'_> {
         if let Some(phase) = self.phase_of(node) {
             self.ring_counts.disks_lost[phase] += 1;
         }
-        self.nodes[node].crash(self.wrong);
+        self.nodes[node].crash(self.rules);
         self.nodes[node].disk = Disk::new(keys, incarnation);
         self.nodes[node].backup = None;
         self.after(lasts_us, SimEvent::Heal(Heal::Node(small(node))));
@@ -172,7 +172,7 @@ impl World<'_> {
         if !self.may_lose_disk(node) || !self.is_remembered_beyond_backup(node) {
             return false;
         }
-        self.nodes[node].crash(self.wrong);
+        self.nodes[node].crash(self.rules);
         if let Some(phase) = self.phase_of(node) {
             self.ring_counts.disks_rolled_back[phase] += 1;
         }

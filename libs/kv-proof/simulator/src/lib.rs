@@ -25,6 +25,7 @@ mod queue;
 mod report;
 mod ring;
 mod rng;
+mod rules;
 mod run;
 mod slab;
 mod sweep;

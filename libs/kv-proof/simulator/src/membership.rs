@@ -11,7 +11,6 @@ use register::{Ballot, HlcTime, Standing};
 use crate::coordinator::state::Filling;
 use crate::event::SimEvent;
 use crate::ids::{small, small_key};
-use crate::mutants::ShellMutant;
 use crate::ring::{DocumentId, NodeSet, Under, View};
 use crate::task::Task;
 use crate::time::{MAX_SKEW_MS, US_PER_MS};
@@ -323,7 +322,7 @@ impl World<'_> {
             };
             let held = |node: &u8| {
                 let disk = &self.nodes[usize::from(*node)].disk;
-                let is_damaged = disk.damage(key).is_some() && self.wrong != Some(ShellMutant::RefillOverlooksDamage);
+                let is_damaged = disk.damage(key).is_some() && self.rules.refills_damaged_keys();
                 usize::from(*node) != target
                     && (is_damaged || disk.record(key).is_some_and(|record| record.state.is_some()))
             };

@@ -4,7 +4,6 @@ use register::Reply;
 
 use crate::event::{Message, SimEvent};
 use crate::ids::small;
-use crate::mutants::ShellMutant;
 use crate::time::US_PER_MS;
 use crate::world::{World, WorldError};
 
@@ -47,7 +46,7 @@ impl World<'_> {
     fn maybe_report_loss(&mut self, message: &Message) {
         if !message.copy && self.rng.per_mille(300) {
             let after = self.rng.range(1, TRANSPORT_TIMEOUT_MS) * US_PER_MS;
-            self.report_failure(message, after, self.wrong == Some(ShellMutant::DeliveryDenied));
+            self.report_failure(message, after, !self.rules.assumes_delivery_on_timeout());
         }
     }
 
@@ -86,10 +85,10 @@ impl World<'_> {
         }
         let key = usize::from(message.key);
         if message.request.is_read() {
-            let reply = self.nodes[index].read(key, &message.request, self.wrong);
+            let reply = self.nodes[index].read(key, &message.request, self.rules);
             return self.reply(&message, reply);
         }
-        if self.wrong == Some(ShellMutant::AckBeforeFsync) {
+        if !self.rules.syncs_before_ack() {
             let reply = self.nodes[index].change_in_memory(key, &message.request);
             self.reply(&message, reply);
             return self.commit_later(index);

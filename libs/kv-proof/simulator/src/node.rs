@@ -13,8 +13,8 @@ use register::reconfiguration::{Place, RingRules};
 use register::{Ballot, HlcTime, Record, Reply, Request, Standing};
 
 use crate::event::{Message, SimEvent};
-use crate::mutants::ShellMutant;
 use crate::ring::DocumentId;
+use crate::rules::Rules;
 use crate::time::MAX_SKEW_MS;
 
 /// A key for which a node abstains.
@@ -175,9 +175,9 @@ impl Node {
     }
 
     /// Responses a read from durable state.
-    pub(crate) fn read(&self, key: usize, request: &Request, wrong: Option<ShellMutant>) -> Reply {
+    pub(crate) fn read(&self, key: usize, request: &Request, rules: Rules) -> Reply {
         let status = &self.disk.status;
-        if wrong != Some(ShellMutant::ReadsUncommitted) {
+        if rules.reads_only_durable_state() {
             return self.disk.decide(key, request).reply;
         }
         let (mut record, mut floor) = (self.disk.records[key].clone(), status.floor);
@@ -221,7 +221,7 @@ impl Node {
     }
 
     /// Loses everything that is not on disk.
-    pub(crate) fn crash(&mut self, wrong: Option<ShellMutant>) {
+    pub(crate) fn crash(&mut self, rules: Rules) {
         self.up = false;
         self.paused = false;
         self.waiting.clear();
@@ -232,20 +232,21 @@ impl Node {
             self.disk.records[key] = record;
             self.disk.status.floor = floor;
         }
-        match wrong {
-            Some(ShellMutant::PromiseNotPersisted) => {
-                for place in &mut self.disk.records {
-                    if let Some(record) = place {
-                        record.promised = record.accepted;
-                    }
-                    if place.as_ref().is_some_and(|record| record.accepted.is_zero()) {
-                        *place = None;
-                    }
+        if !rules.persists_promises() {
+            for place in &mut self.disk.records {
+                if let Some(record) = place {
+                    record.promised = record.accepted;
+                }
+                if place.as_ref().is_some_and(|record| record.accepted.is_zero()) {
+                    *place = None;
                 }
             }
-            Some(ShellMutant::DamageForgottenAtRestart) => self.disk.damaged.clear(),
-            Some(ShellMutant::FloorNotPersisted) => self.disk.status.floor = Ballot::ZERO,
-            _ => {}
+        }
+        if !rules.persists_damage() {
+            self.disk.damaged.clear();
+        }
+        if !rules.persists_floor() {
+            self.disk.status.floor = Ballot::ZERO;
         }
     }
 

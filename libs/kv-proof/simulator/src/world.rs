@@ -18,12 +18,13 @@ use crate::coordinator::state::{Machine, SimCoordinator};
 use crate::event::SimEvent;
 use crate::ids::small;
 use crate::kind::Kind;
-use crate::mutants::{ShellMutant, Wrong};
+use crate::mutants::Wrong;
 use crate::node::Node;
 use crate::plan::Plan;
 use crate::queue::Queue;
 use crate::ring::{KeyPlacement, RingCounts, View};
 use crate::rng::Rng;
+use crate::rules::Rules;
 use crate::slab::Slab;
 use crate::time::{US_PER_MS, wall_ms};
 
@@ -91,7 +92,7 @@ pub(crate) struct World<'a> {
     pub(crate) kind: &'a Kind,
     pub(crate) plan: Plan,
     pub(crate) limits: Limits,
-    pub(crate) wrong: Option<ShellMutant>,
+    pub(crate) rules: Rules,
     /// Set at the end: no more faults, and no more clients.
     pub(crate) faults_stopped: bool,
     pub(crate) rng: Rng,
@@ -129,7 +130,7 @@ impl<'a> World<'a> {
             kind,
             plan,
             limits,
-            wrong: None,
+            rules: Rules::default(),
             faults_stopped: false,
             rng,
             now_us: 0,
@@ -163,8 +164,8 @@ impl<'a> World<'a> {
             None => (None, None),
         };
         inject(protocol);
-        self.wrong = shell;
-        if shell == Some(ShellMutant::SweepByOwnClock) {
+        self.rules = Rules(shell);
+        if !self.rules.keeps_tombstones_until_collected() {
             for node in 0..self.nodes.len() {
                 self.after(US_PER_MS, SimEvent::SweepByOwnClock { node: small(node) });
             }

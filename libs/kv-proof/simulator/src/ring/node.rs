@@ -7,7 +7,6 @@ use super::event::{Asked, AtFront, AtNode, Report, RingQuery, Told};
 use super::view::DocumentId;
 use crate::event::SimEvent;
 use crate::ids::small;
-use crate::mutants::ShellMutant;
 use crate::time::US_PER_MS;
 use crate::world::{World, WorldError};
 
@@ -17,7 +16,7 @@ impl World<'_> {
         let disk = &self.nodes[node].disk;
         let epoch = self.view(under).document.epoch;
         disk.status.epoch.is_none_or(|own| own == epoch)
-            || self.wrong == Some(ShellMutant::OldDocumentTaken) && under < disk.document()
+            || !self.rules.rejects_old_documents() && under < disk.document()
     }
 
     /// A node tells a coordinator that their documents differ. Returns when that arrives; none if it is lost.
@@ -59,8 +58,7 @@ impl World<'_> {
             RingQuery::Ballots => {
                 let disk = &self.nodes[node].disk;
                 let accepted = |key| disk.record(key).map(|record| record.accepted).unwrap_or_default();
-                let is_shown =
-                    |key| disk.damage(key).is_none() || self.wrong == Some(ShellMutant::DamageVerifiedAsAbsent);
+                let is_shown = |key| disk.damage(key).is_none() || !self.rules.verifies_damage_as_unknown();
                 ballots.extend((0..self.placements.len()).map(|key| is_shown(key).then(|| accepted(key))));
             }
         }
