@@ -1,6 +1,6 @@
 //! The paths that earlier releases exported.
 
-pub use crate::model::answers;
+pub use crate::model::response as answers;
 
 #[doc(hidden)]
 pub mod front {

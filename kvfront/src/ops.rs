@@ -1,4 +1,4 @@
-//! The operations of the KV API, independent of HTTP. Each checks its input and builds a register command. [`crate::model::answers`] turns the
+//! The operations of the KV API, independent of HTTP. Each checks its input and builds a register command. [`crate::model::response`] turns the
 //! outcome into an answer.
 //!
 //! Single calls and batches run through the same functions, so both answer alike.
@@ -14,8 +14,8 @@ use register::paxos::proposer::{Consistency, Outcome};
 use register::{Ballot, Key};
 
 use crate::engine::Engine;
-use crate::model::answers::{Found, OpAnswer, OpError};
 use crate::model::command::{ClientRequest, KeyCommand};
+use crate::model::response::{Found, OpAnswer, OpError};
 
 /// For this long after the time in its request id, the first attempt at an increment is taken to be the only one. It is the deadline of an
 /// operation, before which a client has no reason to retry.

@@ -23,7 +23,7 @@ use tokio::time::Instant;
 use super::request_headers::RequestHeaders;
 use super::rights::{self, Action};
 use super::state::Api;
-use crate::model::answers::{Found, OpAnswer, OpError};
+use crate::model::response::{Found, OpAnswer, OpError};
 use crate::ops::{Attempt, Ops};
 
 /// Bytes of the largest batch body.

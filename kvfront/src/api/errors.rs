@@ -4,7 +4,7 @@ use kv_api::{ApiRuleError, QuorumFailure};
 use service::http::{ApiError, ResponseFull};
 
 use crate::coordinator::NotStarted;
-use crate::model::answers::OpError;
+use crate::model::response::OpError;
 
 /// Seconds after which a 503 suggests to try again.
 pub(super) const RETRY_AFTER_SEC: u64 = 1;

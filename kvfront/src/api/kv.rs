@@ -16,8 +16,8 @@ use super::errors::rule_error;
 use super::request_headers::RequestHeaders;
 use super::rights::{self, Action};
 use super::state::Api;
-use crate::model::answers::{Found, OpError};
 use crate::model::key_space::KeySpace;
+use crate::model::response::{Found, OpError};
 use crate::scan::{self, ScanRange};
 
 /// Bytes of an item besides its key and value.

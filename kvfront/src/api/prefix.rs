@@ -13,7 +13,7 @@ use service::http::{ApiError, Json, Query};
 use super::kv::{SCAN_OPERATIONS, range_of};
 use super::rights::{self, Action};
 use super::state::Api;
-use crate::model::answers::OpError;
+use crate::model::response::OpError;
 use crate::scan::ScanRange;
 use crate::scan::prefix::{self, Interrupted};
 

@@ -7,7 +7,7 @@ use kv_api::{REQUEST_ATTEMPT_HEADER, REQUEST_ID_HEADER};
 use service::http::ApiError;
 use service::http::route::Input;
 
-use crate::model::answers::OpError;
+use crate::model::response::OpError;
 use crate::ops::{Attempt, Ops};
 
 /// The headers that name a change, as they came.

@@ -9,7 +9,7 @@ use crate::background::Workers;
 use crate::coordinator::{Front, Fronts};
 use crate::engine::Engine;
 use crate::locks::Waiters;
-use crate::model::answers::OpError;
+use crate::model::response::OpError;
 use crate::ops::Ops;
 
 /// What the handlers share.

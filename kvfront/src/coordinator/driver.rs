@@ -17,7 +17,7 @@ use register::paxos::proposer::{Action, Event, Limits, Members, Operation, Outco
 use register::{Reply, Request};
 use tokio::time::{Instant, Sleep, sleep_until};
 
-use super::turns::{Refusals, Turn};
+use super::key_queue::{Refusals, Turn};
 use crate::metrics::{FrontMetrics, OpKind, ReadRepairs};
 use crate::ring::Preference;
 use crate::transport::{Mailbox, Outbox, SUSPECT_AFTER, Ticket, Transport};

@@ -6,20 +6,20 @@
 //! | module | job |
 //! | --- | --- |
 //! | `bootstrap` | finds the ring document at start-up |
-//! | `fronts` | holds the [`Front`] of the newest ring document |
-//! | `front` | coordinates under one document, in the next three steps |
+//! | `current` | holds the [`Front`] of the newest ring document |
+//! | `execute` | coordinates under one document, in the next three steps |
 //! | `admission` | sheds load beyond `MAX_CONCURRENT_OPS` |
-//! | `turns` | queues the writes to one key, so that they do not preempt each other |
+//! | `key_queue` | queues the writes to one key, so that they do not preempt each other |
 //! | `driver` | feeds replies and time to the protocol's state machine |
 
 pub(crate) mod admission;
 pub(crate) mod bootstrap;
+mod current;
 mod driver;
-mod front;
-mod fronts;
-pub(crate) mod turns;
+mod execute;
+pub(crate) mod key_queue;
 
 pub use self::admission::NotStarted;
-pub use self::front::Front;
-pub use self::fronts::Fronts;
-pub(crate) use self::fronts::follow_successor;
+pub use self::current::Fronts;
+pub(crate) use self::current::follow_successor;
+pub use self::execute::Front;

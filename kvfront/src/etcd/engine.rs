@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use register::command::Answer;
-use register::paxos::proposer::turns::Change;
+use register::paxos::proposer::key_queue::Change;
 use register::paxos::proposer::{Limits, Outcome, Retry};
 use service::Shutdown;
 use service::metrics::Metrics;
@@ -17,11 +17,11 @@ use super::watch::Watches;
 use crate::clocks::Clocks;
 use crate::config::Config;
 use crate::coordinator::admission::Slots;
-use crate::coordinator::turns::Turns;
+use crate::coordinator::key_queue::Turns;
 use crate::memory::ReadMemory;
 use crate::metrics::{FrontMetrics, OpKind};
-use crate::model::answers::OpError;
 use crate::model::command::{KeyCommand, retry_of};
+use crate::model::response::OpError;
 use crate::watch::{Clients, WatcherLimit};
 
 /// The kvfront engine that stores its data in etcd.

@@ -14,7 +14,7 @@ use service::{Heartbeat, Shutdown};
 use super::EtcdEngine;
 use crate::api::cluster_report::{Cluster, EngineName, EtcdMember, Member, NodeState, Phase, Standing};
 use crate::clocks::set_back_error;
-use crate::model::answers::{OpError, RegisterAnswer};
+use crate::model::response::{OpError, RegisterAnswer};
 
 const CHECK_EVERY: Duration = Duration::from_millis(250);
 /// `/ready` turns to 503 when no read has succeeded for this long. An election takes less.

@@ -8,8 +8,8 @@ use kv_api::{ExportItem, ExportPage, MAX_SCAN_LIMIT, stored_value};
 use register::{Key, State};
 
 use super::EtcdEngine;
-use crate::model::answers::{Found, OpError};
 use crate::model::command::KeyCommand;
+use crate::model::response::{Found, OpError};
 use crate::scan::{ANSWER_MAX_BYTES, Items, PAGE_MARGIN, PARALLEL_READS, ROUNDS_MAX, ScanRange};
 
 /// etcd limits a page by keys and not by bytes. So the first page is small, and its values decide the size of the next.

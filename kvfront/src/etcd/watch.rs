@@ -19,8 +19,8 @@ use self::feed::Subscriber;
 use self::position::Position;
 pub(super) use self::shared::Watches;
 use super::EtcdEngine;
-use crate::model::answers::OpError;
 use crate::model::key_space::KeySpace;
+use crate::model::response::OpError;
 use crate::watch::{Client, Listener};
 
 impl EtcdEngine {

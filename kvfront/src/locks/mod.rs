@@ -5,11 +5,11 @@
 //!
 //! - `status`: who holds a lock, and the list of those that are held.
 //! - `waiters`: the acquisitions that wait in this kvfront, and their one subscription to changes of locks.
-//! - `line`: the waiters of one lock, of which only the first acts. `waiter`: one acquisition, from its arrival to its response.
+//! - `queue`: the waiters of one lock, of which only the first acts. `waiter`: one acquisition, from its arrival to its response.
 //! - `history`: what the subscription has shown of a lock, which keeps a `Request-Id` valid for longer than the lock remembers it.
 
 mod history;
-mod line;
+mod queue;
 pub(crate) mod status;
 mod waiter;
 mod waiters;

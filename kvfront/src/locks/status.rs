@@ -5,8 +5,8 @@ use register::Key;
 use register::command::Command;
 
 use crate::engine::Engine;
-use crate::model::answers::OpError;
 use crate::model::command::KeyCommand;
+use crate::model::response::OpError;
 use crate::scan::{PARALLEL_READS, ScanRange};
 
 /// A linearizable read of a lock's holder.

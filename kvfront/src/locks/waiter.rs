@@ -13,13 +13,13 @@ use service::http::release_admission;
 use tokio::sync::{OwnedMutexGuard, oneshot};
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::line::Step;
+use super::queue::Step;
 use super::status::inspection;
 use super::waiters::{Place, Waiters};
 use crate::clocks::Clocks;
 use crate::engine::Engine;
-use crate::model::answers::OpError;
 use crate::model::command::{KeyCommand, retry_of};
+use crate::model::response::OpError;
 
 /// The pause after a failed step.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);

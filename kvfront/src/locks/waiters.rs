@@ -13,9 +13,9 @@ use service::metrics::Metrics;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
-use super::line::Line;
-use crate::model::answers::OpError;
+use super::queue::Line;
 use crate::model::command::KeyCommand;
+use crate::model::response::OpError;
 use crate::ops::Ops;
 use crate::watch::Listener;
 

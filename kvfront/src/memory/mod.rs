@@ -15,9 +15,9 @@ use tokio::time::timeout;
 
 pub(crate) use self::sizes::Estimate;
 use self::sizes::Sizes;
-use crate::model::answers::{OpError, RegisterAnswer};
 use crate::model::command::KeyCommand;
 use crate::model::key_space::KeySpace;
+use crate::model::response::{OpError, RegisterAnswer};
 use crate::scan::ScanRange;
 
 /// Each pool is the memory limit divided by this.

@@ -1,5 +1,8 @@
-//! What both engines take and return, without I/O: a [`command`] on a key, and its [`answers`].
+//! What both engines take and return, without I/O: a [`command`] on a key, and its [`response`].
 
-pub mod answers;
 pub mod command;
 pub(crate) mod key_space;
+pub mod response;
+
+#[doc(hidden)]
+pub use crate::compat::answers;

@@ -9,8 +9,8 @@ use register::repair::maintenance::Ended;
 use register::{Ballot, Key, Reply, Request};
 
 use super::batches::Tally;
+use super::copy_plan::{Need, need};
 use super::listing::{Row, unreadable};
-use super::needs::{Need, need};
 use super::nodes::{Present, is_bypassed};
 use crate::background::maintenance;
 use crate::coordinator::Front;

@@ -12,10 +12,10 @@ use tokio::time::Instant;
 use super::batches::{Batches, Tally};
 use super::context::Context;
 use super::copy_keys::{Job, copy_keys};
+use super::copy_plan::{Need, need};
 use super::estimate::Density;
 use super::listing::Row;
 use super::merkle_diff::{Leaf, Survey};
-use super::needs::{Need, need};
 use super::nodes::{Absences, Present, is_bypassed, partitions, role};
 use crate::coordinator::Front;
 

@@ -11,15 +11,17 @@
 //! | [`rebalancer`] | the worker: follows the change, and drives it while this kvfront holds the [`lease`] |
 //! | [`copying`] | fills the future homes, then proposes the joint document |
 //! | [`joint`] | verifies every list that changes, then proposes the next ring; goes back to copying if that ring is unhealthy |
-//! | [`tidying`] | leaves each key on its homes and nowhere else |
+//! | [`cleanup`] | leaves each key on its homes and nowhere else |
 //! | [`progress`] | what every kvfront shows of it |
 //!
 //! All three phases find their work alike: [`merkle_diff`] says which leaves differ, and [`listing`] which keys. So the next driver does
 //! only what is left. Everything here lies under one document, and ends with it.
 
 mod batches;
+mod cleanup;
 mod context;
 mod copy_keys;
+mod copy_plan;
 mod copying;
 mod estimate;
 mod joint;
@@ -27,14 +29,12 @@ mod layout;
 mod lease;
 mod listing;
 mod merkle_diff;
-mod needs;
 mod nodes;
 mod probe;
 mod progress;
 mod rebalancer;
 mod rejection;
 pub(crate) mod request;
-mod tidying;
 
 pub(crate) use self::nodes::role;
 pub(crate) use self::progress::{Board, Progress};

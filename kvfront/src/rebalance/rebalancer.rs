@@ -11,7 +11,7 @@ use super::context::Context;
 use super::estimate::Speed;
 use super::lease::Lease;
 use super::progress::Board;
-use super::{copying, joint, tidying};
+use super::{cleanup, copying, joint};
 use crate::background::throttle::Throttle;
 use crate::background::worker::{Worker, WorkerState};
 use crate::coordinator::{Front, Fronts};
@@ -98,7 +98,7 @@ impl Rebalancer {
             match context.document().stage() {
                 Stage::Copying => Box::pin(copying::drive(context)).await,
                 Stage::Joint => Box::pin(joint::drive(context)).await,
-                Stage::Settled => Box::pin(tidying::drive(context)).await,
+                Stage::Settled => Box::pin(cleanup::drive(context)).await,
             }
         };
         tokio::select! {

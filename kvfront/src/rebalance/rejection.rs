@@ -5,7 +5,7 @@ use std::sync::Arc;
 use register::reconfiguration::Obstacle;
 
 use super::layout::LayoutError;
-use crate::model::answers::OpError;
+use crate::model::response::OpError;
 use crate::ring::Backend;
 
 /// Nothing was changed, unless it is [`Self::Undecided`] with an unknown outcome.

@@ -10,7 +10,7 @@ use super::layout::next_ring;
 use super::probe::{Members, Probed};
 use super::rejection::{NodeProblem, Rejection};
 use crate::coordinator::{Front, Fronts};
-use crate::model::answers::OpError;
+use crate::model::response::OpError;
 use crate::ring::{PARTITIONS, Ring};
 
 /// How often a request starts over because the ring has a newer document.

@@ -6,8 +6,8 @@ use register::message::Held;
 use register::{Key, State};
 
 use crate::coordinator::Fronts;
-use crate::model::answers::{Found, OpError};
 use crate::model::command::KeyCommand;
+use crate::model::response::{Found, OpError};
 use crate::scan::{self, ScanRange};
 
 /// Keys whose nodes are asked at a time.

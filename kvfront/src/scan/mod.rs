@@ -32,8 +32,8 @@ use register::{Ballot, Key};
 use self::round::shown;
 pub(crate) use self::round::{PAGE_MARGIN, ScanRange};
 use crate::coordinator::{Front, Fronts};
-use crate::model::answers::{Found, OpError, RegisterAnswer};
 use crate::model::command::KeyCommand;
+use crate::model::response::{Found, OpError, RegisterAnswer};
 use crate::ring::Preference;
 use crate::transport::ScanPage;
 

@@ -14,8 +14,8 @@ use serde::de::{DeserializeOwned, IgnoredAny};
 use tokio::time::Instant;
 
 use crate::engine::Engine;
-use crate::model::answers::OpError;
 use crate::model::command::KeyCommand;
+use crate::model::response::OpError;
 use crate::scan::ScanRange;
 
 /// The API keys and the audit log. No role `kv:PREFIX` reaches them, and no prefix delete.

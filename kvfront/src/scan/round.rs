@@ -11,8 +11,8 @@ use register::scan::{self, Partitions};
 use tokio::time::{Instant, timeout_at};
 
 use crate::coordinator::{Front, Fronts};
-use crate::model::answers::OpError;
 use crate::model::key_space::KeySpace;
+use crate::model::response::OpError;
 use crate::ring::Ring;
 use crate::transport::{ScanPage, why_not_voting};
 

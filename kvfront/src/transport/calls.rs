@@ -19,7 +19,7 @@ use super::Transport;
 use super::connection::{PostError, encode, unreadable};
 use super::health::SelfReport;
 use super::node::{Node, SUSPECT_AFTER, Timeouts};
-use super::queue::lock;
+use super::send_queue::lock;
 
 /// The timeout for lists for which the node may have to visit all its records.
 const LONG_CALL_TIMEOUT: Duration = Duration::from_secs(30);

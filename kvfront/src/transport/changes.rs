@@ -11,7 +11,7 @@ use tokio::time::timeout;
 
 use super::Transport;
 use super::connection::{Connection, connected};
-use super::refusal::is_ring_refusal;
+use super::rejection::is_ring_refusal;
 
 /// The path of the feed.
 const CHANGES_PATH: &str = "/internal/changes";

@@ -7,7 +7,7 @@ use register::damage::{Abstain, DamageReply, DamageRequest};
 use super::Transport;
 use super::connection::{PostError, REQUEST_TIMEOUT, encode, unreadable};
 use super::node::Timeouts;
-use super::queue::lock;
+use super::send_queue::lock;
 
 /// Damaged keys listed at a time.
 const PAGE_KEYS: u32 = 1_024;

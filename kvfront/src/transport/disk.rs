@@ -8,7 +8,7 @@ use kv_api::{DiskState, DiskStatus};
 use super::Transport;
 use super::connection::REQUEST_TIMEOUT;
 use super::node::Timeouts;
-use super::queue::lock;
+use super::send_queue::lock;
 
 impl Transport {
     /// Asks a node about its disk. A failure does not make it suspected.

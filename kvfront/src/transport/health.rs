@@ -9,7 +9,7 @@ use std::time::Duration;
 use register::{Ballot, HlcTime, Standing};
 use tokio::time::Instant;
 
-use super::queue::lock;
+use super::send_queue::lock;
 
 /// After a refused connection, messages fail at once for this long instead of each trying to connect.
 pub(super) const RECONNECT_PAUSE: Duration = Duration::from_millis(100);

@@ -9,33 +9,29 @@
 //! is answered: blind writes of one key that overtook each other would cost more than a second envelope gains.
 //!
 //! - `vetting`: checks of a new node.
-//! - `node`: what waits for a node and how it is posted; `lane`: envelopes; `calls`: everything else but the long polls,
+//! - `node`: what waits for a node and how it is posted; `exchange`: envelopes; `calls`: everything else but the long polls,
 //!   `changes` for a node's feed and `expired` for its expired keys.
-//! - `queue`: the messages that wait for a node. `connection`: one HTTP connection. `health`: whether a node is suspected.
-//! - `pool`: the tasks of each node. `ring_call`: ring documents. `refusal`: what a node says when it does nothing.
+//! - `send_queue`: the messages that wait for a node. `connection`: one HTTP connection. `health`: whether a node is suspected.
+//! - `pool`: the tasks of each node. `ring_call`: ring documents. `rejection`: what a node says when it does nothing.
 //! - `clearance`: whether a node may be sent anything. `own_cluster`: whether the stored URLs lead to this cluster. `two_urls`: which of
 //!   two URLs leads to the node of a name. `findings`: what these keep for each node.
 
 mod calls;
 pub(crate) mod changes;
-mod clearance;
 mod connection;
 mod damage;
 mod disk;
+mod exchange;
 pub(crate) mod expired;
-mod findings;
 mod health;
-mod lane;
+mod identity;
 mod node;
-mod own_cluster;
 mod pool;
-mod queue;
-mod refusal;
+mod rejection;
 mod ring_call;
+mod send_queue;
 #[cfg(test)]
 pub(crate) mod tests;
-mod two_urls;
-mod vetting;
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -54,16 +50,16 @@ pub(crate) use self::calls::{KeyPage, ScanPage};
 pub use self::connection::REQUEST_TIMEOUT;
 pub use self::health::NodeStatus;
 pub(crate) use self::health::why_not_voting;
+pub(crate) use self::identity::cluster::{Foreign, OwnCluster};
 pub(crate) use self::node::SUSPECT_AFTER;
-pub(crate) use self::own_cluster::{Foreign, OwnCluster};
-pub use self::queue::Mailbox;
-pub(crate) use self::queue::Ticket;
 pub(crate) use self::ring_call::RingCaller;
 pub use self::ring_call::{RingCallError, RingReport};
+pub use self::send_queue::Mailbox;
+pub(crate) use self::send_queue::Ticket;
 
 use self::node::MessageKind;
 use self::pool::{Pool, StartedNode};
-use self::queue::Pending;
+use self::send_queue::Pending;
 use crate::clocks::Clocks;
 use crate::metrics::FrontMetrics;
 use crate::ring::{Backend, NewestRing, Ring};

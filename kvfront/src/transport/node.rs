@@ -12,12 +12,12 @@ use tokio::sync::{Semaphore, watch};
 use tokio::time::timeout;
 
 use super::connection::{Connection, PostError, REQUEST_TIMEOUT, connected};
-use super::findings::{Clearance, Confirmed, KnownDisk};
 use super::health::{Health, News, SelfReport, clock_refusal_ms};
-use super::own_cluster::OwnCluster;
-use super::queue::{ENVELOPE_MAX_REQUESTS, LaneRole, Queue, lock};
-use super::refusal::{REFUSED_CLOCK, REFUSED_IDENTITY, Refusal, is_ring_refusal};
+use super::identity::cluster::OwnCluster;
+use super::identity::state::{Clearance, Confirmed, KnownDisk};
+use super::rejection::{REFUSED_CLOCK, REFUSED_IDENTITY, Refusal, is_ring_refusal};
 use super::ring_call::{RingCallError, RingCaller};
+use super::send_queue::{ENVELOPE_MAX_REQUESTS, LaneRole, Queue, lock};
 use crate::clocks::Clocks;
 use crate::metrics::FrontMetrics;
 use crate::ring::{Backend, NewestRing, Ring};

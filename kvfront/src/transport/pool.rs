@@ -8,9 +8,9 @@ use service::Shutdown;
 use tokio::sync::watch;
 use tokio_util::task::TaskTracker;
 
-use super::lane;
+use super::exchange;
+use super::identity::cluster::OwnCluster;
 use super::node::{MessageKind, Node};
-use super::own_cluster::OwnCluster;
 use crate::metrics::FrontMetrics;
 use crate::ring::{Backend, NewestRing};
 
@@ -38,11 +38,11 @@ impl Pool {
         for kind in MessageKind::ALL {
             for &role in kind.lanes() {
                 self.tracker
-                    .spawn(lane::run_lane(Arc::clone(&node), kind, role, stop.clone()).boxed());
+                    .spawn(exchange::run_lane(Arc::clone(&node), kind, role, stop.clone()).boxed());
             }
         }
         self.tracker
-            .spawn(lane::run_probe(Arc::clone(&node), stop.clone()).boxed());
+            .spawn(exchange::run_probe(Arc::clone(&node), stop.clone()).boxed());
         Arc::new(StartedNode { node, stop })
     }
 }

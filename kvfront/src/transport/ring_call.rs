@@ -17,8 +17,8 @@ use serde::de::DeserializeOwned;
 use tokio::time::{Instant, timeout};
 
 use super::connection::{Connection, PostError, REQUEST_TIMEOUT, connected, encode};
-use super::queue::lock;
-use super::refusal::{REFUSED_CLOCK, Refusal};
+use super::rejection::{REFUSED_CLOCK, Refusal};
+use super::send_queue::lock;
 use crate::clocks::Clocks;
 use crate::ring::Backend;
 

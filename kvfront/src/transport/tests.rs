@@ -18,7 +18,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{Instant, timeout};
 
 use super::node::CALLS_PER_NODE;
-use super::queue::{
+use super::send_queue::{
     ENVELOPE_MAX_BYTES, ENVELOPE_MAX_REQUESTS, EXTRA_LANE_REQUESTS, LaneRole, Pending, QUEUE_MAX_REQUESTS, Queue,
     Ticket,
 };

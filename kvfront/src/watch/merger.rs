@@ -14,15 +14,15 @@
 //! - A position points to just before the oldest acceptance that is still needed. It lists at least a few of the newest deliveries beyond
 //!   that point; the others may be delivered again after a resume. A version older than an earlier delivery is never delivered: among the
 //!   versions from before the resume, only the newest is delivered, and only after settling.
-//! - [`crossing`] says what becomes of all this when the ring changes, and [`combining`] when two mergers become one.
+//! - [`ring_transition`] says what becomes of all this when the ring changes, and [`combining`] when two mergers become one.
 
-mod choosing;
 mod combining;
-mod crossing;
-#[cfg(test)]
-mod crossing_tests;
+mod delivery_order;
 mod feed;
 mod former_ring;
+mod ring_transition;
+#[cfg(test)]
+mod ring_transition_tests;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque};
 use std::sync::Arc;

@@ -6,8 +6,7 @@
     reason = "a panic in a test, its helpers included, is the report"
 )]
 
-mod changing;
-mod collecting;
+mod anti_entropy;
 mod conditions;
 mod consistency;
 mod counters;
@@ -16,7 +15,6 @@ mod disks;
 mod etcd_groups;
 mod expiry;
 mod faults;
-mod following;
 mod hints;
 #[path = "../../../tests/idle_clock.rs"]
 mod idle_clock;
@@ -24,23 +22,25 @@ mod kv;
 mod lock_holders;
 mod lock_waits;
 mod locks;
+mod many_watchers;
 mod membership;
 mod on_etcd;
 mod outdated_backends;
 mod prefixes;
 mod program;
 mod released_paths;
-mod repairing;
 mod replication;
 mod request_ids;
+mod ring_changes;
 mod ring_reads;
 mod ring_requests;
 mod ring_support;
+mod ring_sync;
 mod scans_and_batches;
 #[path = "../../../tests/speed.rs"]
 mod speed;
 mod stand_in;
-mod starting;
+mod startup;
 mod support;
+mod tombstone_gc;
 mod watch;
-mod watch_crowds;

@@ -1,4 +1,4 @@
-//! Which feeds of a replaced ring a merger still has to read. [`super::crossing`] says why.
+//! Which feeds of a replaced ring a merger still has to read. [`super::ring_transition`] says why.
 
 use std::collections::HashSet;
 

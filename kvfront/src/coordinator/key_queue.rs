@@ -1,4 +1,4 @@
-//! Waiting for a turn at a key: `register`'s [queues of changes](register::paxos::proposer::turns), with tasks that wait in them.
+//! Waiting for a turn at a key: `register`'s [queues of changes](register::paxos::proposer::key_queue), with tasks that wait in them.
 
 use std::convert::Infallible;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -7,7 +7,7 @@ use std::time::Duration;
 use register::Key;
 use register::command::Answer;
 use register::paxos::proposer::Operation;
-use register::paxos::proposer::turns::{self, Began, Change, Hold};
+use register::paxos::proposer::key_queue::{self, Began, Change, Hold};
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{sleep, timeout};
@@ -18,7 +18,7 @@ const HOLD: Duration = Duration::from_millis(1);
 /// The queues of changes of this kvfront.
 #[derive(Debug, Default)]
 pub(crate) struct Turns {
-    queues: Mutex<turns::Turns<oneshot::Sender<WaitResult>>>,
+    queues: Mutex<key_queue::Turns<oneshot::Sender<WaitResult>>>,
 }
 
 /// What a change that waits for its turn gets.
@@ -56,7 +56,7 @@ pub(crate) struct Turn {
 }
 
 impl Turns {
-    /// A turn at `key` at once, for a change that may or may not [share it](turns::goes_together). None where it has to wait.
+    /// A turn at `key` at once, for a change that may or may not [share it](key_queue::goes_together). None where it has to wait.
     pub(crate) fn begin(self: &Arc<Self>, key: &Key, together: bool) -> Option<Turn> {
         let began = self.lock().begin(key, together)?;
         Some(self.turn(key, began))
@@ -136,7 +136,7 @@ impl Turns {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, turns::Turns<oneshot::Sender<WaitResult>>> {
+    fn lock(&self) -> MutexGuard<'_, key_queue::Turns<oneshot::Sender<WaitResult>>> {
         // The queues are consistent after every statement.
         self.queues.lock().unwrap_or_else(PoisonError::into_inner)
     }

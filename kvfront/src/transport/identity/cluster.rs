@@ -15,10 +15,10 @@ use register::message::RingReply;
 use register::reconfiguration::{Adoption, Document};
 use tokio::sync::Notify;
 
-use super::queue::lock;
-use super::{RingCallError, RingCaller};
 use crate::clocks::Clocks;
 use crate::ring::Backend;
+use crate::transport::send_queue::lock;
+use crate::transport::{RingCallError, RingCaller};
 
 /// The longest wait for DNS before a call that is not retried.
 const FIRST_LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
@@ -42,8 +42,8 @@ pub(crate) enum Foreign {
 pub(crate) struct OwnCluster {
     /// `BACKENDS`.
     seeds: Vec<Backend>,
-    pub(super) credentials: Credentials,
-    pub(super) clocks: Arc<Clocks>,
+    pub(crate) credentials: Credentials,
+    pub(crate) clocks: Arc<Clocks>,
     /// See [`register::identity::Survey::known`].
     known: Mutex<Vec<Card>>,
     /// The URLs that the ring had before this kvfront served. Later ones were added to this very cluster.
@@ -68,7 +68,7 @@ impl OwnCluster {
     }
 
     /// Without `BACKENDS` there is no background work that would identify the nodes, so they are taken as addressed.
-    pub(super) fn identifies_nodes(&self) -> bool {
+    pub(crate) fn identifies_nodes(&self) -> bool {
         !self.seeds.is_empty()
     }
 
@@ -113,7 +113,7 @@ impl OwnCluster {
     }
 
     /// A ring call to any URL. A document may make a node erase its keys, so the URL is checked first.
-    pub(super) async fn probe(
+    pub(crate) async fn probe(
         &self,
         backend: &Backend,
         epoch: Epoch,

@@ -9,11 +9,11 @@ use register::{Envelope, EnvelopeReply, Epoch, Key, Request};
 use service::Shutdown;
 
 use super::connection::{Connection, PostError, encode_sized, unreadable};
-use super::findings::Clearance;
 use super::health::SelfReport;
+use super::identity::state::Clearance;
 use super::node::{MessageKind, Node, Timeouts};
-use super::queue::{ENVELOPE_MAX_REQUESTS, LaneRole, Pending, Ticket};
-use super::refusal::is_ring_refusal;
+use super::rejection::is_ring_refusal;
+use super::send_queue::{ENVELOPE_MAX_REQUESTS, LaneRole, Pending, Ticket};
 
 /// How often a suspected node is asked whether it is back.
 const PROBE_SUSPECTED_EVERY: Duration = Duration::from_millis(250);

@@ -2,11 +2,11 @@
 
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use register::paxos::proposer::Outcome;
-use register::paxos::proposer::turns::goes_together;
+use register::paxos::proposer::key_queue::goes_together;
 
 use super::{CLOCK_REFUSED, Front, KeyCommand, answer_of, lost, retry_of};
 use crate::coordinator::driver::{Finished, Running, Scope};
-use crate::model::answers::{OpError, RegisterAnswer};
+use crate::model::response::{OpError, RegisterAnswer};
 
 /// What came of starting a command.
 enum Started {

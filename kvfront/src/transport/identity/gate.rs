@@ -6,14 +6,14 @@ use http::HeaderValue;
 use register::identity::{Assignment, Card, Identity};
 use tokio::time::timeout;
 
-use super::connection::{PostError, REQUEST_TIMEOUT};
-use super::findings::Clearance;
-use super::node::Node;
-use super::{RingCallError, Transport};
+use super::state::Clearance;
+use crate::transport::connection::{PostError, REQUEST_TIMEOUT};
+use crate::transport::node::Node;
+use crate::transport::{RingCallError, Transport};
 
 impl Node {
     /// The identity that a request must name.
-    pub(super) async fn addressee(&self) -> Result<Option<HeaderValue>, PostError> {
+    pub(in crate::transport) async fn addressee(&self) -> Result<Option<HeaderValue>, PostError> {
         if *self.clearance.borrow() == Clearance::Pending {
             let mut clearance = self.clearance.subscribe();
             let decided = clearance.wait_for(|clearance| *clearance != Clearance::Pending);

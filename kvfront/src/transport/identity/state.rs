@@ -8,7 +8,7 @@ use kv_api::DiskStatus;
 
 /// What is known of the node at one URL.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Clearance {
+pub(crate) enum Clearance {
     /// It is being asked who it is. Requests wait.
     Pending,
     /// It has not said who it is, for this reason. It only gets probes.
@@ -21,15 +21,15 @@ pub(super) enum Clearance {
 
 /// The node of this incarnation has the name, though the document gives that URL.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Confirmed {
-    pub(super) incarnation: u64,
-    pub(super) instead_of: Arc<str>,
+pub(crate) struct Confirmed {
+    pub(crate) incarnation: u64,
+    pub(crate) instead_of: Arc<str>,
 }
 
 /// What a node last reported.
 #[derive(Debug, Default)]
-pub(super) struct KnownDisk {
-    pub(super) status: Mutex<Option<DiskStatus>>,
+pub(crate) struct KnownDisk {
+    pub(crate) status: Mutex<Option<DiskStatus>>,
     /// Every write reads this, so it is outside the lock.
-    pub(super) is_full: AtomicBool,
+    pub(crate) is_full: AtomicBool,
 }

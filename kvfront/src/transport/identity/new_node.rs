@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use http_client::Credentials;
 
-use super::findings::Clearance;
-use super::{RingCallError, RingCaller, Transport};
+use super::state::Clearance;
 use crate::ring::Backend;
+use crate::transport::{RingCallError, RingCaller, Transport};
 
 impl Transport {
     /// Whether this kvfront is closed, and the node at this address takes a call without a key.

@@ -10,8 +10,8 @@ use tokio::sync::OwnedSemaphorePermit;
 
 use super::{Front, NotStarted};
 use crate::clocks::Clocks;
-use crate::model::answers::OpError;
 use crate::model::command::KeyCommand;
+use crate::model::response::OpError;
 use crate::ring::{Backend, RingError};
 
 /// One per kvfront. To follow the ring: take [`Self::current`], work until [`Front::outdated`], and repeat.

@@ -9,12 +9,12 @@ use register::identity::Card;
 use register::reconfiguration::Document;
 use tokio::time::timeout;
 
-use super::connection::{PostError, REQUEST_TIMEOUT};
-use super::findings::Confirmed;
-use super::node::{Node, SUSPECT_AFTER};
-use super::queue::lock;
-use super::ring_call::RingCallError;
+use super::state::Confirmed;
 use crate::ring::{Backend, Ring};
+use crate::transport::connection::{PostError, REQUEST_TIMEOUT};
+use crate::transport::node::{Node, SUSPECT_AFTER};
+use crate::transport::ring_call::RingCallError;
+use crate::transport::send_queue::lock;
 
 impl Node {
     /// The member of this name as a stored document has it, if that is at another URL.
@@ -26,7 +26,7 @@ impl Node {
     }
 
     /// Whether the document gives another URL, and the node at this one has not taken its name yet.
-    pub(super) fn is_unconfirmed(&self, document: &Document) -> bool {
+    pub(in crate::transport) fn is_unconfirmed(&self, document: &Document) -> bool {
         self.stored_elsewhere(document).is_some_and(|stored| {
             let confirmed = lock(&self.confirmed);
             confirmed.as_ref().is_none_or(|own| own.instead_of != stored.url)
@@ -35,7 +35,7 @@ impl Node {
 
     /// `Ok` if this node may be told the document under its name, with what is confirmed once it accepts. If the name belongs to the node
     /// at the document's URL, that URL is used from now on.
-    pub(super) async fn confirm_name(&self, ring: &Ring) -> Result<Option<Confirmed>, RingCallError> {
+    pub(in crate::transport) async fn confirm_name(&self, ring: &Ring) -> Result<Option<Confirmed>, RingCallError> {
         let (document, name) = (ring.document(), &*self.backend.name);
         let Some(stored) = self.stored_elsewhere(document) else {
             return Ok(None);
@@ -80,7 +80,7 @@ impl Node {
     }
 
     /// `Ok` if messages may be sent. Another node of this cluster would take them, count twice in a quorum, and look like a lost disk.
-    pub(super) async fn check_name(&self) -> Result<(), PostError> {
+    pub(in crate::transport) async fn check_name(&self) -> Result<(), PostError> {
         if self.ring_calls.rejection().is_none() {
             let ring = self.newest.get();
             if self.is_unconfirmed(ring.document()) {

@@ -3,13 +3,13 @@
 //!
 //! An operation that was started ends within the limits' deadline.
 //!
-//! - `admitting`: when a call may start. `many`: the commands of a batch. `expiring`: the tombstones of expired values.
+//! - `readiness`: when a call may start. `batch`: the commands of a batch. `expiry`: the tombstones of expired values.
 //! - `full_disks`: writes that no quorum has space for.
 
-mod admitting;
-mod expiring;
+mod batch;
+mod expiry;
 mod full_disks;
-mod many;
+mod readiness;
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -17,18 +17,18 @@ use std::time::Duration;
 
 use register::command::Command;
 use register::message::Held;
-use register::paxos::proposer::turns::{Change, goes_together};
+use register::paxos::proposer::key_queue::{Change, goes_together};
 use register::paxos::proposer::{Consistency, Event, Limits, Operation, Outcome, Retry};
 use register::{Key, Reply, Request, RequestId};
 use tokio::time::{Instant, timeout};
 
 use super::admission::{NotStarted, Slots};
 use super::driver::{Driver, Finished, Running, Scope, members_of};
-use super::turns::{Turn, Turns, WaitResult};
+use super::key_queue::{Turn, Turns, WaitResult};
 use crate::clocks::Clocks;
 use crate::metrics::{FrontMetrics, OpKind, ReadRepairs};
-use crate::model::answers::{OpError, RegisterAnswer};
 use crate::model::command::{KeyCommand, retry_of};
+use crate::model::response::{OpError, RegisterAnswer};
 use crate::ring::Ring;
 use crate::transport::{Mailbox, Transport};
 
