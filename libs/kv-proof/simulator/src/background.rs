@@ -1,4 +1,4 @@
-//! The background work of coordinators: handing over hints, collecting tombstones, ending expired values, and repairing copies that differ.
+//! The background work of coordinators: hinted handoff, tombstone collection, expiry and anti-entropy.
 
 use std::rc::Rc;
 
@@ -15,10 +15,10 @@ use crate::world::World;
 
 /// A promise without an accepted value is dropped at this age, in milliseconds. No operation waits that long.
 const UNUSED_PROMISE_MS: u64 = 10_000;
-/// Where the ring changes, a pass is skipped while so many tasks are in progress.
+/// In worlds with ring changes, a pass is skipped while this many tasks are running.
 const TASKS_MAX: u32 = 4;
 
-/// Whether nodes under these rules take such a request. A coordinator begins no task that they would refuse.
+/// Whether nodes under these rules allow the request. A coordinator starts no task that they would reject.
 fn is_allowed(rules: &RingRules, request: &Request) -> bool {
     let decision = rules.decide(Standing::Voting, None, Ballot::ZERO, request);
     !matches!(decision.reply, Reply::Failed { .. })
@@ -45,8 +45,8 @@ impl World<'_> {
         self.background_soon(front);
     }
 
-    /// With a fixed ring, a coordinator makes passes only until one of them finds a task; the pinned worlds depend on that. Where the ring
-    /// changes or records are damaged, it goes on as its tasks end.
+    /// With a fixed ring, a coordinator makes passes only until one of them finds a task; the pinned worlds depend on that. With ring
+    /// changes or damaged records, it continues as its tasks end.
     pub(crate) fn keeps_making_passes(&self) -> bool {
         self.kind.changes.is_some() || self.plan.nemeses.has('x')
     }
@@ -122,13 +122,13 @@ impl World<'_> {
                 self.begin_soon(front, small_key(key), task);
             }
         }
-        // Settle the key if its value has expired, or if anti-entropy finds that its copies differ.
+        // Commit the key's state again if its value has expired, or if anti-entropy finds that its replicas differ.
         if ended || differs && (self.faults_stopped || self.rng.per_mille(250)) {
             self.settle(front, small_key(key));
         }
     }
 
-    /// A node deletes tombstones by its own clock. No node may do that; only a mutant does.
+    /// The mutant `SweepByOwnClock`: a node deletes tombstones by its own clock, which the protocol forbids.
     pub(crate) fn sweep_by_own_clock(&mut self, index: usize) {
         const OLD_MS: u64 = 300;
         let wall_ms = self.wall_ms(self.nodes[index].offset_ms);

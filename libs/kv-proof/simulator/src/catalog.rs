@@ -1,4 +1,4 @@
-//! The deliberate mutants ("mutants"), and the kinds of worlds that reveal them.
+//! The catalog of mutants (deliberate bugs), with the scenarios and pinned seeds that detect them.
 
 use register::mutants::Mutant;
 
@@ -21,8 +21,8 @@ const fn shell(mutant: ShellMutant, shown_by: &'static [&'static str], often: bo
     }
 }
 
-/// Every mutant, with the kinds of worlds that reveal it, and whether CI also finds it from fresh seeds. `docs/kv/testing.md` says how
-/// soon each is found.
+/// Every mutant, with the kinds of worlds that reveal it, and whether CI also finds it from fresh seeds. `scripts/simulate-kv --mutants`
+/// measures how soon each is found.
 pub const MUTANTS: &[Catalogued] = &[
     protocol(Mutant::EqualBallotPromised, &["meeting"], true),
     protocol(Mutant::HintOverNewer, &["fences", "retries", "plain"], true),

@@ -1,4 +1,4 @@
-//! Clients: their calls, and the entries of these calls in the history.
+//! Simulated clients. They call coordinators, retry, and record each call in the history for the linearizability checker.
 
 pub(crate) mod state;
 
@@ -120,7 +120,7 @@ impl World<'_> {
     /// A call arrives at a coordinator.
     pub(crate) fn called(&mut self, id: Id, front: usize) {
         if !self.is_serving(front) {
-            // The coordinator rejects at once, and the client later tries a random coordinator.
+            // The coordinator rejects the call at once, and the client later tries a random coordinator.
             let front = self.rng.index(self.fronts.len());
             let after = self.rng.range(US_PER_MS, RECONNECT_WITHIN_US);
             return self.after(
@@ -224,7 +224,7 @@ impl World<'_> {
         }
     }
 
-    /// Remembers what the response says about the key, for the client's next calls.
+    /// Remembers the value and version in a response, for the client's next calls.
     fn remember(&mut self, client: usize, key: usize, op: &Op, (value, version): (Option<u32>, Option<Ballot>)) {
         let keep = match op {
             Op::Read(_) | Op::Write(_) | Op::CasMissed { .. } => true,

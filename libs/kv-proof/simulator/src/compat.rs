@@ -12,7 +12,7 @@ impl crate::Kind {
 #[cfg(test)]
 #[expect(unused_imports, reason = "the test is that the released paths resolve")]
 mod tests {
-    // Only here is `register` built with its feature `teeth`.
+    // Only here is `register` built with its feature `mutants`.
     use register::teeth::bite_with as _;
 
     use crate::{ShellTooth as _, TEETH as _};

@@ -1,4 +1,4 @@
-//! The end of a world: there are no more faults, and all records have to reach their final places.
+//! The convergence check at the end of a run: all faults stop, and background repair must bring every record to exactly its home nodes.
 
 use linearizability::{Entry, Op};
 use register::command::LockHolder;
@@ -71,8 +71,7 @@ impl World<'_> {
         self.record_final_reads();
     }
 
-    /// Why the world is not at rest, if so: the ring is not settled for all, a member does not vote, or a record has not reached its final
-    /// place.
+    /// The reason why the cluster has not converged, if any: a ring change is unfinished, a member does not vote, or a record is misplaced.
     fn divergence(&self) -> Option<String> {
         let view = self.newest_view();
         let id = view.id();
@@ -125,7 +124,7 @@ impl World<'_> {
         if spares.iter().any(|spare| record(*spare).is_some()) {
             return Some(format!("a spare still holds key {key}:{}", all()));
         }
-        // A node that was away when it left may never hear of it.
+        // A node that was down when it was removed may never learn of its removal.
         let knows_its_place = |node: &usize| {
             let own = self.nodes[*node].disk.place.as_ref();
             view.members.contains(*node) || own.is_some_and(|own| !own.is_member())

@@ -41,7 +41,7 @@ impl World<'_> {
         }
     }
 
-    /// Starts a change, or queues it until its turn comes.
+    /// Adds a change to its key's queue, and starts it if it need not wait.
     pub(crate) fn enqueue_change(&mut self, front: usize, key: u16, call: Id, change: Change) {
         let name = self.placements[usize::from(key)].key.clone();
         if let Some(began) = self.fronts[front].key_queues.join(&name, || change, || call) {
@@ -49,7 +49,7 @@ impl World<'_> {
         }
     }
 
-    /// An operation that had a turn has ended.
+    /// Advances a key's queue after one of its operations has ended.
     fn advance_key_queue(&mut self, front: usize, key: u16, began: Began, ended: &Operation) {
         let name = self.placements[usize::from(key)].key.clone();
         let copies = self.view_of(front).keys[usize::from(key)].lists.fewest_for_quorum();
@@ -85,7 +85,7 @@ impl World<'_> {
 
     /// Commits the current state of the key again.
     pub(crate) fn settle(&mut self, front: usize, key: u16) {
-        // Where the ring changes, passes follow each other without end. Settling a key once per pass would pile up duels that nobody wins.
+        // With ring changes, passes never stop. Settling a key once per pass would pile up duelling proposers until none succeeds.
         let is_settling = |machine: &Machine| {
             (usize::from(machine.front), machine.key) == (front, key)
                 && matches!(machine.running, Running::Operation(_, Owner::Background))
@@ -231,7 +231,7 @@ impl World<'_> {
         }
     }
 
-    /// A coordinator has taken a newer document. Ends the operations that belong to the one before, and returns the others.
+    /// Called when a coordinator adopts a newer ring document. Aborts the operations tied to the previous one, and returns the others.
     pub(crate) fn leave_document(&mut self, front: usize) -> Vec<Address> {
         let (front, own_key) = (small(front), small_key(self.successor_slot()));
         let machines = self.machines();
@@ -247,7 +247,7 @@ impl World<'_> {
         others.map(|machine| Address { front, machine }).collect()
     }
 
-    /// An operation goes on under its coordinator's document.
+    /// Moves an operation to its coordinator's current ring document.
     pub(crate) fn move_operation(&mut self, to: Address) {
         let front = usize::from(to.front);
         let view = Rc::clone(self.view_of(front));

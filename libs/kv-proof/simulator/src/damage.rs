@@ -1,4 +1,4 @@
-//! Records that a node cannot read, and their restoration.
+//! Fault injection: unreadable records, and their restoration from other replicas.
 //!
 //! Any number of a key's records may be damaged at once: that may cost availability, but never a wrong response. No rescue is simulated.
 //! Instead, the records of a key without a quorum become readable again at the end.
@@ -15,7 +15,7 @@ use crate::ring::View;
 use crate::task::Task;
 use crate::world::World;
 
-/// Share of the damage that passes by itself, as a read error may.
+/// Share of the damage that is transient, like a read error.
 const TRANSIENT_PER_MILLE: u32 = 200;
 
 impl World<'_> {
@@ -42,7 +42,7 @@ impl World<'_> {
         let ranked = &view.keys[key];
         let readable = (0..ranked.nodes.len()).filter(|rank| {
             let disk = &self.nodes[usize::from(ranked.nodes[*rank])].disk;
-            // A refill ends in spite of any key but that of the next document.
+            // A refill can skip any key except the register of the next ring document.
             disk.damage(key).is_none() && (key != self.successor_slot() || disk.status.standing == Standing::Voting)
         });
         ranked.lists.is_quorum(readable)
@@ -93,7 +93,7 @@ impl World<'_> {
             .any(|damage| damage.unreadable.is_none())
     }
 
-    /// Ends the damage that the protocol cannot end.
+    /// Makes the records readable again that the protocol cannot restore for lack of a quorum.
     pub(crate) fn heal_unrestorable(&mut self) {
         for key in 0..=self.successor_slot() {
             if (0..self.fronts.len()).any(|front| !self.is_restorable(self.view_of(front), key)) {

@@ -1,4 +1,5 @@
-//! The events of a world.
+//! The events of the simulation. Traces print most of them with `Debug`, so their names are part of the output. In all of them, `front` is
+//! a coordinator's index, and `start` is a restart count that identifies events from before a crash.
 
 use register::membership::{NodeRequest, NodeStatus};
 use register::{Ballot, HlcTime, Reply, Request};
@@ -16,7 +17,7 @@ pub(crate) struct Message {
     pub(crate) key: u16,
     pub(crate) round: u32,
     pub(crate) to: Address,
-    /// A repetition of a message. Nobody waits for its response.
+    /// Whether this is a duplicate. Its response is discarded.
     pub(crate) copy: bool,
     /// The ring document that it was sent under.
     pub(crate) document: DocumentId,
@@ -47,7 +48,7 @@ pub(crate) enum SimEvent {
         rank: u8,
         delivered: bool,
     },
-    /// A coordinator's timer runs out.
+    /// A coordinator's timer fires.
     Wake { to: Address, timer: u32 },
     /// A client continues with its next call.
     Step { client: u8 },
@@ -70,7 +71,7 @@ pub(crate) enum SimEvent {
     },
     /// A coordinator requests the status of all nodes.
     NodePass { front: u8, start: u32 },
-    /// A request about a node itself arrives.
+    /// A membership request reaches a node.
     NodeAsk {
         front: u8,
         start: u32,
@@ -80,7 +81,7 @@ pub(crate) enum SimEvent {
         clock: HlcTime,
         request: Box<Under<NodeRequest>>,
     },
-    /// The node's response arrives.
+    /// The response to a membership request reaches the coordinator.
     NodeTold {
         front: u8,
         start: u32,
@@ -92,9 +93,9 @@ pub(crate) enum SimEvent {
     },
     /// A coordinator evaluates the responses of the nodes.
     NodePlan { front: u8, start: u32 },
-    /// Something about the ring happens at a node.
+    /// A ring change event at a node.
     RingAtNode { node: u8, what: AtNode },
-    /// Something about the ring happens at a coordinator.
+    /// A ring change event at a coordinator.
     RingAtFront { front: u8, start: u32, what: AtFront },
     /// A fault begins.
     Strike(Nemesis),

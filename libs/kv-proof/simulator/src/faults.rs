@@ -1,4 +1,4 @@
-//! Causes faults and ends them.
+//! Fault injection and recovery: crashes, pauses, network partitions, disk faults and clock jumps.
 
 use register::membership::Standing;
 
@@ -186,7 +186,7 @@ impl World<'_> {
     /// Only one member's disk may be lost at a time, and all other members have to be there to refill it. A member that has missed the last
     /// settled document may need a refill itself.
     fn may_lose_disk(&self, node: usize) -> bool {
-        // A coordinator starts with the first ring. It would take several empty nodes of that for a new cluster.
+        // A coordinator starts with the first ring. If several of its nodes were empty, it would mistake them for a new cluster.
         let mut first = self.view(DocumentId::FIRST).members.iter();
         if !self.may_break(node) || first.any(|node| self.nodes[node].disk.status.epoch.is_none()) {
             return false;

@@ -1,4 +1,4 @@
-//! What defines a kind of world.
+//! The definition of a scenario ([`Kind`]). Each seed generates one simulated cluster, or world, from it.
 
 use crate::overrides::Tilt;
 use crate::ring::Changes;
@@ -36,7 +36,7 @@ pub struct Kind {
     /// writes and for reserved ballots, because a node that has already promised that ballot treats the reservation as granted. So such
     /// worlds have neither: `work` has no puts and plain deletes, and the coordinators remember nothing.
     pub ballots_meet: bool,
-    /// Changes of one key take turns at each coordinator, as in kvfront. Without turns they run concurrently, which tests the protocol
+    /// Whether each coordinator queues the changes of one key, as kvfront does. Otherwise they run concurrently, which tests the protocol
     /// harder.
     pub turns: bool,
     /// How the ring changes; none if it never does.

@@ -1,4 +1,4 @@
-//! The kinds of worlds.
+//! The scenarios with a fixed ring. `nemesis::LETTERS` explains the letters in `always` and `nemeses`.
 
 use register::paxos::proposer::Limits;
 

@@ -1,4 +1,7 @@
-//! Simulates a whole cluster of registers in one thread, driven by one seed.
+//! Deterministic simulation of a KV cluster: the real protocol code on a simulated network, disks and clocks, in one thread.
+//!
+//! A [`Kind`] is a scenario, and a *world* is the cluster that one seed generates from it. A [`Nemesis`] is a type of fault, as in Jepsen.
+//! A world passes if its clients' history is linearizable and its replicas converge. Start reading at `run.rs` and `world.rs`.
 
 mod background;
 mod catalog;

@@ -1,4 +1,4 @@
-//! Measures how soon deliberate mutants are found.
+//! Mutation testing: measures how soon each mutant is detected, and pins a seed for it.
 
 use std::fmt::Write;
 

@@ -1,5 +1,4 @@
-//! Decides which nodes vote, as kvfront does: coordinators request the status of all nodes, admit them, and refill a node whose disk was
-//! lost.
+//! Membership, modelled on kvfront: coordinators poll the status of all nodes, admit them as voters, and refill a node whose disk was lost.
 
 use std::rc::Rc;
 
@@ -18,7 +17,7 @@ use crate::world::World;
 
 /// How long a coordinator collects the responses of the nodes before it evaluates them, in microseconds.
 const LISTEN_US: u64 = 100 * US_PER_MS;
-/// Where the ring changes, it mostly waits only this long, so that many changes fit into a world.
+/// The usual wait in worlds with ring changes. It is short, so that many changes fit into a world.
 const LISTEN_BRIEFLY_US: u64 = 6 * US_PER_MS;
 /// After a node's start, each coordinator requests its status within this time, in microseconds.
 const POLL_WITHIN_US: u64 = 200 * US_PER_MS;
@@ -80,7 +79,7 @@ impl World<'_> {
         }
     }
 
-    /// A coordinator has taken a newer document. A pass over the nodes and a refilling lie wholly under one.
+    /// Called when a coordinator adopts a newer ring document, because a status poll or a refill must not span two documents.
     pub(crate) fn reset_maintenance(&mut self, front: usize) {
         let front = &mut self.fronts[front];
         front.seen.fill(None);
@@ -193,7 +192,7 @@ impl World<'_> {
         {
             return;
         }
-        // A node with a new database is told the document first, and is silent until then.
+        // A node with a new database must adopt the ring document first. Until then its status is ignored.
         if document > DocumentId::FIRST && status.epoch != Some(epoch) {
             return self.compare_documents(usize::from(front), usize::from(node));
         }
@@ -309,7 +308,7 @@ impl World<'_> {
             let responds = shell.up && !shell.paused && cut >> node & 1 == 0 && self.accepts_document(node, view.id());
             responds && (shell.votes() || is_filling(&node))
         };
-        // Several nodes may have slept through a ring. They are filled together if the ring can do without them.
+        // Several nodes may have missed a whole ring version. They are refilled together if the ring tolerates that many failures.
         let lost = view.settled.iter().filter(|node| *node == target || is_filling(node));
         let is_tolerated = lost.count() <= view.document.ring.may_be_missing().max(1);
         if !is_tolerated || !view.settled.iter().all(|node| node == target || reachable(node)) {
@@ -353,7 +352,7 @@ impl World<'_> {
         }
     }
 
-    /// A task of the refilling with this number has ended.
+    /// A task of the refill with this number has ended.
     pub(crate) fn refill_ended(&mut self, front: usize, number: u32, done: bool) {
         let Some(filling) = &mut self.fronts[front].filling else {
             return;
@@ -380,7 +379,7 @@ impl World<'_> {
             above: filling.above,
         };
         filling.in_flight = None;
-        // The lost disk may have answered under a document that is chosen already. It must not vote under the one before.
+        // Before losing its disk, the node may have voted under a newer, already chosen document. It must not vote under the previous one.
         let may_have_proposal =
             self.has_proposal(node) || self.nodes[node].disk.damage(self.successor_slot()).is_some();
         if !again && !may_have_proposal {

@@ -1,4 +1,4 @@
-//! Deliberately wrong protocols ("mutants"). They prove that the simulator can find mutants.
+//! Mutants: deliberate bugs that prove the simulator can detect protocol violations.
 
 use std::fmt;
 
@@ -6,16 +6,16 @@ use register::mutants::Mutant;
 
 use crate::kind::Kind;
 
-/// Mutants outside the protocol's own code, in what a node or a coordinator does around it.
+/// Bugs in the code around the protocol: a node's storage, the transport, or a coordinator's lifecycle.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum ShellMutant {
     /// A node forgets its promises when it crashes.
     PromiseNotPersisted,
-    /// A node responses before the change is durable.
+    /// A node responds before the change is durable.
     AckBeforeFsync,
     /// A node forgets its floor when it crashes.
     FloorNotPersisted,
-    /// A node responses reads from changes that are not durable yet.
+    /// A node serves reads from changes that are not durable yet.
     ReadsUncommitted,
     /// A restarted coordinator draws ballots under its previous incarnation.
     IncarnationReused,
@@ -23,9 +23,9 @@ pub enum ShellMutant {
     SweepByOwnClock,
     /// The transport reports "not delivered" when it does not know.
     DeliveryDenied,
-    /// An operation goes on with its old list under a newer ring document.
+    /// An operation keeps its old preference list under a newer ring document.
     OperationCrossesRings,
-    /// A node takes messages that were sent under an older ring document.
+    /// A node accepts messages that were sent under an older ring document.
     OldDocumentTaken,
     /// A node drops its damaged records when it restarts.
     DamageForgottenAtRestart,
@@ -33,7 +33,7 @@ pub enum ShellMutant {
     RefillWithoutAbstaining,
     /// A refill overlooks the keys that only a damaged record shows.
     RefillOverlooksDamage,
-    /// A ring's verification takes a damaged record for none.
+    /// The verification of a ring change treats a damaged record as absent.
     DamageVerifiedAsAbsent,
 }
 

@@ -1,4 +1,4 @@
-//! The delivery of messages, with loss, delay and repetition, and their processing by nodes.
+//! The simulated network: message loss, delay and duplication, and the delivery of requests to nodes.
 
 use register::Reply;
 
@@ -7,7 +7,7 @@ use crate::ids::small;
 use crate::time::US_PER_MS;
 use crate::world::{World, WorldError};
 
-/// A node that is down rejects a connection within this time, in microseconds.
+/// A connection to a node that is down fails within this time, in microseconds.
 const REFUSED_WITHIN_US: u64 = 2_000;
 /// If the sender notices a lost message, it does so within this time, in milliseconds. This is the timeout of the transport.
 const TRANSPORT_TIMEOUT_MS: u64 = 3_000;
@@ -134,7 +134,7 @@ impl World<'_> {
         );
     }
 
-    /// Decides all queued requests, makes the changes durable, and responses.
+    /// Decides all queued requests, makes the changes durable, and responds.
     pub(crate) fn commit(&mut self, index: usize, start: u32) {
         let node = &mut self.nodes[index];
         if node.start != start {
@@ -143,7 +143,7 @@ impl World<'_> {
         let mut batch = std::mem::take(&mut node.waiting);
         // A crash right after a commit would lose the responses. Lost messages have the same effect, so there is no separate fault for it.
         for message in batch.drain(..) {
-            // The node may have taken a document since the message arrived.
+            // The node may have adopted a newer ring document since the message arrived.
             if !self.accepts_document(index, message.document) {
                 self.reject_message(&message);
                 continue;

@@ -1,7 +1,7 @@
 //! A node, modelled on kvstore: the register's acceptor with a disk, a clock, and a writer that commits queued requests together.
 //!
 //! Changes wait in a queue until the writer's next commit. The commit decides all of them in order of arrival, makes them durable, and then
-//! responses. A crash before that loses the queue. No client has got a response to these requests, so a crash never has to undo anything,
+//! responds. A crash before that loses the queue. No client has got a response to these requests, so a crash never has to undo anything,
 //! unless a mutant is active.
 
 use std::collections::BTreeMap;
@@ -20,7 +20,7 @@ use crate::time::MAX_SKEW_MS;
 /// A key for which a node abstains.
 #[derive(Debug, Clone)]
 pub(crate) struct Damage {
-    /// The bound of what the node has promised or accepted.
+    /// An upper bound of the ballots that the node has promised or accepted.
     pub(crate) above: Ballot,
     /// The record, in case it becomes readable again. None if it was lost with a disk.
     pub(crate) unreadable: Option<Record>,
@@ -35,11 +35,11 @@ pub(crate) struct Disk {
     pub(crate) damaged: BTreeMap<usize, Damage>,
     /// The node's clock resumes above this.
     pub(crate) clock: HlcTime,
-    /// Floor, standing, and remembered peers.
+    /// The floor (the ballot promised for keys without a record), the standing (whether it votes), and the last known state of its peers.
     pub(crate) status: NodeStatus,
     /// Its ring document, unless that is the first.
     pub(crate) place: Option<Place>,
-    /// The keys in the stale partitions of its place, one bit each.
+    /// The keys in partitions that it lost in a ring change and has not deleted yet, one bit each.
     pub(crate) stale_keys: u32,
 }
 
@@ -69,12 +69,12 @@ impl Disk {
         self.stale_keys >> key & 1 == 1
     }
 
-    /// The record of a key, unless it counts as nothing.
+    /// The record of a key, unless its partition is stale.
     pub(crate) fn record(&self, key: usize) -> Option<&Record> {
         self.records[key].as_ref().filter(|_| !self.is_stale(key))
     }
 
-    /// The damage of a key, unless its record counts as nothing.
+    /// The damage of a key, unless its partition is stale.
     pub(crate) fn damage(&self, key: usize) -> Option<&Damage> {
         self.damaged.get(&key).filter(|_| !self.is_stale(key))
     }
@@ -137,7 +137,7 @@ pub(crate) struct Node {
     changed: bool,
     /// Events that arrived while it was paused.
     pub(crate) deferred: Vec<SimEvent>,
-    /// What a crash has to undo, because it was answered too early. Always empty unless a mutant is active.
+    /// Undo log of the changes that were acknowledged before they were durable. Empty unless a mutant is active.
     undo: Vec<(usize, Option<Record>, Ballot)>,
 }
 
@@ -174,7 +174,7 @@ impl Node {
         self.clock.tick(wall_ms)
     }
 
-    /// Responses a read from durable state.
+    /// Serves a read from durable state.
     pub(crate) fn read(&self, key: usize, request: &Request, rules: Rules) -> Reply {
         let status = &self.disk.status;
         if rules.reads_only_durable_state() {

@@ -1,4 +1,4 @@
-//! Fixed settings of a kind of world ("tilt"), which make rare coincidences frequent.
+//! A scenario's overrides of randomly drawn parameters ([`Tilt`]). They make rare interleavings frequent.
 //!
 //! Everything here can happen on real machines, only less often: a message may be lost or late, a disk slow, a clock coarse. A tilt draws
 //! random numbers only for the settings it has. So worlds of kinds without a tilt do not change.

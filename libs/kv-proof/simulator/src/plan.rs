@@ -12,7 +12,7 @@ use crate::time::{MAX_OFFSET_MS, US_PER_MS};
 const MIN_FAULT_US: u64 = 10 * US_PER_MS;
 /// Shortest time between two background passes of a coordinator, in microseconds.
 const MIN_BACKGROUND_US: u64 = 20 * US_PER_MS;
-/// Where the ring changes, the statuses are requested this many times as often: each change waits for the admission of its newcomers.
+/// With ring changes, the statuses are requested this many times as often: each change waits for the admission of its newcomers.
 const RING_POLL_FACTOR: u64 = 4;
 
 /// The parameters of one world.
@@ -102,7 +102,7 @@ impl Plan {
         .with_overrides(&kind.tilt)
     }
 
-    /// Replaces the parameters that the tilt fixes.
+    /// Applies the scenario's overrides.
     fn with_overrides(self, tilt: &Tilt) -> Self {
         let us = |ms: Option<u64>, drawn_us| ms.map_or(drawn_us, |ms| ms * US_PER_MS);
         Self {

@@ -1,7 +1,7 @@
 //! Worlds whose ring changes. Nodes and coordinators follow `register::reconfiguration` as kvstore and kvfront do.
 //!
-//! - `documents`: those chosen so far. `view`: the lists that each gives the keys. Every world has at least the first.
-//! - `node`: a node takes documents, rejects messages under other ones, and sweeps stale partitions.
+//! - `documents`: the ring configurations chosen so far, at least one. `view`: the keys' preference lists under each.
+//! - `node`: a node adopts documents, rejects messages under other ones, and sweeps stale partitions.
 //! - `propagation`: a coordinator learns documents and moves its operations. `state`: what it knows.
 //! - `driver`: a coordinator advances a change. `verification`: its verification of the keys while joint.
 //! - `operator`: which change is requested. `changes`: within which limits.

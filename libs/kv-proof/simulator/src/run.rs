@@ -60,7 +60,7 @@ pub struct Counts {
     pub unavailable: u64,
     /// Number of faults, such as crashes, cuts and clock jumps. Lost messages do not count.
     pub faults: u64,
-    /// What happened to the rings.
+    /// Statistics of ring changes.
     pub ring: RingCounts,
 }
 
@@ -97,7 +97,7 @@ impl Counts {
 pub enum Failure {
     /// The clients got responses that no register could have given.
     History(Box<Violation>),
-    /// Two states had the same ballot, a response contradicted itself, or the world did not come to rest at the end.
+    /// Two states had the same ballot, a response contradicted itself, or the cluster did not converge at the end.
     World(String),
     /// An assertion failed.
     Panic(String),

@@ -10,7 +10,7 @@ use crate::nemesis::Nemeses;
 use crate::run::{Counts, Failure, Runner, Spec};
 use crate::world::Limits;
 
-/// Which worlds to run. The kinds take turns, with seeds from `seed` on, until one of the limits is reached.
+/// A run over many seeds. It cycles through the kinds, with seeds from `seed` on, until one of the limits is reached.
 #[derive(Debug, Clone)]
 pub struct Sweep {
     /// The kinds of worlds.

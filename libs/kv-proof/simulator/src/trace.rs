@@ -45,7 +45,7 @@ impl World<'_> {
         let _ = writeln!(self.arena.trace, "{:>12} {text}", self.now_us);
     }
 
-    /// Records the start or the end of an operation or task.
+    /// Adds a line to the trace, if tracing is on.
     pub(crate) fn trace_line(&mut self, what: std::fmt::Arguments<'_>) {
         if self.traced {
             let _ = writeln!(self.arena.trace, "{:>12} {what}", self.now_us);

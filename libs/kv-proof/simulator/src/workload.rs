@@ -1,4 +1,4 @@
-//! The settings for the operations of clients.
+//! The workload: the mix of client operations.
 
 /// The operations of the clients in a kind of world: weights, and shares per thousand.
 #[derive(Debug, Clone, Copy)]

@@ -1,10 +1,10 @@
-//! The simulated world: its time, its machines, and its event loop.
+//! One simulated cluster ([`World`]): its time, its machines, and its event loop.
 //!
 //! A world runs in one thread and has one seed. All random decisions use the same generator, and all events go through the same queue. So
 //! the same seed always gives exactly the same run.
 //!
-//! [`World`] has more methods in the modules of its parts: `client`, `mix`, `front`, `background`, `membership`, `network`, `faults`,
-//! `damage`, `ring`, `rest` and `trace`.
+//! [`World`] has more methods in the modules of its parts: `client`, `generator`, `coordinator`, `background`, `membership`, `network`,
+//! `faults`, `damage`, `ring`, `convergence` and `trace`.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -28,7 +28,7 @@ use crate::rules::Rules;
 use crate::slab::Slab;
 use crate::time::{US_PER_MS, wall_ms};
 
-/// A world whose clients are not done by this time is brought to rest anyway. Simulated microseconds.
+/// The convergence check starts at this time even if clients are not done. Simulated microseconds.
 const END_US: u64 = 180_000_000;
 /// Most events of one world: far more than any needs.
 const STEPS_MAX: u64 = 3_000_000;
@@ -40,7 +40,7 @@ pub(crate) enum WorldError {
     Corrupt(String),
     /// A response did not fit its request, or contradicted another one.
     Inconsistent(String),
-    /// The world did not come to rest at the end.
+    /// The cluster did not converge at the end.
     NotConverged(String),
 }
 
@@ -265,7 +265,7 @@ impl<'a> World<'a> {
 
     // ---- time ----
 
-    /// Runs until the clients are done, then brings the world to rest.
+    /// Runs until the clients are done, then checks convergence.
     pub(crate) fn run(&mut self) {
         let mut steps = 0_u64;
         while self.busy_clients > 0 && self.error.is_none() {

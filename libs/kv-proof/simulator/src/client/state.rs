@@ -6,7 +6,7 @@ use register::{Ballot, RequestId};
 
 use crate::time::MAX_SKEW_MS;
 
-/// What a client remembers of a key.
+/// A client's last observation of a key.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct LastSeen {
     /// The last value it read or wrote, or the token of the lock it acquired.
@@ -20,7 +20,7 @@ pub(crate) struct Client {
     pub(super) left: u32,
     /// Number of calls that it waits for.
     pub(super) waiting: u32,
-    /// What it remembers of each key.
+    /// Its last observation of each key.
     pub(crate) seen: Vec<LastSeen>,
 }
 
@@ -39,7 +39,7 @@ impl Client {
 pub(crate) struct Call {
     pub(super) client: u8,
     pub(super) key: u16,
-    /// The place of its entry in the history.
+    /// The index of its entry in the history.
     pub(super) entry: u32,
     pub(super) command: Command,
     pub(super) consistency: Consistency,

@@ -47,11 +47,11 @@ pub(crate) struct SimCoordinator {
     pub(crate) tasks: u32,
     /// The node that it is refilling.
     pub(crate) filling: Option<Filling>,
-    /// What it knows of the ring.
+    /// Its view of the ring.
     pub(crate) following: RingState,
     /// Events that arrived while it was paused.
     pub(crate) deferred: Vec<SimEvent>,
-    /// Calls that wait for their turn.
+    /// Calls that wait behind other changes of the same key.
     pub(super) key_queues: Turns<Id>,
 }
 
@@ -109,12 +109,12 @@ pub(crate) struct Machine {
     pub(super) running: Running,
 }
 
-/// Who waits for the outcome of an operation.
+/// The receiver of an operation's outcome.
 #[derive(Debug)]
 pub(crate) enum Owner {
-    /// A client's call, with its turn.
+    /// A client's call, with its turn in the key queue.
     Call(Id, Option<Began>),
-    /// Nobody: it is background work.
+    /// Background work, whose outcome is ignored.
     Background,
     /// The driver of a ring change.
     Driver(DriverStep),
@@ -132,15 +132,15 @@ pub(super) enum Running {
     Task(Task),
 }
 
-/// The refilling of a node.
+/// The progress of a refill, which copies a node's keys back from its peers after disk loss.
 #[derive(Debug)]
 pub(crate) struct Filling {
-    /// Identifies this refilling in its tasks, so that tasks of an earlier one are ignored.
+    /// Identifies this refill in its tasks, so that tasks of an earlier one are ignored.
     pub(crate) number: u32,
     pub(crate) node: usize,
     pub(crate) incarnation: u64,
     pub(crate) above: Ballot,
-    /// The nodes that have raised their floors, one bit each.
+    /// The nodes that have raised their floors (the ballot promised for all keys without a record), one bit each.
     pub(crate) raised: u32,
     /// Number of keys in progress; none if they have not been listed yet.
     pub(crate) in_flight: Option<usize>,

@@ -1,6 +1,6 @@
 //! Statistics of ring changes. They show that the worlds reach the situations that they are meant to test.
 
-/// What happened to the rings of one or more worlds.
+/// Statistics of the ring changes in one or more worlds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct RingCounts {
     /// Changes that were completed.

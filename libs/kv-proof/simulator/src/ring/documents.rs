@@ -1,4 +1,4 @@
-//! Records the ring documents that a world chooses, and counts what happens under them.
+//! The sequence of ring documents (versioned ring configurations) that consensus has chosen, and their statistics.
 
 use std::fmt;
 use std::rc::Rc;

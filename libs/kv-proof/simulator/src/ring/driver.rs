@@ -1,5 +1,5 @@
-//! How a coordinator advances a change, modelled on kvfront. It may propose whatever the protocol allows, however unwise: it joins before
-//! the keys are copied, and goes back for no reason.
+//! The driver of a ring change, modelled on kvfront. It proposes any step that the protocol allows, however unwise: it enters the joint
+//! phase before the keys are copied, and returns to copying for no reason.
 
 use std::rc::Rc;
 
@@ -20,9 +20,9 @@ use crate::world::{World, WorldError};
 const JOINT_PASSES_MAX: u32 = 12;
 /// Share of the passes in which a coordinator reads the next document's register when a node holds a proposal.
 const READS_PROPOSAL_PER_MILLE: u32 = 300;
-/// Share of the copies that are made from pages, without reading the key again.
+/// Share of the copies that are made from scan pages, without reading the key again.
 const FROM_PAGES_PER_MILLE: u32 = 400;
-/// Where coordinators die: the share of those that do so between seeing a document chosen and telling anybody.
+/// In worlds with coordinator crashes: the probability of a crash between learning that a document is chosen and announcing it.
 const CRASH_BEFORE_ANNOUNCE_PER_MILLE: u32 = 100;
 
 impl World<'_> {
@@ -89,8 +89,8 @@ impl World<'_> {
         }
     }
 
-    /// Now and then, a state that the pages of all old homes show goes straight to some node of the next list. That may be a spare, which
-    /// stands in for a future home that is away.
+    /// Sometimes sends a state on which the scans of all old homes agree directly to a node of the next preference list. That may be a
+    /// spare, which stands in for an unreachable future home.
     fn copy_from_pages(&mut self, view: &View, key: usize) -> Option<Task> {
         let ranked = &view.keys[key];
         let rank = self.rng.index(ranked.nodes.len());
@@ -142,7 +142,7 @@ impl World<'_> {
         self.start_operation(front, small_key(key), operation, Owner::Driver(step));
     }
 
-    /// An operation of a driver has ended. It lay wholly under the coordinator's present document.
+    /// Handles the outcome of a driver's operation, which ran entirely under the coordinator's current document.
     pub(crate) fn step_ended(&mut self, front: usize, key: usize, step: DriverStep, outcome: &Outcome) {
         if matches!(step, DriverStep::Get | DriverStep::Settle) {
             return self.transfer_ended(front, key, &step, outcome);

@@ -1,4 +1,4 @@
-//! The events of a ring that changes.
+//! The messages and events of a ring change. Traces print them with `Debug`, so their names are part of the output.
 
 use std::fmt;
 
@@ -8,7 +8,7 @@ use register::{Ballot, HlcTime};
 use super::view::DocumentId;
 use crate::ids::Address;
 
-/// Something that was sent under a document.
+/// A message with the ring document that it was sent under.
 pub(crate) struct Under<T> {
     pub(crate) document: DocumentId,
     pub(crate) what: T,
@@ -24,18 +24,18 @@ impl<T: fmt::Debug> fmt::Debug for Under<T> {
     }
 }
 
-/// What a coordinator asks a node about the ring.
+/// The type of a coordinator's ring request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum RingQuery {
-    /// Which document do you have? A `RingRequest` without an adoption.
+    /// Requests the node's ring document: a `RingRequest` without an adoption.
     Probe,
-    /// Take my document.
+    /// Makes the node adopt the sender's ring document.
     Adopt,
-    /// Which ballots have you accepted? This stands for the hash tree and the pages of its leaves.
+    /// Requests the node's accepted ballots. This models the Merkle tree and the scans of its leaves.
     Ballots,
 }
 
-/// A question on its way.
+/// A ring request in flight.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Asked {
     pub(crate) question: RingQuery,
@@ -47,7 +47,7 @@ pub(crate) struct Asked {
     pub(crate) clock: HlcTime,
 }
 
-/// What a node says of itself: a `RingReply`.
+/// A node's ring state: a `RingReply`.
 #[derive(Debug)]
 pub(crate) struct Report {
     pub(crate) document: DocumentId,
@@ -56,7 +56,7 @@ pub(crate) struct Report {
     pub(crate) status: NodeStatus,
 }
 
-/// A node's response to a question.
+/// A node's response to a ring request.
 #[derive(Debug)]
 pub(crate) struct Told {
     pub(crate) node: u8,
@@ -70,7 +70,7 @@ pub(crate) struct Told {
 /// An event at a node.
 #[derive(Debug)]
 pub(crate) enum AtNode {
-    /// A question arrives.
+    /// A ring request arrives.
     Ask(Box<Asked>),
     /// It drops the records of its stale partitions.
     Sweep,
@@ -79,7 +79,7 @@ pub(crate) enum AtNode {
 /// An event at a coordinator.
 #[derive(Debug)]
 pub(crate) enum AtFront {
-    /// It asks all nodes about the ring.
+    /// It polls the ring state of all nodes.
     Pass,
     /// It evaluates their responses.
     Decide,

@@ -1,4 +1,4 @@
-//! The kinds of worlds whose ring changes.
+//! The scenarios with ring changes. `nemesis::LETTERS` explains the letters in `always` and `nemeses`.
 
 use register::paxos::proposer::Limits;
 
@@ -41,7 +41,7 @@ const PACE: Tilt = Tilt {
     ..Tilt::NONE
 };
 
-/// Rounds that are given up soon, on disks that are quick.
+/// Short round timeouts and fast disks.
 const FAST_ROUNDS: Tilt = Tilt {
     limits: Some(Limits {
         deadline_ms: 2_000,
@@ -82,7 +82,7 @@ const fn lost(of: Sort, lost_per_mille: u32) -> Burden {
     }
 }
 
-/// All of them.
+/// All scenarios with ring changes.
 pub(crate) const KINDS: &[Kind] = &[
     RING,
     Kind {

@@ -11,7 +11,7 @@ use crate::time::US_PER_MS;
 use crate::world::{World, WorldError};
 
 impl World<'_> {
-    /// Whether a node takes messages that were sent under this document. A node with a new database takes all, and votes on none.
+    /// Whether a node accepts messages that were sent under this document. A node with a new database accepts all, and votes on none.
     pub(crate) fn accepts_document(&self, node: usize, under: DocumentId) -> bool {
         let disk = &self.nodes[node].disk;
         let epoch = self.view(under).document.epoch;
@@ -19,7 +19,7 @@ impl World<'_> {
             || !self.rules.rejects_old_documents() && under < disk.document()
     }
 
-    /// A node tells a coordinator that their documents differ. Returns when that arrives; none if it is lost.
+    /// Reports a ring document mismatch to a coordinator. Returns the delay of that message, or none if it is lost.
     pub(crate) fn reject(&mut self, node: usize, front: usize) -> Option<u64> {
         if self.fronts[front].responses_cut >> node & 1 == 1 || self.chance(self.plan.loss_per_mille) {
             return None;
@@ -117,7 +117,7 @@ impl World<'_> {
         }
     }
 
-    /// Schedules the sweep of a node that has just started, or taken a document.
+    /// Schedules the sweep of a node that has just started, or adopted a document.
     pub(crate) fn sweep_soon(&mut self, node: usize) {
         if let Some(changes) = &self.kind.changes
             && self.nodes[node].disk.stale_keys != 0

@@ -1,4 +1,4 @@
-//! The operator of a world: which changes of the ring are requested.
+//! The simulated operator, who requests random ring changes.
 
 use register::Standing;
 use register::membership::Seen;
@@ -10,7 +10,7 @@ use crate::plan::between;
 use crate::time::US_PER_MS;
 use crate::world::World;
 
-/// Share of the requests before which a node outside the ring gets a new disk, if it was not told that it has left.
+/// Share of the requests before which a removed node gets a new disk, if it never learnt of its removal.
 const EMPTIED_PER_MILLE: u32 = 300;
 /// How long the operator takes for that, in microseconds.
 const EMPTYING_US: u64 = 5 * US_PER_MS;

@@ -1,4 +1,5 @@
-//! How a coordinator learns documents and passes them on, modelled on kvfront.
+//! Propagation of ring documents, modelled on kvfront: a coordinator polls the nodes, adopts a newer document, and sends it to nodes that
+//! lag.
 
 use register::Standing;
 use register::reconfiguration::Stage;
@@ -11,11 +12,11 @@ use crate::ids::small;
 use crate::time::US_PER_MS;
 use crate::world::World;
 
-/// So many coordinators drive changes, all at the same time: the lock that kvfront takes for it guarantees nothing.
+/// Number of coordinators that drive changes concurrently. Safety must not depend on the lock that kvfront takes for this.
 const DRIVERS: usize = 2;
-/// The other coordinators ask the nodes this many times less often, so they mostly learn of a document by being rejected.
+/// The other coordinators poll the nodes this many times less often, so they mostly learn of a document by being rejected.
 const FOLLOWERS_SLOWER: u64 = 20;
-/// Share of the nodes that a coordinator tells at once of a document that it has seen chosen. The others hear of it later.
+/// Share of the nodes to which a coordinator announces a chosen document at once. The others learn of it later.
 const ANNOUNCED_PER_MILLE: u32 = 850;
 /// A coordinator that sees a member without a vote plans its admission within this time, in microseconds.
 const ADMIT_WITHIN_US: u64 = 10 * US_PER_MS;
@@ -81,7 +82,7 @@ impl World<'_> {
         }
     }
 
-    /// Asks a node for its document, in order to take it or to tell the own one.
+    /// Requests a node's ring document, so that the side with the older one can adopt the newer.
     pub(crate) fn compare_documents(&mut self, front: usize, node: usize) {
         let probing = &mut self.fronts[front].following.probing;
         if *probing >> node & 1 == 0 {
@@ -150,7 +151,7 @@ impl World<'_> {
         }
     }
 
-    /// A coordinator that has seen a document chosen takes it and tells the nodes.
+    /// Adopts a chosen document and sends it to the nodes.
     pub(super) fn announce(&mut self, front: usize, id: DocumentId) {
         self.adopt_document(front, id);
         for node in self.view_of(front).recipients.iter() {
@@ -160,7 +161,7 @@ impl World<'_> {
         }
     }
 
-    /// A coordinator goes on under this document, if that is newer than its own.
+    /// Makes a coordinator adopt this document, if it is newer than its own.
     fn adopt_document(&mut self, front: usize, id: DocumentId) {
         let following = &mut self.fronts[front].following;
         if id <= following.document {

@@ -1,4 +1,4 @@
-//! What a coordinator knows of a ring change.
+//! A coordinator's state during a ring change.
 
 use register::membership::NodeStatus;
 use register::reconfiguration::{Document, Verification};
@@ -7,7 +7,7 @@ use register::{Ballot, HlcTime};
 use super::event::Report;
 use super::view::{DocumentId, Ranked, View};
 
-/// What a coordinator knows of the ring.
+/// A coordinator's ring document, and the state of its polling.
 #[derive(Debug)]
 pub(crate) struct RingState {
     pub(crate) document: DocumentId,
@@ -15,7 +15,7 @@ pub(crate) struct RingState {
     pub(super) pass: u32,
     /// A pass is scheduled or in progress.
     pub(super) is_passing: bool,
-    /// The nodes that it is asking because of a rejection, one bit each.
+    /// The nodes that it is probing because of a rejection, one bit each.
     pub(super) probing: u32,
     /// The responses of the current pass, by node.
     pub(super) reports: Vec<Option<Report>>,
@@ -37,16 +37,16 @@ impl Default for RingState {
     }
 }
 
-/// What an operation of a driver is for.
+/// The purpose of a driver's operation.
 #[derive(Debug)]
 pub(crate) enum DriverStep {
     /// Proposes this as the next document.
     Propose(Box<Document>),
     /// Reads the next document.
     ReadSuccessor,
-    /// Carries a key over by a get.
+    /// Transfers a key to the next ring by a quorum read.
     Get,
-    /// Carries a key over by settling it.
+    /// Transfers a key by committing its state again.
     Settle,
 }
 
@@ -59,15 +59,15 @@ pub(crate) struct DriverState {
     pub(super) verifying: Verifying,
 }
 
-/// How far a verification has come.
+/// The progress of a verification.
 #[derive(Debug, Default)]
 pub(super) struct Verifying {
     pub(super) verification: Verification,
-    /// The nodes that have shown their accepted ballots in this pass; none for a damaged record.
+    /// The accepted ballots that each node has reported in this pass; none for a damaged record.
     pub(super) reported: Vec<(usize, Vec<Option<Ballot>>)>,
     /// The keys that have passed, one bit each.
     pub(super) passed: u32,
-    /// The keys that an operation is carrying over, one bit each.
+    /// The keys that an operation is transferring, one bit each.
     pub(super) in_flight: u32,
 }
 

@@ -11,7 +11,7 @@ use super::view::View;
 use crate::world::World;
 
 impl World<'_> {
-    /// Compares what the nodes have shown, and carries over the keys that differ. Returns the next document once all have passed.
+    /// Compares the reported ballots, and transfers the keys that differ. Returns the next document once all keys have passed.
     pub(super) fn verify(&mut self, front: usize, view: &View) -> Option<Document> {
         for (key, ranked, nodes) in changing(view) {
             let verifying = &mut self.fronts[front].following.driving.verifying;
@@ -29,7 +29,7 @@ impl World<'_> {
         self.fronts[front].following.driving.verifying.completion(view)
     }
 
-    /// An operation that was to carry a key over has ended.
+    /// Handles the outcome of an operation that transfers a key to the next ring.
     pub(super) fn transfer_ended(&mut self, front: usize, key: usize, step: &DriverStep, outcome: &Outcome) {
         let succeeded = matches!(outcome, Outcome::Answered { .. });
         if succeeded && matches!(step, DriverStep::Get) && !Verification::is_carried_by(outcome) {

@@ -1,4 +1,4 @@
-//! The ring documents of a world, and the nodes that each gives the keys.
+//! The placement of keys: each key's preference list under a ring document.
 
 use std::fmt;
 use std::sync::Arc;
@@ -58,7 +58,7 @@ pub(crate) struct Ranked {
     pub(crate) names: Vec<Arc<str>>,
 }
 
-/// A document, with what follows from it.
+/// A ring document, with the preference lists and node sets derived from it.
 #[derive(Debug)]
 pub(crate) struct View {
     pub(crate) document: Document,
@@ -83,17 +83,17 @@ impl View {
     }
 }
 
-/// A key and its place on the circle.
+/// A key and its position on the hash ring.
 #[derive(Debug)]
 pub(crate) struct KeyPlacement {
-    /// The seats of nodes, in the order in which a walk from there meets them.
+    /// The nodes' ring positions (seats), clockwise from the key.
     pub(crate) seats: Vec<u8>,
     pub(crate) is_lock: bool,
     /// The key.
     pub(crate) key: Key,
 }
 
-/// The key's preference list: the nodes in the order in which its walk around the circle meets their seats.
+/// The key's preference list: the first nodes clockwise from it.
 fn list_of(layout: &Layout, place: &KeyPlacement) -> Vec<u8> {
     let on_seat = |seat: &u8| layout.nodes.iter().find(|node| number(&node.seat) == *seat);
     let nodes = place.seats.iter().filter_map(on_seat).map(|node| number(&node.name));
