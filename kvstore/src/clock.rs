@@ -39,8 +39,8 @@ impl NodeClock {
         (self.wall)()
     }
 
-    /// A reading to put into an answer. It is not below the wall clock, nor below any ballot the node has accepted, promised or drawn.
-    /// Several answers may carry the same reading.
+    /// A reading to put into a response. It is not below the wall clock, nor below any ballot the node has accepted, promised or drawn.
+    /// Several responses may carry the same reading.
     ///
     /// The wall clock's part of the reading is not stored, neither in memory nor on disk. So a wrong wall clock leaves no trace once it is
     /// corrected. The node itself orders nothing by these readings.
@@ -100,7 +100,7 @@ impl NodeClock {
     }
 
     fn lock(&self) -> MutexGuard<'_, Clock> {
-        // The clock is a few integers, and is valid at every point.
+        // The clock is a few integers, and is always valid, so poisoning is harmless.
         self.clock.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -1,8 +1,8 @@
-//! Detects that this node's own clock is wrong, from the clocks of the coordinators that send it messages.
+//! Clock skew detection: finds out that this node's clock is wrong, by comparing it with the coordinators' clocks.
 //!
-//! A node cannot judge its clock alone. But when most of its coordinators agree that it is far off, this clock is the one to correct, and
-//! only this node's health line can say so: the others only see that messages are refused. One message proves little, because a delay on
-//! the way makes its sender's clock look slow. So the disagreement has to last.
+//! A node cannot check its clock alone. But if most coordinators agree that it is far off, this clock is the one to correct, and only this
+//! node's health check can report that: the others just see rejected messages. One message proves little, because a network delay makes its
+//! sender's clock look slow. So the disagreement has to last.
 
 use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -13,18 +13,18 @@ use register::HlcTime;
 
 /// A sender counts for this long after its last message.
 const HEARD_FOR: Duration = Duration::from_secs(5);
-/// How long most senders have to disagree with this node before it blames itself.
+/// How long most senders have to disagree with this node before it reports its own clock as wrong.
 const BLAMED_AFTER: Duration = Duration::from_secs(2);
-/// Most senders kept: far more than there are coordinators. A coordinator that restarts counts as a new sender each time, until
+/// Maximum senders kept: far more than there are coordinators. A coordinator that restarts counts as a new sender each time, until
 /// [`HEARD_FOR`] has passed for the old one.
 const MAX_SENDERS: usize = 256;
 
-/// What is wrong with the node's clock.
+/// A skew of the node's clock that exceeds the limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ClockTrouble {
     /// How far ahead of its coordinators' clocks this node's is, in milliseconds; negative: behind.
     pub ahead_ms: i64,
-    /// What is accepted, in milliseconds.
+    /// The largest accepted skew, in milliseconds.
     pub max_skew_ms: u64,
 }
 
@@ -54,7 +54,7 @@ pub struct ClockWatch {
 struct Inner {
     /// By the incarnation of the coordinator, so that reconnecting does not make it a second sender.
     senders: HashMap<u64, SenderClock>,
-    /// Which side most senders are on, and since when.
+    /// The direction in which most senders' clocks are off, and since when.
     disputed: Option<(Side, Instant)>,
     trouble: Option<ClockTrouble>,
 }
@@ -68,7 +68,7 @@ struct SenderClock {
     judged: bool,
 }
 
-/// Where a sender's clock is, seen from here.
+/// The direction of a sender's skew, relative to this node's clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Side {
     Ahead,
@@ -115,8 +115,8 @@ impl ClockWatch {
         }
     }
 
-    /// The verdict at `now`; call it a few times a second. Silence changes nothing. Only a majority that agrees with this node's clock, or
-    /// a disagreement among the senders, clears the trouble.
+    /// Evaluates the recorded clocks at `now`; call it a few times a second. Without messages the result stays the same. A reported skew is
+    /// cleared only when a majority agrees with this node's clock, or the senders disagree among themselves.
     pub fn judge(&self, now: Instant) -> Option<ClockTrouble> {
         let mut inner = self.lock();
         inner

@@ -84,11 +84,11 @@ pub struct Config {
     #[arg(long, env = "KV_URL", value_name = "URL", help_heading = "Security")]
     pub kv_url: Option<String>,
 
-    /// Who is let in.
+    /// Access control settings.
     #[command(flatten)]
     pub door: DoorArgs,
 
-    /// What every program has.
+    /// Settings common to all programs.
     #[command(flatten)]
     pub common: CommonArgs,
 }

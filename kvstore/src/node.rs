@@ -92,7 +92,7 @@ impl Node {
     /// Merges a sender's clock into the node's.
     ///
     /// # Errors
-    /// When it is too far ahead. The refusal is counted, because many of them mean that one of the clocks is wrong.
+    /// When it is too far ahead. The rejection is counted, because many of them mean that one of the clocks is wrong.
     pub fn observe(&self, sender: HlcTime) -> Result<(), SkewError> {
         self.store.clock().observe(sender).inspect_err(|_| {
             self.skew_refusals.inc();
@@ -110,7 +110,7 @@ impl Node {
         self.ring_refusals.inc();
     }
 
-    /// Largest value taken, in bytes of JSON text.
+    /// Largest value accepted, in bytes of JSON text.
     #[must_use]
     pub fn max_value_bytes(&self) -> usize {
         self.max_value_bytes

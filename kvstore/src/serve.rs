@@ -14,20 +14,20 @@ use crate::http;
 use crate::node::Node;
 use crate::storage::{SALVAGED, Trouble};
 
-/// How often the storage's health line is renewed, disk space is checked, and a failing disk is tried again.
+/// How often the storage's health check is updated, disk space is checked, and a failing disk is tried again.
 const STORAGE_CHECK_EVERY: Duration = Duration::from_millis(250);
 
-/// How long the storage's health line stays good without being renewed.
+/// The storage's health check fails if it is not updated for this long.
 const STORAGE_SILENCE_MAX: Duration = Duration::from_secs(1);
 
-/// How often the clock's health line is renewed.
+/// How often the clock's health check is updated.
 const CLOCK_CHECK_EVERY: Duration = Duration::from_millis(250);
 
-/// How long the clock's health line stays good without being renewed.
+/// The clock's health check fails if it is not updated for this long.
 const CLOCK_SILENCE_MAX: Duration = Duration::from_secs(1);
 
 impl Node {
-    /// Serves until `shutdown`, then finishes the requests under way and closes the database.
+    /// Serves until `shutdown`, then finishes the requests in progress and closes the database.
     pub async fn serve(self, listener: TcpListener, shutdown: Shutdown) {
         let tasks = Tasks::new(shutdown.child());
         self.watch_storage(&tasks);

@@ -96,7 +96,7 @@ async fn what_was_acknowledged_survives_kill_9() {
     }
 }
 
-/// Sends a coordinator's request and returns the answer.
+/// Sends a coordinator's request and returns the response.
 async fn ask<T: DeserializeOwned>(running: &Process, path: &str, message: &impl Serialize) -> T {
     let client = reqwest::Client::builder().no_proxy().timeout(PATIENCE).build();
     let body = postcard::to_stdvec(message).expect("messages can be encoded");

@@ -1,4 +1,4 @@
-//! `POST /kv/batch` on the node's own data. Each operation has its own answer.
+//! `POST /kv/batch` on the node's own data. Each operation has its own response.
 //!
 //! Operations on the same key or lock run in order. The others run concurrently, so that the writer can commit them together.
 
@@ -29,7 +29,7 @@ pub(super) struct Results {
     results: Vec<OpResult>,
 }
 
-/// The status and body that the operation's own route would answer.
+/// The status and body that the operation's own route would return.
 #[derive(Serialize)]
 struct OpResult {
     #[serde(flatten)]
@@ -181,7 +181,7 @@ async fn run(node: &Node, op: Operation, budget: &ResponseBudget) -> OpResult {
             .await
             .map(Body::Unlock),
     };
-    // Neither has changed anything, so its client can retry it alone.
+    // A get or a failed CAS has changed nothing, so the client can retry it alone.
     if let Ok(
         Body::Item(Item { value, .. })
         | Body::Cas(CasAnswer {

@@ -1,5 +1,5 @@
-//! Domain errors are mapped to HTTP answers here and nowhere else. If an operation certainly did not happen, the answer is 409 or 503. If
-//! it may have happened, the answer is 503 with `"outcome":"unknown"`.
+//! Domain errors are mapped to HTTP responses here and nowhere else. If an operation certainly did not happen, the response is 409 or 503.
+//! If it may have happened, the response is 503 with `"outcome":"unknown"`.
 
 use service::http::ApiError;
 
@@ -14,7 +14,7 @@ pub(super) fn broken_rule(rule: &kv_api::ApiRuleError) -> ApiError {
     }
 }
 
-/// The answer to a call that the store did not serve.
+/// Maps a storage error to its HTTP response.
 pub(super) fn not_served(error: &StoreError) -> ApiError {
     match error {
         StoreError::Closed | StoreError::Failed { .. } => ApiError::unavailable(error.to_string()),

@@ -1,7 +1,7 @@
-//! The KV calls on the node's own data, with typed arguments and answers. Routes and batches use them.
+//! The KV calls on the node's own data, with typed arguments and responses. Routes and batches use them.
 //!
 //! Every write goes through the same acceptor as the cluster's requests. So a local write respects promise, floor and fence, with a ballot
-//! of the node's own. Still, it is one replica's opinion only; see the crate's documentation.
+//! of the node's own. Still, it changes only this replica; see the crate's documentation.
 
 use std::hash::Hasher;
 use std::sync::Arc;
@@ -22,10 +22,10 @@ use crate::node::Node;
 use crate::storage::{MAX_PAGE_BYTES, StoreError};
 use crate::storage::{SALVAGED, Store};
 
-/// Most pages that a scan reads to fill its answer. A long run of tombstones ends the scan early; `next` says where to continue.
+/// Maximum pages that a scan reads to fill its response. A long run of tombstones ends the scan early; `next` says where to continue.
 const SCAN_PAGES_MAX: usize = 16;
 
-/// The answer for a key that does not exist.
+/// The response for a key that does not exist.
 pub(super) fn not_found() -> ApiError {
     ApiError::not_found(kv_api::KEY_NOT_FOUND)
 }
@@ -117,7 +117,7 @@ fn ttl_ms(ttl_sec: Option<f64>) -> Result<Option<u64>, ApiError> {
     ttl_ms.map_err(|error| broken_rule(&error))
 }
 
-/// A single node has one copy, and wants no more.
+/// The response to a put, with one copy written out of one.
 fn put_answer(answer: Answer) -> Result<PutAnswer, ApiError> {
     PutAnswer::of_put(answer, 1, 1).map_err(internal)
 }
@@ -142,7 +142,7 @@ fn hash_of(value: &str, fence: Option<u64>) -> u64 {
 }
 
 /// A replica write from outside the cluster: the last write by `_ts` wins. A write older than the stored value changes nothing and is
-/// answered as done (`written` 0), which is what last-write-wins means. Two values with the same timestamp are ordered by their hashes, so
+/// reported as done (`written` 0), which is what last-write-wins means. Two values with the same timestamp are ordered by their hashes, so
 /// that all nodes choose the same one.
 async fn put_replica(
     node: &Node,

@@ -1,4 +1,4 @@
-//! What a node says of itself to operators and probes.
+//! Status and readiness routes, for operators and probes.
 
 use std::sync::Arc;
 
@@ -20,7 +20,7 @@ pub(super) struct Voting {
 }
 
 /// `/ready/voting`: like `/ready`, but only while the node counts for quorums. A rolling restart waits for it before it stops the next
-/// node. No quorum misses a node that has left its ring, so that one is not waited for.
+/// node. A node that has left its ring is in no quorum, so it need not vote.
 pub(super) fn ready_and_voting(node: &Node, tasks: &Tasks) -> (StatusCode, Json<Voting>) {
     let readiness = tasks.readiness();
     let (code, status) = match node.store().progress().standing {
@@ -67,7 +67,7 @@ enum ShownStanding {
     Left,
 }
 
-/// `GET /status`. It does not wait for the writer, so it also answers while the disk hangs.
+/// `GET /status`. It does not wait for the writer, so it also responds while the disk hangs.
 pub(super) async fn status(State(node): State<Arc<Node>>) -> Json<Status> {
     let (store, placement) = (node.store(), node.store().placement());
     let (identity, in_ring) = (store.identity(), placement.place().map(|place| Arc::clone(&place.name)));

@@ -1,4 +1,5 @@
-//! Taking a ring document. [`reconfiguration::adopt`] decides on durable state, and the result is durable before it is answered.
+//! Adoption of a ring document, the versioned list of the cluster's nodes. [`reconfiguration::adopt`] decides on durable state, and the
+//! result is durable before the response.
 //!
 //! The writer does this between two batches. So every change is decided wholly under one document, and all changes under earlier documents
 //! are visible before the new one is.
@@ -19,7 +20,7 @@ use super::sweep_state::Sweep;
 use super::writer::{Writer, not_written};
 
 impl Writer {
-    /// Takes the document if there is one and it is newer, and tells the state afterwards.
+    /// Adopts the document if one is given and it is newer. Returns the resulting state.
     pub(super) fn decide_ring(&mut self, adoption: Option<&Adoption>) -> Result<RingState, StoreError> {
         let before = self.node.status(&self.peers);
         let decision =
@@ -44,14 +45,14 @@ impl Writer {
 
     fn has_proposal(&self) -> bool {
         let key = self.placement.successor_key();
-        // A record that cannot be read may be a proposal. The coordinator then asks the other nodes.
+        // A record that cannot be read may be a proposal. The coordinator then queries the other nodes.
         let read = self.shared.view.read(&key);
         read.map_or(true, |stored| {
             stored.is_some_and(|stored| stored.record.state.is_some())
         })
     }
 
-    /// Stores status and place, and drops the ring's own records, in one transaction. Then shows all of it to readers at once.
+    /// Stores status and placement, and drops the ring's own records, in one transaction. Then publishes all of it to readers at once.
     fn commit_adoption(&mut self, Adopted { status, mut place }: Adopted) -> Result<(), CommitError> {
         // Afterwards table `keys` lists every record, and no replay of the commit log can bring back one that is dropped here or swept.
         self.complete_heap()?;
@@ -79,7 +80,7 @@ impl Writer {
         })?;
         let began_anew = node.incarnation != self.node.incarnation;
         if placement.stale() != self.placement.stale() {
-            // The keys behind the sweep were judged by fewer partitions.
+            // The sweep restarts, because it checked the keys so far against fewer stale partitions.
             self.sweep = Sweep::default();
         }
         (self.node, self.peers, self.placement) = (node, status.peers, Arc::clone(&placement));
@@ -100,8 +101,9 @@ impl Writer {
         Ok(())
     }
 
-    /// A floor may lie beyond the skew bound for a moment, and so may a `bar` from a node that resumed above one. Merging that would make
-    /// coordinators reject this node's clock. It is left out then: both refuse ballots by themselves, whatever the clock says.
+    /// A floor may lie beyond the skew bound for a moment, and so may the document's minimum ballot (`bar`) from a node that resumed above
+    /// one. Merging that would make coordinators reject this node's clock. It is left out then: both reject ballots by themselves, whatever
+    /// the clock says.
     fn merge_clocks(&self) {
         let rules = self.placement.rules();
         for time in [rules.bar.time, rules.floor.time] {

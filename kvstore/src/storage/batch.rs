@@ -1,4 +1,4 @@
-//! The decisions of one batch of requests, on top of the committed state.
+//! Runs the Paxos acceptor on one batch of requests, in memory, on top of the committed state. The writer then commits the changes.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -19,8 +19,8 @@ use super::view::{Damaged, View};
 
 use crate::clock::NodeClock;
 
-/// Most ballots that a local change may draw. A refusal names the ballot that stands in the way, and the next one is drawn above it. Only
-/// the writer changes records, so the second try cannot fail for a new reason; the third is a reserve.
+/// Maximum ballots that a local change may draw. A rejection names the conflicting ballot, and the next one is drawn above it. Only the
+/// writer changes records, so the second try cannot fail for a new reason; the third is a safety margin.
 const MAX_LOCAL_TRIES: usize = 3;
 
 /// The changes made by a batch.
@@ -28,7 +28,7 @@ pub(crate) struct Changes {
     /// Records after the batch, sorted by key.
     pub(crate) slots: Vec<(Key, KeyChange)>,
     /// The accepted states for the feed, in order. A state that the same batch replaced is included, because it may have been chosen.
-    /// Copies are no news, and the ring's own keys are not for watchers.
+    /// Copies from other replicas are not updates, so they are left out, as are the ring's own keys.
     pub(crate) accepted: Vec<(Key, Arc<Stored>)>,
 }
 

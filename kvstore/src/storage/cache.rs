@@ -25,9 +25,9 @@ pub(crate) const ENTRY_OVERHEAD_BYTES: usize = 128;
 /// Limits of the cache. A zero in either field turns the cache off.
 #[derive(Debug, Clone, Copy)]
 pub struct CacheLimits {
-    /// Most records kept.
+    /// Maximum records kept.
     pub items: usize,
-    /// Most bytes kept, keys and bookkeeping included.
+    /// Maximum bytes kept, keys and bookkeeping included.
     pub bytes: usize,
 }
 
@@ -36,13 +36,13 @@ const DOORKEEPER_MARKS: usize = if cfg!(test) { 8 } else { 16_384 };
 
 /// A record is idle once it has not been used during a whole period of at least this length.
 const PERIOD: Duration = Duration::from_secs(120);
-/// Most idle records evicted at a time, because readers wait meanwhile.
+/// Maximum idle records evicted at a time, because readers wait meanwhile.
 const MAX_IDLE_EVICTIONS: usize = 64;
 
 #[derive(Debug)]
 struct Entry {
     stored: Arc<Stored>,
-    /// The period of its last use. Reading the clock would cost more than the look-up.
+    /// The period of its last use. Reading the clock would cost more than the lookup.
     used_in: u64,
 }
 
@@ -54,7 +54,7 @@ pub(crate) struct Cache {
     period_began: Instant,
     bytes: usize,
     limits: CacheLimits,
-    /// Recently read keys. One part of a key's hash selects the place, the rest is stored there. A new key overwrites the old one.
+    /// Recently read keys. One part of a key's hash selects the slot, the rest is stored there. A new key overwrites the old one.
     doorkeeper: Box<[u16]>,
 }
 

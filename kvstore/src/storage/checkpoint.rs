@@ -32,15 +32,16 @@ const FRAMES: u32 = 1_000;
 const QUIET_FRAMES: u32 = 4 * FRAMES;
 /// A node is quiet if it takes longer than this to write [`FRAMES`].
 const QUIET_AFTER: Duration = Duration::from_secs(30);
-/// Most remaining frames that the writer copies itself. If there are more, the thread makes another round.
+/// Maximum remaining frames that the writer copies itself. If there are more, the thread makes another round.
 const LITTLE_FRAMES: u32 = 200;
-/// Most rounds of the thread for one checkpoint. If the writer is faster than the thread, the writer copies the rest, however much that is.
+/// Maximum rounds of the thread for one checkpoint. If the writer is faster than the thread, the writer copies the rest, however much that
+/// is.
 const ROUNDS: u32 = 4;
 /// While disk space is tight: the length from which the writer makes a checkpoint, and the size that the log's file is cut to.
 const TIGHT_FRAMES: u32 = 64;
 const TIGHT_FILE_BYTES: i64 = 512 * 1024;
 
-/// The writer's side.
+/// The writer's handle for scheduling checkpoints.
 #[derive(Debug)]
 pub(crate) struct Checkpoints {
     /// Length of the log after the last commit, in frames.
@@ -49,9 +50,9 @@ pub(crate) struct Checkpoints {
     due_at: u32,
     /// When the log last started again.
     began: Instant,
-    /// Length of the log when the writer last looked at it.
+    /// Length of the log when the writer last checked it.
     seen: u32,
-    /// The round that the thread was asked for.
+    /// The round that the thread is working on.
     round: Option<Round>,
     /// While space is tight: the usual limit on the size of the log's file.
     usual_file_bytes: Option<i64>,
@@ -59,7 +60,7 @@ pub(crate) struct Checkpoints {
     work: Work,
 }
 
-/// What the thread and the writer both need for a checkpoint.
+/// The checkpoint operation, shared by the thread and the writer.
 #[derive(Debug, Clone)]
 struct Work {
     /// A sync failed.
@@ -161,7 +162,7 @@ impl Checkpoints {
         }
     }
 
-    /// Like [`Self::look`], but while space is tight the writer makes early checkpoints itself, if necessary out of the reserve.
+    /// Like [`Self::poll`], but while space is tight the writer makes early checkpoints itself, if necessary out of the reserve.
     pub(crate) fn look_within(&mut self, writer: &Connection, space: &mut Space) {
         if let Err(error) = self.limit_file(writer, space.is_tight()) {
             tracing::warn!(%error, "cannot limit the size of the write-ahead log");
@@ -190,7 +191,7 @@ impl Checkpoints {
         Ok(())
     }
 
-    /// Ends the thread. A checkpoint under way is finished first.
+    /// Ends the thread. A checkpoint in progress is finished first.
     pub(crate) fn end(&mut self) {
         if let Some(Thread { ask, handle, .. }) = self.thread.take() {
             drop(ask);

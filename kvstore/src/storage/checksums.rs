@@ -31,7 +31,7 @@ impl Table {
         }
     }
 
-    /// Changes the table in the open transaction. It is verified first, or the new checksum would vouch for older damage.
+    /// Changes the table in the open transaction. It is verified first, or the new checksum would hide older damage.
     pub(crate) fn change<T>(
         self,
         connection: &Connection,
@@ -91,7 +91,7 @@ pub(crate) fn at_position(position: u64, bytes: &[u8]) -> [u8; 4] {
 pub(crate) struct KeySum(pub(crate) u64);
 
 impl KeySum {
-    /// That of one key, in its text form.
+    /// The checksum of one key, given in its text form.
     pub(crate) fn of(key: &str) -> Self {
         Self(stable_hash(key.as_bytes()))
     }

@@ -1,4 +1,4 @@
-//! Errors of requests that the store did not serve.
+//! The store's errors, and the classification of I/O and SQLite errors.
 
 use std::{fmt, io};
 
@@ -69,16 +69,16 @@ pub enum StoreError {
     /// Nothing was changed; trying again may help.
     #[error("{reason}")]
     Failed {
-        /// What happened.
+        /// The cause.
         reason: String,
     },
     /// It may or may not have taken effect.
     #[error("{reason}")]
     Unknown {
-        /// What happened.
+        /// The cause.
         reason: String,
     },
-    /// A ballot or clock in the way lies too far in the future. Nothing was changed.
+    /// A conflicting ballot or clock lies too far in the future. Nothing was changed.
     #[error(transparent)]
     Skew(#[from] SkewError),
     /// The sender belongs to another ring. Nothing was changed.
@@ -97,7 +97,7 @@ pub enum StoreError {
 pub struct RingError {
     /// The node's ring.
     pub own: Epoch,
-    /// The sender's.
+    /// The sender's ring.
     pub sender: Epoch,
     /// The number of the node's ring document, if it stores one.
     pub document: Option<u64>,

@@ -1,9 +1,9 @@
-//! The feed: recent changes in commit order, for watchers.
+//! The change feed: recent changes in commit order, for watchers.
 //!
 //! It is kept in memory only. After a restart it starts at the commit found in the database. A watcher that asks for earlier changes learns
 //! that they are lost. The same happens to a watcher that falls behind by more than the feed holds.
 //!
-//! Watchers take a change within milliseconds. Older changes serve only those that reconnect, and are kept compressed.
+//! Watchers fetch a change within milliseconds. Older changes serve only those that reconnect, and are kept compressed.
 
 mod block;
 
@@ -18,23 +18,24 @@ use tokio::sync::{Semaphore, SemaphorePermit, watch};
 use self::block::Block;
 use super::rows::Stored;
 
-/// Most changes kept: some ten seconds of full load, enough for a watcher to restart.
+/// Maximum changes kept: some ten seconds of full load, enough for a watcher to restart.
 pub(crate) const MAX_FEED_CHANGES: usize = 65_536;
-/// Most bytes kept, before compression.
+/// Maximum bytes kept, before compression.
 pub(crate) const MAX_FEED_BYTES: usize = 32 * 1024 * 1024;
 /// Changes older than this are kept only within [`OLD_FEED_BYTES`]. Otherwise a lightly loaded node would grow for hours.
 const RECENT_FOR: Duration = Duration::from_secs(300);
 /// Bytes kept whatever their age, before compression, so that a watcher of a quiet cluster can resume much later.
 const OLD_FEED_BYTES: usize = 4 * 1024 * 1024;
-/// An answer ends early once its states exceed this many bytes.
+/// A response ends early once its states exceed this many bytes.
 const MAX_ANSWER_BYTES: usize = 4 * 1024 * 1024;
-/// Most watchers that may wait for a change at once. Every commit wakes all of them.
+/// Maximum watchers that may wait for a change at once. Every commit wakes all of them.
 pub(crate) const MAX_WAITING: usize = 64;
 /// Bytes an entry takes beside key and record.
 const ENTRY_OVERHEAD_BYTES: usize = 48;
 /// Changes are compressed after one to two of these periods. Under the heaviest load they leave the feed sooner, and cost the writer nothing.
 const PLAIN_FOR: Duration = Duration::from_secs(2);
-/// A block ends once its changes weigh this much. An append compresses one block at most, which bounds how long it holds up the writer.
+/// A block ends once its changes have this many bytes. An append compresses one block at most, which bounds how long it holds up the
+/// writer.
 const BLOCK_BYTES: usize = 128 * 1024;
 
 /// A range of consecutive changes.
@@ -42,7 +43,7 @@ const BLOCK_BYTES: usize = 128 * 1024;
 pub struct FeedPage {
     /// The node's incarnation. Commit numbers are only comparable within one.
     pub incarnation: u64,
-    /// The last commit covered: every change up to it is in this answer or an earlier one.
+    /// The last commit covered: every change up to it is in this response or an earlier one.
     pub commit: u64,
     /// Changes after the requested commit are missing, because the feed no longer has them or never had them.
     pub lost: bool,
@@ -65,7 +66,7 @@ struct Ring {
     blocks: VecDeque<Block>,
     /// The changes after those.
     entries: VecDeque<(Key, Arc<Stored>)>,
-    /// Of blocks and entries together.
+    /// The totals of blocks and entries together.
     changes: usize,
     bytes: usize,
     /// Changes up to this commit are old enough for a block.
@@ -203,7 +204,7 @@ impl Feed {
         self.moved.send_modify(|_| ());
     }
 
-    /// What was accepted after `after_commit` of this incarnation, at most `limit` changes.
+    /// At most `limit` changes that were accepted after `after_commit` of this incarnation.
     pub(crate) fn page_after(&self, incarnation: u64, after_commit: u64, limit: usize) -> FeedPage {
         let ring = self.lock();
         let lost = incarnation != ring.incarnation || after_commit < ring.complete_after || after_commit > ring.commit;
@@ -249,7 +250,7 @@ impl Feed {
         self.moved.subscribe()
     }
 
-    /// Makes all watchers look again, though nothing was appended.
+    /// Wakes all watchers, although nothing was appended.
     pub(crate) fn wake(&self) {
         self.moved.send_modify(|_| ());
     }
@@ -304,7 +305,7 @@ mod tests {
     }
 
     proptest! {
-        /// For every sequence of appends and every limit: a watcher that resumes where the last answer ended gets every change once and in
+        /// For every sequence of appends and every limit: a watcher that resumes where the last response ended gets every change once and in
         /// order, or learns that some are lost.
         #[test]
         fn nothing_is_missed_without_saying_so(

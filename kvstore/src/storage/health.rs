@@ -1,4 +1,4 @@
-//! Whether commits work, for `/ready`.
+//! Disk health for `/ready`: tracks whether commits succeed, fail or hang.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -16,7 +16,7 @@ pub(crate) struct Health(Mutex<Inner>);
 struct Inner {
     /// Why the last commit failed, or why the next one would.
     failure: Option<String>,
-    /// When the commit under way began.
+    /// When the commit in progress began.
     committing_since: Option<Instant>,
 }
 
@@ -29,14 +29,14 @@ impl Inner {
     }
 }
 
-/// What is wrong with the disk.
+/// A disk fault.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Trouble {
     /// The last commit failed for this reason, or something that commits depend on did. Another commit may succeed:
     /// [`super::Store::probe`].
     #[error("{0}")]
     Failing(String),
-    /// A commit has been under way for this long. There is nothing to do but wait.
+    /// A commit has been in progress for this long. There is nothing to do but wait.
     #[error("a commit has been running for {0:?}")]
     Hanging(Duration),
 }
@@ -85,13 +85,13 @@ impl Health {
         self.lock().fail(reason);
     }
 
-    /// Called after a panic: no commit is under way.
+    /// Called after a panic: no commit is in progress.
     pub(crate) fn reset(&self) {
         self.lock().committing_since = None;
     }
 
     fn lock(&self) -> MutexGuard<'_, Inner> {
-        // The two fields are valid at every point.
+        // The two fields are always valid, so poisoning is harmless.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -1,4 +1,4 @@
-//! The writer's jobs and their answers.
+//! The jobs in the writer's queue, and their responses.
 
 use std::sync::Weak;
 
@@ -15,16 +15,16 @@ use super::error::StoreError;
 use super::heap::Segment;
 use super::placement::RingState;
 
-/// Who sent a request.
+/// The sender of a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Origin {
-    /// A coordinator under this epoch. The answer depends on the node's standing.
+    /// A coordinator under this epoch. The response depends on the node's standing.
     Coordinator(Epoch),
     /// This node's own KV API. It always works, because it acts on one replica, outside the cluster's guarantee.
     Local,
 }
 
-/// Each segment with its length. They do not keep the space of a deleted file for the whole pass.
+/// Each segment with its length. The references are weak, so that a file deleted during the pass frees its space.
 pub(crate) type SegmentsToScrub = Vec<(Weak<Segment>, u64)>;
 
 /// A job for the writer.
@@ -49,12 +49,12 @@ pub(crate) enum Job {
         epoch: Epoch,
         answer: oneshot::Sender<Result<(bool, NodeStatus), StoreError>>,
     },
-    /// Take a ring document, if one is given, and tell the state of the ring.
+    /// Adopt a ring document, if one is given, and return the state of the ring.
     Ring {
         adoption: Option<Box<Adoption>>,
         answer: oneshot::Sender<Result<RingState, StoreError>>,
     },
-    /// Store the node's identity, and tell whether the assignment fits.
+    /// Store the node's identity, and return whether the assignment fits.
     Identity {
         assignment: Assignment,
         answer: oneshot::Sender<Result<bool, StoreError>>,
@@ -69,7 +69,7 @@ pub(crate) enum Job {
     Scrub {
         answer: oneshot::Sender<Result<SegmentsToScrub, StoreError>>,
     },
-    /// Do one step of the sweep, and tell whether partitions are still stale.
+    /// Do one step of the sweep, and return whether partitions are still stale.
     Sweep {
         answer: oneshot::Sender<Result<bool, StoreError>>,
     },
@@ -77,7 +77,7 @@ pub(crate) enum Job {
     Probe {
         answer: oneshot::Sender<Result<(), StoreError>>,
     },
-    /// Measure the disk, mend damage, and reclaim garbage if space is tight.
+    /// Measure the disk, repair damage, and reclaim garbage if space is tight.
     CheckSpace,
     /// Take no further jobs, finish the queue, and end.
     Stop,
@@ -95,7 +95,7 @@ pub(crate) enum Job {
 }
 
 impl Job {
-    /// Answers that nothing was done, because nothing can be written.
+    /// Fails the job without running it, because nothing can be written.
     pub(super) fn refuse(self) {
         let error = || StoreError::Failed {
             reason: "the disk has failed, and its data has not been reloaded yet".to_owned(),
@@ -124,13 +124,13 @@ impl Job {
     }
 }
 
-/// Why a commit did not happen.
+/// A failed commit.
 pub(super) enum CommitError {
     /// Nothing was changed, for certain.
     Nothing(String),
     /// The same, because the disk is full.
     NoSpace(String),
-    /// The changes may turn up after a crash.
+    /// The changes may still take effect after a crash.
     Unknown(String),
 }
 
@@ -150,23 +150,23 @@ impl From<CommitError> for StoreError {
     }
 }
 
-/// An answer that is held back until the commit.
+/// A response that is held back until the commit.
 pub(super) enum PendingReply {
     Decide(Vec<Reply>, oneshot::Sender<Result<Vec<Reply>, StoreError>>),
     Change(Result<Answer, StoreError>, oneshot::Sender<Result<Answer, StoreError>>),
 }
 
 impl PendingReply {
-    /// Sends the answer after a successful commit.
+    /// Sends the response after a successful commit.
     pub(super) fn send(self) {
-        // A receiver that has gone away does not want its answer. The change stands all the same.
+        // A receiver that has gone away does not want its response. The change stands all the same.
         match self {
             Self::Decide(replies, answer) => drop(answer.send(Ok(replies))),
             Self::Change(result, answer) => drop(answer.send(result)),
         }
     }
 
-    /// Answers after a failed commit.
+    /// Sends the error after a failed commit.
     pub(super) fn fail(self, error: &CommitError) {
         match (self, error) {
             (Self::Decide(replies, answer), CommitError::Nothing(reason) | CommitError::NoSpace(reason)) => {

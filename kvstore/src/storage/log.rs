@@ -48,7 +48,7 @@ const MAX_ENTRY_BYTES: usize = MAX_ENTRY_SLOTS as usize * PAYLOAD_BYTES;
 /// would otherwise write once for each record.
 const LAST_SHARE: usize = if cfg!(test) { 2 } else { 256 };
 
-/// What a commit has to do for the previous generation.
+/// The part of the previous generation that a commit has to apply.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Pace {
     /// Records to apply before the commit. If `begins` is set, these are all that remain.
@@ -100,8 +100,8 @@ impl CommitLog {
         Ok((slots <= MAX_ENTRY_SLOTS).then_some(slots))
     }
 
-    /// What a commit of `slots` slots has to do first. `fresh` is the position where the current generation began; `left` is the number of
-    /// records of the previous generation that are still to be applied.
+    /// The work that must precede a commit of `slots` slots. `fresh` is the position where the current generation began; `left` is the
+    /// number of records of the previous generation that are still to be applied.
     pub(crate) fn pace(&self, fresh: u64, left: usize, slots: u64) -> Pace {
         let room = GENERATION_SLOTS.saturating_sub(self.next - fresh);
         if slots > room {

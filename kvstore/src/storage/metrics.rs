@@ -22,7 +22,7 @@ pub struct StoreMetrics {
     pub(crate) batch_requests: Histogram,
     pub(crate) commit_seconds: Histogram,
     pub(crate) checkpoint_seconds: Histogram,
-    /// Reads answered from memory.
+    /// Reads served from memory.
     pub cache_hits: Counter,
     /// Reads of records that were not in the cache.
     pub cache_misses: Counter,

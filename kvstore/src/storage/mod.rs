@@ -1,13 +1,14 @@
-//! The durable state of a node: the records of keys, the node's floor, and its numbers.
+//! The durable state of a node: the records of keys, the node's floor (an upper bound on the ballots of dropped records), and its counters.
 //!
 //! The store guarantees:
-//! - A change is answered only after the fsync that covers it. SQLite runs in WAL mode with `synchronous=FULL`. A single writer thread
+//! - A change is acknowledged only after the fsync that covers it. SQLite runs in WAL mode with `synchronous=FULL`. A single writer thread
 //!   commits all queued requests in one transaction (group commit).
-//! - A change is atomic. If the disk is full or fails, the batch is answered with `Failed`, nothing has changed, and the node continues.
+//! - A change is atomic. If the disk is full or fails, the batch's requests get `Failed`, nothing has changed, and the node continues.
 //! - Readers see committed records only, and never an older record after a newer one.
-//! - After a restart, clean or not, everything that was answered is there: records, promises, floor, incarnation, commit number, standing,
-//!   ring document and peers. The node's clock resumes above every ballot it knows.
-//! - A coordinator gets answers according to the node's standing, and never a record of one moment together with the standing of another.
+//! - After a restart, clean or not, everything that was acknowledged is there: records, promises, floor, incarnation, commit number,
+//!   standing, ring document and peers. The node's clock resumes above every ballot it knows.
+//! - A coordinator gets responses according to the node's standing (whether it may vote), and never a record of one moment together with
+//!   the standing of another.
 //! - A record that the disk has damaged is never returned, and its key is never reported absent or older.
 //! - A request is decided under the ring document that it was sent under, or not at all.
 //!
@@ -24,7 +25,7 @@
 //! - `identity`: the node's name and cluster.
 //! - `placement`: the node's ring document. `adoption`: taking a newer one. `sweep`: dropping the records of stale partitions.
 //! - `space`, `reserve`: what a full disk still accepts. `reclaim`: freeing space there. `overtaken`: keeps lists from starving.
-//! - `tree`: the hash tree. `feed`: recent changes. `expiry`: the values that have expired.
+//! - `tree`: the Merkle tree. `feed`: recent changes. `expiry`: the values that have expired.
 
 mod adoption;
 mod batch;
@@ -115,17 +116,17 @@ use writer::Writer;
 /// Jobs that may wait for the writer. Further jobs wait at their senders.
 const QUEUE_JOBS: usize = 1_024;
 
-/// How long a job waits for a place in the queue. If it gets none, nothing was changed.
+/// How long a job waits for room in the queue. If it gets none, nothing was changed.
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How long the sender of a queued job waits for its answer. After that the outcome is unknown.
+/// How long the sender of a queued job waits for its response. After that the outcome is unknown.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Why a salvaged node serves nothing.
+/// The error message of a salvaged node.
 pub(crate) const SALVAGED: &str = "this node's database was damaged, so it counts as a lost disk until the other nodes refill it; \
     without other copies, save its records with `dronedispatch backup --from-nodes`";
 
-/// How a store is opened.
+/// Options for opening a store.
 #[derive(Clone)]
 pub struct StoreOptions {
     /// Limits of the cache.
@@ -287,7 +288,7 @@ impl Store {
         &self.clock
     }
 
-    /// The node's numbers as of the last commit.
+    /// The node's commit number, floor and membership state as of the last commit.
     #[must_use]
     pub fn progress(&self) -> Progress {
         self.view.progress()
@@ -305,7 +306,7 @@ impl Store {
         self.view.unapplied().node.records
     }
 
-    /// What is wrong with the disk. `None` if the last commit succeeded and none hangs.
+    /// The current disk fault. `None` if the last commit succeeded and none hangs.
     #[must_use]
     pub fn trouble(&self) -> Option<Trouble> {
         self.health.trouble()
@@ -317,17 +318,17 @@ impl Store {
         *self.disk.borrow()
     }
 
-    /// Makes the writer measure the disk, mend damage, and reclaim garbage if space is tight. Does not wait for it.
+    /// Makes the writer measure the disk, repair damage, and reclaim garbage if space is tight. Does not wait for it.
     pub(crate) fn check_space(&self) {
         // A writer with a full queue measures the disk before each batch anyway.
         let _ = self.jobs.try_send(Job::CheckSpace);
     }
 
-    /// Decides a coordinator's requests in order, according to the node's standing, and answers once the changes are durable. `Read` is
+    /// Decides a coordinator's requests in order, according to the node's standing, and returns once the changes are durable. `Read` is
     /// allowed here, but [`Self::answer`] does not wait for the writer.
     ///
     /// # Errors
-    /// [`StoreError::Closed`]; [`StoreError::Ring`] if the node is not under the sender's document when their turn comes; or
+    /// [`StoreError::Closed`]; [`StoreError::Ring`] if the node has another ring document than the sender when the writer reaches them; or
     /// [`StoreError::Unknown`] if the requests may have taken effect. Otherwise a request that was not stored is a [`Reply::Failed`].
     pub async fn decide(&self, sender: Epoch, requests: Vec<(Key, Request)>) -> Result<Vec<Reply>, StoreError> {
         self.decide_for(Origin::Coordinator(sender), requests).await
@@ -375,10 +376,10 @@ impl Store {
         self.ask(|answer| Job::Node { request, epoch, answer }).await
     }
 
-    /// Takes a ring document if one is given and it is newer, durably. Returns the state afterwards.
+    /// Adopts a ring document if one is given and it is newer, durably. Returns the state afterwards.
     ///
     /// # Errors
-    /// [`StoreError::Unknown`] if the document may have been taken. After any other error nothing was changed.
+    /// [`StoreError::Unknown`] if the document may have been adopted. After any other error nothing was changed.
     pub async fn ring(&self, adoption: Option<Adoption>) -> Result<RingState, StoreError> {
         let adoption = adoption.map(Box::new);
         self.ask(|answer| Job::Ring { adoption, answer }).await
@@ -426,7 +427,7 @@ impl Store {
         self.ask(|answer| Job::Probe { answer }).await
     }
 
-    /// Finishes what is queued, ends the writer and closes the database. Calls after this are refused.
+    /// Finishes what is queued, ends the writer and closes the database. Calls after this are rejected.
     pub async fn close(&self) {
         // Fails only if the writer has already ended.
         let _ = self.jobs.send(Job::Stop).await;

@@ -1,6 +1,7 @@
-//! Coordinators' requests about the node itself. They are decided on durable state, and the result is durable before it is answered.
+//! Membership requests from coordinators, such as admitting or refilling this node. They are decided on durable state, and the result is
+//! durable before the response.
 //!
-//! They take no commit number. Coordinators remember commit numbers, so a request that reports what is remembered must not change them.
+//! They take no commit number: peers store each other's commit numbers, so storing one must not produce a new one.
 
 use register::membership::{self, DropRecords, NodeRequest, NodeStatus};
 use register::repair::merkle::MerkleTree;
@@ -14,7 +15,7 @@ use super::node_row;
 use super::rows::{self, Stored};
 use super::writer::{Writer, not_written};
 
-/// Most nodes remembered: far more than a cluster has.
+/// Maximum nodes remembered: far more than a cluster has.
 pub const MAX_PEERS: usize = 256;
 
 /// Records examined per query of table `keys`. Some of them are then deleted from the table.
@@ -26,7 +27,7 @@ struct Dropped {
     records: u64,
     hints: u64,
     key_sum: KeySum,
-    /// The hash tree without these records.
+    /// The Merkle tree without these records.
     tree: Option<MerkleTree>,
 }
 
@@ -39,7 +40,7 @@ impl Writer {
     ) -> Result<(bool, NodeStatus), StoreError> {
         let before = self.node.status(&self.peers);
         self.placement.compare(before.epoch, epoch)?;
-        // No node may remember it, if all were damaged. It must not pass for new and report every key absent.
+        // If all nodes were damaged, no peer remembers this one. It must not be admitted as new and report every key absent.
         if self.node.is_salvaged && matches!(request, NodeRequest::Admit { .. }) {
             return Ok((false, before));
         }
@@ -66,7 +67,7 @@ impl Writer {
         Ok((decision.done, after))
     }
 
-    /// Changes the node's status to `after` and drops records in one transaction, then shows the result to readers.
+    /// Changes the node's status to `after` and drops records in one transaction, then publishes the result to readers.
     fn commit_node(&mut self, after: &NodeStatus, drop: DropRecords) -> Result<(), CommitError> {
         if drop != DropRecords::None {
             // All records have to be in the heap, so that one pass over table `keys` finds them.
@@ -197,7 +198,7 @@ pub(super) fn check_peers(status: &NodeStatus) -> Result<(), StoreError> {
     Ok(())
 }
 
-/// Whether coordinators count the answers of a node with this standing.
+/// Whether coordinators count the responses of a node with this standing.
 pub(super) fn counts(standing: Standing) -> bool {
     match standing {
         Standing::Voting | Standing::Filling { .. } => true,

@@ -1,4 +1,4 @@
-//! The node's own state: one row of numbers, and the peers it remembers.
+//! The node's own durable state: tables `node` (a single row) and `peers`.
 
 use std::sync::Arc;
 
@@ -37,7 +37,8 @@ pub(crate) struct NodeRow {
     pub(crate) log_start: u64,
     /// The first position whose records are certainly missing in the heap.
     pub(crate) log_fresh: u64,
-    /// Incremented by every commit after which the heap may hold records that are newer than a reader's copy of the unapplied ones.
+    /// The heap's version, in column `turn`. Incremented by every commit after which the heap may hold records that are newer than a
+    /// reader's copy of the unapplied ones.
     pub(crate) turn: u64,
     /// The checksum of the keys that have a record.
     pub(crate) key_sum: KeySum,
@@ -116,7 +117,7 @@ impl NodeRow {
         self.is_salvaged &= status.standing != Standing::Voting;
     }
 
-    /// Notes that these records are dropped.
+    /// Subtracts dropped records from the counts and the key checksum.
     pub(crate) fn count_out(&mut self, dropped: &[ListedRow]) {
         let hints = dropped.iter().filter(|row| row.is_hint).count();
         self.records = self.records.saturating_sub(dropped.len() as u64);
@@ -126,7 +127,7 @@ impl NodeRow {
         }
     }
 
-    /// Notes that the heap has every record: the log is empty and continues at this position.
+    /// Records that the heap has every record: the log is empty and continues at this position.
     pub(crate) fn heap_is_complete(&mut self, next: u64) {
         (self.log_start, self.log_fresh) = (next, next);
         self.turn += 1;

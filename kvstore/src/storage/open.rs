@@ -1,6 +1,6 @@
-//! Opening the database file, and the reasons to refuse it.
+//! Opening the database file, and the reasons to reject it.
 //!
-//! These are refused, with the path and what to do: a missing or unwritable directory, a file that another process uses, a file that is no
+//! These are rejected, with the path and what to do: a missing or unwritable directory, a file that another process uses, a file that is no
 //! SQLite database or is damaged, another program's database, and a database written by a newer version. Nothing is written to a file
 //! before these checks are done.
 
@@ -35,7 +35,7 @@ use super::space;
 pub use error::OpenError;
 
 /// How long the integrity check at start may take. It covers only part of a large database. The start also reads the keys and ballots of
-/// all records to build the hash tree. The scrub checks the rest.
+/// all records to build the Merkle tree. The scrub checks the rest.
 const CHECK_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Prepared statements cached per connection: more than there are.
@@ -153,7 +153,7 @@ pub(crate) fn load(
     let transaction = Transaction::new_unchecked(connection, TransactionBehavior::Immediate)?;
     Table::ALL.iter().try_for_each(|table| table.verify(&transaction))?;
     let before = NodeRow::read(&transaction)?;
-    // Before the heap deletes what follows its last mark: if the log is broken, a rescue finds records there.
+    // Before the heap deletes what follows its last heap checkpoint: if the log is broken, a salvage finds records there.
     let logged = replay::read(&transaction)?;
     let mut found = Heap::open(path, &transaction, fingerprints, is_read)?;
     let mut node = logged.node;
@@ -215,8 +215,8 @@ fn name_damaged_keys(
     }
 }
 
-/// Commits a change of the clock mark and nothing else. This commit always writes to the log. So afterwards no earlier failed commit can
-/// take effect.
+/// Commits a change of the clock's high-water mark and nothing else. This commit always writes to the log. So afterwards no earlier failed
+/// commit can take effect.
 pub(crate) fn fence(connection: &Connection) -> rusqlite::Result<()> {
     let transaction = Transaction::new_unchecked(connection, TransactionBehavior::Immediate)?;
     let mut node = NodeRow::read(&transaction)?;
@@ -314,7 +314,7 @@ pub fn is_database(path: &Path) -> Result<bool, OpenError> {
     }
 }
 
-/// What the first bytes of a file reveal.
+/// The kind of a file, according to its first bytes.
 #[derive(Debug, PartialEq, Eq)]
 enum Header {
     /// A kvstore's database.
@@ -328,7 +328,7 @@ enum Header {
 /// Reads the first bytes directly, so that SQLite does not touch a file that is not its own.
 fn look_at_header(path: &Path) -> Result<Header, OpenError> {
     const MAGIC: &[u8] = b"SQLite format 3\0";
-    /// Where `PRAGMA application_id` is: <https://www.sqlite.org/fileformat2.html#application_id>
+    /// The offset of `PRAGMA application_id`: <https://www.sqlite.org/fileformat2.html#application_id>
     const APPLICATION_ID_AT: usize = 68;
     let foreign = |what: &str| {
         Err(OpenError::Foreign {
@@ -362,7 +362,7 @@ fn look_at_header(path: &Path) -> Result<Header, OpenError> {
     Ok(if is_ours { Header::Ours } else { Header::Unknown })
 }
 
-/// What a usable database holds.
+/// The content of a usable database.
 #[derive(Debug, PartialEq, Eq)]
 enum Content {
     Nothing,
@@ -371,7 +371,7 @@ enum Content {
     CurrentSchema,
 }
 
-/// Tells an empty database from a kvstore's. Refuses anything else.
+/// Distinguishes an empty database from a kvstore's. Rejects anything else.
 fn recognise(
     connection: &Connection,
     path: &Path,

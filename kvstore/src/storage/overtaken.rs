@@ -1,5 +1,5 @@
-//! Keeps lists from starving. A commit that goes directly into the heap makes the lists under way start again, and on a nearly full disk
-//! every commit does.
+//! Prevents starvation of list reads. A commit that goes directly into the heap invalidates their snapshots, so they retry. On a nearly
+//! full disk every commit does that, so the writer briefly waits for them.
 
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -7,14 +7,14 @@ use std::time::Duration;
 /// The longest time that one commit waits for lists.
 const MAX_WAIT: Duration = Duration::from_millis(50);
 
-/// Counts the lists that a commit has overtaken, and that are being read again.
+/// Counts the list reads that are retrying because a commit invalidated their snapshot.
 #[derive(Debug, Default)]
 pub(crate) struct OvertakenLists {
     count: Mutex<usize>,
     ended: Condvar,
 }
 
-/// One such list, until this is dropped.
+/// A guard that counts one such read until it is dropped.
 pub(crate) struct OvertakenList<'a>(&'a OvertakenLists);
 
 impl OvertakenLists {
@@ -29,7 +29,7 @@ impl OvertakenLists {
     }
 
     fn lock(&self) -> MutexGuard<'_, usize> {
-        // A single number is valid at every point.
+        // A single number is always valid, so poisoning is harmless.
         self.count.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -25,10 +25,10 @@ use super::rows::{self, DAMAGED, Stored, unsigned};
 use super::view::View;
 use key_range::KeyRange;
 
-/// A page ends early once its values exceed this many bytes, so that no answer grows without bound.
+/// A page ends early once its values exceed this many bytes, so that no response grows without bound.
 pub const MAX_PAGE_BYTES: usize = 4 * 1024 * 1024;
 
-/// Keys per look-up in the heap's index.
+/// Keys per lookup in the heap's index.
 const LOOKED_UP_KEYS: usize = if cfg!(test) { 2 } else { 256 };
 
 /// Keys that a walk visits in one snapshot, whether it selects them or not. This takes a few milliseconds.
@@ -91,7 +91,7 @@ pub(crate) struct RecordSnapshot<'a> {
     view: &'a View,
     /// The records that the heap did not have shortly before that transaction began.
     unapplied: Arc<Unapplied>,
-    /// The node's place at the moment of `unapplied`.
+    /// The node's placement at the moment of `unapplied`.
     placement: Arc<Placement>,
 }
 
@@ -107,12 +107,12 @@ enum Order {
 #[derive(Clone, Copy)]
 struct ListedKey<'a> {
     key: &'a str,
-    /// Its commit number and the end of its value; only set in lists by commit.
+    /// Its commit number and the expiry of its value; only set in lists by commit.
     commit: u64,
     ends_at_ms: Option<u64>,
 }
 
-/// What to do with a key.
+/// A filter's decision on a key.
 enum Pick {
     Take,
     Pass,
@@ -132,8 +132,8 @@ impl<'a> RecordSnapshot<'a> {
         unapplied: Arc<Unapplied>,
         placement: Arc<Placement>,
     ) -> rusqlite::Result<Option<Self>> {
-        // The heap gets newer records only when `turn` changes. Within a turn, some unapplied records may reach the heap, but they are
-        // identical there.
+        // The heap gets newer records only when `heap_version` changes. Within a version, some unapplied records may reach the heap, but
+        // they are identical there.
         let is_same_turn = NodeRow::read(keys)?.turn == unapplied.node.turn;
         Ok(is_same_turn.then_some(Self {
             keys,
@@ -402,7 +402,7 @@ fn missing(key: &str) -> HeapError {
     HeapError::Missing { key: key.to_owned() }
 }
 
-/// Selected records that wait for a common look-up in the heap's index.
+/// Selected records that wait for a common lookup in the heap's index.
 struct LookupBatch<'a, E> {
     snapshot: &'a RecordSnapshot<'a>,
     /// The text forms of the keys, one after the other.
@@ -508,7 +508,7 @@ pub(crate) fn read_scan(snapshot: &RecordSnapshot<'_>, range: &ScanRange, limit:
     })
 }
 
-/// Appends a record to a scan's answer. Its value is included, and read, only if its key's partition is in `tell`.
+/// Appends a record to a scan's response. Its value is included, and read, only if its key's partition is in `with_values`.
 fn write_scan_record(found: ListedRecord<'_>, tell: &Partitions, mut to: Vec<u8>) -> Result<Vec<u8>, HeapError> {
     let (key, digest) = (found.key(), found.digest());
     let mut write = |digest, told: Option<ScanValue<'_>>| {
@@ -598,7 +598,7 @@ fn page_record(key: Key, stored: &Stored) -> PageRecord {
 /// A list that visits more records than it selects, and its progress.
 #[derive(Debug, Clone)]
 pub(crate) enum Walk {
-    /// The index of records without a lasting value, in commit order.
+    /// The index of records with no value or with a TTL, in commit order.
     Ended { after_commit: u64, expired_at_ms: u64 },
     /// All records in key order.
     Leaves { leaves: Arc<HashSet<usize>>, after: String },

@@ -1,4 +1,5 @@
-//! The node's place in a ring that has changed: column `node.place`, and what every request needs of it.
+//! The node's placement in the ring: its name, its ring document, and the *stale* partitions, which were taken from it and still have old
+//! records. Stored in column `node.place` once the ring has changed.
 
 use std::sync::Arc;
 
@@ -18,7 +19,7 @@ use super::rows::unreadable;
 /// The document of a node that stores none. It comes from the coordinators' settings.
 const FIRST_DOCUMENT: u64 = 1;
 
-/// Why a request for a key of a stale partition fails.
+/// The error message for a key of a stale partition.
 pub(super) const STALE: &str = "this key's partition was taken from this node, which is still dropping its old records";
 
 /// The stored [`Place`], if there is one. The default is a node under document 1.
@@ -30,10 +31,10 @@ pub struct Placement {
     stale_partitions: u32,
 }
 
-/// What a node says of its ring, from one moment.
+/// A consistent snapshot of a node's ring state.
 #[derive(Debug, Clone)]
 pub struct RingState {
-    /// Why it did not take the document that it was told.
+    /// The reason why it did not adopt the offered document.
     pub rejected: Option<AdoptionError>,
     /// Its status.
     pub status: NodeStatus,
@@ -54,7 +55,7 @@ impl Placement {
         }
     }
 
-    /// What is stored; none under document 1.
+    /// The stored value; none under document 1.
     #[must_use]
     pub fn place(&self) -> Option<&Place> {
         self.place.as_ref()
@@ -66,7 +67,7 @@ impl Placement {
         self.place().map_or(FIRST_DOCUMENT, |place| place.document.number)
     }
 
-    /// What requests are decided by.
+    /// The acceptor's rules under this document.
     #[must_use]
     pub fn rules(&self) -> RingRules {
         self.rules
@@ -112,7 +113,7 @@ impl Placement {
         }
     }
 
-    /// Checks a sender's epoch against the node's own, which belongs to this placement. A node without one takes any.
+    /// Checks a sender's epoch against the node's own, which belongs to this placement. A node without one accepts any.
     pub(super) fn compare(&self, own: Option<Epoch>, sender: Epoch) -> Result<(), RingError> {
         match own {
             Some(own) if own != sender => Err(RingError {
@@ -124,7 +125,8 @@ impl Placement {
         }
     }
 
-    /// Reads the column. A place that cannot be understood is an error: without it the node would ignore `bar` and serve stale records.
+    /// Reads the column. A place that cannot be understood is an error: without it the node would ignore the minimum ballot (`bar`) and
+    /// serve stale records.
     pub(super) fn read(connection: &Connection) -> rusqlite::Result<Self> {
         let sql = "SELECT place, epoch FROM node WHERE id = 0";
         let (json, epoch): (Option<String>, Option<i64>) =

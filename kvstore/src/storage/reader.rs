@@ -1,4 +1,4 @@
-//! Reads that do not go through the writer.
+//! Disk reads of records and lists. They do not go through the writer.
 //!
 //! Reading a record that the operating system has in memory takes a microsecond: far less than passing the call to a blocking thread and
 //! its result back. So records are read directly in the calling task. But an async task must not wait for the disk, because other tasks
@@ -28,7 +28,7 @@ use super::view::View;
 /// Calls that may wait for the disk at a time, and connections for lists. Further calls queue.
 pub(crate) const THREADS: usize = 4;
 
-/// Most keys of one call that are read in the calling task.
+/// Maximum keys of one call that are read in the calling task.
 const MAX_KEYS_HERE: usize = 256;
 
 /// How long one call may read in the calling task, however fast each record is.
@@ -48,8 +48,8 @@ const MAX_SLOW_READS: u32 = 2;
 /// How long calls then read on blocking threads only.
 const SLOW_PAUSE: Duration = Duration::from_secs(1);
 
-/// Bytes of records read for one call. Its remaining keys are refused. The limit is above the largest message between coordinator and node,
-/// so only values that have grown meanwhile can reach it.
+/// Bytes of records read for one call. Its remaining keys are rejected. The limit is above the largest message between coordinator and
+/// node, so only values that have grown meanwhile can reach it.
 const MAX_READ_BYTES: usize = 32 * 1024 * 1024;
 
 /// How often a list tries to get a consistent snapshot of keys, heap and commit log. Table `keys` shows a commit slightly before the writer
@@ -273,7 +273,7 @@ impl ReadBatch {
 struct InlineReads {
     slow_in_a_row: AtomicU32,
     epoch: Instant,
-    /// Until when they may not, in milliseconds since `epoch`.
+    /// The end of the pause of inline reads, in milliseconds since `epoch`.
     paused_until_ms: AtomicU64,
 }
 

@@ -1,4 +1,4 @@
-//! Calls that the store answers without the writer: records, pages, hashes, changes.
+//! The [`Store`] methods that read, without the writer: records, pages, hashes and changes.
 //!
 //! A node never returns to an earlier ring document. So a list or hashes were read under the sender's document if
 //! [`Store::compare_ring`] passes both before and afterwards.
@@ -24,11 +24,11 @@ use super::view::{Lookup, Lookups};
 type RecordResult = Result<Option<Arc<Stored>>, StoreError>;
 
 impl Store {
-    /// Answers a coordinator's reads in order, from memory or from the disk, according to the node's standing. Never waits for the writer.
-    /// A record that cannot be read fails its own key only.
+    /// Serves a coordinator's reads in order, from memory or from the disk, according to the node's standing. Never waits for the writer. A
+    /// record that cannot be read fails its own key only.
     ///
     /// # Errors
-    /// When the node is not under the sender's document.
+    /// When the node has another ring document than the sender.
     pub async fn answer(&self, sender: Epoch, reads: &[(Key, Request)]) -> Result<Vec<Reply>, RingError> {
         let Lookups {
             digests,
@@ -58,7 +58,7 @@ impl Store {
         Ok(reads.iter().zip(digests).map(reply).collect())
     }
 
-    /// Completes the look-ups: reads the records that are on disk.
+    /// Completes the lookups: reads the records that are on disk.
     async fn read_found<'a>(&self, keys: impl Iterator<Item = &'a Key>, found: Vec<Lookup>) -> Vec<RecordResult> {
         let in_heap = keys.zip(&found).filter_map(|(key, found)| match found {
             Lookup::Located(kept) => Some((key.clone(), kept.clone())),
@@ -131,10 +131,10 @@ impl Store {
         self.readers.scan(&self.view, range, limit).await
     }
 
-    /// The root of every partition of the hash tree, or the leaves of the given partitions, in their order.
+    /// The root of every partition of the Merkle tree, or the leaves of the given partitions, in their order.
     #[must_use]
     pub fn hashes(&self, partitions: Option<&[u16]>) -> Vec<u64> {
-        // The place first: the sweep clears the tree before it shows that nothing is stale.
+        // Read the placement first: the sweep clears the tree before it publishes that nothing is stale.
         let placement = self.view.placement();
         self.tree
             .hashes(partitions, placement.stale(), &self.view.damaged_leaves())
@@ -144,7 +144,7 @@ impl Store {
     /// the next one, unless too many calls wait already.
     ///
     /// # Errors
-    /// As soon as the node is not under the sender's document.
+    /// As soon as the node has another ring document than the sender.
     pub async fn changes(
         &self,
         sender: Epoch,

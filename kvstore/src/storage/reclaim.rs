@@ -1,7 +1,8 @@
 //! Returns garbage to the file system while [space](super::space) is tight.
 //!
-//! Ordinary cleaning waits until half of the heap is garbage, and begins with the oldest segment, which may have none. Here the segment with
-//! the largest share of garbage is evacuated and deleted. That needs room only for its live records.
+//! Ordinary cleaning waits until half of the heap is garbage, and begins with the oldest segment, which may have none. Here the segment
+//! with the largest share of garbage is evacuated: its live records are copied, and its file is deleted. That needs room only for its live
+//! records.
 
 use std::time::{Duration, Instant};
 
@@ -51,7 +52,7 @@ impl Writer {
         self.commit_to_heap_with(self.node, &[], |writer| {
             writer.heap.evacuate(segment, writer.shared.view.as_ref())
         })?;
-        // The next mark deletes the file.
+        // The next heap checkpoint deletes the file.
         self.complete_heap()
     }
 }

@@ -14,16 +14,16 @@
 //!   because they read the copy of pages that count as copied.
 //! - **SQLite's log** is read from the operating system's memory. A commit whose sync failed may look complete there without being on disk;
 //!   after a power cut, all commits after it would be lost with it. [`rewrite_log`] overwrites the log with its own content and syncs it
-//!   before SQLite reads it. So SQLite finds exactly what any later start would find. (Answered commits are on disk whatever is dropped
+//!   before SQLite reads it. So SQLite finds exactly what any later start would find. (Acknowledged commits are on disk whatever is dropped
 //!   from memory, because their own syncs succeeded.)
-//! - **The heap's segments** are valid up to the last mark, which was committed after their sync. Later data is in the commit log and goes
-//!   into new segments.
+//! - **The heap's segments** are valid up to the last heap checkpoint, which was committed after their sync. Later data is in the commit
+//!   log and goes into new segments.
 //!
 //! During recovery, records are still read from memory and from the segments, which stay open; a checksum tells whether a record is what
 //! was written. Lists and changes fail. If the disk does not recover, every further change triggers another attempt, and so do the probes
 //! of the node's health check.
 //!
-//! A damaged database takes the same way, and is [rebuilt](super::damage::rebuild) while it is closed.
+//! A damaged database takes the same path, and is [rebuilt](super::damage::rebuild) while it is closed.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -44,7 +44,7 @@ use super::{heap, identity};
 /// The writer, with open files or without.
 pub(crate) enum Files {
     Open(Box<Writer>),
-    /// With what is known of the database, while that has to be rebuilt.
+    /// Holds the recovered state while the database has to be rebuilt.
     Closed(Box<Shared>, Option<Box<Remains>>),
 }
 

@@ -1,8 +1,7 @@
 //! The rows of table `keys`. SQLite finds keys there in key order, and some of them also in commit order.
 //!
-//! Most keys are *plain*: they have a lasting value, and their row contains nothing that changes with it. So changing a plain record writes
-//! no page of this table. Hints, and records that have ended or will end, are also listed in indexes
-//! by commit number or by expiry.
+//! Most keys are *plain*: they have a value without a TTL, and their row contains nothing that changes with it. So changing a plain record
+//! writes no page of this table. Hints, and records with no value or with a TTL, are also listed in indexes by commit number or by expiry.
 //!
 //! Ballots are stored as 16-byte big-endian blobs, which sort like ballots; zero is NULL. Unsigned 64-bit numbers are stored bit for bit in
 //! SQLite's signed integers.
@@ -35,7 +34,7 @@ impl Stored {
         Self { record, commit, digest }
     }
 
-    /// Stands in the heap for a record that is lost. Reading it fails, so the node abstains for its key.
+    /// A marker that replaces a lost record in the heap. Reading it fails, so the node abstains for its key.
     pub(crate) fn placeholder(commit: u64) -> Self {
         Self {
             record: Record::empty(Ballot::ZERO),
@@ -139,13 +138,13 @@ impl KeyChange {
         self.was_damaged.filter(|_| !self.changed)
     }
 
-    /// What the cache is to hold of the key. Copies come in bulk, and would evict the records that are in use.
+    /// The record to cache, if any. Copies from other replicas come in bulk, and would evict the records that are in use.
     pub(crate) fn to_cache(&self) -> Option<Arc<Stored>> {
         self.now.as_ref().filter(|_| !self.is_copy).cloned()
     }
 }
 
-/// What table `keys` says of a record. That is enough to drop it without reading it.
+/// A record's row in table `keys`. It is enough to drop the record without reading it.
 #[derive(Debug)]
 pub(crate) struct ListedRow {
     pub(crate) key: Key,

@@ -12,11 +12,11 @@ pub(crate) const SCHEMA_VERSION: i32 = 7;
 /// The oldest schema that [`migrate`] takes: that of commit e4a77e0.
 pub(crate) const OLDEST_VERSION: i32 = 4;
 
-/// - `keys`: the records' keys; all else of a record lies in the heap ([`super::heap`]). Its partial indexes cost nothing for a lasting value.
-///   `hints` lists hints by commit; for the others see [`END_INDEXES`].
-/// - `segments`: the heap's files, and how much of each counts.
+/// - `keys`: the records' keys; all else of a record lies in the heap ([`super::heap`]). Its partial indexes cost nothing for a value
+///   without a TTL. `hints` lists hints by commit; for the others see [`END_INDEXES`].
+/// - `segments`: the heap's files, each with its valid length.
 /// - `log`: the commit log ([`super::log`]).
-/// - `node`: one row, what the node knows of itself. `place` ([`super::placement`]) is NULL until the ring changes.
+/// - `node`: one row with the node's own state. `place` ([`super::placement`]) is NULL until the ring changes.
 /// - `peers`: the other nodes of its ring as it last knew them.
 const TABLES: &str = "
     CREATE TABLE keys (
@@ -66,7 +66,7 @@ const END_INDEXES: &str = "
     CREATE INDEX expiring ON keys (ends_at_ms) WHERE ends_at_ms IS NOT NULL;
 ";
 
-/// What schema 7 adds.
+/// The additions of schema 7.
 ///
 /// - `manifest`: the entries of each segment ([`super::heap::manifest`]).
 /// - `checksums`: those of the small tables ([`super::checksums`]).

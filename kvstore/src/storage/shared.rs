@@ -48,7 +48,7 @@ impl Shared {
             .show_damaged(self.view.damaged_count(), self.kept_folders.borrow().len());
     }
 
-    /// Tells the metrics and the sweep of a place that was stored or loaded.
+    /// Updates the metrics and wakes the sweep, after a placement was stored or loaded.
     pub(super) fn announce(&self, node: &NodeRow, placement: &Placement) {
         self.metrics.show_records(node.records, node.hints);
         self.metrics.show_standing(node.standing);

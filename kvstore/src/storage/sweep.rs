@@ -1,10 +1,11 @@
-//! The sweep: dropping the records of stale partitions, in steps between the batches of requests.
+//! The sweep: dropping the records of stale partitions, which a ring change took from this node. It runs in steps between the batches of
+//! requests.
 //!
 //! It walks table `keys` and deletes the stale ones without reading their records. Then it compacts the heap if that is worthwhile, and at last it
 //! empties the stored set of stale partitions. Nothing else is stored: after a restart it walks again from the first key.
 //!
-//! No stale key can appear behind the walk, because every write to one fails. The hash tree is not kept up meanwhile: readers see zeros for
-//! stale partitions, and the last step makes that true. Like the requests about the node itself, the sweep takes no commit numbers.
+//! No stale key can appear behind the walk, because every write to one fails. The Merkle tree is not updated meanwhile: readers see zeros
+//! for stale partitions, and the last step makes that true. Like membership requests, the sweep takes no commit numbers.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -22,9 +23,9 @@ use super::rows::{self, ListedRow};
 use super::sweep_state::{Step, Sweep};
 use super::writer::{Writer, not_written};
 
-/// Most keys that one step looks at.
+/// Maximum keys that one step visits.
 const VISITED_AT_ONCE: usize = if cfg!(test) { 64 } else { 1_024 };
-/// Most records that one step drops. Requests wait for the step, so it should take only a few milliseconds.
+/// Maximum records that one step drops. Requests wait for the step, so it should take only a few milliseconds.
 const DROPPED_AT_ONCE: usize = if cfg!(test) { 2 } else { 64 };
 /// Bytes of the heap that one step compacts.
 const COMPACTED_AT_ONCE: u64 = if cfg!(test) { 1_024 } else { 128 * 1024 };
@@ -99,7 +100,7 @@ impl Writer {
         })
     }
 
-    /// The next stale keys, and the last key that was looked at, unless that was the last of all.
+    /// The next stale keys, and the last key that was visited, unless that was the last of all.
     fn stale_after(&self, after: &str) -> rusqlite::Result<(Vec<ListedRow>, Option<String>)> {
         let sql = "SELECT key, hint_commit FROM keys WHERE key > ? ORDER BY key";
         let mut statement = self.connection.prepare_cached(sql)?;
@@ -158,7 +159,7 @@ impl Writer {
             ..place.clone()
         }));
         self.begin().map_err(|error| not_written(error.into()))?;
-        // Its mark also deletes the last compacted segments.
+        // Its heap checkpoint also deletes the last compacted segments.
         self.commit_to_heap_with(self.node, &[], |writer| Ok(swept.write(&writer.connection)?))?;
         self.shared.tree.clear(&place.stale);
         self.placement = Arc::clone(&swept);

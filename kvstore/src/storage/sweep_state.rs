@@ -1,8 +1,8 @@
-//! The writer's memory of the [sweep](super::sweep).
+//! The in-memory progress of the [sweep](super::sweep), which drops the records of partitions that were taken from this node.
 
 use std::time::Instant;
 
-/// How far the sweep has come since the files were opened.
+/// The sweep's progress since the files were opened.
 #[derive(Debug, Default)]
 pub(super) struct Sweep {
     pub(super) next: Step,
@@ -10,7 +10,7 @@ pub(super) struct Sweep {
     pub(super) began: Option<Instant>,
 }
 
-/// What the next step does.
+/// The next step of the sweep.
 #[derive(Debug, Clone)]
 pub(super) enum Step {
     /// Drop stale records after this key.

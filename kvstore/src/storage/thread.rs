@@ -24,7 +24,7 @@ pub(crate) fn run(writer: Writer, mut jobs: mpsc::Receiver<Job>) {
             batch.push(job);
         }
         if batch.iter().any(|job| matches!(job, Job::Stop)) {
-            // New jobs are refused from here on. Jobs in the queue are still done.
+            // New jobs are rejected from here on. Jobs in the queue are still done.
             jobs.close();
         }
         // A checkpoint may have failed since the last batch, or the disk may work again.

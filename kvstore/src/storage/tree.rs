@@ -1,4 +1,4 @@
-//! The node's hash tree. The writer updates it; readers compare it with other replicas.
+//! The node's Merkle tree, for anti-entropy. The writer updates it; coordinators compare its hashes with other replicas'.
 
 use std::collections::HashSet;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -43,7 +43,7 @@ impl SharedTree {
         *lock(&self.outdated) = None;
     }
 
-    /// Notes that the hashes of this key's partition have to be computed anew.
+    /// Records that the hashes of this key's partition have to be recomputed.
     pub(crate) fn outdate(&self, key: &Key) {
         lock(&self.outdated).get_or_insert_default().insert(partition_of(key));
     }
@@ -52,7 +52,7 @@ impl SharedTree {
         lock(&self.outdated).clone()
     }
 
-    /// Notes that these partitions hold nothing.
+    /// Records that these partitions hold nothing.
     pub(crate) fn clear(&self, emptied: &Partitions) {
         lock(&self.tree).clear(|partition| emptied.contains(partition));
     }

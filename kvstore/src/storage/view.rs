@@ -1,13 +1,13 @@
-//! The committed state that readers see: records and the node's numbers.
+//! The committed state that readers see: records and the node's counters.
 //!
 //! A record is in the cache, among the records that the heap does not have yet ([`Unapplied`]), or in the heap, where the index finds it.
-//! One look-up under one lock tells which. A record in the heap stays readable at its location for as long as somebody holds that location.
-//! So a reader always gets the record as it was at the look-up, however long the read takes, and the record fits the floor and standing
-//! that were returned with it.
+//! One lookup under one lock tells which. A record in the heap stays readable at its location for as long as somebody holds that location.
+//! So a reader always gets the record as it was at the lookup, however long the read takes, and the record fits the floor and standing that
+//! were returned with it.
 //!
 //! Readers never see uncommitted data, and never an older version of a key after anybody saw a newer one. A slow reader could break this:
 //! it could put its record into the cache after a newer version was committed, and perhaps evicted again. So a record that was read goes
-//! into the cache only if a look-up would still find that same record.
+//! into the cache only if a lookup would still find that same record.
 
 #[cfg(test)]
 mod tests;
@@ -58,20 +58,20 @@ pub(crate) struct Damaged {
 pub(crate) struct Lookups {
     /// For each key, in order: the digest of its accepted state, if the request asks for no more and there is one.
     pub(crate) digests: Vec<Option<u64>>,
-    /// The look-ups of the other keys.
+    /// The lookups of the other keys.
     pub(crate) found: Vec<Lookup>,
-    /// The floor to answer for keys without a record.
+    /// The floor to report for keys without a record.
     pub(crate) floor: Ballot,
-    /// The node's standing, which says what these answers are worth.
+    /// The node's standing, which determines whether these results count in a quorum.
     pub(crate) standing: Standing,
-    /// The rules to answer by, and the stale partitions. Their keys are [`Lookup::Missing`].
+    /// The acceptor's rules, and the stale partitions. Their keys are [`Lookup::Missing`].
     pub(crate) placement: Arc<Placement>,
 }
 
-/// The numbers that a node returns with every answer, as of its last commit.
+/// The metadata that a node returns with every response, as of its last commit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Progress {
-    /// Number of the last committed change. For a node that has just returned: the number found at the restart.
+    /// Number of the last committed change. For a node that has just restarted: the number found at the restart.
     pub commit: u64,
     /// The node's floor.
     pub floor: Ballot,
@@ -130,7 +130,7 @@ impl View {
         let mut inner = self.lock();
         inner.compare_ring(sender)?;
         let Progress { floor, standing, .. } = inner.progress();
-        // A node that does not vote can answer only for some keys. Deciding which takes the full record, so a digest is not enough.
+        // A node that does not vote can respond only for some keys. Deciding which takes the full record, so a digest is not enough.
         let is_enough = |request: &Request| *request == Request::ReadDigest && standing == Standing::Voting;
         let (mut digests, mut found) = (Vec::with_capacity(reads.len()), Vec::with_capacity(reads.len()));
         for (key, request) in reads {
@@ -189,7 +189,7 @@ impl View {
         self.lock().heap.get(key)
     }
 
-    /// Notes that the record at `kept` cannot be read, unless the key has another one by now.
+    /// Records that the record at `kept` cannot be read, unless the key has another one by now.
     pub(crate) fn report_damage(&self, key: &Key, kept: &RecordLocation) -> Damaged {
         let mut inner = self.lock();
         let mut above = inner.unapplied.node.ballot_bound();
@@ -223,7 +223,7 @@ impl View {
         self.lock().heap.damaged.contains_key(key)
     }
 
-    /// The leaves of the hash tree that have a damaged key.
+    /// The leaves of the Merkle tree that have a damaged key.
     pub(crate) fn damaged_leaves(&self) -> HashSet<usize> {
         self.lock()
             .heap
@@ -234,7 +234,7 @@ impl View {
             .collect()
     }
 
-    /// Has the database rebuilt if this error shows that it is damaged.
+    /// Schedules a rebuild of the database if this error shows that it is damaged.
     pub(crate) fn check_error(&self, error: &HeapError) {
         if let Some(damage) = error.database_damage()
             && !self.has_damaged_database.swap(true, Ordering::Relaxed)
@@ -247,7 +247,7 @@ impl View {
         self.has_damaged_database.load(Ordering::Relaxed)
     }
 
-    /// Offers a record to the cache that was read from the location `kept`.
+    /// Offers the cache a record that was read from `location`.
     pub(crate) fn fill(&self, key: &Key, kept: &RecordLocation, stored: &Arc<Stored>) {
         let mut inner = self.lock();
         if !inner.cache.lets_in(key, kept.fingerprint().hash(), stored) {
@@ -263,13 +263,13 @@ impl View {
         Arc::clone(&self.lock().unapplied)
     }
 
-    /// The same, and the node's place at that moment.
+    /// The same, and the node's placement at that moment.
     pub(crate) fn unapplied_in_place(&self) -> (Arc<Unapplied>, Arc<Placement>) {
         let inner = self.lock();
         (Arc::clone(&inner.unapplied), Arc::clone(&inner.placement))
     }
 
-    /// The index entries of keys and the segments they refer to; none if the heap may have received newer records since this turn.
+    /// The index entries of keys and the segments they refer to; none if the heap may have received newer records since this heap version.
     pub(crate) fn held_in(&self, keys: &[Fingerprint], turn: u64) -> Option<(Vec<Option<IndexEntry>>, Arc<Segments>)> {
         let inner = self.lock();
         let held = || keys.iter().map(|key| inner.heap.held(*key)).collect();
@@ -324,7 +324,7 @@ impl View {
         }
     }
 
-    /// Publishes a commit that changed the node's place, and dropped these records from the heap.
+    /// Publishes a commit that changed the node's placement, and dropped these records from the heap.
     pub(crate) fn show_place(&self, node: NodeRow, placement: Arc<Placement>, moves: &HeapChanges, dropped: &[Key]) {
         let mut inner = self.lock();
         Arc::make_mut(&mut inner.unapplied).node = node;
@@ -335,13 +335,13 @@ impl View {
         }
     }
 
-    /// Removes swept records from the cache. No look-up finds them meanwhile, because their partitions are stale.
+    /// Removes swept records from the cache. No lookup finds them meanwhile, because their partitions are stale.
     pub(crate) fn evict<'a>(&self, swept: impl Iterator<Item = &'a Key>) {
         let mut inner = self.lock();
         swept.for_each(|key| inner.forget(key));
     }
 
-    /// Replaces the whole state with what the files hold, after the writer lost track.
+    /// Replaces the whole state with what the files hold, after they were reopened.
     pub(crate) fn reset(&self, unapplied: Unapplied, heap: Index, placement: Arc<Placement>) {
         let mut inner = self.lock();
         inner.cache.clear();
@@ -354,7 +354,7 @@ impl View {
         &self.fingerprints
     }
 
-    /// The node's numbers as of the last commit.
+    /// The node's counters as of the last commit.
     pub(crate) fn progress(&self) -> Progress {
         self.lock().progress()
     }
@@ -441,7 +441,7 @@ impl Inner {
     }
 }
 
-/// The numbers that a node returns with every answer.
+/// The metadata that a node returns with every response.
 fn progress(node: &NodeRow) -> Progress {
     Progress {
         commit: node.told_commit(),

@@ -1,8 +1,8 @@
-//! The writer: one thread that commits requests in groups.
+//! The writer: group commit on a single thread.
 //!
 //! It takes all queued requests, decides each in order on top of what the batch has changed so far, writes the changes in one transaction,
-//! and answers only after the fsync that covers them. A batch is atomic: either all of its changes are durable, or it is answered with
-//! `Failed` and the database, cache and numbers are as before.
+//! and responds only after the fsync that covers them. A batch is atomic: either all of its changes are durable, or its requests get
+//! `Failed` and the database, cache and counters are as before.
 //!
 //! The changes go into the commit log. The same transaction moves a share of the older changes from the log into the heap ([`super::log`],
 //! [`super::heap`]). A commit that is too large for the log goes directly into the heap, after everything that the log holds. So does
@@ -42,7 +42,7 @@ pub(crate) struct Writer {
     pub(super) node: NodeRow,
     /// The remembered peers as committed.
     pub(super) peers: Vec<Peer>,
-    /// The node's place as committed.
+    /// The node's placement as committed.
     pub(super) placement: Arc<Placement>,
     pub(super) sweep: Sweep,
     /// When the next [repair](super::damage) is due, and the last damaged key that was read again.
@@ -105,7 +105,7 @@ impl Writer {
             tracing::error!("the storage writer panicked; the outcome of its batch is unknown");
             self.lost_track = true;
         }
-        // After a panic this drops the remaining answers, which reports "unknown" to the clients that wait.
+        // After a panic this drops the remaining responses, which reports "unknown" to the clients that wait.
         batch.clear();
     }
 
@@ -464,7 +464,7 @@ impl Writer {
         Ok(())
     }
 
-    /// An upper bound of all ballots that are stored, or that the node has drawn or heard of.
+    /// An upper bound of all ballots that are stored, or that the node has drawn or observed.
     pub(super) fn clock_mark(&self, node: &NodeRow) -> HlcTime {
         node.clock.max(self.shared.clock.last()).max(node.floor.time)
     }
@@ -498,7 +498,7 @@ impl Writer {
         self.settle(committed)
     }
 
-    /// Decides what the result of a COMMIT means.
+    /// Classifies the result of a COMMIT: durable, certainly failed, or unknown.
     fn settle(&mut self, committed: rusqlite::Result<()>) -> Result<(), CommitError> {
         let Err(error) = committed else { return Ok(()) };
         self.lost_track |= sqlite::is_failed_sync(&error);

@@ -11,7 +11,7 @@ use crate::storage::StoreError;
 /// been drawn, so it lies a little in the future, but never far.
 const MAX_FLOOR_SKEWS: u64 = 4;
 
-/// Admits a message. It refuses the message, with nothing changed, if the sender belongs to another ring, or if its clock or a ballot in
+/// Admits a message. It rejects the message, with nothing changed, if the sender belongs to another ring, or if its clock or a ballot in
 /// the message (`latest` is the highest) is too far ahead. Otherwise it merges the clocks.
 pub(super) async fn take(
     node: &Node,
@@ -40,7 +40,7 @@ pub(super) fn observe(node: &Node, latest: HlcTime) -> Result<(), ApiError> {
         .map_err(|error| ApiError::conflict(error.to_string()).with("refused", "clock"))
 }
 
-/// The answer to a message whose changes the store did not decide.
+/// The response to a message whose writes failed in the store.
 pub(super) fn not_taken(node: &Node, error: &StoreError) -> ApiError {
     match error {
         // The request never reached the writer.
@@ -49,7 +49,7 @@ pub(super) fn not_taken(node: &Node, error: &StoreError) -> ApiError {
     }
 }
 
-/// The answer to a refused message. Also counts the refusal.
+/// The response to a rejected message. Also counts the rejection.
 pub(super) fn refused(node: &Node, error: &StoreError) -> ApiError {
     if matches!(error, StoreError::Ring(_)) {
         node.count_ring_refusal();
@@ -57,7 +57,7 @@ pub(super) fn refused(node: &Node, error: &StoreError) -> ApiError {
     not_served(error)
 }
 
-/// Refuses a ballot that would block all writes for long.
+/// Rejects a ballot that would block all writes for long.
 pub(super) fn check_not_far_ahead(node: &Node, clock: HlcTime, field: &str, ballot: Ballot) -> Result<(), ApiError> {
     let max_ms = MAX_FLOOR_SKEWS * node.store().clock().max_skew_ms();
     let ahead_ms = ballot.time.unix_ms().saturating_sub(clock.unix_ms());

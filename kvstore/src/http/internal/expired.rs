@@ -15,7 +15,7 @@ use crate::storage::ExpiredQuery;
 pub(in crate::http) async fn expired(Addressed(node): Addressed, body: Body) -> Result<Response, ApiError> {
     let request: ExpiredRequest = read(body)?;
     take(&node, request.sender, request.epoch, request.clock, request.clock).await?;
-    // The request may have waited for a paused node. With its old time it would hold up the callers behind it.
+    // The request may have been queued while the node was paused. With its outdated time it would hold up the callers behind it.
     let clock = node.store().clock();
     let earliest_ms = clock.now_unix_ms().saturating_sub(clock.max_skew_ms());
     let query = ExpiredQuery {

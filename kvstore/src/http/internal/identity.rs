@@ -1,4 +1,4 @@
-//! The node's side of [`register::identity`]: it says who it is, and rejects what is meant for another node.
+//! The node's side of [`register::identity`]: it reports its name and cluster, and rejects requests addressed to another node.
 
 use std::sync::Arc;
 
@@ -14,7 +14,8 @@ use super::limits::MAX_PEER_NAME_BYTES;
 use super::wire::{Body, encode, read};
 use crate::node::Node;
 
-/// The node, if the request is meant for it. Older coordinators name no addressee, and neither does the question who the node is.
+/// Extracts the node, if the request is addressed to it. Older coordinators name no addressee, nor does the request that discovers the
+/// node's identity.
 pub(in crate::http) struct Addressed(pub(super) Arc<Node>);
 
 impl FromRequestParts<Arc<Node>> for Addressed {
@@ -45,7 +46,7 @@ pub(in crate::http) async fn assign(Addressed(node): Addressed, body: Body) -> R
     encode(&is_assigned.map_err(|error| not_taken(&node, &error))?)
 }
 
-/// Adds the headers that say who responds.
+/// Adds the headers that identify this node and its process.
 pub(super) fn introduce(node: &Node, mut response: Response) -> Result<Response, ApiError> {
     response.headers_mut().insert(PROCESS_HEADER, node.process.0.into());
     if let Some(identity) = node.store().identity() {

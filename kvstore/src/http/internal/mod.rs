@@ -1,14 +1,14 @@
-//! The `/internal` calls for coordinators. Requests and answers are encoded with postcard.
+//! The `/internal` routes for coordinators, encoded with postcard. Paxos prepares, accepts and reads arrive at [`exchange`].
 //!
-//! A message for another node or from another ring is refused with 409 first. Then the node merges the sender's clock and every
-//! ballot in the message into its own clock. If one of them is too far ahead, the whole message is refused with 409: a ballot far in the
-//! future would otherwise lock its key until that time.
+//! A message for another node or from another ring is rejected with 409 first. Then the node merges the sender's clock and every ballot in
+//! the message into its own clock. If one of them is too far ahead, the whole message is rejected with 409: a ballot far in the future
+//! would otherwise lock its key until that time.
 //!
-//! The node may take another ring document at any moment. So the ring is compared again where a message is decided, or after a list was
-//! read. Only `/internal/ring` is answered under any ring.
+//! The node may adopt another ring document at any moment. So the ring is compared again where a message is decided, or after a list was
+//! read. Only `/internal/ring` is served under any ring.
 //!
-//! The field `refused` gives the reason: `identity`, `ring` or `clock`, or `stopping` with status 503. An answer with this field means that nothing in
-//! the message was done.
+//! The field `refused` gives the reason: `identity`, `ring` or `clock`, or `stopping` with status 503. A response with this field means
+//! that nothing in the message was done.
 
 mod admission;
 mod damage;
@@ -64,7 +64,7 @@ pub(super) async fn exchange(Addressed(node): Addressed, body: Body) -> Result<R
     take(&node, envelope.sender, envelope.epoch, envelope.clock, latest).await?;
     let store = node.store();
 
-    // Reads do not wait for the writer. `is_read` remembers where their answers belong.
+    // Reads do not wait for the writer. `is_read` remembers where their responses belong.
     let is_read: Vec<bool> = envelope.requests.iter().map(|(_, request)| request.is_read()).collect();
     let (reads, writes): (Vec<_>, Vec<_>) = envelope
         .requests
@@ -89,7 +89,7 @@ pub(super) async fn exchange(Addressed(node): Addressed, body: Body) -> Result<R
     let held = match held {
         Ok(held) => held,
         Err(error) if decided.is_empty() => return Err(refused(&node, &error.into())),
-        // The writes were done, so the message must not be reported as refused.
+        // The writes were done, so the message must not be reported as rejected.
         Err(error) => vec![
             Reply::Failed {
                 reason: error.to_string()
@@ -237,7 +237,7 @@ pub(super) async fn changes(Addressed(node): Addressed, body: Body) -> Result<Re
     })
 }
 
-/// Refuses requests that no coordinator would send: too many names, names that are too long, and a floor far in the future, which would
+/// Rejects requests that no coordinator would send: too many names, names that are too long, and a floor far in the future, which would
 /// block all writes.
 fn check_node_request(node: &Node, clock: HlcTime, request: &NodeRequest) -> Result<(), ApiError> {
     let floor = match request {
@@ -258,7 +258,7 @@ fn check_node_request(node: &Node, clock: HlcTime, request: &NodeRequest) -> Res
     check_not_far_ahead(node, clock, "floor", *floor)
 }
 
-/// Replaces states by [`Reply::Failed`] once an answer has grown to [`MAX_REPLY_BYTES`].
+/// Replaces states by [`Reply::Failed`] once a response has grown to [`MAX_REPLY_BYTES`].
 fn bound(replies: impl Iterator<Item = Reply>) -> impl Iterator<Item = Reply> {
     let mut bytes = 0;
     replies.map(move |reply| {

@@ -1,4 +1,4 @@
-//! `POST /internal/ring`: asks the node for its ring document, or tells it a newer one.
+//! `POST /internal/ring`: returns the node's ring document, or makes it adopt a newer one.
 
 use axum::response::Response;
 use register::HlcTime;
@@ -13,7 +13,7 @@ use super::wire::{Body, encode, read};
 use crate::node::Node;
 use crate::storage::MAX_PEERS;
 
-/// The only message that is taken under any ring. Asking does not make the node join the sender's.
+/// The only request that is served under any ring. A mere query does not make the node join the sender's ring.
 pub(in crate::http) async fn ring(Addressed(node): Addressed, body: Body) -> Result<Response, ApiError> {
     let request: RingRequest = read(body)?;
     node.record_clock(request.sender, request.clock);
@@ -37,7 +37,7 @@ pub(in crate::http) async fn ring(Addressed(node): Addressed, body: Body) -> Res
     introduce(&node, response)
 }
 
-/// Refuses documents that no coordinator would send: too many nodes, names that are too long, and ballots far in the future.
+/// Rejects documents that no coordinator would send: too many nodes, names that are too long, and ballots far in the future.
 fn check_adoption(node: &Node, clock: HlcTime, Adoption { document, name, .. }: &Adoption) -> Result<(), ApiError> {
     let members = document.members();
     let nodes = members.len().max(document.peers.len());

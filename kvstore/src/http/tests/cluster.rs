@@ -1,4 +1,4 @@
-//! What coordinators and operators get from a node.
+//! A node's responses to coordinators and operators.
 
 use super::*;
 

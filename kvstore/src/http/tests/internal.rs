@@ -1,4 +1,4 @@
-//! Coordinators' requests about the node, its hash tree, its lists and its feed; messages from other rings and with wrong clocks.
+//! Coordinators' requests about the node, its Merkle tree, its lists and its feed; messages from other rings and with wrong clocks.
 
 use register::membership::Peer;
 use register::message::{ChangesReply, ChangesRequest, HashReply, HashRequest};
@@ -131,7 +131,7 @@ async fn what_no_coordinator_would_send_about_a_node_is_refused() {
     );
     let long = vec![peer("x".repeat(MAX_PEER_NAME_BYTES + 1))];
     assert_eq!(refuse(NodeRequest::Remember { peers: long }).await.0, 413);
-    // The node would refuse every write until that time.
+    // The node would reject every write until that time.
     let (status, body) = refuse(NodeRequest::Raise { floor: ballot(2_001) }).await;
     assert!(status == 409 && body["refused"] == "clock", "{status} {body}");
     let peers = names(MAX_PEERS);

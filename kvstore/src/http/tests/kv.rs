@@ -100,7 +100,7 @@ async fn an_envelope_never_replaces_a_newer_one() {
     assert_eq!(put(start_sec - 1.0, "3").await.1["written"], json!(0));
     assert_eq!(bench.get("/kv/a").await.0, StatusCode::NOT_FOUND);
 
-    // The reasons for a refusal: clock skew, a promise, a fence.
+    // The reasons for a rejection: clock skew, a promise, a fence.
     let (status, body) = put(start_sec + 2.0, "4").await;
     assert_eq!(status, StatusCode::CONFLICT, "{body}");
     assert!(body["detail"].as_str().unwrap().contains("clock skew"), "{body}");

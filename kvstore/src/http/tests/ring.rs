@@ -150,7 +150,7 @@ async fn every_other_message_under_the_old_document_is_refused() {
     assert_eq!(bench.get("/kv/a").await.0, 404);
 }
 
-/// Envelopes of a read and a write race with documents. Exactly the writes of the answered ones are stored.
+/// Envelopes of a read and a write race with documents. Exactly the writes of the acknowledged ones are stored.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_envelope_is_refused_only_if_nothing_of_it_was_done() {
     let bench = Bench::new().await;

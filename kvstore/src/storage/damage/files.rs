@@ -1,4 +1,5 @@
-//! The database's files: noticing that they were replaced, replacing damaged ones atomically, and keeping those for a rescue.
+//! Operations on the database's files: detecting that they were replaced, replacing damaged ones atomically, and keeping those for manual
+//! recovery.
 
 use std::fs::{self, DirBuilder, File};
 use std::io;
@@ -77,7 +78,7 @@ pub(super) fn create_draft(database: &Path) -> Result<PathBuf, HeapError> {
     Ok(draft)
 }
 
-/// Decides durably that the draft replaces the database. [`finish_replacement`] does the rest, also after a crash.
+/// Records durably that the draft replaces the database. [`finish_replacement`] does the rest, also after a crash.
 pub(super) fn commit_draft(database: &Path, draft: &Path) -> Result<(), HeapError> {
     fs::rename(draft, beside(database, COMPLETE)).map_err(HeapError::io(draft))?;
     sync_folder(database)

@@ -1,4 +1,4 @@
-//! The writer's work on damaged records and segments, between its batches.
+//! Local repair of damaged records and segments. The writer runs it in steps between batches.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -39,7 +39,7 @@ impl Writer {
         }
     }
 
-    /// Saves what only this process can still read.
+    /// Copies the records of damaged or deleted segments, which only this process may still be able to read.
     pub(crate) fn mend_before_stop(&mut self) {
         self.check_names();
         let deadline = Instant::now() + STOP_TIMEOUT;
@@ -74,8 +74,8 @@ impl Writer {
         self.shared.show_damage();
     }
 
-    /// Writes damaged records anew that the cache still has, or that the disk returns after all. They are still current, because the
-    /// node has accepted nothing for their keys since.
+    /// Rewrites damaged records that the cache still has, or that the disk returns after all. They are still current, because the node has
+    /// accepted nothing for their keys since.
     fn retry_reads(&mut self) -> Result<(), CommitError> {
         let view = &self.shared.view;
         let (damaged, is_end) = view.damaged(self.retried.as_ref(), RETRIED_AT_ONCE);
@@ -96,7 +96,7 @@ impl Writer {
         self.commit_slots(self.node.commit, slots)
     }
 
-    /// Reads every live record of a segment that has shown damage. That names the damaged keys, and the others move to a new segment.
+    /// Reads every live record of a segment that has shown damage. That identifies the damaged keys, and the others move to a new segment.
     fn drain_segment(&mut self) -> Result<(), CommitError> {
         let Some(segment) = self.heap.next_damaged(&self.shared.metrics.damage_found) else {
             return Ok(());
@@ -126,8 +126,8 @@ impl Writer {
         Ok(())
     }
 
-    /// Computes the hashes of partitions anew in which a damaged record was replaced, and counts the hints again. Both had included the
-    /// old record, which could not be read to subtract it.
+    /// Recomputes the hashes of partitions in which a damaged record was replaced, and counts the hints again. Both had included the old
+    /// record, which could not be read to subtract it.
     fn rehash(&mut self) -> Result<(), CommitError> {
         let Some(outdated) = self.shared.tree.outdated() else {
             return Ok(());
@@ -157,7 +157,7 @@ impl Writer {
             return Ok(());
         };
         self.rewrite(|writer| writer.heap.discard(number))?;
-        // The next mark deletes the file.
+        // The next heap checkpoint deletes the file.
         self.watched(Self::complete_heap)
     }
 

@@ -1,10 +1,10 @@
-//! What a node does about bytes that its disk has damaged.
+//! Detection and repair of disk corruption.
 //!
 //! | damage | response |
 //! |---|---|
 //! | a record, in a segment or in the commit log | The node [abstains](register::damage) for that key until the others restore it |
-//! | a segment | Its readable records move on, and the file is deleted ([`mend`]) |
-//! | the database | It is built anew. If that may have lost anything, the node counts as a lost disk ([`rebuild`]) |
+//! | a segment | Its readable records are copied, and the file is deleted ([`mend`]) |
+//! | the database | It is rebuilt. If that may have lost anything, the node counts as a lost disk ([`rebuild`]) |
 //!
 //! Damage is found by the request that meets it, at a start, or by the [`scrub`].
 

@@ -1,10 +1,11 @@
 //! Building a new database when the old one is damaged.
 //!
-//! Most of the database can be derived from the segments. The rest is in the memory of a running node, or in tables with checksums of their
-//! own. If all of that is intact and the keys add up to their sum, nothing is lost, and the node goes on voting.
+//! Maximum of the database can be derived from the segments. The rest is in the memory of a running node, or in tables with checksums of
+//! their own. If all of that is intact and the keys match their checksum, nothing is lost, and the node goes on voting.
 //!
-//! Otherwise the node cannot name what it has lost, and is *salvaged*: it starts like a node with an empty disk, so that it is refilled.
-//! Until then it holds every record that it could read, for a rescue. They never count, and the old files are [kept](super::files::keep).
+//! Otherwise the node cannot identify what it has lost, and is *salvaged*: it starts like a node with an empty disk, so that it is
+//! refilled. Until then it holds every record that it could read, for manual recovery. They count in no quorum, and the old files are
+//! [kept](super::files::keep).
 
 use std::collections::{HashMap, HashSet};
 use std::path::Path;
@@ -29,7 +30,7 @@ use crate::storage::view::View;
 use crate::storage::writer::Writer;
 use crate::storage::{identity, schema};
 
-/// How often a start reads again after a read error, and the pause before each time. A passing error should not cost a refill.
+/// How often a start reads again after a read error, and the pause before each time. A transient error should not cost a refill.
 const READ_RETRIES: usize = 3;
 const READ_RETRY_AFTER: Duration = Duration::from_millis(500);
 
@@ -63,7 +64,7 @@ pub(crate) fn open_or_rebuild<T>(path: &Path, open: impl Fn() -> Result<T, OpenE
     Ok((open()?, true))
 }
 
-/// What is known of a damaged database.
+/// The state that could be recovered from a damaged database.
 #[derive(Default)]
 pub(crate) struct Remains {
     /// None unless all of it is intact.

@@ -1,4 +1,4 @@
-//! The store's calls about damage.
+//! The [`Store`] methods that report and handle damage.
 
 use std::path::Path;
 

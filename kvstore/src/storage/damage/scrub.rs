@@ -27,7 +27,7 @@ impl Store {
         }
     }
 
-    /// One pass. The writer mends what it finds.
+    /// One pass. The writer repairs what it finds.
     pub(crate) async fn scrub(&self) -> Result<(), StoreError> {
         let segments = self.ask(|answer| Job::Scrub { answer }).await?;
         self.readers.run_on_snapshot(&self.view, check_large_tables).await?;

@@ -1,8 +1,9 @@
-//! Which expired keys a coordinator gets next. This uses no clock and no I/O besides the index.
+//! Distributes expired keys among the coordinators that poll for them. It uses no clock, and no I/O besides the index.
 //!
 //! - *Recent* expiries come first, the latest first, so that no backlog delays them. A key that was handed out is withheld for
 //!   [`RETRY_AFTER`], and offered again if its value is still there.
-//! - Older ones are the *backlog*. All coordinators share one cursor, which goes through it in laps and passes keys that stay.
+//! - Older ones are the *backlog*. All coordinators share one cursor, which scans it in repeated passes and moves past keys that are not
+//!   removed.
 //! - Several nodes hold each key. Each reports the keys of its *own* partitions first, and the others only if they remain.
 
 use std::collections::HashMap;
@@ -21,12 +22,12 @@ const RECENT_MS: u64 = 2_000;
 const GRACE_MS: u64 = 250;
 /// The time that a coordinator has for a key. Then another one may get it.
 const RETRY_AFTER: Duration = Duration::from_millis(400);
-/// The pause after a lap that found as many keys as the one before. They are probably stuck.
+/// The pause after a pass that found as many keys as the one before. They are probably stuck.
 const STUCK_PAUSE: Duration = Duration::from_secs(5);
 /// Entries that one walk visits. This takes a few milliseconds.
 const MAX_VISITED: usize = 4_096;
 
-/// What a coordinator asks for.
+/// A coordinator's query for expired keys.
 #[derive(Debug, Clone)]
 pub struct ExpiredQuery {
     /// Its wall clock, in Unix milliseconds.
@@ -37,7 +38,7 @@ pub struct ExpiredQuery {
     pub limit: usize,
 }
 
-/// The result of one look at the index.
+/// The result of polling the index once.
 #[derive(Debug)]
 pub(super) struct Look {
     pub(super) keys: Vec<Key>,
@@ -45,7 +46,7 @@ pub(super) struct Look {
     pub(super) again_in: Option<Duration>,
 }
 
-/// See the [module](self).
+/// The keys that coordinators are working on, and the cursor in the backlog.
 #[derive(Debug, Default)]
 pub(super) struct Handout {
     /// The keys that were handed out within [`RETRY_AFTER`], and when.
@@ -56,13 +57,13 @@ pub(super) struct Handout {
 /// The progress through the backlog.
 #[derive(Debug, Default)]
 struct Lap {
-    /// The last entry visited. `None` between laps.
+    /// The last entry visited. `None` between passes.
     cursor: Option<Position>,
     /// Whether it takes the keys of other nodes' partitions too.
     takes_all: bool,
     /// Keys handed out so far.
     count: usize,
-    /// The counts of the last lap over own keys, and over all keys.
+    /// The counts of the last pass over own keys, and over all keys.
     last_own: usize,
     last_all: usize,
     not_before: Option<Instant>,
@@ -162,7 +163,7 @@ impl Handout {
 }
 
 impl Lap {
-    /// Prepares the next lap, and returns the pause before it.
+    /// Prepares the next pass, and returns the pause before it.
     fn finish(&mut self, few: usize, now: Instant) -> Duration {
         let count = std::mem::take(&mut self.count);
         let mut pause = RETRY_AFTER;

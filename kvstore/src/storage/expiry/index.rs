@@ -13,7 +13,7 @@ pub(crate) const WALK_SQL: &str = "SELECT ends_at_ms, key FROM keys
 /// The first expiry after a time.
 pub(crate) const NEXT_SQL: &str = "SELECT ends_at_ms FROM keys WHERE ends_at_ms > ?1 ORDER BY ends_at_ms LIMIT 1";
 
-/// A place in the order of the index: by expiry, then by key.
+/// A position in the order of the index: by expiry, then by key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Position {
     pub(super) at_ms: u64,
@@ -81,7 +81,7 @@ impl ExpiryIndex for RecordSnapshot<'_> {
 
     fn next_after(&self, now_ms: u64) -> rusqlite::Result<Option<u64>> {
         let mut statement = self.connection().prepare_cached(NEXT_SQL)?;
-        // A row that is out of date only causes one look in vain.
+        // A row that is out of date only causes one needless poll.
         let mut rows = statement.query_map([signed_ms(now_ms)], |row| unsigned(row, 0))?;
         let mut logged = self
             .unapplied()

@@ -1,4 +1,4 @@
-//! A caller's wait for expired values, and its looks at the index.
+//! The long poll for expired keys.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -12,7 +12,7 @@ use super::lock;
 use crate::storage::Store;
 use crate::storage::error::StoreError;
 
-/// The shortest time between two looks, unless the first filled its response. Expiries that are closer together share a look.
+/// The shortest time between two polls of the index, unless the first filled its response. Closer expiries share a poll.
 const LOOK_GAP: Duration = Duration::from_millis(50);
 
 impl Store {
@@ -20,7 +20,7 @@ impl Store {
     /// at a time, and again later while its value stays.
     ///
     /// # Errors
-    /// When the database cannot be read, or the node is not under the sender's document.
+    /// When the database cannot be read, or the node has another ring document than the sender.
     pub async fn expired(&self, sender: Epoch, query: ExpiredQuery, wait: Duration) -> Result<Vec<Key>, StoreError> {
         let next = self.next_expired(sender, query, wait);
         let keys = self.expiries.stop.token().run_until_cancelled(next).await;

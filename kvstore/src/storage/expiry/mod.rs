@@ -1,9 +1,9 @@
-//! Tells coordinators of expired values, at the moment of their expiry.
+//! Reports keys to coordinators at the moment when their TTL expires.
 //!
-//! Callers queue, and only the first one looks at the index. If nothing is due, it sleeps until the next expiry, or until a commit brings
-//! an earlier one. So the cost does not grow with the number of coordinators, and they take turns.
+//! Callers queue, and only the first one polls the index. If nothing is due, it sleeps until the next expiry, or until a commit brings an
+//! earlier one. So the cost does not grow with the number of coordinators, and they are served in rotation.
 //!
-//! - `index`: the values by expiry. `handout`: which keys a caller gets. `look`: the caller's wait.
+//! - `index`: the values by expiry. `distribution`: which keys a caller gets. `poll`: the long poll.
 
 mod handout;
 pub(super) mod index;
@@ -20,14 +20,14 @@ use tokio::time::{Instant, timeout_at};
 pub use self::handout::ExpiredQuery;
 use self::handout::Handout;
 
-/// What the writer and the callers of [`super::Store::expired`] share.
+/// State shared by the writer and the callers of [`super::Store::expired`].
 #[derive(Debug)]
 pub(crate) struct Expiries {
-    /// One permit, for the caller that looks.
+    /// One permit, for the caller that polls the index.
     turn: Semaphore,
     handout: Mutex<Handout>,
     next_look: Mutex<Instant>,
-    /// The earliest expiry that was committed since the last look began, in Unix milliseconds.
+    /// The earliest expiry that was committed since the last poll began, in Unix milliseconds.
     committed_ms: AtomicU64,
     /// Notified when `committed_ms` falls.
     earlier: Notify,
@@ -46,7 +46,7 @@ impl Expiries {
         }
     }
 
-    /// Notes the expiries of a commit that readers can see.
+    /// Records the expiries of a commit that readers can see.
     pub(crate) fn committed(&self, expiries_ms: impl Iterator<Item = u64>) {
         if let Some(at_ms) = expiries_ms.min()
             && at_ms < self.committed_ms.fetch_min(at_ms, Ordering::SeqCst)

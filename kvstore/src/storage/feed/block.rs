@@ -4,14 +4,14 @@ use std::time::Instant;
 
 use register::message::AcceptedChange;
 
-/// See the [module](self).
+/// An LZ4-compressed run of changes.
 #[derive(Debug)]
 pub(super) struct Block {
     /// The commit of its last change.
     pub(super) last_commit: u64,
     /// Number of its changes.
     pub(super) changes: usize,
-    /// What its changes weighed before. The feed's limit counts this, so its reach does not depend on the values.
+    /// The uncompressed size. The feed's limit counts this, so its retention does not depend on how well the values compress.
     pub(super) bytes: usize,
     /// When it was made. All its changes are older.
     pub(super) packed_at: Instant,

@@ -1,4 +1,5 @@
-//! Cleaning: the live records of the oldest segment are copied to the end of the heap, in small portions, so that its file can be deleted.
+//! Segment cleaning, the heap's garbage collection: the live records of the oldest segment are copied to the end of the heap, in small
+//! portions, so that its file can be deleted.
 
 use std::sync::Arc;
 
@@ -16,7 +17,7 @@ const CLEAN_BYTES: usize = if cfg!(test) { 256 } else { 64 * 1024 };
 /// Less garbage is not worth the two commits of an evacuation.
 const MIN_GARBAGE_BYTES: u64 = if cfg!(test) { 64 } else { 16 * 1024 };
 
-/// What cleaning needs to know about the committed records. The index belongs to the readers, not to the heap.
+/// Liveness queries for cleaning. This is a trait because the index belongs to the readers, not to the heap.
 pub(crate) trait LiveRecords {
     /// Bytes of the records in the heap.
     fn live_bytes(&self) -> u64;
@@ -62,7 +63,7 @@ impl Heap {
             return Ok(());
         }
         let (mut done, mut chunk) = (0, vec![0; CLEAN_BYTES]);
-        // The last part holds only recent records, and parts begun during cleaning hold the copies.
+        // The last segment holds only recent records, and segments begun during cleaning hold the copies.
         let last = self.parts.len() - 1;
         let mut copied = 0;
         while done < wanted && self.cleaning.0 < last {
@@ -95,7 +96,7 @@ impl Heap {
         self.to_clean = 0;
     }
 
-    /// Whether the next mark deletes a file.
+    /// Whether the next heap checkpoint deletes a file.
     pub(crate) fn has_emptied(&self) -> bool {
         !self.emptied.is_empty()
     }
@@ -114,8 +115,8 @@ impl Heap {
         candidates.min().map(|(_, number)| number)
     }
 
-    /// Copies all live records of one segment, so that the mark after this transaction deletes it. Like [`Self::clean`], call it before
-    /// inserting records.
+    /// Copies all live records of one segment, so that the heap checkpoint after this transaction deletes it. Like [`Self::clean`], call it
+    /// before inserting records.
     pub(crate) fn evacuate(&mut self, number: u64, live: &impl LiveRecords) -> Result<(), HeapError> {
         let Some(at) = self.parts.iter().position(|part| part.segment.number() == number) else {
             return Ok(());
@@ -140,7 +141,8 @@ impl Heap {
         Ok(())
     }
 
-    /// Keeps a part that has more live bytes than this transaction has copied. Intact entries of other keys are in their place.
+    /// Marks a segment as damaged, which keeps its file, if it has more live bytes than this transaction has copied. That happens when
+    /// intact entries of other keys have overwritten live ones.
     fn check_copied(&mut self, at: usize, copied: u64, live: &impl LiveRecords) {
         let Part {
             segment, is_damaged, ..
@@ -171,7 +173,7 @@ impl Heap {
             .find(|number| live.live_bytes_in(*number) == 0)
     }
 
-    /// Makes the mark after this transaction delete a [drained](Self::drained) segment.
+    /// Makes the heap checkpoint after this transaction delete a [drained](Self::drained) segment.
     pub(crate) fn discard(&mut self, number: u64) -> Result<(), HeapError> {
         if number == self.last_segment() {
             self.begin_part()?;

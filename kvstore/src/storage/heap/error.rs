@@ -1,4 +1,4 @@
-//! Why the heap cannot be read or written.
+//! Errors of reading and writing the heap.
 
 use std::path::{Path, PathBuf};
 
@@ -21,7 +21,7 @@ pub(crate) enum HeapError {
     /// The database has the key, but the heap has no record of it.
     #[error("{key:?} has no record")]
     Missing { key: String },
-    /// The data being read has moved on to a newer state; start the read again.
+    /// A commit has outdated the snapshot; start the read again.
     #[error("the records kept changing during the read; retry")]
     MovedOn,
     /// An error of SQLite.
@@ -30,7 +30,7 @@ pub(crate) enum HeapError {
 }
 
 impl HeapError {
-    /// Names the file of an error of the system.
+    /// Adds the file's path to an I/O error.
     pub(crate) fn io(path: &Path) -> impl Fn(std::io::Error) -> Self + Copy {
         move |source| Self::Io {
             path: path.to_owned(),
@@ -38,7 +38,7 @@ impl HeapError {
         }
     }
 
-    /// What is wrong with the database, if this error shows that it is damaged.
+    /// A description of the damage, if this error shows that the database is damaged.
     pub(crate) fn database_damage(&self) -> Option<String> {
         match self {
             Self::Sqlite(source) => is_sqlite_damage(source).then(|| describe(source)),

@@ -1,4 +1,4 @@
-//! Table `segments`: which files the heap has, and how much of each counts.
+//! Table `segments`: the heap's files, each with its valid length.
 
 use rusqlite::Connection;
 
@@ -10,7 +10,7 @@ use crate::storage::rows::unsigned;
 /// The number of a segment, and its length in bytes.
 pub(crate) type Extent = (u64, u64);
 
-/// The segments as of the last mark, the oldest first.
+/// The segments as of the last heap checkpoint, the oldest first.
 pub(crate) fn read_extents(connection: &Connection) -> rusqlite::Result<Vec<Extent>> {
     Table::Segments.verify(connection)?;
     let mut statement = connection.prepare("SELECT number, bytes FROM segments ORDER BY number")?;

@@ -218,7 +218,7 @@ impl Index {
         }
     }
 
-    /// While the heap is being opened: notes that this key has a record.
+    /// While the heap is being opened: records that this key has a record.
     pub(super) fn expect(&mut self, key: Fingerprint) {
         self.shards[shard(key)].insert(key, IndexEntry::UNKNOWN);
     }

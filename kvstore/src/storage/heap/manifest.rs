@@ -1,10 +1,10 @@
 //! The manifest: a list of each segment's entries, in table `manifest`.
 //!
-//! A damaged entry cannot say whose record it was, so a start would take an older record of that key for the latest. The manifest lies in
+//! A damaged entry no longer reveals its key, so a start would take an older record of that key for the latest. The manifest lies in
 //! another file, and names the key. (Alagappan et al., "Protocol-Aware Recovery for Consensus-Based Storage", FAST 2018.)
 //!
-//! Each mark adds a row with the entries since the last mark: 12 bytes for each, then a checksum. A manifest that is missing or damaged is
-//! rebuilt from its segment.
+//! Each heap checkpoint adds a row with the entries since the last heap checkpoint: 12 bytes for each, then a checksum. A manifest that is
+//! missing or damaged is rebuilt from its segment.
 
 use rusqlite::Connection;
 
@@ -31,7 +31,7 @@ impl KeyHash {
 /// One entry of a segment.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Item {
-    /// None for a gap: bytes that do not count.
+    /// None for a gap: bytes that are ignored.
     pub(crate) key: Option<KeyHash>,
     pub(super) bytes: usize,
     /// The entry's own checksum. With it, an intact entry that a lost or misdirected write left there does not pass.

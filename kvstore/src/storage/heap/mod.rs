@@ -1,18 +1,18 @@
-//! The heap: where records are stored, unordered, in files beside the database.
+//! The heap: a log-structured store that holds the records, unordered, in segment files beside the database.
 //!
 //! A B-tree rewrites the whole page of a record that changes. With a million records, nearly every change hits a different page, and each
 //! page is written twice. So records are appended to files, and an index in memory knows the location of each key's latest record. (This is
 //! a log-structured store: Rosenblum & Ousterhout, SOSP 1991; with an in-memory index as in Bitcask, Sheehy & Smith 2010.) SQLite stores
 //! what has to be found in order: the keys.
 //!
-//! - **What is live** is recorded in the database: table `keys` has every key with a record, table `segments` has every file and how many
-//!   of its bytes count. A *mark* updates table `segments` after the files have been synced. Anything after the mark is also in the commit
-//!   log.
-//! - **The latest record of a key** counts: the one in the segment with the highest number, and there the one with the highest offset.
+//! - **Liveness** is recorded in the database: table `keys` has every key with a record, table `segments` has every file and its valid
+//!   length. A *heap checkpoint* updates table `segments` after the files have been synced. Anything after the heap checkpoint is also in
+//!   the commit log.
+//! - **The latest record of a key** wins: the one in the segment with the highest number, and there the one with the highest offset.
 //! - **Nothing visible is overwritten.** Only the bytes of a transaction that failed are.
 //! - **Cleaning**: when more than half of the bytes are garbage, the live records of the oldest segment are appended again, in small
-//!   portions. The next mark then deletes the file. If changes are spread evenly, four out of five records there have been replaced by
-//!   then. After a mass deletion the same is done on request for all segments (*compaction*). On a nearly full disk it is done
+//!   portions. The next heap checkpoint then deletes the file. If changes are spread evenly, four out of five records there have been
+//!   replaced by then. After a mass deletion the same is done on request for all segments (*compaction*). On a nearly full disk it is done
 //!   for single segments, out of order (*evacuation*).
 
 mod clean;
@@ -63,10 +63,10 @@ const CLEAN_PER_BYTE: u64 = 2;
 /// Bytes that cleaning examines for every dropped record. Deletions write little and leave much garbage.
 const CLEAN_PER_REMOVAL: u64 = if cfg!(test) { 64 } else { 4 * 1024 };
 
-/// Cleaning progress: the index of a part, and how many of its bytes are done. All earlier parts are done.
+/// Cleaning progress: the index of a segment, and how many of its bytes are done. All earlier segments are done.
 type Cleaned = (usize, u64);
 
-/// Cleaning that was asked for, however little garbage there is.
+/// Explicitly requested cleaning, however little garbage there is.
 #[derive(Debug, Clone, Copy)]
 struct Compaction {
     bytes: u64,
@@ -74,7 +74,7 @@ struct Compaction {
     last: u64,
 }
 
-/// A segment, and how many of its bytes count.
+/// A segment with its lengths and flags.
 #[derive(Debug)]
 struct Part {
     segment: Arc<Segment>,
@@ -83,13 +83,13 @@ struct Part {
     /// Its length after the open transaction.
     written: u64,
     synced: u64,
-    /// Its length according to the database, as of the last mark.
+    /// Its length according to the database, as of the last heap checkpoint.
     marked: Option<u64>,
     /// Part of it is unreadable. It is not cleaned, and its file stays until all its live records have moved or been replaced.
     is_damaged: bool,
     /// It has been counted as a damaged file.
     is_counted: bool,
-    /// Its entries since the last mark, and how many of them are committed.
+    /// Its entries since the last heap checkpoint, and how many of them are committed.
     unmarked: Vec<Item>,
     committed_items: usize,
 }
@@ -110,39 +110,39 @@ impl Part {
     }
 }
 
-/// The writer's side. Everything between two calls of [`Self::keep`] or [`Self::take_back`] belongs to one transaction.
+/// The write side of the heap. Everything between two calls of [`Self::commit`] or [`Self::roll_back`] belongs to one transaction.
 #[derive(Debug)]
 pub(crate) struct Heap {
     database: PathBuf,
     fingerprints: Fingerprints,
     /// Oldest first; never empty.
     parts: VecDeque<Part>,
-    /// Entries to append to the last part that are not written yet.
+    /// Entries to append to the last segment that are not written yet.
     buffer: Vec<u8>,
-    /// Size from which a new part is begun.
+    /// Size from which a new segment is begun.
     part_bytes: u64,
     /// A lower limit while disk space is tight.
     max_part_bytes: Option<u64>,
-    /// Cleaning progress as of the last committed transaction; `cleaning` includes the open one. All parts before it that still exist are
-    /// damaged.
+    /// Cleaning progress as of the last committed transaction; `cleaning` includes the open one. All segments before it that still exist
+    /// are damaged.
     cleaned: Cleaned,
     cleaning: Cleaned,
     /// Bytes still to examine for cleaning.
     to_clean: u64,
     /// The compaction that the next transaction does.
     compaction: Option<Compaction>,
-    /// The index of the part whose live records the open transaction has copied.
+    /// The index of the segment whose live records the open transaction has copied.
     evacuated: Option<usize>,
-    /// Parts without a live record that the database still lists.
+    /// Segments without a live record that the database still lists.
     emptied: Vec<Arc<Segment>>,
-    /// The open transaction contains a mark.
+    /// The open transaction contains a heap checkpoint.
     is_marked: bool,
     /// The directory entries of new files may not be on disk yet.
     has_new_files: bool,
-    /// Readers may still use the bytes after the end of the last part.
+    /// Readers may still use the bytes after the end of the last segment.
     is_sealed: bool,
     /// The heap has to be reopened. Either a sync failed, and the next sync would not report data that the operating system dropped, or it
-    /// is unknown which mark the database has.
+    /// is unknown which heap checkpoint the database has.
     is_doubtful: bool,
     moves: HeapChanges,
 }
@@ -179,7 +179,7 @@ impl Heap {
         self.moves.held.push((self.fingerprints.of(key.as_text()), None));
     }
 
-    /// Notes that the record of a key, with this digest, is in the buffer from `begin` to its end.
+    /// Records that the record of a key, with this digest, is in the buffer from `begin` to its end.
     fn moved(&mut self, text: &str, key: Fingerprint, digest: u64, begin: usize) {
         let (last, entry) = (self.parts.len() - 1, &self.buffer[begin..]);
         let last = &mut self.parts[last];
@@ -193,7 +193,7 @@ impl Heap {
         self.max_part_bytes = max_bytes;
     }
 
-    /// Makes sure that the next entry can be appended to the last part.
+    /// Makes sure that the next entry can be appended to the last segment.
     fn make_room(&mut self) -> Result<(), HeapError> {
         let part = &self.parts[self.parts.len() - 1];
         let is_full =
@@ -207,7 +207,7 @@ impl Heap {
         Ok(())
     }
 
-    /// Writes nothing more to the segments that there are.
+    /// Starts a new segment. The existing ones receive no further writes.
     pub(crate) fn begin_part(&mut self) -> Result<(), HeapError> {
         let mut number = self.last_segment() + 1;
         // Evacuation lets an old segment outlive any number of newer ones.
@@ -245,8 +245,8 @@ impl Heap {
         Ok(())
     }
 
-    /// Syncs everything and records in the database what counts. Once this transaction is committed, the commit log is no longer needed for
-    /// any record stored so far.
+    /// Makes a heap checkpoint: syncs the segments and records their valid lengths in the database. Once this transaction is committed, the
+    /// commit log is no longer needed for any record stored so far.
     pub(crate) fn mark(&mut self, connection: &Connection) -> Result<(), HeapError> {
         self.flush()?;
         self.sync().inspect_err(|_| self.is_doubtful = true)?;
@@ -280,7 +280,7 @@ impl Heap {
         Ok(())
     }
 
-    /// Call this after the transaction was committed. Returns the changes to show to readers.
+    /// Call this after the transaction was committed. Returns the changes to publish to readers.
     pub(crate) fn keep(&mut self) -> HeapChanges {
         for part in &mut self.parts {
             part.bytes = part.written;
@@ -297,7 +297,7 @@ impl Heap {
         }
         let mut moves = std::mem::take(&mut self.moves);
         let (done, mut offset) = self.cleaning;
-        // A part that cleaning has passed is removed below in any case.
+        // A segment that cleaning has passed is removed below in any case.
         let evacuated = self.evacuated.take().filter(|at| *at >= done);
         if evacuated == Some(done) {
             offset = 0;
@@ -359,7 +359,7 @@ impl Heap {
     }
 }
 
-/// The size from which a new part is begun, given these parts.
+/// The size from which a new segment is begun, given these segments.
 fn part_bytes(parts: &VecDeque<Part>) -> u64 {
     let written = parts.iter().map(|part| part.written).sum::<u64>();
     (written / PARTS).clamp(MIN_PART_BYTES, MAX_PART_BYTES)

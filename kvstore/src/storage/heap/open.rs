@@ -32,8 +32,8 @@ pub(crate) struct Opened {
 }
 
 impl Heap {
-    /// Opens the heap of the database at `path` as of its last mark. `is_read` means that readers may still use the files as they were open
-    /// before; then nothing is overwritten.
+    /// Opens the heap of the database at `path` as of its last heap checkpoint. `is_read` means that readers may still use the files as
+    /// they were open before; then nothing is overwritten.
     pub(crate) fn open(
         path: &Path,
         connection: &Connection,
@@ -97,7 +97,7 @@ fn parts_of(path: &Path, connection: &Connection) -> Result<VecDeque<Part>, Heap
     read_extents(connection)?.into_iter().map(part).collect()
 }
 
-/// Deletes all segments that are not in `parts`: those created after the last mark, and those that it made obsolete.
+/// Deletes all segments that are not in `parts`: those created after the last heap checkpoint, and those that it made obsolete.
 fn delete_others(path: &Path, parts: &VecDeque<Part>) -> Result<(), HeapError> {
     for (number, path) in segments_beside(path)? {
         if parts.iter().all(|part| part.segment.number() != number) {
@@ -138,7 +138,7 @@ pub(crate) fn numbered_beside(path: &Path, suffix: &str) -> Result<Vec<(u64, Pat
     Ok(found)
 }
 
-/// Enters the latest record of each expected key into the index, and returns their hash tree.
+/// Enters the latest record of each expected key into the index, and returns their Merkle tree.
 fn find_records(
     connection: &Connection,
     parts: &mut VecDeque<Part>,
@@ -189,7 +189,7 @@ fn find_records(
     Ok(tree)
 }
 
-/// The manifest of a segment with this content. It is written anew if the database lacks it.
+/// The manifest of a segment with this content. It is rebuilt if the database lacks it.
 fn manifest_of(connection: &Connection, segment: &Segment, content: &[u8]) -> Result<Vec<Item>, HeapError> {
     if let Some(items) = manifest::read(connection, segment.number(), content.len() as u64)? {
         return Ok(items);

@@ -129,7 +129,7 @@ impl Entry<'_> {
         *to = postcard::to_extend(self, std::mem::take(to))?;
         let body = to.split_at(begin + HEAD_BYTES).1;
         let (length, checksum) = (body.len() as u64, crc32fast::hash(body));
-        // The caller refuses an entry that is too long for the length field.
+        // The caller rejects an entry that is too long for the length field.
         let length = u32::try_from(length).unwrap_or(u32::MAX);
         to[begin..][..4].copy_from_slice(&length.to_le_bytes());
         to[begin + 4..][..4].copy_from_slice(&checksum.to_le_bytes());
@@ -255,7 +255,7 @@ impl Segment {
         result
     }
 
-    /// Verifies the entries in the first `bytes`, and suspects the segment if one fails.
+    /// Verifies the entries in the first `bytes`, and marks the segment as suspect if one fails.
     pub(crate) fn scrub(&self, bytes: u64) {
         // The page cache would hide what the disk has. Reading the file fills the cache again.
         #[cfg(target_os = "linux")]
@@ -284,7 +284,7 @@ impl Segment {
         Ok(())
     }
 
-    /// Suspects the segment if its name no longer leads to the open file. Its records are readable only until the process ends.
+    /// Marks the segment as suspect if its name no longer leads to the open file. Its records are readable only until the process ends.
     pub(crate) fn check_name(&self) {
         if self
             .file
@@ -376,8 +376,8 @@ impl RecordLocation {
         self.key
     }
 
-    /// Whether both are the same location. (The segment's number alone does not tell: a file created after the last mark may be deleted,
-    /// and the next one gets its number.)
+    /// Whether both are the same location. (The segment's number alone does not tell: a file created after the last heap checkpoint may be
+    /// deleted, and the next one gets its number.)
     pub(crate) fn is_at(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.segment, &other.segment) && self.offset == other.offset
     }
@@ -402,13 +402,13 @@ impl RecordLocation {
     }
 }
 
-/// Most bytes to read ahead, when consecutive reads are close together.
+/// Maximum bytes to read ahead, when consecutive reads are close together.
 const MAX_AHEAD_BYTES: u64 = 64 * 1024;
 /// Two reads are close together if they are at most this far apart. Read-ahead starts with this size and grows fourfold with every further
 /// read that is close.
 const NEAR_BYTES: u64 = 4 * 1024;
 
-/// Reads records, and reads ahead when they lie side by side. Use a new window after every look-up: bytes that it has read ahead may be
+/// Reads records, and reads ahead when they lie side by side. Use a new window after every lookup: bytes that it has read ahead may be
 /// written later.
 #[derive(Debug, Default)]
 pub(crate) struct Window {

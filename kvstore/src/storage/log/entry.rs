@@ -1,13 +1,13 @@
-//! The bytes of one commit in the log.
+//! The encoding of one commit in the commit log.
 //!
 //! ```text
-//! head:     length of the rest (4) | form (1) | length of a summary (4) | checksum (4)
-//! summary:  the node's numbers; each key, with the length and checksum of its record | checksum (4)
+//! head:     length of the rest (4) | format (1) | length of a summary (4) | checksum (4)
+//! summary:  the node's counters; each key, with the length and checksum of its record | checksum (4)
 //! records
 //! summary:  once more
 //! ```
 //!
-//! Either copy of the summary names the keys of damaged records. Form 1, of schemas 4 to 6, has only length, form, numbers and records.
+//! Either copy of the summary names the keys of damaged records. Format 1, of schemas 4 to 6, has only length, format, numbers and records.
 
 use register::{Ballot, HlcTime, Key, Record};
 use serde::{Deserialize, Serialize};
@@ -53,7 +53,7 @@ struct Change<'a> {
 /// A decoded entry.
 pub(super) struct Commit {
     pub(super) numbers: Numbers,
-    /// None in form 1.
+    /// None in format 1.
     pub(super) key_sum: Option<KeySum>,
     /// Each key and its record after the commit; none if it was dropped. A damaged record is [`Stored::placeholder`].
     pub(super) changes: Vec<(Key, Option<Stored>)>,
@@ -109,7 +109,7 @@ fn head(position: u64, length: usize, summary: usize) -> Vec<u8> {
     [&fields[..], &at_position(position, &fields)].concat()
 }
 
-/// The length of a summary, if these bytes begin with the head that was written at this position. It ignores the form's byte, so that
+/// The length of a summary, if these bytes begin with the head that was written at this position. It ignores the format byte, so that
 /// damage there cannot turn the checksums off.
 pub(super) fn summary_bytes(position: u64, entry: &[u8]) -> Option<usize> {
     let field = |at: usize| Some(u32::from_le_bytes(*entry.get(at..)?.first_chunk()?) as usize);

@@ -73,7 +73,7 @@ fn check_end(connection: &Connection, end: u64) -> rusqlite::Result<()> {
     Err(broken(&format!("slot {end} is damaged")))
 }
 
-/// The records of all commits that a broken log still has, for a rescue.
+/// The records of all commits that a broken log still has, for manual recovery.
 pub(crate) fn read_surviving(connection: &Connection) -> LoggedRecords {
     let start = connection.query_row("SELECT log_start FROM node", [], |row| unsigned(row, 0));
     let start = start.unwrap_or_default();

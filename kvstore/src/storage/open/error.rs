@@ -1,4 +1,4 @@
-//! The reasons why a database cannot be used.
+//! Errors of opening a database.
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -31,7 +31,7 @@ pub enum OpenError {
     NotWritable {
         /// The database file.
         path: PathBuf,
-        /// What the system said.
+        /// The I/O error.
         source: std::io::Error,
     },
     /// Another process uses it.
@@ -45,7 +45,7 @@ pub enum OpenError {
     Foreign {
         /// The database file.
         path: PathBuf,
-        /// What it is instead.
+        /// A description of the file.
         what: String,
     },
     /// It was written by another version of this program.
@@ -79,7 +79,7 @@ pub enum OpenError {
     Corrupt {
         /// The database file.
         path: PathBuf,
-        /// What the check found.
+        /// The damage that was found.
         detail: String,
     },
     /// A file cannot be read or written for another reason.
@@ -87,13 +87,13 @@ pub enum OpenError {
     Io {
         /// The file.
         path: PathBuf,
-        /// What the system said.
+        /// The I/O error.
         source: std::io::Error,
     },
     /// The writer's thread cannot be started.
     #[error("cannot start the storage writer: {source}")]
     Thread {
-        /// What the system said.
+        /// The operating system's error.
         source: std::io::Error,
     },
     /// The database cannot be reopened after a failed sync.
@@ -109,7 +109,7 @@ pub enum OpenError {
     Sqlite {
         /// The database file.
         path: PathBuf,
-        /// What SQLite said.
+        /// SQLite's error.
         source: rusqlite::Error,
     },
 }
@@ -120,7 +120,7 @@ impl OpenError {
         matches!(self, Self::Io { source, .. } if is_io_out_of_space(source))
     }
 
-    /// What is wrong with the file, without advice on what to do.
+    /// A description of the damage, without the advice.
     pub(crate) fn damage(&self) -> String {
         match self {
             Self::Corrupt { detail: what, .. } | Self::Foreign { what, .. } => what.clone(),

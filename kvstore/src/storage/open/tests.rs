@@ -1,4 +1,4 @@
-//! Files that are refused stay untouched.
+//! Files that are rejected stay untouched.
 
 use std::collections::BTreeMap;
 use std::fs::Permissions;

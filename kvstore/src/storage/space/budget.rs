@@ -1,4 +1,4 @@
-//! Which changes get the remaining space. The less a change helps to free space, the earlier it is rejected.
+//! Admission control for writes on a nearly full disk. The less a change helps to free space, the earlier it is rejected.
 //!
 //! Rejecting is always safe, because the protocol allows any node to fail any request.
 
@@ -11,12 +11,12 @@ const KEY_COPIES: usize = 3;
 /// Deleting a value of this size frees more than its tombstone takes, however long the key is.
 const LARGE_VALUE_BYTES: usize = 4_096;
 
-/// Why a change needs space.
+/// The priority class of a change, from lowest to highest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Need {
     /// A new key or a longer value, from a client or from background repair. It never uses the reserve.
     Growth,
-    /// Growth that a read needs. While another node is away there is no end of it, so it must leave space for the rest.
+    /// Growth that a read needs. While another node is down this growth is unbounded, so it must leave space for the rest.
     WriteBack,
     /// An overwrite, a new lock, or a tombstone for an absent key.
     Service,
@@ -70,7 +70,7 @@ fn value_bytes(record: &Record) -> Option<usize> {
     record.state.as_ref()?.value.as_deref().map(str::len)
 }
 
-/// Why a change gets no space.
+/// The rejection of a change for lack of space.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum DiskFull {
     #[error("the node's disk is full: new keys and longer values are rejected; delete keys or add space")]

@@ -4,8 +4,8 @@
 //! [`Reserve`] in advance, which no other program can take. It releases part of it only when a write has failed for lack of space, repeats
 //! that write, and allocates again what is left.
 //!
-//! - While space is *tight*, commits bypass the commit log and SQLite's log is kept short. Then no space is owed to earlier commits, and a
-//!   restart has nothing to replay. Garbage is [reclaimed](super::reclaim) eagerly.
+//! - While space is *tight*, commits bypass the commit log and SQLite's log is kept short. Then earlier commits need no further space, and
+//!   a restart has nothing to replay. Garbage is [reclaimed](super::reclaim) eagerly.
 //! - The disk is *full* when less than half a reserve is free beside the reserve. The [budget] then rejects growth.
 //!
 //! None of this affects durability: a change is acknowledged after its sync, and a rejected one has changed nothing.
@@ -32,7 +32,7 @@ const TIGHT_BYTES: u64 = 32 << 20;
 /// A smaller file system is always tight: its reserve could not absorb the logs if another program filled it at once.
 const SMALL_VOLUME_BYTES: u64 = 128 << 20;
 
-/// The writer's knowledge of its file system, and its reserve there.
+/// The measured usage of the file system, and the node's reserve there.
 #[derive(Debug)]
 pub(crate) struct Space {
     database: PathBuf,
@@ -68,7 +68,7 @@ impl Space {
     pub(crate) fn refresh(&mut self) {
         let usage = self.measure();
         self.usage = usage.filter(|usage| usage.target > 0);
-        // A restart alone does not end the state.
+        // A restart alone does not end the `Full` state.
         let was_full = self.is_full() || self.status.borrow().is_none();
         let status = usage.map(|usage| DiskStatus {
             state: usage.state(was_full),
@@ -125,7 +125,7 @@ impl Space {
         self.reserve.release()
     }
 
-    /// See the [module](self).
+    /// Whether space is so scarce that commits bypass the commit log.
     pub(crate) fn is_tight(&self) -> bool {
         self.usage
             .is_some_and(|usage| usage.total < SMALL_VOLUME_BYTES || usage.free < TIGHT_BYTES.max(usage.target))
@@ -154,7 +154,7 @@ impl Space {
         self.usage.map_or(u64::MAX, |usage| usage.room())
     }
 
-    /// What the next batch may write.
+    /// The space budget of the next batch.
     pub(crate) fn budget(&self) -> Option<Budget> {
         self.usage.map(|usage| Budget::new(usage, self.is_full()))
     }

@@ -18,7 +18,7 @@ pub(super) struct Usage {
 }
 
 impl Usage {
-    /// What the node can still write.
+    /// Bytes that the node can still write.
     pub(super) fn room(&self) -> u64 {
         self.free.saturating_add(self.reserved)
     }

@@ -1,4 +1,4 @@
-//! Taking ring documents, and what they change for requests.
+//! Adoption of ring documents, and its effect on requests.
 
 use register::reconfiguration::AdoptionError;
 
@@ -41,7 +41,7 @@ async fn a_write_that_is_queued_behind_a_document_is_rejected_as_a_whole() {
     let bench = Bench::new();
     let store = bench.open().await;
     let write = |epoch, name: &str| store.decide(epoch, vec![(Key::data(name), accept(1, "1"))]);
-    // They are queued in this order, all before the writer has answered any.
+    // They are queued in this order, all before the writer has finished any.
     let (early, _, late, next) = tokio::join!(
         biased;
         write(epoch(1), "early"),

@@ -98,7 +98,7 @@ async fn a_torn_log_loses_whole_commits_only() {
     for cut in (0..=whole.len()).rev().step_by(whole.len() / 40) {
         std::fs::write(&log, &whole[..cut]).unwrap();
         let Ok(torn) = Store::open(&copy, bench.options()) else {
-            // Without its log, the file may even lack the commit that created the schema. Then it is refused or created anew, but never
+            // Without its log, the file may even lack the commit that created the schema. Then it is rejected or created again, but never
             // read in part.
             continue;
         };

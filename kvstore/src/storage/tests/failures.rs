@@ -1,4 +1,4 @@
-//! Full disks, failing commits, bugs, and the stop.
+//! Full disks, failing commits, panics and shutdown.
 
 use super::*;
 

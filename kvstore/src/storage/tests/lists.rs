@@ -1,4 +1,4 @@
-//! Lists of ended records, leaves of the hash tree, and the feed of changes.
+//! Lists of ended records, leaves of the Merkle tree, and the feed of changes.
 
 use std::collections::HashSet;
 
@@ -263,7 +263,7 @@ async fn who_waits_for_changes_gets_all_of_them() {
         let store = store.clone();
         waits.spawn(async move { store.changes(EPOCH, incarnation, after, 7, PATIENCE).await.unwrap() });
     }
-    // The watcher above the limit is answered at once, the others when the node stops.
+    // The watcher above the limit gets its response at once, the others when the node stops.
     assert!(waits.join_next().await.unwrap().unwrap().changes.is_empty());
     assert_eq!(store.waiting(), MAX_WAITING);
     store.end_waits();

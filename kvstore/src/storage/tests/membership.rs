@@ -141,14 +141,14 @@ async fn coordinators_are_answered_as_the_standing_allows_and_the_nodes_own_api_
         let requests = requests.into_iter().map(|request| (a.clone(), request)).collect();
         store.decide(EPOCH, requests).await.unwrap()
     };
-    // A blank node answers with nothing.
+    // A blank node responds with nothing.
     store.change(b.clone(), put("1"), RequestId(1)).await.unwrap();
     let all = vec![Request::Read, accept(5, "1"), Request::Prepare { ballot: ballot(6) }];
     assert!(is_failed(&ask(all).await));
     assert!(is_failed(&read(&store, &[a.clone(), b.clone()]).await), "cached or not");
     admit(&store).await;
     assert_eq!(ask(vec![accept(5, "1")]).await, [Reply::Accepted { reserved: false }]);
-    // A node that is being filled answers with what is above its floor.
+    // A node that is being filled responds with what is above its floor.
     let refill = NodeRequest::Refill {
         incarnation: store.progress().incarnation,
         if_commit_below: None,
@@ -340,7 +340,7 @@ async fn a_node_keeps_to_its_ring_until_told_to_forget_it() {
     assert_eq!(bench.open_unadmitted().progress().epoch, Some(other));
 }
 
-/// While nodes are refilled and start to vote again, a reader never gets data that was not refilled: neither after `Refill` was answered
+/// While nodes are refilled and start to vote again, a reader never gets data that was not refilled: neither after `Refill` was acknowledged
 /// nor after `Vote`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_read_is_answered_under_a_standing_of_another_moment() {

@@ -202,7 +202,7 @@ async fn one(store: &Store, key: &Key, request: Request) -> Reply {
         .unwrap()
 }
 
-/// The answers to a coordinator that reads these keys in full.
+/// The responses to a coordinator that reads these keys in full.
 async fn read(store: &Store, keys: &[Key]) -> Vec<Reply> {
     let reads: Vec<_> = keys.iter().map(|key| (key.clone(), Request::Read)).collect();
     store.answer(own_epoch(store), &reads).await.unwrap()

@@ -33,7 +33,7 @@ enum RequestKind {
     Vote { right: bool },
 }
 
-/// What the next ring document says.
+/// The content of the next ring document.
 #[derive(Debug, Clone)]
 struct NextDocument {
     stage: Stage,
@@ -399,7 +399,7 @@ async fn in_pages(store: &Store, reverse: bool) -> Vec<(Key, u64)> {
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(32))]
-    /// With cache, batches, SQLite and restarts, the store answers exactly like the pure rules on a map. The hash tree, lists and feed are
+    /// With cache, batches, SQLite and restarts, the store responds exactly like the pure rules on a map. The hash tree, lists and feed are
     /// as if computed from the stored records.
     #[test]
     fn the_store_is_the_acceptor(steps in steps(), items in 0usize..4) {

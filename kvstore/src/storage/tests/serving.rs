@@ -186,7 +186,7 @@ async fn pages_end_early_when_values_are_large() {
     };
     let page = store.page(list, 100).await.unwrap();
     assert!(!page.end && page.records.len() == 4, "{} records", page.records.len());
-    // A page's encoded answer stays well below the limit of the client.
+    // A page's encoded response stays well below the limit of the client.
     let reply = PageReply {
         clock: HlcTime::ZERO,
         floor: page.floor,
