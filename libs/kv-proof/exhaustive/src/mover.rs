@@ -88,13 +88,13 @@ impl Engine<'_> {
         if after.shown[index].replace(accepted).is_none() {
             after
                 .verification
-                .hear(index, form.clock.unwrap_or_default(), &form.status(index));
+                .observe(index, form.clock.unwrap_or_default(), &form.status(index));
         }
         let placement = self.placement(self.newest(mover));
-        let is_alike = after
+        let quorums_agree = after
             .verification
-            .is_alike(&placement.lists, &placement.nodes, |index| after.shown[index]);
-        let after = self.write_documents(after, is_alike);
+            .quorums_agree(&placement.lists, &placement.nodes, |index| after.shown[index]);
+        let after = self.write_documents(after, quorums_agree);
         self.after_looking.insert((mover, index, node), after);
         after
     }

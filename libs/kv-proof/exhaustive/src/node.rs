@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use register::membership::NodeStatus;
 use register::paxos::acceptor::{Change, Decision};
-use register::reconfiguration::{Document, Place, RingRules, adopt};
+use register::reconfiguration::{Document, NodeRingState, RingRules, adopt};
 use register::scan::Partitions;
 use register::{Ballot, HlcTime, Record, Reply, Request, Standing};
 
@@ -83,7 +83,7 @@ impl Node {
     /// # Errors
     /// The node rejects the document.
     pub(crate) fn told(&self, index: usize, document: &Arc<Document>) -> Result<Self, String> {
-        let place = self.document.as_deref().map(|own| Place {
+        let place = self.document.as_deref().map(|own| NodeRingState {
             document: own.clone(),
             name: documents::name(index),
             stale: Partitions::default(),

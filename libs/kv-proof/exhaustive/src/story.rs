@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use register::message::Held;
-use register::{Ballot, Reply, State, words};
+use register::{Ballot, Reply, State, display};
 
 use crate::engine::{EPOCH_MS, Engine, Input, StepInput};
 use crate::message::{Body, Message, NOBODY};
@@ -193,7 +193,7 @@ fn name(engine: &Engine<'_>, place: usize) -> String {
 
 fn body(message: &Message) -> String {
     match &message.body {
-        Body::Request(request) => words::request(request, EPOCH_MS, |state| value(state).to_owned()),
+        Body::Request(request) => display::request(request, EPOCH_MS, |state| value(state).to_owned()),
         Body::Reply(answer) => reply(answer),
         Body::Rejected => REJECTED.to_owned(),
     }
@@ -227,5 +227,5 @@ fn value(state: &State) -> &str {
 }
 
 fn short(ballot: Ballot) -> String {
-    words::ballot(ballot, EPOCH_MS)
+    display::ballot(ballot, EPOCH_MS)
 }

@@ -1,6 +1,6 @@
 //! The ring documents that the steps of a ring change lead to.
 
-use register::membership::Seen;
+use register::membership::ObservedNode;
 use register::reconfiguration::{Document, Verification};
 
 use crate::documents::{Placement, first, layout, name};
@@ -12,11 +12,11 @@ use crate::topology::MAX_NODES;
 pub(crate) fn successor(document: &Document, step: RingStep, verification: &Verification) -> Option<Document> {
     match step {
         RingStep::Begin(list) => {
-            let seen = |node| Seen {
+            let seen = |node| ObservedNode {
                 name: name(node),
                 status: Some(Node::default().status(node)),
             };
-            let seen: Vec<Seen> = (0..MAX_NODES).map(seen).collect();
+            let seen: Vec<ObservedNode> = (0..MAX_NODES).map(seen).collect();
             document.begin_change(layout(list), &seen, 0).ok()
         }
         RingStep::Join => document.join(),

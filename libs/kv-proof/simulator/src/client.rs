@@ -7,7 +7,7 @@ use std::sync::Arc;
 use linearizability::{Entry, Holder, NEVER, Op};
 use register::Ballot;
 use register::command::{Answer, Command, Expect};
-use register::paxos::proposer::turns::{Began, Change};
+use register::paxos::proposer::key_queue::{Change, TurnStart};
 use register::paxos::proposer::{Operation, Outcome};
 
 use self::state::{Call, LastSeen};
@@ -142,15 +142,15 @@ impl World<'_> {
     }
 
     /// Starts the operation of a call.
-    pub(crate) fn begin_call(&mut self, front: usize, id: Id, turn: Option<Began>) {
+    pub(crate) fn begin_call(&mut self, front: usize, id: Id, turn: Option<TurnStart>) {
         let Some(call) = self.calls().get(id) else { return };
         let (key, command, retry) = (call.key, call.command.clone(), call.retry());
         let consistency = call.consistency;
         let members = self.members(front, usize::from(key));
         let name = self.placements[usize::from(key)].key.clone();
         let mut operation = Operation::new(name, command, retry, consistency, members, self.plan.read_repair);
-        if turn.is_some_and(Began::is_among_others) {
-            operation = operation.among_others();
+        if turn.is_some_and(TurnStart::is_shared) {
+            operation = operation.concurrent();
         }
         self.start_operation(front, key, operation, Owner::Call(id, turn));
     }

@@ -4,7 +4,7 @@ pub(crate) mod state;
 
 use std::rc::Rc;
 
-use register::paxos::proposer::turns::{Began, Change};
+use register::paxos::proposer::key_queue::{Change, TurnStart};
 use register::paxos::proposer::{Action, Coordinator, Event, Members, Operation, Outcome};
 use register::repair::maintenance::{self, Ended, Maintenance};
 use register::{HlcTime, Reply, Request, RequestId};
@@ -50,10 +50,13 @@ impl World<'_> {
     }
 
     /// Advances a key's queue after one of its operations has ended.
-    fn advance_key_queue(&mut self, front: usize, key: u16, began: Began, ended: &Operation) {
+    fn advance_key_queue(&mut self, front: usize, key: u16, began: TurnStart, ended: &Operation) {
         let name = self.placements[usize::from(key)].key.clone();
         let copies = self.view_of(front).keys[usize::from(key)].lists.fewest_for_quorum();
-        for (call, answer) in self.fronts[front].key_queues.refuted(&name, began, ended, |_| false) {
+        for (call, answer) in self.fronts[front]
+            .key_queues
+            .take_rejected(&name, began, ended, |_| false)
+        {
             self.trace_line(format_args!("  f{front} refuses a call that waits: {answer:?}"));
             self.call_ended(call, Outcome::Answered { answer, copies });
         }

@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use register::membership::{NodeRequest, NodeStatus, Peer, Seen, decide, plan};
+use register::membership::{NodeRequest, NodeStatus, ObservedNode, Peer, decide, plan};
 use register::reconfiguration::Stage;
 use register::repair::refill::Refill;
 use register::{Ballot, HlcTime, Standing};
@@ -220,9 +220,9 @@ impl World<'_> {
         let view = Rc::clone(self.view_of(index));
         let members: Vec<usize> = view.members.iter().collect();
         let mut statuses = std::mem::take(&mut self.fronts[index].seen);
-        let seen: Vec<Seen> = members
+        let seen: Vec<ObservedNode> = members
             .iter()
-            .map(|node| Seen {
+            .map(|node| ObservedNode {
                 name: self.node_name(*node),
                 status: statuses.get_mut(*node).and_then(Option::take),
             })
@@ -258,7 +258,7 @@ impl World<'_> {
     }
 
     /// Continues refilling a node whose disk was lost. Nodes of the settled ring come first, because the others are filled from them.
-    fn fill(&mut self, front: usize, view: &View, seen: &[Seen]) {
+    fn fill(&mut self, front: usize, view: &View, seen: &[ObservedNode]) {
         let targets = view.members.iter().zip(seen).filter_map(|(node, seen)| {
             let status = seen.status.as_ref()?;
             match status.standing {

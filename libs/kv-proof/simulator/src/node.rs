@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use register::membership::{DropRecords, NodeStatus};
 use register::paxos::acceptor::{Change, Decision, decide, decide_as};
 use register::paxos::ballot::{Clock, SkewError};
-use register::reconfiguration::{Place, RingRules};
+use register::reconfiguration::{NodeRingState, RingRules};
 use register::{Ballot, HlcTime, Record, Reply, Request, Standing};
 
 use crate::event::{Message, SimEvent};
@@ -38,7 +38,7 @@ pub(crate) struct Disk {
     /// The floor (the ballot promised for keys without a record), the standing (whether it votes), and the last known state of its peers.
     pub(crate) status: NodeStatus,
     /// Its ring document, unless that is the first.
-    pub(crate) place: Option<Place>,
+    pub(crate) place: Option<NodeRingState>,
     /// The keys in partitions that it lost in a ring change and has not deleted yet, one bit each.
     pub(crate) stale_keys: u32,
 }

@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use register::state::State;
-use register::{Ballot, Reply, words};
+use register::{Ballot, Reply, display};
 
 use crate::event::{Message, SimEvent};
 use crate::ring::Under;
@@ -55,7 +55,7 @@ impl World<'_> {
 
 fn arrive(message: &Message) -> String {
     let copy = if message.copy { " (again)" } else { "" };
-    let words = words::request(&message.request, EPOCH_MS, state);
+    let words = display::request(&message.request, EPOCH_MS, state);
     format!(
         "n{} k{} from f{} {} round {}: {:?}{copy}",
         message.node,
@@ -71,7 +71,7 @@ fn arrive(message: &Message) -> String {
 }
 
 fn short(ballot: Ballot) -> String {
-    words::ballot(ballot, EPOCH_MS)
+    display::ballot(ballot, EPOCH_MS)
 }
 
 fn state(state: &State) -> String {

@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use register::hash::stable_hash;
 use register::identity::{
-    Assignment, Card, ClusterId, Identity, ProcessId, Reached, Verdict, check_addressee, identify,
+    Assignment, ClusterId, Identity, IdentityReport, ProcessId, Reached, Verdict, check_addressee, identify,
 };
-use register::membership::{self, NodeRequest, Peer, Seen};
+use register::membership::{self, NodeRequest, ObservedNode, Peer};
 use register::mutants::{IdentityMutant, inject_identity};
 use register::reconfiguration::{Document, Layout, Member};
 use register::{Ballot, Epoch, Standing};
@@ -35,7 +35,7 @@ struct Front {
     /// By name: the node that its address leads to.
     routes: Vec<usize>,
     granted: Vec<Option<Identity>>,
-    known: Vec<Card>,
+    known: Vec<IdentityReport>,
 }
 
 struct World {
@@ -43,7 +43,7 @@ struct World {
     size: usize,
     ring: Document,
     /// The cluster's nodes, then as many of another one with the same names.
-    nodes: Vec<Card>,
+    nodes: Vec<IdentityReport>,
     fronts: Vec<Front>,
     /// Sender, name and message. It goes wherever the address leads on arrival.
     in_flight: Vec<(usize, usize, Message)>,
@@ -115,7 +115,7 @@ impl World {
     }
 
     /// Empty nodes, or those that a release without identities has set up.
-    fn cluster(&mut self, is_set_up: bool) -> Vec<Card> {
+    fn cluster(&mut self, is_set_up: bool) -> Vec<IdentityReport> {
         let peers: Vec<_> = (0..self.size)
             .map(|node| Peer {
                 name: name(node),
@@ -125,7 +125,7 @@ impl World {
             })
             .collect();
         let card = |own: &Peer| {
-            let mut card = Card::default();
+            let mut card = IdentityReport::default();
             (card.process, card.status.incarnation) = (Some(ProcessId(own.incarnation)), own.incarnation);
             if is_set_up {
                 (card.status.generation, card.status.standing, card.status.epoch) =
@@ -163,7 +163,7 @@ impl World {
             Some(cards[to]?.status.clone())
         };
         let seen: Vec<_> = (0..self.size)
-            .map(|to| Seen {
+            .map(|to| ObservedNode {
                 name: name(to),
                 status: status(to),
             })

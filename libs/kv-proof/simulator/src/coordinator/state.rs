@@ -3,8 +3,8 @@
 use register::Ballot;
 use register::membership::NodeStatus;
 use register::paxos::ballot::Clock;
+use register::paxos::proposer::key_queue::{KeyQueues, TurnStart};
 use register::paxos::proposer::memory::MemoryLimits;
-use register::paxos::proposer::turns::{Began, Turns};
 use register::paxos::proposer::{Coordinator, Limits, Operation};
 
 use crate::event::SimEvent;
@@ -52,7 +52,7 @@ pub(crate) struct SimCoordinator {
     /// Events that arrived while it was paused.
     pub(crate) deferred: Vec<SimEvent>,
     /// Calls that wait behind other changes of the same key.
-    pub(super) key_queues: Turns<Id>,
+    pub(super) key_queues: KeyQueues<Id>,
 }
 
 impl SimCoordinator {
@@ -76,7 +76,7 @@ impl SimCoordinator {
             filling: None,
             following: RingState::default(),
             deferred: Vec::new(),
-            key_queues: Turns::default(),
+            key_queues: KeyQueues::default(),
         }
     }
 
@@ -113,7 +113,7 @@ pub(crate) struct Machine {
 #[derive(Debug)]
 pub(crate) enum Owner {
     /// A client's call, with its turn in the key queue.
-    Call(Id, Option<Began>),
+    Call(Id, Option<TurnStart>),
     /// Background work, whose outcome is ignored.
     Background,
     /// The driver of a ring change.

@@ -1,7 +1,7 @@
 //! The simulated operator, who requests random ring changes.
 
 use register::Standing;
-use register::membership::Seen;
+use register::membership::ObservedNode;
 use register::reconfiguration::{Document, Layout};
 
 use super::changes::Changes;
@@ -34,7 +34,7 @@ impl World<'_> {
                 }
             });
             let status = report.map(|report| report.status);
-            seen.push(Seen { name, status });
+            seen.push(ObservedNode { name, status });
         }
         let now_ms = self.wall_ms(self.fronts[front].offset_ms);
         let begun = view.document.begin_change(next, &seen, now_ms);

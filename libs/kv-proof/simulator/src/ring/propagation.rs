@@ -142,7 +142,7 @@ impl World<'_> {
                     following
                         .driving
                         .verifying
-                        .hear(node, response.clock, &response.report.status);
+                        .observe(node, response.clock, &response.report.status);
                 }
                 if let Some(report) = following.reports.get_mut(node).filter(|_| is_current) {
                     *report = Some(response.report);

@@ -72,8 +72,8 @@ pub(super) struct Verifying {
 }
 
 impl Verifying {
-    pub(super) fn hear(&mut self, node: usize, clock: HlcTime, status: &NodeStatus) {
-        self.verification.hear(node, clock, status);
+    pub(super) fn observe(&mut self, node: usize, clock: HlcTime, status: &NodeStatus) {
+        self.verification.observe(node, clock, status);
     }
 
     pub(super) fn record_ballots(&mut self, node: usize, ballots: Vec<Option<Ballot>>) {

@@ -19,7 +19,7 @@ impl World<'_> {
                 continue;
             }
             let reported = |node| verifying.ballot(node, key);
-            if verifying.verification.is_alike(&ranked.lists, &nodes, reported) {
+            if verifying.verification.quorums_agree(&ranked.lists, &nodes, reported) {
                 verifying.passed |= 1 << key;
             } else if !verifying.reported.is_empty() {
                 verifying.in_flight |= 1 << key;
