@@ -7,4 +7,5 @@
 
 mod energy;
 mod fleet;
+mod rights;
 mod shards;

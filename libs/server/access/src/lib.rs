@@ -13,6 +13,7 @@ mod api;
 mod audit;
 mod authenticator;
 pub mod credential;
+pub mod drone_keys;
 mod guard;
 mod jwt;
 mod mirror;
