@@ -6,7 +6,7 @@
 )]
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bus::{Bus, InProcess, Topic};
 use bytes::Bytes;
@@ -21,18 +21,11 @@ use domain::zones::ZonesConfig;
 use kv_client::testing::{FakeKv, Fault};
 use service::Shutdown;
 use service::settings::try_parse_from;
+use test_support::until;
 use tokio::net::TcpListener;
 
 /// How long anything here may take.
 const DEADLINE: Duration = Duration::from_secs(20);
-
-async fn until(what: &str, mut done: impl AsyncFnMut() -> bool) {
-    let end = Instant::now() + DEADLINE;
-    while !done().await {
-        assert!(Instant::now() < end, "waited {DEADLINE:?} for {what}");
-        tokio::time::sleep(Duration::from_millis(10)).await;
-    }
-}
 
 fn store_order(kv: &FakeKv, id: &str) -> Delivery {
     let order = NewOrder {

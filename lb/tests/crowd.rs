@@ -4,19 +4,17 @@
 
 #![allow(clippy::unwrap_used, reason = "a panic here is the report")]
 
-#[path = "it/support.rs"]
-mod support;
-
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 use axum::Router;
 use axum::routing::any;
 use futures_util::{StreamExt, stream};
+use service::Shutdown;
+use service::http::{Limits, serve_router};
 use service::testing::Process;
-use support::Gateway;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpSocket, TcpStream};
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::process::Command;
 
 const IDLE: usize = 10_000;
@@ -93,8 +91,11 @@ async fn within<T>(what: &str, work: impl Future<Output = T>) -> T {
 #[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 async fn others_are_served_beside_many_idle_and_slow_connections() {
     let (idle_count, slow_count) = crowd();
-    let gateway = Gateway::start(Router::new().fallback(any(|| async { "ok" }))).await;
-    let lb = start_lb(gateway.addr).await;
+    let gateway = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let gateway_addr = gateway.local_addr().unwrap();
+    let router = Router::new().fallback(any(|| async { "ok" }));
+    tokio::spawn(serve_router(gateway, router, Limits::default(), Shutdown::new()));
+    let lb = start_lb(gateway_addr).await;
     let addr: SocketAddr = lb.url.trim_start_matches("http://").parse().unwrap();
     let idle = stream::iter(0..idle_count).map(|number| async move {
         let mut stream = connect(addr, number).await;

@@ -2,9 +2,6 @@
 
 #![allow(clippy::unwrap_used, reason = "a panic here is the report")]
 
-#[path = "../../tests/idle_clock.rs"]
-mod idle_clock;
-
 use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
@@ -203,7 +200,7 @@ async fn a_rate_limit_is_obeyed() {
 
 #[tokio::test]
 async fn attempts_are_bounded() {
-    idle_clock::start();
+    test_support::idle_clock::start();
     let (addr, book) = server(|_| StatusCode::BAD_GATEWAY.into_response()).await;
     let shutdown = Shutdown::new();
     let stop = shutdown.clone();

@@ -7,11 +7,11 @@ use std::collections::BTreeMap;
 use futures_util::future::join_all;
 use serde_json::{Value, json};
 use service::memory::{OVERLOADED_DETAIL, OVERLOADED_HEADER};
+use test_support::speed::HUNG_AFTER;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use crate::process::{Process, setting, wait_until};
-use crate::speed::HUNG_AFTER;
 use crate::system::{KvCluster, busy_turn, client, ok, order};
 
 /// The default of `SERVICE_MEMORY` in `compose.yml`.

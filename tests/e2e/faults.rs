@@ -3,9 +3,9 @@
 use std::time::{Duration, Instant};
 
 use reqwest::Client;
+use test_support::speed;
 
 use crate::process::{FORCED_EXIT_AFTER, Process, wait_until};
-use crate::speed;
 use crate::system::{Options, System, body, broker, order, place_new, turn};
 
 /// Longest time for a request while a node dies.

@@ -9,9 +9,9 @@ use std::process::Command;
 
 use reqwest::Method;
 use serde_json::{Value, json};
+use test_support::speed::HUNG_AFTER;
 
 use crate::process::{Process, dronedispatch, wait_until};
-use crate::speed::HUNG_AFTER;
 use crate::system::{KvCluster, body, ok, send, turn};
 
 /// Inside the namespace: the folder for the mounts.

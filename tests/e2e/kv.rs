@@ -4,9 +4,9 @@ use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
 use serde_json::{Value, json};
+use test_support::speed::{self, HUNG_AFTER};
 
 use crate::process::{Process, dronedispatch, program, wait_until};
-use crate::speed::{self, HUNG_AFTER};
 use crate::system::{KvCluster, body, ok, send, turn};
 
 /// By this time a spare must have handed over its hints.

@@ -7,11 +7,11 @@ use std::collections::BTreeSet;
 use futures_util::future::join_all;
 use kv_client::{KvError, OpResult, op};
 use serde_json::{Value, json};
+use test_support::speed::HUNG_AFTER;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpSocket, TcpStream};
 
 use crate::process::{Process, wait_until};
-use crate::speed::HUNG_AFTER;
 use crate::system::{KvCluster, body, busy_turn, client, etcd_members, ok, send};
 
 const LIMIT_MIB: u64 = 256;

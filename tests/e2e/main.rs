@@ -52,8 +52,6 @@ mod process;
 mod register;
 mod released;
 mod shards;
-#[path = "../speed.rs"]
-mod speed;
 mod synced;
 mod system;
 mod take_over;

@@ -9,9 +9,9 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
+use test_support::speed::{self, HUNG_AFTER};
 
 use crate::process::{KillOnDrop, program, signal, wait_until_blocking};
-use crate::speed::{self, HUNG_AFTER};
 use crate::system::{FAST_FLIGHTS, all_delivered, body, client, delivery, id_of, order, send, turn};
 
 /// The page must answer within this time after the start.

@@ -5,9 +5,9 @@ use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
 use serde_json::{Value, json};
+use test_support::speed;
 
 use crate::process::wait_until;
-use crate::speed;
 use crate::system::{Options, System, body, id_of, lb_retries, order, place_new, send, turn};
 
 #[tokio::test]

@@ -8,9 +8,9 @@ use futures_util::future::{join_all, select_all};
 use reqwest::header::RETRY_AFTER;
 use reqwest::{Client, RequestBuilder, StatusCode};
 use serde_json::{Value, json};
+use test_support::speed;
 
 use crate::process::wait_until;
-use crate::speed;
 use crate::system::{KvCluster, body, busy_turn, turn};
 
 /// Most operations under way in kvfront, in these tests.

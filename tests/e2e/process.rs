@@ -9,9 +9,9 @@ use std::sync::mpsc;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use test_support::Wait;
+use test_support::speed::{self, HUNG_AFTER};
 use tokio::net::TcpSocket;
-
-use crate::speed::{self, HUNG_AFTER};
 
 /// How long a program may take to end after SIGTERM.
 const STOP_WITHIN: Duration = Duration::from_secs(5);
@@ -270,11 +270,14 @@ fn spawn(name: &str, settings: &[(String, String)], listen: Option<&str>) -> Kil
 /// Like [`wait_until`], but blocks.
 pub(crate) fn wait_until_blocking(within: Duration, what: &str, mut condition: impl FnMut() -> bool) {
     let (begun, mut unmet_for) = (Instant::now(), Duration::ZERO);
-    while !condition() {
-        unmet_for = begun.elapsed();
-        assert!(unmet_for < within.max(HUNG_AFTER), "not within {unmet_for:?}: {what}");
-        thread::sleep(LOOK_EVERY);
-    }
+    let wait = Wait::up_to(within.max(HUNG_AFTER)).every(LOOK_EVERY);
+    wait.until_blocking(what, || {
+        let is_met = condition();
+        if !is_met {
+            unmet_for = begun.elapsed();
+        }
+        is_met
+    });
     speed::check_time(what, unmet_for, within);
 }
 
@@ -282,11 +285,12 @@ pub(crate) fn wait_until_blocking(within: Duration, what: &str, mut condition: i
 /// [`HUNG_AFTER`] is a limit on [`speed`].
 pub(crate) async fn wait_until(within: Duration, what: &str, mut condition: impl AsyncFnMut() -> bool) -> Duration {
     let (begun, mut unmet_for) = (Instant::now(), Duration::ZERO);
+    let wait = Wait::up_to(within.max(HUNG_AFTER));
     while !condition().await {
         unmet_for = begun.elapsed();
-        assert!(unmet_for < within.max(HUNG_AFTER), "not within {unmet_for:?}: {what}");
         // Asking takes processor time from the programs, so a long wait asks less often.
-        tokio::time::sleep((unmet_for / 20).clamp(LOOK_EVERY, LOOK_EVERY_MAX)).await;
+        let interval = (unmet_for / 20).clamp(LOOK_EVERY, LOOK_EVERY_MAX);
+        wait.every(interval).pause(what).await;
     }
     speed::check_time(what, unmet_for, within);
     begun.elapsed()

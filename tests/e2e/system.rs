@@ -9,10 +9,10 @@ use jobs::testing::Server;
 use reqwest::{Client, RequestBuilder, Response};
 use serde_json::{Value, json};
 use tempfile::TempDir;
+use test_support::speed::{self, HUNG_AFTER};
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use crate::process::{Process, wait_until};
-use crate::speed::{self, HUNG_AFTER};
 
 /// Shares of the machine. More systems at once would miss the programs' own deadlines on two cores, and a fault run of a fixed length would
 /// get fewer operations done.

@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use serde_json::{Value, json};
+use test_support::speed::{self, HUNG_AFTER};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
@@ -16,7 +17,6 @@ use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::MissedTickBehavior;
 
 use crate::process::{Process, wait_until};
-use crate::speed::{self, HUNG_AFTER};
 use crate::system::{Options, System, body, broker, delivery, id_of, order, send, turn};
 
 /// How long an order may have no drone after the kill, or after it was placed, in seconds. This is the guarantee in docs/fleet/dispatch.md.

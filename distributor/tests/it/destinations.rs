@@ -2,8 +2,8 @@
 
 use reqwest::Method;
 use serde_json::{Value, json};
+use test_support::ClosedPort;
 
-use super::closed_port::ClosedPort;
 use super::receiver::Receiver;
 use super::service::Distributor;
 

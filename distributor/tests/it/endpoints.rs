@@ -2,8 +2,8 @@
 
 use reqwest::Method;
 use serde_json::json;
+use test_support::ClosedPort;
 
-use super::closed_port::ClosedPort;
 use super::lanes::paused_lanes;
 use super::options::{assert_rejected, patch, register, shop};
 use super::receiver::Receiver;

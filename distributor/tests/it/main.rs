@@ -8,8 +8,6 @@ mod alerts;
 mod amqp;
 mod backup;
 mod client_certificates;
-#[path = "../../../tests/closed_port.rs"]
-mod closed_port;
 mod customers;
 mod delivery_health;
 mod destinations;
@@ -53,4 +51,4 @@ mod tenants;
 mod values;
 mod warnings;
 
-use ::service::testing::eventually;
+use test_support::eventually;

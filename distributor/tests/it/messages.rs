@@ -3,9 +3,9 @@
 use access::{ADMIN, CUSTOMER};
 use reqwest::Method;
 use serde_json::{Value, json};
+use test_support::ClosedPort;
 use uuid::Uuid;
 
-use super::closed_port::ClosedPort;
 use super::events::order;
 use super::eventually;
 use super::receiver::{Receiver, serve};

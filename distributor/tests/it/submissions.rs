@@ -7,10 +7,10 @@ use distributor_api::distribution::BatchDetails;
 use reqwest::Method;
 use serde::Deserialize;
 use serde_json::{Value, json};
+use test_support::ClosedPort;
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
-use super::closed_port::ClosedPort;
 use super::receiver::{Received, Receiver};
 use super::service::Distributor;
 

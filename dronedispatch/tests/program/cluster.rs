@@ -3,10 +3,11 @@
 use clap::Parser as _;
 use kv_client::{Kv, Options};
 use service::Shutdown;
+use test_support::until_blocking;
 use tokio::net::TcpListener;
 use tokio::task::block_in_place;
 
-use crate::{program, run, until};
+use crate::{program, run};
 
 pub(crate) const KEYS: usize = 40;
 
@@ -37,7 +38,7 @@ impl Cluster {
         let config = kvfront::Config::parse_from([&["kvfront", "--backends", &backends], flags].concat());
         tokio::spawn(kvfront::run(config, listener, Shutdown::new()));
         let put = || run(&mut program(&["kv", "--url", &cluster.kvfront, "put", "first", "1"])).2;
-        block_in_place(|| until("the KV serves", || put() == Some(0)));
+        block_in_place(|| until_blocking("the KV serves", || put() == Some(0)));
         let kv = cluster.kv();
         for number in 0..KEYS {
             kv.put(&format!("key:{number}"), &number).await.unwrap();
@@ -57,7 +58,7 @@ impl Cluster {
                 .is_ok_and(|response| response.status().is_success())
         };
         let runtime = tokio::runtime::Handle::current();
-        block_in_place(|| until("a kvstore is ready", || runtime.block_on(is_ready())));
+        block_in_place(|| until_blocking("a kvstore is ready", || runtime.block_on(is_ready())));
         format!("{name}={url}")
     }
 

@@ -5,10 +5,11 @@ use std::process::{Child, Command, Stdio};
 
 use kv_client::testing::{Call, FakeKv, Fault};
 use serde_json::{Value, json};
+use test_support::until_blocking;
 
 use crate::cluster::{Cluster, KEYS};
 use crate::lock::send;
-use crate::{program, run, text, until};
+use crate::{program, run, text};
 
 fn kv(url: &str, words: &[&str]) -> Command {
     program(&[&["kv", "--url", url], words].concat())
@@ -40,12 +41,12 @@ impl Running {
     /// Waits for this many lines of output.
     fn lines(&self, count: usize) -> Vec<String> {
         let out = || text(&self.folder.path().join("out"));
-        until(&format!("{count} lines"), || out().matches('\n').count() >= count);
+        until_blocking(&format!("{count} lines"), || out().matches('\n').count() >= count);
         out().lines().map(str::to_owned).collect()
     }
 
     fn until_said(&self, words: &str) {
-        until(words, || text(&self.folder.path().join("err")).contains(words));
+        until_blocking(words, || text(&self.folder.path().join("err")).contains(words));
     }
 
     /// Closes its input, and returns its exit code.
@@ -99,13 +100,13 @@ async fn leadership_passes_from_one_candidate_to_the_next() {
     let second = bob.lines(1).remove(0);
     assert!(second.parse::<u64>().unwrap() > first.parse().unwrap());
     let terms = [format!("leader\t{first}\tann"), format!("leader\t{second}\tbob")];
-    until("bob is seen", || leaders.lines(1).contains(&terms[1]));
-    until("bob's lock is seen", || {
+    until_blocking("bob is seen", || leaders.lines(1).contains(&terms[1]));
+    until_blocking("bob's lock is seen", || {
         locks.lines(1).contains(&format!("held\tboss\t{second}\tbob"))
     });
     assert_eq!(bob.finish(), Some(0));
-    until("the vacancy is seen", || leaders.lines(1).last().unwrap() == "none");
-    until("the release is seen", || locks.lines(1).last().unwrap() == "free\tboss");
+    until_blocking("the vacancy is seen", || leaders.lines(1).last().unwrap() == "none");
+    until_blocking("the release is seen", || locks.lines(1).last().unwrap() == "free\tboss");
     // The short vacancy between the two may be conflated.
     let mut seen = leaders.lines(1);
     seen.retain(|line| line != "none");
@@ -122,9 +123,9 @@ async fn a_registration_disappears_after_a_kill() {
     ];
     let mut server = Running::start(url, &words);
     let get = || run(&mut kv(url, &["get", "-s", "web/1"]));
-    until("it is registered", || get().0 == "host:80");
+    until_blocking("it is registered", || get().0 == "host:80");
     server.process.kill().unwrap();
-    until("it is gone", || get().2 == Some(1));
+    until_blocking("it is gone", || get().2 == Some(1));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -175,7 +176,7 @@ async fn a_killed_leader_takes_its_command_with_it() {
     assert!(status().contains("State:"));
     leader.process.kill().unwrap();
     // In a container without an init process, it stays as a zombie.
-    until("the grandchild has ended", || {
+    until_blocking("the grandchild has ended", || {
         status().is_empty() || status().contains("zombie")
     });
 }

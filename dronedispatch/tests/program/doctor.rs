@@ -5,9 +5,9 @@ use std::os::unix::fs::PermissionsExt as _;
 use axum::Router;
 use axum::routing::get;
 use serde_json::json;
+use test_support::ClosedPort;
 use tokio::net::TcpListener;
 
-use crate::closed_port::ClosedPort;
 use crate::{program, run};
 
 /// A ready service with these metrics. Returns its port.

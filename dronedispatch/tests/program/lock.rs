@@ -6,8 +6,9 @@ use std::process::{Child, Command};
 use std::time::{Duration, Instant};
 
 use kv_client::testing::{FakeKv, Fault};
+use test_support::until_blocking;
 
-use crate::{Terminal, program, run, text, until};
+use crate::{Terminal, program, run, text};
 
 /// `kv lock job FLAGS -- sh -c SCRIPT`.
 fn locked(fake: &FakeKv, flags: &[&str], script: &str) -> Command {
@@ -43,14 +44,14 @@ impl Note {
     }
 
     fn read(&self) -> String {
-        until("a note of the command", || text(&self.path()).ends_with('\n'));
+        until_blocking("a note of the command", || text(&self.path()).ends_with('\n'));
         text(&self.path())
     }
 }
 
 /// Waits until the lock is free, and checks that `process` has ended by then. Returns the exit code.
 fn free_after(fake: &FakeKv, process: &str, mut program: Child) -> i32 {
-    until("the lock is free", || !is_locked(fake));
+    until_blocking("the lock is free", || !is_locked(fake));
     assert!(!send("-0", process), "process {process} runs without the lock");
     let status = program.wait().unwrap();
     status.code().unwrap_or_else(|| -status.signal().unwrap())
@@ -176,7 +177,7 @@ fn suspended(fake: &FakeKv, flags: &str) -> Terminal {
     terminal.until_shown("ready");
     // The command asks for the terminal just now. A key pressed at that moment may get lost.
     let mut pressed_at = None;
-    until("the shell is back", || {
+    until_blocking("the shell is back", || {
         if pressed_at.is_none_or(|at: Instant| at.elapsed() > Duration::from_secs(5)) {
             terminal.press("\x1a");
             pressed_at = Some(Instant::now());
@@ -203,7 +204,7 @@ async fn ctrl_z_stops_the_command_until_it_is_continued() {
 async fn a_command_that_slept_too_long_is_ended_and_not_continued() {
     let fake = FakeKv::start().await;
     let mut terminal = suspended(&fake, "--ttl 1");
-    until("the lock is over", || !is_locked(&fake));
+    until_blocking("the lock is over", || !is_locked(&fake));
     terminal.press("go\n");
     terminal.until_shown("end 76");
     assert!(!terminal.shown().contains("hello"), "{}", terminal.shown());

@@ -5,8 +5,6 @@
     reason = "a panic in a test's helpers is the report, as it is in the tests"
 )]
 
-#[path = "../../../tests/closed_port.rs"]
-mod closed_port;
 mod cluster;
 mod coordination;
 mod docs;
@@ -26,10 +24,8 @@ use std::io::{Read as _, Write as _};
 use std::path::Path;
 use std::process::{Child, Command, Output, Stdio};
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
 
-/// Longer than anything here takes on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(60);
+use test_support::until_blocking;
 
 /// The program, without the settings in the environment of the tests.
 fn program(args: &[&str]) -> Command {
@@ -55,15 +51,6 @@ fn run(command: &mut Command) -> (String, String, Option<i32>) {
     let Output { stdout, stderr, status } = command.output().unwrap();
     let text = |bytes: Vec<u8>| String::from_utf8(bytes).unwrap();
     (text(stdout), text(stderr), status.code())
-}
-
-/// Waits until a condition holds.
-fn until(what: &str, mut is_true: impl FnMut() -> bool) {
-    let end = Instant::now() + PATIENCE;
-    while !is_true() {
-        assert!(Instant::now() < end, "never: {what}");
-        std::thread::sleep(Duration::from_millis(5));
-    }
 }
 
 fn text(path: &Path) -> String {
@@ -106,7 +93,7 @@ impl Terminal {
     }
 
     fn until_shown(&self, text: &str) {
-        until(&format!("{text:?} on the terminal, only {:?}", self.shown()), || {
+        until_blocking(&format!("{text:?} on the terminal, only {:?}", self.shown()), || {
             self.shown().contains(text)
         });
     }
@@ -114,7 +101,7 @@ impl Terminal {
     /// Waits for the end and returns the exit code.
     fn end(&mut self) -> Option<i32> {
         let mut code = None;
-        until(&format!("its end, only {:?}", self.shown()), || {
+        until_blocking(&format!("its end, only {:?}", self.shown()), || {
             code = self.script.try_wait().unwrap();
             code.is_some()
         });

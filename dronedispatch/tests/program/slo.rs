@@ -6,8 +6,9 @@ use std::process::Child;
 
 use serde_json::Value;
 use service::clock::system_clock;
+use test_support::until_blocking;
 
-use crate::{program, run, text, until};
+use crate::{program, run, text};
 
 /// 21 November 2025, 05:59:20.
 const PAST_SEC: u64 = 1_763_704_760;
@@ -78,10 +79,10 @@ fn a_followed_file_without_times_must_grow() {
             .spawn()
             .unwrap(),
     );
-    until("a report", || text(reports.path()).contains("30 requests have no time"));
+    until_blocking("a report", || text(reports.path()).contains("30 requests have no time"));
     assert!(!text(reports.path()).contains("verdict: kept"));
     log.write_all(untimed(1, "/stats", 200).as_bytes()).unwrap();
-    until("a success", || text(reports.path()).contains("verdict: kept"));
+    until_blocking("a success", || text(reports.path()).contains("verdict: kept"));
 }
 
 #[test]
@@ -158,7 +159,7 @@ fn standard_output_has_only_the_access_log() {
         } else {
             "Ctrl-C stops it."
         };
-        until(last, || {
+        until_blocking(last, || {
             (text(&messages) + &text(&log)).contains(last) && text(&log).contains("/zones")
         });
         drop(system);

@@ -6,8 +6,8 @@ use clap::{Command, CommandFactory as _};
 use dronedispatch::cli::Cli;
 use kv_client::{BatchOp, Kv, KvError, Options, PutOptions, op};
 use serde_json::Value;
+use test_support::ClosedPort;
 
-use crate::closed_port::ClosedPort;
 use crate::cluster::Cluster;
 use crate::{Terminal, program, run};
 

@@ -58,7 +58,7 @@ async fn gateways_agree_on_one_alert_for_a_silent_fleet_which_outlasts_them() {
 
 #[tokio::test]
 async fn a_thousand_lost_drones_are_counted_and_a_few_listed() {
-    crate::idle_clock::start();
+    test_support::idle_clock::start();
     let kv = FakeKv::start().await;
     (1..=1_000).for_each(|number| set_drone(&kv, number, DroneStatus::Lost, 5.0));
     let world = World::on(kv, 2, &[]).await;

@@ -60,7 +60,7 @@ fn order_in_bern() -> Value {
 
 #[tokio::test]
 async fn a_large_city_is_stored_served_whole_and_reset() {
-    crate::idle_clock::start();
+    test_support::idle_clock::start();
     let world = World::with_gateways(2).await;
     let rome = world.get("/zones").await.1;
     let mut packer = GzEncoder::new(Vec::new(), Compression::fast());

@@ -69,7 +69,7 @@ fn kvfront(asked: &Arc<AtomicUsize>) -> Router {
 
 #[tokio::test]
 async fn many_viewers_see_all_sources_and_cost_one_question() {
-    crate::idle_clock::start();
+    test_support::idle_clock::start();
     let asked = Arc::new(AtomicUsize::new(0));
     let kv = serve(kvfront(&asked)).await;
     let metrics = "lb_in_flight 4\nlb_backend_picks_total{backend=\"10.0.0.1:8000\"} 7\n";

@@ -180,7 +180,7 @@ async fn a_viewer_that_comes_back_misses_nothing() {
 
 #[tokio::test]
 async fn viewers_cost_the_kv_nothing_and_are_limited() {
-    crate::idle_clock::start();
+    test_support::idle_clock::start();
     let world = World::prepared(&["--events-viewers-max=20", "--events-heartbeat-sec=0.2"], |_| {}).await;
     let (mut one, _) = viewer(&world).await;
     let calls = |call| world.kv.count(call);

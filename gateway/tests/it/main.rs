@@ -12,8 +12,6 @@ mod cluster;
 mod control;
 mod document;
 mod events;
-#[path = "../../../tests/idle_clock.rs"]
-mod idle_clock;
 mod order_terms;
 mod orders;
 mod playback;

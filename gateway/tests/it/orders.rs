@@ -400,7 +400,7 @@ async fn an_answer_lost_after_any_write_is_not_the_clients() {
 
 #[tokio::test]
 async fn an_order_with_a_new_key_is_one_call() {
-    crate::idle_clock::start();
+    test_support::idle_clock::start();
     let world = World::start().await;
     let calls = || [Call::Get, Call::Put, Call::Batch].map(|call| world.kv.count(call));
     // Background loops read the zones and the open orders meanwhile, a few times a second.
@@ -465,7 +465,7 @@ async fn short_trouble_is_not_the_clients() {
 
 #[tokio::test]
 async fn a_stall_is_waited_for_with_a_key_while_a_quorum_is_alive() {
-    crate::idle_clock::start();
+    test_support::idle_clock::start();
     // More failures than attempts within the usual time.
     let world = World::start().await;
     world.kv.fail_next(Call::Batch, 18, Fault::UnknownNotDone);
@@ -486,7 +486,7 @@ async fn a_stall_is_waited_for_with_a_key_while_a_quorum_is_alive() {
 
 #[tokio::test]
 async fn an_outage_is_answered_in_time_and_honestly() {
-    crate::idle_clock::start();
+    test_support::idle_clock::start();
     let world = World::start().await;
     for (fault, outcome) in [
         (Fault::Unavailable, Value::Null),
@@ -516,7 +516,7 @@ async fn an_outage_is_answered_in_time_and_honestly() {
 
 #[tokio::test]
 async fn orders_do_not_wait_for_broker_or_index() {
-    crate::idle_clock::start();
+    test_support::idle_clock::start();
     let world = World::start().await;
     world.bus.shut_down();
     // The index cannot be written, because every single CAS fails as long as these faults last.
@@ -580,7 +580,7 @@ async fn what_waits_for_the_index_is_written_at_the_end() {
 
 #[tokio::test]
 async fn a_busy_neighbour_does_not_keep_ids_out_of_the_index() {
-    crate::idle_clock::start();
+    test_support::idle_clock::start();
     let world = World::start().await;
     world.kv.delay(Duration::from_millis(1));
     let append = |number: usize| {

@@ -260,7 +260,7 @@ async fn reads_say_so_when_the_kv_is_away() {
 
 #[tokio::test]
 async fn many_viewers_cost_few_scans() {
-    crate::idle_clock::start();
+    test_support::idle_clock::start();
     let world = World::start().await;
     world.order().await;
     let before = world.kv.count(Call::Scan);

@@ -292,7 +292,7 @@ async fn drones_take_turns_at_a_charger_with_one_slot() {
 
 #[tokio::test]
 async fn a_full_fleet_takes_a_new_drone_after_one_without_an_order_is_deleted() {
-    crate::idle_clock::start();
+    test_support::idle_clock::start();
     let world = World::start().await;
     report(&world, "a", BETWEEN, json!({})).await;
     let id = assign(&world).await;

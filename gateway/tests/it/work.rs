@@ -58,7 +58,7 @@ fn operations(method: &Method, uri: &Uri, body: &[u8]) -> Vec<String> {
 
 /// A gateway that has done its first reads, and reaches the KV through a proxy that counts.
 async fn counted() -> (World, Counts) {
-    crate::idle_clock::start();
+    test_support::idle_clock::start();
     let (mut kv, counts) = (FakeKv::start().await, Counts::default());
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let target = std::mem::replace(&mut kv.url, format!("http://{}", listener.local_addr().unwrap()));

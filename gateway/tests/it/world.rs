@@ -9,9 +9,9 @@ use kv_client::testing::FakeKv;
 use reqwest::{Client, Response};
 use serde_json::{Value, json};
 use service::{Shutdown, settings};
+use test_support::Wait;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
-use tokio::time::Instant;
 
 /// Longest wait for anything.
 const DEADLINE: Duration = Duration::from_secs(10);
@@ -111,12 +111,11 @@ impl World {
         order_with_key(&self.client, &self.urls[0], key, order).await
     }
 
-    pub(crate) async fn until(&self, what: &str, mut holds: impl AsyncFnMut() -> bool) {
-        let start = Instant::now();
-        while !holds().await {
-            assert!(start.elapsed() < DEADLINE, "not within {DEADLINE:?}: {what}");
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
+    pub(crate) async fn until(&self, what: &str, holds: impl AsyncFnMut() -> bool) {
+        Wait::up_to(DEADLINE)
+            .every(Duration::from_millis(5))
+            .until(what, holds)
+            .await;
     }
 
     pub(crate) fn index(&self) -> Vec<String> {

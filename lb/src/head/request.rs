@@ -518,5 +518,4 @@ fn is_id(value: &[u8]) -> bool {
 }
 
 #[cfg(test)]
-#[path = "request_tests.rs"]
 mod tests;

@@ -3,9 +3,6 @@
 // Each test file uses only a part of this module.
 #![allow(dead_code, unreachable_pub, clippy::unwrap_used)]
 
-#[path = "../../../tests/closed_port.rs"]
-mod closed_port;
-
 use std::io::{self, Write};
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
@@ -14,11 +11,10 @@ use std::time::Duration;
 use axum::Router;
 use lb::{Config, Lookup, Parts, Resolver, Target};
 use service::Shutdown;
+use test_support::{ClosedPort, Wait};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinHandle;
-
-use self::closed_port::ClosedPort;
 
 /// The longest wait in these tests.
 pub const PATIENCE: Duration = Duration::from_secs(10);
@@ -226,12 +222,11 @@ pub(crate) fn nobody() -> ClosedPort {
 }
 
 /// Waits until a condition holds.
-pub async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
-    let deadline = tokio::time::Instant::now() + PATIENCE;
-    while !holds().await {
-        assert!(tokio::time::Instant::now() < deadline, "still not: {what}");
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
+pub async fn until(what: &str, holds: impl AsyncFnMut() -> bool) {
+    Wait::up_to(PATIENCE)
+        .every(Duration::from_millis(5))
+        .until(what, holds)
+        .await;
 }
 
 /// Resolves every name to the addresses that the test has set. An empty list is a failure.

@@ -8,11 +8,11 @@ use reqwest::{Client, RequestBuilder};
 use rusqlite::Connection;
 use serde_json::{Value, json};
 use tempfile::TempDir;
+use test_support::speed::HUNG_AFTER;
 
 use super::blocks::{DATABASE, entries, files};
 use super::faults::zero;
 use crate::process::{Patience, Process, wait_until, wait_until_blocking};
-use crate::speed::HUNG_AFTER;
 use crate::system::{body, client, ok, send};
 
 pub(super) const NAMES: [&str; 3] = ["node-a", "node-b", "node-c"];

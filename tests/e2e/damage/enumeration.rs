@@ -23,12 +23,12 @@ use rand::seq::IndexedRandom as _;
 use rusqlite::Connection;
 use serde_json::json;
 use tempfile::TempDir;
+use test_support::speed::HUNG_AFTER;
 
 use super::blocks::{Blocks, DATABASE, Marks};
 use super::cluster::{Cluster, NAMES, VALUE_MARK, Values, account, copy_folder, until_none};
 use super::faults::{BadSector, Fault};
 use crate::process::{setting, wait_until};
-use crate::speed::HUNG_AFTER;
 use crate::system::{busy_turn, ok};
 
 /// Every fault and every moment, on blocks whose damage must be noticed.

@@ -1,10 +1,11 @@
 //! Damage that looks like valid data, damage that nobody reads, and damage together with a second failure.
 
+use test_support::speed::HUNG_AFTER;
+
 use super::blocks::{DATABASE, positions};
 use super::cluster::{Cluster, account, list, until_none};
 use super::faults::overwrite;
 use crate::process::{dronedispatch, wait_until};
-use crate::speed::HUNG_AFTER;
 use crate::system::turn;
 
 #[tokio::test]

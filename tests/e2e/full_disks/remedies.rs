@@ -5,10 +5,10 @@ use std::process::Command;
 
 use reqwest::Method;
 use serde_json::{Value, json};
+use test_support::speed::HUNG_AFTER;
 
 use super::{Scene, key, run, value};
 use crate::process::{Process, dronedispatch, wait_until};
-use crate::speed::HUNG_AFTER;
 use crate::system::{body, ok, send};
 
 /// The reserve is an eighth of it, or 32 values.

@@ -1,10 +1,10 @@
 //! Files that store the URLs of a running cluster are used for another one.
 
 use tempfile::TempDir;
+use test_support::speed::HUNG_AFTER;
 
 use super::{Cluster, Front, NAMES, get, store};
 use crate::process::{Process, dronedispatch, wait_until};
-use crate::speed::HUNG_AFTER;
 use crate::system::turn;
 
 /// A cluster that has grown by the returned node `d`, and a copy of all its files.

@@ -8,9 +8,9 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 use tempfile::TempDir;
+use test_support::speed::HUNG_AFTER;
 
 use crate::process::{Process, dronedispatch, wait_until};
-use crate::speed::HUNG_AFTER;
 use crate::system::{body, client, ok, send};
 
 const NAMES: [&str; 3] = ["a", "b", "c"];

@@ -4,12 +4,12 @@ use std::net::SocketAddr;
 
 use kv_client::{Kv, KvError, Options};
 use serde_json::json;
+use test_support::speed::HUNG_AFTER;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
 use super::{Cluster, Front, NAMES, get, store};
 use crate::process::{Process, wait_until};
-use crate::speed::HUNG_AFTER;
 use crate::system::{client, ok, send, turn};
 
 /// A relay that behaves like a DNS record: a change affects only new connections.

@@ -2,9 +2,10 @@
 
 use std::process::{Child, Command, Stdio};
 
+use test_support::speed::HUNG_AFTER;
+
 use super::cluster::Cluster;
 use crate::process::{KillOnDrop, signal, wait_until_blocking};
-use crate::speed::HUNG_AFTER;
 
 /// Makes syncs fail until it is dropped.
 #[derive(Debug)]

@@ -4,12 +4,12 @@ use std::path::PathBuf;
 
 use rand::SeedableRng;
 use rand::rngs::StdRng;
+use test_support::speed::HUNG_AFTER;
 
 use super::cluster::{Cluster, FRONTS, STORES, built_programs, name};
 use super::rings::{ALL_STORES, Change, Ring};
 use super::{SHORT_FAULT, Scene};
 use crate::process::wait_until;
-use crate::speed::HUNG_AFTER;
 use crate::system::{body, busy_turn, send};
 
 /// Environment variable: the folder with the earlier `kvstore` and `kvfront`.

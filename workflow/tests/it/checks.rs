@@ -3,7 +3,7 @@
 use api_common::checks::hash_of;
 use reqwest::Method;
 use serde_json::{Value, json};
-use service::testing::eventually;
+use test_support::eventually;
 use workflow_api::WorkflowStatus::{Completed, Failed};
 use workflow_api::checks::Report;
 use workflow_api::workflows::Started;

@@ -2,7 +2,7 @@
 
 use reqwest::Method;
 use serde_json::{Value, json};
-use service::testing::eventually;
+use test_support::eventually;
 use workflow_api::WorkflowStatus::{Cancelled, Completed, Failed, Running};
 use workflow_api::children::{ItemList, ItemSummary};
 use workflow_api::{StepStatus, WorkflowId};

@@ -4,7 +4,7 @@ use access::{ADMIN, Secret, new_secret};
 use kv_client::testing::FakeKv;
 use reqwest::Method;
 use serde_json::{Value, json};
-use service::testing::eventually;
+use test_support::eventually;
 
 use super::program::Workflows;
 use super::shop::Shop;

@@ -2,7 +2,7 @@
 
 use reqwest::Method;
 use serde_json::{Value, json};
-use service::testing::eventually;
+use test_support::eventually;
 use workflow_api::WorkflowStatus::Completed;
 use workflow_api::approvals::ApprovalList;
 use workflow_api::privacy::Export;

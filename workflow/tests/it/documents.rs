@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use reqwest::Method;
 use serde_json::{Value, json};
-use service::testing::eventually;
+use test_support::eventually;
 use workflow_api::StepStatus;
 use workflow_api::WorkflowStatus::{Completed, Failed};
 use workflow_api::workflows::LogEvent;

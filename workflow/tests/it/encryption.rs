@@ -2,7 +2,7 @@
 
 use reqwest::Method;
 use serde_json::json;
-use service::testing::eventually;
+use test_support::eventually;
 use workflow_api::WorkflowId;
 use workflow_api::WorkflowStatus::Completed;
 

@@ -3,7 +3,7 @@
 use db::testing::Server;
 use reqwest::Method;
 use serde_json::{Value, json};
-use service::testing::eventually;
+use test_support::eventually;
 use workflow_api::WorkflowStatus::{Completed, Failed};
 
 use super::program::Workflows;

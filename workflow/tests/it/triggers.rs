@@ -6,7 +6,7 @@ use clock::Timestamp;
 use db::testing::Server;
 use reqwest::Method;
 use serde_json::{Value, json};
-use service::testing::eventually;
+use test_support::eventually;
 use workflow_api::WorkflowStatus::{Completed, Failed};
 use workflow_api::definitions::DefinitionList;
 use workflow_api::triggers::{TriggerEntry, TriggerList, TriggerOutcome};

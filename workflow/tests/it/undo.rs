@@ -1,7 +1,7 @@
 //! What was done is taken back when a later step fails.
 
 use serde_json::{Value, json};
-use service::testing::eventually;
+use test_support::eventually;
 use workflow_api::StepStatus;
 use workflow_api::WorkflowStatus::Failed;
 use workflow_api::workflows::LogEvent;

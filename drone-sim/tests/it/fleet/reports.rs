@@ -1,7 +1,5 @@
 //! The fleet with a report interval.
 
-use std::time::{Duration, Instant};
-
 use domain::drone::Drone;
 use domain::geo::Point;
 use domain::keys;
@@ -26,15 +24,11 @@ impl World {
 
     /// Ticks without moving the clock until `is_done`, which gets the number of drones.
     async fn until(&mut self, is_done: impl Fn(&Self, usize) -> bool) {
-        let deadline = Instant::now() + Duration::from_secs(60);
-        loop {
+        test_support::until("the fleet's state", async || {
             let drones = self.tick_after(0.0).await.unwrap().drones;
-            if is_done(self, drones) {
-                return;
-            }
-            assert!(Instant::now() < deadline);
-            tokio::task::yield_now().await;
-        }
+            is_done(self, drones)
+        })
+        .await;
     }
 
     /// Waits until the watch has brought all changes so far, by adding a real drone behind them.

@@ -2,9 +2,6 @@
 
 #![allow(clippy::unwrap_used, reason = "a panic here is the report")]
 
-#[path = "../../../../tests/closed_port.rs"]
-mod closed_port;
-
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -141,7 +138,7 @@ async fn failures_say_whether_the_request_may_have_arrived() {
         });
         assert_eq!(send(&client, Method::GET, &url).await, Err(error(text.to_owned())));
     }
-    let deaf = closed_port::ClosedPort::new();
+    let deaf = test_support::ClosedPort::new();
     let url = format!("http://{}/", deaf.addr);
     let text = send(&client, Method::GET, &url).await.unwrap_err().to_string();
     assert!(

@@ -9,27 +9,13 @@
 use std::process::Stdio;
 use std::time::Duration;
 
+#[doc(hidden)]
+pub use test_support::eventually;
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::{Child, Command};
-use tokio::time::Instant;
 
-/// How long a test waits for a condition.
+/// Timeout of a request to `/ready`.
 const DEADLINE: Duration = Duration::from_secs(60);
-
-/// Waits until `look` finds something.
-///
-/// # Panics
-/// If that takes longer than a minute.
-pub async fn eventually<T>(what: &str, mut look: impl AsyncFnMut() -> Option<T>) -> T {
-    let begun = Instant::now();
-    loop {
-        if let Some(found) = look().await {
-            return found;
-        }
-        assert!(begun.elapsed() < DEADLINE, "{what}: not within {DEADLINE:?}");
-        tokio::time::sleep(Duration::from_millis(10)).await;
-    }
-}
 
 /// A service that runs as a program of its own. It is killed with the test.
 #[derive(Debug)]

@@ -84,9 +84,7 @@ async fn read_all(body: &mut RecvStream) -> Result<Bytes, h2::Error> {
 }
 
 async fn until(cluster: &Cluster, holds: impl Fn(&Health) -> bool) {
-    while !holds(&cluster.health()[0]) {
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
+    test_support::until("the member's health", async || holds(&cluster.health()[0])).await;
 }
 
 async fn size_and_alarm_are_known(denied: Denied) {

@@ -21,9 +21,6 @@ mod client;
 mod counter;
 mod error;
 mod fronts;
-#[cfg(test)]
-#[path = "../../../../tests/idle_clock.rs"]
-mod idle_clock;
 mod leader;
 mod lock;
 mod lock_status;

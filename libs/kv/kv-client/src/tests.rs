@@ -8,11 +8,12 @@ mod registration;
 mod secrets;
 mod wrong_peers;
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use kv_api::BatchOp;
 use serde_json::value::to_raw_value;
 use serde_json::{Value, json};
+use test_support::until;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 
@@ -20,14 +21,6 @@ use crate::testing::{Call, FakeKv, Fault};
 use crate::{
     Acquired, Change, KeyRange, Kv, KvError, OpResult, Options, Put, PutOptions, Swap, Version, Watch, WatchEvent, op,
 };
-
-async fn until(what: &str, mut done: impl FnMut() -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(60);
-    while !done() {
-        assert!(Instant::now() < deadline, "not in time: {what}");
-        tokio::time::sleep(Duration::from_millis(2)).await;
-    }
-}
 
 /// A server that reads part of each request, sends `answer`, and closes the connection.
 async fn broken_server(answer: &'static str) -> String {
@@ -129,7 +122,7 @@ async fn fences_and_time_to_live() {
         fence: None,
     };
     kv.put_with("t", &1, soon).await.unwrap();
-    until("the value ends", || fake.value("t").is_none()).await;
+    until("the value ends", async || fake.value("t").is_none()).await;
     let never = PutOptions {
         ttl: Some(Duration::ZERO),
         fence: None,
@@ -292,7 +285,7 @@ async fn a_lock_is_exclusive_until_released_dropped_or_over() {
     let again = kv.lock("l", "me", ttl).await.unwrap().guard().unwrap();
     assert!(again.fence > fence);
     drop(again);
-    until("a dropped lock is released", || {
+    until("a dropped lock is released", async || {
         !fake.with(|store| store.is_locked("l"))
     })
     .await;
@@ -302,7 +295,7 @@ async fn a_lock_is_exclusive_until_released_dropped_or_over() {
         .unwrap()
         .guard()
         .unwrap();
-    until("it ends by itself", || !fake.with(|store| store.is_locked("l"))).await;
+    until("it ends by itself", async || !fake.with(|store| store.is_locked("l"))).await;
     assert!(!short.renew(ttl).await.unwrap());
     assert!(!short.release().await.unwrap());
     assert!(matches!(
@@ -386,7 +379,7 @@ async fn a_named_change_is_sent_again_and_made_once() {
 
 #[tokio::test]
 async fn repetitions_end_and_the_worst_that_was_heard_stands() {
-    crate::idle_clock::start();
+    test_support::idle_clock::start();
     let fake = FakeKv::start().await;
     let kv = persistent(&fake.url);
     fake.fail_next(Call::Put, 1, Fault::UnknownDone);
@@ -443,7 +436,7 @@ async fn a_connection_that_drops_after_sending_leaves_the_write_unknown() {
 
 #[tokio::test]
 async fn no_answer_in_time_leaves_the_write_unknown() {
-    crate::idle_clock::start();
+    test_support::idle_clock::start();
     let fake = FakeKv::start().await;
     let options = Options {
         request_timeout: Duration::from_millis(50),

@@ -14,8 +14,8 @@ use service::auth::{Right, SecurityArgs};
 use service::door::DoorArgs;
 use service::http::{Limits, Server, serve_router};
 use service::metrics::Metrics;
-use service::testing::eventually;
 use service::{Shutdown, Tasks};
+use test_support::eventually;
 use tokio::net::TcpListener;
 
 use crate::{ADMIN, Access, KeySource, Secret};

@@ -9,10 +9,11 @@ use futures_util::FutureExt;
 use lapin::options::{QueueDeclareOptions, QueueDeleteOptions};
 use lapin::types::FieldTable;
 use lapin::{Connection, ConnectionProperties};
+use test_support::until;
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
-use crate::support::{SOON, body, next, nothing, number, own_broker, shared_broker, until};
+use crate::support::{SOON, body, next, nothing, number, own_broker, shared_broker};
 
 /// Publishes until it succeeds: after a restart a broker needs a moment until its queues are ready.
 async fn publish_soon(bus: &Rabbit, topic: &Topic, number: usize) {
@@ -38,7 +39,7 @@ async fn publishing_fails_fast_while_the_broker_is_away_and_subscriptions_surviv
     let broker = own_broker().await;
     let shutdown = CancellationToken::new();
     let bus = Rabbit::connect_with_seed(&broker.url, shutdown.clone(), 1).unwrap();
-    until("the bus is connected", || bus.connected()).await;
+    until("the bus is connected", async || bus.connected()).await;
     let (work, news, unread) = (Topic::work("work"), Topic::broadcast("news"), Topic::work("unread"));
     let mut workers = bus.subscribe(&work, 10).await;
     let mut readers = bus.subscribe(&news, 10).await;
@@ -47,7 +48,7 @@ async fn publishing_fails_fast_while_the_broker_is_away_and_subscriptions_surviv
     bus.publish(&unread, body(7)).await.unwrap();
 
     let broker = blocking(broker, Broker::kill).await;
-    until("the loss is noticed", || !bus.connected()).await;
+    until("the loss is noticed", async || !bus.connected()).await;
     for topic in [&work, &news] {
         let error = bus
             .publish(topic, body(0))
@@ -90,7 +91,7 @@ async fn publishing_fails_fast_while_the_broker_is_away_and_subscriptions_surviv
 
     // The same after a clean stop. The connection must be found lost in this case too. Reconnecting was tested above.
     let broker = blocking(broker, Broker::stop).await;
-    until("the goodbye is noticed", || !bus.connected()).await;
+    until("the goodbye is noticed", async || !bus.connected()).await;
     let error = bus.publish(&work, body(4)).await.unwrap_err();
     assert!(matches!(error, PublishError::Unavailable(_)), "{error}");
 
@@ -153,7 +154,7 @@ async fn queues_of_others_are_reported_and_deleted_ones_come_back() {
         .unwrap();
 
     let bus = Rabbit::connect_with_seed(url, CancellationToken::new(), 4).unwrap();
-    until("the bus is connected", || bus.connected()).await;
+    until("the bus is connected", async || bus.connected()).await;
     let topic = Topic::work("of_others");
     let mut subscription = bus.subscribe(&topic, 10).await;
     for _ in 0..2 {

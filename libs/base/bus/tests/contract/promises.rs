@@ -402,7 +402,7 @@ pub(crate) async fn shutting_down_ends_subscriptions_and_publishing(fixture: Fix
         );
     }
     in_hand.expect("a message").ack().await;
-    crate::support::until("the bus is closed", || !bus.connected()).await;
+    test_support::until("the bus is closed", async || !bus.connected()).await;
     let error = bus.publish(&topic, body(2)).await.unwrap_err();
     assert!(matches!(error, PublishError::Unavailable(_)), "{error}");
 }

@@ -6,7 +6,8 @@ use std::time::Duration;
 use bus::testing::Broker;
 use bus::{BrokerArgs, Bus, Delivery, InProcess, QueueType, Rabbit, Subscription, Topic};
 use bytes::Bytes;
-use tokio::time::{Instant, timeout};
+use test_support::until;
+use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 /// Longest wait for something that must happen. It is generous, because it costs time only when a test fails.
@@ -36,7 +37,7 @@ impl Fixture {
     pub(crate) async fn rabbit(name: &'static str) -> Self {
         let shutdown = CancellationToken::new();
         let bus = Rabbit::connect(shared_broker().await, shutdown.clone()).expect("the URL is right");
-        until("the bus is connected", || bus.connected()).await;
+        until("the bus is connected", async || bus.connected()).await;
         Self { bus, shutdown, name }
     }
 
@@ -54,7 +55,7 @@ impl Fixture {
             &shutdown,
         )
         .expect("the URLs are right");
-        until("the bus is connected", || bus.connected()).await;
+        until("the bus is connected", async || bus.connected()).await;
         Self { bus, shutdown, name }
     }
 
@@ -92,15 +93,6 @@ fn start_broker() -> Broker {
         .with_test_writer()
         .try_init();
     Broker::start().expect("RabbitMQ starts")
-}
-
-/// Waits until `condition` holds.
-pub(crate) async fn until(what: &str, mut condition: impl FnMut() -> bool) {
-    let deadline = Instant::now() + SOON;
-    while !condition() {
-        assert!(Instant::now() < deadline, "not within {SOON:?}: {what}");
-        tokio::time::sleep(Duration::from_millis(10)).await;
-    }
 }
 
 /// The next message, which must come.

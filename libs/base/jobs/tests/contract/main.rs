@@ -13,7 +13,7 @@ mod tls;
 mod typed;
 mod worker;
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use jobs::db::Migrations;
 use jobs::testing::Server;
@@ -79,6 +79,7 @@ macro_rules! on_each_kind {
     )*};
 }
 use on_each_kind;
+use test_support::Wait;
 
 /// Opens the database at a [`Fresh::address`].
 async fn open(address: &str) -> Database {
@@ -93,12 +94,8 @@ async fn open_with(address: &str, tables: Migrations) -> anyhow::Result<Database
     }
 }
 
-async fn eventually(what: &str, mut holds: impl AsyncFnMut() -> bool) {
-    let begun = Instant::now();
-    while !holds().await {
-        assert!(begun.elapsed() < DEADLINE, "not in time: {what}");
-        tokio::time::sleep(Duration::from_millis(10)).await;
-    }
+async fn eventually(what: &str, holds: impl AsyncFnMut() -> bool) {
+    Wait::up_to(DEADLINE).until(what, holds).await;
 }
 
 async fn execute(db: &Database, sql: &'static str) {

@@ -6,6 +6,7 @@ use axum::Router;
 use axum::routing::post;
 use http::HeaderMap;
 use serde_json::{Value as Json, json};
+use test_support::until;
 use tokio::net::TcpListener;
 use trace::{Context, Kind};
 
@@ -60,14 +61,6 @@ fn args(url: &str) -> TraceArgs {
     }
 }
 
-async fn until(what: &str, holds: impl Fn() -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(30);
-    while !holds() {
-        assert!(Instant::now() < deadline, "{what}");
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
-}
-
 #[tokio::test]
 async fn spans_arrive_as_the_protocol_has_them() {
     let (collector, url) = Collector::start(&[]).await;
@@ -80,7 +73,7 @@ async fn spans_arrive_as_the_protocol_has_them() {
     span.set("wait_sec", 0.5);
     span.failed("no quorum");
     drop(span);
-    until("a span arrives", || !collector.spans().is_empty()).await;
+    until("a span arrives", async || !collector.spans().is_empty()).await;
     let spans = collector.spans();
     let span = &spans[0];
     assert_eq!(span["traceId"], "0af7651916cd43dd8448eb211c80319c");
@@ -105,7 +98,7 @@ async fn spans_arrive_as_the_protocol_has_them() {
     );
     let name = json!({"key": "service.name", "value": {"stringValue": "gateway"}});
     assert_eq!(body["resourceSpans"][0]["resource"]["attributes"][0], name);
-    until("it is counted", || {
+    until("it is counted", async || {
         metrics.render().contains("gateway_trace_spans_sent_total 1")
     })
     .await;
@@ -125,7 +118,7 @@ async fn a_collector_that_asks_for_it_is_asked_again_and_others_are_not() {
     ] {
         drop(tracer.begin(Context::default(), Kind::Internal, "a span"));
         let counted = counted.map(|text| format!("x_trace_spans_{text}"));
-        until(&format!("{requests} requests, {counted:?}"), || {
+        until(&format!("{requests} requests, {counted:?}"), async || {
             let text = metrics.render();
             collector.got.lock().unwrap().len() == requests && counted.iter().all(|line| text.contains(line))
         })
@@ -158,7 +151,7 @@ async fn what_finds_no_room_is_dropped_and_counted_and_nobody_waits() {
     assert_eq!(dropped(&metrics.render()), count - QUEUE_MAX);
     // At the end, every span is accounted for.
     tasks.stop().await;
-    until("all are counted", || dropped(&metrics.render()) == count).await;
+    until("all are counted", async || dropped(&metrics.render()) == count).await;
 }
 
 #[tokio::test]

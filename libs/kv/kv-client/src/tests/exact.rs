@@ -23,7 +23,7 @@ async fn a_swap_compares_all_digits_and_sets_a_time_to_live() {
     assert!(!swap.unwrap().is_done());
     let swap = kv.cas_with("k", Expected::Value(&same), &1, options).await;
     assert!(swap.unwrap().is_done());
-    until("the value expires", || fake.value("k").is_none()).await;
+    until("the value expires", async || fake.value("k").is_none()).await;
 }
 
 #[tokio::test]

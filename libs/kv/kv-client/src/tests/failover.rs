@@ -28,7 +28,7 @@ async fn two() -> (TcpListener, FakeKv, Kv) {
 
 #[tokio::test]
 async fn a_write_to_a_paused_kvfront_stays_unknown_and_the_next_goes_elsewhere() {
-    crate::idle_clock::start();
+    test_support::idle_clock::start();
     let (first, second, kv) = two().await;
     let pause = async {
         let (mut stream, _) = first.accept().await.unwrap();
@@ -43,14 +43,14 @@ async fn a_write_to_a_paused_kvfront_stays_unknown_and_the_next_goes_elsewhere()
 
 #[tokio::test]
 async fn a_watch_passes_a_paused_kvfront() {
-    crate::idle_clock::start();
+    test_support::idle_clock::start();
     let (_paused, _second, kv) = two().await;
     assert!(matches!(kv.watch("").next().await, Ok(WatchEvent::Alive)));
 }
 
 #[tokio::test]
 async fn a_kvfront_that_answers_503_is_left_also_within_a_batch() {
-    crate::idle_clock::start();
+    test_support::idle_clock::start();
     for answer in [
         (StatusCode::SERVICE_UNAVAILABLE, "no quorum"),
         (StatusCode::OK, r#"{"results":[{"status":503}]}"#),
@@ -68,7 +68,7 @@ async fn a_kvfront_that_answers_503_is_left_also_within_a_batch() {
 
 #[tokio::test]
 async fn a_lock_passes_a_paused_kvfront_and_probes_the_next_once() {
-    crate::idle_clock::start();
+    test_support::idle_clock::start();
     let (_paused, second, kv) = two().await;
     let guard = kv.lock("job", "", Duration::from_secs(600)).await.unwrap().guard();
     assert_eq!(guard.unwrap().release().await, Ok(true));

@@ -2,9 +2,10 @@
 
 use std::time::{Duration, Instant};
 
+use test_support::until;
 use tokio::net::TcpListener;
 
-use super::{persistent, until};
+use super::persistent;
 use crate::testing::{Call, FakeKv, Fault};
 use crate::{Acquisition, Kv, Leader, LeaderEvent, LeaderWatch, LockGuard, LockRequest, Options};
 
@@ -45,9 +46,9 @@ async fn the_time_to_live_counts_from_the_grant() {
     let (kv, ann) = (fake.client(), hold(&fake, "job", "ann").await);
     let (asked, long) = (Instant::now(), Duration::from_millis(50));
     let release = async {
-        until("bob waits", || fake.waits() == 1).await;
+        until("bob waits", async || fake.waits() == 1).await;
         let since = Instant::now();
-        until("bob has waited", || since.elapsed() > long).await;
+        until("bob has waited", async || since.elapsed() > long).await;
         ann.release().await.unwrap();
     };
     let (Ok(Acquisition::Granted(bob)), ()) = tokio::join!(kv.acquire(WAITING), release) else {
@@ -68,7 +69,7 @@ async fn a_grant_whose_response_is_lost_is_recovered() {
 
 #[tokio::test]
 async fn a_wait_at_a_paused_kvfront_ends_at_the_next() {
-    crate::idle_clock::start();
+    test_support::idle_clock::start();
     let (paused, fake) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), FakeKv::start().await);
     let urls = format!("http://{},{}", paused.local_addr().unwrap(), fake.url);
     let options = Options {
@@ -130,7 +131,10 @@ async fn changes_before_the_first_read_are_not_reported_after_it() {
     let mut watch = fake.client().watch_leader("job");
     assert_eq!(next(&mut watch).await.as_deref(), Some("bob"));
     let handover = async {
-        until("both old changes are checked", || fake.count(Call::LockStatus) == 3).await;
+        until("both old changes are checked", async || {
+            fake.count(Call::LockStatus) == 3
+        })
+        .await;
         fake.with(|store| store.expire_lock("job"));
         hold(&fake, "job", "cy").await
     };

@@ -6,10 +6,11 @@ use std::time::Duration;
 use axum::Router;
 use axum::http::{StatusCode, Uri};
 use serde_json::json;
+use test_support::until;
 use trace::testing::{Kept, Log, listen};
 use trace::{Context, Scope, Tracer};
 
-use super::{persistent, until};
+use super::persistent;
 
 const TOKEN: &str = "s3cret";
 const PARENT: &[u8] = b"00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
@@ -57,7 +58,7 @@ async fn a_locks_token_is_in_no_error_log_or_span() {
         format!("{shown} {released} {released:?}")
     })
     .await;
-    until("the dropped lock's release fails", || {
+    until("the dropped lock's release fails", async || {
         log.text().contains("was not released")
     })
     .await;

@@ -1,21 +1,14 @@
 //! Counters, prefixes, waiting, elections and registrations, against the fake server.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use clap::Parser as _;
 use kv_client::LockGuard;
 use kv_client::testing::{Call, FakeKv, Fault};
 use service::Shutdown;
+use test_support::until;
 
 use super::{Cli, kv, run_command};
-
-async fn until(what: &str, mut is_true: impl FnMut() -> bool) {
-    let end = Instant::now() + Duration::from_secs(60);
-    while !is_true() {
-        assert!(Instant::now() < end, "never: {what}");
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
-}
 
 async fn held_by_ann(fake: &FakeKv) -> LockGuard {
     let acquired = fake.client().lock("job", "ann", Duration::from_secs(600)).await;
@@ -53,7 +46,7 @@ async fn a_wait_is_left_to_the_server_and_outlasts_an_outage() {
     // More than the retries of one request.
     fake.fail_next(Call::Acquire, 5, Fault::Unavailable);
     let release = async {
-        until("the server waits", || fake.waits() > 0).await;
+        until("the server waits", async || fake.waits() > 0).await;
         ann.release().await.unwrap();
     };
     let words = ["lock", "job", "--wait", "1e30", "--", "true"];
@@ -72,7 +65,7 @@ async fn a_server_that_cannot_wait_is_asked_at_a_slow_pace() {
     let asked = fake.count(Call::Acquire);
     assert!(asked <= 10, "{asked} requests");
     let release = async {
-        until("a third attempt", || fake.count(Call::Acquire) >= asked + 3).await;
+        until("a third attempt", async || fake.count(Call::Acquire) >= asked + 3).await;
         ann.release().await.unwrap();
     };
     assert_eq!(
@@ -95,7 +88,7 @@ async fn ctrl_c_ends_the_wait_of_a_candidate() {
     let _ann = held_by_ann(&fake).await;
     let cli = Cli::try_parse_from(["kv", "--url", &fake.url, "elect", "job", "--", "true"]).unwrap();
     let interrupt = async {
-        until("the server waits", || fake.waits() > 0).await;
+        until("the server waits", async || fake.waits() > 0).await;
         shutdown.stop();
     };
     let (code, ()) = tokio::join!(run_command(&cli.args, shutdown.clone()), interrupt);
@@ -127,11 +120,11 @@ async fn a_registration_outlasts_an_outage_but_not_another_writer() {
         "register", "web/1", "-s", "host:80", "--ttl", "0.3", "--wait", "60", "--", "sleep", "600",
     ];
     let trouble = async {
-        until("it is renewed", || fake.count(Call::Cas) > 1).await;
+        until("it is renewed", async || fake.count(Call::Cas) > 1).await;
         fake.outage(Some(Fault::Unavailable));
-        until("it expires", || fake.value("web/1").is_none()).await;
+        until("it expires", async || fake.value("web/1").is_none()).await;
         fake.outage(None);
-        until("it is back", || fake.value("web/1") == Some("host:80".into())).await;
+        until("it is back", async || fake.value("web/1") == Some("host:80".into())).await;
         fake.set("web/1", "theirs");
     };
     assert_eq!(tokio::join!(kv(&fake.url, &words), trouble).0, 76);

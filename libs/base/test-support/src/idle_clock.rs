@@ -1,4 +1,4 @@
-//! A clock for tests of time limits over real sockets. Crates include this file with `#[path]`.
+//! A clock for tests of time limits over real sockets.
 
 use std::time::{Duration, Instant};
 
@@ -11,7 +11,7 @@ const CATCH_UP_MAX: Duration = Duration::from_millis(20);
 ///
 /// The test, its clients and its servers must share one single-threaded runtime. A clock that is merely paused would jump to the
 /// next timeout while a response is in a socket. This one moves in small steps, at the pace of real time or slower.
-pub(crate) fn start() {
+pub fn start() {
     tokio::time::pause();
     tokio::spawn(async {
         let mut due = Instant::now();

@@ -1,13 +1,9 @@
-//! A port that refuses connections, and that the system gives to no other test. Crates include this file with `#[path]`.
+//! A port that refuses connections, and that the system gives to no other test.
 //!
 //! Binding without listening is not portable: macOS drops the SYN, so the client times out. A connected socket holds its port too, but
 //! matches only its peer's packets, so all others get a reset.
 
-#![allow(
-    dead_code,
-    clippy::unwrap_used,
-    reason = "each test uses a part, and a panic is the report"
-)]
+#![expect(clippy::unwrap_used, reason = "a panic is the test's report")]
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
@@ -15,20 +11,23 @@ use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use socket2::{Domain, Socket, Type};
 
 /// Holds the port until it is dropped. A server can still bind it by number, which ends the refusals.
-pub(crate) struct ClosedPort {
-    pub(crate) addr: SocketAddr,
+pub struct ClosedPort {
+    /// On the loopback interface, unless given to [`Self::at`].
+    pub addr: SocketAddr,
     /// Without a trailing slash.
-    pub(crate) url: String,
+    pub url: String,
     _connection: (Socket, TcpStream),
 }
 
 impl ClosedPort {
-    pub(crate) fn new() -> Self {
+    /// Takes a free port.
+    #[expect(clippy::new_without_default, reason = "it opens sockets")]
+    pub fn new() -> Self {
         Self::at((Ipv4Addr::LOCALHOST, 0).into()).unwrap()
     }
 
     /// Fails while a server listens there.
-    pub(crate) fn at(addr: SocketAddr) -> io::Result<Self> {
+    pub fn at(addr: SocketAddr) -> io::Result<Self> {
         let socket = Socket::new(Domain::IPV4, Type::STREAM, None)?;
         socket.set_reuse_address(true)?;
         socket.bind(&addr.into())?;

@@ -5,7 +5,6 @@
 
 #![expect(clippy::print_stdout, reason = "the result of a measurement")]
 
-#[path = "plan/national.rs"]
 mod national;
 
 use std::collections::HashMap;
