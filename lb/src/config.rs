@@ -19,9 +19,9 @@ use service::settings::{CommonArgs, SettingError, non_negative, positive};
 use service::tls::{Entrance, PemFile, Tls};
 use service::traces::TraceArgs;
 
+use crate::balancing::policy::Policy;
+use crate::balancing::target::{PathRoute, Target};
 use crate::limits::HEAD_AND_URI_MAX_BYTES;
-use crate::policy::Policy;
-use crate::target::{PathRoute, Target};
 
 pub use faults::FaultArgs;
 pub use limits::LimitArgs;

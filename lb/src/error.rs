@@ -13,10 +13,10 @@ use serde_json::Value;
 use service::door::Refusal as DoorRefusal;
 use service::http::ApiError;
 
-use crate::chunked::BadChunk;
+use crate::admission::rate_limit::Refusal;
+use crate::balancing::target::PathRoute;
+use crate::http1::chunked::BadChunk;
 use crate::limits::HEADERS_MAX;
-use crate::rate_limit::Refusal;
-use crate::target::PathRoute;
 
 /// Reading the request's body failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -176,7 +176,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::rate_limit::Scope;
+    use crate::admission::rate_limit::Scope;
 
     fn gateway() -> Server {
         let address = "127.0.0.1:8000".parse().unwrap();

@@ -9,53 +9,24 @@
 //!
 //! Modules:
 //!
-//! - [`config`](Config): settings. `target`: the addresses among them. `limits`: every limit and timeout.
-//! - `worker`: threads, and which one gets a connection. `shared`: the state they use. `watch`: deadlines and the stop
-//!   signal. `buffer`: read buffers. `socket`: a connection with or without TLS.
-//! - `connection`: a client's requests, one after the other. `exchange`: one request, its answer and its retries.
-//! - `head`: heads of requests and answers. `chunked`: the chunked coding.
-//! - `upload`, `download`, `tunnel`: forwarding in each direction. `transfer`: what they have in common.
-//! - `routes`: which service a path leads to. `resolve`: names to addresses. `backends`: choosing a gateway, with `health` and `policy`. `check`: health checks.
-//!   `retry`: the retry budget. `hosts`: new connections. `upstream`: idle ones.
-//! - `clients`: identifies clients and limits their connections. `rate_limit`: token buckets. `permit`: counts what is under way.
-//! - `access_log`, `access_entry`, `access_format`: one line per request. `traces`: requests as parts of traces.
+//! - [`config`](Config): settings. `limits`: every limit and timeout. `error`, `outage`: lb's own error responses.
+//! - `worker`: threads, and which one gets a connection. `shared`: the state they use.
+//! - `proxy`: the path of a request. Start at `connection`, then read `exchange`.
+//! - `admission`: limits on clients and requests. `balancing`: routes, health checks, the choice of a gateway, and the retry budget.
+//! - `http1`: the parser. `net`: sockets, buffers, deadlines and idle connections.
+//! - `telemetry`: the access log, metrics and traces.
 
-mod access_entry;
-mod access_format;
-mod access_log;
-mod addressee;
-mod backends;
-mod buffer;
-mod check;
-mod chunked;
-mod clients;
+mod admission;
+mod balancing;
 mod config;
-mod connection;
-mod connection_state;
-mod download;
 mod error;
-mod exchange;
-mod head;
-mod health;
-mod hosts;
+mod http1;
 mod limits;
-mod metrics;
+mod net;
 mod outage;
-mod permit;
-mod policy;
-mod rate_limit;
-mod resolve;
-mod retry;
-mod routes;
+mod proxy;
 mod shared;
-mod socket;
-mod target;
-mod traces;
-mod transfer;
-mod tunnel;
-mod upload;
-mod upstream;
-mod watch;
+mod telemetry;
 mod worker;
 
 use std::hash::{BuildHasher, RandomState};
@@ -74,23 +45,23 @@ use service::program::Program;
 use service::{Running, Shutdown, Tasks};
 use tokio::net::TcpListener;
 
-use crate::access_log::AccessLog;
-use crate::addressee::{Addressee, Responder};
-use crate::backends::{BackendSettings, Backends};
-use crate::check::Checks;
-use crate::clients::{ConnectionLimit, Proxies};
+use crate::admission::clients::{ConnectionLimit, Proxies};
+use crate::admission::rate_limit::RateLimiter;
+use crate::balancing::addressee::{Addressee, Responder};
+use crate::balancing::backends::{BackendSettings, Backends};
+use crate::balancing::check::Checks;
+use crate::balancing::routes::{Routes, Service};
 use crate::limits::Limits;
-use crate::metrics::LbMetrics;
-use crate::rate_limit::RateLimiter;
-use crate::routes::{Routes, Service};
+use crate::proxy::upload::ReplayMemory;
 use crate::shared::Shared;
-use crate::upload::ReplayMemory;
+use crate::telemetry::access_log::AccessLog;
+use crate::telemetry::metrics::LbMetrics;
 
+pub use balancing::policy::Policy;
+pub use balancing::resolve::{Lookup, Resolver, SystemResolver};
+pub use balancing::target::{PathRoute, Target};
 pub use config::{AccessFormat, Config, FaultArgs, LimitArgs, TimeoutArgs};
 pub use limits::Timeouts;
-pub use policy::Policy;
-pub use resolve::{Lookup, Resolver, SystemResolver};
-pub use target::{PathRoute, Target};
 
 /// `/ready` allows at least this long between two successful lookups, however short the TTL is.
 const RESOLVE_MAX_SILENCE: Duration = Duration::from_secs(60);
@@ -176,18 +147,20 @@ async fn balance(config: Config, listener: TcpListener, shutdown: Shutdown, part
     let others = start_routes(&config, parts.seed, ttl, &parts.resolver, &tasks);
     tasks.spawn("resolve", RESOLVE_MAX_SILENCE.max(ttl * 3), {
         let (backends, targets, resolver) = (Arc::clone(&backends), config.target_url.clone(), parts.resolver);
-        move |heartbeat, shutdown| resolve::keep_resolved(backends, targets, resolver, ttl, heartbeat, shutdown)
+        move |heartbeat, shutdown| {
+            balancing::resolve::keep_resolved(backends, targets, resolver, ttl, heartbeat, shutdown)
+        }
     });
     if let Some(checks) = Checks::of(&config) {
         let (backends, path) = (Arc::clone(&backends), Arc::<str>::from(checks.path.as_str()));
         let (asked, tls) = (Arc::clone(&backends), access.tls().clone());
         let ask = move |addr| {
             let (asked, tls, path) = (Arc::clone(&asked), tls.clone(), Arc::clone(&path));
-            async move { check::ask(&asked.hosts, &tls, addr, &path).await }
+            async move { balancing::check::ask(&asked.hosts, &tls, addr, &path).await }
         };
         let silence = HEALTH_MAX_SILENCE.max((checks.interval + checks.timeout) * 3);
         tasks.spawn("health checks", silence, move |heartbeat, shutdown| {
-            check::keep_checked(backends, checks, ask, heartbeat, shutdown)
+            balancing::check::keep_checked(backends, checks, ask, heartbeat, shutdown)
         });
     }
     let shared = Arc::new(Shared {
@@ -244,7 +217,7 @@ fn start_routes(
         let (resolved, targets, resolver) = (Arc::clone(&backends), vec![route.target.clone()], Arc::clone(resolver));
         tasks.spawn("routes", Duration::MAX, move |heartbeat, shutdown| {
             heartbeat.ok();
-            resolve::keep_resolved(resolved, targets, resolver, ttl, heartbeat, shutdown)
+            balancing::resolve::keep_resolved(resolved, targets, resolver, ttl, heartbeat, shutdown)
         });
         let target = route.target.to_string();
         let (prefix, route) = (route.prefix.clone(), Some(Arc::new(route.clone())));

@@ -15,20 +15,20 @@ use service::metrics::Metrics;
 use service::tls::Entrance;
 use trace::Tracer;
 
-use crate::access_entry::{Credential, Entry};
-use crate::access_log::AccessLog;
-use crate::buffer::Memory;
-use crate::clients::{ConnectionLimit, Proxies};
+use crate::admission::clients::{ConnectionLimit, Proxies};
+use crate::admission::permit::Permit;
+use crate::admission::rate_limit::{RateLimiter, Refusal, Scope};
+use crate::balancing::routes::Routes;
 use crate::error::ProxyError;
-use crate::head::Framing;
+use crate::http1::head::Framing;
 use crate::limits::{BUFFER_BYTES, Limits, SMALL_MESSAGE_BYTES, Timeouts};
-use crate::metrics::LbMetrics;
-use crate::permit::Permit;
-use crate::rate_limit::{RateLimiter, Refusal, Scope};
-use crate::routes::Routes;
-use crate::upload::ReplayMemory;
-use crate::upstream::Pool;
-use crate::watch::Clock;
+use crate::net::buffer::Memory;
+use crate::net::upstream::Pool;
+use crate::net::watch::Clock;
+use crate::proxy::upload::ReplayMemory;
+use crate::telemetry::access_entry::{Credential, Entry};
+use crate::telemetry::access_log::AccessLog;
+use crate::telemetry::metrics::LbMetrics;
 
 /// What all workers share.
 #[derive(Debug)]

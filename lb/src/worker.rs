@@ -17,12 +17,12 @@ use service::Shutdown;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
-use crate::clients::{ConnectionLimitReached, ConnectionPermit, Trust};
-use crate::connection;
+use crate::admission::clients::{ConnectionLimitReached, ConnectionPermit, Trust};
 use crate::limits::{ACCEPT_BACKOFF, CUT_TIMEOUT, TICK};
+use crate::net::upstream::Pool;
+use crate::net::watch::{Clock, Phase};
+use crate::proxy::connection;
 use crate::shared::{Shared, Worker};
-use crate::upstream::Pool;
-use crate::watch::{Clock, Phase};
 
 /// Ticks between two searches for connections to gateways that were idle for too long.
 const PRUNE_EVERY_TICKS: u32 = 40;

@@ -349,7 +349,7 @@ mod tests {
         })
     }
 
-    /// Lines in the formats that lb's own tests check (`lb/src/access_format.rs`).
+    /// Lines in the formats that lb's own tests check (`lb/src/telemetry/access_format.rs`).
     const JSON: &str = r#"{"bytes":17,"client":"192.0.2.1","method":"POST","ms":12.3,"path":"/deliveries","request_id":"7f","status":201,"stream":false,"time":1763704765.25,"upstream":"127.0.0.1:8000","upstream_ms":10.0}"#;
     const COMBINED: &str = r#"192.0.2.1 - - [21/Nov/2025:05:59:25 +0000] "POST /deliveries HTTP/1.1" 201 17 "-" "curl/8 %22x%22 | [access]""#;
     const TEXT: &str = "[access] POST /deliveries 201 12.3ms";

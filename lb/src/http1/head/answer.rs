@@ -9,7 +9,7 @@ use service::memory::OVERLOADED_HEADER;
 use super::read::{Fault, Lengths, Options, is, is_hop_by_hop, lines_end_with_crlf};
 use super::request::{Method, Request};
 use super::{Framing, decimal, header};
-use crate::addressee::Responder;
+use crate::balancing::addressee::Responder;
 use crate::limits::HEADERS_MAX;
 
 /// What is known about an answer, apart from the new head.

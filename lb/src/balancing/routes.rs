@@ -4,10 +4,10 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use crate::addressee::Addressee;
-use crate::backends::{Backend, Backends};
+use crate::balancing::addressee::Addressee;
+use crate::balancing::backends::{Backend, Backends};
+use crate::balancing::target::PathRoute;
 use crate::error::Server;
-use crate::target::PathRoute;
 
 /// The servers of one service.
 pub(crate) struct Service {

@@ -6,11 +6,11 @@ use std::task::Poll;
 
 use tokio::io::{AsyncRead, AsyncWrite};
 
-use crate::buffer::Buffer;
 use crate::limits::Timeouts;
-use crate::socket::Socket;
-use crate::transfer::{fill, shut_down, write_all};
-use crate::watch::{Direction, Watch};
+use crate::net::buffer::Buffer;
+use crate::net::socket::Socket;
+use crate::net::watch::{Direction, Watch};
+use crate::proxy::transfer::{fill, shut_down, write_all};
 
 /// Forwards bytes until both sides have closed, one breaks, both are silent for too long, or the load balancer stops.
 /// Returns the number of bytes sent to the client.

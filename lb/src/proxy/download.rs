@@ -9,15 +9,15 @@ use std::time::SystemTime;
 
 use httpdate::HttpDate;
 
-use crate::access_entry::Entry;
-use crate::buffer::Buffer;
-use crate::chunked::Chunked;
-use crate::head::{Framing, answer, answer::Answer, request::Request};
+use crate::http1::chunked::Chunked;
+use crate::http1::head::{Framing, answer, answer::Answer, request::Request};
 use crate::limits::{SILENCE_LOOK_EVERY, SMALL_MESSAGE_BYTES, Timeouts};
-use crate::socket::Half;
-use crate::transfer::{append, fill, recode, write_all};
-use crate::upload::Progress;
-use crate::watch::{Direction, Watch};
+use crate::net::buffer::Buffer;
+use crate::net::socket::Half;
+use crate::net::watch::{Direction, Watch};
+use crate::proxy::transfer::{append, fill, recode, write_all};
+use crate::proxy::upload::Progress;
+use crate::telemetry::access_entry::Entry;
 
 /// The path from a gateway to a client.
 #[derive(Debug)]

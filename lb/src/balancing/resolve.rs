@@ -14,9 +14,9 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use service::{Heartbeat, Shutdown};
 
-use crate::backends::Backends;
+use crate::balancing::backends::Backends;
+use crate::balancing::target::Target;
 use crate::limits::{RESOLVE_PAUSE_MIN, RESOLVE_RETRY_PAUSE, RESOLVE_TIMEOUT};
-use crate::target::Target;
 
 /// The future result of a lookup.
 pub type Lookup<'a> = Pin<Box<dyn Future<Output = io::Result<Vec<SocketAddr>>> + Send + 'a>>;
@@ -113,8 +113,8 @@ mod tests {
     use service::metrics::Metrics;
 
     use super::*;
-    use crate::backends::BackendSettings;
-    use crate::metrics::LbMetrics;
+    use crate::balancing::backends::BackendSettings;
+    use crate::telemetry::metrics::LbMetrics;
 
     /// Gives the answer that the test has set. `None` is a failure.
     #[derive(Clone, Default)]

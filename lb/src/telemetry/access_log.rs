@@ -11,10 +11,10 @@ use std::time::{Duration, Instant};
 
 use prometheus_client::metrics::counter::Counter;
 
-use crate::access_entry::{AnswerEnd, Entry};
-use crate::access_format::format;
 use crate::config::AccessFormat;
 use crate::limits::{ACCESS_FLUSH_TIMEOUT, ACCESS_LINGER, ACCESS_QUEUE_MAX_BYTES};
+use crate::telemetry::access_entry::{AnswerEnd, Entry};
+use crate::telemetry::access_format::format;
 
 /// The handle for requests. Clones share the queue.
 #[derive(Debug, Clone)]

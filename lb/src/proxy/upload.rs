@@ -12,14 +12,14 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use crate::buffer::Buffer;
-use crate::chunked::Chunked;
 use crate::error::BodyError;
-use crate::head::Framing;
+use crate::http1::chunked::Chunked;
+use crate::http1::head::Framing;
 use crate::limits::{Limits, Timeouts};
-use crate::socket::Half;
-use crate::transfer::{fill, recode, write_all};
-use crate::watch::{Direction, Watch};
+use crate::net::buffer::Buffer;
+use crate::net::socket::Half;
+use crate::net::watch::{Direction, Watch};
+use crate::proxy::transfer::{fill, recode, write_all};
 
 /// Memory for kept bodies.
 #[derive(Debug)]

@@ -3,12 +3,12 @@
 use std::net::IpAddr;
 use std::rc::Rc;
 
-use crate::access_entry::Entry;
-use crate::buffer::Buffer;
-use crate::clients::Trust;
+use crate::admission::clients::Trust;
+use crate::net::buffer::Buffer;
+use crate::net::socket::Socket;
+use crate::net::watch::Watch;
 use crate::shared::Worker;
-use crate::socket::Socket;
-use crate::watch::Watch;
+use crate::telemetry::access_entry::Entry;
 
 /// A client's connection, with buffers that its requests reuse.
 #[derive(Debug)]

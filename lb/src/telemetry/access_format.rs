@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use crate::access_entry::{AnswerEnd, Entry};
 use crate::config::AccessFormat;
-use crate::head::decimal;
+use crate::http1::head::decimal;
 use crate::limits::ACCESS_FIELD_MAX_BYTES;
+use crate::telemetry::access_entry::{AnswerEnd, Entry};
 
 /// Appends one line, without a line feed.
 pub(crate) fn format(out: &mut Vec<u8>, format: AccessFormat, entry: &Entry, ended: AnswerEnd) {

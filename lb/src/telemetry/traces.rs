@@ -6,8 +6,8 @@
 
 use trace::{Context, Kind, Span, TRACEPARENT, TRACESTATE, Tracer};
 
-use crate::access_entry::Entry;
 use crate::error::ProxyError;
+use crate::telemetry::access_entry::Entry;
 
 /// Health checks and metrics begin no trace.
 const NEVER_BEGIN: [&[u8]; 3] = [b"/health", b"/ready", b"/metrics"];

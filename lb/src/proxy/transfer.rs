@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite};
 
-use crate::buffer::Buffer;
-use crate::chunked::{BadChunk, Chunked, Piece};
-use crate::head::trailers;
-use crate::watch::{Direction, Elapsed, Watch};
+use crate::http1::chunked::{BadChunk, Chunked, Piece};
+use crate::http1::head::trailers;
+use crate::net::buffer::Buffer;
+use crate::net::watch::{Direction, Elapsed, Watch};
 
 /// Reads available bytes. Returns 0 at the end of the stream. Fails if nothing arrives within `limit`, and with
 /// `Interrupted` once `stop` returns true.
@@ -156,7 +156,7 @@ mod tests {
     use proptest::{prop_assert, prop_assert_eq, proptest};
 
     use super::*;
-    use crate::buffer::Memory;
+    use crate::net::buffer::Memory;
 
     /// Recodes a body that arrives in pieces of `step` bytes. Returns `None` if the body has no end.
     fn recoded(wire: &[u8], step: usize, chunked: bool) -> Result<Option<(usize, Vec<u8>)>, BadChunk> {

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use service::http::addressee::{ANY, FOR_HEADER, includes};
 
-use crate::head::header;
+use crate::http1::head::header;
 
 const GATEWAYS: &str = "gateway";
 const ROUTED: &str = "distributor,workflow";

@@ -21,12 +21,12 @@ use trace::Tracer;
 
 use super::read::{Lengths, Options, is, is_hop_by_hop, lines_end_with_crlf};
 use super::{Framing, header};
-use crate::access_entry::{Credential, Entry};
-use crate::clients::{Proxies, Trust};
+use crate::admission::clients::{Proxies, Trust};
 use crate::error::ProxyError;
 use crate::limits::{HEADERS_MAX, Limits, REQUEST_ID_MAX_BYTES};
 use crate::outage;
-use crate::traces::Incoming;
+use crate::telemetry::access_entry::{Credential, Entry};
+use crate::telemetry::traces::Incoming;
 
 /// Methods that need special treatment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -12,24 +12,24 @@ use service::auth::Right;
 use service::metrics;
 use tokio::net::TcpStream;
 
-use crate::access_entry::Entry;
-use crate::buffer::Buffer;
-use crate::clients::ConnectionLimitReached;
-use crate::connection_state::Connection;
-use crate::download::{begin_own_head, own_head};
+use crate::admission::clients::ConnectionLimitReached;
+use crate::admission::permit::Permit;
 use crate::error::{BodyError, ProxyError};
-use crate::exchange::Outcome;
-use crate::head::Framing;
-use crate::head::request::{self, Method, Origin, Request};
+use crate::http1::head::Framing;
+use crate::http1::head::request::{self, Method, Origin, Request};
 use crate::limits::{BUFFER_BYTES, LINGER, LINGER_MAX};
+use crate::net::buffer::Buffer;
+use crate::net::socket::Socket;
+use crate::net::watch::{Direction, Watch};
 use crate::outage;
-use crate::permit::Permit;
+use crate::proxy::connection_state::Connection;
+use crate::proxy::download::{begin_own_head, own_head};
+use crate::proxy::exchange::Outcome;
+use crate::proxy::transfer::{fill, shut_down, write_all};
+use crate::proxy::upload::{RemainingBody, Source};
 use crate::shared::{Shared, Worker};
-use crate::socket::Socket;
-use crate::traces;
-use crate::transfer::{fill, shut_down, write_all};
-use crate::upload::{RemainingBody, Source};
-use crate::watch::{Direction, Watch};
+use crate::telemetry::access_entry::Entry;
+use crate::telemetry::traces;
 
 /// Paths without a rate limit: monitoring must work under load.
 const NEVER_LIMITED: [&[u8]; 2] = [b"/health", b"/zones"];

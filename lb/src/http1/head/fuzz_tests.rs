@@ -13,9 +13,9 @@ use service::door::{Door, DoorArgs};
 use super::answer;
 use super::request::{self, Method, Origin, Request};
 use super::{Framing, trailers};
-use crate::access_entry::Entry;
-use crate::clients::{Proxies, Trust};
+use crate::admission::clients::{Proxies, Trust};
 use crate::limits::Limits;
+use crate::telemetry::access_entry::Entry;
 
 const REQUESTS: [&str; 6] = [
     "GET /deliveries?limit=3 HTTP/1.1\r\nHost: drones.example\r\nAccept: */*\r\n\r\n",

@@ -10,9 +10,9 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::backends::Backend;
+use crate::balancing::backends::Backend;
 use crate::limits::IDLE_FOR_UNREPEATABLE;
-use crate::socket::Socket;
+use crate::net::socket::Socket;
 
 /// A connection that is in use by one request. Dropping it closes it, and [`Pool::put`] keeps it.
 #[derive(Debug)]

@@ -16,10 +16,10 @@ use service::tls::Tls;
 use service::{Heartbeat, Shutdown};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use crate::backends::Backends;
+use crate::balancing::backends::Backends;
 use crate::config::Config;
-use crate::hosts::Hosts;
 use crate::limits::{STATUS_LINE_MAX_BYTES, seconds};
+use crate::net::hosts::Hosts;
 
 /// When and how gateways are asked.
 #[derive(Debug, Clone)]
@@ -156,8 +156,8 @@ mod tests {
     use service::metrics::Metrics;
 
     use super::*;
-    use crate::backends::BackendSettings;
-    use crate::metrics::LbMetrics;
+    use crate::balancing::backends::BackendSettings;
+    use crate::telemetry::metrics::LbMetrics;
 
     const INTERVAL: Duration = Duration::from_secs(2);
 

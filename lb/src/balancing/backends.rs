@@ -19,13 +19,13 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::Notify;
 
+use crate::balancing::health::{Health, State};
+use crate::balancing::policy::{Load, Policy, RequestGuard, SharedRng};
+use crate::balancing::retry::RetryBudget;
 use crate::config::Config;
-use crate::health::{Health, State};
-use crate::hosts::Hosts;
 use crate::limits::{BACKENDS_MAX, seconds};
-use crate::metrics::{BackendCounters, LbMetrics};
-use crate::policy::{Load, Policy, RequestGuard, SharedRng};
-use crate::retry::RetryBudget;
+use crate::net::hosts::Hosts;
+use crate::telemetry::metrics::{BackendCounters, LbMetrics};
 
 /// One address of a gateway.
 #[derive(Debug)]

@@ -22,20 +22,20 @@ use std::time::Instant;
 
 use tokio::io::AsyncWrite;
 
-use crate::backends::{Backends, Pick};
-use crate::buffer::Buffer;
-use crate::connection_state::Connection;
-use crate::download::{End, HeadError, Sink};
+use crate::balancing::backends::{Backends, Pick};
+use crate::balancing::routes::Service;
 use crate::error::{BodyError, ProxyError};
-use crate::head::request::Request;
+use crate::http1::head::request::Request;
 use crate::limits::MAX_ATTEMPTS;
-use crate::routes::Service;
-use crate::socket::{Half, Socket};
-use crate::transfer::race;
-use crate::tunnel;
-use crate::upload::{Progress, RemainingBody, Source};
-use crate::upstream::{Reuse, Upstream};
-use crate::watch::{Direction, Elapsed};
+use crate::net::buffer::Buffer;
+use crate::net::socket::{Half, Socket};
+use crate::net::upstream::{Reuse, Upstream};
+use crate::net::watch::{Direction, Elapsed};
+use crate::proxy::connection_state::Connection;
+use crate::proxy::download::{End, HeadError, Sink};
+use crate::proxy::transfer::race;
+use crate::proxy::tunnel;
+use crate::proxy::upload::{Progress, RemainingBody, Source};
 
 /// How an exchange ended.
 #[derive(Debug)]

@@ -1,0 +1,4 @@
+//! The syntax of HTTP/1.1: heads and the chunked coding.
+
+pub(crate) mod chunked;
+pub(crate) mod head;

@@ -1,0 +1,7 @@
+//! Sockets, their buffers and deadlines, and the pool of connections to backends.
+
+pub(crate) mod buffer;
+pub(crate) mod hosts;
+pub(crate) mod socket;
+pub(crate) mod upstream;
+pub(crate) mod watch;
