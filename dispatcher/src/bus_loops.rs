@@ -1,4 +1,4 @@
-//! The loops between the dispatcher and the bus: two take in hints, one publishes status messages.
+//! The loops between the dispatcher and the bus: two take in notifications, one publishes status messages.
 
 use std::sync::Arc;
 
@@ -11,9 +11,9 @@ use tokio::sync::mpsc;
 use trace::{Context, Kind, Scope, Tracer};
 
 use crate::config::Config;
-use crate::hints::Inbox;
 use crate::limits::{BEAT_EVERY, PREFETCH};
 use crate::metrics::DispatchMetrics;
+use crate::notifications::Inbox;
 
 /// Longest piece of an unreadable message that is logged, in bytes.
 const SHOWN_BYTES: usize = 200;
@@ -101,11 +101,11 @@ async fn consume<T: DeserializeOwned>(source: Source, beat: Heartbeat, shutdown:
             return;
         };
         match serde_json::from_slice::<T>(&message.body) {
-            Ok(hint) => {
+            Ok(notification) => {
                 if message.context.is_empty() {
-                    note(hint);
+                    note(notification);
                 } else {
-                    source.on_behalf(&message.context, || note(hint));
+                    source.on_behalf(&message.context, || note(notification));
                 }
                 message.ack().await;
             }

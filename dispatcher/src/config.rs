@@ -8,7 +8,7 @@ use domain::chargers::{DEFAULT_CHARGER_SLOTS, MAX_CHARGER_SLOTS};
 use domain::drone::FEAS_MISS_SET_MAX;
 use domain::energy::EnergyModel;
 use domain::keys;
-use service::door::DoorArgs;
+use service::origin_check::DoorArgs;
 use service::program::Program;
 use service::settings::{CommonArgs, SettingError, at_least_one, non_negative, percent, positive, switch};
 use service::traces::TraceArgs;

@@ -2,7 +2,7 @@
 //!
 //! An order's way through the modules:
 //!
-//! 1. [`hints`] or a sweep finds it, and [`engine`] reads its record.
+//! 1. [`notifications`] or a sweep finds it, and [`engine`] reads its record.
 //! 2. [`policy`] chooses its drone, and the engine writes both records by compare-and-swap.
 //! 3. [`advance`] follows the drone. Each transition is published on the bus.
 //!
@@ -14,15 +14,16 @@ mod bus_loops;
 pub mod chargers;
 pub mod charging;
 pub mod clock;
+mod compat;
 pub mod config;
 pub mod control;
 pub mod engine;
 pub mod fleet;
-pub mod hints;
 mod invalid;
 pub mod limits;
 pub mod metrics;
 mod mirror;
+pub mod notifications;
 pub mod outlook;
 pub mod policy;
 mod presence;
@@ -55,12 +56,14 @@ pub use config::Config;
 
 use crate::bus_loops::{Source, Topics, consume_orders, consume_updates, publish_status};
 use crate::clock::SystemClock;
+#[doc(hidden)]
+pub use crate::compat::*;
 use crate::engine::{Engine, Parts};
-use crate::hints::Inbox;
 use crate::limits::{
     BEAT_EVERY, BODY_MAX_BYTES, DEFERRING_TICK_MAX, OUTBOX_MAX, ROUND_GAP, ROUND_GAP_MAX, ROUND_MAX_SILENCE, ROUND_REST,
 };
 use crate::metrics::DispatchMetrics;
+use crate::notifications::Inbox;
 
 /// Runs a standalone dispatcher, over the RabbitMQ that its settings name.
 ///
@@ -146,7 +149,7 @@ fn gap_after(took: Duration) -> Duration {
     (took * ROUND_REST).clamp(ROUND_GAP, ROUND_GAP_MAX)
 }
 
-/// Runs a round every tick, and earlier when a hint arrives. The shorter the last round was, the sooner the next may start.
+/// Runs a round every tick, and earlier when a notification arrives. The shorter the last round was, the sooner the next may start.
 async fn rounds(mut engine: Engine, inbox: Arc<Inbox>, tick: Duration, beat: Heartbeat, shutdown: Shutdown) {
     let mut failing = false;
     while !shutdown.is_stopping() {
@@ -174,7 +177,7 @@ async fn rounds(mut engine: Engine, inbox: Arc<Inbox>, tick: Duration, beat: Hea
         if !shutdown.sleep(gap).await {
             break;
         }
-        // While the KV is down, hints do not start a round early.
+        // While the KV is down, notifications do not start a round early.
         let pause = if again {
             Duration::ZERO
         } else {
@@ -285,7 +288,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn orders_start_no_rounds_while_no_drone_is_free() {
         let calls = calls_for(Duration::ZERO, (0..1_000).map(|number| format!("stored-{number}"))).await;
-        // Five ticks and the start, with two scans and two reads each. A round for each hint would make 200.
+        // Five ticks and the start, with two scans and two reads each. A round for each notification would make 200.
         assert!((20..=35).contains(&calls), "{calls}");
     }
 

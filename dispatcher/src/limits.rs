@@ -104,7 +104,7 @@ pub const PREFETCH: u16 = 200;
 pub const ROUND_GAP: Duration = Duration::from_millis(10);
 
 /// The pause grows to this multiple of the round's duration. With ten thousand waiting orders a round takes tens of milliseconds, and each
-/// new order is a hint. Rounds then take at most a third of a core from the services that accept orders.
+/// new order is a notification. Rounds then take at most a third of a core from the services that accept orders.
 pub const ROUND_REST: u32 = 2;
 
 /// It grows no further than this, so that a slow KV does not make the dispatcher slower still.

@@ -7,9 +7,9 @@ use domain::drone::{Drone, DroneStatus, DroneType};
 use domain::geo::Point;
 use kv_client::{Version, Versioned};
 
-use crate::hints::Watch;
 use crate::invalid::InvalidDrone;
 use crate::limits::{COMPLAIN_EVERY_SEC, COMPLAINTS_MAX};
+use crate::notifications::Watch;
 use crate::silence::Silence;
 
 /// A record as it was last read, with the version to name when changing it.

@@ -8,7 +8,7 @@ use clap::{Parser, ValueEnum};
 use domain::chargers::{DEFAULT_CHARGER_SLOTS, MAX_CHARGER_SLOTS};
 use domain::drone::HEARTBEAT_SEC;
 use domain::keys;
-use service::door::DoorArgs;
+use service::origin_check::DoorArgs;
 use service::program::Program;
 use service::settings::{CommonArgs, SettingError, at_least_one, non_negative, percent, positive};
 use service::traces::TraceArgs;

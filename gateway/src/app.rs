@@ -13,10 +13,10 @@ use crate::cluster::Dispatchers;
 use crate::dashboard::playback::Recording;
 use crate::feed::Feed;
 use crate::kv::quorum::Quorum;
-use crate::orders::hints::HintSender;
 use crate::orders::idempotency::OpenEntries;
 use crate::orders::index::IndexQueue;
 use crate::orders::listing::Listing;
+use crate::orders::notifications::NotificationSender;
 use crate::orders::status::RecentEvents;
 use crate::orders::weight::WeightLimit;
 use crate::stats::Stats;
@@ -42,7 +42,7 @@ pub(crate) struct App {
     pub(crate) alerts: Arc<Board>,
     pub(crate) promises: Promises,
     pub(crate) recording: Arc<Recording>,
-    pub(crate) hints: HintSender,
+    pub(crate) notifications: NotificationSender,
     pub(crate) index: IndexQueue,
     pub(crate) counters: OrderCounters,
 }

@@ -11,7 +11,7 @@ use domain::energy::EnergyModel;
 use domain::keys;
 use domain::no_fly::NoFlyArgs;
 use domain::zones::{DEFAULT_GRID_COLS, DEFAULT_GRID_ROWS, MAX_GRID_SIDE, ZonesConfig, ZonesError};
-use service::door::DoorArgs;
+use service::origin_check::DoorArgs;
 use service::program::Program;
 use service::settings::{CommonArgs, SettingError, at_least_one, non_negative, percent, positive};
 use service::traces::TraceArgs;

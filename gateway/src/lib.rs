@@ -1,7 +1,7 @@
 //! The public REST API and the dashboard.
 //!
 //! Promises:
-//! - An order answered with 201 is in the KV. Its record is also the outbox: the hint on the bus and the
+//! - An order answered with 201 is in the KV. Its record is also the outbox: the notification on the bus and the
 //!   index entry follow in the background, with bounded queues. Losing them does not lose the order.
 //! - With an `Idempotency-Key`, exactly one answer is 201, even if requests race or a gateway dies half-way;
 //!   see `orders::submit`.

@@ -26,10 +26,10 @@ use crate::feed::{self, Feed, FrameTimes};
 use crate::history::{Archive, Copier, Sweeper};
 use crate::kv::quorum::Quorum;
 use crate::order_index::Upkeep;
-use crate::orders::hints::{self, HintSender};
 use crate::orders::idempotency::{self, OpenEntries};
 use crate::orders::index::{self, IndexQueue};
 use crate::orders::listing::Listing;
+use crate::orders::notifications::{self, NotificationSender};
 use crate::orders::status::{self, RecentEvents};
 use crate::orders::weight::WeightLimit;
 use crate::report::{self, Reports};
@@ -114,7 +114,7 @@ async fn serve(config: Config, listener: TcpListener, bus: Arc<dyn Bus>, shutdow
     )?;
     let cluster_clock = Arc::clone(&clock);
     let slo = Arc::new(config.slo()?);
-    let (hint_sender, hint_queue) = HintSender::new(&metrics);
+    let (notification_sender, notification_queue) = NotificationSender::new(&metrics);
     let zones = Arc::new(Zones::new(kv.clone(), config.zones()?, Arc::clone(&clock)));
     let archive = Archive::new(&config.history, Arc::clone(&clock))?.map(Arc::new);
     let observer = Arc::new(Observer::new(
@@ -138,7 +138,7 @@ async fn serve(config: Config, listener: TcpListener, bus: Arc<dyn Bus>, shutdow
             &metrics,
         )),
         recording: Arc::new(Recording::default()),
-        hints: hint_sender.clone(),
+        notifications: notification_sender.clone(),
         index: IndexQueue::default(),
         counters: OrderCounters::new(&metrics),
         clock: Arc::clone(&clock),
@@ -177,11 +177,11 @@ async fn serve(config: Config, listener: TcpListener, bus: Arc<dyn Bus>, shutdow
         index::run(kv.clone(), queue, beat, drained.clone())
     });
     tasks.spawn("hints", NEVER, |beat, _| {
-        hints::run(
+        notifications::run(
             Arc::clone(&bus),
             requests,
-            hint_sender,
-            hint_queue,
+            notification_sender,
+            notification_queue,
             beat,
             drained.clone(),
         )

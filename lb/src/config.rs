@@ -13,7 +13,7 @@ use std::path::PathBuf;
 use clap::{Parser, ValueEnum};
 use ipnet::IpNet;
 use service::bucket::Limit;
-use service::door::DoorArgs;
+use service::origin_check::DoorArgs;
 use service::program::Program;
 use service::settings::{CommonArgs, SettingError, non_negative, positive};
 use service::tls::{Entrance, PemFile, Tls};

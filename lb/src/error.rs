@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use http::StatusCode;
 use serde_json::Value;
-use service::door::Refusal as DoorRefusal;
 use service::http::ApiError;
+use service::origin_check::Refusal as OriginRefusal;
 
 use crate::admission::rate_limit::Refusal;
 use crate::balancing::target::PathRoute;
@@ -74,7 +74,7 @@ pub(crate) enum ProxyError {
     #[error("the request has {0} Host headers; exactly one is expected")]
     BadHost(usize),
     #[error(transparent)]
-    Door(#[from] DoorRefusal),
+    Origin(#[from] OriginRefusal),
     #[error("the path and query are longer than {0} bytes")]
     UriTooLong(usize),
     #[error("the request's headers have {bytes} bytes; at most {max_bytes} are allowed")]
@@ -120,7 +120,7 @@ impl ProxyError {
             Self::Malformed(_) | Self::BadHost(_) | Self::RequestBody(BodyError::Malformed(_) | BodyError::Gone) => {
                 StatusCode::BAD_REQUEST
             }
-            Self::Door(refusal) => refusal.status(),
+            Self::Origin(refusal) => refusal.status(),
             Self::Expectation => StatusCode::EXPECTATION_FAILED,
             Self::SlowHead(_) | Self::RequestBody(BodyError::Idle(_)) => StatusCode::REQUEST_TIMEOUT,
             Self::RequestBody(BodyError::TooLarge(_)) => StatusCode::PAYLOAD_TOO_LARGE,

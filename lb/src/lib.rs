@@ -38,9 +38,9 @@ use std::time::Duration;
 
 use access::{Access, KeySource};
 use anyhow::Context;
-use service::door::Door;
 use service::memory::Budget;
 use service::metrics::Metrics;
+use service::origin_check::OriginCheck;
 use service::program::Program;
 use service::{Running, Shutdown, Tasks};
 use tokio::net::TcpListener;
@@ -177,7 +177,7 @@ async fn balance(config: Config, listener: TcpListener, shutdown: Shutdown, part
         timeouts: parts.timeouts,
         limits: Limits::from(&config),
         proxies: Proxies::new(config.trusted_proxies.clone()),
-        door: Door::new(&config.door, listener.local_addr()?.port()),
+        origin_check: OriginCheck::new(&config.door, listener.local_addr()?.port()),
         per_client: ConnectionLimit::new(config.limits.lb_max_connections_per_client),
         forwarding: AtomicUsize::new(0),
         streams: AtomicUsize::new(0),

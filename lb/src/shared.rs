@@ -9,9 +9,9 @@ use std::time::Instant;
 
 use access::Access;
 use service::Tasks;
-use service::door::Door;
 use service::memory::{Budget, Reservation};
 use service::metrics::Metrics;
+use service::origin_check::OriginCheck;
 use service::tls::Entrance;
 use trace::Tracer;
 
@@ -38,7 +38,7 @@ pub(crate) struct Shared {
     pub(crate) timeouts: Timeouts,
     pub(crate) limits: Limits,
     pub(crate) proxies: Proxies,
-    pub(crate) door: Door,
+    pub(crate) origin_check: OriginCheck,
     pub(crate) access: Access,
     pub(crate) entrance: Entrance,
     /// Counts the wrong keys of each client.

@@ -5,7 +5,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 
 use clap::{ArgAction, Parser};
-use service::door::DoorArgs;
+use service::origin_check::DoorArgs;
 use service::program::Program;
 use service::settings::{CommonArgs, SettingError, positive, switch};
 use workflow_api::services::Endpoint;

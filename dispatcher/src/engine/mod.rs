@@ -30,12 +30,12 @@ use crate::charging;
 use crate::clock::Clock;
 use crate::control;
 use crate::fleet::{Change, DroneChange};
-use crate::hints::{Hints, Watch};
 use crate::limits::{
     BATCH_OPS_MAX, CAS_ATTEMPTS, HOLD_OFF_SEC, OUTLOOK_EVERY_SEC, RETIRE_AFTER_SEC, SWAPS_PER_ORDER_SEC,
 };
 use crate::metrics::DispatchMetrics;
 use crate::mirror::{Complaints, Mirror, Stored, Timer};
+use crate::notifications::{Notifications, Watch};
 use crate::outlook;
 use crate::policy::Policy;
 use crate::rules::Rules;
@@ -175,18 +175,18 @@ impl Engine {
         self
     }
 
-    /// One round: reads what is due or hinted at, and does everything that can be done now.
+    /// One round: reads what is due or named in a notification, and does everything that can be done now.
     ///
     /// # Errors
     /// When the KV does not answer; whatever had been done by then stands, and the next round goes on.
-    pub async fn round(&mut self, hints: Hints) -> Result<RoundReport, KvError> {
+    pub async fn round(&mut self, notifications: Notifications) -> Result<RoundReport, KvError> {
         let started = Instant::now();
-        self.traces.flights = hints.contexts;
+        self.traces.flights = notifications.contexts;
         if !self.refresh_zones().await? {
             return Ok(RoundReport::default());
         }
-        self.refresh_fleet(hints.drones).await?;
-        let orders = self.with_due(hints.orders);
+        self.refresh_fleet(notifications.drones).await?;
+        let orders = self.with_due(notifications.orders);
         self.refresh_orders(orders).await?;
         self.follow_fleet_stop().await?;
         if !self.set_aside().await? || !self.screen().await? {
@@ -212,7 +212,7 @@ impl Engine {
         Ok(RoundReport { again })
     }
 
-    /// Which updates of each flying drone should trigger a round: see [`crate::hints::Inbox`].
+    /// Which updates of each flying drone should trigger a round: see [`crate::notifications::Inbox`].
     #[must_use]
     pub fn watches(&self) -> HashMap<String, Watch> {
         self.mirror.watches()

@@ -1,4 +1,4 @@
-//! Reads the KV into the mirror: by scan when one is due, by key when a hint names a record.
+//! Reads the KV into the mirror: by scan when one is due, by key when a notification names a record.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -45,9 +45,9 @@ impl Engine {
         Ok(false)
     }
 
-    /// Scans the fleet when due; else reads the drones that were hinted at, or that a lost race has shown to be outdated.
-    pub(super) async fn refresh_fleet(&mut self, mut hinted: BTreeSet<String>) -> Result<(), KvError> {
-        hinted.append(&mut self.reread_drones);
+    /// Scans the fleet when due; else reads the drones that a notification names, or that a lost race has shown to be outdated.
+    pub(super) async fn refresh_fleet(&mut self, mut notified: BTreeSet<String>) -> Result<(), KvError> {
+        notified.append(&mut self.reread_drones);
         let now = self.now();
         if self.fleet_due.is_due(now, interval_sec(self.mirror.drones.len())) {
             let mut after: Option<String> = None;
@@ -80,8 +80,8 @@ impl Engine {
             self.mirror.silence.looked(now, lost_sec, |id| present.contains(id));
             self.fleet_due.done(now);
             self.watch_fleet(now).await?;
-        } else if !hinted.is_empty() {
-            let ids: Vec<String> = hinted
+        } else if !notified.is_empty() {
+            let ids: Vec<String> = notified
                 .into_iter()
                 .filter(|id| self.mirror.drones.contains_key(id))
                 .collect();
@@ -100,10 +100,10 @@ impl Engine {
         Ok(())
     }
 
-    /// Sweeps a page of `open:` when due, and reads the records of orders that are new, hinted at, or due to be read again.
-    pub(super) async fn refresh_orders(&mut self, hinted: BTreeSet<String>) -> Result<(), KvError> {
+    /// Sweeps a page of `open:` when due, and reads the records of orders that are new, named in a notification, or due to be read again.
+    pub(super) async fn refresh_orders(&mut self, notified: BTreeSet<String>) -> Result<(), KvError> {
         let now = self.now();
-        let mut wanted = hinted;
+        let mut wanted = notified;
         // If the mirror is full, new orders are left to a later sweep, after older ones have ended.
         let mut room = MIRROR_ORDERS_MAX.saturating_sub(self.mirror.orders.len());
         wanted.retain(|id| {
@@ -128,7 +128,7 @@ impl Engine {
         }
         let read = self.read_orders(&wanted, now).await;
         if read.is_err() {
-            // Hints come once: keep them for the next round.
+            // Notifications come once: keep them for the next round.
             self.reread = wanted;
         }
         let (absent, ended) = read?;

@@ -15,11 +15,11 @@ use crate::outlook;
 
 impl Engine {
     /// Adds the orders that have become due to those that are to be read, as far as the mirror has room.
-    pub(super) fn with_due(&mut self, mut hinted: BTreeSet<String>) -> BTreeSet<String> {
+    pub(super) fn with_due(&mut self, mut notified: BTreeSet<String>) -> BTreeSet<String> {
         let now = self.now();
-        let room = MIRROR_ORDERS_MAX.saturating_sub(self.mirror.orders.len() + hinted.len());
-        hinted.extend(std::iter::from_fn(|| self.scheduled.pop_due(now)).take(room));
-        hinted
+        let room = MIRROR_ORDERS_MAX.saturating_sub(self.mirror.orders.len() + notified.len());
+        notified.extend(std::iter::from_fn(|| self.scheduled.pop_due(now)).take(room));
+        notified
     }
 
     /// Writes the outlooks of the orders that are not due yet, and moves them out of the mirror. Returns false, and changes none, if the

@@ -2,7 +2,7 @@
 //! a virtual clock.
 
 use clap::ValueEnum;
-use dispatcher::hints::Hints;
+use dispatcher::notifications::Notifications;
 use dispatcher::policy::Policy;
 use dispatcher::rules::{Autoscale, Rules};
 use domain::delivery::DeliveryStatus;
@@ -106,7 +106,7 @@ async fn play_by(rules: Rules, policy: Policy, orders: Vec<Order>, charging: Cha
             ids.push(world.order(origin, destination, kg));
         }
         world.simulate();
-        world.engine.round(Hints::default()).await.unwrap();
+        world.engine.round(Notifications::default()).await.unwrap();
         // Many times per virtual minute; at every step it would take longer than everything else.
         if ids.len() % 10 == 0 {
             world.check();

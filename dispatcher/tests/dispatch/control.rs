@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use clap::ValueEnum;
-use dispatcher::hints::Hints;
+use dispatcher::notifications::Notifications;
 use dispatcher::policy::Policy;
 use dispatcher::store::Store;
 use domain::control::OutOfService;
@@ -203,7 +203,7 @@ async fn during_an_assignment(policy: Policy, at: usize, act: fn(&World)) -> boo
     let id = world.order(world.drone(1).pos, NEAR_B, 1.0);
     let gate = LateKv::new(&world.kv, at);
     let mut late = world.engine_over(Arc::clone(&gate) as Arc<dyn Store>);
-    let round = late.round(Hints::default());
+    let round = late.round(Notifications::default());
     tokio::pin!(round);
     tokio::select! {
         biased;

@@ -3,7 +3,7 @@
 //! At every step each drone must be able to reach the nearest charge point. It only takes an order if it also has the battery to reach a
 //! charge point afterwards. No drone is ever inside a no-fly zone.
 
-use dispatcher::hints::Hints;
+use dispatcher::notifications::Notifications;
 use dispatcher::policy::Policy;
 use domain::energy::mission_km;
 use domain::geo::Point;
@@ -104,7 +104,7 @@ async fn play(city: City) -> (usize, f64) {
         }
         let before = world.fleet();
         world.simulate();
-        world.engine.round(Hints::default()).await.unwrap();
+        world.engine.round(Notifications::default()).await.unwrap();
         for drone in world.fleet() {
             assert_eq!(world.zones.no_fly.zone_of(drone.pos), None, "{drone:?}, {city:?}");
             let (_, home_km) = world.zones.nearest_charge(drone.pos).unwrap();

@@ -1,7 +1,7 @@
 //! Orders from their acceptance to their end.
 
 use clap::ValueEnum;
-use dispatcher::hints::Hints;
+use dispatcher::notifications::Notifications;
 use dispatcher::policy::Policy;
 use domain::delivery::{DeliveryStatus, REASON_OUT_OF_AREA, REASON_OUT_OF_RANGE};
 use domain::drone::Drone;
@@ -118,16 +118,18 @@ async fn a_backlog_larger_than_a_page_is_seen_whole() {
 }
 
 #[tokio::test]
-async fn late_and_repeated_hints_change_nothing() {
+async fn late_and_repeated_notifications_change_nothing() {
     let mut world = World::new(3, rules());
     let id = world.order(NEAR_A, NEAR_B, 1.0);
     assert!(world.until(60.0, delivered(&id)).await);
     let before = world.delivery(&id);
     for _ in 0..5 {
-        let mut hints = dispatcher::hints::Hints::default();
-        hints.orders.extend([id.clone(), "unknown".to_owned()]);
-        hints.drones.extend(["drone-1".to_owned(), "drone-99".to_owned()]);
-        world.engine.round(hints).await.unwrap();
+        let mut notifications = dispatcher::notifications::Notifications::default();
+        notifications.orders.extend([id.clone(), "unknown".to_owned()]);
+        notifications
+            .drones
+            .extend(["drone-1".to_owned(), "drone-99".to_owned()]);
+        world.engine.round(notifications).await.unwrap();
     }
     assert_eq!(world.delivery(&id), before);
     world.check_at_rest();
@@ -145,7 +147,10 @@ async fn a_round_that_reaches_its_limit_of_assignments_asks_for_another() {
     let ids = [(); 3].map(|()| world.order(NEAR_A, NEAR_B, 1.0));
     let mut engine = world.another_engine();
     for (assigned, again) in [(2, true), (3, false)] {
-        let report = engine.round(dispatcher::hints::Hints::default()).await.unwrap();
+        let report = engine
+            .round(dispatcher::notifications::Notifications::default())
+            .await
+            .unwrap();
         let has_drone = ids.iter().filter(|id| world.status(id).has_drone());
         assert_eq!((has_drone.count(), report.again), (assigned, again));
     }
@@ -156,7 +161,7 @@ async fn a_lost_race_rereads_its_drone_and_not_the_fleet() {
     let mut world = World::under(Policy::Greedy, 4, rules());
     world.edit_drone(1, |drone| drone.pos = NEAR_A);
     world.edit_drone(4, |drone| drone.pos = NEAR_B);
-    world.engine.round(Hints::default()).await.unwrap();
+    world.engine.round(Notifications::default()).await.unwrap();
     // The clock stands still, so no scan is due. Only a scan would find drone-7.
     world.kv.set_drone(Drone {
         id: "drone-7".to_owned(),
@@ -164,11 +169,11 @@ async fn a_lost_race_rereads_its_drone_and_not_the_fleet() {
     });
     world.kv.delete(&keys::drone("drone-1"));
     let id = world.order(NEAR_A, NEAR_B, 1.0);
-    let hints = Hints {
+    let notifications = Notifications {
         orders: [id.clone()].into(),
-        ..Hints::default()
+        ..Notifications::default()
     };
-    assert!(world.engine.round(hints).await.unwrap().again);
-    world.engine.round(Hints::default()).await.unwrap();
+    assert!(world.engine.round(notifications).await.unwrap().again);
+    world.engine.round(Notifications::default()).await.unwrap();
     assert_eq!(world.delivery(&id).drone_id.as_deref(), Some("drone-4"));
 }

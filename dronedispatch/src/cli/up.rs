@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 
 use clap::{ArgAction, Args, ValueEnum};
-use service::door::DoorArgs;
+use service::origin_check::DoorArgs;
 use service::settings::{LogFormat, switch};
 
 /// Who makes orders.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use access::Access;
 use bus::Bus;
 use service::Shutdown;
-use service::door::DoorArgs;
+use service::origin_check::DoorArgs;
 use service::settings::{SettingError, is_set, try_parse_from};
 
 use crate::chaos::switch::Switch;

@@ -14,7 +14,7 @@ use service::http::route::{Input, Route, get, post};
 
 use super::{ClusterView, Shared, json_answer};
 
-/// Requests that inject a failure must have this header, so that nobody sends one by accident. `service::door` keeps
+/// Requests that inject a failure must have this header, so that nobody sends one by accident. `service::origin_check` keeps
 /// out pages of other sites.
 pub(super) const HEADER: &str = "x-chaos";
 /// Tells a page whether to offer buttons. It cannot ask for its roles while all gateways are stopped.

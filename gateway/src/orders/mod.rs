@@ -2,16 +2,16 @@
 //!
 //! - `order_body`, `weight`: validation; `sender`: who places an order
 //! - `submit`: stores it in the KV; `idempotency`: prevents duplicates; `traces`: its trace context
-//! - `hints`: notifies the dispatcher; `status`: receives its announcements; `index`: the newest ids
+//! - `notifications`: notifies the dispatcher; `status`: receives its announcements; `index`: the newest ids
 //! - `listing`: reads; `visibility`: who sees which order
 //! - `cancel`: cancellation before the pick-up; `close`: ends an order and frees its drone
 
 pub(crate) mod cancel;
 pub(crate) mod close;
-pub(crate) mod hints;
 pub(crate) mod idempotency;
 pub(crate) mod index;
 pub(crate) mod listing;
+pub(crate) mod notifications;
 pub(crate) mod order_body;
 pub(crate) mod sender;
 pub(crate) mod status;

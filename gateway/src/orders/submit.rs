@@ -434,7 +434,7 @@ fn unexpected(op: &str, result: Option<&OpResult>) -> KvError {
 fn announce(app: &App, record: &Delivery) {
     tracing::info!("[gateway] NEW delivery id={} weight={}", record.id, record.weight);
     app.index.push(record.id.clone());
-    app.hints.send(DeliveryRequest::of(record));
+    app.notifications.send(DeliveryRequest::of(record));
 }
 
 fn not_stored(id: &str, failure: &RetryError, has_key: bool) -> ApiError {

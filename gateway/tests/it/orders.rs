@@ -13,7 +13,7 @@ use crate::world::{World, an_order, order_with_key};
 #[tokio::test]
 async fn an_order_is_stored_announced_and_listed() {
     let world = World::start().await;
-    let mut hints = world.bus.subscribe(&Topic::work("delivery_requests"), 10).await;
+    let mut notifications = world.bus.subscribe(&Topic::work("delivery_requests"), 10).await;
     let mut order = an_order();
     order["colour"] = json!("red");
     let (status, record) = world.post_text(order.to_string()).await;
@@ -36,8 +36,8 @@ async fn an_order_is_stored_announced_and_listed() {
     let (_, list) = world.get("/deliveries").await;
     assert_eq!((&list["count"], &list["items"][0]), (&json!(1), &record));
 
-    let hint = hints.next().await.unwrap();
-    let body: Value = serde_json::from_slice(&hint.body).unwrap();
+    let notification = notifications.next().await.unwrap();
+    let body: Value = serde_json::from_slice(&notification.body).unwrap();
     assert_eq!(
         body,
         json!({"delivery_id": id, "origin": record["origin"], "destination": record["destination"], "weight": 2.5})
@@ -134,7 +134,7 @@ async fn orders_are_read_as_editors_and_programs_save_them() {
 async fn an_order_says_on_whose_behalf_it_was_made() {
     const PARENT: &str = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
     let world = World::start().await;
-    let mut hints = world.bus.subscribe(&Topic::work("delivery_requests"), 10).await;
+    let mut notifications = world.bus.subscribe(&Topic::work("delivery_requests"), 10).await;
     let order = |headers: &[(&'static str, &'static str)]| {
         let request = world.client.post(world.url("/deliveries")).body(an_order().to_string());
         headers
@@ -155,10 +155,10 @@ async fn an_order_says_on_whose_behalf_it_was_made() {
     ] {
         assert_eq!(record[field], value, "{record}");
     }
-    let hint = hints.next().await.unwrap();
-    assert_eq!(hint.context.span.unwrap().traceparent().as_str(), PARENT);
-    assert_eq!(hint.context.request_id.as_deref(), Some("id-7"));
-    hint.ack().await;
+    let notification = notifications.next().await.unwrap();
+    assert_eq!(notification.context.span.unwrap().traceparent().as_str(), PARENT);
+    assert_eq!(notification.context.request_id.as_deref(), Some("id-7"));
+    notification.ack().await;
     // Invalid values are left out, and missing ones are not invented.
     let headers = [
         ("traceparent", "00-xyz"),

@@ -104,7 +104,7 @@ fn beyond_polls(counts: &Counts, since: Instant) -> BTreeMap<String, u32> {
 async fn idle_seconds_and_accepted_orders() {
     const ORDERS: u32 = 40;
     let (world, counts) = counted().await;
-    let mut hints = world.bus.subscribe(&Topic::work("delivery_requests"), 100).await;
+    let mut notifications = world.bus.subscribe(&Topic::work("delivery_requests"), 100).await;
     let idle_since = Instant::now();
     sleep(Duration::from_secs(3)).await;
     assert_eq!(beyond_polls(&counts, idle_since), BTreeMap::new());
@@ -112,9 +112,9 @@ async fn idle_seconds_and_accepted_orders() {
     let since = Instant::now();
     for number in 0..ORDERS {
         assert_eq!(world.order_with_key(&number.to_string(), &an_order()).await.0, 201);
-        hints.next().await.unwrap().ack().await;
+        notifications.next().await.unwrap().ack().await;
         assert!(
-            timeout(Duration::from_millis(40), hints.next()).await.is_err(),
+            timeout(Duration::from_millis(40), notifications.next()).await.is_err(),
             "one message for each order"
         );
     }

@@ -180,7 +180,7 @@ impl Connection {
                     proxies: &worker.shared.proxies,
                     new_id: &|| worker.new_id(),
                     tracer: &worker.shared.tracer,
-                    door: &worker.shared.door,
+                    origin_check: &worker.shared.origin_check,
                     is_tls: self.stream.is_tls(),
                     proxy_proof: worker.shared.access.proxy_proof(),
                 };

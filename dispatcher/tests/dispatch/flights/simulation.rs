@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use dispatcher::hints::Hints;
+use dispatcher::notifications::Notifications;
 use domain::chargers;
 use domain::delivery::{Delivery, Leg};
 use domain::drone::{Drone, DroneStatus, HEARTBEAT_SEC};
@@ -126,7 +126,7 @@ impl Simulation {
             self.world.restart();
         }
         let is_up = self.world.now() >= self.dispatcher_down_until;
-        if is_up && let Err(error) = self.world.engine.round(Hints::default()).await {
+        if is_up && let Err(error) = self.world.engine.round(Notifications::default()).await {
             assert!(
                 self.world.kv.recover(),
                 "the round failed though the KV answered: {error}"

@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use dispatcher::clock::Clock;
 use dispatcher::engine::{Engine, Parts};
-use dispatcher::hints::Hints;
 use dispatcher::metrics::DispatchMetrics;
+use dispatcher::notifications::Notifications;
 use dispatcher::policy::Policy;
 use dispatcher::rules::Rules;
 use dispatcher::store::Store;
@@ -225,7 +225,7 @@ impl World {
     /// KV then recovers, and the dispatcher restarts without any state.
     pub(crate) async fn step(&mut self) -> Step {
         self.simulate();
-        let result = self.engine.round(Hints::default()).await;
+        let result = self.engine.round(Notifications::default()).await;
         let step = if result.is_err() {
             assert!(self.kv.recover(), "the round failed though the KV answered: {result:?}");
             self.restart();

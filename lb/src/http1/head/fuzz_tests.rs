@@ -8,7 +8,7 @@ use std::sync::LazyLock;
 use proptest::prelude::{ProptestConfig, Strategy, any, prop};
 use proptest::sample::{Index, select};
 use proptest::{prop_assert, prop_assert_eq, proptest};
-use service::door::{Door, DoorArgs};
+use service::origin_check::{DoorArgs, OriginCheck};
 
 use super::answer;
 use super::request::{self, Method, Origin, Request};
@@ -149,7 +149,7 @@ fn read_request(wire: &[u8]) -> Result<Taken<Request>, u16> {
         proxies: &Proxies::default(),
         new_id: &|| 0xab,
         tracer: &trace::Tracer::off(),
-        door: &Door::new(&DoorArgs::default(), 8080),
+        origin_check: &OriginCheck::new(&DoorArgs::default(), 8080),
     };
     let read = request::read(wire, origin, &LIMITS, &mut out, &mut entry);
     let read = read.map_err(|error| error.status().as_u16())?;

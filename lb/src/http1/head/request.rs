@@ -5,7 +5,7 @@
 //! - `X-Request-Id` is added if it is missing. `Host` is kept.
 //! - If traces are exported, the request becomes part of a trace (`traces`). Otherwise `traceparent` is forwarded like
 //!   any other header.
-//! - The headers that browsers send about the requesting page are checked here (`service::door`). If a page may do
+//! - The headers that browsers send about the requesting page are checked here (`service::origin_check`). If a page may do
 //!   everything, these headers are removed, so that the services behind need not check again.
 
 use std::io::Write as _;
@@ -15,7 +15,7 @@ use std::net::IpAddr;
 use access::{CLIENT_HEADER, credential};
 use http::HeaderName;
 use httparse::{Header, Status};
-use service::door::{Asked, Door, Reader, permitted, readable};
+use service::origin_check::{Asked, OriginCheck, Reader, permitted, readable};
 use service::secrets::without_callback_token;
 use trace::Tracer;
 
@@ -89,7 +89,7 @@ pub(crate) struct Origin<'a> {
     /// Makes the request part of a trace.
     pub(crate) tracer: &'a Tracer,
     /// What pages may do.
-    pub(crate) door: &'a Door,
+    pub(crate) origin_check: &'a OriginCheck,
     /// The connection has TLS.
     pub(crate) is_tls: bool,
     /// With `SECURE=1`: the proof that makes the services trust the client address that lb reports.
@@ -440,7 +440,7 @@ impl<'b> Writer<'_, 'b> {
     ) -> Result<(), ProxyError> {
         let asked = Asked {
             // A trusted proxy on this machine forwards requests of others.
-            is_local: origin.trust != Trust::Proxy && origin.door.is_local(origin.peer),
+            is_local: origin.trust != Trust::Proxy && origin.origin_check.is_local(origin.peer),
             changes: upgrades || !request.is_harmless(),
             is_preflight: request.method == Method::Options && page.asks_leave,
             host,
@@ -448,7 +448,7 @@ impl<'b> Writer<'_, 'b> {
             site: page.site,
             is_forwarded: page.is_forwarded,
         };
-        let reader = origin.door.check(&asked)?;
+        let reader = origin.origin_check.check(&asked)?;
         let Some(from) = page.origin.filter(|_| reader == Reader::Page) else {
             for (name, value) in [("origin", page.origin), ("sec-fetch-site", page.site)] {
                 if let Some(value) = value {
@@ -458,7 +458,7 @@ impl<'b> Writer<'_, 'b> {
             return Ok(());
         };
         if origin.proxy_proof.is_some() && page.site.is_some_and(|site| site.ends_with(b"-site")) {
-            // This value passes the services' `door` check, but still tells them not to accept the cookie.
+            // This value passes the services' origin check, but still tells them not to accept the cookie.
             header(self.out, "sec-fetch-site", b"same-site");
         }
         request.is_preflight = asked.is_preflight;

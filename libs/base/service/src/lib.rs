@@ -8,7 +8,7 @@
 //! - [`auth`]: who sends a request, and what they may do. [`tls`]: certificates.
 //! - [`bucket`]: a token bucket for rate limits.
 //! - [`secrets`]: settings that can come from files and are never shown.
-//! - [`door`]: what a browser may do here on behalf of other pages (`HOSTS`).
+//! - [`origin_check`]: what a browser may do here on behalf of other pages (`HOSTS`).
 //! - [`clock`]: wall-clock time, passed to the code that depends on it.
 //! - [`files`]: the limit on open files, and private folders.
 //! - [`logging`]: text or JSON lines on standard error.
@@ -24,12 +24,13 @@
 
 pub mod auth;
 pub mod bucket;
-pub mod door;
+mod compat;
 pub mod files;
 pub mod http;
 pub mod memory;
 pub mod metrics;
 pub mod net;
+pub mod origin_check;
 pub mod program;
 pub mod shutdown;
 pub mod tasks;
@@ -37,10 +38,9 @@ pub mod tasks;
 pub mod testing;
 pub mod traces;
 
+#[doc(hidden)]
+pub use compat::*;
 pub use logging::visible;
-/// The allocator for programs that handle many small, short-lived allocations, mostly JSON. Each of them sets it in its
-/// `main.rs`.
-pub use mimalloc::MiMalloc as Allocator;
 pub use program::Running;
 pub use settings::{secrets, wrap};
 pub use shutdown::Shutdown;

@@ -12,7 +12,7 @@ use clap::Parser;
 use http_client::{Client, Credentials, Options};
 use tokio::net::TcpListener;
 
-use crate::door::DoorArgs;
+use crate::origin_check::DoorArgs;
 use crate::secrets::hide_passwords;
 use crate::settings::{CommonArgs, SettingError};
 use crate::{Shutdown, logging, memory, net, settings, wrap};

@@ -10,7 +10,7 @@ use criterion::Criterion;
 use futures_util::FutureExt as _;
 use kv_client::testing::FakeKv;
 use service::auth::{Next, Right};
-use service::door::DoorArgs;
+use service::origin_check::DoorArgs;
 use service::{Shutdown, Tasks};
 
 fn main() {

@@ -38,8 +38,8 @@ use kv_client::{Kv, KvError, Options};
 use service::Tasks;
 use service::auth::{DEFAULT_TENANT, Guard, Right};
 use service::clock::{WallClock, system_clock};
-use service::door::DoorArgs;
 use service::http::{ApiError, Limits, Routes};
+use service::origin_check::DoorArgs;
 use service::settings::SettingError;
 use service::tls::{FileError, RELOAD_EVERY};
 

@@ -7,7 +7,7 @@ use anyhow::anyhow;
 use clap::Args as ClapArgs;
 use http_client::{Credentials, Url};
 use service::auth::{DEFAULT_TENANT, SecretArgs};
-use service::door::leads_here;
+use service::origin_check::leads_here;
 use service::secrets::secret_in;
 
 /// The file in its data folder where `dronedispatch up --secure` keeps the secret.

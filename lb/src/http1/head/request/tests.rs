@@ -1,4 +1,4 @@
-use service::door::DoorArgs;
+use service::origin_check::DoorArgs;
 
 use super::*;
 
@@ -14,7 +14,7 @@ fn read_head(wire: &str) -> Result<Option<(usize, Request, String)>, ProxyError>
         proxies: &Proxies::default(),
         new_id: &|| 0xab,
         tracer: &Tracer::off(),
-        door: &Door::new(&DoorArgs::default(), 8080),
+        origin_check: &OriginCheck::new(&DoorArgs::default(), 8080),
     };
     let read = read(wire.as_bytes(), origin, &Limits::usual(), &mut out, &mut entry)?;
     Ok(read.map(|(length, request)| (length, request, String::from_utf8(out).unwrap())))
@@ -68,7 +68,7 @@ fn forwarding_headers_count_for_what_their_sender_is_trusted() {
             proxies: &proxies,
             new_id: &|| 0xab,
             tracer: &Tracer::off(),
-            door: &Door::new(&DoorArgs::default(), 8080),
+            origin_check: &OriginCheck::new(&DoorArgs::default(), 8080),
         };
         super::read(wire.as_bytes(), origin, &Limits::usual(), &mut out, &mut entry)
             .unwrap()

@@ -1,4 +1,4 @@
-//! The checks of the [`addressee`] and of [`crate::door`] in front of a hyper service.
+//! The checks of the [`addressee`] and of [`crate::origin_check`] in front of a hyper service.
 
 use std::convert::Infallible;
 use std::net::IpAddr;
@@ -19,7 +19,7 @@ use super::admission::Surplus;
 use super::error::ApiError;
 use super::upgrade::Upgrade;
 use crate::auth::Peer;
-use crate::door::{Asked, Door, Reader, Refusal, permitted, readable};
+use crate::origin_check::{Asked, OriginCheck, Reader, Refusal, permitted, readable};
 
 const FOR: HeaderName = HeaderName::from_static(addressee::FOR_HEADER);
 const SERVICE: HeaderName = HeaderName::from_static(addressee::SERVICE_HEADER);
@@ -35,7 +35,7 @@ type GuardedBody<B> = Either<B, axum::body::Body>;
 pub(super) fn guarded<S, B>(
     inner: S,
     name: Option<&'static str>,
-    door: Arc<Door>,
+    origin_check: Arc<OriginCheck>,
     peer: IpAddr,
     for_guard: Option<Peer>,
     surplus: Option<Surplus>,
@@ -45,7 +45,7 @@ where
     S: Service<Request<Incoming>, Response = Response<B>, Error = Infallible, Future: Send + 'static>,
     B: Body<Data = Bytes, Error: Into<Box<dyn std::error::Error + Send + Sync>>> + Send + 'static,
 {
-    let is_local = door.is_local(peer);
+    let is_local = origin_check.is_local(peer);
     service_fn(move |mut request: Request<Incoming>| {
         if let Some(peer) = for_guard {
             request.extensions_mut().insert(peer);
@@ -59,7 +59,7 @@ where
         let (has_body, is_safe) = (!request.body().is_end_stream(), request.method().is_safe());
         let name = name.filter(|_| request.headers().contains_key(FOR));
         let misdirected = name.and_then(|name| reject_misdirected(name, request.headers()));
-        let (answer, origin) = match (misdirected, door.check(&asked)) {
+        let (answer, origin) = match (misdirected, origin_check.check(&asked)) {
             (Some(rejection), _) => (Err(rejection), None),
             (None, Err(refusal)) => (Err(refuse(&refusal)), None),
             (None, Ok(Reader::Page)) if asked.is_preflight => (Err(permit(request.headers())), None),

@@ -23,9 +23,9 @@ use super::refusals::RefusalRewriter;
 use super::short_cut::ShortCuts;
 use super::write_timeout::WriteTimeout;
 use crate::auth::{COORDINATOR, Peer};
-use crate::door::{Door, DoorArgs};
 use crate::files;
 use crate::memory::Gauge;
+use crate::origin_check::{DoorArgs, OriginCheck};
 use crate::shutdown::Shutdown;
 
 /// Connections that are served however full the memory is.
@@ -116,7 +116,7 @@ where
     // Each connection holds a receiver until it ends.
     let (stop, stopping) = watch::channel(());
     let port = listener.local_addr().map_or(0, |addr| addr.port());
-    let door = Arc::new(Door::new(&limits.door, port));
+    let origin_check = Arc::new(OriginCheck::new(&limits.door, port));
     let slots = Slots::new(limits.max_connections, Gauge::of_process());
     let mut builder = http1::Builder::new();
     // `pipeline_flush` stays off: it removes the limit of the write buffer, so a client that never reads could fill the
@@ -137,7 +137,7 @@ where
         };
         // Small answers must not wait for the client's delayed ACK.
         let _ = stream.set_nodelay(true);
-        let (service, door, tls) = (make(peer), Arc::clone(&door), limits.tls.clone());
+        let (service, origin_check, tls) = (make(peer), Arc::clone(&origin_check), limits.tls.clone());
         let (mut builder, mut stopping) = (builder.clone(), stopping.clone());
         let patience = slot
             .surplus
@@ -164,7 +164,7 @@ where
             let service = guarded(
                 service,
                 name,
-                door,
+                origin_check,
                 peer.ip(),
                 for_guard,
                 slot.surplus,
@@ -268,9 +268,9 @@ mod tests {
 
     use super::*;
     use crate::Tasks;
-    use crate::door::Known;
     use crate::http::{ApiError, Json, detached, with_common_routes};
     use crate::metrics::Metrics;
+    use crate::origin_check::Known;
 
     #[tokio::test]
     async fn a_client_that_never_reads_is_given_up() {
@@ -498,7 +498,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn every_server_has_the_door() {
+    async fn every_server_checks_origins() {
         let shutdown = Shutdown::new();
         let door = DoorArgs {
             security: Default::default(),

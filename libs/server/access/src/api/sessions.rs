@@ -7,8 +7,8 @@ use http::header::{HOST, ORIGIN, SET_COOKIE};
 use http::{HeaderMap, HeaderName, HeaderValue};
 use serde_json::Value;
 use service::auth::{DEFAULT_TENANT, Identity, Role};
-use service::door::leads_here;
 use service::http::{ApiError, Json, detached};
+use service::origin_check::leads_here;
 
 use super::context::{Changed, Context};
 use crate::audit::Event;

@@ -4,7 +4,7 @@
 
 use anyhow::Context as _;
 use http_client::{Credentials, Url};
-use service::door::leads_here;
+use service::origin_check::leads_here;
 use service::secrets::hide_passwords;
 
 use super::lookup::{Endpoint, Lookup, VARIABLES, value_of};

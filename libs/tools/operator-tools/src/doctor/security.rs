@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 
 use http_client::Credentials;
 use service::auth::TlsArgs;
-use service::door::leads_here;
+use service::origin_check::leads_here;
 use service::tls::PemFile;
 use x509_cert::Certificate;
 use x509_cert::der::Decode as _;

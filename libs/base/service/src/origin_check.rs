@@ -35,7 +35,7 @@ const METHODS: &str = "GET, HEAD, POST, PUT, PATCH, DELETE";
 /// How long a browser may cache the permission, in seconds.
 const PREFLIGHT_KEPT_SEC: &str = "600";
 
-/// Settings of the door, for every program that serves.
+/// The access settings of every server: allowed hosts and origins, keys and certificates.
 #[derive(Debug, Clone, Default, Args)]
 pub struct DoorArgs {
     /// Comma-separated public host names of this server, and origins allowed to call it: `fleet.example`,
@@ -152,7 +152,7 @@ impl From<SocketAddr> for Published {
 /// The parts of a request that are checked.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Asked<'a> {
-    /// It came from this machine ([`Door::is_local`]).
+    /// It came from this machine ([`OriginCheck::is_local`]).
     pub is_local: bool,
     /// It changes something, or it switches the connection to another protocol.
     pub changes: bool,
@@ -205,7 +205,7 @@ impl Refusal {
 
 /// The check for one server.
 #[derive(Debug, Clone)]
-pub struct Door {
+pub struct OriginCheck {
     hosts: Vec<Known>,
     /// The port that the server listens on.
     port: u16,
@@ -215,7 +215,7 @@ pub struct Door {
     bridge: Option<IpAddr>,
 }
 
-impl Door {
+impl OriginCheck {
     /// Creates the check for the server that listens on `port`.
     #[must_use]
     pub fn new(args: &DoorArgs, port: u16) -> Self {
@@ -417,14 +417,14 @@ mod tests {
 
     const PORT: u16 = 8080;
 
-    fn door(hosts: &str) -> Door {
+    fn door(hosts: &str) -> OriginCheck {
         let hosts = hosts.split(',').filter(|host| !host.is_empty());
         let args = DoorArgs {
             security: Default::default(),
             hosts: hosts.map(|host| Known::parse(host).unwrap()).collect(),
             published: None,
         };
-        Door::new(&args, PORT)
+        OriginCheck::new(&args, PORT)
     }
 
     /// A changing request over loopback.
@@ -587,7 +587,7 @@ mod tests {
             ..change("evil.example:8080", "", "")
         };
         assert_eq!(status(door("").check(&elsewhere)), 200, "from another machine");
-        let at_80 = Door::new(&DoorArgs::default(), 80);
+        let at_80 = OriginCheck::new(&DoorArgs::default(), 80);
         assert_eq!(status(at_80.check(&change("evil.example", "", ""))), 421);
     }
 
@@ -621,9 +621,9 @@ mod tests {
                 hosts: Vec::new(),
                 published: Some(Published::parse(published).unwrap()),
             };
-            Door {
+            OriginCheck {
                 bridge,
-                ..Door::new(&args, PORT)
+                ..OriginCheck::new(&args, PORT)
             }
         };
         let container = with("127.0.0.1:9001-9003");

@@ -1,6 +1,6 @@
 //! Tells the dispatcher about new orders, in the background.
 //!
-//! A hint may be lost: the order's record in the KV is the outbox, and the dispatcher's sweep finds it there.
+//! A notification may be lost: the order's record in the KV is the outbox, and the dispatcher's sweep finds it there.
 //! So nothing here waits, retries or fails an order.
 
 use std::sync::Arc;
@@ -19,26 +19,26 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 use trace::Scope;
 
-/// Most hints in the queue; further ones are dropped.
+/// Most notifications in the queue; further ones are dropped.
 const QUEUE_MAX: usize = 1_024;
-/// Hints published at the same time.
+/// Notifications published at the same time.
 const CONCURRENCY: usize = 16;
-/// Longest wait for one hint's confirmation.
+/// Longest wait for one notification's confirmation.
 const PUBLISH_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A message for the dispatcher, and the trace it belongs to.
-pub(crate) type Hint = (DeliveryRequest, Option<Scope>);
+pub(crate) type Notification = (DeliveryRequest, Option<Scope>);
 
-/// Where handlers leave hints.
+/// Where handlers leave notifications.
 #[derive(Debug, Clone)]
-pub(crate) struct HintSender {
-    queue: mpsc::Sender<Hint>,
+pub(crate) struct NotificationSender {
+    queue: mpsc::Sender<Notification>,
     dropped: Counter,
 }
 
-impl HintSender {
+impl NotificationSender {
     /// The queue's two ends.
-    pub(crate) fn new(metrics: &Metrics) -> (Self, mpsc::Receiver<Hint>) {
+    pub(crate) fn new(metrics: &Metrics) -> (Self, mpsc::Receiver<Notification>) {
         let (queue, receiver) = mpsc::channel(QUEUE_MAX);
         let dropped = metrics.register(
             "hints_dropped",
@@ -49,19 +49,19 @@ impl HintSender {
     }
 
     /// Never waits.
-    pub(crate) fn send(&self, hint: DeliveryRequest) {
-        if self.queue.try_send((hint, trace::current())).is_err() {
+    pub(crate) fn send(&self, notification: DeliveryRequest) {
+        if self.queue.try_send((notification, trace::current())).is_err() {
             self.dropped.inc();
         }
     }
 }
 
-/// Publishes hints until `shutdown`.
+/// Publishes notifications until `shutdown`.
 pub(crate) async fn run(
     bus: Arc<dyn Bus>,
     topic: Topic,
-    sender: HintSender,
-    mut hints: mpsc::Receiver<Hint>,
+    sender: NotificationSender,
+    mut notifications: mpsc::Receiver<Notification>,
     beat: Heartbeat,
     shutdown: Shutdown,
 ) {
@@ -70,12 +70,13 @@ pub(crate) async fn run(
     beat.ok();
     // Logs once when the broker goes away and once when it is back.
     let failing = AtomicBool::new(false);
-    poll_fn(|cx| hints.poll_recv(cx))
+    poll_fn(|cx| notifications.poll_recv(cx))
         .take_until(async move { shutdown.stopped().await })
-        .for_each_concurrent(CONCURRENCY, |(hint, scope)| {
+        .for_each_concurrent(CONCURRENCY, |(notification, scope)| {
             let (bus, topic, dropped, beat, failing) = (&bus, &topic, &sender.dropped, &beat, &failing);
             async move {
-                let body = serde_json::to_vec(&hint).expect("a struct of strings and finite numbers is always JSON");
+                let body =
+                    serde_json::to_vec(&notification).expect("a struct of strings and finite numbers is always JSON");
                 let publish = trace::within(scope.unwrap_or_default(), bus.publish(topic, Bytes::from(body)));
                 let failure = match timeout(PUBLISH_TIMEOUT, publish).await {
                     Ok(Ok(())) => {

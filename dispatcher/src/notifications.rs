@@ -1,6 +1,6 @@
-//! Hints from the bus, collected between two rounds: which orders are new, and which drones have started to move or have arrived.
+//! Notifications from the bus, collected between two rounds: which orders are new, and which drones have started to move or have arrived.
 //!
-//! A hint only says where to look; decisions are made on what the KV holds. So a late, repeated or wrong hint changes nothing, and a lost one waits
+//! A notification only says where to look; decisions are made on what the KV holds. So a late, repeated or wrong notification changes nothing, and a lost one waits
 //! for the next sweep.
 
 use std::collections::{BTreeSet, HashMap};
@@ -12,15 +12,15 @@ use domain::geo::Point;
 use tokio::sync::Notify;
 use trace::Context;
 
-/// Most hints of a kind kept between two rounds; the sweep finds the rest.
-const HINTS_MAX: usize = 2_000;
+/// Most notifications of a kind kept between two rounds; the sweep finds the rest.
+const NOTIFICATIONS_MAX: usize = 2_000;
 
 /// Longest id taken from a message, in bytes: ours are shorter, and keys have a limit.
 const ID_MAX_BYTES: usize = 200;
 
-/// The hints since the last round.
+/// The notifications since the last round.
 #[derive(Debug, Default)]
-pub struct Hints {
+pub struct Notifications {
     /// Orders to look at.
     pub orders: BTreeSet<String>,
     /// Drones to look at.
@@ -40,10 +40,10 @@ pub struct Watch {
     pub from: Option<Point>,
 }
 
-/// Collects hints and wakes the rounds.
+/// Collects notifications and wakes the rounds.
 #[derive(Debug, Default)]
 pub struct Inbox {
-    hints: Mutex<Hints>,
+    notifications: Mutex<Notifications>,
     watches: Mutex<HashMap<String, Watch>>,
     defers_orders: AtomicBool,
     notify: Notify,
@@ -55,12 +55,12 @@ impl Inbox {
         if id.is_empty() || id.len() > ID_MAX_BYTES {
             return;
         }
-        let mut hints = locked(&self.hints);
-        if hints.orders.len() < HINTS_MAX
-            && hints.orders.insert(id.to_owned())
+        let mut notifications = locked(&self.notifications);
+        if notifications.orders.len() < NOTIFICATIONS_MAX
+            && notifications.orders.insert(id.to_owned())
             && !self.defers_orders.load(Ordering::Relaxed)
         {
-            drop(hints);
+            drop(notifications);
             self.notify.notify_one();
         }
     }
@@ -75,24 +75,24 @@ impl Inbox {
         if !news {
             return;
         }
-        let mut hints = locked(&self.hints);
-        if hints.drones.len() < HINTS_MAX && hints.drones.insert(update.drone_id.clone()) {
+        let mut notifications = locked(&self.notifications);
+        if notifications.drones.len() < NOTIFICATIONS_MAX && notifications.drones.insert(update.drone_id.clone()) {
             let context = trace::with_current(|scope| scope.context.clone());
             if let Some(context) = context.filter(|context| context.span.is_some()) {
-                hints.contexts.insert(update.drone_id.clone(), context);
+                notifications.contexts.insert(update.drone_id.clone(), context);
             }
-            drop(hints);
+            drop(notifications);
             self.notify.notify_one();
         }
     }
 
     /// Takes what has come in.
     #[must_use]
-    pub fn take(&self) -> Hints {
-        std::mem::take(&mut *locked(&self.hints))
+    pub fn take(&self) -> Notifications {
+        std::mem::take(&mut *locked(&self.notifications))
     }
 
-    /// Sets which drone updates become hints from now on.
+    /// Sets which drone updates become notifications from now on.
     pub fn watch(&self, watches: HashMap<String, Watch>) {
         *locked(&self.watches) = watches;
     }
@@ -102,7 +102,7 @@ impl Inbox {
         self.defers_orders.store(is_on, Ordering::Relaxed);
     }
 
-    /// Waits for a hint that has not been taken yet. Cancel safe.
+    /// Waits for a notification that has not been taken yet. Cancel safe.
     pub async fn notified(&self) {
         self.notify.notified().await;
     }
@@ -150,14 +150,14 @@ mod tests {
     }
 
     #[test]
-    fn hints_are_bounded() {
+    fn notifications_are_bounded() {
         let inbox = Inbox::default();
         inbox.order("");
         inbox.order(&"x".repeat(201));
         for number in 0..3_000 {
             inbox.order(&number.to_string());
         }
-        assert_eq!(inbox.take().orders.len(), super::HINTS_MAX);
+        assert_eq!(inbox.take().orders.len(), super::NOTIFICATIONS_MAX);
         assert!(inbox.take().orders.is_empty());
     }
 }
