@@ -21,8 +21,6 @@ mod api;
 mod callbacks;
 mod client;
 mod config;
-#[cfg(test)]
-mod crashes;
 mod database;
 mod engine;
 mod key_file;
@@ -31,12 +29,10 @@ mod model;
 mod publisher;
 mod retention;
 mod run;
-#[cfg(test)]
-mod schedule_crashes;
 mod sealed_jobs;
 mod store;
 #[cfg(test)]
-mod tree_limits;
+mod tests;
 mod worker;
 
 pub use config::Config;

@@ -30,11 +30,11 @@ mod machine;
 pub(crate) mod progress;
 mod race;
 #[cfg(test)]
-mod random;
+mod random_tests;
 mod readers;
 mod retry;
 #[cfg(test)]
-mod scenarios;
+mod scenario_tests;
 pub(crate) mod schedule;
 pub(crate) mod services;
 mod start;

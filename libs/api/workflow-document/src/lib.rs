@@ -26,7 +26,7 @@ pub mod query;
 mod read;
 mod review;
 #[cfg(test)]
-mod schema;
+mod schema_tests;
 pub mod size;
 mod wording;
 

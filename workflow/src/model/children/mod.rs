@@ -17,6 +17,6 @@ mod limits;
 pub(crate) mod messages;
 mod parent;
 #[cfg(test)]
-mod random;
+mod random_tests;
 pub(crate) mod roster;
 pub(crate) mod scope;

@@ -8,7 +8,7 @@ use super::machine::Container;
 use super::place::Place;
 use super::services::{Answer, Probes};
 use super::{Diagnosis, Finding, State};
-use crate::ring::examples::{ring, waiting};
+use crate::ring::testing::{ring, waiting};
 
 const ALL: [&str; 10] = [
     "kvstore_a",

@@ -4,8 +4,6 @@
 
 pub(crate) mod damage;
 mod edit;
-#[cfg(test)]
-pub(crate) mod examples;
 mod failure;
 mod follow;
 mod kvfronts;
@@ -14,6 +12,8 @@ pub(crate) mod progress;
 mod report;
 mod requests;
 mod rescue;
+#[cfg(test)]
+pub(crate) mod testing;
 #[cfg(test)]
 mod tests;
 mod tolerance;

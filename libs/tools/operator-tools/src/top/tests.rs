@@ -9,7 +9,7 @@ use tokio::net::TcpListener;
 use super::collect::{Collector, Snapshot, Traffic};
 use super::dashboard::Dashboard;
 use super::{Args, Table, View, layout, watch};
-use crate::ring::examples::{ring, waiting};
+use crate::ring::testing::{ring, waiting};
 
 #[derive(Parser)]
 struct Cli {

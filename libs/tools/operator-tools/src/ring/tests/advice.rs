@@ -4,8 +4,8 @@ use kv_api::{NodeStanding, RingStatus};
 
 use super::mock::{DELETE, GET, Mock, PUT, fails, shows};
 use super::{abandoned, assert_fails, command};
-use crate::ring::examples::{ring, waiting};
 use crate::ring::report::{Outcome, Report};
+use crate::ring::testing::{ring, waiting};
 use crate::ring::tolerance;
 
 #[test]

@@ -7,9 +7,9 @@ use serde_json::json;
 use service::Shutdown;
 
 use self::mock::{DELETE, GET, Mock, PUT, fails, loses, shows};
-use super::examples::{ring, waiting};
 use super::failure::Failure;
 use super::report::{Outcome, Report};
+use super::testing::{ring, waiting};
 use super::{Args, act, meter, progress};
 
 #[derive(Parser)]

@@ -1,5 +1,5 @@
 //! Random workflows with services that fail in every way. What was charged and what was refunded must agree in the end,
-//! and no step starts before its ancestors have ended, also after a retry. `children/random.rs` does the same for `for_each` and
+//! and no step starts before its ancestors have ended, also after a retry. `children/random_tests.rs` does the same for `for_each` and
 //! child workflows.
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -11,7 +11,7 @@ use jobs::{SettleError, TaskHandler};
 use serde_json::{Value, json};
 use workflow_api::WorkflowStatus;
 
-use crate::crashes::{define, send_event, worker};
+use super::crashes::{define, send_event, worker};
 use crate::engine::{Engine, start};
 use crate::model::attempt::AttemptResult;
 use crate::model::start_request::StartRequest;

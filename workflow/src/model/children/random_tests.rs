@@ -21,7 +21,7 @@ use super::messages::{Action, ChildCommand, ChildEvent, Order, ParentLink, Repor
 use super::scope::Scope;
 use crate::model::apply::apply;
 use crate::model::event::{CallResult, Command, Event, JobKey, Purpose};
-use crate::model::random::Tape;
+use crate::model::random_tests::Tape;
 use crate::model::state::State;
 
 type Checked<T = ()> = Result<T, TestCaseError>;
