@@ -1,6 +1,6 @@
 //! Gives mimalloc to each program that names this crate: `use allocator as _;`
 //!
-//! Its code is compiled here, and not in the programs, because release builds do not optimise those.
+//! Our programs make many small, short-lived allocations, mostly for JSON, which are slower with the C library's allocator.
 
 use mimalloc::MiMalloc;
 
