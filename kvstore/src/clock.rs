@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wall_clock_that_was_ahead_is_forgotten_once_it_is_mended() {
+    fn a_wall_clock_that_was_ahead_is_forgotten_once_it_is_corrected() {
         let (clock, now_ms) = bench(HlcTime::ZERO);
         let coordinator = HlcTime::from_unix_ms(NOW_MS + 400);
         clock.observe(coordinator).unwrap();
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_told_is_never_below_what_was_taken() {
+    fn what_is_reported_is_never_below_what_was_taken() {
         let stored = HlcTime::from_unix_ms(NOW_MS + 300);
         let (clock, now_ms) = bench(stored);
         assert_eq!(clock.read(), stored);

@@ -12,11 +12,11 @@ use prometheus_client::metrics::gauge::Gauge;
 use register::HlcTime;
 
 /// A sender counts for this long after its last message.
-const HEARD_FOR: Duration = Duration::from_secs(5);
+const SENDER_TTL: Duration = Duration::from_secs(5);
 /// How long most senders have to disagree with this node before it reports its own clock as wrong.
-const BLAMED_AFTER: Duration = Duration::from_secs(2);
+const REPORT_AFTER: Duration = Duration::from_secs(2);
 /// Maximum senders kept: far more than there are coordinators. A coordinator that restarts counts as a new sender each time, until
-/// [`HEARD_FOR`] has passed for the old one.
+/// [`SENDER_TTL`] has passed for the old one.
 const MAX_SENDERS: usize = 256;
 
 /// A skew of the node's clock that exceeds the limit.
@@ -31,10 +31,10 @@ pub struct ClockTrouble {
 impl std::fmt::Display for ClockTrouble {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let tenths = self.ahead_ms.unsigned_abs().saturating_add(50) / 100;
-        let side = if self.ahead_ms > 0 { "ahead of" } else { "behind" };
+        let direction = if self.ahead_ms > 0 { "ahead of" } else { "behind" };
         write!(
             f,
-            "this node's clock is {}.{} s {side} that of its coordinators (at most {} ms are accepted); set its clock",
+            "this node's clock is {}.{} s {direction} that of its coordinators (at most {} ms are accepted); set its clock",
             tenths / 10,
             tenths % 10,
             self.max_skew_ms
@@ -55,7 +55,7 @@ struct Inner {
     /// By the incarnation of the coordinator, so that reconnecting does not make it a second sender.
     senders: HashMap<u64, SenderClock>,
     /// The direction in which most senders' clocks are off, and since when.
-    disputed: Option<(Side, Instant)>,
+    skewed_since: Option<(Direction, Instant)>,
     trouble: Option<ClockTrouble>,
 }
 
@@ -64,13 +64,13 @@ struct SenderClock {
     /// The sender's clock minus ours.
     offset_ms: i64,
     at: Instant,
-    /// `judge` has used this offset; the next message replaces it.
-    judged: bool,
+    /// `evaluate` has used this offset; the next message replaces it.
+    is_evaluated: bool,
 }
 
 /// The direction of a sender's skew, relative to this node's clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Side {
+enum Direction {
     Ahead,
     Behind,
 }
@@ -94,11 +94,11 @@ impl ClockWatch {
         let fresh = SenderClock {
             offset_ms,
             at: now,
-            judged: false,
+            is_evaluated: false,
         };
         match inner.senders.get_mut(&sender) {
             // A delay only makes a sender's clock look slower, so the fastest of several messages is the most accurate.
-            Some(known) if !known.judged => {
+            Some(known) if !known.is_evaluated => {
                 known.offset_ms = known.offset_ms.max(offset_ms);
                 known.at = now;
             }
@@ -117,25 +117,25 @@ impl ClockWatch {
 
     /// Evaluates the recorded clocks at `now`; call it a few times a second. Without messages the result stays the same. A reported skew is
     /// cleared only when a majority agrees with this node's clock, or the senders disagree among themselves.
-    pub fn judge(&self, now: Instant) -> Option<ClockTrouble> {
+    pub fn evaluate(&self, now: Instant) -> Option<ClockTrouble> {
         let mut inner = self.lock();
         inner
             .senders
-            .retain(|_, known| now.duration_since(known.at) < HEARD_FOR);
+            .retain(|_, known| now.duration_since(known.at) < SENDER_TTL);
         if inner.senders.is_empty() {
             return inner.trouble;
         }
         let before = inner.trouble;
         match self.majority(&inner) {
-            None => (inner.disputed, inner.trouble) = (None, None),
-            Some((side, offset_ms, last)) => {
-                let since = match inner.disputed {
-                    Some((before, since)) if before == side => since,
+            None => (inner.skewed_since, inner.trouble) = (None, None),
+            Some((direction, offset_ms, last)) => {
+                let since = match inner.skewed_since {
+                    Some((before, since)) if before == direction => since,
                     _ => now,
                 };
-                inner.disputed = Some((side, since));
+                inner.skewed_since = Some((direction, since));
                 // The majority must have kept disagreeing until recently. One old message is not enough.
-                if last.saturating_duration_since(since) >= BLAMED_AFTER || inner.trouble.is_some() {
+                if last.saturating_duration_since(since) >= REPORT_AFTER || inner.trouble.is_some() {
                     inner.trouble = Some(ClockTrouble {
                         ahead_ms: offset_ms.saturating_neg(),
                         max_skew_ms: self.max_skew_ms,
@@ -144,7 +144,7 @@ impl ClockWatch {
             }
         }
         for known in inner.senders.values_mut() {
-            known.judged = true;
+            known.is_evaluated = true;
         }
         match (before, inner.trouble) {
             (None, Some(trouble)) => tracing::error!("{trouble}"),
@@ -155,21 +155,30 @@ impl ClockWatch {
     }
 
     /// The side that more than half of the senders are on, the smallest offset among them, and when one of them was last heard.
-    fn majority(&self, inner: &Inner) -> Option<(Side, i64, Instant)> {
-        let side_of = |known: &SenderClock| {
+    fn majority(&self, inner: &Inner) -> Option<(Direction, i64, Instant)> {
+        let direction_of = |known: &SenderClock| {
             let too_far = known.offset_ms.unsigned_abs() > self.max_skew_ms;
-            too_far.then_some(if known.offset_ms > 0 { Side::Ahead } else { Side::Behind })
+            too_far.then_some(if known.offset_ms > 0 {
+                Direction::Ahead
+            } else {
+                Direction::Behind
+            })
         };
-        for side in [Side::Ahead, Side::Behind] {
-            let on_it = || inner.senders.values().filter(|known| side_of(known) == Some(side));
-            if on_it().count() * 2 <= inner.senders.len() {
+        for direction in [Direction::Ahead, Direction::Behind] {
+            let skewed = || {
+                inner
+                    .senders
+                    .values()
+                    .filter(|known| direction_of(known) == Some(direction))
+            };
+            if skewed().count() * 2 <= inner.senders.len() {
                 continue;
             }
-            let nearest = on_it()
+            let nearest = skewed()
                 .map(|known| known.offset_ms)
                 .min_by_key(|offset| offset.unsigned_abs());
-            let last = on_it().map(|known| known.at).max();
-            return Some((side, nearest?, last?));
+            let last = skewed().map(|known| known.at).max();
+            return Some((direction, nearest?, last?));
         }
         None
     }
@@ -222,7 +231,7 @@ mod tests {
                 for (sender, offset_ms) in (1..).zip(offsets_ms) {
                     self.record(sender, *offset_ms, at_ms);
                 }
-                verdict = self.watch.judge(self.at(at_ms));
+                verdict = self.watch.evaluate(self.at(at_ms));
             }
             verdict
         }
@@ -245,9 +254,9 @@ mod tests {
             assert_eq!(ahead_ms(verdict), Some(-hour));
             assert_eq!(bench.watch.offset_ms.get(), hour);
             assert_eq!(
-                ahead_ms(bench.watch.judge(bench.at(60_000))),
+                ahead_ms(bench.watch.evaluate(bench.at(60_000))),
                 Some(-hour),
-                "silence mends no clock"
+                "silence corrects no clock"
             );
             assert_eq!(bench.record_all(&[0, 100], 60_250, 60_250), None);
         }
@@ -284,7 +293,7 @@ mod tests {
                 bench.record(1, 3_600_000, at_ms);
             }
             bench.record(2, 0, at_ms);
-            assert_eq!(bench.watch.judge(bench.at(at_ms)), None);
+            assert_eq!(bench.watch.evaluate(bench.at(at_ms)), None);
         }
     }
 
@@ -295,7 +304,7 @@ mod tests {
         for sender in 1..=3 {
             bench.record(sender, -10_000, 0);
         }
-        assert_eq!(bench.watch.judge(bench.at(10)), None);
+        assert_eq!(bench.watch.evaluate(bench.at(10)), None);
         assert_eq!(bench.record_all(&[0, 0, 0], 250, 10_000), None);
         // Under load some messages of each sender are late, others are not.
         for at_ms in (10_250..20_000).step_by(250) {
@@ -303,12 +312,12 @@ mod tests {
                 bench.record(sender, -20, at_ms);
                 bench.record(sender, -2_000, at_ms + 1);
             }
-            assert_eq!(bench.watch.judge(bench.at(at_ms + 2)), None);
+            assert_eq!(bench.watch.evaluate(bench.at(at_ms + 2)), None);
         }
         // One repeated message is not a lasting disagreement.
         bench.record(1, -10_000, 30_000);
         for at_ms in (30_000..34_000).step_by(250) {
-            assert_eq!(bench.watch.judge(bench.at(at_ms)), None);
+            assert_eq!(bench.watch.evaluate(bench.at(at_ms)), None);
         }
     }
 

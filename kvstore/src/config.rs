@@ -166,13 +166,13 @@ mod tests {
 
     #[test]
     fn values_out_of_range_are_named() {
-        let refuse = |args: [&str; 2]| {
+        let rejection_of = |args: [&str; 2]| {
             let config: Config = try_parse_from(["kvstore", args[0], args[1]]).unwrap();
             config.validate().unwrap_err().to_string()
         };
-        assert!(refuse(["--max-value-bytes", "0"]).contains("MAX_VALUE_BYTES"));
-        assert!(refuse(["--max-clock-skew-ms", "60001"]).contains("MAX_CLOCK_SKEW_MS"));
-        assert!(refuse(["--disk-reserve-bytes", "32"]).contains("DISK_RESERVE_BYTES"));
+        assert!(rejection_of(["--max-value-bytes", "0"]).contains("MAX_VALUE_BYTES"));
+        assert!(rejection_of(["--max-clock-skew-ms", "60001"]).contains("MAX_CLOCK_SKEW_MS"));
+        assert!(rejection_of(["--disk-reserve-bytes", "32"]).contains("DISK_RESERVE_BYTES"));
         let adopt: Config = try_parse_from(["kvstore", "--adopt-ring", "1"]).unwrap();
         assert!(adopt.adopt_ring);
         let error = try_parse_from::<Config>(["kvstore", "--adopt-ring", "maybe"])

@@ -17,6 +17,7 @@
 
 pub mod clock;
 pub mod clock_watch;
+mod compat;
 pub mod config;
 pub mod http;
 mod node;

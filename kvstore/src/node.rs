@@ -23,8 +23,8 @@ pub struct Node {
     pub(crate) process: ProcessId,
     pub(crate) metrics: Metrics,
     pub(crate) clock_watch: Arc<ClockWatch>,
-    skew_refusals: Counter,
-    ring_refusals: Counter,
+    skew_rejections: Counter,
+    ring_rejections: Counter,
     max_value_bytes: usize,
     /// None if the scrub is off.
     pub(crate) scrub_pause: Option<Duration>,
@@ -53,12 +53,12 @@ impl Node {
         // The heap keeps one file open for every few megabytes of records.
         let _most = service::files::raise_limit();
         let store = Store::open_or_rebuild(&config.db_file, &options, config.disk_reserve_bytes)?;
-        let skew_refusals = metrics.register(
+        let skew_rejections = metrics.register(
             "skew_refusals",
             "Messages whose clock was too far ahead",
             Counter::default(),
         );
-        let ring_refusals = metrics.register(
+        let ring_rejections = metrics.register(
             "ring_refusals",
             "Messages from another ring (other BACKENDS or RF, or another ring document)",
             Counter::default(),
@@ -73,8 +73,8 @@ impl Node {
             process: ProcessId(rand::random()),
             metrics,
             clock_watch: Arc::new(ClockWatch::new(config.max_clock_skew_ms, clock_offset_ms)),
-            skew_refusals,
-            ring_refusals,
+            skew_rejections,
+            ring_rejections,
             max_value_bytes: config.max_value_bytes,
             scrub_pause: Duration::try_from_secs_f64(config.scrub_every_sec)
                 .ok()
@@ -95,7 +95,7 @@ impl Node {
     /// When it is too far ahead. The rejection is counted, because many of them mean that one of the clocks is wrong.
     pub fn observe(&self, sender: HlcTime) -> Result<(), SkewError> {
         self.store.clock().observe(sender).inspect_err(|_| {
-            self.skew_refusals.inc();
+            self.skew_rejections.inc();
         })
     }
 
@@ -106,8 +106,8 @@ impl Node {
     }
 
     /// Counts a message from another ring.
-    pub fn count_ring_refusal(&self) {
-        self.ring_refusals.inc();
+    pub fn count_ring_rejection(&self) {
+        self.ring_rejections.inc();
     }
 
     /// Largest value accepted, in bytes of JSON text.

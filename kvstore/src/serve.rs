@@ -18,13 +18,13 @@ use crate::storage::{SALVAGED, Trouble};
 const STORAGE_CHECK_EVERY: Duration = Duration::from_millis(250);
 
 /// The storage's health check fails if it is not updated for this long.
-const STORAGE_SILENCE_MAX: Duration = Duration::from_secs(1);
+const STORAGE_HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How often the clock's health check is updated.
 const CLOCK_CHECK_EVERY: Duration = Duration::from_millis(250);
 
 /// The clock's health check fails if it is not updated for this long.
-const CLOCK_SILENCE_MAX: Duration = Duration::from_secs(1);
+const CLOCK_HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Node {
     /// Serves until `shutdown`, then finishes the requests in progress and closes the database.
@@ -52,48 +52,56 @@ impl Node {
 
     fn watch_storage(&self, tasks: &Tasks) {
         let store = self.store.clone();
-        tasks.spawn("storage", STORAGE_SILENCE_MAX, move |heartbeat, shutdown| async move {
-            loop {
-                store.check_space();
-                // Without writes nothing else would notice that the disk has recovered.
-                let health = match store.trouble() {
-                    None => Ok(()),
-                    Some(Trouble::Failing(_)) => store.probe().await.map_err(|error| error.to_string()),
-                    Some(hanging @ Trouble::Hanging(_)) => Err(hanging.to_string()),
-                };
-                match health {
-                    Ok(()) => {
-                        // Damage shows as the check's error, but the node stays ready: it has to be reachable to be repaired.
-                        heartbeat.ok();
-                        let damage = store.damage();
-                        if damage.salvaged {
-                            heartbeat.failed(SALVAGED);
-                        } else if damage.keys > 0 {
-                            heartbeat.failed(format!("damaged keys that are not restored yet: {}", damage.keys));
+        tasks.spawn(
+            "storage",
+            STORAGE_HEARTBEAT_TIMEOUT,
+            move |heartbeat, shutdown| async move {
+                loop {
+                    store.check_space();
+                    // Without writes nothing else would notice that the disk has recovered.
+                    let health = match store.trouble() {
+                        None => Ok(()),
+                        Some(Trouble::Failing(_)) => store.probe().await.map_err(|error| error.to_string()),
+                        Some(hanging @ Trouble::Hanging(_)) => Err(hanging.to_string()),
+                    };
+                    match health {
+                        Ok(()) => {
+                            // Damage shows as the check's error, but the node stays ready: it has to be reachable to be repaired.
+                            heartbeat.ok();
+                            let damage = store.damage();
+                            if damage.salvaged {
+                                heartbeat.failed(SALVAGED);
+                            } else if damage.keys > 0 {
+                                heartbeat.failed(format!("damaged keys that are not restored yet: {}", damage.keys));
+                            }
                         }
+                        Err(error) => heartbeat.failed(error),
                     }
-                    Err(error) => heartbeat.failed(error),
+                    if !shutdown.sleep(STORAGE_CHECK_EVERY).await {
+                        return;
+                    }
                 }
-                if !shutdown.sleep(STORAGE_CHECK_EVERY).await {
-                    return;
-                }
-            }
-        });
+            },
+        );
     }
 
     fn watch_clock(&self, tasks: &Tasks) {
         let watch = Arc::clone(&self.clock_watch);
-        tasks.spawn("clock", CLOCK_SILENCE_MAX, move |heartbeat, shutdown| async move {
-            loop {
-                match watch.judge(Instant::now()) {
-                    None => heartbeat.ok(),
-                    Some(trouble) => heartbeat.failed(trouble),
+        tasks.spawn(
+            "clock",
+            CLOCK_HEARTBEAT_TIMEOUT,
+            move |heartbeat, shutdown| async move {
+                loop {
+                    match watch.evaluate(Instant::now()) {
+                        None => heartbeat.ok(),
+                        Some(trouble) => heartbeat.failed(trouble),
+                    }
+                    if !shutdown.sleep(CLOCK_CHECK_EVERY).await {
+                        return;
+                    }
                 }
-                if !shutdown.sleep(CLOCK_CHECK_EVERY).await {
-                    return;
-                }
-            }
-        });
+            },
+        );
     }
 }
 

@@ -20,7 +20,7 @@ use test_documents::{adoption, epoch};
 use tokio::process::Command;
 
 /// Time limit of every request.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 /// Writers that are active when the process is killed.
 const WRITERS: usize = 8;
 /// How often the process is killed.
@@ -39,7 +39,7 @@ async fn start(db_file: &std::path::Path) -> Process {
 async fn what_was_acknowledged_survives_kill_9() {
     let dir = tempfile::tempdir().unwrap();
     let db_file = dir.path().join("kv.db");
-    let client = reqwest::Client::builder().no_proxy().timeout(PATIENCE).build().unwrap();
+    let client = reqwest::Client::builder().no_proxy().timeout(TIMEOUT).build().unwrap();
     // The highest acknowledged number of each writer. The next number may or may not be stored.
     let acknowledged: Arc<Vec<AtomicU64>> = Arc::new((0..WRITERS).map(|_| AtomicU64::new(0)).collect());
     for round in 1..=ROUNDS {
@@ -55,10 +55,10 @@ async fn what_was_acknowledged_survives_kill_9() {
                         number += 1;
                         let put = client.put(&url).body(format!("{{\"value\":{number}}}")).send().await;
                         match put {
-                            Ok(answer) if answer.status().is_success() => {
+                            Ok(response) if response.status().is_success() => {
                                 acknowledged[writer].store(number, Ordering::SeqCst);
                             }
-                            _ => assert!(killed.load(Ordering::SeqCst), "refused before the kill"),
+                            _ => assert!(killed.load(Ordering::SeqCst), "rejected before the kill"),
                         }
                     }
                 })
@@ -78,12 +78,12 @@ async fn what_was_acknowledged_survives_kill_9() {
         }
         let running = start(&db_file).await;
         for (writer, acknowledged) in acknowledged.iter().enumerate() {
-            let answer = client
+            let response = client
                 .get(format!("{}/kv/w{writer}", running.url))
                 .send()
                 .await
                 .unwrap();
-            let found = answer.json::<serde_json::Value>().await.unwrap()["value"]["data"]
+            let found = response.json::<serde_json::Value>().await.unwrap()["value"]["data"]
                 .as_u64()
                 .unwrap();
             let acknowledged = acknowledged.load(Ordering::SeqCst);
@@ -97,15 +97,15 @@ async fn what_was_acknowledged_survives_kill_9() {
 }
 
 /// Sends a coordinator's request and returns the response.
-async fn ask<T: DeserializeOwned>(running: &Process, path: &str, message: &impl Serialize) -> T {
-    let client = reqwest::Client::builder().no_proxy().timeout(PATIENCE).build();
+async fn call<T: DeserializeOwned>(running: &Process, path: &str, message: &impl Serialize) -> T {
+    let client = reqwest::Client::builder().no_proxy().timeout(TIMEOUT).build();
     let body = postcard::to_stdvec(message).expect("messages can be encoded");
     let post = client
         .expect("nothing of it is unusual")
         .post(format!("{}{path}", running.url));
-    let answer = post.body(body).send().await.expect("the node answers");
-    let status = answer.status();
-    let body = answer.bytes().await.expect("the answer is whole");
+    let response = post.body(body).send().await.expect("the node responds");
+    let status = response.status();
+    let body = response.bytes().await.expect("the answer is whole");
     assert!(status.is_success(), "{status}: {}", String::from_utf8_lossy(&body));
     postcard::from_bytes(&body).expect("the answer can be read")
 }
@@ -115,32 +115,32 @@ fn now() -> HlcTime {
     HlcTime::from_unix_ms(since_epoch.as_millis().try_into().expect("but not by much"))
 }
 
-async fn ask_node(running: &Process, request: NodeRequest) -> NodeStatus {
+async fn call_node(running: &Process, request: NodeRequest) -> NodeStatus {
     let message = NodeEnvelope {
         clock: now(),
         sender: 1,
         epoch: Epoch(7),
         request,
     };
-    let reply: NodeEnvelopeReply = ask(running, "/internal/node", &message).await;
+    let reply: NodeEnvelopeReply = call(running, "/internal/node", &message).await;
     assert!(reply.done, "{reply:?}");
     reply.status
 }
 
 #[tokio::test]
-async fn what_a_node_was_told_of_itself_survives_kill_9() {
+async fn the_membership_state_survives_kill_9() {
     let dir = tempfile::tempdir().unwrap();
     let db_file = dir.path().join("kv.db");
     let running = start(&db_file).await;
-    let incarnation = ask_node(&running, NodeRequest::Status).await.incarnation;
+    let incarnation = call_node(&running, NodeRequest::Status).await.incarnation;
     let peers = vec![Peer {
         name: "http://other:9000".into(),
         generation: 3,
         incarnation: 4,
         commit: 5,
     }];
-    ask_node(&running, NodeRequest::Remember { peers }).await;
-    let admitted = ask_node(&running, NodeRequest::Admit { incarnation, commit: 0 }).await;
+    call_node(&running, NodeRequest::Remember { peers }).await;
+    let admitted = call_node(&running, NodeRequest::Admit { incarnation, commit: 0 }).await;
     assert_eq!((admitted.standing, admitted.peers.len()), (Standing::Voting, 1));
     let promised = Ballot {
         time: now(),
@@ -153,7 +153,7 @@ async fn what_a_node_was_told_of_itself_survives_kill_9() {
             epoch: Epoch(7),
             requests: vec![(Key::data("a"), request)],
         };
-        let reply: EnvelopeReply = ask(running, "/internal/exchange", &envelope).await;
+        let reply: EnvelopeReply = call(running, "/internal/exchange", &envelope).await;
         reply.replies.into_iter().next().unwrap()
     };
     let reply = read_after(&running, Request::Prepare { ballot: promised }).await;
@@ -161,7 +161,7 @@ async fn what_a_node_was_told_of_itself_survives_kill_9() {
 
     running.kill().await;
     let running = start(&db_file).await;
-    let found = ask_node(&running, NodeRequest::Status).await;
+    let found = call_node(&running, NodeRequest::Status).await;
     let expected = NodeStatus {
         standing: Standing::Returned,
         commit: 1,
@@ -173,7 +173,7 @@ async fn what_a_node_was_told_of_itself_survives_kill_9() {
         matches!(reply, Reply::Failed { .. }),
         "nobody has compared its disk yet: {reply:?}"
     );
-    ask_node(&running, NodeRequest::Admit { incarnation, commit: 0 }).await;
+    call_node(&running, NodeRequest::Admit { incarnation, commit: 0 }).await;
     let reply = read_after(&running, Request::Read).await;
     assert!(
         matches!(&reply, Reply::Holds(held) if held.promised == promised),
@@ -188,30 +188,30 @@ async fn what_a_node_was_told_of_itself_survives_kill_9() {
             incarnation: 0,
         },
     };
-    let filling = ask_node(&running, refill).await;
+    let filling = call_node(&running, refill).await;
 
     running.kill().await;
     let running = start(&db_file).await;
-    assert_eq!(ask_node(&running, NodeRequest::Status).await, filling.after_restart());
+    assert_eq!(call_node(&running, NodeRequest::Status).await, filling.after_restart());
     let reply = read_after(&running, Request::Read).await;
     assert!(matches!(reply, Reply::Failed { .. }), "it is not filled yet: {reply:?}");
 }
 
-async fn ask_ring(running: &Process, adoption: Option<Adoption>) -> RingReply {
+async fn call_ring(running: &Process, adoption: Option<Adoption>) -> RingReply {
     let message = RingRequest {
         clock: now(),
         sender: 1,
         epoch: epoch(3),
         adoption,
     };
-    ask(running, "/internal/ring", &message).await
+    call(running, "/internal/ring", &message).await
 }
 
 /// Admits a new node, and copies records to it under document 2. Returns their keys and their ballot.
 async fn copy_to(running: &Process, records: u64) -> (Vec<Key>, Ballot) {
-    let incarnation = ask_node(running, NodeRequest::Status).await.incarnation;
-    ask_node(running, NodeRequest::Admit { incarnation, commit: 0 }).await;
-    ask_ring(running, Some(adoption(2, Stage::Copying, &[]))).await;
+    let incarnation = call_node(running, NodeRequest::Status).await.incarnation;
+    call_node(running, NodeRequest::Admit { incarnation, commit: 0 }).await;
+    call_ring(running, Some(adoption(2, Stage::Copying, &[]))).await;
     let ballot = Ballot {
         time: now(),
         incarnation: 9,
@@ -232,7 +232,7 @@ async fn copy_to(running: &Process, records: u64) -> (Vec<Key>, Ballot) {
             epoch: epoch(2),
             requests: keys.iter().map(|key| (key.clone(), copy.clone())).collect(),
         };
-        let _: EnvelopeReply = ask(running, "/internal/exchange", &envelope).await;
+        let _: EnvelopeReply = call(running, "/internal/exchange", &envelope).await;
     }
     (keys, ballot)
 }
@@ -252,23 +252,23 @@ async fn a_sweep_survives_kill_9() {
         tree.change(key, Ballot::ZERO, ballot);
     }
 
-    let mut reply = ask_ring(&running, Some(adoption(3, Stage::Settled, &taken))).await;
+    let mut reply = call_ring(&running, Some(adoption(3, Stage::Settled, &taken))).await;
     assert_eq!(reply.records, SWEPT_RECORDS);
     // It is killed as soon as it has dropped something, twice. Then it may finish.
     for kills_left in [2, 1, 0] {
-        let (before, mut deadline) = (reply.records, Instant::now() + PATIENCE);
+        let (before, mut deadline) = (reply.records, Instant::now() + TIMEOUT);
         while reply.stale_partitions > 0 && (kills_left == 0 || reply.records == before) {
             assert!(Instant::now() < deadline, "the sweep does not advance: {reply:?}");
             let left = reply.stale_partitions;
-            reply = ask_ring(&running, None).await;
+            reply = call_ring(&running, None).await;
             if reply.stale_partitions < left {
-                deadline = Instant::now() + PATIENCE;
+                deadline = Instant::now() + TIMEOUT;
             }
         }
         running.kill().await;
         running = start(&db_file).await;
         let seen = reply.records;
-        reply = ask_ring(&running, None).await;
+        reply = call_ring(&running, None).await;
         assert!(reply.records <= seen, "{} records after {seen}", reply.records);
         let roots = HashRequest {
             clock: now(),
@@ -276,7 +276,7 @@ async fn a_sweep_survives_kill_9() {
             epoch: epoch(3),
             partitions: None,
         };
-        let roots: HashReply = ask(&running, "/internal/hashes", &roots).await;
+        let roots: HashReply = call(&running, "/internal/hashes", &roots).await;
         assert!(roots.hashes == tree.roots(), "with {kills_left} kills left");
     }
     assert_eq!((reply.records, reply.stale_partitions), (kept.len() as u64, 0));
@@ -298,11 +298,11 @@ async fn speed_of_copies_adoption_and_sweep() {
     let (keys, _) = copy_to(&running, records).await;
     println!("copied {records} records in {:?}: {} bytes", began.elapsed(), bytes());
     let (taken, kept): (Vec<_>, Vec<_>) = keys.into_iter().partition(|key| partition_of(key) % 5 < 2);
-    let told = adoption(3, Stage::Settled, &taken);
+    let offered = adoption(3, Stage::Settled, &taken);
     let began = Instant::now();
-    let mut reply = ask_ring(&running, Some(told)).await;
+    let mut reply = call_ring(&running, Some(offered)).await;
     println!("adopted in {:?}", began.elapsed());
-    let client = reqwest::Client::builder().no_proxy().timeout(PATIENCE).build().unwrap();
+    let client = reqwest::Client::builder().no_proxy().timeout(TIMEOUT).build().unwrap();
     let (url, mut puts, mut dropped_after) = (format!("{}/kv/{}", running.url, kept[0].name()), Vec::new(), None);
     while reply.stale_partitions > 0 {
         for _ in 0..10 {
@@ -311,7 +311,7 @@ async fn speed_of_copies_adoption_and_sweep() {
             assert!(put.status().is_success());
             puts.push(sent.elapsed());
         }
-        reply = ask_ring(&running, None).await;
+        reply = call_ring(&running, None).await;
         if reply.records == kept.len() as u64 {
             dropped_after.get_or_insert_with(|| began.elapsed());
         }

@@ -15,9 +15,9 @@ use service::http::{ApiError, Json, ResponseBudget, ResponseFull, detached};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
-use super::errors::broken_rule;
+use super::errors::rule_violation;
 use super::ops;
-use super::routes::{NodeChecks, UNNAMED};
+use super::routes::{NodeChecks, REQUEST_ID_IGNORED};
 use crate::node::Node;
 
 /// Gets of one batch that run at a time. Their values count against the memory limit only once they are read.
@@ -88,7 +88,7 @@ pub(super) async fn batch(
     }
     checks.batch(&body)?;
     if body.ops.iter().any(|received| received.request_id.is_some()) {
-        checks.warnings.add(UNNAMED);
+        checks.warnings.add(REQUEST_ID_IGNORED);
     }
     let ops = body.ops.into_iter().map(|received| received.op).collect();
     let budget = Arc::new(ResponseBudget::of_request());
@@ -97,7 +97,7 @@ pub(super) async fn batch(
         if body.ordered {
             Ok(ordered(&node, ops, &budget).await)
         } else {
-            side_by_side(&node, ops, &budget).await
+            concurrent(&node, ops, &budget).await
         }
     });
     Ok(Json(Results {
@@ -118,19 +118,19 @@ async fn ordered(node: &Node, ops: Vec<Operation>, budget: &ResponseBudget) -> V
     results
 }
 
-async fn side_by_side(
+async fn concurrent(
     node: &Arc<Node>,
     ops: Vec<Operation>,
     budget: &Arc<ResponseBudget>,
 ) -> Result<Vec<OpResult>, ApiError> {
     let mut results = Vec::with_capacity(ops.len());
     let mut by_target: HashMap<(String, bool), Vec<(usize, Operation)>> = HashMap::new();
-    for (place, op) in ops.into_iter().enumerate() {
+    for (index, op) in ops.into_iter().enumerate() {
         let (key, is_lock) = op.target();
         by_target
             .entry((key.to_owned(), is_lock))
             .or_default()
-            .push((place, op));
+            .push((index, op));
     }
     let mut running = JoinSet::new();
     let gets = Arc::new(Semaphore::new(PARALLEL_GETS));
@@ -138,12 +138,12 @@ async fn side_by_side(
         let (node, budget, gets) = (Arc::clone(node), Arc::clone(budget), Arc::clone(&gets));
         running.spawn(async move {
             let mut done = Vec::with_capacity(ops.len());
-            for (place, op) in ops {
-                let _turn = match op {
+            for (index, op) in ops {
+                let _permit = match op {
                     Operation::Get(_) => gets.acquire().await.ok(),
                     _ => None,
                 };
-                done.push((place, run(&node, op, &budget).await));
+                done.push((index, run(&node, op, &budget).await));
             }
             done
         });
@@ -152,13 +152,13 @@ async fn side_by_side(
         let died = |_| ApiError::internal("the server failed while handling this batch").with("outcome", "unknown");
         results.extend(done.map_err(died)?);
     }
-    results.sort_unstable_by_key(|(place, _)| *place);
+    results.sort_unstable_by_key(|(index, _)| *index);
     Ok(results.into_iter().map(|(_, result)| result).collect())
 }
 
 async fn run(node: &Node, op: Operation, budget: &ResponseBudget) -> OpResult {
     if let Err(error) = kv_api::check_key(op.target().0) {
-        return broken_rule(&error).into();
+        return rule_violation(&error).into();
     }
     if let (Operation::Get(_), Err(full)) = (&op, budget.check()) {
         return full.into();
@@ -174,8 +174,8 @@ async fn run(node: &Node, op: Operation, budget: &ResponseBudget) -> OpResult {
         .with("field", "op")),
         Operation::Delete(key, query) => ops::delete(node, &key, &query, None).await.map(Body::Cas),
         Operation::Lock(name, query) => {
-            let answer = ops::acquire(node, &name, query.ttl_sec, query.owner.as_deref()).await;
-            answer.map(Body::Lock)
+            let response = ops::acquire(node, &name, query.ttl_sec, query.owner.as_deref()).await;
+            response.map(Body::Lock)
         }
         Operation::Unlock(name, query) => ops::release(node, &name, query.token.as_deref())
             .await

@@ -6,7 +6,7 @@ use service::http::ApiError;
 use crate::storage::StoreError;
 
 /// A request that breaks a rule of the API: 400 if it cannot be parsed, 422 if it can but is not allowed.
-pub(super) fn broken_rule(rule: &kv_api::ApiRuleError) -> ApiError {
+pub(super) fn rule_violation(rule: &kv_api::ApiRuleError) -> ApiError {
     if rule.is_malformed() {
         ApiError::malformed(rule.to_string())
     } else {
@@ -15,7 +15,7 @@ pub(super) fn broken_rule(rule: &kv_api::ApiRuleError) -> ApiError {
 }
 
 /// Maps a storage error to its HTTP response.
-pub(super) fn not_served(error: &StoreError) -> ApiError {
+pub(super) fn store_error(error: &StoreError) -> ApiError {
     match error {
         StoreError::Closed | StoreError::Failed { .. } => ApiError::unavailable(error.to_string()),
         StoreError::Unknown { .. } => ApiError::outcome_unknown(error.to_string()),

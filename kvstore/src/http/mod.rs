@@ -20,9 +20,11 @@ use service::metrics::Metrics;
 
 use crate::node::Node;
 
+#[doc(hidden)]
+pub use crate::compat::MAX_QUESTION_BYTES;
 pub use internal::limits::{
     MAX_CHANGES, MAX_CHANGES_WAIT, MAX_ENVELOPE_BYTES, MAX_ENVELOPE_REQUESTS, MAX_PAGE_RECORDS, MAX_PEER_NAME_BYTES,
-    MAX_QUESTION_BYTES, MAX_REPLY_BYTES,
+    MAX_QUERY_BYTES, MAX_REPLY_BYTES,
 };
 
 /// Bytes a body may have besides its values: key, envelope, braces.
@@ -48,7 +50,7 @@ pub fn all_routes(node: Arc<Node>, tasks: Tasks, metrics: Metrics) -> ShortCuts 
         .post(EXCHANGE_ROUTE, Right::Replicate, internal::exchange)
         .post("/internal/damage", Right::Replicate, internal::damage)
         .layered(|router| router.layer(DefaultBodyLimit::max(MAX_ENVELOPE_BYTES)));
-    let questions = Routes::new()
+    let queries = Routes::new()
         .post("/internal/page", Right::Replicate, internal::page)
         .post("/internal/scan", Right::Replicate, internal::scan)
         .post("/internal/node", Right::Replicate, internal::node)
@@ -58,7 +60,7 @@ pub fn all_routes(node: Arc<Node>, tasks: Tasks, metrics: Metrics) -> ShortCuts 
         .post("/internal/hashes", Right::Replicate, internal::hashes)
         .post("/internal/changes", Right::Replicate, internal::changes)
         .post("/internal/expired", Right::Replicate, internal::expired)
-        .layered(|router| router.layer(DefaultBodyLimit::max(MAX_QUESTION_BYTES)));
+        .layered(|router| router.layer(DefaultBodyLimit::max(MAX_QUERY_BYTES)));
     let batch = key_routes("/kv/batch")
         .post("/kv/batch", Right::Admin, batch::batch)
         .layered(|router| router.layer(DefaultBodyLimit::max(MAX_ENVELOPE_BYTES)));
@@ -77,7 +79,7 @@ pub fn all_routes(node: Arc<Node>, tasks: Tasks, metrics: Metrics) -> ShortCuts 
         .post("/lock/release/{*key}", Right::Admin, routes::release)
         .post("/lock/renew/{*key}", Right::Admin, routes::renew)
         .merge(exchange)
-        .merge(questions)
+        .merge(queries)
         .merge(batch)
         .with_state(node);
     Server::new(tasks, metrics, body_limit_bytes, guard).with_short_cuts(routes, short_cuts)

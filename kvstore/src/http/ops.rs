@@ -17,7 +17,7 @@ use register::{Ballot, HlcTime, Key, Lineage, RequestId, State};
 use service::http::ApiError;
 use siphasher::sip::SipHasher13;
 
-use super::errors::{broken_rule, not_served};
+use super::errors::{rule_violation, store_error};
 use crate::node::Node;
 use crate::storage::{MAX_PAGE_BYTES, StoreError};
 use crate::storage::{SALVAGED, Store};
@@ -42,7 +42,7 @@ pub(super) async fn get(node: &Node, name: &str) -> Result<Item, ApiError> {
     let stored = own_store(node)?
         .record(&Key::data(name))
         .await
-        .map_err(|error| not_served(&error))?;
+        .map_err(|error| store_error(&error))?;
     let now_unix_ms = node.store().clock().now_unix_ms();
     let record = stored.as_deref().map(|stored| &stored.record);
     let item = record.and_then(|record| item(name, record.accepted, record.state.as_ref(), now_unix_ms));
@@ -85,7 +85,7 @@ pub(super) async fn put(
         return put_replica(node, name, &body, &envelope).await;
     }
     let (value, ttl_ms, fence) = (body.value.get().into(), ttl_ms(body.ttl_sec)?, body.fence);
-    put_answer(match precondition {
+    put_response(match precondition {
         None => change(node, Key::data(name), Command::Put { value, ttl_ms, fence }).await?,
         Some(precondition) => write_if(node, name, precondition, Some(value), ttl_ms, fence).await?,
     })
@@ -108,18 +108,18 @@ async fn write_if(
     };
     match change(node, Key::data(name), command).await? {
         Answer::NotSwapped { version, .. } => Err(precondition_failed(version)),
-        answer => Ok(answer),
+        result => Ok(result),
     }
 }
 
 fn ttl_ms(ttl_sec: Option<f64>) -> Result<Option<u64>, ApiError> {
     let ttl_ms = ttl_sec.map(kv_api::ttl_ms).transpose();
-    ttl_ms.map_err(|error| broken_rule(&error))
+    ttl_ms.map_err(|error| rule_violation(&error))
 }
 
 /// The response to a put, with one copy written out of one.
-fn put_answer(answer: Answer) -> Result<PutAnswer, ApiError> {
-    PutAnswer::of_put(answer, 1, 1).map_err(internal)
+fn put_response(result: Answer) -> Result<PutAnswer, ApiError> {
+    PutAnswer::of_put(result, 1, 1).map_err(internal)
 }
 
 fn as_envelope(value: &RawValue) -> Option<StoredEnvelope> {
@@ -192,12 +192,12 @@ async fn put_replica(
     let reply = store
         .decide_locally(key.clone(), accept)
         .await
-        .map_err(|error| not_served(&error))?;
+        .map_err(|error| store_error(&error))?;
     match reply {
-        Reply::Accepted { .. } => put_answer(Answer::Written { version: ballot }),
-        Reply::Fenced { fence } => put_answer(Answer::FenceTooLow { seen: fence }),
+        Reply::Accepted { .. } => put_response(Answer::Written { version: ballot }),
+        Reply::Fenced { fence } => put_response(Answer::FenceTooLow { seen: fence }),
         Reply::Refused { .. } => {
-            let record = store.record(&key).await.map_err(|error| not_served(&error))?;
+            let record = store.record(&key).await.map_err(|error| store_error(&error))?;
             if record.is_none_or(|stored| stored.record.accepted > ballot) {
                 // The stored value is newer, or a newer one has been dropped since.
                 return Ok(PutAnswer {
@@ -213,7 +213,7 @@ async fn put_replica(
             ))
         }
         Reply::Failed { reason } => Err(ApiError::unavailable(reason)),
-        Reply::Corrupt { ballot } => Err(not_served(&StoreError::Corrupt { ballot })),
+        Reply::Corrupt { ballot } => Err(store_error(&StoreError::Corrupt { ballot })),
         other => Err(ApiError::internal(format!(
             "the acceptor answered an accept with {other:?}"
         ))),
@@ -228,17 +228,17 @@ pub(super) async fn delete(
     precondition: Option<Precondition>,
 ) -> Result<CasAnswer, ApiError> {
     let (version, fence) = (query.version.as_ref().map(parse_version).transpose()?, query.fence);
-    let answer = match precondition {
+    let result = match precondition {
         None => change(node, Key::data(name), Command::Delete { version, fence }).await?,
         Some(_) if version.is_some() => return Err(ApiError::invalid(VERSION_AND_PRECONDITION)),
         Some(precondition) => write_if(node, name, precondition, None, None, fence).await?,
     };
-    CasAnswer::of_delete(answer).map_err(internal)
+    CasAnswer::of_delete(result).map_err(internal)
 }
 
 /// `POST /kv/cas`
 pub(super) async fn cas(node: &Node, body: CasRequest) -> Result<CasAnswer, ApiError> {
-    kv_api::check_key(&body.key).map_err(|error| broken_rule(&error))?;
+    kv_api::check_key(&body.key).map_err(|error| rule_violation(&error))?;
     check_value(node, &body.new)?;
     let expect = match (body.old, body.version) {
         (Some(_), Some(_)) => return Err(ApiError::invalid("old, version: only one of them may be given")),
@@ -263,7 +263,7 @@ pub(super) async fn acquire(
 ) -> Result<LockAnswer, ApiError> {
     let ttl_ms = lock_ttl_ms(ttl_sec)?;
     if let Some(owner) = owner {
-        kv_api::check_name("owner", owner).map_err(|error| broken_rule(&error))?;
+        kv_api::check_name("owner", owner).map_err(|error| rule_violation(&error))?;
     }
     let token = format!("{:032x}", rand::random::<u128>());
     let command = Command::Acquire {
@@ -293,7 +293,7 @@ pub(super) async fn renew(node: &Node, name: &str, token: &str, ttl_sec: Option<
 
 fn lock_ttl_ms(ttl_sec: Option<f64>) -> Result<u64, ApiError> {
     let ttl_sec = ttl_sec.unwrap_or(kv_api::DEFAULT_LOCK_TTL_SEC);
-    kv_api::ttl_ms(ttl_sec).map_err(|error| broken_rule(&error))
+    kv_api::ttl_ms(ttl_sec).map_err(|error| rule_violation(&error))
 }
 
 /// `GET /kv?prefix=…`
@@ -319,7 +319,7 @@ pub(super) async fn scan(node: &Node, query: ScanQuery) -> Result<ScanAnswer, Ap
         let page = own_store(node)?
             .page(list, limit)
             .await
-            .map_err(|error| not_served(&error))?;
+            .map_err(|error| store_error(&error))?;
         let records = page.records.len();
         for (number, record) in page.records.into_iter().enumerate() {
             let name = record.key.name();
@@ -353,7 +353,7 @@ async fn change(node: &Node, key: Key, command: Command) -> Result<Answer, ApiEr
     own_store(node)?
         .change(key, command, request)
         .await
-        .map_err(|error| not_served(&error))
+        .map_err(|error| store_error(&error))
 }
 
 fn check_value(node: &Node, value: &RawValue) -> Result<(), ApiError> {

@@ -11,17 +11,17 @@ use kv_api::{
 use kv_http::{Call, CheckedJson, Checks, NoBody, QueryOrBody};
 use service::http::{ApiError, Json, Query};
 
-use super::errors::broken_rule;
+use super::errors::rule_violation;
 use super::ops;
 use crate::node::Node;
 
-type Answer<T> = Result<Json<T>, ApiError>;
+type ApiResult<T> = Result<Json<T>, ApiError>;
 type SharedNode = State<Arc<Node>>;
 
 /// The key in a path: everything after `/kv/` or `/lock/…/`, percent-decoded. A plain `/` belongs to the key just as an encoded one does.
-pub(super) struct InPath(String);
+pub(super) struct PathKey(String);
 
-impl<S: Sync> FromRequestParts<S> for InPath {
+impl<S: Sync> FromRequestParts<S> for PathKey {
     type Rejection = ApiError;
 
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, ApiError> {
@@ -31,12 +31,12 @@ impl<S: Sync> FromRequestParts<S> for InPath {
             .or_else(|| path.strip_prefix("/lock/")?.split_once('/').map(|(_, key)| key));
         let key = kv_api::decode_key(raw.unwrap_or_default());
         key.map(|key| Self(key.into_owned()))
-            .map_err(|error| broken_rule(&error))
+            .map_err(|error| rule_violation(&error))
     }
 }
 
 /// The warning for a change with a request id.
-pub(super) const UNNAMED: &str = "a request id is ignored here; only kvfront applies a repeated change once";
+pub(super) const REQUEST_ID_IGNORED: &str = "a request id is ignored here; only kvfront applies a repeated change once";
 
 /// The checks of a change. They also warn of a request id.
 pub(super) struct NodeChecks(pub(super) Checks);
@@ -47,14 +47,14 @@ impl<S: Sync> FromRequestParts<S> for NodeChecks {
     async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, ApiError> {
         let checks = Checks::from_request_parts(parts, state).await?;
         if parts.headers.contains_key(kv_api::REQUEST_ID_HEADER) {
-            checks.warnings.add(UNNAMED);
+            checks.warnings.add(REQUEST_ID_IGNORED);
         }
         Ok(Self(checks))
     }
 }
 
 /// `GET /kv/{key}`
-pub(super) async fn get(State(node): SharedNode, InPath(key): InPath, checks: Checks) -> Answer<Item> {
+pub(super) async fn get(State(node): SharedNode, PathKey(key): PathKey, checks: Checks) -> ApiResult<Item> {
     checks.unconditional(Call::Get)?;
     ops::get(&node, &key).await.map(Json)
 }
@@ -62,10 +62,10 @@ pub(super) async fn get(State(node): SharedNode, InPath(key): InPath, checks: Ch
 /// `PUT /kv/{key}`
 pub(super) async fn put(
     State(node): SharedNode,
-    InPath(key): InPath,
+    PathKey(key): PathKey,
     NodeChecks(checks): NodeChecks,
     CheckedJson(body): CheckedJson<PutBody>,
-) -> Answer<PutAnswer> {
+) -> ApiResult<PutAnswer> {
     let precondition = checks.conditional(Call::Put)?;
     ops::put(&node, &key, body, precondition).await.map(Json)
 }
@@ -73,11 +73,11 @@ pub(super) async fn put(
 /// `DELETE /kv/{key}`
 pub(super) async fn delete(
     State(node): SharedNode,
-    InPath(key): InPath,
+    PathKey(key): PathKey,
     Query(query): Query<DeleteQuery>,
     NodeChecks(checks): NodeChecks,
     _: NoBody,
-) -> Answer<CasAnswer> {
+) -> ApiResult<CasAnswer> {
     let precondition = checks.conditional(Call::Delete)?;
     ops::delete(&node, &key, &query, precondition).await.map(Json)
 }
@@ -87,7 +87,7 @@ pub(super) async fn cas(
     State(node): SharedNode,
     NodeChecks(checks): NodeChecks,
     CheckedJson(body): CheckedJson<CasRequest>,
-) -> Answer<CasAnswer> {
+) -> ApiResult<CasAnswer> {
     checks.unconditional(Call::Cas)?;
     ops::cas(&node, body).await.map(Json)
 }
@@ -98,7 +98,7 @@ pub(super) async fn scan(
     Query(query): Query<ScanQuery>,
     checks: Checks,
     _: NoBody,
-) -> Answer<ScanAnswer> {
+) -> ApiResult<ScanAnswer> {
     checks.unconditional(Call::List)?;
     ops::scan(&node, query).await.map(Json)
 }
@@ -106,10 +106,10 @@ pub(super) async fn scan(
 /// `POST /lock/acquire/{key}`
 pub(super) async fn acquire(
     State(node): SharedNode,
-    InPath(key): InPath,
+    PathKey(key): PathKey,
     NodeChecks(checks): NodeChecks,
     QueryOrBody(query): QueryOrBody<WaitingAcquireQuery>,
-) -> Answer<LockAnswer> {
+) -> ApiResult<LockAnswer> {
     checks.unconditional(Call::Acquire)?;
     if let Some(wait_sec) = query.wait_sec.filter(|wait_sec| *wait_sec != 0.0) {
         let detail =
@@ -124,10 +124,10 @@ pub(super) async fn acquire(
 /// `POST /lock/release/{key}`
 pub(super) async fn release(
     State(node): SharedNode,
-    InPath(key): InPath,
+    PathKey(key): PathKey,
     NodeChecks(checks): NodeChecks,
     QueryOrBody(query): QueryOrBody<ReleaseQuery>,
-) -> Answer<OkAnswer> {
+) -> ApiResult<OkAnswer> {
     checks.unconditional(Call::Release)?;
     ops::release(&node, &key, query.token.as_deref()).await.map(Json)
 }
@@ -135,10 +135,10 @@ pub(super) async fn release(
 /// `POST /lock/renew/{key}`
 pub(super) async fn renew(
     State(node): SharedNode,
-    InPath(key): InPath,
+    PathKey(key): PathKey,
     NodeChecks(checks): NodeChecks,
     QueryOrBody(query): QueryOrBody<RenewQuery>,
-) -> Answer<LockAnswer> {
+) -> ApiResult<LockAnswer> {
     checks.unconditional(Call::Renew)?;
     ops::renew(&node, &key, &query.token, query.ttl_sec).await.map(Json)
 }

@@ -38,8 +38,8 @@ pub(super) struct Status {
     #[serde(skip_serializing_if = "Option::is_none")]
     cluster_id: Option<String>,
     document: u64,
-    phase: ShownPhase,
-    standing: ShownStanding,
+    phase: ReportedPhase,
+    standing: ReportedStanding,
     /// Stale records included.
     records: u64,
     sweeping: bool,
@@ -51,7 +51,7 @@ pub(super) struct Status {
 
 #[derive(Serialize)]
 #[serde(rename_all = "snake_case")]
-enum ShownPhase {
+enum ReportedPhase {
     Settled,
     Copying,
     Joint,
@@ -59,7 +59,7 @@ enum ShownPhase {
 
 #[derive(Serialize)]
 #[serde(rename_all = "snake_case")]
-enum ShownStanding {
+enum ReportedStanding {
     Blank,
     Filling,
     Returned,
@@ -76,16 +76,16 @@ pub(super) async fn status(State(node): State<Arc<Node>>) -> Json<Status> {
         name: in_ring.or(identity.and_then(|own| own.name)),
         document: placement.number(),
         phase: match placement.rules().stage {
-            Stage::Settled => ShownPhase::Settled,
-            Stage::Copying => ShownPhase::Copying,
-            Stage::Joint => ShownPhase::Joint,
+            Stage::Settled => ReportedPhase::Settled,
+            Stage::Copying => ReportedPhase::Copying,
+            Stage::Joint => ReportedPhase::Joint,
         },
         standing: match store.progress().standing {
-            _ if placement.has_left() => ShownStanding::Left,
-            Standing::Blank => ShownStanding::Blank,
-            Standing::Filling { .. } => ShownStanding::Filling,
-            Standing::Returned => ShownStanding::Returned,
-            Standing::Voting => ShownStanding::Voting,
+            _ if placement.has_left() => ReportedStanding::Left,
+            Standing::Blank => ReportedStanding::Blank,
+            Standing::Filling { .. } => ReportedStanding::Filling,
+            Standing::Returned => ReportedStanding::Returned,
+            Standing::Voting => ReportedStanding::Voting,
         },
         records: store.records(),
         sweeping: placement.stale_partitions() > 0,

@@ -30,7 +30,7 @@ impl Writer {
             None | Some(Ok(None)) => {}
             Some(Ok(Some(adopted))) => {
                 check_peers(&adopted.status)?;
-                self.watched(|writer| writer.commit_adoption(adopted))?;
+                self.monitored(|writer| writer.commit_adoption(adopted))?;
             }
             Some(Err(error)) => rejected = Some(error),
         }
@@ -55,21 +55,21 @@ impl Writer {
     /// Stores status and placement, and drops the ring's own records, in one transaction. Then publishes all of it to readers at once.
     fn commit_adoption(&mut self, Adopted { status, mut place }: Adopted) -> Result<(), CommitError> {
         // Afterwards table `keys` lists every record, and no replay of the commit log can bring back one that is dropped here or swept.
-        self.complete_heap()?;
+        self.flush_log()?;
         let own = rows::ring_keys(&self.connection).map_err(|error| not_written(error.into()))?;
         let mut node = self.node;
-        node.take_over(&status);
+        node.apply_status(&status);
         // A node that has left may join again as a new one.
         node.is_salvaged &= place.is_member();
-        node.clock = self.clock_mark(&node).max(place.document.bar.time);
-        node.turn += 1;
-        node.count_out(&own);
+        node.clock = self.clock_upper_bound(&node).max(place.document.bar.time);
+        node.heap_version += 1;
+        node.subtract_dropped(&own);
         if node.records == 0 && self.placement.stale().is_none() && !self.heap.is_wasteful(0) {
             place.stale = Partitions::default();
         }
         let placement = Arc::new(Placement::of(place));
         self.begin().map_err(|error| not_written(error.into()))?;
-        let ((), moves) = self.transact(|writer| {
+        let ((), heap_changes) = self.transact(|writer| {
             for ListedRow { key, .. } in &own {
                 rows::delete_key(&writer.connection, key)?;
                 writer.heap.remove(key);
@@ -78,20 +78,22 @@ impl Writer {
             node.update_all(&writer.connection)?;
             Ok(placement.write(&writer.connection)?)
         })?;
-        let began_anew = node.incarnation != self.node.incarnation;
+        let is_new_incarnation = node.incarnation != self.node.incarnation;
         if placement.stale() != self.placement.stale() {
             // The sweep restarts, because it checked the keys so far against fewer stale partitions.
             self.sweep = Sweep::default();
         }
         (self.node, self.peers, self.placement) = (node, status.peers, Arc::clone(&placement));
-        if began_anew {
+        if is_new_incarnation {
             self.shared.clock.set_incarnation(node.incarnation);
         }
         self.merge_clocks();
         let dropped: Vec<Key> = own.into_iter().map(|row| row.key).collect();
-        self.shared.view.show_place(node, placement, &moves, &dropped);
+        self.shared
+            .view
+            .publish_placement(node, placement, &heap_changes, &dropped);
         // After the view, so that a watcher that wakes finds the new document.
-        if began_anew {
+        if is_new_incarnation {
             self.shared.feed.reset(node.incarnation, node.commit);
         } else {
             self.shared.feed.wake();

@@ -26,7 +26,7 @@ const MAX_LOCAL_TRIES: usize = 3;
 /// The changes made by a batch.
 pub(crate) struct Changes {
     /// Records after the batch, sorted by key.
-    pub(crate) slots: Vec<(Key, KeyChange)>,
+    pub(crate) key_changes: Vec<(Key, KeyChange)>,
     /// The accepted states for the feed, in order. A state that the same batch replaced is included, because it may have been chosen.
     /// Copies from other replicas are not updates, so they are left out, as are the ring's own keys.
     pub(crate) accepted: Vec<(Key, Arc<Stored>)>,
@@ -57,23 +57,24 @@ impl<'a> Batch<'a> {
 
     /// The node's row and the records to commit.
     pub(crate) fn into_changes(self) -> (NodeRow, Changes) {
-        let mut slots: Vec<(Key, KeyChange)> = self.keys.into_iter().filter(|(_, slot)| slot.changed).collect();
-        slots.sort_unstable_by(|(a, _), (b, _)| a.cmp(b));
+        let mut key_changes: Vec<(Key, KeyChange)> =
+            self.keys.into_iter().filter(|(_, change)| change.changed).collect();
+        key_changes.sort_unstable_by(|(a, _), (b, _)| a.cmp(b));
         let accepted = self.accepted;
-        (self.node, Changes { slots, accepted })
+        (self.node, Changes { key_changes, accepted })
     }
 
     pub(crate) fn decide(&mut self, from: Origin, key: &Key, request: &Request) -> Reply {
         if self.placement.is_stale(key.as_text()) {
             return Placement::stale_reply();
         }
-        let slot = slot(&mut self.keys, self.view, key);
-        let (record, floor) = (slot.now.as_ref().map(|stored| &stored.record), self.node.floor);
+        let change = change_of(&mut self.keys, self.view, key);
+        let (record, floor) = (change.now.as_ref().map(|stored| &stored.record), self.node.floor);
         let standing = match from {
             Origin::Coordinator(_) => self.node.standing,
             Origin::Local => Standing::Voting,
         };
-        let decision = match slot.damage() {
+        let decision = match change.damage() {
             Some(above) => self.placement.rules().decide_damaged(standing, above, floor, request),
             None => self.placement.rules().decide(standing, record, floor, request),
         };
@@ -88,20 +89,20 @@ impl<'a> Batch<'a> {
                     };
                 }
                 self.node.commit += 1;
-                let before = accepted(slot.now.as_deref());
+                let before = accepted(change.now.as_deref());
                 let stored = Arc::new(Stored::new(new, self.node.commit));
-                slot.is_copy = matches!(request, Request::Copy { .. });
-                if stored.record.accepted != before && !slot.is_copy && !key.is_ring() {
+                change.is_copy = matches!(request, Request::Copy { .. });
+                if stored.record.accepted != before && !change.is_copy && !key.is_ring() {
                     self.accepted.push((key.clone(), Arc::clone(&stored)));
                 }
-                slot.now = Some(stored);
-                slot.changed = true;
+                change.now = Some(stored);
+                change.changed = true;
             }
             acceptor::Change::Remove { floor } => {
                 self.node.commit += 1;
                 self.node.floor = self.node.floor.max(floor);
-                slot.now = None;
-                slot.changed = true;
+                change.now = None;
+                change.changed = true;
             }
         }
         decision.reply
@@ -121,12 +122,12 @@ impl<'a> Batch<'a> {
         }
         let mut ballot = clock.ballot();
         for _ in 0..MAX_LOCAL_TRIES {
-            let slot = slot(&mut self.keys, self.view, key);
-            if slot.damage().is_some() {
+            let change = change_of(&mut self.keys, self.view, key);
+            if change.damage().is_some() {
                 let reason = ABSTAINS.to_owned();
                 return Err(StoreError::Failed { reason });
             }
-            let state = slot.now.as_ref().and_then(|stored| stored.record.state.as_ref());
+            let state = change.now.as_ref().and_then(|stored| stored.record.state.as_ref());
             let applied = command::apply(command, state, ballot, request);
             let Some(state) = applied.next else {
                 return Ok(applied.answer);
@@ -157,12 +158,12 @@ impl<'a> Batch<'a> {
 }
 
 /// The record of a key: from this batch, from recent commits, or from the heap.
-fn slot<'a>(keys: &'a mut HashMap<Key, KeyChange>, view: &View, key: &Key) -> &'a mut KeyChange {
-    keys.entry(key.clone()).or_insert_with(|| load_slot(view, key))
+fn change_of<'a>(keys: &'a mut HashMap<Key, KeyChange>, view: &View, key: &Key) -> &'a mut KeyChange {
+    keys.entry(key.clone()).or_insert_with(|| load_change(view, key))
 }
 
 /// The committed record of a key, ready to be changed.
-pub(crate) fn load_slot(view: &View, key: &Key) -> KeyChange {
+pub(crate) fn load_change(view: &View, key: &Key) -> KeyChange {
     match view.read(key) {
         Ok(now) => KeyChange {
             was: KeyRow::of(now.as_deref()),

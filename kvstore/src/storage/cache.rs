@@ -117,7 +117,7 @@ impl Cache {
 
     /// Whether a record that was just read may be inserted: yes while there is room, or if its key was read a short time ago.
     #[expect(clippy::cast_possible_truncation, reason = "parts of a hash are meant")]
-    pub(crate) fn lets_in(&mut self, key: &Key, hash: u64, stored: &Stored) -> bool {
+    pub(crate) fn admits(&mut self, key: &Key, hash: u64, stored: &Stored) -> bool {
         let is_full = self.entries.len() >= self.limits.items || self.bytes + weight(key, stored) > self.limits.bytes;
         let mark = (hash >> 48) as u16;
         !is_full || std::mem::replace(&mut self.doorkeeper[hash as usize % DOORKEEPER_MARKS], mark) == mark
@@ -258,7 +258,7 @@ mod tests {
         });
         let offer = |cache: &mut Cache, number: u64| {
             let (key, stored) = (Key::data(&number.to_string()), stored(1));
-            if cache.lets_in(&key, number << 48 | number, &stored) {
+            if cache.admits(&key, number << 48 | number, &stored) {
                 cache.put(key, stored);
             }
         };

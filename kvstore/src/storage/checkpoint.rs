@@ -26,17 +26,17 @@ use super::open::{self, OpenError};
 use super::space::Space;
 
 /// Length of the log, in frames (pages of 4 KiB), from which a checkpoint is worthwhile.
-const FRAMES: u32 = 1_000;
+const DUE_FRAMES: u32 = 1_000;
 /// The same on a quiet node. Its frames are mostly the 1,024 pages of the commit log in rotation, and a checkpoint copies each page only
 /// once. The log stays below the 16 MiB that its file keeps.
-const QUIET_FRAMES: u32 = 4 * FRAMES;
-/// A node is quiet if it takes longer than this to write [`FRAMES`].
+const QUIET_FRAMES: u32 = 4 * DUE_FRAMES;
+/// A node is quiet if it takes longer than this to write [`DUE_FRAMES`].
 const QUIET_AFTER: Duration = Duration::from_secs(30);
 /// Maximum remaining frames that the writer copies itself. If there are more, the thread makes another round.
-const LITTLE_FRAMES: u32 = 200;
+const MAX_INLINE_FRAMES: u32 = 200;
 /// Maximum rounds of the thread for one checkpoint. If the writer is faster than the thread, the writer copies the rest, however much that
 /// is.
-const ROUNDS: u32 = 4;
+const MAX_ROUNDS: u32 = 4;
 /// While disk space is tight: the length from which the writer makes a checkpoint, and the size that the log's file is cut to.
 const TIGHT_FRAMES: u32 = 64;
 const TIGHT_FILE_BYTES: i64 = 512 * 1024;
@@ -57,12 +57,12 @@ pub(crate) struct Checkpoints {
     /// While space is tight: the usual limit on the size of the log's file.
     usual_file_bytes: Option<i64>,
     thread: Option<Thread>,
-    work: Work,
+    checkpointer: Checkpointer,
 }
 
 /// The checkpoint operation, shared by the thread and the writer.
 #[derive(Debug, Clone)]
-struct Work {
+struct Checkpointer {
     /// A sync failed.
     has_failed: Arc<AtomicBool>,
     health: Arc<Health>,
@@ -78,7 +78,7 @@ struct Round {
 
 #[derive(Debug)]
 struct Thread {
-    ask: SyncSender<()>,
+    trigger: SyncSender<()>,
     busy: Arc<AtomicBool>,
     handle: JoinHandle<()>,
 }
@@ -96,82 +96,82 @@ impl Checkpoints {
     ) -> Result<Self, OpenError> {
         let sqlite = |source| OpenError::of_sqlite(path, source);
         let frames = Arc::new(AtomicU32::new(0));
-        let told = Arc::clone(&frames);
+        let reported = Arc::clone(&frames);
         // This takes the place of SQLite's own hook, which would make a checkpoint.
         let hook = move |_: &mut _, pages| {
-            told.store(u32::try_from(pages).unwrap_or_default(), Ordering::Relaxed);
+            reported.store(u32::try_from(pages).unwrap_or_default(), Ordering::Relaxed);
             Ok(())
         };
         writer.wal_hook(Some(hook)).map_err(sqlite)?;
         let connection = open::open_checkpointer(path).map_err(sqlite)?;
-        let (ask, asked) = sync_channel(1);
+        let (trigger, triggered) = sync_channel(1);
         let busy = Arc::new(AtomicBool::new(false));
-        let work = Work {
+        let checkpointer = Checkpointer {
             has_failed: Arc::default(),
             health,
             seconds,
         };
-        let (busy_too, work_too) = (Arc::clone(&busy), work.clone());
+        let (thread_busy, thread_checkpointer) = (Arc::clone(&busy), checkpointer.clone());
         let handle = std::thread::Builder::new()
             .name("kv-checkpoint".to_owned())
             .spawn(move || {
-                while asked.recv().is_ok() {
-                    work_too.checkpoint(&connection);
-                    busy_too.store(false, Ordering::Release);
+                while triggered.recv().is_ok() {
+                    thread_checkpointer.checkpoint(&connection);
+                    thread_busy.store(false, Ordering::Release);
                 }
             })
             .map_err(|source| OpenError::Thread { source })?;
         Ok(Self {
             frames,
-            due_at: FRAMES,
+            due_at: DUE_FRAMES,
             began: Instant::now(),
             seen: 0,
             round: None,
             usual_file_bytes: None,
-            thread: Some(Thread { ask, busy, handle }),
-            work,
+            thread: Some(Thread { trigger, busy, handle }),
+            checkpointer,
         })
     }
 
     /// Whether a sync failed. The database then has to be reopened.
     pub(crate) fn have_failed(&self) -> bool {
-        self.work.has_failed.load(Ordering::Acquire)
+        self.checkpointer.has_failed.load(Ordering::Acquire)
     }
 
     /// Keeps the log short. The writer calls this between two batches.
-    fn look(&mut self, writer: &Connection, now: Instant) {
+    fn poll(&mut self, writer: &Connection, now: Instant) {
         let frames = self.frames.load(Ordering::Relaxed);
         if frames < self.seen {
             // The log has started again.
-            (self.due_at, self.began) = (FRAMES, now);
+            (self.due_at, self.began) = (DUE_FRAMES, now);
         }
         self.seen = frames;
         match self.round {
             None if frames < self.due_at => {}
             None if frames < QUIET_FRAMES && now.duration_since(self.began) > QUIET_AFTER => {}
-            None => self.ask(1, frames),
+            None => self.start_round(1, frames),
             Some(_) if self.is_busy() => {}
-            Some(round) if frames.saturating_sub(round.frames) > LITTLE_FRAMES && round.number < ROUNDS => {
-                self.ask(round.number + 1, frames);
+            Some(round) if frames.saturating_sub(round.frames) > MAX_INLINE_FRAMES && round.number < MAX_ROUNDS => {
+                self.start_round(round.number + 1, frames);
             }
             Some(_) => {
-                self.work.checkpoint(writer);
+                self.checkpointer.checkpoint(writer);
                 self.round = None;
-                self.due_at = frames.saturating_add(FRAMES);
+                self.due_at = frames.saturating_add(DUE_FRAMES);
             }
         }
     }
 
     /// Like [`Self::poll`], but while space is tight the writer makes early checkpoints itself, if necessary out of the reserve.
-    pub(crate) fn look_within(&mut self, writer: &Connection, space: &mut Space) {
+    pub(crate) fn poll_within(&mut self, writer: &Connection, space: &mut Space) {
         if let Err(error) = self.limit_file(writer, space.is_tight()) {
             tracing::warn!(%error, "cannot limit the size of the write-ahead log");
         }
         if !space.is_tight() {
-            return self.look(writer, Instant::now());
+            return self.poll(writer, Instant::now());
         }
         if self.frames.load(Ordering::Relaxed) >= TIGHT_FRAMES && !self.is_busy() {
-            while self.work.checkpoint(writer) == Attempt::OutOfSpace && space.release() {}
+            while self.checkpointer.checkpoint(writer) == Attempt::OutOfSpace && space.release() {}
             // The next commit reports the true length. No checkpoint is due before that.
             self.frames.store(0, Ordering::Relaxed);
             self.round = None;
@@ -193,18 +193,18 @@ impl Checkpoints {
 
     /// Ends the thread. A checkpoint in progress is finished first.
     pub(crate) fn end(&mut self) {
-        if let Some(Thread { ask, handle, .. }) = self.thread.take() {
-            drop(ask);
+        if let Some(Thread { trigger, handle, .. }) = self.thread.take() {
+            drop(trigger);
             // The panic hook has logged a panic, and the thread leaves nothing to clean up.
             let _ = handle.join();
         }
     }
 
-    fn ask(&mut self, number: u32, frames: u32) {
+    fn start_round(&mut self, number: u32, frames: u32) {
         self.round = Some(Round { number, frames });
         if let Some(thread) = &self.thread {
             thread.busy.store(true, Ordering::Release);
-            if thread.ask.try_send(()).is_err() {
+            if thread.trigger.try_send(()).is_err() {
                 // The thread has died. The writer continues without it.
                 thread.busy.store(false, Ordering::Release);
             }
@@ -224,7 +224,7 @@ enum Attempt {
     OutOfSpace,
 }
 
-impl Work {
+impl Checkpointer {
     /// Copies as much as readers permit into the database file, without waiting for anybody.
     fn checkpoint(&self, connection: &Connection) -> Attempt {
         if self.has_failed.load(Ordering::Acquire) {
@@ -284,8 +284,8 @@ mod tests {
         }
 
         /// Looks at the log this long after it began.
-        fn look_after(&mut self, elapsed: Duration) {
-            self.checkpoints.look(&self.writer, self.checkpoints.began + elapsed);
+        fn poll_after(&mut self, elapsed: Duration) {
+            self.checkpoints.poll(&self.writer, self.checkpoints.began + elapsed);
         }
 
         fn frames(&self) -> u32 {
@@ -301,15 +301,15 @@ mod tests {
     fn the_log_begins_again_and_again_however_much_is_written() {
         let mut bench = Bench::new();
         let (mut most, mut again) = (0, 0);
-        for number in 0..20 * FRAMES {
+        for number in 0..20 * DUE_FRAMES {
             let before = bench.frames();
             bench.commit(number);
             again += u32::from(bench.frames() < before);
             most = most.max(bench.frames());
-            bench.look_after(Duration::ZERO);
+            bench.poll_after(Duration::ZERO);
         }
-        assert!(again >= 2, "{again} times in {} commits", 20 * FRAMES);
-        assert!(most < 10 * FRAMES, "the log had {most} frames");
+        assert!(again >= 2, "{again} times in {} commits", 20 * DUE_FRAMES);
+        assert!(most < 10 * DUE_FRAMES, "the log had {most} frames");
         bench.checkpoints.end();
     }
 
@@ -325,18 +325,18 @@ mod tests {
                 .unwrap()
         };
         assert_eq!(count(&reader), 1);
-        for number in 1..3 * FRAMES {
+        for number in 1..3 * DUE_FRAMES {
             bench.commit(number);
-            bench.look_after(Duration::ZERO);
+            bench.poll_after(Duration::ZERO);
         }
         assert_eq!(count(&reader), 1, "its snapshot stays");
-        assert!(bench.frames() > 3 * FRAMES, "it could not begin again");
+        assert!(bench.frames() > 3 * DUE_FRAMES, "it could not begin again");
         let before = bench.database_bytes();
         reader.execute_batch("COMMIT").unwrap();
-        let enough = (0..10 * FRAMES).any(|number| {
+        let enough = (0..10 * DUE_FRAMES).any(|number| {
             let before = bench.frames();
             bench.commit(number);
-            bench.look_after(Duration::ZERO);
+            bench.poll_after(Duration::ZERO);
             bench.frames() < before
         });
         assert!(enough, "it has begun again once the reader had gone");
@@ -350,11 +350,11 @@ mod tests {
         let mut bench = Bench::new();
         bench.checkpoints.end();
         let mut again = false;
-        for number in 0..3 * FRAMES {
+        for number in 0..3 * DUE_FRAMES {
             let before = bench.frames();
             bench.commit(number);
             again |= bench.frames() < before;
-            bench.look_after(Duration::ZERO);
+            bench.poll_after(Duration::ZERO);
         }
         assert!(again);
     }
@@ -365,10 +365,10 @@ mod tests {
             let mut bench = Bench::new();
             bench.checkpoints.end();
             bench.checkpoints.frames.store(frames, Ordering::Relaxed);
-            bench.look_after(elapsed);
+            bench.poll_after(elapsed);
             bench.checkpoints.round.is_some()
         };
-        assert!(is_due(FRAMES, QUIET_AFTER));
+        assert!(is_due(DUE_FRAMES, QUIET_AFTER));
         assert!(!is_due(QUIET_FRAMES - 1, 2 * QUIET_AFTER));
         assert!(is_due(QUIET_FRAMES, 2 * QUIET_AFTER));
     }

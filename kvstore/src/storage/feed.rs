@@ -27,13 +27,13 @@ const RECENT_FOR: Duration = Duration::from_secs(300);
 /// Bytes kept whatever their age, before compression, so that a watcher of a quiet cluster can resume much later.
 const OLD_FEED_BYTES: usize = 4 * 1024 * 1024;
 /// A response ends early once its states exceed this many bytes.
-const MAX_ANSWER_BYTES: usize = 4 * 1024 * 1024;
+const MAX_RESPONSE_BYTES: usize = 4 * 1024 * 1024;
 /// Maximum watchers that may wait for a change at once. Every commit wakes all of them.
 pub(crate) const MAX_WAITING: usize = 64;
 /// Bytes an entry takes beside key and record.
 const ENTRY_OVERHEAD_BYTES: usize = 48;
 /// Changes are compressed after one to two of these periods. Under the heaviest load they leave the feed sooner, and cost the writer nothing.
-const PLAIN_FOR: Duration = Duration::from_secs(2);
+const UNCOMPRESSED_FOR: Duration = Duration::from_secs(2);
 /// A block ends once its changes have this many bytes. An append compresses one block at most, which bounds how long it holds up the
 /// writer.
 const BLOCK_BYTES: usize = 128 * 1024;
@@ -54,14 +54,14 @@ pub struct FeedPage {
 /// The feed. Its mutex is held for memory operations only.
 #[derive(Debug)]
 pub(crate) struct Feed {
-    ring: Mutex<Ring>,
+    buffer: Mutex<Buffer>,
     /// Signals every append. The value is true once the node is stopping and nobody should wait.
-    moved: watch::Sender<bool>,
-    places: Semaphore,
+    appended: watch::Sender<bool>,
+    wait_permits: Semaphore,
 }
 
 #[derive(Debug)]
-struct Ring {
+struct Buffer {
     /// The older changes.
     blocks: VecDeque<Block>,
     /// The changes after those.
@@ -82,7 +82,7 @@ struct Ring {
     commit: u64,
 }
 
-impl Ring {
+impl Buffer {
     fn is_over_limits(&self, now: Instant) -> bool {
         let is_expired = |block: &Block| {
             now.duration_since(block.packed_at) > RECENT_FOR && self.bytes - block.bytes >= OLD_FEED_BYTES
@@ -108,7 +108,7 @@ impl Ring {
 
     /// Moves the oldest entries into a block, if they are old enough.
     fn compress(&mut self, now: Instant) {
-        if now.duration_since(self.period.0) >= PLAIN_FOR {
+        if now.duration_since(self.period.0) >= UNCOMPRESSED_FOR {
             self.old_commit = self.period.1;
             self.period = (now, self.commit);
         }
@@ -155,7 +155,7 @@ impl Feed {
     }
 
     fn with_limits(incarnation: u64, commit: u64, max_changes: usize, max_bytes: usize) -> Self {
-        let ring = Ring {
+        let buffer = Buffer {
             blocks: VecDeque::new(),
             entries: VecDeque::new(),
             changes: 0,
@@ -169,9 +169,9 @@ impl Feed {
             commit,
         };
         Self {
-            ring: Mutex::new(ring),
-            moved: watch::Sender::new(false),
-            places: Semaphore::new(MAX_WAITING),
+            buffer: Mutex::new(buffer),
+            appended: watch::Sender::new(false),
+            wait_permits: Semaphore::new(MAX_WAITING),
         }
     }
 
@@ -181,36 +181,37 @@ impl Feed {
     }
 
     fn append_at(&self, accepted: Vec<(Key, Arc<Stored>)>, commit: u64, now: Instant) {
-        let mut ring = self.lock();
-        ring.changes += accepted.len();
-        ring.bytes += accepted.iter().map(weight).sum::<usize>();
-        ring.entries.extend(accepted);
-        ring.commit = commit;
-        ring.trim(now);
-        ring.compress(now);
-        drop(ring);
-        self.moved.send_modify(|_| ());
+        let mut buffer = self.lock();
+        buffer.changes += accepted.len();
+        buffer.bytes += accepted.iter().map(weight).sum::<usize>();
+        buffer.entries.extend(accepted);
+        buffer.commit = commit;
+        buffer.trim(now);
+        buffer.compress(now);
+        drop(buffer);
+        self.appended.send_modify(|_| ());
     }
 
     /// Starts again after `commit` of this incarnation.
     pub(crate) fn reset(&self, incarnation: u64, commit: u64) {
-        let mut ring = self.lock();
-        ring.blocks.clear();
-        ring.entries.clear();
-        (ring.changes, ring.bytes) = (0, 0);
-        (ring.old_commit, ring.period.1) = (commit, commit);
-        (ring.incarnation, ring.complete_after, ring.commit) = (incarnation, commit, commit);
-        drop(ring);
-        self.moved.send_modify(|_| ());
+        let mut buffer = self.lock();
+        buffer.blocks.clear();
+        buffer.entries.clear();
+        (buffer.changes, buffer.bytes) = (0, 0);
+        (buffer.old_commit, buffer.period.1) = (commit, commit);
+        (buffer.incarnation, buffer.complete_after, buffer.commit) = (incarnation, commit, commit);
+        drop(buffer);
+        self.appended.send_modify(|_| ());
     }
 
     /// At most `limit` changes that were accepted after `after_commit` of this incarnation.
     pub(crate) fn page_after(&self, incarnation: u64, after_commit: u64, limit: usize) -> FeedPage {
-        let ring = self.lock();
-        let lost = incarnation != ring.incarnation || after_commit < ring.complete_after || after_commit > ring.commit;
+        let buffer = self.lock();
+        let lost =
+            incarnation != buffer.incarnation || after_commit < buffer.complete_after || after_commit > buffer.commit;
         let mut page = FeedPage {
-            incarnation: ring.incarnation,
-            commit: ring.commit,
+            incarnation: buffer.incarnation,
+            commit: buffer.commit,
             lost,
             changes: Vec::new(),
         };
@@ -218,8 +219,8 @@ impl Feed {
             return page;
         }
         let mut bytes = 0;
-        for change in ring.changes_after(after_commit) {
-            if page.changes.len() >= limit || bytes >= MAX_ANSWER_BYTES {
+        for change in buffer.changes_after(after_commit) {
+            if page.changes.len() >= limit || bytes >= MAX_RESPONSE_BYTES {
                 page.commit = page.changes.last().map_or(after_commit, |change| change.commit);
                 break;
             }
@@ -235,34 +236,34 @@ impl Feed {
     }
 
     /// A permit to wait for changes, if one is free.
-    pub(crate) fn place_to_wait(&self) -> Option<SemaphorePermit<'_>> {
-        self.places.try_acquire().ok()
+    pub(crate) fn wait_permit(&self) -> Option<SemaphorePermit<'_>> {
+        self.wait_permits.try_acquire().ok()
     }
 
     /// Number of watchers that wait.
     #[cfg(test)]
     pub(crate) fn waiting(&self) -> usize {
-        MAX_WAITING - self.places.available_permits()
+        MAX_WAITING - self.wait_permits.available_permits()
     }
 
     /// A receiver that is notified of every further append.
     pub(crate) fn subscribe(&self) -> watch::Receiver<bool> {
-        self.moved.subscribe()
+        self.appended.subscribe()
     }
 
     /// Wakes all watchers, although nothing was appended.
     pub(crate) fn wake(&self) {
-        self.moved.send_modify(|_| ());
+        self.appended.send_modify(|_| ());
     }
 
     /// Ends all waits: the node is stopping.
     pub(crate) fn end_waits(&self) {
-        self.moved.send_replace(true);
+        self.appended.send_replace(true);
     }
 
-    fn lock(&self) -> MutexGuard<'_, Ring> {
+    fn lock(&self) -> MutexGuard<'_, Buffer> {
         // Only running out of memory can panic while the lock is held, and a writer that panicked resets the feed.
-        self.ring.lock().unwrap_or_else(PoisonError::into_inner)
+        self.buffer.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -310,27 +311,27 @@ mod tests {
         #[test]
         fn nothing_is_missed_without_saying_so(
             appends in proptest::collection::vec((0u64..4, 0u64..3, 0usize..400, 0u32..2), 1..60),
-            asks in proptest::collection::vec((any::<bool>(), 1usize..5), 60),
+            polls in proptest::collection::vec((any::<bool>(), 1usize..5), 60),
             max_changes in 1usize..20,
             max_bytes in 500usize..6_000,
         ) {
             let feed = Feed::with_limits(1, 0, max_changes, max_bytes);
             let (mut commit, mut all) = (0, Vec::new());
-            let (mut after, mut told) = (0, Vec::new());
+            let (mut after, mut reported) = (0, Vec::new());
             let mut now = Instant::now();
-            for ((accepted, promised, value_bytes, periods), (ask, limit)) in appends.into_iter().zip(asks) {
+            for ((accepted, promised, value_bytes, periods), (does_poll, limit)) in appends.into_iter().zip(polls) {
                 let entries: Vec<_> = (1..=accepted).map(|n| entry(commit + n, value_bytes)).collect();
                 all.extend(entries.iter().map(|(_, stored)| stored.commit));
                 commit += accepted + promised;
-                now += PLAIN_FOR * periods;
+                now += UNCOMPRESSED_FOR * periods;
                 feed.append_at(entries, commit, now);
-                let ring = feed.lock();
-                let in_blocks: usize = ring.blocks.iter().map(|block| block.bytes).sum();
-                let bytes = in_blocks + ring.entries.iter().map(weight).sum::<usize>();
-                prop_assert_eq!((ring.bytes, ring.changes), (bytes, ring.changes_after(0).count()));
-                prop_assert!(bytes <= max_bytes && ring.changes <= max_changes);
-                drop(ring);
-                if !ask {
+                let buffer = feed.lock();
+                let in_blocks: usize = buffer.blocks.iter().map(|block| block.bytes).sum();
+                let bytes = in_blocks + buffer.entries.iter().map(weight).sum::<usize>();
+                prop_assert_eq!((buffer.bytes, buffer.changes), (bytes, buffer.changes_after(0).count()));
+                prop_assert!(bytes <= max_bytes && buffer.changes <= max_changes);
+                drop(buffer);
+                if !does_poll {
                     continue;
                 }
                 let page = feed.page_after(1, after, limit);
@@ -338,13 +339,13 @@ mod tests {
                 if page.lost {
                     let missed = all.iter().filter(|commit| **commit > after).count();
                     prop_assert!(missed > 0 && page.changes.is_empty());
-                    told = all.clone();
+                    reported = all.clone();
                 } else {
-                    told.extend(page.changes.iter().map(|change| change.commit));
+                    reported.extend(page.changes.iter().map(|change| change.commit));
                 }
                 after = page.commit;
                 let expected: Vec<u64> = all.iter().copied().filter(|commit| *commit <= after).collect();
-                prop_assert_eq!(&told, &expected);
+                prop_assert_eq!(&reported, &expected);
             }
         }
     }
@@ -354,7 +355,7 @@ mod tests {
         let feed = Feed::new(1, 0);
         let entries: Vec<_> = (1..=300).map(|commit| entry(commit, 1_000)).collect();
         let start = Instant::now();
-        feed.append_at(entries.clone(), 300, start + PLAIN_FOR);
+        feed.append_at(entries.clone(), 300, start + UNCOMPRESSED_FOR);
         let pages =
             || [(0, 1_000), (7, 200), (299, 5), (300, 5)].map(|(after, limit)| feed.page_after(1, after, limit));
         let plain = pages();
@@ -366,11 +367,11 @@ mod tests {
         };
         assert_eq!((plain[0].changes.len(), still_held()), (300, 300));
 
-        feed.append_at(Vec::new(), 300, start + 2 * PLAIN_FOR);
+        feed.append_at(Vec::new(), 300, start + 2 * UNCOMPRESSED_FOR);
         assert!((1..300).contains(&still_held()), "one block per append");
         assert_eq!(pages(), plain);
         for _ in 0..2 {
-            feed.append_at(Vec::new(), 300, start + 2 * PLAIN_FOR);
+            feed.append_at(Vec::new(), 300, start + 2 * UNCOMPRESSED_FOR);
         }
         assert_eq!(still_held(), 0);
         assert_eq!(pages(), plain);
@@ -380,7 +381,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_ends_early_when_states_are_large() {
+    fn a_response_ends_early_when_states_are_large() {
         let feed = Feed::new(1, 0);
         feed.append((1..=8).map(|commit| entry(commit, 1 << 20)).collect(), 9);
         let page = feed.page_after(1, 0, 100);
@@ -393,7 +394,7 @@ mod tests {
         let feed = Feed::new(1, 0);
         let mut now = Instant::now();
         for commit in 1..=8 {
-            now += PLAIN_FOR;
+            now += UNCOMPRESSED_FOR;
             feed.append_at(vec![entry(commit, OLD_FEED_BYTES / 4)], commit, now);
         }
         let oldest_position = || (0..=8).find(|after| !feed.page_after(1, *after, 1).lost);

@@ -20,7 +20,7 @@ impl Writer {
         let fits = assignment.fits(own.as_ref(), &self.node.status(&self.peers));
         let identity = assignment.identity;
         if fits && own.as_ref() != Some(&identity) {
-            self.watched(|writer| {
+            self.monitored(|writer| {
                 writer.begin().map_err(|error| not_written(error.into()))?;
                 writer.transact(|writer| Ok(write(&writer.connection, &identity)?))
             })?;
@@ -64,7 +64,7 @@ impl StoppedNode {
             let (before, name) = read(&transaction)?.map_or((None, None), |own| (Some(own.cluster), own.name));
             write(&transaction, &Identity { cluster, name })?;
             transaction.commit()?;
-            open::close_for_good(connection).map(|()| before)
+            open::checkpoint_and_close(connection).map(|()| before)
         };
         change(self.opened.writer).map_err(|source| OpenError::of_sqlite(&self.path, source))
     }

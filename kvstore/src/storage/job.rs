@@ -34,48 +34,48 @@ pub(crate) enum Job {
     Decide {
         requests: Vec<(Key, Request)>,
         from: Origin,
-        answer: oneshot::Sender<Result<Vec<Reply>, StoreError>>,
+        responder: oneshot::Sender<Result<Vec<Reply>, StoreError>>,
     },
     /// Change a key with a ballot of the node's own.
     Change {
         key: Key,
         command: Command,
         request: RequestId,
-        answer: oneshot::Sender<Result<Answer, StoreError>>,
+        responder: oneshot::Sender<Result<Answer, StoreError>>,
     },
     /// Decide a request about the node itself, from a coordinator of this ring.
     Node {
         request: NodeRequest,
         epoch: Epoch,
-        answer: oneshot::Sender<Result<(bool, NodeStatus), StoreError>>,
+        responder: oneshot::Sender<Result<(bool, NodeStatus), StoreError>>,
     },
     /// Adopt a ring document, if one is given, and return the state of the ring.
     Ring {
         adoption: Option<Box<Adoption>>,
-        answer: oneshot::Sender<Result<RingState, StoreError>>,
+        responder: oneshot::Sender<Result<RingState, StoreError>>,
     },
     /// Store the node's identity, and return whether the assignment fits.
     Identity {
         assignment: Assignment,
-        answer: oneshot::Sender<Result<bool, StoreError>>,
+        responder: oneshot::Sender<Result<bool, StoreError>>,
     },
     /// Mark keys as damaged, for a coordinator of this ring.
     Abstain {
         request: Abstain,
         epoch: Epoch,
-        answer: oneshot::Sender<Result<(), StoreError>>,
+        responder: oneshot::Sender<Result<(), StoreError>>,
     },
     /// Begin a pass of the scrub.
     Scrub {
-        answer: oneshot::Sender<Result<SegmentsToScrub, StoreError>>,
+        responder: oneshot::Sender<Result<SegmentsToScrub, StoreError>>,
     },
     /// Do one step of the sweep, and return whether partitions are still stale.
     Sweep {
-        answer: oneshot::Sender<Result<bool, StoreError>>,
+        responder: oneshot::Sender<Result<bool, StoreError>>,
     },
     /// Try a commit, to learn whether the disk works again.
     Probe {
-        answer: oneshot::Sender<Result<(), StoreError>>,
+        responder: oneshot::Sender<Result<(), StoreError>>,
     },
     /// Measure the disk, repair damage, and reclaim garbage if space is tight.
     CheckSpace,
@@ -85,37 +85,37 @@ pub(crate) enum Job {
     #[cfg(test)]
     Sql {
         sql: &'static str,
-        answer: oneshot::Sender<Result<(), StoreError>>,
+        responder: oneshot::Sender<Result<(), StoreError>>,
     },
     /// Panic; for tests.
     #[cfg(test)]
     Panic {
-        answer: oneshot::Sender<Result<(), StoreError>>,
+        responder: oneshot::Sender<Result<(), StoreError>>,
     },
 }
 
 impl Job {
     /// Fails the job without running it, because nothing can be written.
-    pub(super) fn refuse(self) {
+    pub(super) fn reject(self) {
         let error = || StoreError::Failed {
             reason: "the disk has failed, and its data has not been reloaded yet".to_owned(),
         };
         match self {
-            Self::Decide { answer, .. } => drop(answer.send(Err(error()))),
-            Self::Change { answer, .. } => drop(answer.send(Err(error()))),
-            Self::Node { answer, .. } => drop(answer.send(Err(error()))),
-            Self::Ring { answer, .. } => drop(answer.send(Err(error()))),
-            Self::Identity { answer, .. } | Self::Sweep { answer } => drop(answer.send(Err(error()))),
-            Self::Scrub { answer } => drop(answer.send(Err(error()))),
-            Self::Probe { answer } | Self::Abstain { answer, .. } => drop(answer.send(Err(error()))),
+            Self::Decide { responder, .. } => drop(responder.send(Err(error()))),
+            Self::Change { responder, .. } => drop(responder.send(Err(error()))),
+            Self::Node { responder, .. } => drop(responder.send(Err(error()))),
+            Self::Ring { responder, .. } => drop(responder.send(Err(error()))),
+            Self::Identity { responder, .. } | Self::Sweep { responder } => drop(responder.send(Err(error()))),
+            Self::Scrub { responder } => drop(responder.send(Err(error()))),
+            Self::Probe { responder } | Self::Abstain { responder, .. } => drop(responder.send(Err(error()))),
             Self::CheckSpace | Self::Stop => {}
             #[cfg(test)]
-            Self::Sql { answer, .. } | Self::Panic { answer } => drop(answer.send(Err(error()))),
+            Self::Sql { responder, .. } | Self::Panic { responder } => drop(responder.send(Err(error()))),
         }
     }
 
     /// The number of requests it adds to a batch.
-    pub(super) fn weight(&self) -> usize {
+    pub(super) fn request_count(&self) -> usize {
         match self {
             Self::Decide { requests, .. } => requests.len(),
             Self::CheckSpace => 0,
@@ -161,29 +161,29 @@ impl PendingReply {
     pub(super) fn send(self) {
         // A receiver that has gone away does not want its response. The change stands all the same.
         match self {
-            Self::Decide(replies, answer) => drop(answer.send(Ok(replies))),
-            Self::Change(result, answer) => drop(answer.send(result)),
+            Self::Decide(replies, responder) => drop(responder.send(Ok(replies))),
+            Self::Change(result, responder) => drop(responder.send(result)),
         }
     }
 
     /// Sends the error after a failed commit.
     pub(super) fn fail(self, error: &CommitError) {
         match (self, error) {
-            (Self::Decide(replies, answer), CommitError::Nothing(reason) | CommitError::NoSpace(reason)) => {
+            (Self::Decide(replies, responder), CommitError::Nothing(reason) | CommitError::NoSpace(reason)) => {
                 let failed = replies
                     .iter()
                     .map(|_| Reply::Failed { reason: reason.clone() })
                     .collect();
-                drop(answer.send(Ok(failed)));
+                drop(responder.send(Ok(failed)));
             }
-            (Self::Decide(_, answer), CommitError::Unknown(reason)) => {
-                drop(answer.send(Err(StoreError::Unknown { reason: reason.clone() })));
+            (Self::Decide(_, responder), CommitError::Unknown(reason)) => {
+                drop(responder.send(Err(StoreError::Unknown { reason: reason.clone() })));
             }
-            (Self::Change(_, answer), CommitError::Nothing(reason) | CommitError::NoSpace(reason)) => {
-                drop(answer.send(Err(StoreError::Failed { reason: reason.clone() })));
+            (Self::Change(_, responder), CommitError::Nothing(reason) | CommitError::NoSpace(reason)) => {
+                drop(responder.send(Err(StoreError::Failed { reason: reason.clone() })));
             }
-            (Self::Change(_, answer), CommitError::Unknown(reason)) => {
-                drop(answer.send(Err(StoreError::Unknown { reason: reason.clone() })));
+            (Self::Change(_, responder), CommitError::Unknown(reason)) => {
+                drop(responder.send(Err(StoreError::Unknown { reason: reason.clone() })));
             }
         }
     }

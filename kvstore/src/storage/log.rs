@@ -248,16 +248,16 @@ impl Unapplied {
         let from = self.resume.as_ref().map_or(self.records.range::<Key, _>(..), |key| {
             self.records.range::<Key, _>(key..)
         });
-        from.filter(|(key, later)| later.generation < self.generation && !is_among(replaced, key))
+        from.filter(|(key, pending)| pending.generation < self.generation && !is_among(replaced, key))
             .take(count)
-            .map(|(key, later)| (key.clone(), later.clone()))
+            .map(|(key, pending)| (key.clone(), pending.clone()))
             .collect()
     }
 
     /// All records except those that the commit replaces.
     pub(crate) fn all(&self, replaced: &[(Key, KeyChange)]) -> Vec<(Key, UnappliedRecord)> {
         let records = self.records.iter().filter(|(key, _)| !is_among(replaced, key));
-        records.map(|(key, later)| (key.clone(), later.clone())).collect()
+        records.map(|(key, pending)| (key.clone(), pending.clone())).collect()
     }
 
     /// Updates the records after a commit that logged `changes` and applied `share`. If the commit begins a generation, `share` was all
@@ -282,13 +282,13 @@ impl Unapplied {
         for (key, stored, was) in changes {
             let before = self.records.get(&key);
             self.left -= usize::from(before.is_some_and(|before| before.generation < self.generation));
-            let mut later = UnappliedRecord::over(before, stored, was);
-            later.generation = self.generation + u64::from(begins);
+            let mut pending = UnappliedRecord::over(before, stored, was);
+            pending.generation = self.generation + u64::from(begins);
             if let Some(expiry) = before.and_then(|before| before.expiry(&key)) {
                 self.expiring.remove(&expiry);
             }
-            self.expiring.extend(later.expiry(&key));
-            self.records.insert(key, later);
+            self.expiring.extend(pending.expiry(&key));
+            self.records.insert(key, pending);
         }
         if begins {
             debug_assert_eq!(self.left, 0, "the generation before is done");
@@ -296,7 +296,7 @@ impl Unapplied {
             self.left = self
                 .records
                 .values()
-                .filter(|later| later.generation < self.generation)
+                .filter(|pending| pending.generation < self.generation)
                 .count();
             self.resume = None;
         }

@@ -99,17 +99,17 @@ impl StoreMetrics {
         }
     }
 
-    pub(crate) fn show_cache(&self, (items, bytes): (usize, usize)) {
+    pub(crate) fn set_cache(&self, (items, bytes): (usize, usize)) {
         self.cache_items.set(saturating(items as u64));
         self.cache_bytes.set(saturating(bytes as u64));
     }
 
-    pub(crate) fn show_heap(&self, bytes: u64, live_bytes: u64) {
+    pub(crate) fn set_heap(&self, bytes: u64, live_bytes: u64) {
         self.heap_bytes.set(saturating(bytes));
         self.heap_live_bytes.set(saturating(live_bytes));
     }
 
-    pub(crate) fn show_disk(&self, disk: &DiskStatus) {
+    pub(crate) fn set_disk(&self, disk: &DiskStatus) {
         self.disk_state.set(match disk.state {
             DiskState::Ok => 0,
             DiskState::Low => 1,
@@ -119,21 +119,21 @@ impl StoreMetrics {
         self.disk_reserve_bytes.set(saturating(disk.reserve_bytes));
     }
 
-    pub(crate) fn show_damaged(&self, keys: u64, kept_folders: usize) {
+    pub(crate) fn set_damaged(&self, keys: u64, kept_folders: usize) {
         self.kept_folders.set(saturating(kept_folders as u64));
         self.damaged_keys.set(saturating(keys));
     }
 
-    pub(crate) fn show_standing(&self, standing: Standing) {
+    pub(crate) fn set_standing(&self, standing: Standing) {
         self.voting.set((standing == Standing::Voting).into());
     }
 
-    pub(crate) fn show_ring(&self, document: u64, stale_partitions: u32) {
+    pub(crate) fn set_ring(&self, document: u64, stale_partitions: u32) {
         self.ring_document.set(saturating(document));
         self.stale_partitions.set(stale_partitions.into());
     }
 
-    pub(crate) fn show_records(&self, records: u64, hints: u64) {
+    pub(crate) fn set_records(&self, records: u64, hints: u64) {
         self.records.set(saturating(records));
         self.hints.set(saturating(hints));
     }

@@ -120,7 +120,7 @@ const QUEUE_JOBS: usize = 1_024;
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How long the sender of a queued job waits for its response. After that the outcome is unknown.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The error message of a salvaged node.
 pub(crate) const SALVAGED: &str = "this node's database was damaged, so it counts as a lost disk until the other nodes refill it; \
@@ -226,7 +226,7 @@ impl Store {
                 "this machine's clock is behind what this node has stored; writes may be refused as skewed"
             );
         }
-        options.metrics.show_heap(found.heap.bytes(), view.live_bytes());
+        options.metrics.set_heap(found.heap.bytes(), view.live_bytes());
         tracing::info!(
             standing = ?node.standing,
             generation = node.generation,
@@ -325,7 +325,7 @@ impl Store {
     }
 
     /// Decides a coordinator's requests in order, according to the node's standing, and returns once the changes are durable. `Read` is
-    /// allowed here, but [`Self::answer`] does not wait for the writer.
+    /// allowed here, but [`Self::read`] does not wait for the writer.
     ///
     /// # Errors
     /// [`StoreError::Closed`]; [`StoreError::Ring`] if the node has another ring document than the sender when the writer reaches them; or
@@ -345,7 +345,13 @@ impl Store {
 
     async fn decide_for(&self, from: Origin, requests: Vec<(Key, Request)>) -> Result<Vec<Reply>, StoreError> {
         let count = requests.len();
-        let result = self.ask(|answer| Job::Decide { requests, from, answer }).await;
+        let result = self
+            .submit(|responder| Job::Decide {
+                requests,
+                from,
+                responder,
+            })
+            .await;
         match result {
             Err(StoreError::Failed { reason }) => Ok(vec![Reply::Failed { reason }; count]),
             other => other,
@@ -357,11 +363,11 @@ impl Store {
     /// # Errors
     /// [`StoreError`]; only [`StoreError::Unknown`] may have taken effect.
     pub async fn change(&self, key: Key, command: Command, request: RequestId) -> Result<Answer, StoreError> {
-        self.ask(|answer| Job::Change {
+        self.submit(|responder| Job::Change {
             key,
             command,
             request,
-            answer,
+            responder,
         })
         .await
     }
@@ -373,7 +379,12 @@ impl Store {
     /// [`StoreError::Ring`] for a sender of another ring. [`StoreError::Unknown`] if the request may have taken effect. After any other
     /// error nothing was changed.
     pub async fn node(&self, request: NodeRequest, epoch: Epoch) -> Result<(bool, NodeStatus), StoreError> {
-        self.ask(|answer| Job::Node { request, epoch, answer }).await
+        self.submit(|responder| Job::Node {
+            request,
+            epoch,
+            responder,
+        })
+        .await
     }
 
     /// Adopts a ring document if one is given and it is newer, durably. Returns the state afterwards.
@@ -382,7 +393,7 @@ impl Store {
     /// [`StoreError::Unknown`] if the document may have been adopted. After any other error nothing was changed.
     pub async fn ring(&self, adoption: Option<Adoption>) -> Result<RingState, StoreError> {
         let adoption = adoption.map(Box::new);
-        self.ask(|answer| Job::Ring { adoption, answer }).await
+        self.submit(|responder| Job::Ring { adoption, responder }).await
     }
 
     /// The node's cluster and name, once it has them.
@@ -396,7 +407,7 @@ impl Store {
     /// # Errors
     /// It could not be stored. Repeating it is harmless.
     pub async fn assign(&self, assignment: Assignment) -> Result<bool, StoreError> {
-        self.ask(|answer| Job::Identity { assignment, answer }).await
+        self.submit(|responder| Job::Identity { assignment, responder }).await
     }
 
     /// Checks that a sender belongs to this node's ring.
@@ -411,9 +422,9 @@ impl Store {
     ///
     /// # Errors
     /// [`StoreError::Ring`] if the node has joined another ring meanwhile; otherwise the reason why it could not join.
-    pub async fn take_ring(&self, epoch: Epoch) -> Result<(), StoreError> {
+    pub async fn join_ring(&self, epoch: Epoch) -> Result<(), StoreError> {
         let progress = self.view.progress();
-        if progress.epoch.is_none() && node_job::counts(progress.standing) {
+        if progress.epoch.is_none() && node_job::counts_in_quorums(progress.standing) {
             self.node(NodeRequest::Status, epoch).await?;
         }
         Ok(())
@@ -424,7 +435,7 @@ impl Store {
     /// # Errors
     /// The reason why they do not.
     pub async fn probe(&self) -> Result<(), StoreError> {
-        self.ask(|answer| Job::Probe { answer }).await
+        self.submit(|responder| Job::Probe { responder }).await
     }
 
     /// Finishes what is queued, ends the writer and closes the database. Calls after this are rejected.
@@ -448,26 +459,29 @@ impl Store {
     /// Runs statements on the writer's connection. Tests use it to break the database.
     #[cfg(test)]
     pub(crate) async fn sql(&self, sql: &'static str) {
-        self.ask(|answer| Job::Sql { sql, answer }).await.unwrap();
+        self.submit(|responder| Job::Sql { sql, responder }).await.unwrap();
     }
 
-    async fn ask<T>(&self, job: impl FnOnce(oneshot::Sender<Result<T, StoreError>>) -> Job) -> Result<T, StoreError> {
-        let (answer, receiver) = oneshot::channel();
+    async fn submit<T>(
+        &self,
+        job: impl FnOnce(oneshot::Sender<Result<T, StoreError>>) -> Job,
+    ) -> Result<T, StoreError> {
+        let (responder, receiver) = oneshot::channel();
         match timeout(QUEUE_TIMEOUT, self.jobs.reserve()).await {
-            Ok(Ok(place)) => place.send(job(answer)),
+            Ok(Ok(place)) => place.send(job(responder)),
             Ok(Err(_)) => return Err(StoreError::Closed),
             Err(_) => {
                 let reason = format!("the disk is overloaded: the write queue was full for {QUEUE_TIMEOUT:?}");
                 return Err(StoreError::Failed { reason });
             }
         }
-        match timeout(ANSWER_TIMEOUT, receiver).await {
+        match timeout(RESPONSE_TIMEOUT, receiver).await {
             Ok(Ok(result)) => result,
             Ok(Err(_)) => Err(StoreError::Unknown {
                 reason: "the storage writer dropped the request".to_owned(),
             }),
             Err(_) => Err(StoreError::Unknown {
-                reason: format!("no response from the disk for {ANSWER_TIMEOUT:?}"),
+                reason: format!("no response from the disk for {RESPONSE_TIMEOUT:?}"),
             }),
         }
     }

@@ -46,7 +46,7 @@ impl Writer {
         }
         let decision = membership::decide(&before, request, rand::random(), epoch);
         let mut after = decision.status.unwrap_or_else(|| before.clone());
-        if after.epoch.is_none() && counts(after.standing) {
+        if after.epoch.is_none() && counts_in_quorums(after.standing) {
             // The node was started with `adopt_ring`, so it joins the sender's ring.
             after.epoch = Some(epoch);
         }
@@ -54,7 +54,7 @@ impl Writer {
         if after == before && decision.drop == DropRecords::None {
             return Ok((decision.done, before));
         }
-        self.watched(|writer| writer.commit_node(&after, decision.drop))?;
+        self.monitored(|writer| writer.commit_node(&after, decision.drop))?;
         if (before.standing, before.epoch, before.incarnation) != (after.standing, after.epoch, after.incarnation) {
             tracing::info!(
                 standing = ?after.standing,
@@ -71,14 +71,14 @@ impl Writer {
     fn commit_node(&mut self, after: &NodeStatus, drop: DropRecords) -> Result<(), CommitError> {
         if drop != DropRecords::None {
             // All records have to be in the heap, so that one pass over table `keys` finds them.
-            self.complete_heap()?;
+            self.flush_log()?;
         }
         let mut node = self.node;
-        node.take_over(after);
-        node.clock = self.clock_mark(&node);
-        node.turn += u64::from(drop != DropRecords::None);
+        node.apply_status(after);
+        node.clock = self.clock_upper_bound(&node);
+        node.heap_version += u64::from(drop != DropRecords::None);
         self.begin().map_err(|error| not_written(error.into()))?;
-        let (dropped, moves) = self.transact(|writer| {
+        let (dropped, heap_changes) = self.transact(|writer| {
             let dropped = writer.drop_records(drop)?;
             node.records = writer.node.records.saturating_sub(dropped.records);
             node.hints = writer.node.hints.saturating_sub(dropped.hints);
@@ -89,7 +89,7 @@ impl Writer {
             node.update_all(&writer.connection)?;
             Ok(dropped)
         })?;
-        let began_anew = node.incarnation != self.node.incarnation;
+        let is_new_incarnation = node.incarnation != self.node.incarnation;
         self.node = node;
         self.peers.clone_from(&after.peers);
         if dropped.records > 0 {
@@ -103,14 +103,14 @@ impl Writer {
         if let Some(tree) = dropped.tree {
             self.shared.tree.replace(tree);
         }
-        if began_anew {
+        if is_new_incarnation {
             self.shared.clock.set_incarnation(node.incarnation);
             self.shared.feed.reset(node.incarnation, node.commit);
         }
-        self.shared.metrics.show_records(node.records, node.hints);
-        self.shared.metrics.show_standing(node.standing);
-        self.shared.view.show_node(node, &moves, drop);
-        self.shared.metrics.show_cache(self.shared.view.cache_size());
+        self.shared.metrics.set_records(node.records, node.hints);
+        self.shared.metrics.set_standing(node.standing);
+        self.shared.view.publish_node(node, &heap_changes, drop);
+        self.shared.metrics.set_cache(self.shared.view.cache_size());
         Ok(())
     }
 
@@ -185,7 +185,7 @@ impl Writer {
             rows::put_key(&self.connection, key, &placeholder)?;
             self.heap.put(key, &placeholder)?;
         }
-        self.heap.mark(&self.connection)
+        self.heap.checkpoint(&self.connection)
     }
 }
 
@@ -199,7 +199,7 @@ pub(super) fn check_peers(status: &NodeStatus) -> Result<(), StoreError> {
 }
 
 /// Whether coordinators count the responses of a node with this standing.
-pub(super) fn counts(standing: Standing) -> bool {
+pub(super) fn counts_in_quorums(standing: Standing) -> bool {
     match standing {
         Standing::Voting | Standing::Filling { .. } => true,
         Standing::Blank | Standing::Returned => false,

@@ -39,7 +39,7 @@ pub(crate) struct NodeRow {
     pub(crate) log_fresh: u64,
     /// The heap's version, in column `turn`. Incremented by every commit after which the heap may hold records that are newer than a
     /// reader's copy of the unapplied ones.
-    pub(crate) turn: u64,
+    pub(crate) heap_version: u64,
     /// The checksum of the keys that have a record.
     pub(crate) key_sum: KeySum,
     /// Its records come from a damaged database, and it has not been refilled since.
@@ -62,7 +62,7 @@ impl NodeRow {
             hints: 0,
             log_start: 0,
             log_fresh: 0,
-            turn: 0,
+            heap_version: 0,
             key_sum: KeySum::default(),
             is_salvaged: false,
         }
@@ -76,14 +76,14 @@ impl NodeRow {
             standing: self.standing,
             epoch: self.epoch,
             floor: self.floor,
-            commit: self.told_commit(),
+            commit: self.reported_commit(),
             peers: peers.to_vec(),
         }
     }
 
     /// The commit number that coordinators get. While it is unknown whether the disk is an old copy, it is the number found at the restart:
     /// changes through the node's own API must not make the disk look newer.
-    pub(crate) fn told_commit(&self) -> u64 {
+    pub(crate) fn reported_commit(&self) -> u64 {
         match self.standing {
             Standing::Returned => self.returned_commit,
             _ => self.commit,
@@ -101,14 +101,14 @@ impl NodeRow {
     /// Updates the row for the start of a new process.
     pub(crate) fn begin(&mut self, peers: &[Peer]) {
         let before = self.standing;
-        self.take_over(&self.status(peers).after_restart());
+        self.apply_status(&self.status(peers).after_restart());
         if self.standing != before {
             self.returned_commit = self.commit;
         }
     }
 
     /// Applies a membership decision. The commit number stays, because only the writer changes it.
-    pub(crate) fn take_over(&mut self, status: &NodeStatus) {
+    pub(crate) fn apply_status(&mut self, status: &NodeStatus) {
         self.generation = status.generation;
         self.incarnation = status.incarnation;
         self.standing = status.standing;
@@ -118,7 +118,7 @@ impl NodeRow {
     }
 
     /// Subtracts dropped records from the counts and the key checksum.
-    pub(crate) fn count_out(&mut self, dropped: &[ListedRow]) {
+    pub(crate) fn subtract_dropped(&mut self, dropped: &[ListedRow]) {
         let hints = dropped.iter().filter(|row| row.is_hint).count();
         self.records = self.records.saturating_sub(dropped.len() as u64);
         self.hints = self.hints.saturating_sub(hints as u64);
@@ -128,9 +128,9 @@ impl NodeRow {
     }
 
     /// Records that the heap has every record: the log is empty and continues at this position.
-    pub(crate) fn heap_is_complete(&mut self, next: u64) {
+    pub(crate) fn mark_log_flushed(&mut self, next: u64) {
         (self.log_start, self.log_fresh) = (next, next);
-        self.turn += 1;
+        self.heap_version += 1;
     }
 
     /// Inserts the row of a new database, and the first checksums.
@@ -160,7 +160,7 @@ impl NodeRow {
                 returned_commit: unsigned(row, 10)?,
                 log_start: unsigned(row, 11)?,
                 log_fresh: unsigned(row, 12)?,
-                turn: unsigned(row, 13)?,
+                heap_version: unsigned(row, 13)?,
                 key_sum: KeySum(unsigned(row, 14)?),
                 is_salvaged: row.get(15)?,
             })
@@ -180,7 +180,7 @@ impl NodeRow {
             self.hints.cast_signed(),
             self.log_start.cast_signed(),
             self.log_fresh.cast_signed(),
-            self.turn.cast_signed(),
+            self.heap_version.cast_signed(),
             self.key_sum.0.cast_signed(),
         ];
         Table::Node.change(connection, || statement.execute(values))

@@ -65,11 +65,11 @@ pub(crate) fn open(
     new_incarnation: u64,
     forget_ring: bool,
 ) -> Result<Opened, OpenError> {
-    let lock = claim(path)?;
+    let lock = lock_database(path)?;
     let sqlite = |source: rusqlite::Error| OpenError::of_sqlite(path, source);
     let heap_error = |source: HeapError| OpenError::of_heap(path, source);
     finish_replacement(path).map_err(heap_error)?;
-    match look_at_header(path)? {
+    match read_header(path)? {
         // A failed sync may have ended the previous process.
         Header::Ours => rewrite_log(path).map_err(heap_error)?,
         Header::Missing => service::files::create_private(path).map_err(|source| OpenError::NotWritable {
@@ -142,12 +142,12 @@ pub(crate) struct Loaded {
     pub(crate) was_log_damaged: bool,
 }
 
-/// Opens the heap, applies the commit log, and applies `change` to the node's row, all durably. For `is_read` see [`Heap::open`].
+/// Opens the heap, applies the commit log, and applies `change` to the node's row, all durably. For `has_readers` see [`Heap::open`].
 pub(crate) fn load(
     path: &Path,
     connection: &Connection,
     fingerprints: &Fingerprints,
-    is_read: bool,
+    has_readers: bool,
     change: impl FnOnce(&mut NodeRow, &[Peer]),
 ) -> Result<Loaded, HeapError> {
     let transaction = Transaction::new_unchecked(connection, TransactionBehavior::Immediate)?;
@@ -155,13 +155,13 @@ pub(crate) fn load(
     let before = NodeRow::read(&transaction)?;
     // Before the heap deletes what follows its last heap checkpoint: if the log is broken, a salvage finds records there.
     let logged = replay::read(&transaction)?;
-    let mut found = Heap::open(path, &transaction, fingerprints, is_read)?;
+    let mut found = Heap::open(path, &transaction, fingerprints, has_readers)?;
     let mut node = logged.node;
     if logged.end != node.log_start {
         replay::apply(&transaction, &mut found, fingerprints, &logged.records)?;
         let (slots, records) = (logged.end - node.log_start, logged.records.len());
         tracing::info!(slots, records, "the commit log was applied");
-        node.heap_is_complete(logged.end);
+        node.mark_log_flushed(logged.end);
     }
     if logged.has_key_sum {
         found.key_sum.verify(node.key_sum)?;
@@ -180,7 +180,7 @@ pub(crate) fn load(
         node.update_all(&transaction)?;
     }
     transaction.commit()?;
-    found.index.apply(&found.heap.keep());
+    found.index.apply(&found.heap.commit());
     if !found.index.is_complete() {
         name_damaged_keys(connection, &mut found.index, fingerprints, &node)?;
     }
@@ -203,9 +203,9 @@ fn name_damaged_keys(
     let mut missing = 0;
     sum_keys(connection, |text| {
         match (index.get(fingerprints.of(text)), Key::from_text(text)) {
-            (Some(kept), Some(key)) => index
+            (Some(location), Some(key)) => index
                 .damaged
-                .extend(kept.is_damaged().then_some((key, node.ballot_bound()))),
+                .extend(location.is_damaged().then_some((key, node.ballot_bound()))),
             _ => missing += 1,
         }
     })?;
@@ -275,20 +275,20 @@ pub(crate) fn open_checkpointer(path: &Path) -> rusqlite::Result<Connection> {
     Ok(connection)
 }
 
-/// Opens a connection that makes no checkpoint when it is closed. Only the writer may decide to make one ([`close_for_good`]).
+/// Opens a connection that makes no checkpoint when it is closed. Only the writer may decide to make one ([`checkpoint_and_close`]).
 fn connect(path: &Path, flags: OpenFlags) -> rusqlite::Result<Connection> {
     sqlite::connect(path, flags, STATEMENT_CACHE)
 }
 
 /// Closes the last connection to a healthy database. All data goes into the database file, and SQLite deletes its log.
-pub(crate) fn close_for_good(connection: Connection) -> rusqlite::Result<()> {
+pub(crate) fn checkpoint_and_close(connection: Connection) -> rusqlite::Result<()> {
     connection.execute_batch("PRAGMA wal_checkpoint(TRUNCATE)")?;
     connection.set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, false)?;
     connection.close().map_err(|(_, error)| error)
 }
 
 /// Takes the lock file beside the database. The lock ends with the process, however that ends.
-pub(crate) fn claim(path: &Path) -> Result<File, OpenError> {
+pub(crate) fn lock_database(path: &Path) -> Result<File, OpenError> {
     let dir = heap::folder_of(path);
     if !dir.is_dir() {
         return Err(OpenError::NoDirectory {
@@ -308,7 +308,7 @@ pub(crate) fn claim(path: &Path) -> Result<File, OpenError> {
 /// # Errors
 /// It cannot be read.
 pub fn is_database(path: &Path) -> Result<bool, OpenError> {
-    match look_at_header(path) {
+    match read_header(path) {
         Err(OpenError::Foreign { .. }) => Ok(false),
         header => Ok(header? == Header::Ours),
     }
@@ -326,7 +326,7 @@ enum Header {
 }
 
 /// Reads the first bytes directly, so that SQLite does not touch a file that is not its own.
-fn look_at_header(path: &Path) -> Result<Header, OpenError> {
+fn read_header(path: &Path) -> Result<Header, OpenError> {
     const MAGIC: &[u8] = b"SQLite format 3\0";
     /// The offset of `PRAGMA application_id`: <https://www.sqlite.org/fileformat2.html#application_id>
     const APPLICATION_ID_AT: usize = 68;

@@ -9,18 +9,18 @@ const MAX_WAIT: Duration = Duration::from_millis(50);
 
 /// Counts the list reads that are retrying because a commit invalidated their snapshot.
 #[derive(Debug, Default)]
-pub(crate) struct OvertakenLists {
+pub(crate) struct ListRetries {
     count: Mutex<usize>,
     ended: Condvar,
 }
 
 /// A guard that counts one such read until it is dropped.
-pub(crate) struct OvertakenList<'a>(&'a OvertakenLists);
+pub(crate) struct ListRetry<'a>(&'a ListRetries);
 
-impl OvertakenLists {
-    pub(crate) fn add(&self) -> OvertakenList<'_> {
+impl ListRetries {
+    pub(crate) fn add(&self) -> ListRetry<'_> {
         *self.lock() += 1;
-        OvertakenList(self)
+        ListRetry(self)
     }
 
     /// Blocks until there is none, or for [`MAX_WAIT`].
@@ -34,7 +34,7 @@ impl OvertakenLists {
     }
 }
 
-impl Drop for OvertakenList<'_> {
+impl Drop for ListRetry<'_> {
     fn drop(&mut self) {
         *self.0.lock() -= 1;
         self.0.ended.notify_one();

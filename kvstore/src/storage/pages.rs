@@ -17,7 +17,7 @@ use register::{Ballot, Key, Standing, State};
 use rusqlite::{Connection, OptionalExtension, Params};
 
 use super::error::damaged;
-use super::heap::{Fingerprint, HeapError, IndexEntry, RecordLocation, Segments, Window};
+use super::heap::{Fingerprint, HeapError, IndexEntry, ReadBuffer, RecordLocation, Segments};
 use super::log::Unapplied;
 use super::node_row::NodeRow;
 use super::placement::Placement;
@@ -113,9 +113,9 @@ struct ListedKey<'a> {
 }
 
 /// A filter's decision on a key.
-enum Pick {
+enum Selection {
     Take,
-    Pass,
+    Skip,
     /// Stop before this key.
     Stop,
 }
@@ -134,8 +134,8 @@ impl<'a> RecordSnapshot<'a> {
     ) -> rusqlite::Result<Option<Self>> {
         // The heap gets newer records only when `heap_version` changes. Within a version, some unapplied records may reach the heap, but
         // they are identical there.
-        let is_same_turn = NodeRow::read(keys)?.turn == unapplied.node.turn;
-        Ok(is_same_turn.then_some(Self {
+        let is_same_version = NodeRow::read(keys)?.heap_version == unapplied.node.heap_version;
+        Ok(is_same_version.then_some(Self {
             keys,
             view,
             unapplied,
@@ -163,20 +163,20 @@ impl<'a> RecordSnapshot<'a> {
     fn list<'s>(
         &'s self,
         (sql, parameters): (&str, impl Params),
-        (later, order): (UnappliedRecords<'s>, Order),
+        (pending, order): (UnappliedRecords<'s>, Order),
         mut is_inside: impl FnMut(&str) -> Result<bool, HeapError>,
-        mut pick: impl FnMut(ListedKey<'_>) -> Pick,
+        mut pick: impl FnMut(ListedKey<'_>) -> Selection,
         each: impl FnMut(ListedRecord<'_>) -> Result<ControlFlow<()>, HeapError>,
     ) -> Result<bool, HeapError> {
         let mut picked = LookupBatch::new(self, each);
         let mut take = |next: ListedKey<'_>, stored| match pick(next) {
-            Pick::Take => picked.add(next.key, stored),
-            Pick::Pass => Ok(ControlFlow::Continue(())),
-            Pick::Stop => Ok(ControlFlow::Break(())),
+            Selection::Take => picked.add(next.key, stored),
+            Selection::Skip => Ok(ControlFlow::Continue(())),
+            Selection::Stop => Ok(ControlFlow::Break(())),
         };
         let mut statement = self.keys.prepare_cached(sql)?;
         let mut rows = statement.query(parameters)?;
-        let mut later = later.peekable();
+        let mut pending = pending.peekable();
         let mut is_end = true;
         'all: loop {
             let row = rows.next()?;
@@ -205,7 +205,7 @@ impl<'a> RecordSnapshot<'a> {
                 (Some(next), Order::KeyReverse) => key.as_text() > next.key,
                 (Some(next), Order::Commit) => stored.is_some_and(|stored| stored.commit < next.commit),
             };
-            while let Some((key, stored)) = later.next_if(comes_first) {
+            while let Some((key, stored)) = pending.next_if(comes_first) {
                 if let Some(stored) = stored
                     && take(ListedKey::of(key, stored), Some(stored))?.is_break()
                 {
@@ -219,18 +219,18 @@ impl<'a> RecordSnapshot<'a> {
                 break;
             }
         }
-        Ok(picked.show()?.is_continue() && is_end)
+        Ok(picked.flush()?.is_continue() && is_end)
     }
 
     /// [`Self::list`] for a range of keys.
     fn list_keys(
         &self,
         keys: &KeyRange<'_>,
-        pick: impl FnMut(ListedKey<'_>) -> Pick,
+        pick: impl FnMut(ListedKey<'_>) -> Selection,
         each: impl FnMut(ListedRecord<'_>) -> Result<ControlFlow<()>, HeapError>,
     ) -> Result<bool, HeapError> {
         let order = if keys.reverse { Order::KeyReverse } else { Order::Key };
-        let later = (self.later_in(keys, order), order);
+        let pending = (self.unapplied_in(keys, order), order);
         // A damaged key can make SQLite start too late, or look like the end of the range. So the rows on both sides are checked too.
         let (ahead, behind) = keys.sql();
         let before = self
@@ -253,31 +253,31 @@ impl<'a> RecordSnapshot<'a> {
                 self.check_exists(key).map(|()| false)
             }
         };
-        self.list((ahead, [keys.start()]), later, is_inside, pick, each)
+        self.list((ahead, [keys.start()]), pending, is_inside, pick, each)
     }
 
     /// Checks a row of table `keys` against the index in memory.
     fn check_exists(&self, key: &str) -> Result<(), HeapError> {
         if self.unapplied.records().contains_key(key) || self.view.location(key).is_some() {
             Ok(())
-        } else if self.view.unapplied().node.turn == self.unapplied.node.turn {
+        } else if self.view.unapplied().node.heap_version == self.unapplied.node.heap_version {
             Err(missing(key))
         } else {
-            Err(HeapError::MovedOn)
+            Err(HeapError::StaleSnapshot)
         }
     }
 
     /// The unapplied records in a range of keys.
-    fn later_in(&self, keys: &KeyRange<'_>, order: Order) -> UnappliedRecords<'_> {
+    fn unapplied_in(&self, keys: &KeyRange<'_>, order: Order) -> UnappliedRecords<'_> {
         let (low, high) = (keys.low, keys.high.clone());
-        let from = self.unapplied.from(if keys.low_is_seen {
+        let from = self.unapplied.from(if keys.low_is_excluded {
             Bound::Excluded(low)
         } else {
             Bound::Included(low)
         });
         let range = from
             .take_while(move |(key, _)| high.as_deref().is_none_or(|high| key.as_text() < high))
-            .map(|(key, later)| (key, later.stored.as_deref()));
+            .map(|(key, pending)| (key, pending.stored.as_deref()));
         if order == Order::KeyReverse {
             let mut range: Vec<_> = range.collect();
             range.reverse();
@@ -287,9 +287,9 @@ impl<'a> RecordSnapshot<'a> {
     }
 
     /// The unapplied records that `wanted` selects, with commit numbers above `commit`, in commit order.
-    fn later_after(&self, commit: u64, wanted: impl Fn(&Stored) -> bool) -> UnappliedRecords<'_> {
+    fn unapplied_after(&self, commit: u64, wanted: impl Fn(&Stored) -> bool) -> UnappliedRecords<'_> {
         let records = self.unapplied.records().iter();
-        let stored = records.filter_map(|(key, later)| Some((key, later.stored.as_deref()?)));
+        let stored = records.filter_map(|(key, pending)| Some((key, pending.stored.as_deref()?)));
         let mut found: Vec<_> = stored
             .filter(|(_, stored)| stored.commit > commit && wanted(stored))
             .collect();
@@ -324,13 +324,13 @@ impl<'a> ListedKey<'a> {
 /// A record of a list, and where it is.
 enum ListedRecord<'a> {
     UnappliedRecord(&'a str, &'a Stored),
-    InHeap(&'a str, InHeap<'a>, &'a mut Window),
+    InHeap(&'a str, InHeap<'a>, &'a mut ReadBuffer),
 }
 
 /// The index entry of a record in the heap.
 struct InHeap<'a> {
     key: Fingerprint,
-    held: IndexEntry,
+    index_entry: IndexEntry,
     segments: &'a Segments,
     view: &'a View,
 }
@@ -338,10 +338,10 @@ struct InHeap<'a> {
 impl InHeap<'_> {
     /// Runs `read` on the record's location. None if the record is damaged.
     fn read<T>(&self, key: &str, read: impl FnOnce(&RecordLocation) -> Result<T, HeapError>) -> Option<T> {
-        let kept = self.segments.kept(self.key, self.held)?;
-        let found = read(&kept).ok();
+        let location = self.segments.location(self.key, self.index_entry)?;
+        let found = read(&location).ok();
         if found.is_none() {
-            self.view.report_damage(&Key::from_text(key)?, &kept);
+            self.view.report_damage(&Key::from_text(key)?, &location);
         }
         found
     }
@@ -358,7 +358,7 @@ impl<'a> ListedRecord<'a> {
     fn digest(&self) -> u64 {
         match self {
             Self::UnappliedRecord(_, stored) => stored.digest,
-            Self::InHeap(_, found, _) => found.held.digest,
+            Self::InHeap(_, found, _) => found.index_entry.digest,
         }
     }
 
@@ -366,28 +366,28 @@ impl<'a> ListedRecord<'a> {
     fn page_record(self, key: &Key) -> Option<PageRecord> {
         match self {
             Self::UnappliedRecord(_, stored) => Some(page_record(key.clone(), stored)),
-            Self::InHeap(text, found, window) => {
-                let stored = found.read(text, |kept| window.read_stored(kept, key))?;
+            Self::InHeap(text, found, buffer) => {
+                let stored = found.read(text, |location| buffer.read_stored(location, key))?;
                 Some(page_record(key.clone(), &stored))
             }
         }
     }
 
-    /// Calls `show` with the record's value as a scan returns it, unless the record is damaged. Nothing is copied.
-    fn told<T>(self, show: impl FnOnce(ScanValue<'_>) -> T) -> Option<T> {
+    /// Calls `visit` with the record's value as a scan returns it, unless the record is damaged. Nothing is copied.
+    fn with_value<T>(self, visit: impl FnOnce(ScanValue<'_>) -> T) -> Option<T> {
         match self {
             Self::UnappliedRecord(_, stored) => {
                 let state = stored.record.state.as_ref();
                 let version = state.map_or(Ballot::ZERO, |state| state.version).to_bytes();
-                Some(show(ScanValue {
+                Some(visit(ScanValue {
                     value: state.and_then(|state| state.value.as_deref()),
                     version: BallotBytes::of(&version),
                     expires_at_ms: state.and_then(|state| state.expires_at_ms),
                 }))
             }
-            Self::InHeap(key, found, window) => found.read(key, |kept| {
-                window.read(kept, key, |entry| {
-                    Ok(show(ScanValue {
+            Self::InHeap(key, found, buffer) => found.read(key, |location| {
+                buffer.read(location, key, |entry| {
+                    Ok(visit(ScanValue {
                         value: entry.value,
                         version: entry.version,
                         expires_at_ms: entry.expires_at_ms,
@@ -408,7 +408,7 @@ struct LookupBatch<'a, E> {
     /// The text forms of the keys, one after the other.
     texts: String,
     records: Vec<(Range<usize>, Option<&'a Stored>)>,
-    has_shown: bool,
+    has_emitted: bool,
     each: E,
 }
 
@@ -418,7 +418,7 @@ impl<'a, E: FnMut(ListedRecord<'_>) -> Result<ControlFlow<()>, HeapError>> Looku
             snapshot,
             texts: String::new(),
             records: Vec::new(),
-            has_shown: false,
+            has_emitted: false,
             each,
         }
     }
@@ -430,10 +430,10 @@ impl<'a, E: FnMut(ListedRecord<'_>) -> Result<ControlFlow<()>, HeapError>> Looku
         if self.records.len() < LOOKED_UP_KEYS {
             return Ok(ControlFlow::Continue(()));
         }
-        self.show()
+        self.flush()
     }
 
-    fn show(&mut self) -> Result<ControlFlow<()>, HeapError> {
+    fn flush(&mut self) -> Result<ControlFlow<()>, HeapError> {
         if self.records.is_empty() {
             return Ok(ControlFlow::Continue(()));
         }
@@ -443,35 +443,35 @@ impl<'a, E: FnMut(ListedRecord<'_>) -> Result<ControlFlow<()>, HeapError>> Looku
         let in_heap: Vec<_> = in_heap
             .map(|(key, _)| view.fingerprints().of(&texts[key.clone()]))
             .collect();
-        let Some((held, segments)) = view.held_in(&in_heap, unapplied.node.turn) else {
+        let Some((index_entry, segments)) = view.index_entries_at(&in_heap, unapplied.node.heap_version) else {
             // The heap has newer records by now. If some records of this page were already returned, the page ends here. Otherwise the list
             // has to start again.
-            return if self.has_shown {
+            return if self.has_emitted {
                 Ok(ControlFlow::Break(()))
             } else {
-                Err(HeapError::MovedOn)
+                Err(HeapError::StaleSnapshot)
             };
         };
-        self.has_shown = true;
-        let mut in_heap = in_heap.into_iter().zip(held).map(|(key, held)| {
-            let (held, segments) = (held?, &*segments);
+        self.has_emitted = true;
+        let mut in_heap = in_heap.into_iter().zip(index_entry).map(|(key, index_entry)| {
+            let (index_entry, segments) = (index_entry?, &*segments);
             Some(InHeap {
                 key,
-                held,
+                index_entry,
                 segments,
                 view,
             })
         });
         // Every batch needs a new window: bytes read ahead earlier may have been overwritten.
-        let mut window = Window::default();
+        let mut buffer = ReadBuffer::default();
         for (key, stored) in records {
             let key = &texts[key];
             let found = match stored {
                 Some(stored) => ListedRecord::UnappliedRecord(key, stored),
-                None => ListedRecord::InHeap(key, in_heap.next().flatten().ok_or_else(|| missing(key))?, &mut window),
+                None => ListedRecord::InHeap(key, in_heap.next().flatten().ok_or_else(|| missing(key))?, &mut buffer),
             };
-            let shown = (self.each)(found);
-            if shown?.is_break() {
+            let flow = (self.each)(found);
+            if flow?.is_break() {
                 return Ok(ControlFlow::Break(()));
             }
         }
@@ -509,15 +509,15 @@ pub(crate) fn read_scan(snapshot: &RecordSnapshot<'_>, range: &ScanRange, limit:
 }
 
 /// Appends a record to a scan's response. Its value is included, and read, only if its key's partition is in `with_values`.
-fn write_scan_record(found: ListedRecord<'_>, tell: &Partitions, mut to: Vec<u8>) -> Result<Vec<u8>, HeapError> {
+fn write_scan_record(found: ListedRecord<'_>, with_values: &Partitions, mut to: Vec<u8>) -> Result<Vec<u8>, HeapError> {
     let (key, digest) = (found.key(), found.digest());
     let mut write = |digest, told: Option<ScanValue<'_>>| {
         postcard::to_extend(&ScanRecord { key, digest, told }, std::mem::take(&mut to))
     };
     let written = match digest {
         DAMAGED => None,
-        _ if digest == 0 || !tell.contains(partition_of_text(key)) => Some(write(digest, None)),
-        _ => found.told(|told| write(digest, Some(told))),
+        _ if digest == 0 || !with_values.contains(partition_of_text(key)) => Some(write(digest, None)),
+        _ => found.with_value(|told| write(digest, Some(told))),
     };
     // A damaged record agrees with no other copy, so the coordinator reads the key from a quorum.
     let written = written.unwrap_or_else(|| write(rand::random::<u64>().max(1), None));
@@ -525,14 +525,14 @@ fn write_scan_record(found: ListedRecord<'_>, tell: &Partitions, mut to: Vec<u8>
 }
 
 /// Selects the next `left` records that are listed, then stops.
-fn take_from(left: &mut usize, is_listed: bool) -> Pick {
+fn take_from(left: &mut usize, is_listed: bool) -> Selection {
     match left.checked_sub(1) {
-        Some(_) if !is_listed => Pick::Pass,
+        Some(_) if !is_listed => Selection::Skip,
         Some(fewer) => {
             *left = fewer;
-            Pick::Take
+            Selection::Take
         }
-        None => Pick::Stop,
+        None => Selection::Stop,
     }
 }
 
@@ -569,11 +569,11 @@ pub(crate) fn read_page(snapshot: &RecordSnapshot<'_>, list: &List, limit: usize
             snapshot.list_keys(&KeyRange::new(prefix, after.as_deref(), *reverse), pick, collect)?
         }
         List::Hints { after_commit } => {
-            let later = snapshot.later_after(*after_commit, rows::is_hint);
+            let pending = snapshot.unapplied_after(*after_commit, rows::is_hint);
             let after_commit = [after_commit.cast_signed()];
             snapshot.list(
                 (HINTS_SQL, after_commit),
-                (later, Order::Commit),
+                (pending, Order::Commit),
                 |_| Ok(true),
                 pick,
                 collect,
@@ -633,13 +633,13 @@ impl Walk {
         let before = self.clone();
         let pick = |next: ListedKey<'_>| {
             if visited >= MAX_VISITED_KEYS {
-                return Pick::Stop;
+                return Selection::Stop;
             }
             visited += 1;
             if self.visit(next) && snapshot.is_in_partition(next.key) {
-                Pick::Take
+                Selection::Take
             } else {
-                Pick::Pass
+                Selection::Skip
             }
         };
         let with_states = matches!(before, Self::Ended { .. });
@@ -663,12 +663,18 @@ impl Walk {
                 after_commit,
                 expired_at_ms,
             } => {
-                let later = snapshot.later_after(*after_commit, |stored| rows::may_end(&stored.record));
+                let pending = snapshot.unapplied_after(*after_commit, |stored| rows::may_end(&stored.record));
                 // More than a step can visit, even if the commit log replaces some of them.
                 let values =
                     i64::try_from(MAX_VISITED_KEYS + snapshot.unapplied.records().len() + 1).unwrap_or(i64::MAX);
                 let bounds = [after_commit.cast_signed(), rows::signed_ms(*expired_at_ms), values];
-                snapshot.list((ENDED_SQL, bounds), (later, Order::Commit), |_| Ok(true), pick, collect)?
+                snapshot.list(
+                    (ENDED_SQL, bounds),
+                    (pending, Order::Commit),
+                    |_| Ok(true),
+                    pick,
+                    collect,
+                )?
             }
             Self::Leaves { after, .. } => snapshot.list_keys(&KeyRange::new("", Some(after), false), pick, collect)?,
         };

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use register::membership::NodeStatus;
 use register::message::Reply;
 use register::partition::partition_of_text;
-use register::reconfiguration::{AdoptionError, Place, RingRules};
+use register::reconfiguration::{AdoptionError, NodeRingState, RingRules};
 use register::scan::Partitions;
 use register::{Epoch, Key};
 use rusqlite::Connection;
@@ -22,10 +22,10 @@ const FIRST_DOCUMENT: u64 = 1;
 /// The error message for a key of a stale partition.
 pub(super) const STALE: &str = "this key's partition was taken from this node, which is still dropping its old records";
 
-/// The stored [`Place`], if there is one. The default is a node under document 1.
+/// The stored [`NodeRingState`], if there is one. The default is a node under document 1.
 #[derive(Debug, Default)]
 pub struct Placement {
-    place: Option<Place>,
+    place: Option<NodeRingState>,
     rules: RingRules,
     /// Counted once, so that no key is hashed while there are none.
     stale_partitions: u32,
@@ -47,7 +47,7 @@ pub struct RingState {
 }
 
 impl Placement {
-    pub(super) fn of(place: Place) -> Self {
+    pub(super) fn of(place: NodeRingState) -> Self {
         Self {
             rules: place.document.rules(),
             stale_partitions: place.stale.count(),
@@ -57,7 +57,7 @@ impl Placement {
 
     /// The stored value; none under document 1.
     #[must_use]
-    pub fn place(&self) -> Option<&Place> {
+    pub fn place(&self) -> Option<&NodeRingState> {
         self.place.as_ref()
     }
 
@@ -73,7 +73,7 @@ impl Placement {
         self.rules
     }
 
-    /// How many partitions are [stale](Place::stale).
+    /// How many partitions are [stale](NodeRingState::stale).
     #[must_use]
     pub fn stale_partitions(&self) -> u32 {
         self.stale_partitions
@@ -92,7 +92,7 @@ impl Placement {
             .map(|place| &place.stale)
     }
 
-    /// [`Place::is_stale`] for the text form of a key: lists skip many keys, and should not allocate for each.
+    /// [`NodeRingState::is_stale`] for the text form of a key: lists skip many keys, and should not allocate for each.
     pub(super) fn is_stale(&self, key: &str) -> bool {
         self.stale()
             .is_some_and(|stale| !key.starts_with(Key::RING) && stale.contains(partition_of_text(key)))
@@ -139,7 +139,7 @@ impl Placement {
                 format!("the node's place in the ring cannot be read: {why}"),
             )
         };
-        let place: Place = serde_json::from_str(&json).map_err(|error| damaged(&error.to_string()))?;
+        let place: NodeRingState = serde_json::from_str(&json).map_err(|error| damaged(&error.to_string()))?;
         if !place.stale.is_complete() {
             return Err(damaged("its set of stale partitions is incomplete"));
         }

@@ -20,7 +20,7 @@ use rusqlite::{Connection, TransactionBehavior};
 use tokio::sync::Semaphore;
 
 use super::error::StoreError;
-use super::heap::{HeapError, RecordLocation, Window};
+use super::heap::{HeapError, ReadBuffer, RecordLocation};
 use super::pages::{self, Page, RecordSnapshot, ScanPage, Walk};
 use super::rows::Stored;
 use super::view::View;
@@ -29,10 +29,10 @@ use super::view::View;
 pub(crate) const THREADS: usize = 4;
 
 /// Maximum keys of one call that are read in the calling task.
-const MAX_KEYS_HERE: usize = 256;
+const MAX_INLINE_KEYS: usize = 256;
 
 /// How long one call may read in the calling task, however fast each record is.
-const MAX_TIME_HERE: Duration = SLOW_READ.saturating_mul(4);
+const MAX_INLINE_TIME: Duration = SLOW_READ.saturating_mul(4);
 
 /// A read that took longer probably had to wait for the disk.
 const SLOW_READ: Duration = if cfg!(test) {
@@ -120,7 +120,7 @@ impl Readers {
     /// The records of keys, in the same order. A record that cannot be read fails its own key only.
     pub(crate) async fn records(&self, wanted: &Arc<[ReadTarget]>) -> Result<Vec<RecordResult>, StoreError> {
         let mut read = ReadBatch::default();
-        if wanted.len() <= MAX_KEYS_HERE && self.inline_reads.are_allowed() {
+        if wanted.len() <= MAX_INLINE_KEYS && self.inline_reads.are_allowed() {
             self.inline_reads.read(&mut read, wanted);
         }
         if read.records.len() < wanted.len() {
@@ -228,39 +228,39 @@ fn read_snapshot<T>(
     let mut overtaken = None;
     for again in 0..SNAPSHOT_TRIES {
         if again > 0 {
-            overtaken.get_or_insert_with(|| view.overtaken_lists.add());
+            overtaken.get_or_insert_with(|| view.list_retries.add());
             // This runs on a blocking thread.
             std::thread::sleep(SNAPSHOT_PAUSE);
         }
-        let (unapplied, placement) = view.unapplied_in_place();
+        let (unapplied, placement) = view.unapplied_and_placement();
         // Dropping it ends the transaction.
         let transaction = connection.transaction_with_behavior(TransactionBehavior::Deferred)?;
         let Some(snapshot) = RecordSnapshot::new(&transaction, view, unapplied, placement)? else {
             continue;
         };
         match read(&snapshot) {
-            Err(HeapError::MovedOn) => {}
+            Err(HeapError::StaleSnapshot) => {}
             result => return result,
         }
     }
-    Err(HeapError::MovedOn)
+    Err(HeapError::StaleSnapshot)
 }
 
 /// The records that a call has read so far.
 #[derive(Debug, Default)]
 struct ReadBatch {
-    window: Window,
+    buffer: ReadBuffer,
     records: Vec<RecordResult>,
     bytes: usize,
 }
 
 impl ReadBatch {
     /// Reads the next record, unless the call has exceeded its limit.
-    fn next(&mut self, (key, kept): &ReadTarget) {
+    fn next(&mut self, (key, location): &ReadTarget) {
         let record = if self.bytes >= MAX_READ_BYTES {
             Err(ReadError::TooMuch)
         } else {
-            let stored = self.window.read_stored(kept, key).map(Arc::new);
+            let stored = self.buffer.read_stored(location, key).map(Arc::new);
             stored.map_err(|_| ReadError::Damaged)
         };
         self.bytes += record.as_ref().map_or(0, |stored| stored.record.size_bytes());
@@ -320,7 +320,7 @@ impl InlineReads {
             let now = Instant::now();
             // Counted per call as well: fast reads of other calls reset the shared counter.
             slow += u32::from(now - before > SLOW_READ);
-            if self.is_slow_after(now - before) || slow >= MAX_SLOW_READS || now - began > MAX_TIME_HERE {
+            if self.is_slow_after(now - before) || slow >= MAX_SLOW_READS || now - began > MAX_INLINE_TIME {
                 break;
             }
             before = now;
@@ -348,12 +348,18 @@ mod tests {
     fn wanted(bench: &mut Bench, count: u64) -> Arc<[ReadTarget]> {
         let records = (0..count).map(|number| (number, Some(stored(number))));
         bench.commit(&records.collect(), false, true);
-        let kept = |number| match bench.view.known(&key(number)) {
-            Lookup::Located(kept) => (key(number), kept),
+        let location = |number| match bench.view.look_up_key(&key(number)) {
+            Lookup::Located(location) => (key(number), location),
             other => panic!("{other:?}"),
         };
         (0..count)
-            .map(|number| if number == 7 { (key(7), kept(8).1) } else { kept(number) })
+            .map(|number| {
+                if number == 7 {
+                    (key(7), location(8).1)
+                } else {
+                    location(number)
+                }
+            })
             .collect()
     }
 
@@ -372,7 +378,7 @@ mod tests {
     async fn on_the_spot_and_in_threads_the_same_is_read() {
         let (mut bench, (_dir, readers)) = (Bench::new(), readers());
         // More keys than are read directly, exactly as many, and fewer.
-        for count in [MAX_KEYS_HERE as u64 + 1, MAX_KEYS_HERE as u64, 9] {
+        for count in [MAX_INLINE_KEYS as u64 + 1, MAX_INLINE_KEYS as u64, 9] {
             let wanted = wanted(&mut bench, count);
             for in_threads in [true, false] {
                 readers.only_in_threads(in_threads);

@@ -29,7 +29,7 @@ impl Store {
     ///
     /// # Errors
     /// When the node has another ring document than the sender.
-    pub async fn answer(&self, sender: Epoch, reads: &[(Key, Request)]) -> Result<Vec<Reply>, RingError> {
+    pub async fn read(&self, sender: Epoch, reads: &[(Key, Request)]) -> Result<Vec<Reply>, RingError> {
         let Lookups {
             digests,
             found,
@@ -61,7 +61,7 @@ impl Store {
     /// Completes the lookups: reads the records that are on disk.
     async fn read_found<'a>(&self, keys: impl Iterator<Item = &'a Key>, found: Vec<Lookup>) -> Vec<RecordResult> {
         let in_heap = keys.zip(&found).filter_map(|(key, found)| match found {
-            Lookup::Located(kept) => Some((key.clone(), kept.clone())),
+            Lookup::Located(location) => Some((key.clone(), location.clone())),
             Lookup::Record(_) | Lookup::Missing => None,
         });
         let in_heap: Arc<[ReadTarget]> = in_heap.collect();
@@ -69,10 +69,10 @@ impl Store {
         self.metrics.cache_misses.inc_by(in_heap.len() as u64);
         let mut read = Vec::new();
         if !in_heap.is_empty() {
-            let note = |((key, kept), record): (&ReadTarget, Result<_, _>)| {
+            let note = |((key, location), record): (&ReadTarget, Result<_, _>)| {
                 match &record {
-                    Ok(stored) => self.view.fill(key, kept, stored),
-                    Err(ReadError::Damaged) => drop(self.view.report_damage(key, kept)),
+                    Ok(stored) => self.view.fill(key, location, stored),
+                    Err(ReadError::Damaged) => drop(self.view.report_damage(key, location)),
                     Err(ReadError::TooMuch) => {}
                 }
                 record.map_err(|error| StoreError::Failed {
@@ -83,7 +83,7 @@ impl Store {
                 Ok(read) => in_heap.iter().zip(read).map(note).collect(),
                 Err(error) => vec![Err(error); in_heap.len()],
             };
-            self.metrics.show_cache(self.view.cache_size());
+            self.metrics.set_cache(self.view.cache_size());
         }
         let mut read = read.into_iter();
         let record = |found| match found {
@@ -100,7 +100,9 @@ impl Store {
     /// # Errors
     /// When it cannot be read.
     pub async fn record(&self, key: &Key) -> Result<Option<Arc<Stored>>, StoreError> {
-        let mut read = self.read_found(std::iter::once(key), vec![self.view.known(key)]).await;
+        let mut read = self
+            .read_found(std::iter::once(key), vec![self.view.look_up_key(key)])
+            .await;
         read.pop().unwrap_or(Err(StoreError::Closed))
     }
 
@@ -154,17 +156,17 @@ impl Store {
         wait: Duration,
     ) -> Result<FeedPage, RingError> {
         let deadline = tokio::time::Instant::now() + wait;
-        let (place, mut moved) = (self.feed.place_to_wait(), self.feed.subscribe());
-        let mut told = after_commit;
+        let (permit, mut appended) = (self.feed.wait_permit(), self.feed.subscribe());
+        let mut cursor = after_commit;
         loop {
-            let stopping = *moved.borrow_and_update();
-            let page = self.feed.page_after(incarnation, told, limit);
+            let stopping = *appended.borrow_and_update();
+            let page = self.feed.page_after(incarnation, cursor, limit);
             self.compare_ring(sender)?;
-            if stopping || place.is_none() || page.lost || !page.changes.is_empty() {
+            if stopping || permit.is_none() || page.lost || !page.changes.is_empty() {
                 return Ok(page);
             }
-            told = page.commit;
-            match tokio::time::timeout_at(deadline, moved.changed()).await {
+            cursor = page.commit;
+            match tokio::time::timeout_at(deadline, appended.changed()).await {
                 Ok(Ok(())) => {}
                 Ok(Err(_)) | Err(_) => return self.compare_ring(sender).map(|()| page),
             }

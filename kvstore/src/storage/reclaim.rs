@@ -16,17 +16,17 @@ impl Writer {
     /// Evacuates the segments that are worth it, for one time slice.
     pub(super) fn reclaim(&mut self) {
         let began = Instant::now();
-        while began.elapsed() < TIME_SLICE && !self.is_lost() {
+        while began.elapsed() < TIME_SLICE && !self.needs_reopen() {
             // Until the log is applied, the heap does not know which of its records are garbage.
             let is_pending = !self.shared.view.unapplied().records().is_empty() || self.heap.has_emptied();
             let result = if is_pending {
-                self.watched(Self::complete_heap)
+                self.monitored(Self::flush_log)
             } else if let Some(segment) = self.most_wasteful_segment() {
-                self.watched(|writer| writer.evacuate(segment))
+                self.monitored(|writer| writer.evacuate(segment))
             } else {
                 return;
             };
-            self.keep_log_short();
+            self.checkpoint_wal_if_due();
             self.shared.space.refresh();
             if result.is_err() {
                 // The node's health reports it.
@@ -53,6 +53,6 @@ impl Writer {
             writer.heap.evacuate(segment, writer.shared.view.as_ref())
         })?;
         // The next heap checkpoint deletes the file.
-        self.complete_heap()
+        self.flush_log()
     }
 }

@@ -33,7 +33,7 @@ use rusqlite::Connection;
 
 use super::checkpoint::Checkpoints;
 use super::damage::files;
-use super::damage::rebuild::Remains;
+use super::damage::rebuild::RecoveredState;
 use super::error::damaged;
 use super::log::Unapplied;
 use super::open::{self, Loaded, OpenError, rewrite_log};
@@ -45,31 +45,33 @@ use super::{heap, identity};
 pub(crate) enum Files {
     Open(Box<Writer>),
     /// Holds the recovered state while the database has to be rebuilt.
-    Closed(Box<Shared>, Option<Box<Remains>>),
+    Closed(Box<Shared>, Option<Box<RecoveredState>>),
 }
 
 impl Files {
     /// Reopens the files if they are closed or have to be reopened. They stay closed if that fails.
     pub(crate) fn recovered(self) -> Self {
-        let (mut shared, mut remains) = match self {
+        let (mut shared, mut recovered) = match self {
             Self::Open(mut writer) if writer.shared.view.has_damaged_database() => {
                 writer.shared.metrics.damage_found.inc();
-                let remains = Remains::in_memory(&mut writer).map(Box::new);
-                (writer.close(), remains)
+                let recovered = RecoveredState::in_memory(&mut writer).map(Box::new);
+                (writer.close(), recovered)
             }
-            Self::Open(writer) if !writer.is_lost() => return Self::Open(writer),
+            Self::Open(writer) if !writer.needs_reopen() => return Self::Open(writer),
             Self::Open(writer) => (writer.close(), None),
-            Self::Closed(shared, remains) => (shared, remains),
+            Self::Closed(shared, recovered) => (shared, recovered),
         };
         shared.health.reset();
-        let rebuilt = remains.as_ref().map_or(Ok(()), |remains| remains.rebuild(&shared.path));
-        let is_rebuilt = remains.take_if(|_| rebuilt.is_ok()).is_some();
-        match rebuilt.and_then(|()| open_again(&shared)) {
+        let rebuilt = recovered
+            .as_ref()
+            .map_or(Ok(()), |recovered| recovered.rebuild(&shared.path));
+        let is_rebuilt = recovered.take_if(|_| rebuilt.is_ok()).is_some();
+        match rebuilt.and_then(|()| reopen(&shared)) {
             Ok(opened) => {
                 if !is_rebuilt {
                     tracing::info!("database reopened with all acknowledged writes");
                 }
-                Self::Open(Box::new(shared.take_up(opened)))
+                Self::Open(Box::new(shared.into_writer(opened)))
             }
             Err(error) => {
                 shared.health.failed(&error.to_string());
@@ -78,17 +80,17 @@ impl Files {
                     shared.space.release();
                 }
                 // A read error may pass, and until then the node serves reads.
-                if remains.is_none()
+                if recovered.is_none()
                     && matches!(error, OpenError::Corrupt { .. })
                     && !files::has_read_error(&shared.path)
                 {
                     shared.metrics.damage_found.inc();
-                    remains = Some(Box::new(Remains::on_disk(
+                    recovered = Some(Box::new(RecoveredState::on_disk(
                         &shared.path,
                         shared.view.unapplied().node.commit,
                     )));
                 }
-                Self::Closed(shared, remains)
+                Self::Closed(shared, recovered)
             }
         }
     }
@@ -96,8 +98,8 @@ impl Files {
 
 impl Shared {
     /// Publishes the reopened state to readers, and builds a writer for it.
-    fn take_up(self: Box<Self>, opened: OpenedAgain) -> Writer {
-        let OpenedAgain {
+    fn into_writer(self: Box<Self>, opened: Reopened) -> Writer {
+        let Reopened {
             writer,
             checkpoints,
             readers,
@@ -126,7 +128,7 @@ impl Shared {
 }
 
 /// Everything that was reopened.
-struct OpenedAgain {
+struct Reopened {
     writer: Connection,
     checkpoints: Checkpoints,
     readers: Vec<Connection>,
@@ -134,7 +136,7 @@ struct OpenedAgain {
     loaded: Loaded,
 }
 
-fn open_again(shared: &Shared) -> Result<OpenedAgain, OpenError> {
+fn reopen(shared: &Shared) -> Result<Reopened, OpenError> {
     let path = &shared.path;
     let sqlite = |source| OpenError::of_sqlite(path, source);
     let of_heap = |error| OpenError::of_heap(path, error);
@@ -142,7 +144,7 @@ fn open_again(shared: &Shared) -> Result<OpenedAgain, OpenError> {
     rewrite_log(path).map_err(of_heap)?;
     let mut writer = open::open_writer(path).map_err(sqlite)?;
     open::prepare_writer(&writer).map_err(sqlite)?;
-    check_count(&writer, path)?;
+    check_wal_index_reset(&writer, path)?;
     let loaded = open::load(path, &writer, shared.view.fingerprints(), true, |_, _| {}).map_err(of_heap)?;
     // SQLite takes a damaged frame of its log for the end.
     if !loaded.node.is_salvaged && loaded.node.commit < shared.view.unapplied().node.commit {
@@ -150,7 +152,7 @@ fn open_again(shared: &Shared) -> Result<OpenedAgain, OpenError> {
     }
     heap::sync_folder(path).map_err(of_heap)?;
     let seconds = shared.metrics.checkpoint_seconds.clone();
-    Ok(OpenedAgain {
+    Ok(Reopened {
         identity: identity::read(&writer).map_err(sqlite)?,
         checkpoints: Checkpoints::start(path, &mut writer, seconds, Arc::clone(&shared.health))?,
         readers: open::open_readers(path).map_err(sqlite)?,
@@ -160,7 +162,7 @@ fn open_again(shared: &Shared) -> Result<OpenedAgain, OpenError> {
 }
 
 /// Checks that SQLite has forgotten which pages were copied. It has not if another program holds the database open.
-fn check_count(connection: &Connection, path: &Path) -> Result<(), OpenError> {
+fn check_wal_index_reset(connection: &Connection, path: &Path) -> Result<(), OpenError> {
     let copied: i64 = connection
         .query_row("PRAGMA wal_checkpoint(NOOP)", [], |row| row.get(2))
         .map_err(|source| OpenError::of_sqlite(path, source))?;

@@ -43,18 +43,18 @@ pub(crate) struct Shared {
 }
 
 impl Shared {
-    pub(super) fn show_damage(&self) {
+    pub(super) fn update_damage_metrics(&self) {
         self.metrics
-            .show_damaged(self.view.damaged_count(), self.kept_folders.borrow().len());
+            .set_damaged(self.view.damaged_count(), self.kept_folders.borrow().len());
     }
 
     /// Updates the metrics and wakes the sweep, after a placement was stored or loaded.
     pub(super) fn announce(&self, node: &NodeRow, placement: &Placement) {
-        self.metrics.show_records(node.records, node.hints);
-        self.metrics.show_standing(node.standing);
-        self.show_damage();
-        self.metrics.show_ring(placement.number(), placement.stale_partitions());
-        self.metrics.show_cache(self.view.cache_size());
+        self.metrics.set_records(node.records, node.hints);
+        self.metrics.set_standing(node.standing);
+        self.update_damage_metrics();
+        self.metrics.set_ring(placement.number(), placement.stale_partitions());
+        self.metrics.set_cache(self.view.cache_size());
         if placement.stale().is_some() {
             self.has_stale.notify_one();
         }

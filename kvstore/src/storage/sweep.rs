@@ -10,7 +10,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use register::reconfiguration::Place;
+use register::reconfiguration::NodeRingState;
 use register::scan::Partitions;
 use service::Shutdown;
 
@@ -20,7 +20,7 @@ use super::heap::{HeapChanges, LiveRecords};
 use super::job::{CommitError, Job};
 use super::placement::Placement;
 use super::rows::{self, ListedRow};
-use super::sweep_state::{Step, Sweep};
+use super::sweep_state::{Sweep, SweepStep};
 use super::writer::{Writer, not_written};
 
 /// Maximum keys that one step visits.
@@ -65,7 +65,7 @@ impl Store {
         if self.placement().stale().is_none() {
             return Ok(false);
         }
-        self.ask(|answer| Job::Sweep { answer }).await
+        self.submit(|responder| Job::Sweep { responder }).await
     }
 }
 
@@ -78,25 +78,25 @@ impl Writer {
         };
         self.sweep.began.get_or_insert_with(Instant::now);
         match self.sweep.next.clone() {
-            Step::Drop { after } => self.sweep.next = self.drop_stale(&after)?,
-            Step::Compact { last } => self.sweep.next = self.compact(last),
-            Step::End => self.watched(|writer| writer.end_sweep(place))?,
+            SweepStep::Drop { after } => self.sweep.next = self.drop_stale(&after)?,
+            SweepStep::Compact { last } => self.sweep.next = self.compact(last),
+            SweepStep::End => self.monitored(|writer| writer.end_sweep(place))?,
         }
         Ok(self.placement.stale().is_some())
     }
 
-    fn drop_stale(&mut self, after: &str) -> Result<Step, CommitError> {
+    fn drop_stale(&mut self, after: &str) -> Result<SweepStep, CommitError> {
         let (stale, last) = self.stale_after(after).map_err(|error| not_written(error.into()))?;
         if !stale.is_empty() {
-            self.watched(|writer| writer.commit_drops(&stale))?;
+            self.monitored(|writer| writer.commit_drops(&stale))?;
             self.sweep.dropped += stale.len() as u64;
         }
         Ok(match last {
-            Some(after) => Step::Drop { after },
-            None if self.heap.is_wasteful(self.shared.view.live_bytes()) => Step::Compact {
+            Some(after) => SweepStep::Drop { after },
+            None if self.heap.is_wasteful(self.shared.view.live_bytes()) => SweepStep::Compact {
                 last: self.heap.last_segment(),
             },
-            None => Step::End,
+            None => SweepStep::End,
         })
     }
 
@@ -122,7 +122,7 @@ impl Writer {
     /// The commit log is emptied in the same transaction, because a replay would restore the record count of its last entry.
     fn commit_drops(&mut self, stale: &[ListedRow]) -> Result<(), CommitError> {
         let mut node = self.node;
-        node.count_out(stale);
+        node.subtract_dropped(stale);
         self.begin().map_err(|error| not_written(error.into()))?;
         self.commit_to_heap_with(node, &[], |writer| {
             for ListedRow { key, .. } in stale {
@@ -133,28 +133,28 @@ impl Writer {
         })?;
         self.shared.view.evict(stale.iter().map(|row| &row.key));
         self.shared.metrics.changes.inc_by(stale.len() as u64);
-        self.shared.metrics.show_records(node.records, node.hints);
-        self.shared.metrics.show_cache(self.shared.view.cache_size());
+        self.shared.metrics.set_records(node.records, node.hints);
+        self.shared.metrics.set_cache(self.shared.view.cache_size());
         Ok(())
     }
 
     /// Compacts a portion. It needs room for copies, so where space is tight the sweep leaves that to [`super::reclaim`].
-    fn compact(&mut self, last: u64) -> Step {
+    fn compact(&mut self, last: u64) -> SweepStep {
         if self.heap.is_cleaned_through(last) || self.shared.space.is_tight() {
-            return Step::End;
+            return SweepStep::End;
         }
         self.heap.compact_next(COMPACTED_AT_ONCE, last);
-        match self.watched(Self::complete_heap) {
-            Ok(()) => Step::Compact { last },
+        match self.monitored(Self::flush_log) {
+            Ok(()) => SweepStep::Compact { last },
             Err(error) => {
                 tracing::warn!(error = error.reason(), "the sweep ends without compacting the heap");
-                Step::End
+                SweepStep::End
             }
         }
     }
 
-    fn end_sweep(&mut self, place: &Place) -> Result<(), CommitError> {
-        let swept = Arc::new(Placement::of(Place {
+    fn end_sweep(&mut self, place: &NodeRingState) -> Result<(), CommitError> {
+        let swept = Arc::new(Placement::of(NodeRingState {
             stale: Partitions::default(),
             ..place.clone()
         }));
@@ -166,7 +166,7 @@ impl Writer {
         self.shared.announce(&self.node, &swept);
         self.shared
             .view
-            .show_place(self.node, swept, &HeapChanges::default(), &[]);
+            .publish_placement(self.node, swept, &HeapChanges::default(), &[]);
         let Sweep { dropped, began, .. } = std::mem::take(&mut self.sweep);
         tracing::info!(
             partitions = place.stale.count(),

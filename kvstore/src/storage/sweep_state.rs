@@ -5,14 +5,14 @@ use std::time::Instant;
 /// The sweep's progress since the files were opened.
 #[derive(Debug, Default)]
 pub(super) struct Sweep {
-    pub(super) next: Step,
+    pub(super) next: SweepStep,
     pub(super) dropped: u64,
     pub(super) began: Option<Instant>,
 }
 
 /// The next step of the sweep.
 #[derive(Debug, Clone)]
-pub(super) enum Step {
+pub(super) enum SweepStep {
     /// Drop stale records after this key.
     Drop {
         after: String,
@@ -24,7 +24,7 @@ pub(super) enum Step {
     End,
 }
 
-impl Default for Step {
+impl Default for SweepStep {
     fn default() -> Self {
         // Every key is above the empty text.
         Self::Drop { after: String::new() }

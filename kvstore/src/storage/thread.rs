@@ -15,12 +15,12 @@ pub(crate) fn run(writer: Writer, mut jobs: mpsc::Receiver<Job>) {
     let mut files = Files::Open(Box::new(writer));
     let mut batch = Vec::new();
     while let Some(first) = jobs.blocking_recv() {
-        let mut weight = first.weight();
+        let mut request_count = first.request_count();
         batch.push(first);
-        while weight < MAX_BATCH_REQUESTS
+        while request_count < MAX_BATCH_REQUESTS
             && let Ok(job) = jobs.try_recv()
         {
-            weight += job.weight();
+            request_count += job.request_count();
             batch.push(job);
         }
         if batch.iter().any(|job| matches!(job, Job::Stop)) {
@@ -30,11 +30,11 @@ pub(crate) fn run(writer: Writer, mut jobs: mpsc::Receiver<Job>) {
         // A checkpoint may have failed since the last batch, or the disk may work again.
         files = match files.recovered() {
             Files::Open(mut writer) => {
-                writer.work(&mut batch, weight);
+                writer.work(&mut batch, request_count);
                 Files::Open(writer).recovered()
             }
             closed => {
-                batch.drain(..).for_each(Job::refuse);
+                batch.drain(..).for_each(Job::reject);
                 closed
             }
         };

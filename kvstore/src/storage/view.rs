@@ -31,7 +31,7 @@ use super::heap::{
 };
 use super::log::{Unapplied, UnappliedRecord};
 use super::node_row::NodeRow;
-use super::overtaken::OvertakenLists;
+use super::overtaken::ListRetries;
 use super::placement::Placement;
 use super::rows::{DAMAGED, Stored};
 
@@ -88,7 +88,7 @@ pub struct Progress {
 pub(crate) struct View {
     fingerprints: Fingerprints,
     inner: Mutex<Inner>,
-    pub(crate) overtaken_lists: OvertakenLists,
+    pub(crate) list_retries: ListRetries,
     /// The database has to be [rebuilt](super::damage::rebuild).
     has_damaged_database: AtomicBool,
 }
@@ -120,7 +120,7 @@ impl View {
         Self {
             fingerprints,
             inner: Mutex::new(inner),
-            overtaken_lists: OvertakenLists::default(),
+            list_retries: ListRetries::default(),
             has_damaged_database: AtomicBool::new(false),
         }
     }
@@ -138,7 +138,7 @@ impl View {
             let digest = (is_enough(request) && !is_stale).then(|| inner.digest(key, &self.fingerprints));
             let digest = digest.filter(|digest| ![0, DAMAGED].contains(digest));
             if digest.is_none() {
-                found.push(inner.known(key, &self.fingerprints));
+                found.push(inner.look_up_key(key, &self.fingerprints));
             }
             digests.push(digest);
         }
@@ -162,17 +162,17 @@ impl View {
     }
 
     /// Looks up a key. A stale one is missing.
-    pub(crate) fn known(&self, key: &Key) -> Lookup {
-        self.lock().known(key, &self.fingerprints)
+    pub(crate) fn look_up_key(&self, key: &Key) -> Lookup {
+        self.lock().look_up_key(key, &self.fingerprints)
     }
 
     /// The record of a key. Waits for the disk if it has to be read.
     pub(crate) fn read(&self, key: &Key) -> Result<Option<Arc<Stored>>, Damaged> {
-        match self.known(key) {
+        match self.look_up_key(key) {
             Lookup::Record(stored) => Ok(Some(stored)),
-            Lookup::Located(kept) => match kept.read(key) {
+            Lookup::Located(location) => match location.read(key) {
                 Ok(stored) => Ok(Some(Arc::new(stored))),
-                Err(_) => Err(self.report_damage(key, &kept)),
+                Err(_) => Err(self.report_damage(key, &location)),
             },
             Lookup::Missing => Ok(None),
         }
@@ -189,12 +189,12 @@ impl View {
         self.lock().heap.get(key)
     }
 
-    /// Records that the record at `kept` cannot be read, unless the key has another one by now.
-    pub(crate) fn report_damage(&self, key: &Key, kept: &RecordLocation) -> Damaged {
+    /// Records that the record at `location` cannot be read, unless the key has another one by now.
+    pub(crate) fn report_damage(&self, key: &Key, location: &RecordLocation) -> Damaged {
         let mut inner = self.lock();
         let mut above = inner.unapplied.node.ballot_bound();
-        if inner.is_current(key, kept) {
-            inner.heap.mark_damaged(kept.fingerprint());
+        if inner.is_current(key, location) {
+            inner.heap.mark_damaged(location.fingerprint());
             // The first bound stays, or a busy node's clock would outrun every attempt to restore the key.
             above = *inner.heap.damaged.entry(key.clone()).or_insert(above);
         }
@@ -248,12 +248,12 @@ impl View {
     }
 
     /// Offers the cache a record that was read from `location`.
-    pub(crate) fn fill(&self, key: &Key, kept: &RecordLocation, stored: &Arc<Stored>) {
+    pub(crate) fn fill(&self, key: &Key, location: &RecordLocation, stored: &Arc<Stored>) {
         let mut inner = self.lock();
-        if !inner.cache.lets_in(key, kept.fingerprint().hash(), stored) {
+        if !inner.cache.admits(key, location.fingerprint().hash(), stored) {
             return;
         }
-        if inner.is_current(key, kept) {
+        if inner.is_current(key, location) {
             inner.cache.put(key.clone(), Arc::clone(stored));
         }
     }
@@ -264,29 +264,33 @@ impl View {
     }
 
     /// The same, and the node's placement at that moment.
-    pub(crate) fn unapplied_in_place(&self) -> (Arc<Unapplied>, Arc<Placement>) {
+    pub(crate) fn unapplied_and_placement(&self) -> (Arc<Unapplied>, Arc<Placement>) {
         let inner = self.lock();
         (Arc::clone(&inner.unapplied), Arc::clone(&inner.placement))
     }
 
     /// The index entries of keys and the segments they refer to; none if the heap may have received newer records since this heap version.
-    pub(crate) fn held_in(&self, keys: &[Fingerprint], turn: u64) -> Option<(Vec<Option<IndexEntry>>, Arc<Segments>)> {
+    pub(crate) fn index_entries_at(
+        &self,
+        keys: &[Fingerprint],
+        heap_version: u64,
+    ) -> Option<(Vec<Option<IndexEntry>>, Arc<Segments>)> {
         let inner = self.lock();
-        let held = || keys.iter().map(|key| inner.heap.held(*key)).collect();
-        (inner.unapplied.node.turn == turn).then(|| (held(), inner.heap.segments()))
+        let index_entry = || keys.iter().map(|key| inner.heap.index_entry(*key)).collect();
+        (inner.unapplied.node.heap_version == heap_version).then(|| (index_entry(), inner.heap.segments()))
     }
 
     /// Publishes a commit: the records it changed (`None`: dropped), its effect on the unapplied records, and the changes of the heap.
-    pub(crate) fn show(
+    pub(crate) fn publish(
         &self,
         changed: impl Iterator<Item = (Key, Option<Arc<Stored>>)>,
         note: impl FnOnce(&mut Unapplied),
-        moves: &HeapChanges,
+        heap_changes: &HeapChanges,
     ) {
         let mut inner = self.lock();
         // This copies only while somebody reads a list.
         note(Arc::make_mut(&mut inner.unapplied));
-        inner.heap.apply(moves);
+        inner.heap.apply(heap_changes);
         for (key, stored) in changed {
             inner.heap.damaged.remove(&key);
             match stored {
@@ -303,15 +307,15 @@ impl View {
     }
 
     /// Publishes a commit that changed the node's status and perhaps dropped records. All dropped records were in the heap.
-    pub(crate) fn show_node(&self, node: NodeRow, moves: &HeapChanges, drop: DropRecords) {
+    pub(crate) fn publish_node(&self, node: NodeRow, heap_changes: &HeapChanges, drop: DropRecords) {
         let mut inner = self.lock();
         Arc::make_mut(&mut inner.unapplied).node = node;
-        inner.heap.apply(moves);
+        inner.heap.apply(heap_changes);
         if drop != DropRecords::None {
             let is_dropped = |stored: &Stored| drop.drops(stored.record.accepted, stored.record.promised);
             inner.cache.retain(|stored| !is_dropped(stored));
             let mut damaged = std::mem::take(&mut inner.heap.damaged);
-            damaged.retain(|key, _| inner.heap.held(self.fingerprints.of(key.as_text())).is_some());
+            damaged.retain(|key, _| inner.heap.index_entry(self.fingerprints.of(key.as_text())).is_some());
             inner.heap.damaged = damaged;
         }
         if let Standing::Filling { above } = node.standing {
@@ -325,11 +329,17 @@ impl View {
     }
 
     /// Publishes a commit that changed the node's placement, and dropped these records from the heap.
-    pub(crate) fn show_place(&self, node: NodeRow, placement: Arc<Placement>, moves: &HeapChanges, dropped: &[Key]) {
+    pub(crate) fn publish_placement(
+        &self,
+        node: NodeRow,
+        placement: Arc<Placement>,
+        heap_changes: &HeapChanges,
+        dropped: &[Key],
+    ) {
         let mut inner = self.lock();
         Arc::make_mut(&mut inner.unapplied).node = node;
         inner.placement = placement;
-        inner.heap.apply(moves);
+        inner.heap.apply(heap_changes);
         for key in dropped {
             inner.forget(key);
         }
@@ -380,17 +390,17 @@ impl LiveRecords for View {
         self.lock().heap.live_bytes()
     }
 
-    fn held(&self, keys: impl Iterator<Item = Fingerprint>) -> Vec<Option<IndexEntry>> {
+    fn index_entries(&self, keys: impl Iterator<Item = Fingerprint>) -> Vec<Option<IndexEntry>> {
         let inner = self.lock();
-        keys.map(|key| inner.heap.held(key)).collect()
+        keys.map(|key| inner.heap.index_entry(key)).collect()
     }
 }
 
 impl Inner {
     /// Whether the key's latest record is the one at this location.
-    fn is_current(&self, key: &Key, kept: &RecordLocation) -> bool {
-        let last = self.heap.get(kept.fingerprint());
-        last.is_some_and(|last| last.is_at(kept)) && !self.unapplied.records().contains_key(key)
+    fn is_current(&self, key: &Key, location: &RecordLocation) -> bool {
+        let last = self.heap.get(location.fingerprint());
+        last.is_some_and(|last| last.is_at(location)) && !self.unapplied.records().contains_key(key)
     }
 
     fn forget(&mut self, key: &Key) {
@@ -413,15 +423,15 @@ impl Inner {
             return stored.digest;
         }
         match self.unapplied.records().get(key) {
-            Some(later) => later.stored.as_ref().map_or(0, |stored| stored.digest),
+            Some(pending) => pending.stored.as_ref().map_or(0, |stored| stored.digest),
             None => self
                 .heap
-                .held(fingerprints.of(key.as_text()))
-                .map_or(0, |held| held.digest),
+                .index_entry(fingerprints.of(key.as_text()))
+                .map_or(0, |index_entry| index_entry.digest),
         }
     }
 
-    fn known(&mut self, key: &Key, fingerprints: &Fingerprints) -> Lookup {
+    fn look_up_key(&mut self, key: &Key, fingerprints: &Fingerprints) -> Lookup {
         if self.placement.is_stale(key.as_text()) {
             return Lookup::Missing;
         }
@@ -434,8 +444,8 @@ impl Inner {
             }) => Lookup::Record(Arc::clone(stored)),
             Some(UnappliedRecord { stored: None, .. }) => Lookup::Missing,
             None => {
-                let kept = self.heap.get(fingerprints.of(key.as_text()));
-                kept.map_or(Lookup::Missing, Lookup::Located)
+                let location = self.heap.get(fingerprints.of(key.as_text()));
+                location.map_or(Lookup::Missing, Lookup::Located)
             }
         }
     }
@@ -444,7 +454,7 @@ impl Inner {
 /// The metadata that a node returns with every response.
 fn progress(node: &NodeRow) -> Progress {
     Progress {
-        commit: node.told_commit(),
+        commit: node.reported_commit(),
         floor: node.floor,
         incarnation: node.incarnation,
         standing: node.standing,

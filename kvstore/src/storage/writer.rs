@@ -46,11 +46,11 @@ pub(crate) struct Writer {
     pub(super) placement: Arc<Placement>,
     pub(super) sweep: Sweep,
     /// When the next [repair](super::damage) is due, and the last damaged key that was read again.
-    pub(super) mend_at: Instant,
+    pub(super) repair_at: Instant,
     pub(super) retried: Option<Key>,
     pub(super) open_files: OpenFiles,
     /// Set after a panic or a failed sync: the state in memory may differ from the disk.
-    lost_track: bool,
+    may_differ_from_disk: bool,
 }
 
 impl Writer {
@@ -66,7 +66,7 @@ impl Writer {
         Self {
             placement: shared.view.placement(),
             sweep: Sweep::default(),
-            mend_at: Instant::now(),
+            repair_at: Instant::now(),
             retried: None,
             open_files: OpenFiles::of(&shared.path),
             shared,
@@ -76,24 +76,24 @@ impl Writer {
             heap,
             node,
             peers,
-            lost_track: false,
+            may_differ_from_disk: false,
         }
     }
 
     /// Processes a batch, then keeps SQLite's log short and reclaims space.
-    pub(super) fn work(&mut self, batch: &mut Vec<Job>, weight: usize) {
+    pub(super) fn work(&mut self, batch: &mut Vec<Job>, request_count: usize) {
         let work = catch_unwind(AssertUnwindSafe(|| {
             let checks_space = batch.iter().any(|job| matches!(job, Job::CheckSpace));
             let stops = batch.iter().any(|job| matches!(job, Job::Stop));
             self.shared.space.refresh();
             self.heap.limit_segments(self.shared.space.max_segment_bytes());
-            self.process(batch, weight);
+            self.process(batch, request_count);
             if stops {
-                self.mend_before_stop();
-            } else if checks_space && !self.is_lost() {
-                self.mend_if_due();
+                self.repair_before_stop();
+            } else if checks_space && !self.needs_reopen() {
+                self.repair_if_due();
             }
-            self.keep_log_short();
+            self.checkpoint_wal_if_due();
             if self.shared.space.is_tight() {
                 self.shared.space.refresh();
                 if checks_space || self.shared.space.is_critical() {
@@ -103,22 +103,22 @@ impl Writer {
         }));
         if work.is_err() {
             tracing::error!("the storage writer panicked; the outcome of its batch is unknown");
-            self.lost_track = true;
+            self.may_differ_from_disk = true;
         }
         // After a panic this drops the remaining responses, which reports "unknown" to the clients that wait.
         batch.clear();
     }
 
     /// Makes a checkpoint if one is due. No transaction is open.
-    pub(super) fn keep_log_short(&mut self) {
-        if !self.is_lost() {
-            self.checkpoints.look_within(&self.connection, &mut self.shared.space);
+    pub(super) fn checkpoint_wal_if_due(&mut self) {
+        if !self.needs_reopen() {
+            self.checkpoints.poll_within(&self.connection, &mut self.shared.space);
         }
     }
 
     /// Whether the files have to be reopened before the next write.
-    pub(super) fn is_lost(&self) -> bool {
-        self.lost_track || self.checkpoints.have_failed()
+    pub(super) fn needs_reopen(&self) -> bool {
+        self.may_differ_from_disk || self.checkpoints.have_failed()
     }
 
     /// Closes the files without a checkpoint.
@@ -131,16 +131,16 @@ impl Writer {
     /// Empties SQLite's log and the commit log if the disk works. Otherwise the next start applies them.
     pub(super) fn finish(mut self) {
         self.checkpoints.end();
-        if !self.is_lost()
-            && let Err(error) = self.complete_heap()
+        if !self.needs_reopen()
+            && let Err(error) = self.flush_log()
         {
             tracing::debug!(error = error.reason(), "cannot empty the commit log at shutdown");
         }
-        if self.is_lost() {
+        if self.needs_reopen() {
             return;
         }
         self.shared.readers.disconnect();
-        if let Err(error) = open::close_for_good(self.connection) {
+        if let Err(error) = open::checkpoint_and_close(self.connection) {
             tracing::debug!(%error, "checkpoint failed at shutdown");
         }
         // The next start may need the space of the files that SQLite has just deleted.
@@ -149,53 +149,61 @@ impl Writer {
 
     /// Requests about the node itself are decided on durable state. So a batch is committed before such a request, and a new one begins
     /// after it. The sweep waits for all requests of its batch.
-    fn process(&mut self, jobs: &mut Vec<Job>, weight: usize) {
+    fn process(&mut self, jobs: &mut Vec<Job>, request_count: usize) {
         #[expect(clippy::cast_precision_loss, reason = "a metric")]
-        let weight = weight as f64;
+        let request_count = request_count as f64;
         let mut of_keys = Vec::with_capacity(jobs.len());
         let mut sweeps = Vec::new();
         for job in jobs.drain(..) {
             match job {
-                Job::Node { request, epoch, answer } => {
-                    self.process_keys(&mut of_keys, weight);
-                    drop(answer.send(self.decide_node(&request, epoch)));
+                Job::Node {
+                    request,
+                    epoch,
+                    responder,
+                } => {
+                    self.process_keys(&mut of_keys, request_count);
+                    drop(responder.send(self.decide_node(&request, epoch)));
                 }
-                Job::Ring { adoption, answer } => {
-                    self.process_keys(&mut of_keys, weight);
-                    drop(answer.send(self.decide_ring(adoption.as_deref())));
+                Job::Ring { adoption, responder } => {
+                    self.process_keys(&mut of_keys, request_count);
+                    drop(responder.send(self.decide_ring(adoption.as_deref())));
                 }
-                Job::Identity { assignment, answer } => {
-                    self.process_keys(&mut of_keys, weight);
-                    drop(answer.send(self.decide_identity(assignment)));
+                Job::Identity { assignment, responder } => {
+                    self.process_keys(&mut of_keys, request_count);
+                    drop(responder.send(self.decide_identity(assignment)));
                 }
-                Job::Abstain { request, epoch, answer } => {
-                    self.process_keys(&mut of_keys, weight);
+                Job::Abstain {
+                    request,
+                    epoch,
+                    responder,
+                } => {
+                    self.process_keys(&mut of_keys, request_count);
                     let compared = self.placement.compare(self.node.epoch, epoch).map_err(StoreError::from);
-                    drop(answer.send(compared.and_then(|()| self.abstain(request))));
+                    drop(responder.send(compared.and_then(|()| self.abstain(request))));
                 }
-                Job::Scrub { answer } => drop(answer.send(self.begin_scrub())),
-                Job::Sweep { answer } => sweeps.push(answer),
+                Job::Scrub { responder } => drop(responder.send(self.begin_scrub())),
+                Job::Sweep { responder } => sweeps.push(responder),
                 Job::CheckSpace => {}
                 #[cfg(test)]
-                Job::Sql { sql, answer } => {
-                    self.process_keys(&mut of_keys, weight);
+                Job::Sql { sql, responder } => {
+                    self.process_keys(&mut of_keys, request_count);
                     let result = self.connection.execute_batch(sql);
-                    drop(answer.send(result.map_err(|error| StoreError::Failed {
+                    drop(responder.send(result.map_err(|error| StoreError::Failed {
                         reason: error.to_string(),
                     })));
                 }
                 #[cfg(test)]
-                Job::Panic { answer } => panic!("on purpose, {answer:?} dropped"),
+                Job::Panic { responder } => panic!("on purpose, {responder:?} dropped"),
                 other => of_keys.push(other),
             }
         }
-        self.process_keys(&mut of_keys, weight);
-        for answer in sweeps {
-            drop(answer.send(self.sweep_step()));
+        self.process_keys(&mut of_keys, request_count);
+        for responder in sweeps {
+            drop(responder.send(self.sweep_step()));
         }
     }
 
-    fn process_keys(&mut self, jobs: &mut Vec<Job>, weight: f64) {
+    fn process_keys(&mut self, jobs: &mut Vec<Job>, request_count: f64) {
         if jobs.is_empty() {
             return;
         }
@@ -210,63 +218,67 @@ impl Writer {
         let mut probes = Vec::new();
         for job in jobs.drain(..) {
             match job {
-                Job::Decide { requests, from, answer } => {
+                Job::Decide {
+                    requests,
+                    from,
+                    responder,
+                } => {
                     // The node may have taken another document while the job was queued.
                     if let Origin::Coordinator(sender) = from
                         && let Err(error) = self.placement.compare(self.node.epoch, sender)
                     {
-                        drop(answer.send(Err(error.into())));
+                        drop(responder.send(Err(error.into())));
                         continue;
                     }
                     let replies = requests
                         .iter()
                         .map(|(key, request)| batch.decide(from, key, request))
                         .collect();
-                    waiting.push(PendingReply::Decide(replies, answer));
+                    waiting.push(PendingReply::Decide(replies, responder));
                 }
                 Job::Change {
                     key,
                     command,
                     request,
-                    answer,
+                    responder,
                 } => {
                     let result = batch.change(&self.shared.clock, &key, &command, request);
-                    waiting.push(PendingReply::Change(result, answer));
+                    waiting.push(PendingReply::Change(result, responder));
                 }
-                Job::Probe { answer } => probes.push(answer),
+                Job::Probe { responder } => probes.push(responder),
                 // The caller handles all other jobs.
                 _ => {}
             }
         }
         let (node, changes) = batch.into_changes();
         let mut result = Ok(());
-        if !changes.slots.is_empty() {
-            self.shared.metrics.batch_requests.observe(weight);
-            result = self.watched(|writer| {
+        if !changes.key_changes.is_empty() {
+            self.shared.metrics.batch_requests.observe(request_count);
+            result = self.monitored(|writer| {
                 began.map_err(|error| not_written(error.into()))?;
                 writer.commit(node, changes)
             });
         } else if !probes.is_empty() {
-            result = self.watched(Self::fence);
+            result = self.monitored(Self::fence);
         }
         self.roll_back();
-        for answer in probes {
+        for responder in probes {
             let failed = |error: &CommitError| StoreError::Failed {
                 reason: error.reason().to_owned(),
             };
             let outcome = result.as_ref().map_err(failed).copied();
-            drop(answer.send(outcome));
+            drop(responder.send(outcome));
         }
-        for answer in waiting {
+        for responder in waiting {
             match &result {
-                Ok(()) => answer.send(),
-                Err(error) => answer.fail(error),
+                Ok(()) => responder.send(),
+                Err(error) => responder.fail(error),
             }
         }
     }
 
     /// Runs a commit and reports its outcome to the node's health.
-    pub(super) fn watched<T>(
+    pub(super) fn monitored<T>(
         &mut self,
         commit: impl FnOnce(&mut Self) -> Result<T, CommitError>,
     ) -> Result<T, CommitError> {
@@ -276,40 +288,40 @@ impl Writer {
 
     /// Makes changes durable and publishes them. The transaction is open.
     pub(super) fn commit(&mut self, mut node: NodeRow, changes: Changes) -> Result<(), CommitError> {
-        let Changes { slots, accepted } = changes;
-        node.clock = self.clock_mark(&node);
+        let Changes { key_changes, accepted } = changes;
+        node.clock = self.clock_upper_bound(&node);
         let has_damage = self.shared.view.damaged_count() > 0;
-        for (key, slot) in &slots {
+        for (key, change) in &key_changes {
             if has_damage && self.shared.view.is_damaged(key) {
                 self.shared.tree.outdate(key);
             }
             node.key_sum
-                .change(key.as_text(), slot.was.exists(), slot.now.is_some());
-            node.records = node.records - u64::from(slot.was.exists()) + u64::from(slot.now.is_some());
-            node.hints = node.hints.saturating_sub(slot.was_hint.into()) + u64::from(is_hint(slot.now.as_deref()));
-            node.clock = node.clock.max(newest(slot.now.as_deref()));
+                .change(key.as_text(), change.was.exists(), change.now.is_some());
+            node.records = node.records - u64::from(change.was.exists()) + u64::from(change.now.is_some());
+            node.hints = node.hints.saturating_sub(change.was_hint.into()) + u64::from(is_hint(change.now.as_deref()));
+            node.clock = node.clock.max(newest(change.now.as_deref()));
         }
         let fits = if self.shared.space.is_tight() {
             Ok(None)
         } else {
-            self.log.encode(&node, &slots)
+            self.log.encode(&node, &key_changes)
         };
         match fits.map_err(|error| CommitError::Nothing(format!("cannot apply a commit: {error}")))? {
-            Some(log_slots) => self.commit_to_log(node, &slots, log_slots)?,
-            None => self.commit_to_heap(node, &slots)?,
+            Some(log_slots) => self.commit_to_log(node, &key_changes, log_slots)?,
+            None => self.commit_to_heap(node, &key_changes)?,
         }
-        self.shared.metrics.changes.inc_by(slots.len() as u64);
-        self.shared.metrics.show_records(node.records, node.hints);
-        self.shared.tree.change(slots.iter().map(|(key, slot)| {
-            let accepted = slot.now.as_ref().map(|now| now.record.accepted);
-            (key, slot.was_accepted, accepted.unwrap_or_default())
+        self.shared.metrics.changes.inc_by(key_changes.len() as u64);
+        self.shared.metrics.set_records(node.records, node.hints);
+        self.shared.tree.change(key_changes.iter().map(|(key, change)| {
+            let accepted = change.now.as_ref().map(|now| now.record.accepted);
+            (key, change.was_accepted, accepted.unwrap_or_default())
         }));
         // After the view, so that a watcher that learns of a change and reads the key finds it.
         self.shared.feed.append(accepted, self.node.commit);
-        let records = slots.iter().filter_map(|(_, slot)| slot.now.as_deref());
+        let records = key_changes.iter().filter_map(|(_, change)| change.now.as_deref());
         let expiries_ms = records.filter_map(|stored| rows::ends_at_ms(&stored.record));
         self.shared.expiries.committed(expiries_ms);
-        self.shared.metrics.show_cache(self.shared.view.cache_size());
+        self.shared.metrics.set_cache(self.shared.view.cache_size());
         Ok(())
     }
 
@@ -317,87 +329,90 @@ impl Writer {
     fn commit_to_log(
         &mut self,
         mut node: NodeRow,
-        slots: &[(Key, KeyChange)],
+        key_changes: &[(Key, KeyChange)],
         log_slots: u64,
     ) -> Result<(), CommitError> {
         let unapplied = self.shared.view.unapplied();
         let pace = self.log.pace(node.log_fresh, unapplied.left(), log_slots);
-        let share = unapplied.share(pace.apply, slots);
+        let share = unapplied.share(pace.apply, key_changes);
         drop(unapplied);
         if pace.begins {
             (node.log_start, node.log_fresh) = (node.log_fresh, self.log.next());
-            node.turn += 1;
+            node.heap_version += 1;
         }
-        let (end, moves) = self.transact(|writer| {
+        let (end, heap_changes) = self.transact(|writer| {
             writer.heap.clean(writer.shared.view.as_ref())?;
             writer.apply(&share)?;
             if pace.begins {
-                writer.heap.mark(&writer.connection)?;
+                writer.heap.checkpoint(&writer.connection)?;
                 node.update(&writer.connection)?;
             }
             Ok(writer.log.write(&writer.connection)?)
         })?;
         self.log.written(end);
         self.node = node;
-        let changed = slots.iter().map(|(key, slot)| (key.clone(), slot.to_cache()));
+        let changed = key_changes.iter().map(|(key, change)| (key.clone(), change.to_cache()));
         let note = |unapplied: &mut Unapplied| {
-            let changes = slots
+            let changes = key_changes
                 .iter()
-                .map(|(key, slot)| (key.clone(), slot.now.clone(), slot.was));
+                .map(|(key, change)| (key.clone(), change.now.clone(), change.was));
             unapplied.committed(node, pace.begins, &share, changes);
         };
-        self.shared.view.show(changed, note, &moves);
+        self.shared.view.publish(changed, note, &heap_changes);
         if pace.begins {
             self.shared
                 .metrics
-                .show_heap(self.heap.bytes(), self.shared.view.live_bytes());
+                .set_heap(self.heap.bytes(), self.shared.view.live_bytes());
         }
         Ok(())
     }
 
     /// Writes all records into the heap, starting with those in the log.
-    fn commit_to_heap(&mut self, node: NodeRow, slots: &[(Key, KeyChange)]) -> Result<(), CommitError> {
-        self.commit_to_heap_with(node, slots, |_| Ok(()))
+    fn commit_to_heap(&mut self, node: NodeRow, key_changes: &[(Key, KeyChange)]) -> Result<(), CommitError> {
+        self.commit_to_heap_with(node, key_changes, |_| Ok(()))
     }
 
     /// The same, with further writes in the transaction.
     pub(super) fn commit_to_heap_with(
         &mut self,
         mut node: NodeRow,
-        slots: &[(Key, KeyChange)],
+        key_changes: &[(Key, KeyChange)],
         mut also: impl FnMut(&mut Self) -> Result<(), HeapError>,
     ) -> Result<(), CommitError> {
         if self.shared.space.is_tight() {
             self.heap.skip_cleaning();
-            self.shared.view.overtaken_lists.wait();
+            self.shared.view.list_retries.wait();
         }
-        node.heap_is_complete(self.log.next());
-        let ((), moves) = self.transact(|writer| {
+        node.mark_log_flushed(self.log.next());
+        let ((), heap_changes) = self.transact(|writer| {
             writer.heap.clean(writer.shared.view.as_ref())?;
             let unapplied = writer.shared.view.unapplied();
-            writer.apply(&unapplied.all(slots))?;
-            let changed = slots.iter().map(|(key, slot)| {
+            writer.apply(&unapplied.all(key_changes))?;
+            let changed = key_changes.iter().map(|(key, change)| {
                 let before = unapplied.records().get(key);
-                (key.clone(), UnappliedRecord::over(before, slot.now.clone(), slot.was))
+                (
+                    key.clone(),
+                    UnappliedRecord::over(before, change.now.clone(), change.was),
+                )
             });
             writer.apply(&changed.collect::<Vec<_>>())?;
             also(writer)?;
-            writer.heap.mark(&writer.connection)?;
+            writer.heap.checkpoint(&writer.connection)?;
             Ok(node.update(&writer.connection)?)
         })?;
         self.node = node;
-        let changed = slots.iter().map(|(key, slot)| (key.clone(), slot.to_cache()));
+        let changed = key_changes.iter().map(|(key, change)| (key.clone(), change.to_cache()));
         self.shared
             .view
-            .show(changed, |unapplied| *unapplied = Unapplied::none(node), &moves);
+            .publish(changed, |unapplied| *unapplied = Unapplied::none(node), &heap_changes);
         self.shared
             .metrics
-            .show_heap(self.heap.bytes(), self.shared.view.live_bytes());
+            .set_heap(self.heap.bytes(), self.shared.view.live_bytes());
         Ok(())
     }
 
     /// Writes all records of the log into the heap in a transaction of its own. Afterwards the log is empty.
-    pub(super) fn complete_heap(&mut self) -> Result<(), CommitError> {
+    pub(super) fn flush_log(&mut self) -> Result<(), CommitError> {
         self.roll_back();
         self.begin().map_err(|error| not_written(error.into()))?;
         self.commit_to_heap(self.node, &[])
@@ -411,7 +426,7 @@ impl Writer {
     ) -> Result<(T, HeapChanges), CommitError> {
         loop {
             match self.transact_once(&mut write) {
-                Err(CommitError::NoSpace(_)) if !self.is_lost() && self.shared.space.release() => {
+                Err(CommitError::NoSpace(_)) if !self.needs_reopen() && self.shared.space.release() => {
                     self.begin().map_err(|error| not_written(error.into()))?;
                 }
                 result => return result,
@@ -423,30 +438,30 @@ impl Writer {
         &mut self,
         write: impl FnOnce(&mut Self) -> Result<T, HeapError>,
     ) -> Result<(T, HeapChanges), CommitError> {
-        self.check_track().inspect_err(|_| self.roll_back())?;
+        self.check_writable().inspect_err(|_| self.roll_back())?;
         let written = write(self).and_then(|done| self.heap.flush().map(|()| done));
         let written = written.inspect_err(|error| self.shared.view.check_error(error));
         let committed = written.map_err(not_written).and_then(|done| {
             // If a checkpoint has failed meanwhile, the transaction may have read outdated pages.
-            self.check_track()?;
+            self.check_writable()?;
             self.commit_open().map(|()| done)
         });
         match committed {
-            Ok(done) => Ok((done, self.heap.keep())),
+            Ok(done) => Ok((done, self.heap.commit())),
             Err(error) => {
                 if matches!(error, CommitError::NoSpace(_)) {
                     self.heap.truncate_uncommitted();
                 }
-                self.heap.take_back(!matches!(error, CommitError::Unknown(_)));
-                self.lost_track |= self.heap.is_doubtful();
+                self.heap.roll_back(!matches!(error, CommitError::Unknown(_)));
+                self.may_differ_from_disk |= self.heap.needs_reopen();
                 self.roll_back();
                 Err(error)
             }
         }
     }
 
-    fn check_track(&self) -> Result<(), CommitError> {
-        if self.is_lost() || self.shared.view.has_damaged_database() {
+    fn check_writable(&self) -> Result<(), CommitError> {
+        if self.needs_reopen() || self.shared.view.has_damaged_database() {
             let reason = "the disk has failed, and what is on it was not read again yet";
             return Err(CommitError::Nothing(reason.to_owned()));
         }
@@ -454,9 +469,9 @@ impl Writer {
     }
 
     fn apply(&mut self, records: &[(Key, UnappliedRecord)]) -> Result<(), HeapError> {
-        for (key, later) in records {
-            rows::write_key(&self.connection, key, later.stored.as_deref(), later.row)?;
-            match &later.stored {
+        for (key, pending) in records {
+            rows::write_key(&self.connection, key, pending.stored.as_deref(), pending.row)?;
+            match &pending.stored {
                 Some(stored) => self.heap.put(key, stored)?,
                 None => self.heap.remove(key),
             }
@@ -465,7 +480,7 @@ impl Writer {
     }
 
     /// An upper bound of all ballots that are stored, or that the node has drawn or observed.
-    pub(super) fn clock_mark(&self, node: &NodeRow) -> HlcTime {
+    pub(super) fn clock_upper_bound(&self, node: &NodeRow) -> HlcTime {
         node.clock.max(self.shared.clock.last()).max(node.floor.time)
     }
 
@@ -495,13 +510,13 @@ impl Writer {
             .metrics
             .commit_seconds
             .observe(started.elapsed().as_secs_f64());
-        self.settle(committed)
+        self.classify_commit(committed)
     }
 
     /// Classifies the result of a COMMIT: durable, certainly failed, or unknown.
-    fn settle(&mut self, committed: rusqlite::Result<()>) -> Result<(), CommitError> {
+    fn classify_commit(&mut self, committed: rusqlite::Result<()>) -> Result<(), CommitError> {
         let Err(error) = committed else { return Ok(()) };
-        self.lost_track |= sqlite::is_failed_sync(&error);
+        self.may_differ_from_disk |= sqlite::is_failed_sync(&error);
         self.roll_back();
         let reason = format!("cannot commit to the database: {error}");
         // In these two cases the frame that makes the commit valid, which is written last, was not written.
@@ -527,7 +542,7 @@ impl Writer {
             fenced = open::fence(&self.connection);
         }
         fenced.map_err(|error| {
-            self.lost_track |= sqlite::is_failed_sync(&error);
+            self.may_differ_from_disk |= sqlite::is_failed_sync(&error);
             let reason = format!("cannot commit to the database: {error}");
             self.shared.view.check_error(&error.into());
             CommitError::Unknown(reason)

@@ -3,7 +3,7 @@
 use register::{Ballot, Epoch, HlcTime};
 use service::http::ApiError;
 
-use crate::http::errors::not_served;
+use crate::http::errors::store_error;
 use crate::node::Node;
 use crate::storage::StoreError;
 
@@ -13,7 +13,7 @@ const MAX_FLOOR_SKEWS: u64 = 4;
 
 /// Admits a message. It rejects the message, with nothing changed, if the sender belongs to another ring, or if its clock or a ballot in
 /// the message (`latest` is the highest) is too far ahead. Otherwise it merges the clocks.
-pub(super) async fn take(
+pub(super) async fn admit(
     node: &Node,
     sender: u64,
     epoch: Epoch,
@@ -24,15 +24,15 @@ pub(super) async fn take(
     compare_ring(node, epoch)?;
     observe(node, latest)?;
     node.store()
-        .take_ring(epoch)
+        .join_ring(epoch)
         .await
-        .map_err(|error| refused(node, &error))
+        .map_err(|error| rejection(node, &error))
 }
 
 pub(super) fn compare_ring(node: &Node, sender: Epoch) -> Result<(), ApiError> {
     node.store()
         .compare_ring(sender)
-        .map_err(|error| refused(node, &error.into()))
+        .map_err(|error| rejection(node, &error.into()))
 }
 
 pub(super) fn observe(node: &Node, latest: HlcTime) -> Result<(), ApiError> {
@@ -41,20 +41,20 @@ pub(super) fn observe(node: &Node, latest: HlcTime) -> Result<(), ApiError> {
 }
 
 /// The response to a message whose writes failed in the store.
-pub(super) fn not_taken(node: &Node, error: &StoreError) -> ApiError {
+pub(super) fn write_error(node: &Node, error: &StoreError) -> ApiError {
     match error {
         // The request never reached the writer.
-        StoreError::Closed => not_served(error).with("refused", "stopping"),
-        _ => refused(node, error),
+        StoreError::Closed => store_error(error).with("refused", "stopping"),
+        _ => rejection(node, error),
     }
 }
 
 /// The response to a rejected message. Also counts the rejection.
-pub(super) fn refused(node: &Node, error: &StoreError) -> ApiError {
+pub(super) fn rejection(node: &Node, error: &StoreError) -> ApiError {
     if matches!(error, StoreError::Ring(_)) {
-        node.count_ring_refusal();
+        node.count_ring_rejection();
     }
-    not_served(error)
+    store_error(error)
 }
 
 /// Rejects a ballot that would block all writes for long.

@@ -4,14 +4,14 @@ use axum::response::Response;
 use register::damage::{DamageReply, DamageRequest};
 use service::http::ApiError;
 
-use super::admission::{compare_ring, refused, take};
+use super::admission::{admit, compare_ring, rejection};
 use super::identity::Addressed;
 use super::limits::{MAX_ENVELOPE_REQUESTS, page_limit};
 use super::wire::{Body, check_key, encode, read};
 
 pub(in crate::http) async fn damage(Addressed(node): Addressed, body: Body) -> Result<Response, ApiError> {
     let request: DamageRequest = read(body)?;
-    take(&node, request.sender, request.epoch, request.clock, request.clock).await?;
+    admit(&node, request.sender, request.epoch, request.clock, request.clock).await?;
     let store = node.store();
     if let Some(abstain) = request.abstain {
         let count = abstain.keys.len();
@@ -21,7 +21,7 @@ pub(in crate::http) async fn damage(Addressed(node): Addressed, body: Body) -> R
         }
         abstain.keys.iter().try_for_each(check_key)?;
         let marked = store.abstain(request.epoch, abstain).await;
-        marked.map_err(|error| refused(&node, &error))?;
+        marked.map_err(|error| rejection(&node, &error))?;
     }
     let (keys, end) = store.damaged_keys(request.after.as_ref(), page_limit(request.limit));
     let reply = DamageReply {

@@ -6,7 +6,7 @@ use axum::response::Response;
 use register::expiry::{ExpiredReply, ExpiredRequest};
 use service::http::ApiError;
 
-use super::admission::{refused, take};
+use super::admission::{admit, rejection};
 use super::identity::Addressed;
 use super::limits::{MAX_CHANGES_WAIT, page_limit};
 use super::wire::{Body, encode, read};
@@ -14,7 +14,7 @@ use crate::storage::ExpiredQuery;
 
 pub(in crate::http) async fn expired(Addressed(node): Addressed, body: Body) -> Result<Response, ApiError> {
     let request: ExpiredRequest = read(body)?;
-    take(&node, request.sender, request.epoch, request.clock, request.clock).await?;
+    admit(&node, request.sender, request.epoch, request.clock, request.clock).await?;
     // The request may have been queued while the node was paused. With its outdated time it would hold up the callers behind it.
     let clock = node.store().clock();
     let earliest_ms = clock.now_unix_ms().saturating_sub(clock.max_skew_ms());
@@ -26,7 +26,7 @@ pub(in crate::http) async fn expired(Addressed(node): Addressed, body: Body) -> 
     let wait = Duration::from_millis(request.wait_ms.into()).min(MAX_CHANGES_WAIT);
     let keys = node.store().expired(request.epoch, query, wait).await;
     encode(&ExpiredReply {
-        keys: keys.map_err(|error| refused(&node, &error))?,
+        keys: keys.map_err(|error| rejection(&node, &error))?,
         clock: clock.read(),
     })
 }

@@ -9,7 +9,7 @@ use axum::response::Response;
 use register::identity::{Assignment, IDENTITY_HEADER, Identity, PROCESS_HEADER, check_addressee};
 use service::http::ApiError;
 
-use super::admission::not_taken;
+use super::admission::write_error;
 use super::limits::MAX_PEER_NAME_BYTES;
 use super::wire::{Body, encode, read};
 use crate::node::Node;
@@ -43,11 +43,11 @@ pub(in crate::http) async fn assign(Addressed(node): Addressed, body: Body) -> R
         return Err(ApiError::malformed(detail));
     }
     let is_assigned = node.store().assign(assignment).await;
-    encode(&is_assigned.map_err(|error| not_taken(&node, &error))?)
+    encode(&is_assigned.map_err(|error| write_error(&node, &error))?)
 }
 
 /// Adds the headers that identify this node and its process.
-pub(super) fn introduce(node: &Node, mut response: Response) -> Result<Response, ApiError> {
+pub(super) fn add_identity_headers(node: &Node, mut response: Response) -> Result<Response, ApiError> {
     response.headers_mut().insert(PROCESS_HEADER, node.process.0.into());
     if let Some(identity) = node.store().identity() {
         let value = HeaderValue::try_from(identity.to_string())

@@ -5,7 +5,7 @@ use std::time::Duration;
 /// Largest message, in bytes.
 pub const MAX_ENVELOPE_BYTES: usize = 16 * 1024 * 1024;
 /// Largest message of the other calls, in bytes. It has room for every leaf of the Merkle tree, or every remembered node.
-pub const MAX_QUESTION_BYTES: usize = 1024 * 1024;
+pub const MAX_QUERY_BYTES: usize = 1024 * 1024;
 /// Maximum requests in one message.
 pub const MAX_ENVELOPE_REQUESTS: usize = 4_096;
 /// Maximum records in one page.
@@ -21,6 +21,8 @@ pub const MAX_PEER_NAME_BYTES: usize = 1_024;
 pub const MAX_REPLY_BYTES: usize = 64 * 1024 * 1024;
 
 /// The number of records in a page that was requested with this limit.
-pub(super) fn page_limit(asked: u32) -> usize {
-    usize::try_from(asked).unwrap_or(usize::MAX).clamp(1, MAX_PAGE_RECORDS)
+pub(super) fn page_limit(requested: u32) -> usize {
+    usize::try_from(requested)
+        .unwrap_or(usize::MAX)
+        .clamp(1, MAX_PAGE_RECORDS)
 }

@@ -33,10 +33,10 @@ use register::scan::{ScanHead, ScanRequest};
 use register::{Envelope, EnvelopeReply, HlcTime, Reply};
 use service::http::ApiError;
 
-use super::errors::not_served;
+use super::errors::store_error;
 use crate::node::Node;
 use crate::storage::MAX_PEERS;
-use admission::{check_not_far_ahead, compare_ring, not_taken, refused, take};
+use admission::{admit, check_not_far_ahead, compare_ring, rejection, write_error};
 pub(super) use damage::damage;
 pub(super) use expired::expired;
 use identity::Addressed;
@@ -61,7 +61,7 @@ pub(super) async fn exchange(Addressed(node): Addressed, body: Body) -> Result<R
         .iter()
         .map(|(_, request)| request.newest())
         .fold(envelope.clock, HlcTime::max);
-    take(&node, envelope.sender, envelope.epoch, envelope.clock, latest).await?;
+    admit(&node, envelope.sender, envelope.epoch, envelope.clock, latest).await?;
     let store = node.store();
 
     // Reads do not wait for the writer. `is_read` remembers where their responses belong.
@@ -74,7 +74,7 @@ pub(super) async fn exchange(Addressed(node): Addressed, body: Body) -> Result<R
         if reads.is_empty() {
             Ok(Vec::new())
         } else {
-            store.answer(envelope.epoch, &reads).await
+            store.read(envelope.epoch, &reads).await
         }
     };
     let write = async {
@@ -85,10 +85,10 @@ pub(super) async fn exchange(Addressed(node): Addressed, body: Body) -> Result<R
         }
     };
     let (held, decided) = tokio::join!(read, write);
-    let decided = decided.map_err(|error| not_taken(&node, &error))?;
+    let decided = decided.map_err(|error| write_error(&node, &error))?;
     let held = match held {
         Ok(held) => held,
-        Err(error) if decided.is_empty() => return Err(refused(&node, &error.into())),
+        Err(error) if decided.is_empty() => return Err(rejection(&node, &error.into())),
         // The writes were done, so the message must not be reported as rejected.
         Err(error) => vec![
             Reply::Failed {
@@ -101,7 +101,7 @@ pub(super) async fn exchange(Addressed(node): Addressed, body: Body) -> Result<R
     let replies = is_read
         .iter()
         .map_while(|is_read| if *is_read { held.next() } else { decided.next() });
-    let replies: Vec<Reply> = bound(replies).collect();
+    let replies: Vec<Reply> = limit_size(replies).collect();
     debug_assert_eq!(replies.len(), count, "one reply per request");
     let progress = store.progress();
     encode(&EnvelopeReply {
@@ -128,14 +128,14 @@ pub(super) async fn page(
             return Err(ApiError::malformed(detail));
         }
     }
-    take(&node, request.sender, request.epoch, request.clock, request.clock).await?;
+    admit(&node, request.sender, request.epoch, request.clock, request.clock).await?;
     let store = node.store();
     let page = match query.as_deref() {
         Some(LIST_DAMAGED) => store.page_with_damage(request.list, page_limit(request.limit)).await,
         _ => store.page(request.list, page_limit(request.limit)).await,
     };
     compare_ring(&node, request.epoch)?;
-    let page = page.map_err(|error| not_served(&error))?;
+    let page = page.map_err(|error| store_error(&error))?;
     let reply = PageReply {
         clock: store.clock().read(),
         floor: page.floor,
@@ -154,11 +154,11 @@ pub(super) async fn page(
 /// `POST /internal/scan`
 pub(super) async fn scan(Addressed(node): Addressed, body: Body) -> Result<Response, ApiError> {
     let request: ScanRequest = read(body)?;
-    take(&node, request.sender, request.epoch, request.clock, request.clock).await?;
+    admit(&node, request.sender, request.epoch, request.clock, request.clock).await?;
     let store = node.store();
     let page = store.scan(request.range, page_limit(request.limit)).await;
     compare_ring(&node, request.epoch)?;
-    let page = page.map_err(|error| not_served(&error))?;
+    let page = page.map_err(|error| store_error(&error))?;
     let head = ScanHead {
         clock: store.clock().read(),
         floor: page.floor,
@@ -179,12 +179,12 @@ pub(super) async fn node(Addressed(node): Addressed, body: Body) -> Result<Respo
         request,
     } = read(body)?;
     check_node_request(&node, clock, &request)?;
-    take(&node, sender, epoch, clock, clock).await?;
+    admit(&node, sender, epoch, clock, clock).await?;
     let (done, status) = node
         .store()
         .node(request, epoch)
         .await
-        .map_err(|error| refused(&node, &error))?;
+        .map_err(|error| rejection(&node, &error))?;
     encode(&NodeEnvelopeReply {
         clock: node.store().clock().read(),
         done,
@@ -201,7 +201,7 @@ pub(super) async fn hashes(Addressed(node): Addressed, body: Body) -> Result<Res
         let detail = format!("partitions: at most {PARTITIONS}, each below {PARTITIONS}, are expected");
         return Err(ApiError::malformed(detail));
     }
-    take(&node, request.sender, request.epoch, request.clock, request.clock).await?;
+    admit(&node, request.sender, request.epoch, request.clock, request.clock).await?;
     let store = node.store();
     let reply = HashReply {
         clock: store.clock().read(),
@@ -215,7 +215,7 @@ pub(super) async fn hashes(Addressed(node): Addressed, body: Body) -> Result<Res
 /// `POST /internal/changes`
 pub(super) async fn changes(Addressed(node): Addressed, body: Body) -> Result<Response, ApiError> {
     let request: ChangesRequest = read(body)?;
-    take(&node, request.sender, request.epoch, request.clock, request.clock).await?;
+    admit(&node, request.sender, request.epoch, request.clock, request.clock).await?;
     let limit = usize::try_from(request.limit)
         .unwrap_or(usize::MAX)
         .clamp(1, MAX_CHANGES);
@@ -225,7 +225,7 @@ pub(super) async fn changes(Addressed(node): Addressed, body: Body) -> Result<Re
         .changes(request.epoch, request.incarnation, request.after_commit, limit, wait)
         .await;
     let standing = store.progress().standing;
-    let page = page.map_err(|error| refused(&node, &error.into()))?;
+    let page = page.map_err(|error| rejection(&node, &error.into()))?;
     compare_ring(&node, request.epoch)?;
     encode(&ChangesReply {
         clock: store.clock().read(),
@@ -259,7 +259,7 @@ fn check_node_request(node: &Node, clock: HlcTime, request: &NodeRequest) -> Res
 }
 
 /// Replaces states by [`Reply::Failed`] once a response has grown to [`MAX_REPLY_BYTES`].
-fn bound(replies: impl Iterator<Item = Reply>) -> impl Iterator<Item = Reply> {
+fn limit_size(replies: impl Iterator<Item = Reply>) -> impl Iterator<Item = Reply> {
     let mut bytes = 0;
     replies.map(move |reply| {
         let (Reply::Holds(held) | Reply::Promised(held)) = &reply else {
@@ -284,7 +284,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn answers_are_bounded_and_small_replies_still_pass() {
+    fn responses_are_bounded_and_small_replies_still_pass() {
         let state = RegisterState {
             value: Some("x".repeat(MAX_REPLY_BYTES / 2 - 1_024).into()),
             version: Ballot::ZERO,
@@ -304,7 +304,7 @@ mod tests {
             Reply::Holds(held),
             Reply::Accepted { reserved: true },
         ];
-        let bounded: Vec<Reply> = bound(replies.into_iter()).collect();
+        let bounded: Vec<Reply> = limit_size(replies.into_iter()).collect();
         assert!(matches!(
             bounded[..],
             [

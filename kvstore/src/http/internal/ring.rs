@@ -6,8 +6,8 @@ use register::message::{RingReply, RingRequest};
 use register::reconfiguration::Adoption;
 use service::http::ApiError;
 
-use super::admission::{check_not_far_ahead, not_taken, observe};
-use super::identity::{Addressed, introduce};
+use super::admission::{check_not_far_ahead, observe, write_error};
+use super::identity::{Addressed, add_identity_headers};
 use super::limits::MAX_PEER_NAME_BYTES;
 use super::wire::{Body, encode, read};
 use crate::node::Node;
@@ -23,7 +23,7 @@ pub(in crate::http) async fn ring(Addressed(node): Addressed, body: Body) -> Res
     observe(&node, request.clock)?;
     let store = node.store();
     let state = store.ring(request.adoption).await;
-    let state = state.map_err(|error| not_taken(&node, &error))?;
+    let state = state.map_err(|error| write_error(&node, &error))?;
     let document = state.placement.place().map(|place| &place.document);
     let response = encode(&RingReply {
         clock: store.clock().read(),
@@ -34,7 +34,7 @@ pub(in crate::http) async fn ring(Addressed(node): Addressed, body: Body) -> Res
         stale_partitions: state.placement.stale_partitions(),
         has_proposal: state.has_proposal,
     })?;
-    introduce(&node, response)
+    add_identity_headers(&node, response)
 }
 
 /// Rejects documents that no coordinator would send: too many nodes, names that are too long, and ballots far in the future.

@@ -47,10 +47,10 @@ async fn coordinators_exchange_and_page() {
 }
 
 #[tokio::test]
-async fn skewed_and_unreadable_messages_are_refused_whole() {
+async fn skewed_and_unreadable_messages_are_rejected_whole() {
     let bench = Bench::new().await;
     let key = Key::data("a");
-    let refuse = |envelope: Envelope| {
+    let rejection_of = |envelope: Envelope| {
         let bench = &bench;
         async move {
             let (status, body) = bench
@@ -65,7 +65,7 @@ async fn skewed_and_unreadable_messages_are_refused_whole() {
         epoch: EPOCH,
         requests: vec![(key.clone(), Request::Read)],
     };
-    let (status, body) = refuse(ahead).await;
+    let (status, body) = rejection_of(ahead).await;
     assert!(
         status == 409 && body.contains("clock skew") && body.contains("501 ms"),
         "{status} {body}"
@@ -74,11 +74,15 @@ async fn skewed_and_unreadable_messages_are_refused_whole() {
         (key.clone(), accept(ballot(1), "1")),
         (key.clone(), accept(ballot(60_000), "2")),
     ]);
-    assert_eq!(refuse(hidden).await.0, 409, "a ballot ahead is as bad as a clock ahead");
+    assert_eq!(
+        rejection_of(hidden).await.0,
+        409,
+        "a ballot ahead is as bad as a clock ahead"
+    );
     assert_eq!(
         bench.get("/kv/a").await.0,
         StatusCode::NOT_FOUND,
-        "nothing of a refused message is done"
+        "nothing of a rejected message is done"
     );
     let reply = bench.exchange(&envelope(vec![])).await;
     assert!(
@@ -90,9 +94,9 @@ async fn skewed_and_unreadable_messages_are_refused_whole() {
         (key.clone(), Request::Read);
         super::super::MAX_ENVELOPE_REQUESTS + 1
     ]);
-    assert_eq!(refuse(many).await.0, 413);
+    assert_eq!(rejection_of(many).await.0, 413);
     let unnamed: Key = postcard::from_bytes(&postcard::to_stdvec("xkey").unwrap()).unwrap();
-    assert_eq!(refuse(envelope(vec![(unnamed, Request::Read)])).await.0, 400);
+    assert_eq!(rejection_of(envelope(vec![(unnamed, Request::Read)])).await.0, 400);
     assert_eq!(
         bench.raw("/internal/exchange", vec![0xff; 30]).await.0,
         StatusCode::BAD_REQUEST
@@ -108,12 +112,12 @@ async fn skewed_and_unreadable_messages_are_refused_whole() {
 }
 
 #[tokio::test]
-async fn readiness_tells_of_a_failing_disk_and_of_its_recovery() {
+async fn readiness_reports_a_failing_disk_and_its_recovery() {
     let bench = Bench::new().await;
     let ready = |expected: StatusCode| {
         let bench = &bench;
         async move {
-            let deadline = Instant::now() + PATIENCE;
+            let deadline = Instant::now() + TIMEOUT;
             loop {
                 let (status, body) = bench.get("/ready").await;
                 if status == expected {
@@ -149,7 +153,7 @@ async fn readiness_tells_of_a_failing_disk_and_of_its_recovery() {
 }
 
 #[tokio::test]
-async fn metrics_tell_what_happens() {
+async fn metrics_report_what_happens() {
     let bench = Bench::unadmitted().await;
     bench.put("/kv/a", r#"{"value":1}"#).await;
     bench.get("/kv/a").await;
@@ -176,7 +180,7 @@ async fn a_stop_finishes_and_closes() {
     let bench = Bench::new().await;
     bench.put("/kv/a", r#"{"value":1}"#).await;
     bench.shutdown.stop();
-    tokio::time::timeout(PATIENCE, bench.serving).await.unwrap().unwrap();
+    tokio::time::timeout(TIMEOUT, bench.serving).await.unwrap().unwrap();
     assert!(
         bench
             .client

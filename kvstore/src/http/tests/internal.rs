@@ -8,7 +8,7 @@ use register::repair::merkle::{LEAVES, LEAVES_PER_PARTITION, MerkleTree, leaf_of
 use register::scan::{Partitions, ScanRange, ScanRequest};
 
 use super::*;
-use crate::http::{MAX_PEER_NAME_BYTES, MAX_QUESTION_BYTES};
+use crate::http::{MAX_PEER_NAME_BYTES, MAX_QUERY_BYTES};
 use crate::storage::MAX_PEERS;
 
 const CLOCK: HlcTime = HlcTime::from_unix_ms(START_MS);
@@ -44,7 +44,7 @@ fn changes_request(incarnation: u64, after_commit: u64, wait_ms: u32) -> Changes
 }
 
 #[tokio::test]
-async fn a_node_tells_its_standing_and_counts_only_when_admitted() {
+async fn a_node_reports_its_standing_and_counts_only_when_admitted() {
     let bench = Bench::unadmitted().await;
     bench.put("/kv/a", r#"{"value":1}"#).await;
     let requests = || {
@@ -70,12 +70,12 @@ async fn a_node_tells_its_standing_and_counts_only_when_admitted() {
     let reply = bench.exchange(&requests()).await;
     assert_eq!(reply.standing, Standing::Voting);
     assert!(matches!(reply.replies[..], [Reply::Holds(_), Reply::Accepted { .. }]));
-    let status = bench.ask_node(NodeRequest::Status).await.status;
+    let status = bench.call_node(NodeRequest::Status).await.status;
     assert_eq!((status.epoch, status.generation, status.commit), (Some(EPOCH), 1, 2));
     assert_eq!(
         (status.incarnation, status.floor),
         (reply.incarnation, reply.floor),
-        "all calls tell the same"
+        "all calls report the same"
     );
 
     let above = ballot(400);
@@ -85,8 +85,8 @@ async fn a_node_tells_its_standing_and_counts_only_when_admitted() {
         generation: 2,
         above,
     };
-    let refilled = bench.ask_node(refill.clone()).await;
-    assert!(refilled.done && !bench.ask_node(refill).await.done);
+    let refilled = bench.call_node(refill.clone()).await;
+    assert!(refilled.done && !bench.call_node(refill).await.done);
     let reply = bench.exchange(&requests()).await;
     assert_eq!(
         (reply.standing, reply.incarnation, reply.commit, reply.floor),
@@ -103,7 +103,7 @@ async fn a_node_tells_its_standing_and_counts_only_when_admitted() {
 }
 
 #[tokio::test]
-async fn what_no_coordinator_would_send_about_a_node_is_refused() {
+async fn what_no_coordinator_would_send_about_a_node_is_rejected() {
     let bench = Bench::new().await;
     let peer = |name: String| Peer {
         name: name.into(),
@@ -112,16 +112,16 @@ async fn what_no_coordinator_would_send_about_a_node_is_refused() {
         commit: 1,
     };
     let names = |count: usize| (0..count).map(|number| peer(number.to_string())).collect();
-    let refuse = async |request: NodeRequest| {
+    let rejection_of = async |request: NodeRequest| {
         let message = NodeEnvelope {
             clock: CLOCK,
             sender: SENDER,
             epoch: EPOCH,
             request,
         };
-        bench.refusal("/internal/node", &message).await
+        bench.rejection("/internal/node", &message).await
     };
-    let (status, body) = refuse(NodeRequest::Remember {
+    let (status, body) = rejection_of(NodeRequest::Remember {
         peers: names(MAX_PEERS + 1),
     })
     .await;
@@ -130,16 +130,21 @@ async fn what_no_coordinator_would_send_about_a_node_is_refused() {
         "{status} {body}"
     );
     let long = vec![peer("x".repeat(MAX_PEER_NAME_BYTES + 1))];
-    assert_eq!(refuse(NodeRequest::Remember { peers: long }).await.0, 413);
+    assert_eq!(rejection_of(NodeRequest::Remember { peers: long }).await.0, 413);
     // The node would reject every write until that time.
-    let (status, body) = refuse(NodeRequest::Raise { floor: ballot(2_001) }).await;
+    let (status, body) = rejection_of(NodeRequest::Raise { floor: ballot(2_001) }).await;
     assert!(status == 409 && body["refused"] == "clock", "{status} {body}");
     let peers = names(MAX_PEERS);
     assert_eq!(
-        bench.ask_node(NodeRequest::Remember { peers }).await.status.peers.len(),
+        bench
+            .call_node(NodeRequest::Remember { peers })
+            .await
+            .status
+            .peers
+            .len(),
         MAX_PEERS
     );
-    let raised = bench.ask_node(NodeRequest::Raise { floor: ballot(1_000) }).await;
+    let raised = bench.call_node(NodeRequest::Raise { floor: ballot(1_000) }).await;
     assert_eq!(
         raised.status.floor,
         ballot(1_000),
@@ -152,7 +157,7 @@ async fn what_no_coordinator_would_send_about_a_node_is_refused() {
             StatusCode::BAD_REQUEST,
             "{path}"
         );
-        let oversized = vec![0; MAX_QUESTION_BYTES + 1];
+        let oversized = vec![0; MAX_QUERY_BYTES + 1];
         assert_eq!(
             bench.raw(&path, oversized).await.0,
             StatusCode::PAYLOAD_TOO_LARGE,
@@ -166,12 +171,12 @@ async fn a_node_that_is_stopping_says_that_nothing_was_done() {
     let bench = Bench::new().await;
     bench.node.store().close().await;
     let change = envelope(vec![(Key::data("a"), accept(ballot(1), "1"))]);
-    let (status, body) = bench.refusal("/internal/exchange", &change).await;
+    let (status, body) = bench.rejection("/internal/exchange", &change).await;
     assert_eq!((status, &body["refused"]), (503, &json!("stopping")), "{body}");
 }
 
 #[tokio::test]
-async fn another_ring_is_refused_by_every_call_and_nothing_is_merged() {
+async fn another_ring_is_rejected_by_every_call_and_nothing_is_merged() {
     let bench = Bench::new().await;
     let epoch = Epoch(8);
     let clock = HlcTime::from_unix_ms(START_MS + 400);
@@ -212,22 +217,22 @@ async fn another_ring_is_refused_by_every_call_and_nothing_is_merged() {
         epoch,
         ..changes_request(incarnation, 0, 0)
     };
-    let refusals = [
-        bench.refusal("/internal/exchange", &exchange).await,
-        bench.refusal("/internal/node", &node).await,
-        bench.refusal("/internal/page", &page).await,
-        bench.refusal("/internal/scan", &scan).await,
-        bench.refusal("/internal/hashes", &hashes).await,
-        bench.refusal("/internal/changes", &changes).await,
+    let rejections = [
+        bench.rejection("/internal/exchange", &exchange).await,
+        bench.rejection("/internal/node", &node).await,
+        bench.rejection("/internal/page", &page).await,
+        bench.rejection("/internal/scan", &scan).await,
+        bench.rejection("/internal/hashes", &hashes).await,
+        bench.rejection("/internal/changes", &changes).await,
     ];
-    for (status, body) in &refusals {
+    for (status, body) in &rejections {
         let detail = body["detail"].as_str().unwrap();
         assert!(
             *status == 409 && body["refused"] == "ring" && detail.contains("BACKENDS") && detail.contains("ADOPT_RING"),
             "{status} {body}"
         );
     }
-    let status = bench.ask_node(NodeRequest::Status).await;
+    let status = bench.call_node(NodeRequest::Status).await;
     assert!(status.clock < clock, "its clock was not merged");
     assert_eq!((status.status.commit, status.status.epoch), (0, Some(EPOCH)));
     let metrics = bench.metrics().await;
@@ -244,7 +249,7 @@ fn hash_request(partitions: Option<Vec<u16>>) -> HashRequest {
 }
 
 #[tokio::test]
-async fn hashes_tell_where_replicas_differ() {
+async fn hashes_report_where_replicas_differ() {
     let bench = Bench::new().await;
     let (a, b) = (Key::data("a"), Key::data("b"));
     let requests = vec![(a.clone(), accept(ballot(1), "1")), (b.clone(), accept(ballot(2), "2"))];
@@ -280,11 +285,13 @@ async fn hashes_tell_where_replicas_differ() {
 
     let beyond = u16::try_from(PARTITIONS).unwrap();
     for partitions in [vec![beyond], vec![0; PARTITIONS + 1]] {
-        let refusal = bench.refusal("/internal/hashes", &hash_request(Some(partitions))).await;
-        assert_eq!(refusal.0, 400, "{}", refusal.1);
+        let rejection = bench
+            .rejection("/internal/hashes", &hash_request(Some(partitions)))
+            .await;
+        assert_eq!(rejection.0, 400, "{}", rejection.1);
     }
     let beyond = page_request(list(u32::try_from(LEAVES).unwrap()));
-    assert_eq!(bench.refusal("/internal/page", &beyond).await.0, 400);
+    assert_eq!(bench.rejection("/internal/page", &beyond).await.0, 400);
 }
 
 #[tokio::test]
@@ -312,49 +319,49 @@ async fn what_may_be_collected_is_listed() {
 async fn changes_are_waited_for() {
     let bench = std::sync::Arc::new(Bench::new().await);
     let incarnation = bench.node.store().progress().incarnation;
-    let ask = |after_commit, wait_ms| {
+    let poll = |after_commit, wait_ms| {
         let bench = std::sync::Arc::clone(&bench);
         tokio::spawn(async move {
             let request = changes_request(incarnation, after_commit, wait_ms);
             bench.internal::<ChangesReply>("/internal/changes", &request).await
         })
     };
-    let nothing = ask(0, 0).await.unwrap();
+    let nothing = poll(0, 0).await.unwrap();
     assert_eq!((nothing.commit, nothing.lost, nothing.changes.len()), (0, false, 0));
-    let waiting = ask(0, u32::MAX);
+    let waiting = poll(0, u32::MAX);
     bench
         .exchange(&envelope(vec![
             (Key::data("p"), Request::Prepare { ballot: ballot(1) }),
             (Key::data("a"), accept(ballot(2), "1")),
         ]))
         .await;
-    let told = waiting.await.unwrap();
-    let [change] = &told.changes[..] else {
-        panic!("{told:?}")
+    let reported = waiting.await.unwrap();
+    let [change] = &reported.changes[..] else {
+        panic!("{reported:?}")
     };
     assert_eq!(
         (change.commit, &change.key, change.accepted),
         (2, &Key::data("a"), ballot(2))
     );
     assert_eq!(
-        (told.commit, told.lost, told.incarnation, told.standing),
+        (reported.commit, reported.lost, reported.incarnation, reported.standing),
         (2, false, incarnation, Standing::Voting)
     );
-    assert!(ask(3, u32::MAX).await.unwrap().lost, "there is no such commit");
+    assert!(poll(3, u32::MAX).await.unwrap().lost, "there is no such commit");
 
     // A waiting call does not delay the stop.
-    let waiting = ask(2, u32::MAX);
+    let waiting = poll(2, u32::MAX);
     let stopping = bench.node.store().clone();
     let started = Instant::now();
     while stopping.waiting() == 0 {
-        assert!(started.elapsed() < PATIENCE, "it does not wait");
+        assert!(started.elapsed() < TIMEOUT, "it does not wait");
         tokio::task::yield_now().await;
     }
     bench.shutdown.stop();
     let started = Instant::now();
     assert_eq!(waiting.await.unwrap().changes, []);
     while stopping.probe().await.is_ok() {
-        assert!(started.elapsed() < PATIENCE, "the node does not stop");
+        assert!(started.elapsed() < TIMEOUT, "the node does not stop");
         tokio::task::yield_now().await;
     }
     assert!(
@@ -366,7 +373,7 @@ async fn changes_are_waited_for() {
 #[tokio::test]
 async fn a_node_whose_clock_is_wrong_says_so() {
     const HOUR_MS: u64 = 3_600_000;
-    for (now_ms, part, refused) in [
+    for (now_ms, part, rejected) in [
         (START_MS - HOUR_MS, "3600.0 s behind", true),
         (START_MS + HOUR_MS, "3600.0 s ahead of", false),
     ] {
@@ -374,7 +381,7 @@ async fn a_node_whose_clock_is_wrong_says_so() {
         // The same message again and again, whatever the node's clock shows.
         let message = postcard::to_stdvec(&envelope(vec![(Key::data("a"), Request::Read)])).unwrap();
         let until = async |expected: StatusCode| {
-            let deadline = Instant::now() + PATIENCE;
+            let deadline = Instant::now() + TIMEOUT;
             loop {
                 let (status, _) = bench.raw("/internal/exchange", message.clone()).await;
                 let (ready, body) = bench.get("/ready").await;
@@ -388,7 +395,7 @@ async fn a_node_whose_clock_is_wrong_says_so() {
         until(StatusCode::OK).await;
         bench.now_ms.store(now_ms, Ordering::Relaxed);
         let (status, body) = until(StatusCode::SERVICE_UNAVAILABLE).await;
-        assert_eq!(status == StatusCode::CONFLICT, refused, "{status}");
+        assert_eq!(status == StatusCode::CONFLICT, rejected, "{status}");
         let error = body["checks"]["clock"]["error"].as_str().unwrap();
         assert!(
             error.contains(part) && error.contains("at most 500 ms") && error.contains("set its clock"),

@@ -147,9 +147,9 @@ async fn cas_swaps_once() {
     let bench = Bench::new().await;
     let (_, first) = bench.post("/kv/cas", r#"{"key":"a","old":null,"new":80}"#).await;
     assert_eq!(first["ok"], json!(true));
-    let (_, refused) = bench.post("/kv/cas", r#"{"key":"a","old":null,"new":1}"#).await;
-    assert_eq!((&refused["ok"], &refused["current"]), (&json!(false), &json!(80)));
-    assert_eq!(refused["version"], first["version"]);
+    let (_, rejected) = bench.post("/kv/cas", r#"{"key":"a","old":null,"new":1}"#).await;
+    assert_eq!((&rejected["ok"], &rejected["current"]), (&json!(false), &json!(80)));
+    assert_eq!(rejected["version"], first["version"]);
     let (_, by_value) = bench.post("/kv/cas", r#"{"key":"a","old":80.0,"new":{"n":1}}"#).await;
     assert_eq!(by_value["ok"], json!(true), "numbers compare by value");
     let body = json!({"key": "a", "version": by_value["version"], "new": 3}).to_string();
@@ -326,16 +326,16 @@ async fn what_cannot_be_used_is_named() {
         (long_key.as_str(), r#"{"value":1}"#, 422, "1025 bytes"),
     ];
     for (path, body, status, part) in cases {
-        let (found, answer) = bench.put(path, body).await;
+        let (found, response) = bench.put(path, body).await;
         assert_eq!(
             found.as_u16(),
             status,
-            "{path} {}: {answer}",
+            "{path} {}: {response}",
             &body[..body.len().min(40)]
         );
         assert!(
-            answer["detail"].as_str().unwrap().contains(part),
-            "{answer} should contain {part:?}"
+            response["detail"].as_str().unwrap().contains(part),
+            "{response} should contain {part:?}"
         );
     }
     assert_eq!(
@@ -346,8 +346,8 @@ async fn what_cannot_be_used_is_named() {
         422
     );
     // This key cannot be tested in a path, because the client's URL parser resolves `..`.
-    let (status, answer) = bench.post("/kv/cas", r#"{"key":"..","old":null,"new":1}"#).await;
-    assert_eq!(status, 422, "{answer}");
+    let (status, response) = bench.post("/kv/cas", r#"{"key":"..","old":null,"new":1}"#).await;
+    assert_eq!(status, 422, "{response}");
     assert_eq!(
         bench.post("/kv/cas", r#"{"key":"a","version":"v1","new":1}"#).await.0,
         422

@@ -26,7 +26,7 @@ use tokio::task::JoinHandle;
 use crate::{Config, Node};
 
 /// Deadline of every wait in these tests.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The wall clock of these tests starts here, Unix milliseconds.
 const START_MS: u64 = 1_800_000_000_000;
@@ -73,7 +73,7 @@ impl Bench {
         let addr = listener.local_addr().unwrap();
         let shutdown = Shutdown::new();
         let serving = tokio::spawn(node.clone().serve(listener, shutdown.clone()));
-        let client = reqwest::Client::builder().no_proxy().timeout(PATIENCE).build().unwrap();
+        let client = reqwest::Client::builder().no_proxy().timeout(TIMEOUT).build().unwrap();
         Self {
             addr,
             node,
@@ -89,7 +89,7 @@ impl Bench {
         format!("http://{}{path}", self.addr)
     }
 
-    async fn ask(&self, request: reqwest::RequestBuilder) -> (StatusCode, Value) {
+    async fn send_request(&self, request: reqwest::RequestBuilder) -> (StatusCode, Value) {
         let response = request.send().await.unwrap();
         let status = response.status();
         (
@@ -99,19 +99,21 @@ impl Bench {
     }
 
     async fn get(&self, path: &str) -> (StatusCode, Value) {
-        self.ask(self.client.get(self.url(path))).await
+        self.send_request(self.client.get(self.url(path))).await
     }
 
     async fn put(&self, path: &str, body: &str) -> (StatusCode, Value) {
-        self.ask(self.client.put(self.url(path)).body(body.to_owned())).await
+        self.send_request(self.client.put(self.url(path)).body(body.to_owned()))
+            .await
     }
 
     async fn post(&self, path: &str, body: &str) -> (StatusCode, Value) {
-        self.ask(self.client.post(self.url(path)).body(body.to_owned())).await
+        self.send_request(self.client.post(self.url(path)).body(body.to_owned()))
+            .await
     }
 
     async fn delete(&self, path: &str) -> (StatusCode, Value) {
-        self.ask(self.client.delete(self.url(path))).await
+        self.send_request(self.client.delete(self.url(path))).await
     }
 
     /// The data stored under a key.
@@ -131,11 +133,11 @@ impl Bench {
     /// Admits the node as a coordinator does.
     async fn admit(&self) {
         let incarnation = self.node.store().progress().incarnation;
-        let reply = self.ask_node(NodeRequest::Admit { incarnation, commit: 0 }).await;
+        let reply = self.call_node(NodeRequest::Admit { incarnation, commit: 0 }).await;
         assert!(reply.done && reply.status.standing == Standing::Voting, "{reply:?}");
     }
 
-    async fn ask_node(&self, request: NodeRequest) -> NodeEnvelopeReply {
+    async fn call_node(&self, request: NodeRequest) -> NodeEnvelopeReply {
         let clock = HlcTime::from_unix_ms(START_MS);
         self.internal(
             "/internal/node",
@@ -157,14 +159,14 @@ impl Bench {
     }
 
     /// The status and body of a rejected coordinator's message.
-    async fn refusal(&self, path: &str, message: &impl Serialize) -> (u16, Value) {
+    async fn rejection(&self, path: &str, message: &impl Serialize) -> (u16, Value) {
         let (status, body) = self.raw(path, postcard::to_stdvec(message).unwrap()).await;
         (status.as_u16(), serde_json::from_slice(&body).unwrap())
     }
 
     async fn metrics(&self) -> String {
-        let answer = self.client.get(self.url("/metrics")).send().await.unwrap();
-        answer.text().await.unwrap()
+        let response = self.client.get(self.url("/metrics")).send().await.unwrap();
+        response.text().await.unwrap()
     }
 
     fn advance_ms(&self, ms: u64) {

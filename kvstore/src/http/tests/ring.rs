@@ -22,12 +22,12 @@ impl Bench {
         self.internal("/internal/ring", &request(epoch, adoption)).await
     }
 
-    async fn tell(&self, adoption: Adoption) -> RingReply {
+    async fn adopt(&self, adoption: Adoption) -> RingReply {
         self.ring(adoption.document.epoch, Some(adoption)).await
     }
 
     async fn until_swept(&self) {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         while self.get("/status").await.1["sweeping"] == true {
             assert!(Instant::now() < deadline, "the sweep does not end");
         }
@@ -47,23 +47,23 @@ impl Bench {
 }
 
 #[tokio::test]
-async fn the_document_is_told_to_those_who_have_another() {
+async fn the_document_is_reported_to_those_who_have_another() {
     let bench = Bench::unadmitted().await;
     let reply = bench.ring(Epoch(99), None).await;
     assert_eq!((reply.document, reply.status.epoch, reply.records), (None, None, 0));
     bench.admit().await;
-    let told = adoption(2, Stage::Copying, &[]);
-    let reply = bench.tell(told.clone()).await;
+    let offered = adoption(2, Stage::Copying, &[]);
+    let reply = bench.adopt(offered.clone()).await;
     assert_eq!(
         (reply.rejected, reply.document, reply.status.epoch),
         (None, None, Some(epoch(2)))
     );
-    assert_eq!(bench.ring(EPOCH, None).await.document, Some(told.document));
+    assert_eq!(bench.ring(EPOCH, None).await.document, Some(offered.document));
     let misaddressed = Adoption {
         name: "b".into(),
         ..adoption(3, Stage::Joint, &[])
     };
-    let rejected = bench.tell(misaddressed).await.rejected;
+    let rejected = bench.adopt(misaddressed).await.rejected;
     assert!(
         matches!(rejected, Some(AdoptionError::OtherName { .. })),
         "{rejected:?}"
@@ -77,9 +77,9 @@ async fn the_document_is_told_to_those_who_have_another() {
 }
 
 #[tokio::test]
-async fn every_other_message_under_the_old_document_is_refused() {
+async fn every_other_message_under_the_old_document_is_rejected() {
     let bench = Bench::new().await;
-    bench.tell(adoption(2, Stage::Copying, &[])).await;
+    bench.adopt(adoption(2, Stage::Copying, &[])).await;
     let (clock, sender, epoch) = (HlcTime::from_unix_ms(START_MS), SENDER, EPOCH);
     let write = envelope(vec![(Key::data("a"), accept(ballot(1), "1"))]);
     let (list, limit) = (List::Hints { after_commit: 0 }, 1);
@@ -91,9 +91,9 @@ async fn every_other_message_under_the_old_document_is_refused() {
     };
     let (request, partitions) = (NodeRequest::Status, None);
     for (status, body) in [
-        bench.refusal("/internal/exchange", &write).await,
+        bench.rejection("/internal/exchange", &write).await,
         bench
-            .refusal(
+            .rejection(
                 "/internal/page",
                 &PageRequest {
                     clock,
@@ -105,7 +105,7 @@ async fn every_other_message_under_the_old_document_is_refused() {
             )
             .await,
         bench
-            .refusal(
+            .rejection(
                 "/internal/scan",
                 &ScanRequest {
                     clock,
@@ -117,7 +117,7 @@ async fn every_other_message_under_the_old_document_is_refused() {
             )
             .await,
         bench
-            .refusal(
+            .rejection(
                 "/internal/node",
                 &NodeEnvelope {
                     clock,
@@ -128,7 +128,7 @@ async fn every_other_message_under_the_old_document_is_refused() {
             )
             .await,
         bench
-            .refusal(
+            .rejection(
                 "/internal/hashes",
                 &HashRequest {
                     clock,
@@ -138,7 +138,7 @@ async fn every_other_message_under_the_old_document_is_refused() {
                 },
             )
             .await,
-        bench.refusal("/internal/changes", &bench.changes_request(0)).await,
+        bench.rejection("/internal/changes", &bench.changes_request(0)).await,
     ] {
         assert_eq!((status, &body["refused"]), (409, &json!("ring")));
         let detail = body["detail"].as_str().unwrap();
@@ -152,9 +152,9 @@ async fn every_other_message_under_the_old_document_is_refused() {
 
 /// Envelopes of a read and a write race with documents. Exactly the writes of the acknowledged ones are stored.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_envelope_is_refused_only_if_nothing_of_it_was_done() {
+async fn an_envelope_is_rejected_only_if_nothing_of_it_was_done() {
     let bench = Bench::new().await;
-    let send_until_refused = async |number: u64, sender: u8| {
+    let send_until_rejected = async |number: u64, sender: u8| {
         for count in 0.. {
             let key = Key::data(&format!("{number}-{sender}-{count}"));
             let message = Envelope {
@@ -175,8 +175,8 @@ async fn an_envelope_is_refused_only_if_nothing_of_it_was_done() {
         }
     };
     for number in 1..10 {
-        let next = bench.tell(adoption(number + 1, Stage::Copying, &[]));
-        tokio::join!(send_until_refused(number, 0), next, send_until_refused(number, 1));
+        let next = bench.adopt(adoption(number + 1, Stage::Copying, &[]));
+        tokio::join!(send_until_rejected(number, 0), next, send_until_rejected(number, 1));
     }
 }
 
@@ -184,13 +184,13 @@ async fn an_envelope_is_refused_only_if_nothing_of_it_was_done() {
 async fn a_waiting_poll_ends_with_the_document() {
     let bench = Bench::new().await;
     let (poll, began) = (bench.changes_request(10_000), Instant::now());
-    let tell = async {
+    let adopt = async {
         while bench.node.store().waiting() == 0 {
             tokio::task::yield_now().await;
         }
-        bench.tell(adoption(2, Stage::Copying, &[])).await;
+        bench.adopt(adoption(2, Stage::Copying, &[])).await;
     };
-    let ((status, body), ()) = tokio::join!(bench.refusal("/internal/changes", &poll), tell);
+    let ((status, body), ()) = tokio::join!(bench.rejection("/internal/changes", &poll), adopt);
     assert_eq!((status, &body["refused"]), (409, &json!("ring")));
     assert!(began.elapsed() < Duration::from_secs(10));
 }
@@ -199,18 +199,18 @@ async fn a_waiting_poll_ends_with_the_document() {
 async fn documents_that_no_coordinator_sends_change_nothing() {
     let bench = Bench::new().await;
     let with = |change: fn(&mut Adoption)| {
-        let mut told = adoption(2, Stage::Copying, &[]);
-        change(&mut told);
-        request(epoch(2), Some(told))
+        let mut offered = adoption(2, Stage::Copying, &[]);
+        change(&mut offered);
+        request(epoch(2), Some(offered))
     };
-    let too_many = |told: &mut Adoption| {
+    let too_many = |offered: &mut Adoption| {
         let peer = Peer {
             name: "b".into(),
             generation: 1,
             incarnation: 1,
             commit: 0,
         };
-        told.document.peers = vec![peer; 257];
+        offered.document.peers = vec![peer; 257];
     };
     let skewed = RingRequest {
         clock: ballot(501).time,
@@ -219,30 +219,30 @@ async fn documents_that_no_coordinator_sends_change_nothing() {
     for (message, expected, why) in [
         (skewed, 409, "clock skew"),
         (
-            with(|told| told.document.bar = ballot(2_001)),
+            with(|offered| offered.document.bar = ballot(2_001)),
             409,
             "document.bar: 2001 ms",
         ),
         (
-            with(|told| told.document.floor = ballot(2_001)),
+            with(|offered| offered.document.floor = ballot(2_001)),
             409,
             "document.floor: 2001 ms",
         ),
         (
-            with(|told| told.name = "x".repeat(1_025).into()),
+            with(|offered| offered.name = "x".repeat(1_025).into()),
             413,
             "name: 1025 bytes",
         ),
         (with(too_many), 413, "257 nodes"),
     ] {
-        let (status, body) = bench.refusal("/internal/ring", &message).await;
+        let (status, body) = bench.rejection("/internal/ring", &message).await;
         assert!(
             status == expected && body["detail"].as_str().unwrap().contains(why),
             "{status} {body}"
         );
     }
     assert_eq!(bench.raw("/internal/ring", vec![0xff; 3]).await.0, 400);
-    let reply = bench.tell(adoption(1, Stage::Settled, &[])).await;
+    let reply = bench.adopt(adoption(1, Stage::Settled, &[])).await;
     assert_eq!(
         (reply.rejected, reply.status.epoch),
         (Some(AdoptionError::Malformed), Some(EPOCH))
@@ -259,17 +259,17 @@ async fn a_node_that_left_sweeps_by_itself_stays_ready_and_serves_its_own_api() 
         assert_eq!(bench.put(&format!("/kv/{name}"), r#"{"value":1}"#).await.0, 200);
     }
     assert_eq!(bench.get("/kv").await.1["items"].as_array().unwrap().len(), 3);
-    bench.tell(adoption(2, Stage::Copying, &[])).await;
+    bench.adopt(adoption(2, Stage::Copying, &[])).await;
     let mut removal = adoption(3, Stage::Settled, &[]);
     (removal.document.ring, removal.keeps) = (layout(&["b"]), Partitions::default());
     removal.document.bar = ballot(100);
-    let reply = bench.tell(removal).await;
+    let reply = bench.adopt(removal).await;
     assert_eq!((reply.records, reply.stale_partitions), (3, 4_096));
     assert_eq!(bench.get("/kv/c").await.0, 404);
     bench.until_swept().await;
     let status = bench.get("/status").await.1;
     assert_eq!((&status["standing"], &status["records"]), (&json!("left"), &json!(0)));
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     while bench.get("/ready").await.0 != 200 || bench.get("/ready/voting").await.0 != 200 {
         assert!(Instant::now() < deadline, "it is not ready");
     }

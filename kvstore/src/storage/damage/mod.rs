@@ -3,13 +3,13 @@
 //! | damage | response |
 //! |---|---|
 //! | a record, in a segment or in the commit log | The node [abstains](register::damage) for that key until the others restore it |
-//! | a segment | Its readable records are copied, and the file is deleted ([`mend`]) |
+//! | a segment | Its readable records are copied, and the file is deleted ([`repair`]) |
 //! | the database | It is rebuilt. If that may have lost anything, the node counts as a lost disk ([`rebuild`]) |
 //!
 //! Damage is found by the request that meets it, at a start, or by the [`scrub`].
 
 pub(super) mod files;
-mod mend;
 pub(super) mod rebuild;
+mod repair;
 mod requests;
 mod scrub;

@@ -58,15 +58,15 @@ pub(crate) fn open_or_rebuild<T>(path: &Path, open: impl Fn() -> Result<T, OpenE
         damage = error.damage(),
         "the database is damaged, and is being rebuilt"
     );
-    let lock = open::claim(path)?;
-    Remains::on_disk(path, 0).rebuild(path)?;
+    let lock = open::lock_database(path)?;
+    RecoveredState::on_disk(path, 0).rebuild(path)?;
     drop(lock);
     Ok((open()?, true))
 }
 
 /// The state that could be recovered from a damaged database.
 #[derive(Default)]
-pub(crate) struct Remains {
+pub(crate) struct RecoveredState {
     /// None unless all of it is intact.
     state: Option<NodeState>,
     identity: Option<Identity>,
@@ -101,10 +101,10 @@ struct Survey {
     has_gaps: bool,
 }
 
-impl Remains {
+impl RecoveredState {
     /// The state of a running node. None if its files have to be reopened, as it may then differ from the segments.
     pub(crate) fn in_memory(writer: &mut Writer) -> Option<Self> {
-        if writer.is_lost() {
+        if writer.needs_reopen() {
             return None;
         }
         writer.heap.sync().ok()?;
@@ -123,7 +123,7 @@ impl Remains {
             }),
             identity: writer.shared.identity.get(),
             logged: logged
-                .map(|(key, later)| (key.clone(), later.stored.as_deref().cloned()))
+                .map(|(key, pending)| (key.clone(), pending.stored.as_deref().cloned()))
                 .collect(),
             keys: KnownKeys::Index(Arc::clone(&writer.shared.view)),
         })
@@ -285,7 +285,7 @@ impl Remains {
         let fingerprints = Fingerprints::default();
         let mut opened = Heap::open(path, &new, &fingerprints, true)?;
         // A folder of kept files may share the old segments.
-        opened.heap.begin_part()?;
+        opened.heap.start_segment()?;
         replay::apply(&new, &mut opened, &fingerprints, logged)?;
         let mut node = NodeRow {
             records: 0,
@@ -296,7 +296,7 @@ impl Remains {
             // The disk may have returned other bytes than during the survey.
             node.key_sum.verify(state.node.key_sum)?;
         }
-        node.heap_is_complete(0);
+        node.mark_log_flushed(0);
         node.update_all(&new)?;
         node_row::write_peers(&new, &state.peers)?;
         state.placement.write(&new)?;

@@ -43,6 +43,11 @@ impl Store {
 
     /// Marks keys as damaged, durably. Repeating it is harmless.
     pub(crate) async fn abstain(&self, epoch: Epoch, request: Abstain) -> Result<(), StoreError> {
-        self.ask(|answer| Job::Abstain { request, epoch, answer }).await
+        self.submit(|responder| Job::Abstain {
+            request,
+            epoch,
+            responder,
+        })
+        .await
     }
 }

@@ -29,7 +29,7 @@ impl Store {
 
     /// One pass. The writer repairs what it finds.
     pub(crate) async fn scrub(&self) -> Result<(), StoreError> {
-        let segments = self.ask(|answer| Job::Scrub { answer }).await?;
+        let segments = self.submit(|responder| Job::Scrub { responder }).await?;
         self.readers.run_on_snapshot(&self.view, check_large_tables).await?;
         for (segment, bytes) in segments {
             let Some(segment) = segment.upgrade() else { continue };
@@ -66,7 +66,8 @@ impl Writer {
         let logged = replay::read(&connection)?;
         let (stored, own) = (logged.node, self.node);
         if logged.is_intact
-            && (stored.commit, stored.turn, stored.status(&[])) == (own.commit, own.turn, own.status(&[]))
+            && (stored.commit, stored.heap_version, stored.status(&[]))
+                == (own.commit, own.heap_version, own.status(&[]))
         {
             return Ok(());
         }
@@ -88,8 +89,8 @@ fn check_large_tables(snapshot: &RecordSnapshot<'_>) -> Result<(), HeapError> {
     let rows = sum_keys(connection, |key| {
         logged.change(key, unapplied.records().contains_key(key), false)
     })?;
-    for (key, later) in unapplied.records() {
-        logged.change(key.as_text(), false, later.stored.is_some());
+    for (key, pending) in unapplied.records() {
+        logged.change(key.as_text(), false, pending.stored.is_some());
     }
     Ok(rows.plus(logged).verify(unapplied.node.key_sum)?)
 }

@@ -5,9 +5,9 @@
 //!
 //! - `index`: the values by expiry. `distribution`: which keys a caller gets. `poll`: the long poll.
 
-mod handout;
+mod distribution;
 pub(super) mod index;
-mod look;
+mod poll;
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -17,16 +17,16 @@ use service::Shutdown;
 use tokio::sync::{Notify, Semaphore};
 use tokio::time::{Instant, timeout_at};
 
-pub use self::handout::ExpiredQuery;
-use self::handout::Handout;
+use self::distribution::Distribution;
+pub use self::distribution::ExpiredQuery;
 
 /// State shared by the writer and the callers of [`super::Store::expired`].
 #[derive(Debug)]
 pub(crate) struct Expiries {
     /// One permit, for the caller that polls the index.
-    turn: Semaphore,
-    handout: Mutex<Handout>,
-    next_look: Mutex<Instant>,
+    poller: Semaphore,
+    distribution: Mutex<Distribution>,
+    next_poll: Mutex<Instant>,
     /// The earliest expiry that was committed since the last poll began, in Unix milliseconds.
     committed_ms: AtomicU64,
     /// Notified when `committed_ms` falls.
@@ -37,9 +37,9 @@ pub(crate) struct Expiries {
 impl Expiries {
     pub(crate) fn new() -> Self {
         Self {
-            turn: Semaphore::new(1),
-            handout: Mutex::default(),
-            next_look: Mutex::new(Instant::now()),
+            poller: Semaphore::new(1),
+            distribution: Mutex::default(),
+            next_poll: Mutex::new(Instant::now()),
             committed_ms: AtomicU64::new(u64::MAX),
             earlier: Notify::new(),
             stop: Shutdown::new(),

@@ -7,9 +7,9 @@ use prometheus_client::metrics::counter::Counter;
 
 use super::error::HeapError;
 use super::fingerprint::Fingerprint;
-use super::index::{IndexEntry, Place};
+use super::index::{IndexEntry, PackedLocation};
 use super::segment::{Segment, first_entry};
-use super::{Compaction, Heap, MIN_PART_BYTES, Part};
+use super::{Compaction, Heap, MIN_SEGMENT_BYTES, SegmentState};
 
 /// Bytes read at a time. The buffer grows for a longer entry.
 const CLEAN_BYTES: usize = if cfg!(test) { 256 } else { 64 * 1024 };
@@ -26,23 +26,23 @@ pub(crate) trait LiveRecords {
     fn live_bytes_in(&self, segment: u64) -> u64;
 
     /// The current index entries of keys.
-    fn held(&self, keys: impl Iterator<Item = Fingerprint>) -> Vec<Option<IndexEntry>>;
+    fn index_entries(&self, keys: impl Iterator<Item = Fingerprint>) -> Vec<Option<IndexEntry>>;
 }
 
 impl Heap {
     /// Whether compaction is worth its writes: more than a fifth of the heap is garbage, and more than a small segment.
     pub(crate) fn is_wasteful(&self, live_bytes: u64) -> bool {
-        self.bytes() > live_bytes + live_bytes / 4 + MIN_PART_BYTES
+        self.bytes() > live_bytes + live_bytes / 4 + MIN_SEGMENT_BYTES
     }
 
     /// The number of the segment that is being written.
     pub(crate) fn last_segment(&self) -> u64 {
-        self.parts[self.parts.len() - 1].segment.number()
+        self.segments[self.segments.len() - 1].segment.number()
     }
 
     /// Whether cleaning has passed the segment with this number.
     pub(crate) fn is_cleaned_through(&self, segment: u64) -> bool {
-        self.parts[self.cleaned.0].segment.number() > segment
+        self.segments[self.cleaned.0].segment.number() > segment
     }
 
     /// Makes the next call of [`Self::clean`] examine this many bytes, and stop writing to segment `last`, so that it can be cleaned too.
@@ -57,20 +57,20 @@ impl Heap {
         if let Some(Compaction { bytes, last }) = self.compaction.take() {
             wanted = bytes;
             if self.last_segment() == last {
-                self.begin_part()?;
+                self.start_segment()?;
             }
-        } else if self.bytes() <= 2 * (live.live_bytes() + self.part_bytes) {
+        } else if self.bytes() <= 2 * (live.live_bytes() + self.segment_bytes) {
             return Ok(());
         }
         let (mut done, mut chunk) = (0, vec![0; CLEAN_BYTES]);
         // The last segment holds only recent records, and segments begun during cleaning hold the copies.
-        let last = self.parts.len() - 1;
+        let last = self.segments.len() - 1;
         let mut copied = 0;
         while done < wanted && self.cleaning.0 < last {
             let (at, from) = self.cleaning;
-            let part = &self.parts[at];
-            let (segment, end) = (Arc::clone(&part.segment), part.bytes);
-            if part.is_damaged || from == end {
+            let state = &self.segments[at];
+            let (segment, end) = (Arc::clone(&state.segment), state.bytes);
+            if state.is_damaged || from == end {
                 self.check_copied(at, std::mem::take(&mut copied), live);
                 self.cleaning = (at + 1, 0);
                 continue;
@@ -103,38 +103,42 @@ impl Heap {
 
     /// The segment with the largest share of garbage. Its live bytes are at most `room`, and at most `copied_per_freed` times its garbage.
     pub(crate) fn most_wasteful(&self, live: &impl LiveRecords, copied_per_freed: u64, room: u64) -> Option<u64> {
-        let candidates = self.parts.iter().filter(|part| !part.is_damaged).filter_map(|part| {
-            let number = part.segment.number();
-            let copied = live.live_bytes_in(number);
-            let freed = part.bytes.saturating_sub(copied);
-            // Only the last segment can still grow, so a small one elsewhere does not wait for more garbage.
-            let is_enough = freed >= MIN_GARBAGE_BYTES || freed >= copied && number != self.last_segment();
-            let is_worth_it = is_enough && copied <= room.min(freed * copied_per_freed);
-            is_worth_it.then(|| (1_000 * copied / part.bytes.max(1), number))
-        });
+        let candidates = self
+            .segments
+            .iter()
+            .filter(|state| !state.is_damaged)
+            .filter_map(|state| {
+                let number = state.segment.number();
+                let copied = live.live_bytes_in(number);
+                let freed = state.bytes.saturating_sub(copied);
+                // Only the last segment can still grow, so a small one elsewhere does not wait for more garbage.
+                let is_enough = freed >= MIN_GARBAGE_BYTES || freed >= copied && number != self.last_segment();
+                let is_worth_it = is_enough && copied <= room.min(freed * copied_per_freed);
+                is_worth_it.then(|| (1_000 * copied / state.bytes.max(1), number))
+            });
         candidates.min().map(|(_, number)| number)
     }
 
     /// Copies all live records of one segment, so that the heap checkpoint after this transaction deletes it. Like [`Self::clean`], call it
     /// before inserting records.
     pub(crate) fn evacuate(&mut self, number: u64, live: &impl LiveRecords) -> Result<(), HeapError> {
-        let Some(at) = self.parts.iter().position(|part| part.segment.number() == number) else {
+        let Some(at) = self.segments.iter().position(|state| state.segment.number() == number) else {
             return Ok(());
         };
         // Copies that cleaning has made in this transaction are not in the index yet, and would be lost with the segment.
-        if self.parts[at].written > self.parts[at].bytes || !self.buffer.is_empty() {
+        if self.segments[at].written > self.segments[at].bytes || !self.buffer.is_empty() {
             return Ok(());
         }
         if number == self.last_segment() {
-            self.begin_part()?;
+            self.start_segment()?;
         }
-        let part = &self.parts[at];
-        let mut bytes = vec![0; usize::try_from(part.bytes).unwrap_or(usize::MAX)];
-        match read(&part.segment, 0, &mut bytes, true) {
+        let state = &self.segments[at];
+        let mut bytes = vec![0; usize::try_from(state.bytes).unwrap_or(usize::MAX)];
+        match read(&state.segment, 0, &mut bytes, true) {
             Ok(entries) => {
                 let copied = self.copy_live(live, &entries)?;
                 self.check_copied(at, copied, live);
-                self.evacuated = Some(at).filter(|at| !self.parts[*at].is_damaged);
+                self.evacuated = Some(at).filter(|at| !self.segments[*at].is_damaged);
             }
             Err(error) => self.note_damage(at, &error),
         }
@@ -144,43 +148,46 @@ impl Heap {
     /// Marks a segment as damaged, which keeps its file, if it has more live bytes than this transaction has copied. That happens when
     /// intact entries of other keys have overwritten live ones.
     fn check_copied(&mut self, at: usize, copied: u64, live: &impl LiveRecords) {
-        let Part {
+        let SegmentState {
             segment, is_damaged, ..
-        } = &self.parts[at];
+        } = &self.segments[at];
         if !is_damaged && copied < live.live_bytes_in(segment.number()) {
             self.note_damage(at, &segment.damaged(0, "some of its records are missing"));
         }
     }
 
     fn note_damage(&mut self, at: usize, error: &HeapError) {
-        self.parts[at].segment.suspect(error);
-        self.parts[at].is_damaged = true;
+        self.segments[at].segment.suspect(error);
+        self.segments[at].is_damaged = true;
     }
 
     /// A segment that has to be examined. Nothing more is written to it. Each is counted once in `found`.
     pub(crate) fn next_damaged(&mut self, found: &Counter) -> Option<Arc<Segment>> {
-        let part = self.parts.iter_mut().find(|part| part.segment.is_suspect())?;
-        found.inc_by(u64::from(!part.is_counted));
-        (part.is_damaged, part.is_counted) = (true, true);
-        Some(Arc::clone(&part.segment))
+        let state = self.segments.iter_mut().find(|state| state.segment.is_suspect())?;
+        found.inc_by(u64::from(!state.is_counted));
+        (state.is_damaged, state.is_counted) = (true, true);
+        Some(Arc::clone(&state.segment))
     }
 
     /// The number of a damaged segment that has no live record any more.
     pub(crate) fn drained(&self, live: &impl LiveRecords) -> Option<u64> {
-        let damaged = self.parts.iter().filter(|part| part.is_damaged && part.is_counted);
+        let damaged = self
+            .segments
+            .iter()
+            .filter(|state| state.is_damaged && state.is_counted);
         damaged
-            .map(|part| part.segment.number())
+            .map(|state| state.segment.number())
             .find(|number| live.live_bytes_in(*number) == 0)
     }
 
     /// Makes the heap checkpoint after this transaction delete a [drained](Self::drained) segment.
     pub(crate) fn discard(&mut self, number: u64) -> Result<(), HeapError> {
         if number == self.last_segment() {
-            self.begin_part()?;
+            self.start_segment()?;
         }
-        self.evacuated = self.parts.iter().position(|part| part.segment.number() == number);
+        self.evacuated = self.segments.iter().position(|state| state.segment.number() == number);
         if let Some(at) = self.evacuated {
-            self.parts[at].is_damaged = false;
+            self.segments[at].is_damaged = false;
         }
         Ok(())
     }
@@ -189,15 +196,15 @@ impl Heap {
     fn copy_live(&mut self, live: &impl LiveRecords, entries: &[CleanedEntry<'_>]) -> Result<u64, HeapError> {
         let mut copied = 0;
         let keys: Vec<_> = entries.iter().map(|entry| self.fingerprints.of(entry.key)).collect();
-        let held = live.held(keys.iter().copied());
-        for ((key, entry), held) in keys.into_iter().zip(entries).zip(held) {
-            let Some(held) = held.filter(|held| held.place == entry.place) else {
+        let index_entry = live.index_entries(keys.iter().copied());
+        for ((key, entry), index_entry) in keys.into_iter().zip(entries).zip(index_entry) {
+            let Some(index_entry) = index_entry.filter(|index_entry| index_entry.location == entry.location) else {
                 continue;
             };
             self.make_room()?;
             let begin = self.buffer.len();
             self.buffer.extend(entry.bytes);
-            self.moved(entry.key, key, held.digest, begin);
+            self.record_append(entry.key, key, index_entry.digest, begin);
             copied += entry.bytes.len() as u64;
         }
         Ok(copied)
@@ -207,7 +214,7 @@ impl Heap {
 /// An entry under examination.
 struct CleanedEntry<'a> {
     key: &'a str,
-    place: Place,
+    location: PackedLocation,
     bytes: &'a [u8],
 }
 
@@ -219,9 +226,9 @@ fn read<'a>(segment: &Segment, from: u64, bytes: &'a mut [u8], last: bool) -> Re
     let mut offset = from;
     while let Some((entry, length)) = first_entry(rest).map_err(|what| segment.damaged(offset, &what))? {
         let (bytes, behind) = rest.split_at(length);
-        let place = Place::new(segment.number(), offset, length);
+        let location = PackedLocation::new(segment.number(), offset, length);
         let key = entry.key;
-        found.push(CleanedEntry { key, place, bytes });
+        found.push(CleanedEntry { key, location, bytes });
         (rest, offset) = (behind, offset + length as u64);
     }
     if last && !rest.is_empty() {

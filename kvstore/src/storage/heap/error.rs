@@ -23,7 +23,7 @@ pub(crate) enum HeapError {
     Missing { key: String },
     /// A commit has outdated the snapshot; start the read again.
     #[error("the records kept changing during the read; retry")]
-    MovedOn,
+    StaleSnapshot,
     /// An error of SQLite.
     #[error("{}", describe(.0))]
     Sqlite(#[from] rusqlite::Error),

@@ -34,7 +34,7 @@ impl Hasher for IdentityHasher {
 
 /// A segment, an offset in it and a length, packed into one number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Place(u64);
+pub(crate) struct PackedLocation(u64);
 
 /// Lengths up to 16 MiB, in units of [`ENTRY_ALIGNMENT`].
 const LENGTH_BITS: u32 = 20;
@@ -49,7 +49,7 @@ pub(crate) const MAX_ENTRY_BYTES: usize = ENTRY_ALIGNMENT << LENGTH_BITS;
 #[cfg(test)]
 const MAX_OFFSET: u64 = (ENTRY_ALIGNMENT as u64) << OFFSET_BITS;
 
-impl Place {
+impl PackedLocation {
     /// The place of an entry of `bytes` bytes: more than zero, less than [`MAX_ENTRY_BYTES`]. The offset must fit into [`OFFSET_BITS`].
     pub(crate) fn new(segment: u64, offset: u64, bytes: usize) -> Self {
         let (offset, length) = (offset / ENTRY_ALIGNMENT as u64, (bytes / ENTRY_ALIGNMENT) as u64);
@@ -73,7 +73,7 @@ impl Place {
 /// The index entry of a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct IndexEntry {
-    pub(crate) place: Place,
+    pub(crate) location: PackedLocation,
     /// The record's digest, see [`register::state::copy_digest`]; or [`DAMAGED`].
     pub(crate) digest: u64,
 }
@@ -81,7 +81,7 @@ pub(crate) struct IndexEntry {
 impl IndexEntry {
     /// Marks a key whose record has not been found yet, while the heap is being opened.
     const UNKNOWN: Self = Self {
-        place: Place(0),
+        location: PackedLocation(0),
         digest: 0,
     };
 }
@@ -90,7 +90,7 @@ impl IndexEntry {
 #[derive(Debug, Default)]
 pub(crate) struct HeapChanges {
     /// The new index entries in the order of the changes; none for dropped records.
-    pub(crate) held: Vec<(Fingerprint, Option<IndexEntry>)>,
+    pub(crate) entries: Vec<(Fingerprint, Option<IndexEntry>)>,
     /// Newly created segments.
     pub(crate) begun: Vec<Arc<Segment>>,
     /// Segments without a live record.
@@ -105,12 +105,16 @@ pub(crate) struct Segments(HashMap<u64, Arc<Segment>, BuildHasherDefault<Identit
 
 impl Segments {
     /// The location of a record from an index entry of the same moment as these segments.
-    pub(crate) fn kept(&self, key: Fingerprint, IndexEntry { place, digest }: IndexEntry) -> Option<RecordLocation> {
+    pub(crate) fn location(
+        &self,
+        key: Fingerprint,
+        IndexEntry { location, digest }: IndexEntry,
+    ) -> Option<RecordLocation> {
         Some(RecordLocation {
             key,
-            segment: Arc::clone(self.0.get(&place.segment())?),
-            offset: place.offset(),
-            bytes: place.bytes(),
+            segment: Arc::clone(self.0.get(&location.segment())?),
+            offset: location.offset(),
+            bytes: location.bytes(),
             digest,
         })
     }
@@ -144,8 +148,11 @@ impl Default for Index {
 impl Index {
     /// The location of a key's record, if it has one. While the heap is being opened: if it has been found.
     pub(crate) fn get(&self, key: Fingerprint) -> Option<RecordLocation> {
-        self.segments
-            .kept(key, self.held(key).filter(|held| *held != IndexEntry::UNKNOWN)?)
+        self.segments.location(
+            key,
+            self.index_entry(key)
+                .filter(|index_entry| *index_entry != IndexEntry::UNKNOWN)?,
+        )
     }
 
     /// The segments that the index currently refers to.
@@ -154,7 +161,7 @@ impl Index {
     }
 
     /// The index entry of a key.
-    pub(crate) fn held(&self, key: Fingerprint) -> Option<IndexEntry> {
+    pub(crate) fn index_entry(&self, key: Fingerprint) -> Option<IndexEntry> {
         self.shards[shard(key)].get(&key).copied()
     }
 
@@ -165,35 +172,35 @@ impl Index {
 
     /// Bytes of the live records in one segment.
     pub(crate) fn live_bytes_in(&self, segment: u64) -> u64 {
-        self.live_bytes_in.get(&low_half(segment)).copied().unwrap_or_default()
+        self.live_bytes_in.get(&low_bits(segment)).copied().unwrap_or_default()
     }
 
     /// Applies the changes of a transaction.
-    pub(crate) fn apply(&mut self, moves: &HeapChanges) {
-        for segment in &moves.begun {
+    pub(crate) fn apply(&mut self, heap_changes: &HeapChanges) {
+        for segment in &heap_changes.begun {
             self.add_segment(segment);
         }
-        for (key, held) in &moves.held {
-            self.set(*key, *held);
+        for (key, index_entry) in &heap_changes.entries {
+            self.set(*key, *index_entry);
         }
-        for segment in &moves.emptied {
-            self.live_bytes_in.remove(&low_half(segment.number()));
-            Arc::make_mut(&mut self.segments).0.remove(&low_half(segment.number()));
+        for segment in &heap_changes.emptied {
+            self.live_bytes_in.remove(&low_bits(segment.number()));
+            Arc::make_mut(&mut self.segments).0.remove(&low_bits(segment.number()));
         }
     }
 
     pub(super) fn add_segment(&mut self, segment: &Arc<Segment>) {
         let segments = &mut Arc::make_mut(&mut self.segments).0;
-        segments.insert(low_half(segment.number()), Arc::clone(segment));
+        segments.insert(low_bits(segment.number()), Arc::clone(segment));
     }
 
-    pub(super) fn set(&mut self, key: Fingerprint, held: Option<IndexEntry>) {
+    pub(super) fn set(&mut self, key: Fingerprint, index_entry: Option<IndexEntry>) {
         let shard = &mut self.shards[shard(key)];
-        let before = match held {
-            Some(held) => {
-                self.live_bytes += held.place.bytes();
-                *self.live_bytes_in.entry(held.place.segment()).or_default() += held.place.bytes();
-                shard.insert(key, held)
+        let before = match index_entry {
+            Some(index_entry) => {
+                self.live_bytes += index_entry.location.bytes();
+                *self.live_bytes_in.entry(index_entry.location.segment()).or_default() += index_entry.location.bytes();
+                shard.insert(key, index_entry)
             }
             None => {
                 // After many deletions the memory is given back.
@@ -203,18 +210,18 @@ impl Index {
                 shard.remove(&key)
             }
         };
-        if let Some(IndexEntry { place, .. }) = before {
-            self.live_bytes -= place.bytes();
+        if let Some(IndexEntry { location, .. }) = before {
+            self.live_bytes -= location.bytes();
             self.live_bytes_in
-                .entry(place.segment())
-                .and_modify(|bytes| *bytes -= place.bytes());
+                .entry(location.segment())
+                .and_modify(|bytes| *bytes -= location.bytes());
         }
     }
 
     /// Makes all further reads of a key's record fail, and keeps its segment until the record is replaced.
     pub(crate) fn mark_damaged(&mut self, key: Fingerprint) {
-        if let Some(held) = self.shards[shard(key)].get_mut(&key) {
-            held.digest = DAMAGED;
+        if let Some(index_entry) = self.shards[shard(key)].get_mut(&key) {
+            index_entry.digest = DAMAGED;
         }
     }
 
@@ -225,13 +232,13 @@ impl Index {
 
     /// While the heap is being opened: whether the key's record is still to be found.
     pub(super) fn expects(&self, key: Fingerprint) -> bool {
-        self.held(key) == Some(IndexEntry::UNKNOWN)
+        self.index_entry(key) == Some(IndexEntry::UNKNOWN)
     }
 
     /// After the heap has been opened: whether the record of every key was found intact.
     pub(crate) fn is_complete(&self) -> bool {
-        let mut held = self.shards.iter().flat_map(HashMap::values);
-        held.all(|held| *held != IndexEntry::UNKNOWN && held.digest != DAMAGED)
+        let mut index_entry = self.shards.iter().flat_map(HashMap::values);
+        index_entry.all(|index_entry| *index_entry != IndexEntry::UNKNOWN && index_entry.digest != DAMAGED)
     }
 }
 
@@ -240,8 +247,8 @@ fn shard(key: Fingerprint) -> usize {
     (key.second_hash() % SHARDS as u64) as usize
 }
 
-/// The part of a segment's number that a [`Place`] holds.
-pub(super) fn low_half(segment: u64) -> u64 {
+/// The part of a segment's number that a [`PackedLocation`] holds.
+pub(super) fn low_bits(segment: u64) -> u64 {
     segment & ((1 << SEGMENT_BITS) - 1)
 }
 
@@ -253,11 +260,11 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_place_tells_what_it_was_made_of(segment: u64, offset in 0..MAX_OFFSET, bytes in ENTRY_ALIGNMENT..MAX_ENTRY_BYTES) {
+        fn a_packed_location_round_trips(segment: u64, offset in 0..MAX_OFFSET, bytes in ENTRY_ALIGNMENT..MAX_ENTRY_BYTES) {
             let aligned = |number: u64| number - number % ENTRY_ALIGNMENT as u64;
-            let place = Place::new(segment, aligned(offset), bytes);
-            prop_assert_eq!(place.segment(), low_half(segment));
-            prop_assert_eq!((place.offset(), place.bytes()), (aligned(offset), aligned(bytes as u64)));
+            let location = PackedLocation::new(segment, aligned(offset), bytes);
+            prop_assert_eq!(location.segment(), low_bits(segment));
+            prop_assert_eq!((location.offset(), location.bytes()), (aligned(offset), aligned(bytes as u64)));
         }
     }
 }

@@ -36,7 +36,7 @@ use rusqlite::Connection;
 
 use super::reserve::Reserve;
 use super::rows::Stored;
-use index::{MAX_ENTRY_BYTES, Place, low_half};
+use index::{MAX_ENTRY_BYTES, PackedLocation, low_bits};
 use manifest::Item;
 use segment::Entry;
 
@@ -46,13 +46,13 @@ pub(crate) use extents::{Extent, read_extents, verify_manifest, write_extents};
 pub(crate) use fingerprint::{Fingerprint, Fingerprints};
 pub(crate) use index::{HeapChanges, Index, IndexEntry, Segments};
 pub(crate) use open::{Opened, extents_of_files, numbered_beside, segments_beside};
-pub(crate) use segment::{RecordLocation, Segment, Window, is_replaced};
+pub(crate) use segment::{ReadBuffer, RecordLocation, Segment, is_replaced};
 
-/// A new segment is begun once the last one holds 1/`PARTS` of all bytes, within limits. A segment is read in one go when the heap is
+/// A new segment is begun once the last one holds 1/`TARGET_SEGMENTS` of all bytes, within limits. A segment is read in one go when the heap is
 /// opened, which limits its size; but with larger files the operating system finds a page faster.
-const PARTS: u64 = 32;
-const MIN_PART_BYTES: u64 = if cfg!(test) { 512 } else { 1024 * 1024 };
-const MAX_PART_BYTES: u64 = 16 * 1024 * 1024;
+const TARGET_SEGMENTS: u64 = 32;
+const MIN_SEGMENT_BYTES: u64 = if cfg!(test) { 512 } else { 1024 * 1024 };
+const MAX_SEGMENT_BYTES: u64 = 16 * 1024 * 1024;
 
 /// Bytes of entries collected before they are written.
 const BUFFER_BYTES: usize = 1024 * 1024;
@@ -76,7 +76,7 @@ struct Compaction {
 
 /// A segment with its lengths and flags.
 #[derive(Debug)]
-struct Part {
+struct SegmentState {
     segment: Arc<Segment>,
     /// Its length after the last committed transaction.
     bytes: u64,
@@ -84,27 +84,27 @@ struct Part {
     written: u64,
     synced: u64,
     /// Its length according to the database, as of the last heap checkpoint.
-    marked: Option<u64>,
+    checkpointed: Option<u64>,
     /// Part of it is unreadable. It is not cleaned, and its file stays until all its live records have moved or been replaced.
     is_damaged: bool,
     /// It has been counted as a damaged file.
     is_counted: bool,
     /// Its entries since the last heap checkpoint, and how many of them are committed.
-    unmarked: Vec<Item>,
+    pending_items: Vec<Item>,
     committed_items: usize,
 }
 
-impl Part {
-    fn new(segment: Arc<Segment>, bytes: u64, marked: Option<u64>) -> Self {
+impl SegmentState {
+    fn new(segment: Arc<Segment>, bytes: u64, checkpointed: Option<u64>) -> Self {
         Self {
             segment,
             bytes,
             written: bytes,
             synced: bytes,
-            marked,
+            checkpointed,
             is_damaged: false,
             is_counted: false,
-            unmarked: Vec::new(),
+            pending_items: Vec::new(),
             committed_items: 0,
         }
     }
@@ -116,13 +116,13 @@ pub(crate) struct Heap {
     database: PathBuf,
     fingerprints: Fingerprints,
     /// Oldest first; never empty.
-    parts: VecDeque<Part>,
+    segments: VecDeque<SegmentState>,
     /// Entries to append to the last segment that are not written yet.
     buffer: Vec<u8>,
     /// Size from which a new segment is begun.
-    part_bytes: u64,
+    segment_bytes: u64,
     /// A lower limit while disk space is tight.
-    max_part_bytes: Option<u64>,
+    max_segment_bytes: Option<u64>,
     /// Cleaning progress as of the last committed transaction; `cleaning` includes the open one. All segments before it that still exist
     /// are damaged.
     cleaned: Cleaned,
@@ -136,15 +136,15 @@ pub(crate) struct Heap {
     /// Segments without a live record that the database still lists.
     emptied: Vec<Arc<Segment>>,
     /// The open transaction contains a heap checkpoint.
-    is_marked: bool,
+    has_checkpoint: bool,
     /// The directory entries of new files may not be on disk yet.
     has_new_files: bool,
     /// Readers may still use the bytes after the end of the last segment.
     is_sealed: bool,
     /// The heap has to be reopened. Either a sync failed, and the next sync would not report data that the operating system dropped, or it
     /// is unknown which heap checkpoint the database has.
-    is_doubtful: bool,
-    moves: HeapChanges,
+    needs_reopen: bool,
+    heap_changes: HeapChanges,
 }
 
 impl Heap {
@@ -163,7 +163,7 @@ impl Heap {
             });
         }
         self.to_clean += bytes as u64 * CLEAN_PER_BYTE;
-        self.moved(key.as_text(), self.fingerprints.of(key.as_text()), stored.digest, begin);
+        self.record_append(key.as_text(), self.fingerprints.of(key.as_text()), stored.digest, begin);
         Ok(())
     }
 
@@ -176,31 +176,35 @@ impl Heap {
     /// Like [`Self::remove`], for a mass deletion that [compacts](Self::compact_next) afterwards. Cleaning meanwhile would copy records
     /// that are about to be dropped.
     pub(crate) fn remove_without_cleaning(&mut self, key: &Key) {
-        self.moves.held.push((self.fingerprints.of(key.as_text()), None));
+        self.heap_changes
+            .entries
+            .push((self.fingerprints.of(key.as_text()), None));
     }
 
     /// Records that the record of a key, with this digest, is in the buffer from `begin` to its end.
-    fn moved(&mut self, text: &str, key: Fingerprint, digest: u64, begin: usize) {
-        let (last, entry) = (self.parts.len() - 1, &self.buffer[begin..]);
-        let last = &mut self.parts[last];
-        last.unmarked.push(Item::of(text, entry));
-        let place = Place::new(last.segment.number(), last.written + begin as u64, entry.len());
-        self.moves.held.push((key, Some(IndexEntry { place, digest })));
+    fn record_append(&mut self, text: &str, key: Fingerprint, digest: u64, begin: usize) {
+        let (last, entry) = (self.segments.len() - 1, &self.buffer[begin..]);
+        let last = &mut self.segments[last];
+        last.pending_items.push(Item::of(text, entry));
+        let location = PackedLocation::new(last.segment.number(), last.written + begin as u64, entry.len());
+        self.heap_changes
+            .entries
+            .push((key, Some(IndexEntry { location, digest })));
     }
 
     /// Limits the size of the segments that are written from now on, or lifts the limit.
     pub(crate) fn limit_segments(&mut self, max_bytes: Option<u64>) {
-        self.max_part_bytes = max_bytes;
+        self.max_segment_bytes = max_bytes;
     }
 
     /// Makes sure that the next entry can be appended to the last segment.
     fn make_room(&mut self) -> Result<(), HeapError> {
-        let part = &self.parts[self.parts.len() - 1];
-        let is_full =
-            part.written + self.buffer.len() as u64 >= self.part_bytes.min(self.max_part_bytes.unwrap_or(u64::MAX));
-        if is_full || self.is_sealed || part.is_damaged {
+        let state = &self.segments[self.segments.len() - 1];
+        let is_full = state.written + self.buffer.len() as u64
+            >= self.segment_bytes.min(self.max_segment_bytes.unwrap_or(u64::MAX));
+        if is_full || self.is_sealed || state.is_damaged {
             self.flush()?;
-            self.begin_part()?;
+            self.start_segment()?;
         } else if self.buffer.len() >= BUFFER_BYTES {
             self.flush()?;
         }
@@ -208,38 +212,38 @@ impl Heap {
     }
 
     /// Starts a new segment. The existing ones receive no further writes.
-    pub(crate) fn begin_part(&mut self) -> Result<(), HeapError> {
+    pub(crate) fn start_segment(&mut self) -> Result<(), HeapError> {
         let mut number = self.last_segment() + 1;
         // Evacuation lets an old segment outlive any number of newer ones.
         while self
-            .parts
+            .segments
             .iter()
-            .any(|part| low_half(part.segment.number()) == low_half(number))
+            .any(|state| low_bits(state.segment.number()) == low_bits(number))
         {
             number += 1;
         }
         let segment = Segment::create(&self.database, number)?;
-        self.moves.begun.push(Arc::clone(&segment));
-        self.parts.push_back(Part::new(segment, 0, None));
-        self.part_bytes = part_bytes(&self.parts);
+        self.heap_changes.begun.push(Arc::clone(&segment));
+        self.segments.push_back(SegmentState::new(segment, 0, None));
+        self.segment_bytes = segment_bytes(&self.segments);
         (self.has_new_files, self.is_sealed) = (true, false);
         Ok(())
     }
 
     /// Writes the collected entries without a sync. Call it before the transaction commits.
     pub(crate) fn flush(&mut self) -> Result<(), HeapError> {
-        let last = self.parts.len() - 1;
-        let part = &mut self.parts[last];
+        let last = self.segments.len() - 1;
+        let state = &mut self.segments[last];
         if !self.buffer.is_empty() {
             // Repeating only this write leaves another program little time to take what is released.
             let mut reserve = None;
-            while let Err(error) = part.segment.write(part.written, &self.buffer) {
+            while let Err(error) = state.segment.write(state.written, &self.buffer) {
                 let reserve = reserve.get_or_insert_with(|| Reserve::beside(&self.database));
                 if !(error.is_out_of_space() && reserve.release()) {
                     return Err(error);
                 }
             }
-            part.written += self.buffer.len() as u64;
+            state.written += self.buffer.len() as u64;
             self.buffer.clear();
         }
         Ok(())
@@ -247,20 +251,23 @@ impl Heap {
 
     /// Makes a heap checkpoint: syncs the segments and records their valid lengths in the database. Once this transaction is committed, the
     /// commit log is no longer needed for any record stored so far.
-    pub(crate) fn mark(&mut self, connection: &Connection) -> Result<(), HeapError> {
+    pub(crate) fn checkpoint(&mut self, connection: &Connection) -> Result<(), HeapError> {
         self.flush()?;
-        self.sync().inspect_err(|_| self.is_doubtful = true)?;
-        self.is_marked = true;
-        let grown = self.parts.iter().filter(|part| part.marked != Some(part.written));
-        for part in grown.clone() {
+        self.sync().inspect_err(|_| self.needs_reopen = true)?;
+        self.has_checkpoint = true;
+        let grown = self
+            .segments
+            .iter()
+            .filter(|state| state.checkpointed != Some(state.written));
+        for state in grown.clone() {
             manifest::append(
                 connection,
-                part.segment.number(),
-                part.marked.unwrap_or(0),
-                &part.unmarked,
+                state.segment.number(),
+                state.checkpointed.unwrap_or(0),
+                &state.pending_items,
             )?;
         }
-        let grown = grown.map(|part| (part.segment.number(), part.written));
+        let grown = grown.map(|state| (state.segment.number(), state.written));
         Ok(write_extents(
             connection,
             grown,
@@ -270,9 +277,9 @@ impl Heap {
 
     /// Makes all that is written durable.
     pub(crate) fn sync(&mut self) -> Result<(), HeapError> {
-        for part in self.parts.iter_mut().filter(|part| part.synced != part.written) {
-            part.segment.sync()?;
-            part.synced = part.written;
+        for state in self.segments.iter_mut().filter(|state| state.synced != state.written) {
+            state.segment.sync()?;
+            state.synced = state.written;
         }
         if std::mem::take(&mut self.has_new_files) {
             sync_folder(&self.database)?;
@@ -281,88 +288,90 @@ impl Heap {
     }
 
     /// Call this after the transaction was committed. Returns the changes to publish to readers.
-    pub(crate) fn keep(&mut self) -> HeapChanges {
-        for part in &mut self.parts {
-            part.bytes = part.written;
-            if self.is_marked {
-                part.marked = Some(part.written);
-                part.unmarked = Vec::new();
+    pub(crate) fn commit(&mut self) -> HeapChanges {
+        for state in &mut self.segments {
+            state.bytes = state.written;
+            if self.has_checkpoint {
+                state.checkpointed = Some(state.written);
+                state.pending_items = Vec::new();
             }
-            part.committed_items = part.unmarked.len();
+            state.committed_items = state.pending_items.len();
         }
-        if std::mem::take(&mut self.is_marked) {
+        if std::mem::take(&mut self.has_checkpoint) {
             for segment in self.emptied.drain(..) {
                 segment.delete();
             }
         }
-        let mut moves = std::mem::take(&mut self.moves);
+        let mut heap_changes = std::mem::take(&mut self.heap_changes);
         let (done, mut offset) = self.cleaning;
         // A segment that cleaning has passed is removed below in any case.
         let evacuated = self.evacuated.take().filter(|at| *at >= done);
         if evacuated == Some(done) {
             offset = 0;
         }
-        let evacuated = evacuated.and_then(|at| self.parts.remove(at));
+        let evacuated = evacuated.and_then(|at| self.segments.remove(at));
         for at in (0..done)
             .rev()
-            .filter(|at| !self.parts[*at].is_damaged)
+            .filter(|at| !self.segments[*at].is_damaged)
             .collect::<Vec<_>>()
         {
-            moves.emptied.extend(self.parts.remove(at).map(|part| part.segment));
+            heap_changes
+                .emptied
+                .extend(self.segments.remove(at).map(|state| state.segment));
         }
-        self.cleaned = (done - moves.emptied.len(), offset);
+        self.cleaned = (done - heap_changes.emptied.len(), offset);
         self.cleaning = self.cleaned;
-        moves.emptied.extend(evacuated.map(|part| part.segment));
-        self.emptied.extend(moves.emptied.iter().cloned());
-        moves
+        heap_changes.emptied.extend(evacuated.map(|state| state.segment));
+        self.emptied.extend(heap_changes.emptied.iter().cloned());
+        heap_changes
     }
 
-    /// Frees the space of a transaction that was certainly not committed. Call it before [`Self::take_back`].
+    /// Frees the space of a transaction that was certainly not committed. Call it before [`Self::roll_back`].
     pub(crate) fn truncate_uncommitted(&self) {
-        let last = self.parts.len() - 1;
-        for (at, part) in self.parts.iter().enumerate() {
+        let last = self.segments.len() - 1;
+        for (at, state) in self.segments.iter().enumerate() {
             // A failed write may have stored a part of the buffer.
-            if part.written > part.bytes || at == last && !self.buffer.is_empty() {
-                part.segment.truncate(part.bytes);
+            if state.written > state.bytes || at == last && !self.buffer.is_empty() {
+                state.segment.truncate(state.bytes);
             }
         }
     }
 
     /// Call this if the transaction was not committed, or if its outcome is unknown (`is_certain` is false).
-    pub(crate) fn take_back(&mut self, is_certain: bool) {
+    pub(crate) fn roll_back(&mut self, is_certain: bool) {
         self.buffer.clear();
         self.compaction = None;
         self.evacuated = None;
-        self.moves.held.clear();
-        for part in &mut self.parts {
-            part.written = part.bytes;
-            part.unmarked.truncate(part.committed_items);
-            part.synced = part.synced.min(part.bytes);
+        self.heap_changes.entries.clear();
+        for state in &mut self.segments {
+            state.written = state.bytes;
+            state.pending_items.truncate(state.committed_items);
+            state.synced = state.synced.min(state.bytes);
         }
-        self.is_doubtful |= std::mem::take(&mut self.is_marked) && !is_certain;
+        self.needs_reopen |= std::mem::take(&mut self.has_checkpoint) && !is_certain;
         self.cleaning = self.cleaned;
     }
 
     /// The segments, each with its committed length.
     pub(crate) fn segments(&self) -> impl Iterator<Item = (&Arc<Segment>, u64)> {
-        self.parts.iter().map(|part| (&part.segment, part.bytes))
+        self.segments.iter().map(|state| (&state.segment, state.bytes))
     }
 
     /// Bytes of all segments.
     pub(crate) fn bytes(&self) -> u64 {
-        self.parts.iter().map(|part| part.bytes).sum()
+        self.segments.iter().map(|state| state.bytes).sum()
     }
 
     /// Whether the heap has to be reopened before the next write.
-    pub(crate) fn is_doubtful(&self) -> bool {
-        self.is_doubtful
+    pub(crate) fn needs_reopen(&self) -> bool {
+        self.needs_reopen
     }
 }
 
 /// The size from which a new segment is begun, given these segments.
-fn part_bytes(parts: &VecDeque<Part>) -> u64 {
-    let written = parts.iter().map(|part| part.written).sum::<u64>();
-    (written / PARTS).clamp(MIN_PART_BYTES, MAX_PART_BYTES)
+fn segment_bytes(segments: &VecDeque<SegmentState>) -> u64 {
+    let written = segments.iter().map(|state| state.written).sum::<u64>();
+    (written / TARGET_SEGMENTS).clamp(MIN_SEGMENT_BYTES, MAX_SEGMENT_BYTES)
 }
 
 /// Makes the directory entries of new files durable.

@@ -15,10 +15,10 @@ use super::super::checksums::{KeySum, sum_keys};
 use super::super::rows::DAMAGED;
 use super::extents::{Extent, read_extents};
 use super::fingerprint::Fingerprints;
-use super::index::{Index, IndexEntry, Place};
+use super::index::{Index, IndexEntry, PackedLocation};
 use super::manifest::{self, Item, KeyHash};
 use super::segment::{ENTRY_ALIGNMENT, SUFFIX, Segment, first_entry, stored_checksum};
-use super::{Heap, HeapChanges, HeapError, Part, folder_of, part_bytes, sync_folder};
+use super::{Heap, HeapChanges, HeapError, SegmentState, folder_of, segment_bytes, sync_folder};
 
 /// The result of opening the heap.
 #[derive(Debug)]
@@ -32,43 +32,43 @@ pub(crate) struct Opened {
 }
 
 impl Heap {
-    /// Opens the heap of the database at `path` as of its last heap checkpoint. `is_read` means that readers may still use the files as
+    /// Opens the heap of the database at `path` as of its last heap checkpoint. `has_readers` means that readers may still use the files as
     /// they were open before; then nothing is overwritten.
     pub(crate) fn open(
         path: &Path,
         connection: &Connection,
         fingerprints: &Fingerprints,
-        is_read: bool,
+        has_readers: bool,
     ) -> Result<Opened, HeapError> {
         let started = Instant::now();
-        let mut parts = parts_of(path, connection)?;
-        delete_others(path, &parts)?;
-        if parts.is_empty() {
-            parts.push_back(Part::new(Segment::create(path, 1)?, 0, None));
+        let mut segments = listed_segments(path, connection)?;
+        delete_others(path, &segments)?;
+        if segments.is_empty() {
+            segments.push_back(SegmentState::new(Segment::create(path, 1)?, 0, None));
             sync_folder(path)?;
         }
         let mut index = Index::default();
-        for part in &parts {
-            index.add_segment(&part.segment);
+        for state in &segments {
+            index.add_segment(&state.segment);
         }
         let mut records = 0_u64;
         let key_sum = sum_keys(connection, |key| {
             index.expect(fingerprints.of(key));
             records += 1;
         })?;
-        let tree = find_records(connection, &mut parts, fingerprints, &mut index)?;
+        let tree = find_records(connection, &mut segments, fingerprints, &mut index)?;
         tracing::info!(
             records,
-            segments = parts.len(),
+            segments = segments.len(),
             milliseconds = started.elapsed().as_millis(),
             "the records are indexed"
         );
         let heap = Self {
             database: path.to_owned(),
             fingerprints: fingerprints.clone(),
-            part_bytes: part_bytes(&parts),
-            max_part_bytes: None,
-            parts,
+            segment_bytes: segment_bytes(&segments),
+            max_segment_bytes: None,
+            segments,
             buffer: Vec::new(),
             cleaned: (0, 0),
             cleaning: (0, 0),
@@ -76,11 +76,11 @@ impl Heap {
             compaction: None,
             evacuated: None,
             emptied: Vec::new(),
-            is_marked: false,
+            has_checkpoint: false,
             has_new_files: false,
-            is_sealed: is_read,
-            is_doubtful: false,
-            moves: HeapChanges::default(),
+            is_sealed: has_readers,
+            needs_reopen: false,
+            heap_changes: HeapChanges::default(),
         };
         Ok(Opened {
             heap,
@@ -92,15 +92,15 @@ impl Heap {
 }
 
 /// The segments listed in the database.
-fn parts_of(path: &Path, connection: &Connection) -> Result<VecDeque<Part>, HeapError> {
-    let part = |(number, bytes)| Ok(Part::new(Segment::open(path, number)?, bytes, Some(bytes)));
-    read_extents(connection)?.into_iter().map(part).collect()
+fn listed_segments(path: &Path, connection: &Connection) -> Result<VecDeque<SegmentState>, HeapError> {
+    let state = |(number, bytes)| Ok(SegmentState::new(Segment::open(path, number)?, bytes, Some(bytes)));
+    read_extents(connection)?.into_iter().map(state).collect()
 }
 
-/// Deletes all segments that are not in `parts`: those created after the last heap checkpoint, and those that it made obsolete.
-fn delete_others(path: &Path, parts: &VecDeque<Part>) -> Result<(), HeapError> {
+/// Deletes all segments that are not in `segments`: those created after the last heap checkpoint, and those that it made obsolete.
+fn delete_others(path: &Path, segments: &VecDeque<SegmentState>) -> Result<(), HeapError> {
     for (number, path) in segments_beside(path)? {
-        if parts.iter().all(|part| part.segment.number() != number) {
+        if segments.iter().all(|state| state.segment.number() != number) {
             tracing::info!(?path, "deleting a file that the database does not need");
             std::fs::remove_file(&path).map_err(|source| HeapError::Io { path, source })?;
         }
@@ -141,22 +141,22 @@ pub(crate) fn numbered_beside(path: &Path, suffix: &str) -> Result<Vec<(u64, Pat
 /// Enters the latest record of each expected key into the index, and returns their Merkle tree.
 fn find_records(
     connection: &Connection,
-    parts: &mut VecDeque<Part>,
+    segments: &mut VecDeque<SegmentState>,
     fingerprints: &Fingerprints,
     index: &mut Index,
 ) -> Result<MerkleTree, HeapError> {
     let (mut tree, mut content) = (MerkleTree::default(), Vec::new());
-    let mut damaged: HashMap<KeyHash, Place> = HashMap::new();
-    for part in parts.iter_mut().rev() {
-        let segment = &part.segment;
-        if let Err(error) = segment.read_surviving(part.bytes, &mut content) {
+    let mut damaged: HashMap<KeyHash, PackedLocation> = HashMap::new();
+    for state in segments.iter_mut().rev() {
+        let segment = &state.segment;
+        if let Err(error) = segment.read_surviving(state.bytes, &mut content) {
             segment.suspect(&error);
         }
         let mut begin = content.len();
         for item in manifest_of(connection, segment, &content)?.iter().rev() {
             begin -= item.bytes;
             let Some(hash) = item.key else { continue };
-            let place = Place::new(segment.number(), begin as u64, item.bytes);
+            let location = PackedLocation::new(segment.number(), begin as u64, item.bytes);
             let bytes = &content[begin..][..item.bytes];
             let found = first_entry(bytes).and_then(|entry| {
                 let entry = entry.filter(|_| stored_checksum(bytes) == item.checksum);
@@ -165,24 +165,30 @@ fn find_records(
                 if index.expects(fingerprint) && !damaged.contains_key(&hash) {
                     let key = Key::from_text(entry.key).ok_or("its key is in no known namespace")?;
                     let digest = entry.digest()?;
-                    index.set(fingerprint, Some(IndexEntry { place, digest }));
+                    index.set(fingerprint, Some(IndexEntry { location, digest }));
                     tree.change(&key, Ballot::ZERO, entry.accepted.ballot());
                 }
                 Ok(())
             });
             if let Err(what) = found {
                 segment.suspect(&segment.damaged(begin as u64, &what));
-                damaged.entry(hash).or_insert(place);
+                damaged.entry(hash).or_insert(location);
             }
         }
-        part.is_damaged = segment.is_suspect();
+        state.is_damaged = segment.is_suspect();
     }
     if !damaged.is_empty() {
         sum_keys(connection, |key| {
-            if let Some(&place) = damaged.get(&KeyHash::of(key))
+            if let Some(&location) = damaged.get(&KeyHash::of(key))
                 && index.expects(fingerprints.of(key))
             {
-                index.set(fingerprints.of(key), Some(IndexEntry { place, digest: DAMAGED }));
+                index.set(
+                    fingerprints.of(key),
+                    Some(IndexEntry {
+                        location,
+                        digest: DAMAGED,
+                    }),
+                );
             }
         })?;
     }

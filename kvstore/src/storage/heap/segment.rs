@@ -52,14 +52,14 @@ pub(crate) struct Entry<'a> {
 }
 
 impl Entry<'_> {
-    /// Calls `show` with the entry of a record.
-    pub(crate) fn with<T>(key: &str, stored: &Stored, show: impl FnOnce(&Entry<'_>) -> T) -> T {
+    /// Calls `visit` with the entry of a record.
+    pub(crate) fn with<T>(key: &str, stored: &Stored, visit: impl FnOnce(&Entry<'_>) -> T) -> T {
         let Stored { record, commit, .. } = stored;
         let state = record.state.as_ref();
         let (accepted, promised) = (record.accepted.to_bytes(), record.promised.to_bytes());
         let (floor, version) = (record.floor.to_bytes(), state.map(|state| state.version.to_bytes()));
         let lineage = state.map(|state| state.lineage.to_bytes());
-        show(&Entry {
+        visit(&Entry {
             key,
             commit: *commit,
             accepted: BallotBytes::of(&accepted),
@@ -393,12 +393,12 @@ impl RecordLocation {
 
     /// Reads the record even if it [is damaged](Self::is_damaged).
     pub(crate) fn read_again(&self, key: &Key) -> Result<Stored, HeapError> {
-        Window::default().read_entry(self, key.as_text(), |entry| entry.stored(entry.digest()?))
+        ReadBuffer::default().read_entry(self, key.as_text(), |entry| entry.stored(entry.digest()?))
     }
 
     /// Reads the record of this key.
     pub(crate) fn read(&self, key: &Key) -> Result<Stored, HeapError> {
-        Window::default().read_stored(self, key)
+        ReadBuffer::default().read_stored(self, key)
     }
 }
 
@@ -411,7 +411,7 @@ const NEAR_BYTES: u64 = 4 * 1024;
 /// Reads records, and reads ahead when they lie side by side. Use a new window after every lookup: bytes that it has read ahead may be
 /// written later.
 #[derive(Debug, Default)]
-pub(crate) struct Window {
+pub(crate) struct ReadBuffer {
     /// The buffer. Its first `length` bytes come from the file.
     bytes: Vec<u8>,
     length: usize,
@@ -420,35 +420,35 @@ pub(crate) struct Window {
     ahead: u64,
 }
 
-impl Window {
+impl ReadBuffer {
     /// Reads the record at this location, which has to be this key's.
-    pub(crate) fn read_stored(&mut self, kept: &RecordLocation, key: &Key) -> Result<Stored, HeapError> {
-        self.read(kept, key.as_text(), |entry| entry.stored(kept.digest))
+    pub(crate) fn read_stored(&mut self, location: &RecordLocation, key: &Key) -> Result<Stored, HeapError> {
+        self.read(location, key.as_text(), |entry| entry.stored(location.digest))
     }
 
-    /// Calls `show` with the record at this location, which has to be this key's.
+    /// Calls `visit` with the record at this location, which has to be this key's.
     pub(crate) fn read<T>(
         &mut self,
-        kept: &RecordLocation,
+        location: &RecordLocation,
         key: &str,
-        show: impl FnOnce(&Entry<'_>) -> Result<T, String>,
+        visit: impl FnOnce(&Entry<'_>) -> Result<T, String>,
     ) -> Result<T, HeapError> {
-        if kept.is_damaged() {
-            return Err(kept.segment.damaged(kept.offset, "the record is lost"));
+        if location.is_damaged() {
+            return Err(location.segment.damaged(location.offset, "the record is lost"));
         }
-        self.read_entry(kept, key, show)
-            .inspect_err(|error| kept.segment.suspect(error))
+        self.read_entry(location, key, visit)
+            .inspect_err(|error| location.segment.suspect(error))
     }
 
     fn read_entry<T>(
         &mut self,
-        kept: &RecordLocation,
+        location: &RecordLocation,
         key: &str,
-        show: impl FnOnce(&Entry<'_>) -> Result<T, String>,
+        visit: impl FnOnce(&Entry<'_>) -> Result<T, String>,
     ) -> Result<T, HeapError> {
-        let damaged = |what: &str| kept.segment.damaged(kept.offset, what);
-        let found = match first_entry(self.bytes_of(kept)?) {
-            Ok(Some((entry, _))) if entry.key == key => show(&entry),
+        let damaged = |what: &str| location.segment.damaged(location.offset, what);
+        let found = match first_entry(self.bytes_of(location)?) {
+            Ok(Some((entry, _))) if entry.key == key => visit(&entry),
             Ok(Some((entry, _))) => Err(format!("there is {:?} instead of {key:?}", entry.key)),
             Ok(None) => Err("an entry is longer than it was".to_owned()),
             Err(what) => Err(what),
@@ -456,42 +456,42 @@ impl Window {
         found.map_err(|what| damaged(&what))
     }
 
-    fn bytes_of(&mut self, kept: &RecordLocation) -> Result<&[u8], HeapError> {
+    fn bytes_of(&mut self, location: &RecordLocation) -> Result<&[u8], HeapError> {
         let end = self.offset + self.length as u64;
         let is_same = self
             .segment
             .as_ref()
-            .is_some_and(|segment| Arc::ptr_eq(segment, &kept.segment));
-        if !(is_same && kept.offset >= self.offset && kept.offset + kept.bytes <= end) {
-            let is_near = is_same && (end..end + NEAR_BYTES).contains(&kept.offset);
+            .is_some_and(|segment| Arc::ptr_eq(segment, &location.segment));
+        if !(is_same && location.offset >= self.offset && location.offset + location.bytes <= end) {
+            let is_near = is_same && (end..end + NEAR_BYTES).contains(&location.offset);
             self.ahead = if is_near {
                 (self.ahead * 4).clamp(NEAR_BYTES, MAX_AHEAD_BYTES)
             } else {
                 0
             };
-            self.fill(kept)?;
+            self.fill(location)?;
         }
-        let begin = usize::try_from(kept.offset - self.offset).unwrap_or(usize::MAX);
+        let begin = usize::try_from(location.offset - self.offset).unwrap_or(usize::MAX);
         Ok(self.bytes[..self.length].get(begin..).unwrap_or_default())
     }
 
-    fn fill(&mut self, kept: &RecordLocation) -> Result<(), HeapError> {
-        let (segment, wanted) = (&kept.segment, kept.bytes.max(self.ahead));
+    fn fill(&mut self, location: &RecordLocation) -> Result<(), HeapError> {
+        let (segment, wanted) = (&location.segment, location.bytes.max(self.ahead));
         let wanted = usize::try_from(wanted).unwrap_or(usize::MAX);
         (self.segment, self.length) = (None, 0);
         if self.bytes.len() < wanted {
             self.bytes.resize(wanted, 0);
         }
-        while (self.length as u64) < kept.bytes {
+        while (self.length as u64) < location.bytes {
             let to = &mut self.bytes[self.length..wanted];
-            match segment.file.read_at(to, kept.offset + self.length as u64) {
-                Ok(0) => return Err(segment.damaged(kept.offset, "unexpected end of file")),
+            match segment.file.read_at(to, location.offset + self.length as u64) {
+                Ok(0) => return Err(segment.damaged(location.offset, "unexpected end of file")),
                 Ok(more) => self.length += more,
                 Err(error) if error.kind() == std::io::ErrorKind::Interrupted => {}
                 Err(error) => return Err(segment.failed(error)),
             }
         }
-        (self.segment, self.offset) = (Some(Arc::clone(segment)), kept.offset);
+        (self.segment, self.offset) = (Some(Arc::clone(segment)), location.offset);
         Ok(())
     }
 }

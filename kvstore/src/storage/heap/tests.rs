@@ -125,23 +125,23 @@ impl Bench {
 
     fn end(&mut self, marks: bool, is_kept: bool) {
         if marks {
-            self.heap.mark(&self.connection).unwrap();
+            self.heap.checkpoint(&self.connection).unwrap();
         }
         self.heap.flush().unwrap();
         if is_kept {
             self.connection.execute_batch("COMMIT").unwrap();
-            let moves = self.heap.keep();
-            self.view.show(std::iter::empty(), |_| {}, &moves);
+            let heap_changes = self.heap.commit();
+            self.view.visit(std::iter::empty(), |_| {}, &heap_changes);
         } else {
             self.connection.execute_batch("ROLLBACK").unwrap();
-            self.heap.take_back(true);
+            self.heap.roll_back(true);
         }
     }
 
     /// The record that a reader finds.
     fn read(&self, number: u64) -> Option<Stored> {
-        match self.view.known(&key(number)) {
-            Lookup::Located(kept) => Some(kept.read(&key(number)).unwrap()),
+        match self.view.look_up_key(&key(number)) {
+            Lookup::Located(location) => Some(location.read(&key(number)).unwrap()),
             Lookup::Missing => None,
             Lookup::Record(stored) => panic!("{stored:?} was not put there"),
         }
@@ -166,7 +166,7 @@ enum Step {
     /// Looks a record up, but reads it only at the end of the test.
     LookUp(u64),
     Evacuate {
-        part: prop::sample::Index,
+        state: prop::sample::Index,
         cleans: bool,
         is_kept: bool,
     },
@@ -180,7 +180,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
             .prop_map(|(keys, marks, is_kept, cleans)| Step::Commit { keys, marks, is_kept, cleans }),
         3 => (0_u64..8).prop_map(Step::LookUp),
         3 => (any::<prop::sample::Index>(), any::<bool>(), prop::bool::weighted(0.8))
-            .prop_map(|(part, cleans, is_kept)| Step::Evacuate { part, cleans, is_kept }),
+            .prop_map(|(state, cleans, is_kept)| Step::Evacuate { state, cleans, is_kept }),
         1 => Just(Step::Reopen),
     ];
     proptest::collection::vec(step, 1..120)
@@ -206,13 +206,13 @@ proptest! {
                     }
                 }
                 Step::LookUp(number) => {
-                    if let Lookup::Located(kept) = bench.view.known(&key(number)) {
-                        slow_readers.push((number, kept, model[&number].clone()));
+                    if let Lookup::Located(location) = bench.view.look_up_key(&key(number)) {
+                        slow_readers.push((number, location, model[&number].clone()));
                     }
                 }
-                Step::Evacuate { part, cleans, is_kept } => {
-                    let parts = &bench.heap.parts;
-                    let segment = parts[part.index(parts.len())].segment.number();
+                Step::Evacuate { state, cleans, is_kept } => {
+                    let segments = &bench.heap.segments;
+                    let segment = segments[state.index(segments.len())].segment.number();
                     bench.evacuate(segment, cleans, is_kept);
                 }
                 Step::Reopen => {
@@ -220,13 +220,13 @@ proptest! {
                     bench = bench.reopen();
                 }
             }
-            let by_segment = bench.heap.parts.iter().map(|part| bench.view.live_bytes_in(part.segment.number()));
+            let by_segment = bench.heap.segments.iter().map(|state| bench.view.live_bytes_in(state.segment.number()));
             prop_assert_eq!(by_segment.sum::<u64>(), bench.view.live_bytes());
             for number in 0..8 {
                 prop_assert_eq!(bench.read(number), model.get(&number).cloned().flatten());
             }
-            for (number, kept, expected) in &slow_readers {
-                prop_assert_eq!(Some(kept.read(&key(*number)).unwrap()), expected.clone());
+            for (number, location, expected) in &slow_readers {
+                prop_assert_eq!(Some(location.read(&key(*number)).unwrap()), expected.clone());
             }
         }
     }
@@ -249,12 +249,12 @@ fn garbage_is_cleaned_away_and_its_files_with_it() {
         );
     }
     bench.commit(&BTreeMap::new(), true, true);
-    assert_eq!(bench.files(), bench.heap.parts.len());
-    let kept = |number| match bench.view.known(&key(number)) {
-        Lookup::Located(kept) => kept.bytes,
+    assert_eq!(bench.files(), bench.heap.segments.len());
+    let location = |number| match bench.view.look_up_key(&key(number)) {
+        Lookup::Located(location) => location.bytes,
         other => panic!("{other:?}"),
     };
-    assert_eq!(bench.view.live_bytes(), (0..100).map(kept).sum::<u64>());
+    assert_eq!(bench.view.live_bytes(), (0..100).map(location).sum::<u64>());
     assert_eq!(bench.read(95), Some(stored(89)), "it has moved, unchanged");
 }
 
@@ -308,15 +308,15 @@ fn a_damaged_file_stays_and_the_others_are_cleaned() {
     bench.commit(&all(0), true, true);
     let lasting = (20, Some(stored(80)));
     bench.commit(&[lasting.clone()].into(), true, true);
-    let path = Segment::path_of(&bench.heap.database, bench.heap.parts[1].segment.number());
+    let path = Segment::path_of(&bench.heap.database, bench.heap.segments[1].segment.number());
     let mut bytes = std::fs::read(&path).unwrap();
     bytes[5] ^= 1;
     std::fs::write(path, bytes).unwrap();
     for commit in 1..60 {
         bench.commit(&all(commit), true, true);
     }
-    assert!(bench.heap.parts[0].is_damaged && !bench.heap.parts[1].is_damaged);
-    assert!(bench.heap.parts.len() < 20, "{} parts", bench.heap.parts.len());
+    assert!(bench.heap.segments[0].is_damaged && !bench.heap.segments[1].is_damaged);
+    assert!(bench.heap.segments.len() < 20, "{} parts", bench.heap.segments.len());
     assert_eq!(bench.read(20), lasting.1);
     assert_eq!(bench.read(7), Some(stored(5_907)));
 }
@@ -338,25 +338,25 @@ fn what_was_not_marked_does_not_count_for_the_next_process() {
 }
 
 #[test]
-fn a_mark_that_may_have_been_committed_asks_for_a_new_begin() {
+fn a_checkpoint_that_may_have_been_committed_requires_a_reopen() {
     let mut bench = Bench::new();
     let one = |commit| [(1, Some(stored(commit)))].into();
     bench.commit(&one(1), true, true);
     bench.heap.put(&key(1), &stored(2)).unwrap();
-    bench.heap.take_back(false);
-    assert!(!bench.heap.is_doubtful(), "the commit log would have it");
+    bench.heap.roll_back(false);
+    assert!(!bench.heap.needs_reopen(), "the commit log would have it");
     // The outcome of this transaction is reported as unknown, and in fact it took effect.
     bench.connection.execute_batch("BEGIN").unwrap();
     bench.heap.put(&key(1), &stored(2)).unwrap();
-    bench.heap.mark(&bench.connection).unwrap();
-    bench.heap.take_back(false);
-    assert!(bench.heap.is_doubtful());
+    bench.heap.checkpoint(&bench.connection).unwrap();
+    bench.heap.roll_back(false);
+    assert!(bench.heap.needs_reopen());
     bench.connection.execute_batch("COMMIT").unwrap();
     assert_eq!(bench.reopen().read(1), Some(stored(2)));
 }
 
 #[test]
-fn a_record_that_is_too_long_is_refused_by_its_name() {
+fn a_record_that_is_too_long_is_rejected_by_its_name() {
     let mut bench = Bench::new();
     let mut long = stored(1);
     long.record.hint_for = Some("x".repeat(MAX_ENTRY_BYTES).into());

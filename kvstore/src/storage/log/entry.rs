@@ -20,13 +20,13 @@ use crate::storage::rows::{self, KeyChange, Stored};
 /// Bytes of the length in front of an entry.
 pub(super) const LENGTH_BYTES: usize = 4;
 /// A new format gets a new number, so that no log is ever misread.
-const FORM: u8 = 2;
-const FORM_WITHOUT_CHECKSUMS: u8 = 1;
+const FORMAT: u8 = 2;
+const FORMAT_WITHOUT_CHECKSUMS: u8 = 1;
 const HEAD_BYTES: usize = 13;
 
 /// The numbers in the node's row that change with every commit.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
-pub(super) struct Numbers {
+pub(super) struct Counters {
     pub(super) floor: Ballot,
     pub(super) commit: u64,
     pub(super) clock: HlcTime,
@@ -36,7 +36,7 @@ pub(super) struct Numbers {
 
 #[derive(Serialize, Deserialize)]
 struct Summary<'a> {
-    numbers: Numbers,
+    counters: Counters,
     key_sum: KeySum,
     #[serde(borrow)]
     changes: Vec<Change<'a>>,
@@ -52,7 +52,7 @@ struct Change<'a> {
 
 /// A decoded entry.
 pub(super) struct Commit {
-    pub(super) numbers: Numbers,
+    pub(super) counters: Counters,
     /// None in format 1.
     pub(super) key_sum: Option<KeySum>,
     /// Each key and its record after the commit; none if it was dropped. A damaged record is [`Stored::placeholder`].
@@ -68,7 +68,7 @@ pub(super) fn encode(
     changes: &[(Key, KeyChange)],
 ) -> Result<Vec<u8>, postcard::Error> {
     let mut summary = Summary {
-        numbers: Numbers {
+        counters: Counters {
             floor: node.floor,
             commit: node.commit,
             clock: node.clock,
@@ -105,7 +105,7 @@ pub(super) fn encode(
 fn head(position: u64, length: usize, summary: usize) -> Vec<u8> {
     // The caller rejects an entry that is too long for these fields.
     let field = |bytes: usize| u32::try_from(bytes).unwrap_or(u32::MAX).to_le_bytes();
-    let fields = [&field(length)[..], &[FORM], &field(summary)].concat();
+    let fields = [&field(length)[..], &[FORMAT], &field(summary)].concat();
     [&fields[..], &at_position(position, &fields)].concat()
 }
 
@@ -113,20 +113,20 @@ fn head(position: u64, length: usize, summary: usize) -> Vec<u8> {
 /// damage there cannot turn the checksums off.
 pub(super) fn summary_bytes(position: u64, entry: &[u8]) -> Option<usize> {
     let field = |at: usize| Some(u32::from_le_bytes(*entry.get(at..)?.first_chunk()?) as usize);
-    let after_form = LENGTH_BYTES + 1;
-    let summary = field(after_form)?;
+    let after_format = LENGTH_BYTES + 1;
+    let summary = field(after_format)?;
     let expected = head(position, field(0)?, summary);
-    entry[after_form..]
-        .starts_with(&expected[after_form..])
+    entry[after_format..]
+        .starts_with(&expected[after_format..])
         .then_some(summary)
 }
 
 pub(super) fn decode(position: u64, entry: &[u8]) -> rusqlite::Result<Commit> {
     match (entry.get(LENGTH_BYTES), summary_bytes(position, entry)) {
-        (Some(&FORM), Some(summary)) => decode_body(position, &entry[HEAD_BYTES..], summary),
-        (Some(&FORM_WITHOUT_CHECKSUMS), None) => decode_without_checksums(&entry[LENGTH_BYTES + 1..]),
-        (Some(&FORM) | None, _) => Err(broken(&format!("the checksum at slot {position} is wrong"))),
-        (Some(form), _) => Err(broken(&format!("slot {position} has form {form}; expected {FORM}"))),
+        (Some(&FORMAT), Some(summary)) => decode_body(position, &entry[HEAD_BYTES..], summary),
+        (Some(&FORMAT_WITHOUT_CHECKSUMS), None) => decode_without_checksums(&entry[LENGTH_BYTES + 1..]),
+        (Some(&FORMAT) | None, _) => Err(broken(&format!("the checksum at slot {position} is wrong"))),
+        (Some(format), _) => Err(broken(&format!("slot {position} has form {format}; expected {FORMAT}"))),
     }
 }
 
@@ -140,7 +140,7 @@ fn decode_body(position: u64, body: &[u8], summary_bytes: usize) -> rusqlite::Re
     });
     let summary = summary.ok_or_else(unnamed)?;
     let mut commit = Commit {
-        numbers: summary.numbers,
+        counters: summary.counters,
         key_sum: Some(summary.key_sum),
         changes: Vec::new(),
         is_intact: first == second,
@@ -155,7 +155,7 @@ fn decode_body(position: u64, body: &[u8], summary_bytes: usize) -> rusqlite::Re
             Some(Stored::new(record, number))
         } else {
             commit.is_intact = false;
-            Some(Stored::placeholder(summary.numbers.commit))
+            Some(Stored::placeholder(summary.counters.commit))
         };
         commit.changes.push((rows::key_of(change.key)?, stored));
     }
@@ -164,7 +164,7 @@ fn decode_body(position: u64, body: &[u8], summary_bytes: usize) -> rusqlite::Re
 
 fn decode_without_checksums(body: &[u8]) -> rusqlite::Result<Commit> {
     type OldChange<'a> = (&'a str, Option<(u64, Record)>);
-    let ((numbers, changes), rest): ((_, Vec<OldChange<'_>>), _) =
+    let ((counters, changes), rest): ((_, Vec<OldChange<'_>>), _) =
         postcard::take_from_bytes(body).map_err(|error| broken(&error.to_string()))?;
     if !rest.is_empty() {
         return Err(broken(&format!("an entry has {} bytes too many", rest.len())));
@@ -174,7 +174,7 @@ fn decode_without_checksums(body: &[u8]) -> rusqlite::Result<Commit> {
         Ok((rows::key_of(key)?, stored))
     });
     Ok(Commit {
-        numbers,
+        counters,
         key_sum: None,
         changes: changes.collect::<rusqlite::Result<_>>()?,
         is_intact: true,

@@ -38,11 +38,11 @@ pub(crate) fn read(connection: &Connection) -> rusqlite::Result<Logged> {
         is_intact: true,
     };
     while let Some((commit, slots)) = commit_at(connection, logged.end)? {
-        let (node, numbers) = (&mut logged.node, commit.numbers);
-        (node.commit, node.records, node.hints) = (numbers.commit, numbers.records, numbers.hints);
-        node.floor = node.floor.max(numbers.floor);
+        let (node, counters) = (&mut logged.node, commit.counters);
+        (node.commit, node.records, node.hints) = (counters.commit, counters.records, counters.hints);
+        node.floor = node.floor.max(counters.floor);
         // The row may have a higher clock: a commit of the clock alone writes only there.
-        node.clock = node.clock.max(numbers.clock);
+        node.clock = node.clock.max(counters.clock);
         node.key_sum = commit.key_sum.unwrap_or(node.key_sum);
         logged.has_key_sum = commit.key_sum.is_some();
         logged.records.extend(commit.changes);
@@ -99,11 +99,11 @@ pub(crate) fn apply(
 ) -> Result<(), HeapError> {
     for (key, stored) in records {
         let fingerprint = fingerprints.of(key.as_text());
-        let existed = opened.index.held(fingerprint).is_some();
+        let existed = opened.index.index_entry(fingerprint).is_some();
         opened.key_sum.change(key.as_text(), existed, stored.is_some());
         // The tree does not contain a damaged record.
-        let before = opened.index.get(fingerprint).filter(|kept| !kept.is_damaged());
-        let before = before.map(|kept| kept.read(key)).transpose()?;
+        let before = opened.index.get(fingerprint).filter(|location| !location.is_damaged());
+        let before = before.map(|location| location.read(key)).transpose()?;
         let accepted = |stored: Option<&Stored>| stored.map_or(Ballot::ZERO, |stored| stored.record.accepted);
         opened
             .tree
@@ -119,7 +119,7 @@ pub(crate) fn apply(
             }
         }
     }
-    opened.heap.mark(connection)
+    opened.heap.checkpoint(connection)
 }
 
 /// The commit that begins at this position, and the slots that it takes; none if the row has another position.

@@ -7,7 +7,7 @@ use std::time::UNIX_EPOCH;
 
 use super::*;
 
-fn refuse(path: &Path) -> String {
+fn rejection_of(path: &Path) -> String {
     open(path, &Fingerprints::default(), 1, false).unwrap_err().to_string()
 }
 
@@ -36,7 +36,7 @@ fn a_new_database_keeps_its_incarnation() {
 #[test]
 fn a_missing_directory_is_named() {
     let dir = tempfile::tempdir().unwrap();
-    let error = refuse(&dir.path().join("missing/kv.db"));
+    let error = rejection_of(&dir.path().join("missing/kv.db"));
     assert!(
         error.contains("missing") && error.contains("does not exist") && error.contains("DB_FILE"),
         "{error}"
@@ -44,7 +44,7 @@ fn a_missing_directory_is_named() {
 }
 
 #[test]
-fn a_file_in_place_of_the_directory_and_a_directory_in_place_of_the_file_are_refused() {
+fn a_file_in_place_of_the_directory_and_a_directory_in_place_of_the_file_are_rejected() {
     let dir = tempfile::tempdir().unwrap();
     std::fs::write(dir.path().join("file"), "x").unwrap();
     assert!(matches!(
@@ -52,7 +52,7 @@ fn a_file_in_place_of_the_directory_and_a_directory_in_place_of_the_file_are_ref
         Err(OpenError::NoDirectory { .. })
     ));
     std::fs::create_dir(dir.path().join("kv.db")).unwrap();
-    assert!(refuse(&dir.path().join("kv.db")).contains("is a directory"));
+    assert!(rejection_of(&dir.path().join("kv.db")).contains("is a directory"));
 }
 
 #[test]
@@ -60,7 +60,7 @@ fn what_is_no_database_is_left_untouched() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("kv.db");
     std::fs::write(&path, "dear diary").unwrap();
-    let error = refuse(&path);
+    let error = rejection_of(&path);
     assert!(
         error.contains("kv.db") && error.contains("not a SQLite database"),
         "{error}"
@@ -78,13 +78,13 @@ fn another_programs_database_is_left_untouched() {
         .unwrap();
     drop(other);
     let before = std::fs::read(&path).unwrap();
-    let error = refuse(&path);
+    let error = rejection_of(&path);
     assert!(error.contains("another program (application id 77"), "{error}");
     assert_eq!(std::fs::read(&path).unwrap(), before);
 }
 
 #[test]
-fn other_schemas_are_refused() {
+fn other_schemas_are_rejected() {
     for other in [OLDEST_VERSION - 1, SCHEMA_VERSION + 1] {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("kv.db");
@@ -93,7 +93,7 @@ fn other_schemas_are_refused() {
             .writer
             .pragma_update(None, "user_version", other)
             .unwrap();
-        let error = refuse(&path);
+        let error = rejection_of(&path);
         assert!(error.contains(&format!("has schema version {other}")), "{error}");
     }
 }
@@ -103,7 +103,7 @@ fn two_processes_cannot_share_a_file() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("kv.db");
     let first = open(&path, &Fingerprints::default(), 1, false).unwrap();
-    assert!(refuse(&path).contains("in use by another kvstore"));
+    assert!(rejection_of(&path).contains("in use by another kvstore"));
     drop(first);
     open(&path, &Fingerprints::default(), 1, false).unwrap();
 }
@@ -116,7 +116,7 @@ fn segments_without_their_database_are_left_alone() {
     drop(open(&path, &Fingerprints::default(), 1, false).unwrap());
     let away = dir.path().join("away.db");
     std::fs::rename(&path, &away).unwrap();
-    let error = refuse(&path);
+    let error = rejection_of(&path);
     assert!(error.contains("kv.db-segment-1") && error.contains("backup"), "{error}");
     std::fs::rename(&away, &path).unwrap();
     open(&path, &Fingerprints::default(), 1, false).unwrap();
@@ -220,11 +220,11 @@ fn damage_is_found_at_start() {
         *byte ^= 0xA5;
     }
     std::fs::write(&path, &bytes).unwrap();
-    let error = refuse(&path);
+    let error = rejection_of(&path);
     assert!(
         error.contains("damaged") && error.contains("kv.db") && error.contains("backup"),
         "{error}"
     );
     std::fs::write(&path, &bytes[..middle]).unwrap();
-    assert!(refuse(&path).contains("damaged"), "a truncated file too");
+    assert!(rejection_of(&path).contains("damaged"), "a truncated file too");
 }

@@ -6,7 +6,7 @@ use rusqlite::types::ToSqlOutput;
 pub(super) struct KeyRange<'a> {
     pub(super) low: &'a str,
     /// `low` itself is excluded.
-    pub(super) low_is_seen: bool,
+    pub(super) low_is_excluded: bool,
     /// The first key beyond the range; none if the range has no upper end.
     pub(super) high: Option<String>,
     pub(super) reverse: bool,
@@ -15,15 +15,15 @@ pub(super) struct KeyRange<'a> {
 impl<'a> KeyRange<'a> {
     pub(super) fn new(prefix: &'a str, after: Option<&'a str>, reverse: bool) -> Self {
         // Text is compared byte by byte. For UTF-8 this is the order of code points.
-        let (mut low, mut high, mut low_is_seen) = (prefix, successor(prefix), false);
+        let (mut low, mut high, mut low_is_excluded) = (prefix, successor(prefix), false);
         match after {
-            Some(after) if !reverse && after >= prefix => (low, low_is_seen) = (after, true),
+            Some(after) if !reverse && after >= prefix => (low, low_is_excluded) = (after, true),
             Some(after) if reverse && high.as_deref().is_none_or(|high| after < high) => high = Some(after.to_owned()),
             _ => {}
         }
         Self {
             low,
-            low_is_seen,
+            low_is_excluded,
             high,
             reverse,
         }
@@ -44,7 +44,7 @@ impl<'a> KeyRange<'a> {
         const ABOVE: &str = "SELECT key FROM keys WHERE key > ? ORDER BY key";
         const DOWN_FROM: &str = "SELECT key FROM keys WHERE key <= ? ORDER BY key DESC";
         const BELOW: &str = "SELECT key FROM keys WHERE key < ? ORDER BY key DESC";
-        match (self.reverse, self.low_is_seen) {
+        match (self.reverse, self.low_is_excluded) {
             (true, _) => (BELOW, FROM),
             (false, true) => (ABOVE, DOWN_FROM),
             (false, false) => (FROM, BELOW),

@@ -13,13 +13,13 @@ const LARGE_VALUE_BYTES: usize = 4_096;
 
 /// The priority class of a change, from lowest to highest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Need {
+enum Priority {
     /// A new key or a longer value, from a client or from background repair. It never uses the reserve.
     Growth,
     /// Growth that a read needs. While another node is down this growth is unbounded, so it must leave space for the rest.
     WriteBack,
     /// An overwrite, a new lock, or a tombstone for an absent key.
-    Service,
+    Routine,
     /// A promise for an absent key. It is all that a refill needs from a spare.
     Promise,
     /// An [API key](kv_api::is_access_record).
@@ -29,10 +29,10 @@ enum Need {
     /// A tombstone for a stored record, a lock renewal, or one of the few keys that a ring change needs.
     Essential,
     /// A tombstone for a large value.
-    Relief,
+    LargeDelete,
 }
 
-impl Need {
+impl Priority {
     fn of(key: &Key, request: &Request, old: Option<&Record>, new: &Record) -> Self {
         let (old_bytes, new_bytes) = (old.and_then(value_bytes), value_bytes(new));
         let version = |record: &Record| record.state.as_ref().map(|state| state.version);
@@ -42,11 +42,11 @@ impl Need {
         let is_access = |bytes| key.is_data() && kv_api::is_access_record(key.name(), bytes);
         let Some(new_bytes) = new_bytes else {
             return match old_bytes {
-                Some(LARGE_VALUE_BYTES..) => Self::Relief,
+                Some(LARGE_VALUE_BYTES..) => Self::LargeDelete,
                 _ if old.is_some() => Self::Essential,
                 _ if is_access(0) => Self::Access,
                 _ if new.state.is_none() => Self::Promise,
-                _ => Self::Service,
+                _ => Self::Routine,
             };
         };
         if old.and_then(version) == version(new) {
@@ -57,7 +57,7 @@ impl Need {
         if is_access(new_bytes) {
             Self::Access
         } else if !key.is_data() || !kv_api::is_growth(old_bytes, new_bytes) {
-            Self::Service
+            Self::Routine
         } else if is_write_back {
             Self::WriteBack
         } else {
@@ -104,25 +104,25 @@ impl Budget {
     ) -> Result<(), DiskFull> {
         let bytes = (new.size_bytes() + KEY_COPIES * key.as_text().len()) as u64;
         let (after, reserve) = (self.left.saturating_sub(bytes), self.usage.target);
-        let need = Need::of(key, request, old, new);
-        let fits = match need {
+        let priority = Priority::of(key, request, old, new);
+        let fits = match priority {
             // The last value crosses the limit, so that the status says `full` when growth is rejected.
-            Need::Growth => !self.is_full && self.left > self.usage.full_at() && after > reserve / 2,
-            Need::WriteBack => self.left > reserve / 8 * 7 && after > reserve / 2,
-            Need::Service => after > reserve / 2,
-            Need::Promise => after > reserve / 8 * 3,
-            Need::Access => after > reserve / 4,
+            Priority::Growth => !self.is_full && self.left > self.usage.full_at() && after > reserve / 2,
+            Priority::WriteBack => self.left > reserve / 8 * 7 && after > reserve / 2,
+            Priority::Routine => after > reserve / 2,
+            Priority::Promise => after > reserve / 8 * 3,
+            Priority::Access => after > reserve / 4,
             // The other half is for reclaiming the garbage of this batch.
-            Need::Rewrite => after > self.usage.min_room() && self.left > self.usage.room() / 2,
-            Need::Essential => after > self.usage.min_room(),
-            Need::Relief => true,
+            Priority::Rewrite => after > self.usage.min_room() && self.left > self.usage.room() / 2,
+            Priority::Essential => after > self.usage.min_room(),
+            Priority::LargeDelete => true,
         };
         if fits {
             self.left = after;
             return Ok(());
         }
-        Err(match need {
-            Need::Growth => DiskFull::NoGrowth,
+        Err(match priority {
+            Priority::Growth => DiskFull::NoGrowth,
             _ => DiskFull::ReserveSpent,
         })
     }

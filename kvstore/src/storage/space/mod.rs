@@ -78,7 +78,7 @@ impl Space {
         });
         let before = self.status.send_replace(status);
         let Some(status) = status else { return };
-        self.metrics.show_disk(&status);
+        self.metrics.set_disk(&status);
         let (folder, free_bytes) = (folder_of(&self.database), status.free_bytes);
         match status.state {
             state if state == before.map_or(DiskState::Ok, |before| before.state) => {}

@@ -8,14 +8,14 @@ use super::*;
 async fn a_document_survives_a_crash_and_is_never_replaced_by_an_older_one() {
     let bench = Bench::new();
     let store = bench.open().await;
-    let told = adoption(3, Stage::Joint, &[]);
-    let state = adopt(&store, told.clone()).await;
+    let offered = adoption(3, Stage::Joint, &[]);
+    let state = adopt(&store, offered.clone()).await;
     assert_eq!((state.status.epoch, state.status.commit), (Some(epoch(3)), 0));
     let crashed = bench.dir.path().join("crashed.db");
     crash_copy(&bench.path(), &crashed);
     let store = bench.open_at(&crashed).await;
     let state = adopt(&store, adoption(2, Stage::Copying, &[])).await;
-    assert_eq!(state.placement.place().unwrap().document, told.document);
+    assert_eq!(state.placement.place().unwrap().document, offered.document);
     assert_eq!(store.compare_ring(epoch(2)).unwrap_err().document, Some(3));
 }
 
@@ -26,11 +26,11 @@ async fn a_document_for_another_node_changes_nothing() {
     one(&store, &Key::data("a"), accept(1, "1")).await;
     let mut foreign = adoption(2, Stage::Settled, &[Key::data("a")]);
     foreign.document.origin = Epoch(99);
-    for (told, why) in [
+    for (offered, why) in [
         (foreign, AdoptionError::OtherCluster),
         (removal(2), AdoptionError::Stranger),
     ] {
-        let state = store.ring(Some(told)).await.unwrap();
+        let state = store.ring(Some(offered)).await.unwrap();
         assert_eq!((state.rejected, state.placement.number()), (Some(why), 1));
         assert_eq!(value(&held(&store, &Key::data("a")).await), Some("1"));
     }
@@ -53,7 +53,7 @@ async fn a_write_that_is_queued_behind_a_document_is_rejected_as_a_whole() {
     assert!(matches!(late, Err(StoreError::Ring(_))), "{late:?}");
     assert_eq!(listed(&store, keys_with("d")).await, ["early", "next"].map(Key::data));
     let reads = [(Key::data("next"), Request::Read)];
-    store.answer(epoch(1), &reads).await.unwrap_err();
+    store.read(epoch(1), &reads).await.unwrap_err();
 }
 
 #[tokio::test]
@@ -100,17 +100,17 @@ async fn the_rings_own_keys_belong_to_one_document() {
 }
 
 #[tokio::test]
-async fn bar_and_floor_refuse_ballots_and_move_the_clock_only_within_the_skew_bound() {
+async fn bar_and_floor_reject_ballots_and_move_the_clock_only_within_the_skew_bound() {
     let bench = Bench::new();
     let store = bench.open().await;
     let ahead = |ms: u64| Ballot {
         time: HlcTime::from_unix_ms(store.clock().now_unix_ms() + ms),
         incarnation: u64::MAX,
     };
-    let mut told = adoption(2, Stage::Settled, &[]);
+    let mut offered = adoption(2, Stage::Settled, &[]);
     let (bar, floor) = (ahead(400), ahead(3_600_000));
-    told.document.bar = bar;
-    adopt(&store, told).await;
+    offered.document.bar = bar;
+    adopt(&store, offered).await;
     let prepare = Request::Prepare { ballot: ballot(5) };
     assert_eq!(
         one(&store, &Key::data("a"), prepare).await,
@@ -118,9 +118,9 @@ async fn bar_and_floor_refuse_ballots_and_move_the_clock_only_within_the_skew_bo
     );
     assert_eq!(store.clock().last(), bar.time);
 
-    let mut told = adoption(3, Stage::Settled, &[]);
-    (told.document.bar, told.document.floor) = (bar, floor);
-    assert_eq!(adopt(&store, told).await.status.floor, floor);
+    let mut offered = adoption(3, Stage::Settled, &[]);
+    (offered.document.bar, offered.document.floor) = (bar, floor);
+    assert_eq!(adopt(&store, offered).await.status.floor, floor);
     assert_eq!(store.clock().last(), bar.time);
 }
 

@@ -77,8 +77,8 @@ fn damaged(store: &Store) -> Vec<Key> {
         .collect()
 }
 
-async fn mend_until(store: &Store, is_done: impl Fn() -> bool) {
-    let deadline = Instant::now() + PATIENCE;
+async fn repair_until(store: &Store, is_done: impl Fn() -> bool) {
+    let deadline = Instant::now() + TIMEOUT;
     while !is_done() {
         assert!(Instant::now() < deadline, "{:?}", store.damage());
         store.check_space();
@@ -124,7 +124,7 @@ async fn a_node_abstains_for_a_damaged_key_through_cleaning_and_restarts() {
             assert!(abstains(&one(&store, &key(7), request).await));
         }
         assert!(abstains(
-            &store.answer(EPOCH, &[(key(7), Request::ReadDigest)]).await.unwrap()[0]
+            &store.read(EPOCH, &[(key(7), Request::ReadDigest)]).await.unwrap()[0]
         ));
         assert!(store.page(keys_with("d"), 100).await.is_err());
         let page = store.page_with_damage(keys_with("d"), 100).await.unwrap();
@@ -160,12 +160,12 @@ async fn the_scrub_finds_damage_and_a_restored_key_leaves_no_trace() {
     assert_eq!(store.damage(), register::damage::DamageStatus::default());
     let files = replace(&segments(&bench.path()), "hint", "hunt");
     store.scrub().await.unwrap();
-    mend_until(&store, || damaged(&store) == [key(0)]).await;
+    repair_until(&store, || damaged(&store) == [key(0)]).await;
     assert_eq!(listed(&store, List::Hints { after_commit: 0 }).await, []);
     let above = store.damaged_keys(None, 1).0[0].above.time.to_bits();
     assert!(abstains(&one(&store, &key(0), install(above)).await));
     assert_eq!(one(&store, &key(0), install(above + 1)).await, Reply::Installed);
-    mend_until(&store, || !files[0].exists() && store.metrics.hints.get() == 0).await;
+    repair_until(&store, || !files[0].exists() && store.metrics.hints.get() == 0).await;
     assert_eq!((store.damage().keys, store.damage().found), (0, 1));
     let before = (store.hashes(None), store.records(), all(&store).await);
     store.close().await;
@@ -182,7 +182,7 @@ async fn a_superseded_record_costs_nothing_and_a_missing_file_only_its_keys() {
     let files = replace(&segments(&bench.path()), "old-030", "old-031");
     let store = bench.open().await;
     assert_eq!(all(&store).await, expected);
-    mend_until(&store, || !files[0].exists()).await;
+    repair_until(&store, || !files[0].exists()).await;
     store.close().await;
     std::fs::remove_file(&replace(&segments(&bench.path()), "new-020", "")[0]).unwrap();
     let lost = damaged(&bench.open().await);
@@ -199,7 +199,7 @@ async fn a_record_that_is_cached_or_readable_again_needs_no_other_node() {
         if bench.cache.items == 0 {
             replace(&files, "NEW-007", "new-007");
         }
-        mend_until(&store, || !files[0].exists() && store.hashes(None) == hashes).await;
+        repair_until(&store, || !files[0].exists() && store.hashes(None) == hashes).await;
         assert_eq!((all(&store).await, damaged(&store)), (expected, vec![]));
     }
 }
@@ -238,7 +238,7 @@ async fn files_that_are_deleted_or_replaced_while_in_use_lose_no_commit() {
         std::fs::remove_file(file).unwrap();
         if is_replaced {
             std::fs::write(file, content).unwrap();
-            mend_until(&store, || store.damage().found == 1).await;
+            repair_until(&store, || store.damage().found == 1).await;
         }
         assert_eq!(
             one(&store, &key(5), accept(9, "9")).await,
@@ -282,7 +282,7 @@ const DAMAGED_ROWS: [(&str, bool); 10] = [
 
 #[tokio::test]
 async fn a_damaged_table_costs_a_running_node_nothing_and_a_killed_one_at_most_its_vote() {
-    for (damage, is_lost) in DAMAGED_ROWS {
+    for (damage, needs_reopen) in DAMAGED_ROWS {
         let bench = uncached();
         let store = filled(&bench).await;
         let expected = (all(&store).await, store.progress());
@@ -294,13 +294,17 @@ async fn a_damaged_table_costs_a_running_node_nothing_and_a_killed_one_at_most_i
         assert_eq!(store.damage().found, 1);
 
         let store = restart(&bench, &copy).await;
-        mend_until(&store, || store.damage().found > 0).await;
+        repair_until(&store, || store.damage().found > 0).await;
         assert_eq!(
             (store.is_salvaged(), store.damage().kept_folders.len()),
-            (is_lost, is_lost.into()),
+            (needs_reopen, needs_reopen.into()),
             "{damage}"
         );
-        assert_eq!((all(&store).await, store.progress()) == expected, !is_lost, "{damage}");
+        assert_eq!(
+            (all(&store).await, store.progress()) == expected,
+            !needs_reopen,
+            "{damage}"
+        );
         let page = store.page(keys_with("d"), 100).await.unwrap();
         let rescued: BTreeMap<_, _> = page
             .records

@@ -67,7 +67,7 @@ async fn a_restart_keeps_everything() {
 }
 
 #[tokio::test]
-async fn a_crash_keeps_what_was_answered() {
+async fn a_crash_keeps_what_was_acknowledged() {
     let bench = Bench::new();
     let store = bench.open().await;
     fill_with_everything(&store).await;

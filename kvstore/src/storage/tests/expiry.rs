@@ -86,7 +86,7 @@ async fn a_waiting_caller_gets_a_value_that_is_committed_meanwhile() {
     one(&store, &Key::data("far"), ending(1, 1 << 40)).await;
     let key = Key::lock("soon");
     let (keys, _) = tokio::join!(
-        store.expired(EPOCH, query(0), PATIENCE),
+        store.expired(EPOCH, query(0), TIMEOUT),
         one(&store, &key, ending(1, 200))
     );
     assert_eq!(keys.unwrap(), [key]);
@@ -96,9 +96,9 @@ async fn a_waiting_caller_gets_a_value_that_is_committed_meanwhile() {
 async fn the_stop_ends_all_waits_and_another_ring_gets_nothing() {
     let bench = Bench::new();
     let store = bench.open().await;
-    let rejected = store.expired(epoch(2), query(0), PATIENCE).await;
+    let rejected = store.expired(epoch(2), query(0), TIMEOUT).await;
     assert!(matches!(rejected, Err(StoreError::Ring(_))), "{rejected:?}");
-    let wait = || store.expired(EPOCH, query(0), 2 * PATIENCE);
+    let wait = || store.expired(EPOCH, query(0), 2 * TIMEOUT);
     let all = async { tokio::join!(wait(), wait(), async { store.end_waits() }) };
-    assert_eq!(timeout(PATIENCE, all).await.unwrap(), (Ok(vec![]), Ok(vec![]), ()));
+    assert_eq!(timeout(TIMEOUT, all).await.unwrap(), (Ok(vec![]), Ok(vec![]), ()));
 }

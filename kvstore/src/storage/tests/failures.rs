@@ -2,7 +2,7 @@
 
 use super::*;
 
-async fn failing_disk(break_it: &'static str, mend_it: &'static str) {
+async fn failing_disk(break_it: &'static str, repair_it: &'static str) {
     let bench = Bench::new();
     let store = bench.open().await;
     let key = Key::data("a");
@@ -34,7 +34,7 @@ async fn failing_disk(break_it: &'static str, mend_it: &'static str) {
     assert_eq!((value(&a), a.promised), (Some("1"), ballot(1)));
     assert_eq!(held(&store, &Key::data("b")).await.state, None);
     assert_eq!(store.progress(), before);
-    store.sql(mend_it).await;
+    store.sql(repair_it).await;
     assert!(store.trouble().is_some(), "until a commit succeeds");
     store.probe().await.unwrap();
     assert_eq!(store.trouble(), None);
@@ -51,7 +51,7 @@ async fn a_full_disk_fails_the_batch_and_nothing_else() {
 }
 
 #[tokio::test]
-async fn a_disk_that_refuses_writes_fails_the_batch_and_nothing_else() {
+async fn a_disk_that_rejects_writes_fails_the_batch_and_nothing_else() {
     failing_disk("PRAGMA query_only = ON", "PRAGMA query_only = OFF").await;
 }
 
@@ -82,7 +82,7 @@ async fn a_full_disk_under_the_heap_fails_the_batch_and_nothing_else() {
     one(&store, &b, accept(3, "3")).await;
     drop(store);
     std::fs::remove_file(&segment).unwrap();
-    let copy = bench.dir.path().join("mended.db");
+    let copy = bench.dir.path().join("repaired.db");
     crash_copy(&bench.path(), &copy);
     let store = bench.open_at(&copy).await;
     assert_eq!(value(&held(&store, &a).await), Some(large.as_str()));
@@ -175,7 +175,7 @@ async fn a_commit_that_fails_at_its_end_changes_nothing() {
 
 /// It is unknown whether the mark counts. So no file is changed until that is settled, however often the commit is retried.
 #[tokio::test]
-async fn a_mark_that_fails_at_its_end_leaves_nothing_behind() {
+async fn a_checkpoint_that_fails_at_its_end_leaves_nothing_behind() {
     let bench = Bench::new();
     let store = bench.open().await;
     let (a, large) = (Key::data("a"), format!("\"{}\"", "x".repeat(40_000)));
@@ -195,9 +195,9 @@ async fn a_mark_that_fails_at_its_end_leaves_nothing_behind() {
         assert_eq!(value(&held(&store, &a).await), Some(large.as_str()));
     }
     assert!(files() <= before + 1, "{} files, {before} before", files());
-    let mend = rusqlite::Connection::open(bench.path()).unwrap();
-    mend.execute_batch("DROP TRIGGER fail").unwrap();
-    drop(mend);
+    let repair = rusqlite::Connection::open(bench.path()).unwrap();
+    repair.execute_batch("DROP TRIGGER fail").unwrap();
+    drop(repair);
     assert_eq!(
         one(&store, &a, accept(10, &large)).await,
         Reply::Accepted { reserved: false }
@@ -212,7 +212,7 @@ async fn the_writer_survives_a_panic() {
     let bench = Bench::new();
     let store = bench.open().await;
     one(&store, &Key::data("a"), accept(1, "1")).await;
-    let outcome: Result<(), _> = store.ask(|answer| Job::Panic { answer }).await;
+    let outcome: Result<(), _> = store.submit(|responder| Job::Panic { responder }).await;
     assert!(matches!(outcome, Err(StoreError::Unknown { .. })), "{outcome:?}");
     assert_eq!(
         one(&store, &Key::data("a"), accept(2, "2")).await,
@@ -248,7 +248,7 @@ async fn what_checkpoints_copied_before_a_failed_sync_is_copied_again() {
     assert!(std::fs::read(bench.path()).unwrap() != on_the_disk, "it was copied");
     std::fs::write(bench.path(), on_the_disk).unwrap();
 
-    let outcome: Result<(), _> = store.ask(|answer| Job::Panic { answer }).await;
+    let outcome: Result<(), _> = store.submit(|responder| Job::Panic { responder }).await;
     assert!(outcome.is_err());
     write(300..400).await;
     store.close().await;
@@ -276,7 +276,7 @@ async fn lists_and_changes_fail_and_reads_go_on_while_the_database_cannot_be_ope
     let away = format!("{log}-away");
     std::fs::rename(&log, &away).unwrap();
     std::fs::create_dir(&log).unwrap();
-    let outcome: Result<(), _> = store.ask(|answer| Job::Panic { answer }).await;
+    let outcome: Result<(), _> = store.submit(|responder| Job::Panic { responder }).await;
     assert!(outcome.is_err());
     assert!(store.probe().await.is_err() && store.trouble().is_some());
     let reply = one(&store, &a, accept(2, "2")).await;

@@ -94,7 +94,7 @@ async fn readers_under_load_read_their_writes_and_never_go_back() {
         tasks.spawn(async move {
             let keys: Vec<Key> = (0..4).map(|writer| Key::data(&format!("w{writer}"))).collect();
             let mut newest = vec![Ballot::ZERO; keys.len()];
-            let deadline = Instant::now() + PATIENCE;
+            let deadline = Instant::now() + TIMEOUT;
             while newest.iter().any(|ballot| *ballot < self::ballot(150)) {
                 assert!(Instant::now() < deadline, "the writers did not get there");
                 for (found, newest) in read(&store, &keys).await.into_iter().zip(&mut newest) {

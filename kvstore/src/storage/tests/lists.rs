@@ -152,7 +152,7 @@ async fn lists_are_found_by_their_indexes() {
     assert!(values.contains("INDEX expiring"), "{plan}");
 }
 
-async fn told(store: &Store, after: u64, limit: usize) -> (Vec<(u64, String)>, u64, bool) {
+async fn reported(store: &Store, after: u64, limit: usize) -> (Vec<(u64, String)>, u64, bool) {
     let incarnation = store.progress().incarnation;
     let page = store
         .changes(EPOCH, incarnation, after, limit, Duration::ZERO)
@@ -169,7 +169,7 @@ async fn told(store: &Store, after: u64, limit: usize) -> (Vec<(u64, String)>, u
 }
 
 #[tokio::test]
-async fn the_feed_tells_every_accepted_state_once_and_in_order() {
+async fn the_feed_reports_every_accepted_state_once_and_in_order() {
     let bench = Bench::new();
     let store = bench.open().await;
     let a = Key::data("a");
@@ -183,21 +183,25 @@ async fn the_feed_tells_every_accepted_state_once_and_in_order() {
     store.decide(EPOCH, requests).await.unwrap();
     let all = [(1, "1"), (3, "2"), (4, "3")].map(|(commit, value)| (commit, value.to_owned()));
     // The feed includes a state that the same batch replaced, because others may have seen it chosen.
-    assert_eq!(told(&store, 0, 10).await, (all.to_vec(), 5, false));
-    assert_eq!(told(&store, 0, 2).await, (all[..2].to_vec(), 3, false));
-    assert_eq!(told(&store, 3, 2).await, (all[2..].to_vec(), 5, false));
-    assert_eq!(told(&store, 5, 2).await, (vec![], 5, false));
-    assert_eq!(told(&store, 6, 2).await, (vec![], 5, true), "there is no such commit");
+    assert_eq!(reported(&store, 0, 10).await, (all.to_vec(), 5, false));
+    assert_eq!(reported(&store, 0, 2).await, (all[..2].to_vec(), 3, false));
+    assert_eq!(reported(&store, 3, 2).await, (all[2..].to_vec(), 5, false));
+    assert_eq!(reported(&store, 5, 2).await, (vec![], 5, false));
+    assert_eq!(
+        reported(&store, 6, 2).await,
+        (vec![], 5, true),
+        "there is no such commit"
+    );
     let other = store.progress().incarnation.wrapping_add(1);
     assert!(store.changes(EPOCH, other, 0, 10, Duration::ZERO).await.unwrap().lost);
     store.close().await;
     let store = bench.open().await;
     assert_eq!(
-        told(&store, 4, 2).await,
+        reported(&store, 4, 2).await,
         (vec![], 5, true),
         "the feed began with the restart"
     );
-    assert_eq!(told(&store, 5, 2).await, (vec![], 5, false));
+    assert_eq!(reported(&store, 5, 2).await, (vec![], 5, false));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -217,10 +221,10 @@ async fn who_waits_for_changes_gets_all_of_them() {
         });
     }
     let (mut after, mut seen) = (0, Vec::new());
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     while seen.len() < usize::try_from(WRITERS * WRITES).unwrap() {
-        assert!(Instant::now() < deadline, "only {} changes were told", seen.len());
-        let page = store.changes(EPOCH, incarnation, after, 7, PATIENCE).await.unwrap();
+        assert!(Instant::now() < deadline, "only {} changes were reported", seen.len());
+        let page = store.changes(EPOCH, incarnation, after, 7, TIMEOUT).await.unwrap();
         assert!(!page.lost && page.commit > after);
         after = page.commit;
         seen.extend(
@@ -245,7 +249,7 @@ async fn who_waits_for_changes_gets_all_of_them() {
     // A waiting watcher is informed when the node starts again with a new incarnation, and is released when the node stops.
     let waiting = |after| {
         let store = store.clone();
-        tokio::spawn(async move { store.changes(EPOCH, incarnation, after, 7, PATIENCE).await.unwrap() })
+        tokio::spawn(async move { store.changes(EPOCH, incarnation, after, 7, TIMEOUT).await.unwrap() })
     };
     let waits = waiting(after);
     let refill = NodeRequest::Refill {
@@ -261,7 +265,7 @@ async fn who_waits_for_changes_gets_all_of_them() {
     let mut waits = tokio::task::JoinSet::new();
     for _ in 0..MAX_WAITING + 1 {
         let store = store.clone();
-        waits.spawn(async move { store.changes(EPOCH, incarnation, after, 7, PATIENCE).await.unwrap() });
+        waits.spawn(async move { store.changes(EPOCH, incarnation, after, 7, TIMEOUT).await.unwrap() });
     }
     // The watcher above the limit gets its response at once, the others when the node stops.
     assert!(waits.join_next().await.unwrap().unwrap().changes.is_empty());

@@ -45,7 +45,7 @@ async fn whatever_the_log_has_is_found_after_a_crash_at_every_turn() {
 }
 
 #[tokio::test]
-async fn a_broken_log_is_refused_and_left_alone() {
+async fn a_broken_log_is_rejected_and_left_alone() {
     let breaks = [
         (
             "UPDATE log SET bytes = zeroblob(4048) WHERE slot = (SELECT log_start % 16 FROM node)",
@@ -66,7 +66,7 @@ async fn a_broken_log_is_refused_and_left_alone() {
             "too short",
         ),
     ];
-    for (break_it, told) in breaks {
+    for (break_it, reported) in breaks {
         let bench = Bench::new();
         let copy = crashed(&bench, 20).await;
         let connection = Connection::open(&copy).unwrap();
@@ -76,7 +76,7 @@ async fn a_broken_log_is_refused_and_left_alone() {
         assert!(matches!(error, OpenError::Corrupt { .. }), "{error:?}");
         let text = error.to_string();
         assert!(
-            text.contains("crashed.db") && text.contains("commit log") && text.contains(told),
+            text.contains("crashed.db") && text.contains("commit log") && text.contains(reported),
             "{text}"
         );
     }
@@ -119,7 +119,7 @@ async fn a_commit_writes_few_pages() {
 /// A checkpoint can delay the first commit of a generation after the database shows it. Lists must wait for it, or the node looks
 /// unhealthy.
 #[tokio::test]
-async fn a_list_waits_for_the_writer_to_tell_of_what_the_database_shows() {
+async fn a_list_waits_for_the_writer_to_publish_what_the_database_shows() {
     let bench = Bench::new();
     let store = bench.open().await;
     one(&store, &Key::data("k"), accept(1, "1")).await;

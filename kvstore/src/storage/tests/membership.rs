@@ -17,7 +17,7 @@ fn peer(name: &str, commit: u64) -> Peer {
 }
 
 #[tokio::test]
-async fn what_was_told_of_the_node_is_found_after_a_restart_and_after_a_crash() {
+async fn the_membership_state_is_found_after_a_restart_and_after_a_crash() {
     let bench = Bench::new();
     let store = bench.open_unadmitted();
     let (_, blank) = store.node(NodeRequest::Status, EPOCH).await.unwrap();
@@ -127,7 +127,7 @@ async fn changes_of_its_own_do_not_make_an_old_disk_look_newer() {
 }
 
 #[tokio::test]
-async fn coordinators_are_answered_as_the_standing_allows_and_the_nodes_own_api_always() {
+async fn coordinators_are_served_as_the_standing_allows_and_the_nodes_own_api_always() {
     let bench = Bench::new();
     let store = bench.open_unadmitted();
     let (a, b) = (Key::data("a"), Key::data("b"));
@@ -137,17 +137,17 @@ async fn coordinators_are_answered_as_the_standing_allows_and_the_nodes_own_api_
         fence: None,
     };
     let is_failed = |replies: &[Reply]| replies.iter().all(|reply| matches!(reply, Reply::Failed { .. }));
-    let ask = async |requests: Vec<Request>| {
+    let send = async |requests: Vec<Request>| {
         let requests = requests.into_iter().map(|request| (a.clone(), request)).collect();
         store.decide(EPOCH, requests).await.unwrap()
     };
     // A blank node responds with nothing.
     store.change(b.clone(), put("1"), RequestId(1)).await.unwrap();
     let all = vec![Request::Read, accept(5, "1"), Request::Prepare { ballot: ballot(6) }];
-    assert!(is_failed(&ask(all).await));
+    assert!(is_failed(&send(all).await));
     assert!(is_failed(&read(&store, &[a.clone(), b.clone()]).await), "cached or not");
     admit(&store).await;
-    assert_eq!(ask(vec![accept(5, "1")]).await, [Reply::Accepted { reserved: false }]);
+    assert_eq!(send(vec![accept(5, "1")]).await, [Reply::Accepted { reserved: false }]);
     // A node that is being filled responds with what is above its floor.
     let refill = NodeRequest::Refill {
         incarnation: store.progress().incarnation,
@@ -157,7 +157,7 @@ async fn coordinators_are_answered_as_the_standing_allows_and_the_nodes_own_api_
     };
     store.node(refill, EPOCH).await.unwrap();
     assert!(is_failed(&read(&store, std::slice::from_ref(&a)).await));
-    assert!(is_failed(&ask(vec![Request::Read, accept(12, "2")]).await));
+    assert!(is_failed(&send(vec![Request::Read, accept(12, "2")]).await));
     assert_eq!(
         value_of_record(&store, &a).await.as_deref(),
         Some("1"),
@@ -167,9 +167,9 @@ async fn coordinators_are_answered_as_the_standing_allows_and_the_nodes_own_api_
         ballot: ballot(11),
         state: state("3", ballot(11)),
     };
-    assert_eq!(ask(vec![install, Request::Read]).await[0], Reply::Installed);
+    assert_eq!(send(vec![install, Request::Read]).await[0], Reply::Installed);
     assert_eq!(held(&store, &a).await.accepted, ballot(11));
-    assert_eq!(ask(vec![accept(12, "4")]).await, [Reply::Accepted { reserved: false }]);
+    assert_eq!(send(vec![accept(12, "4")]).await, [Reply::Accepted { reserved: false }]);
     store.change(a.clone(), put("5"), RequestId(2)).await.unwrap();
     let reply = store.decide_locally(Key::data("c"), accept(11, "1")).await.unwrap();
     assert_eq!(reply, Reply::Accepted { reserved: false });
@@ -211,11 +211,7 @@ async fn records_are_dropped_as_the_rules_say() {
     );
     let transactions = store.metrics.transactions.get();
     assert_eq!(store.node(NodeRequest::Status, EPOCH).await.unwrap().1, status);
-    assert_eq!(
-        store.metrics.transactions.get(),
-        transactions,
-        "a question is no commit"
-    );
+    assert_eq!(store.metrics.transactions.get(), transactions, "a query is no commit");
 
     let refill = NodeRequest::Refill {
         incarnation: status.incarnation,
@@ -275,8 +271,8 @@ async fn whom_a_node_remembers_is_bounded() {
         peers: range.map(|number| peer(&format!("n{number}"), 1)).collect(),
     };
     store.node(remember(0..MAX_PEERS), EPOCH).await.unwrap();
-    let refused = store.node(remember(MAX_PEERS..MAX_PEERS + 1), EPOCH).await;
-    assert!(matches!(refused, Err(StoreError::Failed { reason }) if reason.contains("256")));
+    let rejected = store.node(remember(MAX_PEERS..MAX_PEERS + 1), EPOCH).await;
+    assert!(matches!(rejected, Err(StoreError::Failed { reason }) if reason.contains("256")));
     assert_eq!(
         store.node(remember(0..1), EPOCH).await.unwrap().1.peers.len(),
         MAX_PEERS
@@ -284,13 +280,13 @@ async fn whom_a_node_remembers_is_bounded() {
 }
 
 #[tokio::test]
-async fn a_node_keeps_to_its_ring_until_told_to_forget_it() {
+async fn a_node_keeps_to_its_ring_until_configured_to_forget_it() {
     let bench = Bench::new();
     let store = bench.open_unadmitted();
     let other = Epoch(8);
     for epoch in [EPOCH, other] {
         assert_eq!(store.compare_ring(epoch), Ok(()), "a blank node takes any");
-        store.take_ring(epoch).await.unwrap();
+        store.join_ring(epoch).await.unwrap();
     }
     assert_eq!(store.progress().epoch, None, "and keeps none");
     admit(&store).await;
@@ -324,7 +320,7 @@ async fn a_node_keeps_to_its_ring_until_told_to_forget_it() {
     options.adopt_ring = true;
     let store = Store::open(&bench.path(), options).unwrap();
     assert_eq!(store.compare_ring(other), Ok(()));
-    store.take_ring(other).await.unwrap();
+    store.join_ring(other).await.unwrap();
     assert_eq!(store.progress().epoch, None, "it is to be filled from the start");
     let refill = NodeRequest::Refill {
         incarnation: store.progress().incarnation,
@@ -334,7 +330,7 @@ async fn a_node_keeps_to_its_ring_until_told_to_forget_it() {
     };
     assert!(store.node(refill, other).await.unwrap().0);
     assert_eq!(store.progress().epoch, Some(other));
-    assert!(matches!(store.take_ring(EPOCH).await, Ok(())), "nothing more to take");
+    assert!(matches!(store.join_ring(EPOCH).await, Ok(())), "nothing more to take");
     assert!(store.compare_ring(EPOCH).is_err());
     store.close().await;
     assert_eq!(bench.open_unadmitted().progress().epoch, Some(other));
@@ -343,7 +339,7 @@ async fn a_node_keeps_to_its_ring_until_told_to_forget_it() {
 /// While nodes are refilled and start to vote again, a reader never gets data that was not refilled: neither after `Refill` was acknowledged
 /// nor after `Vote`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_read_is_answered_under_a_standing_of_another_moment() {
+async fn no_read_is_served_under_a_standing_of_another_moment() {
     const ROUNDS: u64 = 40;
     let mut bench = Bench::new();
     // The cache is so small that most reads go to the database.
@@ -360,21 +356,21 @@ async fn no_read_is_answered_under_a_standing_of_another_moment() {
     for _ in 0..3 {
         let (store, keys, bar, done) = (store.clone(), keys.clone(), Arc::clone(&bar), Arc::clone(&done));
         readers.spawn(async move {
-            let mut told = 0_u64;
+            let mut reported = 0_u64;
             while !done.load(Ordering::SeqCst) {
                 let bar = *bar.lock().unwrap();
                 for reply in read(&store, &keys).await {
                     if let Reply::Holds(held) = reply {
                         assert!(
                             held.accepted.is_zero() && held.floor >= bar || held.accepted > bar,
-                            "told {held:?} though nothing up to {bar} may be"
+                            "reported {held:?} though nothing up to {bar} may be"
                         );
-                        told += 1;
+                        reported += 1;
                     }
                 }
                 tokio::task::yield_now().await;
             }
-            told
+            reported
         });
     }
     for round in 1..=ROUNDS {
@@ -402,9 +398,9 @@ async fn no_read_is_answered_under_a_standing_of_another_moment() {
         assert!(store.node(vote, EPOCH).await.unwrap().0);
     }
     done.store(true, Ordering::SeqCst);
-    let mut told = 0;
+    let mut reported = 0;
     while let Some(reader) = readers.join_next().await {
-        told += reader.unwrap();
+        reported += reader.unwrap();
     }
-    assert!(told > 0, "no reader was ever answered");
+    assert!(reported > 0, "no reader was ever served");
 }

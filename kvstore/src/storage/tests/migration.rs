@@ -51,9 +51,9 @@ async fn released_files_keep_their_records_and_take_a_document() {
         keys.len()
     );
     let hashes = store.hashes(None);
-    let mut told = adoption(2, Stage::Copying, &[]);
-    told.document.origin = Epoch(origin);
-    adopt(&store, told).await;
+    let mut offered = adoption(2, Stage::Copying, &[]);
+    offered.document.origin = Epoch(origin);
+    adopt(&store, offered).await;
     store.close().await;
 
     let store = bench.open_at(&path).await;

@@ -31,7 +31,7 @@ use crate::test_documents::{adoption, epoch, layout};
 use service::clock::system_clock;
 
 /// Deadline of every wait in these tests.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 struct Bench {
     dir: TempDir,
@@ -205,7 +205,7 @@ async fn one(store: &Store, key: &Key, request: Request) -> Reply {
 /// The responses to a coordinator that reads these keys in full.
 async fn read(store: &Store, keys: &[Key]) -> Vec<Reply> {
     let reads: Vec<_> = keys.iter().map(|key| (key.clone(), Request::Read)).collect();
-    store.answer(own_epoch(store), &reads).await.unwrap()
+    store.read(own_epoch(store), &reads).await.unwrap()
 }
 
 async fn held(store: &Store, key: &Key) -> Held {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use register::membership::{self, DropRecords, Peer};
-use register::reconfiguration::{self, Place, RingRules};
+use register::reconfiguration::{self, NodeRingState, RingRules};
 use register::repair::merkle::{MerkleTree, leaf_of};
 use register::scan::Partitions;
 
@@ -133,7 +133,7 @@ fn name(key: u8) -> Key {
 /// The expected state of the store.
 struct Model {
     status: NodeStatus,
-    place: Option<Place>,
+    place: Option<NodeRingState>,
     /// Without stale ones.
     records: BTreeMap<u8, (register::Record, u64)>,
     /// The states accepted since the feed began: commit, key, ballot.
@@ -149,18 +149,18 @@ impl Model {
     fn adoption(&self, next: &NextDocument) -> Adoption {
         let number = self.place.as_ref().map_or(1, |place| place.document.number) + 1;
         let taken: Vec<_> = next.taken.iter().copied().map(name).collect();
-        let mut told = if next.is_member {
+        let mut offered = if next.is_member {
             adoption(number, next.stage, &taken)
         } else {
             removal(number)
         };
-        (told.document.bar, told.document.floor) = (ballot(next.bar), ballot(next.floor));
-        told
+        (offered.document.bar, offered.document.floor) = (ballot(next.bar), ballot(next.floor));
+        offered
     }
 
     /// Takes a document. `fresh` is the new incarnation, if the node needs one.
-    fn adopt(&mut self, told: &Adoption, fresh: u64) -> Result<(), reconfiguration::AdoptionError> {
-        let adopted = reconfiguration::adopt(&self.status, self.place.as_ref(), told, fresh)?.unwrap();
+    fn adopt(&mut self, offered: &Adoption, fresh: u64) -> Result<(), reconfiguration::AdoptionError> {
+        let adopted = reconfiguration::adopt(&self.status, self.place.as_ref(), offered, fresh)?.unwrap();
         self.records
             .retain(|key, _| *key != RING_KEY && !adopted.place.is_stale(&name(*key)));
         self.take_status(adopted.status);
@@ -344,12 +344,12 @@ impl Model {
             prop_assert_eq!(in_pages(store, reverse).await, expected);
         }
 
-        let told = store
+        let reported = store
             .changes(self.epoch(), status.incarnation, self.feed_after, 100, Duration::ZERO)
             .await
             .unwrap();
-        prop_assert_eq!((told.lost, told.commit), (false, status.commit));
-        let told: Vec<_> = told
+        prop_assert_eq!((reported.lost, reported.commit), (false, status.commit));
+        let reported: Vec<_> = reported
             .changes
             .into_iter()
             .map(|change| (change.commit, change.key, change.accepted))
@@ -359,7 +359,7 @@ impl Model {
             .iter()
             .map(|(commit, key, accepted)| (*commit, name(*key), *accepted))
             .collect();
-        prop_assert_eq!(told, expected);
+        prop_assert_eq!(reported, expected);
 
         let own = Vec::from_iter(self.records.contains_key(&RING_KEY).then(|| name(RING_KEY)));
         prop_assert_eq!(listed(store, keys_with("r")).await, own);
@@ -429,9 +429,9 @@ proptest! {
                         prop_assert_eq!(status, model.status.clone());
                     }
                     Step::Adopt(next) => {
-                        let told = model.adoption(&next);
-                        let state = store.ring(Some(told.clone())).await.unwrap();
-                        prop_assert_eq!(state.rejected, model.adopt(&told, state.status.incarnation).err());
+                        let offered = model.adoption(&next);
+                        let state = store.ring(Some(offered.clone())).await.unwrap();
+                        prop_assert_eq!(state.rejected, model.adopt(&offered, state.status.incarnation).err());
                         model.follow_sweep(&store);
                     }
                     Step::Sweep(steps) => {

@@ -22,10 +22,10 @@ async fn local_changes_pass_promises_of_others() {
         ttl_ms: None,
         fence: None,
     };
-    let answer = store.change(key.clone(), put("1"), RequestId(1)).await.unwrap();
+    let response = store.change(key.clone(), put("1"), RequestId(1)).await.unwrap();
     assert!(
-        matches!(answer, Answer::Written { version } if version > ahead),
-        "{answer:?}"
+        matches!(response, Answer::Written { version } if version > ahead),
+        "{response:?}"
     );
     assert_eq!(value(&held(&store, &key).await), Some("1"));
     // A ballot beyond the skew bound is not followed.
@@ -211,7 +211,7 @@ fn records_of(page: &ScanPage) -> Vec<ScanRecord<'_>> {
 }
 
 #[tokio::test]
-async fn a_scan_tells_what_a_page_holds_and_only_the_values_it_is_to_tell() {
+async fn a_scan_reports_what_a_page_holds_and_only_the_values_it_is_to_report() {
     let bench = Bench::new();
     let store = bench.open().await;
     let names = ["a", "a:1", "a:2", "b", "a\u{10FFFF}x"];
@@ -221,10 +221,10 @@ async fn a_scan_tells_what_a_page_holds_and_only_the_values_it_is_to_tell() {
         ballot: store.clock().ballot(),
     };
     one(&store, &Key::data("a:3"), promised).await;
-    let (told, untold) = (partition_of_text("da:1"), partition_of_text("da:2"));
-    assert_ne!(told, untold);
+    let (included, excluded) = (partition_of_text("da:1"), partition_of_text("da:2"));
+    assert_ne!(included, excluded);
     let mut tell = Partitions::default();
-    tell.insert(told);
+    tell.insert(included);
     for (reverse, after, limit) in [
         (false, None, 9),
         (true, None, 9),
@@ -254,11 +254,11 @@ async fn a_scan_tells_what_a_page_holds_and_only_the_values_it_is_to_tell() {
         for (record, held) in records.iter().zip(&page.records) {
             let (key, held) = (held.key.as_text(), &held.held);
             assert_eq!((record.key, record.digest == 0), (key, held.accepted.is_zero()));
-            let shown = held.state.as_ref().filter(|_| partition_of_text(key) == told);
+            let shown = held.state.as_ref().filter(|_| partition_of_text(key) == included);
             assert_eq!(record.told.is_some(), shown.is_some(), "{key}");
-            if let (Some(told), Some(state)) = (record.told, shown) {
+            if let (Some(included), Some(state)) = (record.told, shown) {
                 assert_eq!(
-                    (told.value, told.version.ballot(), told.expires_at_ms),
+                    (included.value, included.version.ballot(), included.expires_at_ms),
                     (state.value.as_deref(), state.version, state.expires_at_ms)
                 );
             }
@@ -301,7 +301,7 @@ async fn a_copy_has_the_same_digest_wherever_it_is_kept() {
 
 /// If a digest is enough, it is the one that the acceptor computes, and the record is not read.
 #[tokio::test]
-async fn a_digest_is_told_as_the_acceptor_tells_it() {
+async fn a_digest_is_reported_as_the_acceptor_reports_it() {
     let mut bench = Bench::new();
     bench.cache.items = 1;
     let store = bench.open().await;
@@ -319,16 +319,16 @@ async fn a_digest_is_told_as_the_acceptor_tells_it() {
         } else {
             store.clone()
         };
-        let ask = |request: &Request| {
+        let reads_of = |request: &Request| {
             keys.iter()
                 .map(|key| (key.clone(), request.clone()))
                 .collect::<Vec<_>>()
         };
         let misses = store.metrics.cache_misses.get();
-        let digests = store.answer(EPOCH, &ask(&Request::ReadDigest)).await.unwrap();
+        let digests = store.read(EPOCH, &reads_of(&Request::ReadDigest)).await.unwrap();
         assert!(store.metrics.cache_misses.get() <= misses + 1, "the promise is read");
         for (held, digest) in store
-            .answer(EPOCH, &ask(&Request::Read))
+            .read(EPOCH, &reads_of(&Request::Read))
             .await
             .unwrap()
             .iter()
@@ -345,7 +345,7 @@ async fn a_digest_is_told_as_the_acceptor_tells_it() {
 }
 
 #[tokio::test]
-async fn the_digest_of_a_scan_tells_states_apart() {
+async fn the_digest_of_a_scan_distinguishes_states() {
     let bench = Bench::new();
     let store = bench.open().await;
     let state = State {

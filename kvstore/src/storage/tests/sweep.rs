@@ -68,7 +68,7 @@ async fn stale_records_count_as_nothing_at_every_step_and_after_a_crash_there() 
     for request in [Request::Read, Request::ReadDigest, accept(2, "2")] {
         let mut replies = vec![one(&store, &taken[0], request.clone()).await];
         if request.is_read() {
-            replies.extend(store.answer(epoch(2), &[(taken[0].clone(), request)]).await.unwrap());
+            replies.extend(store.read(epoch(2), &[(taken[0].clone(), request)]).await.unwrap());
         }
         assert!(
             replies.iter().all(|reply| *reply == Placement::stale_reply()),
@@ -143,7 +143,7 @@ async fn a_step_that_fails_is_repeated() {
     store.sql("PRAGMA query_only = OFF").await;
     assert!(store.sweep_step().await.unwrap());
     // The writer opens its files again, and has to find its place there.
-    store.ask(|answer| Job::Panic { answer }).await.unwrap_err();
+    store.submit(|responder| Job::Panic { responder }).await.unwrap_err();
     store.probe().await.unwrap();
     assert_shows_only(&store, &kept, &taken).await;
     sweep(&store).await;

@@ -60,17 +60,17 @@ proptest! {
             match step {
                 Step::LookUp { reader, key: number } => {
                     looked_up[reader] = None;
-                    match bench.view.known(&key(number)) {
+                    match bench.view.look_up_key(&key(number)) {
                         Lookup::Record(found) => prop_assert_eq!(found.commit, last[&number]),
-                        Lookup::Located(kept) => looked_up[reader] = Some((number, kept, last[&number])),
+                        Lookup::Located(location) => looked_up[reader] = Some((number, location, last[&number])),
                         Lookup::Missing => prop_assert!(false, "nothing is dropped"),
                     }
                 }
                 Step::Fill { reader } => {
-                    let Some((number, kept, expected)) = looked_up[reader].take() else { continue };
-                    let found = kept.read(&key(number)).unwrap();
+                    let Some((number, location, expected)) = looked_up[reader].take() else { continue };
+                    let found = location.read(&key(number)).unwrap();
                     prop_assert_eq!(found.commit, expected, "what was there when it was looked up");
-                    bench.view.fill(&key(number), &kept, &Arc::new(found));
+                    bench.view.fill(&key(number), &location, &Arc::new(found));
                 }
                 Step::Commit { keys, share, begins } => {
                     commit += 1;
@@ -87,7 +87,7 @@ proptest! {
                     let changes = slots.iter().map(|(key, slot)| (key.clone(), slot.now.clone(), slot.was));
                     let shown = slots.iter().map(|(key, slot)| (key.clone(), slot.now.clone()));
                     let note = |unapplied: &mut Unapplied| unapplied.committed(node(commit), begins, &share, changes);
-                    bench.view.show(shown, note, &bench.heap.keep());
+                    bench.view.publish(shown, note, &bench.heap.commit());
                 }
             }
         }

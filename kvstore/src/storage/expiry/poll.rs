@@ -7,13 +7,13 @@ use std::time::Duration;
 use register::{Epoch, Key};
 use tokio::time::{Instant, sleep_until, timeout_at};
 
-use super::handout::{ExpiredQuery, Look};
+use super::distribution::{ExpiredQuery, PollResult};
 use super::lock;
 use crate::storage::Store;
 use crate::storage::error::StoreError;
 
 /// The shortest time between two polls of the index, unless the first filled its response. Closer expiries share a poll.
-const LOOK_GAP: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 impl Store {
     /// Keys whose values have expired in this node's copy. If there are none, it waits up to `wait` for one. A key is given to one caller
@@ -34,21 +34,21 @@ impl Store {
             let waited_ms = u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX);
             query.now_ms.saturating_add(waited_ms)
         };
-        let Ok(_turn) = timeout_at(deadline, expiries.turn.acquire()).await else {
+        let Ok(_permit) = timeout_at(deadline, expiries.poller.acquire()).await else {
             return Ok(Vec::new());
         };
         loop {
-            let next_look = *lock(&expiries.next_look);
-            sleep_until(next_look).await;
+            let next_poll = *lock(&expiries.next_poll);
+            sleep_until(next_poll).await;
             self.compare_ring(sender)?;
             let query = ExpiredQuery {
                 now_ms: now_ms(),
                 ..query.clone()
             };
             let limit = query.limit;
-            let Look { keys, again_in } = self.look(query).await?;
+            let PollResult { keys, again_in } = self.poll(query).await?;
             if keys.len() < limit {
-                *lock(&expiries.next_look) = Instant::now() + LOOK_GAP;
+                *lock(&expiries.next_poll) = Instant::now() + POLL_INTERVAL;
             }
             if !keys.is_empty() {
                 return Ok(keys);
@@ -61,14 +61,14 @@ impl Store {
         }
     }
 
-    async fn look(&self, query: ExpiredQuery) -> Result<Look, StoreError> {
+    async fn poll(&self, query: ExpiredQuery) -> Result<PollResult, StoreError> {
         // Before the snapshot is taken, so that each commit shows in one of the two.
         self.expiries.committed_ms.store(u64::MAX, Ordering::SeqCst);
         let expiries = Arc::clone(&self.expiries);
-        let look = self.readers.run_on_snapshot(&self.view, move |snapshot| {
+        let poll = self.readers.run_on_snapshot(&self.view, move |snapshot| {
             let now = Instant::now().into_std();
-            Ok(lock(&expiries.handout).look(snapshot, &query, now)?)
+            Ok(lock(&expiries.distribution).poll(snapshot, &query, now)?)
         });
-        look.await
+        poll.await
     }
 }

@@ -8,7 +8,7 @@ use register::partition::partition_of_text;
 use register::{Ballot, Key, Standing};
 
 use super::files;
-use crate::storage::batch::{Changes, load_slot};
+use crate::storage::batch::{Changes, load_change};
 use crate::storage::checksums::sum_keys;
 use crate::storage::error::{StoreError, damaged};
 use crate::storage::heap::{HeapError, LiveRecords, RecordLocation};
@@ -24,8 +24,8 @@ const PAUSE_FACTOR: u32 = 8;
 const STOP_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Writer {
-    /// Does [`Self::mend`] unless the last step was too recent.
-    pub(crate) fn mend_if_due(&mut self) {
+    /// Does [`Self::repair`] unless the last step was too recent.
+    pub(crate) fn repair_if_due(&mut self) {
         if self.open_files.has_folder_changed(&self.shared.path) {
             self.check_names();
             self.shared
@@ -33,14 +33,14 @@ impl Writer {
                 .send_replace(files::kept_folders(&self.shared.path));
         }
         let began = Instant::now();
-        if began >= self.mend_at {
-            self.mend();
-            self.mend_at = Instant::now() + began.elapsed() * PAUSE_FACTOR;
+        if began >= self.repair_at {
+            self.repair();
+            self.repair_at = Instant::now() + began.elapsed() * PAUSE_FACTOR;
         }
     }
 
     /// Copies the records of damaged or deleted segments, which only this process may still be able to read.
-    pub(crate) fn mend_before_stop(&mut self) {
+    pub(crate) fn repair_before_stop(&mut self) {
         self.check_names();
         let deadline = Instant::now() + STOP_TIMEOUT;
         while self.heap.segments().any(|(segment, _)| segment.is_suspect())
@@ -59,7 +59,7 @@ impl Writer {
     }
 
     /// Does one step of each kind that is needed. Without damage it touches no file.
-    fn mend(&mut self) {
+    fn repair(&mut self) {
         let steps = [
             Self::retry_reads,
             Self::drain_segment,
@@ -68,10 +68,10 @@ impl Writer {
         ];
         for step in steps {
             if let Err(error) = step(self) {
-                tracing::debug!(error = error.reason(), "damage is not mended yet");
+                tracing::debug!(error = error.reason(), "damage is not repaired yet");
             }
         }
-        self.shared.show_damage();
+        self.shared.update_damage_metrics();
     }
 
     /// Rewrites damaged records that the cache still has, or that the disk returns after all. They are still current, because the node has
@@ -80,7 +80,7 @@ impl Writer {
         let view = &self.shared.view;
         let (damaged, is_end) = view.damaged(self.retried.as_ref(), RETRIED_AT_ONCE);
         self.retried = damaged.last().filter(|_| !is_end).map(|last| last.key.clone());
-        let (mut slots, mut room) = (Vec::new(), self.shared.space.room() / 2);
+        let (mut key_changes, mut room) = (Vec::new(), self.shared.space.room() / 2);
         for key in damaged.into_iter().map(|damaged| damaged.key) {
             let on_disk = || view.location(key.as_text())?.read_again(&key).ok().map(Arc::new);
             if let Some(stored) = view
@@ -90,10 +90,10 @@ impl Writer {
                 && let Some(left) = room.checked_sub(stored.record.size_bytes() as u64)
             {
                 room = left;
-                slots.push((key, KeyChange::damaged(Ballot::ZERO).replaced_by(stored)));
+                key_changes.push((key, KeyChange::damaged(Ballot::ZERO).replaced_by(stored)));
             }
         }
-        self.commit_slots(self.node.commit, slots)
+        self.commit_changes(self.node.commit, key_changes)
     }
 
     /// Reads every live record of a segment that has shown damage. That identifies the damaged keys, and the others move to a new segment.
@@ -101,23 +101,23 @@ impl Writer {
         let Some(segment) = self.heap.next_damaged(&self.shared.metrics.damage_found) else {
             return Ok(());
         };
-        self.watched(Self::complete_heap)?;
+        self.monitored(Self::flush_log)?;
         let view = Arc::clone(&self.shared.view);
         let has_room = view.live_bytes_in(segment.number()) <= self.shared.space.room() / 2;
         self.rewrite(|writer| {
             let mut live = Vec::new();
             writer.each_location(
                 |_| true,
-                |key, kept| live.extend(kept.is_in(&segment).then_some((key, kept))),
+                |key, location| live.extend(location.is_in(&segment).then_some((key, location))),
             )?;
-            for (key, kept) in live {
-                match kept.read_again(&key) {
+            for (key, location) in live {
+                match location.read_again(&key) {
                     // A damaged record that is readable again is left to `retry_reads`.
-                    Ok(stored) if has_room && stored.is_placeholder() == kept.is_damaged() => {
+                    Ok(stored) if has_room && stored.is_placeholder() == location.is_damaged() => {
                         writer.heap.put(&key, &stored)?
                     }
                     Ok(_) => {}
-                    Err(_) => drop(view.report_damage(&key, &kept)),
+                    Err(_) => drop(view.report_damage(&key, &location)),
                 }
             }
             Ok(())
@@ -132,22 +132,22 @@ impl Writer {
         let Some(outdated) = self.shared.tree.outdated() else {
             return Ok(());
         };
-        self.watched(Self::complete_heap)?;
+        self.monitored(Self::flush_log)?;
         let mut tree = self.shared.tree.copy();
         tree.clear(|partition| outdated.contains(partition));
         let view = &self.shared.view;
         let counted = self.each_location(
             |key| outdated.contains(partition_of_text(key)),
-            |key, kept| match kept.read(&key) {
+            |key, location| match location.read(&key) {
                 Ok(stored) => tree.change(&key, Ballot::ZERO, stored.record.accepted),
-                Err(_) => drop(view.report_damage(&key, &kept)),
+                Err(_) => drop(view.report_damage(&key, &location)),
             },
         );
         let hints = counted.and_then(|()| Ok(rows::count_hints(&self.connection)?));
         self.node.hints = hints
             .inspect_err(|error| view.check_error(error))
             .map_err(not_written)?;
-        self.shared.metrics.show_records(self.node.records, self.node.hints);
+        self.shared.metrics.set_records(self.node.records, self.node.hints);
         self.shared.tree.reset(tree);
         Ok(())
     }
@@ -158,7 +158,7 @@ impl Writer {
         };
         self.rewrite(|writer| writer.heap.discard(number))?;
         // The next heap checkpoint deletes the file.
-        self.watched(Self::complete_heap)
+        self.monitored(Self::flush_log)
     }
 
     /// Stores placeholders for keys that the refill of this node cannot restore.
@@ -176,25 +176,25 @@ impl Writer {
         }
         keys.sort_unstable();
         keys.dedup();
-        let (mut commit, mut slots) = (self.node.commit, Vec::new());
+        let (mut commit, mut key_changes) = (self.node.commit, Vec::new());
         for key in keys {
-            let slot = load_slot(&self.shared.view, &key);
-            if slot.was_accepted <= above {
+            let change = load_change(&self.shared.view, &key);
+            if change.was_accepted <= above {
                 commit += 1;
-                slots.push((key, slot.replaced_by(Arc::new(Stored::placeholder(commit)))));
+                key_changes.push((key, change.replaced_by(Arc::new(Stored::placeholder(commit)))));
             }
         }
-        Ok(self.commit_slots(commit, slots)?)
+        Ok(self.commit_changes(commit, key_changes)?)
     }
 
-    fn commit_slots(&mut self, commit: u64, slots: Vec<(Key, KeyChange)>) -> Result<(), CommitError> {
-        if slots.is_empty() {
+    fn commit_changes(&mut self, commit: u64, key_changes: Vec<(Key, KeyChange)>) -> Result<(), CommitError> {
+        if key_changes.is_empty() {
             return Ok(());
         }
         let (mut node, accepted) = (self.node, Vec::new());
         node.commit = commit;
         self.begin().map_err(|error| not_written(error.into()))?;
-        let result = self.watched(|writer| writer.commit(node, Changes { slots, accepted }));
+        let result = self.monitored(|writer| writer.commit(node, Changes { key_changes, accepted }));
         self.roll_back();
         result
     }
@@ -202,7 +202,7 @@ impl Writer {
     /// Commits a change of the heap that changes no record.
     fn rewrite(&mut self, write: impl FnMut(&mut Self) -> Result<(), HeapError>) -> Result<(), CommitError> {
         self.begin().map_err(|error| not_written(error.into()))?;
-        self.watched(|writer| writer.commit_to_heap_with(writer.node, &[], write))
+        self.monitored(|writer| writer.commit_to_heap_with(writer.node, &[], write))
     }
 
     /// Calls `each` with the location of every selected key. The commit log must be empty.
@@ -213,9 +213,9 @@ impl Writer {
     ) -> Result<(), HeapError> {
         let sum = sum_keys(&self.connection, |text| {
             if selects(text)
-                && let (Some(key), Some(kept)) = (Key::from_text(text), self.shared.view.location(text))
+                && let (Some(key), Some(location)) = (Key::from_text(text), self.shared.view.location(text))
             {
-                each(key, kept);
+                each(key, location);
             }
         })?;
         Ok(sum.verify(self.node.key_sum)?)

@@ -40,7 +40,7 @@ pub struct ExpiredQuery {
 
 /// The result of polling the index once.
 #[derive(Debug)]
-pub(super) struct Look {
+pub(super) struct PollResult {
     pub(super) keys: Vec<Key>,
     /// Until then only a new commit can add keys. `None` for never.
     pub(super) again_in: Option<Duration>,
@@ -48,15 +48,15 @@ pub(super) struct Look {
 
 /// The keys that coordinators are working on, and the cursor in the backlog.
 #[derive(Debug, Default)]
-pub(super) struct Handout {
+pub(super) struct Distribution {
     /// The keys that were handed out within [`RETRY_AFTER`], and when.
     withheld: HashMap<Key, Instant>,
-    lap: Lap,
+    pass: Pass,
 }
 
 /// The progress through the backlog.
 #[derive(Debug, Default)]
-struct Lap {
+struct Pass {
     /// The last entry visited. `None` between passes.
     cursor: Option<Position>,
     /// Whether it takes the keys of other nodes' partitions too.
@@ -69,14 +69,14 @@ struct Lap {
     not_before: Option<Instant>,
 }
 
-impl Handout {
+impl Distribution {
     /// Hands out the next keys.
-    pub(super) fn look(
+    pub(super) fn poll(
         &mut self,
         index: &impl ExpiryIndex,
         query: &ExpiredQuery,
         now: Instant,
-    ) -> rusqlite::Result<Look> {
+    ) -> rusqlite::Result<PollResult> {
         self.withheld.retain(|_, since| now < *since + RETRY_AFTER);
         let mut keys = Vec::new();
         let has_recent = self.take_recent(index, query, &mut keys)?;
@@ -89,7 +89,7 @@ impl Handout {
             next_ms.map(|at_ms| Duration::from_millis(at_ms - query.now_ms))
         };
         let again_in = next_in.into_iter().chain(backlog_in).min();
-        Ok(Look { keys, again_in })
+        Ok(PollResult { keys, again_in })
     }
 
     /// Returns whether there is any recent expiry, taken or not.
@@ -123,7 +123,7 @@ impl Handout {
         now: Instant,
         keys: &mut Vec<Key>,
     ) -> rusqlite::Result<Option<Duration>> {
-        if let Some(at) = self.lap.not_before.filter(|at| now < *at) {
+        if let Some(at) = self.pass.not_before.filter(|at| now < *at) {
             return Ok(Some(at - now));
         }
         if keys.len() >= query.limit {
@@ -131,9 +131,9 @@ impl Handout {
         }
         let start = Position::start_of(query.recent_from_ms());
         let (before, mut visited, mut cursor) = (keys.len(), 0, None);
-        let _ = index.walk(0, self.lap.cursor.as_ref().unwrap_or(&start), |at_ms, key| {
+        let _ = index.walk(0, self.pass.cursor.as_ref().unwrap_or(&start), |at_ms, key| {
             visited += 1;
-            if self.lap.takes_all || query.is_own(key) {
+            if self.pass.takes_all || query.is_own(key) {
                 keys.extend(self.unless_withheld(key));
             }
             if keys.len() >= query.limit || visited >= MAX_VISITED {
@@ -142,15 +142,15 @@ impl Handout {
             }
             stop_if(cursor.is_some())
         })?;
-        if visited == 0 && self.lap.cursor.is_none() {
-            self.lap = Lap::default();
+        if visited == 0 && self.pass.cursor.is_none() {
+            self.pass = Pass::default();
             return Ok(None);
         }
-        self.lap.count += keys.len() - before;
-        self.lap.cursor = cursor;
-        Ok(Some(match self.lap.cursor {
+        self.pass.count += keys.len() - before;
+        self.pass.cursor = cursor;
+        Ok(Some(match self.pass.cursor {
             Some(_) => Duration::ZERO,
-            None => self.lap.finish(query.limit, now),
+            None => self.pass.finish(query.limit, now),
         }))
     }
 
@@ -162,7 +162,7 @@ impl Handout {
     }
 }
 
-impl Lap {
+impl Pass {
     /// Prepares the next pass, and returns the pause before it.
     fn finish(&mut self, few: usize, now: Instant) -> Duration {
         let count = std::mem::take(&mut self.count);
@@ -228,7 +228,7 @@ mod tests {
     struct Node {
         index: BTreeSet<(u64, String)>,
         own: Partitions,
-        handout: Handout,
+        distribution: Distribution,
         started: Instant,
     }
 
@@ -246,23 +246,23 @@ mod tests {
             Self {
                 index,
                 own,
-                handout: Handout::default(),
+                distribution: Distribution::default(),
                 started: Instant::now(),
             }
         }
 
-        fn look(&mut self, after_ms: u64) -> Look {
+        fn poll(&mut self, after_ms: u64) -> PollResult {
             let query = ExpiredQuery {
                 now_ms: NOW_MS + after_ms,
                 own: self.own.clone(),
                 limit: LIMIT,
             };
             let now = self.started + Duration::from_millis(after_ms);
-            self.handout.look(&self.index, &query, now).unwrap()
+            self.distribution.poll(&self.index, &query, now).unwrap()
         }
 
         fn names(&mut self, after_ms: u64) -> Vec<String> {
-            self.look(after_ms)
+            self.poll(after_ms)
                 .keys
                 .iter()
                 .map(|key| key.name().to_owned())
@@ -281,12 +281,12 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_looked_at_before_the_next_expiry() {
+    fn nothing_is_polled_before_the_next_expiry() {
         let mut node = Node::new([(NOW_MS + 70_000, "later"), (NOW_MS + 90_000, "last")]);
-        let look = node.look(0);
-        assert_eq!((look.keys, look.again_in), (vec![], Some(Duration::from_secs(70))));
+        let poll = node.poll(0);
+        assert_eq!((poll.keys, poll.again_in), (vec![], Some(Duration::from_secs(70))));
         node.index.clear();
-        assert_eq!(node.look(1).again_in, None);
+        assert_eq!(node.poll(1).again_in, None);
     }
 
     #[test]
@@ -310,8 +310,8 @@ mod tests {
             assert_eq!(node.names(lap_ms), ["own"]);
             assert_eq!(node.names(lap_ms + 400), ["other", "own"]);
         }
-        let look = node.look(1_200);
-        assert_eq!((look.keys, look.again_in), (vec![], Some(STUCK_PAUSE)));
+        let poll = node.poll(1_200);
+        assert_eq!((poll.keys, poll.again_in), (vec![], Some(STUCK_PAUSE)));
         assert_eq!(node.names(6_200), ["own"]);
     }
 }
