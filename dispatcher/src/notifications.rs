@@ -1,7 +1,7 @@
 //! Notifications from the bus, collected between two rounds: which orders are new, and which drones have started to move or have arrived.
 //!
-//! A notification only says where to look; decisions are made on what the KV holds. So a late, repeated or wrong notification changes nothing, and a lost one waits
-//! for the next sweep.
+//! A notification only says where to look; decisions are made on what the KV holds. So a late, repeated or wrong notification
+//! changes nothing, and a lost one waits for the next sweep.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::atomic::{AtomicBool, Ordering};
