@@ -2,18 +2,13 @@
 //!
 //! The cache is private to `kvstore`, so its source file is compiled in here.
 
-#[path = "../src/storage/cache.rs"]
+#[path = "../src/storage/read/cache.rs"]
 #[expect(
     dead_code,
     unreachable_pub,
     reason = "the rest of it is the store's; what is public there is not here"
 )]
 mod cache;
-
-/// Stands in for `storage::rows`, which the cache imports.
-mod rows {
-    pub(super) use kvstore::storage::Stored;
-}
 
 use std::hint::black_box;
 use std::sync::Arc;
@@ -22,7 +17,8 @@ use criterion::Criterion;
 use register::{Ballot, HlcTime, Key, Lineage, Record, RequestId, State};
 
 use cache::{Cache, CacheLimits};
-use rows::Stored;
+// The cache imports `crate::storage::Stored`.
+use kvstore::storage::{self, Stored};
 
 const VALUE_BYTES: usize = 256;
 /// Limit of the cache, as in production.

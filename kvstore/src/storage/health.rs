@@ -3,7 +3,7 @@
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use super::metrics::StoreMetrics;
+use crate::storage::metrics::StoreMetrics;
 
 /// A commit that takes longer than this counts as a hanging disk.
 const HANGING_AFTER: Duration = Duration::from_secs(2);
@@ -33,7 +33,7 @@ impl Inner {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Trouble {
     /// The last commit failed for this reason, or something that commits depend on did. Another commit may succeed:
-    /// [`super::Store::probe`].
+    /// [`crate::storage::Store::probe`].
     #[error("{0}")]
     Failing(String),
     /// A commit has been in progress for this long. There is nothing to do but wait.

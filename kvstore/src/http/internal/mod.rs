@@ -1,4 +1,4 @@
-//! The `/internal` routes for coordinators, encoded with postcard. Paxos prepares, accepts and reads arrive at [`exchange`].
+//! The `/internal` routes for coordinators, encoded with postcard. Paxos prepares, accepts and reads arrive at [`exchange()`].
 //!
 //! A message for another node or from another ring is rejected with 409 first. Then the node merges the sender's clock and every ballot in
 //! the message into its own clock. If one of them is too far ahead, the whole message is rejected with 409: a ballot far in the future
@@ -12,6 +12,7 @@
 
 mod admission;
 mod damage;
+mod exchange;
 mod expired;
 mod identity;
 pub(super) mod limits;
@@ -22,6 +23,7 @@ use std::time::Duration;
 
 use axum::extract::RawQuery;
 use axum::response::Response;
+use register::HlcTime;
 use register::damage::LIST_DAMAGED;
 use register::membership::NodeRequest;
 use register::message::{
@@ -30,89 +32,20 @@ use register::message::{
 use register::partition::PARTITIONS;
 use register::repair::merkle::LEAVES;
 use register::scan::{ScanHead, ScanRequest};
-use register::{Envelope, EnvelopeReply, HlcTime, Reply};
 use service::http::ApiError;
 
 use super::errors::store_error;
 use crate::node::Node;
 use crate::storage::MAX_PEERS;
-use admission::{admit, check_not_far_ahead, compare_ring, rejection, write_error};
+use admission::{admit, check_not_far_ahead, compare_ring, rejection};
 pub(super) use damage::damage;
+pub(super) use exchange::exchange;
 pub(super) use expired::expired;
 use identity::Addressed;
 pub(super) use identity::assign;
-use limits::{MAX_CHANGES, MAX_CHANGES_WAIT, MAX_ENVELOPE_REQUESTS, MAX_PEER_NAME_BYTES, MAX_REPLY_BYTES, page_limit};
+use limits::{MAX_CHANGES, MAX_CHANGES_WAIT, MAX_PEER_NAME_BYTES, page_limit};
 pub(super) use ring::ring;
-use wire::{Body, check_key, encode, encode_before, read};
-
-/// `POST /internal/exchange`
-pub(super) async fn exchange(Addressed(node): Addressed, body: Body) -> Result<Response, ApiError> {
-    let envelope: Envelope = read(body)?;
-    let count = envelope.requests.len();
-    if count > MAX_ENVELOPE_REQUESTS {
-        let detail = format!("requests: {count} in one message; at most {MAX_ENVELOPE_REQUESTS} are allowed");
-        return Err(ApiError::too_large(detail));
-    }
-    for (key, _) in &envelope.requests {
-        check_key(key)?;
-    }
-    let latest = envelope
-        .requests
-        .iter()
-        .map(|(_, request)| request.newest())
-        .fold(envelope.clock, HlcTime::max);
-    admit(&node, envelope.sender, envelope.epoch, envelope.clock, latest).await?;
-    let store = node.store();
-
-    // Reads do not wait for the writer. `is_read` remembers where their responses belong.
-    let is_read: Vec<bool> = envelope.requests.iter().map(|(_, request)| request.is_read()).collect();
-    let (reads, writes): (Vec<_>, Vec<_>) = envelope
-        .requests
-        .into_iter()
-        .partition(|(_, request)| request.is_read());
-    let read = async {
-        if reads.is_empty() {
-            Ok(Vec::new())
-        } else {
-            store.read(envelope.epoch, &reads).await
-        }
-    };
-    let write = async {
-        if writes.is_empty() {
-            Ok(Vec::new())
-        } else {
-            store.decide(envelope.epoch, writes).await
-        }
-    };
-    let (held, decided) = tokio::join!(read, write);
-    let decided = decided.map_err(|error| write_error(&node, &error))?;
-    let held = match held {
-        Ok(held) => held,
-        Err(error) if decided.is_empty() => return Err(rejection(&node, &error.into())),
-        // The writes were done, so the message must not be reported as rejected.
-        Err(error) => vec![
-            Reply::Failed {
-                reason: error.to_string()
-            };
-            reads.len()
-        ],
-    };
-    let (mut held, mut decided) = (held.into_iter(), decided.into_iter());
-    let replies = is_read
-        .iter()
-        .map_while(|is_read| if *is_read { held.next() } else { decided.next() });
-    let replies: Vec<Reply> = limit_size(replies).collect();
-    debug_assert_eq!(replies.len(), count, "one reply per request");
-    let progress = store.progress();
-    encode(&EnvelopeReply {
-        clock: store.clock().read(),
-        incarnation: progress.incarnation,
-        commit: progress.commit,
-        floor: progress.floor,
-        standing: progress.standing,
-        replies,
-    })
-}
+use wire::{Body, encode, encode_before, read};
 
 /// `POST /internal/page`
 pub(super) async fn page(
@@ -256,63 +189,4 @@ fn check_node_request(node: &Node, clock: HlcTime, request: &NodeRequest) -> Res
         NodeRequest::Raise { floor } => floor,
     };
     check_not_far_ahead(node, clock, "floor", *floor)
-}
-
-/// Replaces states by [`Reply::Failed`] once a response has grown to [`MAX_REPLY_BYTES`].
-fn limit_size(replies: impl Iterator<Item = Reply>) -> impl Iterator<Item = Reply> {
-    let mut bytes = 0;
-    replies.map(move |reply| {
-        let (Reply::Holds(held) | Reply::Promised(held)) = &reply else {
-            return reply;
-        };
-        let size = held.state.as_ref().map_or(0, register::State::size_bytes);
-        if bytes + size > MAX_REPLY_BYTES {
-            return Reply::Failed {
-                reason: format!("the response would be larger than {MAX_REPLY_BYTES} bytes; ask for less at once"),
-            };
-        }
-        bytes += size;
-        reply
-    })
-}
-
-#[cfg(test)]
-mod tests {
-    use register::message::Held;
-    use register::{Ballot, State as RegisterState};
-
-    use super::*;
-
-    #[test]
-    fn responses_are_bounded_and_small_replies_still_pass() {
-        let state = RegisterState {
-            value: Some("x".repeat(MAX_REPLY_BYTES / 2 - 1_024).into()),
-            version: Ballot::ZERO,
-            fence: 0,
-            expires_at_ms: None,
-            lineage: register::Lineage::default(),
-        };
-        let held = Held {
-            accepted: Ballot::ZERO,
-            state: Some(state),
-            promised: Ballot::ZERO,
-            floor: Ballot::ZERO,
-        };
-        let replies = vec![
-            Reply::Holds(held.clone()),
-            Reply::Promised(held.clone()),
-            Reply::Holds(held),
-            Reply::Accepted { reserved: true },
-        ];
-        let bounded: Vec<Reply> = limit_size(replies.into_iter()).collect();
-        assert!(matches!(
-            bounded[..],
-            [
-                Reply::Holds(_),
-                Reply::Promised(_),
-                Reply::Failed { .. },
-                Reply::Accepted { reserved: true }
-            ]
-        ));
-    }
 }

@@ -8,7 +8,6 @@
 //!
 //! Damage is found by the request that meets it, at a start, or by the [`scrub`].
 
-pub(super) mod files;
 pub(super) mod rebuild;
 mod repair;
 mod requests;

@@ -5,7 +5,7 @@
 //!
 //! Otherwise the node cannot identify what it has lost, and is *salvaged*: it starts like a node with an empty disk, so that it is
 //! refilled. Until then it holds every record that it could read, for manual recovery. They count in no quorum, and the old files are
-//! [kept](super::files::keep).
+//! [kept](crate::storage::database::files::keep).
 
 use std::collections::{HashMap, HashSet};
 use std::path::Path;
@@ -17,18 +17,19 @@ use register::identity::Identity;
 use register::membership::Peer;
 use rusqlite::Connection;
 
-use super::files;
-use crate::storage::checksums::{KeySum, Table, sum_keys};
+use crate::storage::cluster::identity;
+use crate::storage::cluster::placement::Placement;
+use crate::storage::commit_log::replay::{self, LoggedRecords};
+use crate::storage::database::checksums::{KeySum, Table, sum_keys};
+use crate::storage::database::files;
+use crate::storage::database::node_row::{self, NodeRow};
+use crate::storage::database::open::{self, OpenError};
+use crate::storage::database::rows::{self, Stored};
+use crate::storage::database::schema;
 use crate::storage::heap::{self, Extent, Fingerprints, Heap, HeapError, Segment, manifest};
-use crate::storage::log::replay::{self, LoggedRecords};
-use crate::storage::node_row::{self, NodeRow};
-use crate::storage::open::{self, OpenError};
-use crate::storage::placement::Placement;
-use crate::storage::reserve::Reserve;
-use crate::storage::rows::{self, Stored};
-use crate::storage::view::View;
-use crate::storage::writer::Writer;
-use crate::storage::{identity, schema};
+use crate::storage::read::view::View;
+use crate::storage::space::reserve::Reserve;
+use crate::storage::write::writer::Writer;
 
 /// How often a start reads again after a read error, and the pause before each time. A transient error should not cost a refill.
 const READ_RETRIES: usize = 3;

@@ -7,14 +7,14 @@ use register::damage::Abstain;
 use register::partition::partition_of_text;
 use register::{Ballot, Key, Standing};
 
-use super::files;
-use crate::storage::batch::{Changes, load_change};
-use crate::storage::checksums::sum_keys;
+use crate::storage::database::checksums::sum_keys;
+use crate::storage::database::files;
+use crate::storage::database::rows::{self, KeyChange, Stored};
 use crate::storage::error::{StoreError, damaged};
 use crate::storage::heap::{HeapError, LiveRecords, RecordLocation};
-use crate::storage::job::CommitError;
-use crate::storage::rows::{self, KeyChange, Stored};
-use crate::storage::writer::{Writer, not_written};
+use crate::storage::write::batch::{Changes, load_change};
+use crate::storage::write::job::{CommitError, not_written};
+use crate::storage::write::writer::Writer;
 
 /// Damaged records that one step tries to read again.
 const RETRIED_AT_ONCE: usize = 64;

@@ -6,9 +6,9 @@ use register::damage::{Abstain, DamageStatus, DamagedKey};
 use register::{Epoch, Key};
 
 use super::rebuild::open_or_rebuild;
+use crate::storage::database::open::OpenError;
 use crate::storage::error::StoreError;
-use crate::storage::job::Job;
-use crate::storage::open::OpenError;
+use crate::storage::write::job::Job;
 use crate::storage::{Store, StoreOptions};
 
 impl Store {

@@ -5,14 +5,15 @@ use std::time::Duration;
 
 use service::Shutdown;
 
-use crate::storage::checksums::{KeySum, Table, sum_keys};
+use crate::storage::Store;
+use crate::storage::commit_log::replay;
+use crate::storage::database::checksums::{KeySum, Table, sum_keys};
+use crate::storage::database::open;
 use crate::storage::error::{StoreError, damaged};
 use crate::storage::heap::{self, HeapError};
-use crate::storage::job::{Job, SegmentsToScrub};
-use crate::storage::log::replay;
-use crate::storage::pages::RecordSnapshot;
-use crate::storage::writer::Writer;
-use crate::storage::{Store, open};
+use crate::storage::read::pages::RecordSnapshot;
+use crate::storage::write::job::{Job, SegmentsToScrub};
+use crate::storage::write::writer::Writer;
 
 /// The average speed: a gigabyte takes a quarter of an hour.
 const BYTES_PER_SEC: u64 = 1024 * 1024;

@@ -3,9 +3,9 @@
 use rusqlite::Connection;
 
 use super::manifest;
-use crate::storage::checksums::Table;
+use crate::storage::database::checksums::Table;
+use crate::storage::database::rows::unsigned;
 use crate::storage::error::damaged;
-use crate::storage::rows::unsigned;
 
 /// The number of a segment, and its length in bytes.
 pub(crate) type Extent = (u64, u64);

@@ -7,9 +7,9 @@ use std::sync::Arc;
 
 use register::{Ballot, Key};
 
-use super::super::rows::DAMAGED;
 use super::fingerprint::Fingerprint;
 use super::segment::{ENTRY_ALIGNMENT, RecordLocation, Segment};
+use crate::storage::database::rows::DAMAGED;
 
 /// Number of hash tables in the index. A growing table moves its entries, and a caller should not have to wait for all of them to move.
 const SHARDS: usize = if cfg!(test) { 2 } else { 64 };

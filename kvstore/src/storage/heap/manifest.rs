@@ -9,7 +9,7 @@
 use rusqlite::Connection;
 
 use super::segment::{ENTRY_ALIGNMENT, Entry, first_entry, stored_checksum};
-use crate::storage::checksums::{KeySum, at_position};
+use crate::storage::database::checksums::{KeySum, at_position};
 
 /// An item begins with 64 bits: the key's hash, then this many for the length in units of [`ENTRY_ALIGNMENT`].
 const LENGTH_BITS: u32 = 20;

@@ -34,8 +34,8 @@ use std::sync::Arc;
 use register::Key;
 use rusqlite::Connection;
 
-use super::reserve::Reserve;
-use super::rows::Stored;
+use crate::storage::database::rows::Stored;
+use crate::storage::space::reserve::Reserve;
 use index::{MAX_ENTRY_BYTES, PackedLocation, low_bits};
 use manifest::Item;
 use segment::Entry;

@@ -11,14 +11,14 @@ use register::repair::merkle::MerkleTree;
 use register::{Ballot, Key};
 use rusqlite::Connection;
 
-use super::super::checksums::{KeySum, sum_keys};
-use super::super::rows::DAMAGED;
 use super::extents::{Extent, read_extents};
 use super::fingerprint::Fingerprints;
 use super::index::{Index, IndexEntry, PackedLocation};
 use super::manifest::{self, Item, KeyHash};
 use super::segment::{ENTRY_ALIGNMENT, SUFFIX, Segment, first_entry, stored_checksum};
 use super::{Heap, HeapChanges, HeapError, SegmentState, folder_of, segment_bytes, sync_folder};
+use crate::storage::database::checksums::{KeySum, sum_keys};
+use crate::storage::database::rows::DAMAGED;
 
 /// The result of opening the heap.
 #[derive(Debug)]

@@ -14,9 +14,9 @@ use register::state::copy_digest;
 use register::{Key, Lineage, Record, State};
 use serde::{Deserialize, Serialize};
 
-use super::super::rows::{DAMAGED, Stored};
 use super::error::HeapError;
 use super::fingerprint::Fingerprint;
+use crate::storage::database::rows::{DAMAGED, Stored};
 
 /// Entries begin at multiples of this, so that the index needs fewer bits for an offset.
 pub(crate) const ENTRY_ALIGNMENT: usize = 16;

@@ -6,13 +6,13 @@ use proptest::prelude::*;
 use register::{Ballot, HlcTime, Record};
 use tempfile::TempDir;
 
-use super::super::cache::CacheLimits;
-use super::super::log::Unapplied;
-use super::super::node_row::NodeRow;
-use super::super::rows;
-use super::super::schema;
-use super::super::view::{Lookup, View};
 use super::*;
+use crate::storage::commit_log::Unapplied;
+use crate::storage::database::node_row::NodeRow;
+use crate::storage::database::rows;
+use crate::storage::database::schema;
+use crate::storage::read::cache::CacheLimits;
+use crate::storage::read::view::{Lookup, View};
 
 /// A heap with its database and the view of its readers.
 pub(crate) struct Bench {

@@ -5,12 +5,14 @@
 //! that write, and allocates again what is left.
 //!
 //! - While space is *tight*, commits bypass the commit log and SQLite's log is kept short. Then earlier commits need no further space, and
-//!   a restart has nothing to replay. Garbage is [reclaimed](super::reclaim) eagerly.
+//!   a restart has nothing to replay. Garbage is [reclaimed](crate::storage::space::reclaim) eagerly.
 //! - The disk is *full* when less than half a reserve is free beside the reserve. The [budget] then rejects growth.
 //!
 //! None of this affects durability: a change is acknowledged after its sync, and a rejected one has changed nothing.
 
 mod budget;
+mod reclaim;
+pub(super) mod reserve;
 mod usage;
 
 use std::path::{Path, PathBuf};
@@ -19,10 +21,10 @@ use kv_api::{DiskState, DiskStatus};
 use rustix::process::{Resource, getrlimit};
 use tokio::sync::watch;
 
-use super::heap::folder_of;
-use super::metrics::StoreMetrics;
-use super::reserve::Reserve;
+use crate::storage::heap::folder_of;
+use crate::storage::metrics::StoreMetrics;
 pub(crate) use budget::Budget;
+use reserve::Reserve;
 use usage::Usage;
 
 /// The reserve takes at most one part in this many of its file system.

@@ -4,10 +4,10 @@ use std::collections::HashSet;
 
 use register::repair::merkle::leaf_of;
 
-use super::super::expiry::index::{NEXT_SQL, WALK_SQL};
-use super::super::feed::MAX_WAITING;
-use super::super::pages::{ENDED_SQL, HINTS_SQL};
 use super::*;
+use crate::storage::read::expiry::index::{NEXT_SQL, WALK_SQL};
+use crate::storage::read::feed::MAX_WAITING;
+use crate::storage::read::pages::{ENDED_SQL, HINTS_SQL};
 
 async fn names(store: &Store, list: List, limit: usize) -> (Vec<String>, bool, u64) {
     let page = store.page(list, limit).await.unwrap();

@@ -16,16 +16,21 @@ mod speed;
 mod sweep;
 
 use std::path::{Path, PathBuf};
-use std::time::Instant;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use proptest::prelude::*;
-use register::message::{Held, List, PageReply};
+use register::command::{Answer, Command};
+use register::membership::{NodeRequest, NodeStatus};
+use register::message::{Held, List, PageReply, Reply, Request};
 use register::paxos::acceptor;
-use register::reconfiguration::Stage;
-use register::{Ballot, HlcTime, Standing, State};
+use register::reconfiguration::{Adoption, Stage};
+use register::{Ballot, Epoch, HlcTime, Key, RequestId, Standing, State};
 use service::metrics::Metrics;
 use tempfile::TempDir;
 
+use super::database::{open, rows, schema};
+use super::write::job::Job;
 use super::*;
 use crate::test_documents::{adoption, epoch, layout};
 use service::clock::system_clock;
