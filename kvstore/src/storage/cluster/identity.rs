@@ -3,13 +3,11 @@
 use std::path::{Path, PathBuf};
 
 use register::identity::{Assignment, ClusterId, Identity};
-use rusqlite::types::Type;
 use rusqlite::{Connection, OptionalExtension};
 
 use crate::storage::database::checksums::Table;
 use crate::storage::database::open::{self, OpenError, Opened};
-use crate::storage::database::rows::unreadable;
-use crate::storage::error::StoreError;
+use crate::storage::error::{StoreError, damaged};
 use crate::storage::heap::Fingerprints;
 use crate::storage::write::job::not_written;
 use crate::storage::write::writer::Writer;
@@ -76,7 +74,7 @@ pub(crate) fn read(connection: &Connection) -> rusqlite::Result<Option<Identity>
     let found = connection.query_row("SELECT cluster, name FROM identity", [], |row| {
         let cluster = row.get_ref(0)?.as_str()?.parse::<ClusterId>();
         Ok(Identity {
-            cluster: cluster.map_err(|error| unreadable(0, Type::Text, error.to_string()))?,
+            cluster: cluster.map_err(|error| damaged(error.to_string()))?,
             name: row.get(1)?,
         })
     });

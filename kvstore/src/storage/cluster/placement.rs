@@ -10,11 +10,9 @@ use register::reconfiguration::{AdoptionError, NodeRingState, RingRules};
 use register::scan::Partitions;
 use register::{Epoch, Key};
 use rusqlite::Connection;
-use rusqlite::types::Type;
 
 use crate::storage::database::checksums::Table;
-use crate::storage::database::rows::unreadable;
-use crate::storage::error::RingError;
+use crate::storage::error::{RingError, damaged};
 
 /// The document of a node that stores none. It comes from the coordinators' settings.
 const FIRST_DOCUMENT: u64 = 1;
@@ -132,19 +130,13 @@ impl Placement {
         let (json, epoch): (Option<String>, Option<i64>) =
             connection.query_row(sql, [], |row| Ok((row.get(0)?, row.get(1)?)))?;
         let Some(json) = json else { return Ok(Self::default()) };
-        let damaged = |why: &str| {
-            unreadable(
-                0,
-                Type::Text,
-                format!("the node's place in the ring cannot be read: {why}"),
-            )
-        };
-        let place: NodeRingState = serde_json::from_str(&json).map_err(|error| damaged(&error.to_string()))?;
+        let invalid = |why: &str| damaged(format!("the node's place in the ring cannot be read: {why}"));
+        let place: NodeRingState = serde_json::from_str(&json).map_err(|error| invalid(&error.to_string()))?;
         if !place.stale.is_complete() {
-            return Err(damaged("its set of stale partitions is incomplete"));
+            return Err(invalid("its set of stale partitions is incomplete"));
         }
         if epoch.map(i64::cast_unsigned) != Some(place.document.epoch.0) {
-            return Err(damaged("its document does not have the node's epoch"));
+            return Err(invalid("its document does not have the node's epoch"));
         }
         Ok(Self::of(place))
     }

@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use register::membership::{NodeStatus, Peer};
 use register::{Ballot, Epoch, HlcTime, Standing};
-use rusqlite::types::Type;
 use rusqlite::{Connection, Row, params};
 
 use super::checksums::{KeySum, Table};
-use super::rows::{ListedRow, ballot_from_sql, ballot_to_sql, unreadable, unsigned};
+use super::rows::{ListedRow, ballot_from_sql, ballot_to_sql, unsigned};
+use crate::storage::error::damaged;
 
 /// The row of table `node`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -227,11 +227,7 @@ fn standing_from_sql(row: &Row<'_>, standing: usize, above: usize) -> rusqlite::
         }),
         VOTING => Ok(Standing::Voting),
         RETURNED => Ok(Standing::Returned),
-        other => Err(unreadable(
-            standing,
-            Type::Integer,
-            format!("{other} is not a valid node standing"),
-        )),
+        other => Err(damaged(format!("{other} is not a valid node standing"))),
     }
 }
 

@@ -9,8 +9,9 @@
 use std::sync::Arc;
 
 use register::{Ballot, Key, Record};
-use rusqlite::types::Type;
 use rusqlite::{Connection, Row, params};
+
+use crate::storage::error::damaged;
 
 /// A record as stored, with the number of the commit that wrote it last.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -191,7 +192,7 @@ impl KeyChange {
 
 /// The key with this text form.
 pub(crate) fn key_of(text: &str) -> rusqlite::Result<Key> {
-    Key::from_text(text).ok_or_else(|| unreadable(0, Type::Text, format!("key {text:?} is in no known namespace")))
+    Key::from_text(text).ok_or_else(|| damaged(format!("key {text:?} is in no known namespace")))
 }
 
 /// Updates the row of a key, which is currently `before`.
@@ -248,15 +249,8 @@ pub(crate) fn ballot_from_sql(row: &Row<'_>, column: usize) -> rusqlite::Result<
     let Some(blob) = row.get_ref(column)?.as_blob_or_null()? else {
         return Ok(Ballot::ZERO);
     };
-    let bytes = blob.try_into().map_err(|_| not_16_bytes(column, blob))?;
+    let bytes = blob
+        .try_into()
+        .map_err(|_| damaged(format!("a ballot has 16 bytes, found {}", blob.len())))?;
     Ok(Ballot::from_bytes(bytes))
-}
-
-fn not_16_bytes(column: usize, blob: &[u8]) -> rusqlite::Error {
-    let why = format!("a ballot has 16 bytes, found {}", blob.len());
-    unreadable(column, Type::Blob, why)
-}
-
-pub(crate) fn unreadable(column: usize, sql_type: Type, why: String) -> rusqlite::Error {
-    rusqlite::Error::FromSqlConversionFailure(column, sql_type, why.into())
 }
