@@ -1,8 +1,8 @@
 //! The sweep: dropping the records of stale partitions, which a ring change took from this node. It runs in steps between the batches of
 //! requests.
 //!
-//! It walks table `keys` and deletes the stale ones without reading their records. Then it compacts the heap if that is worthwhile, and at last it
-//! empties the stored set of stale partitions. Nothing else is stored: after a restart it walks again from the first key.
+//! It walks table `keys` and deletes the stale ones without reading their records. Then it compacts the heap if that is worthwhile, and at
+//! last it empties the stored set of stale partitions. Nothing else is stored: after a restart it walks again from the first key.
 //!
 //! No stale key can appear behind the walk, because every write to one fails. The Merkle tree is not updated meanwhile: readers see zeros
 //! for stale partitions, and the last step makes that true. Like membership requests, the sweep takes no commit numbers.

@@ -12,8 +12,8 @@ pub(crate) const SCHEMA_VERSION: i32 = 7;
 /// The oldest schema that [`migrate`] takes: that of commit e4a77e0.
 pub(crate) const OLDEST_VERSION: i32 = 4;
 
-/// - `keys`: the records' keys; all else of a record lies in the heap ([`crate::storage::heap`]). Its partial indexes cost nothing for a value
-///   without a TTL. `hints` lists hints by commit; for the others see [`END_INDEXES`].
+/// - `keys`: the records' keys; all else of a record lies in the heap ([`crate::storage::heap`]). Its partial indexes cost nothing for a
+///   value without a TTL. `hints` lists hints by commit; for the others see [`END_INDEXES`].
 /// - `segments`: the heap's files, each with its valid length.
 /// - `log`: the commit log ([`crate::storage::commit_log`]).
 /// - `node`: one row with the node's own state. `place` ([`crate::storage::cluster::placement`]) is NULL until the ring changes.

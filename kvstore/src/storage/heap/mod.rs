@@ -48,8 +48,8 @@ pub(crate) use index::{HeapChanges, Index, IndexEntry, Segments};
 pub(crate) use open::{Opened, extents_of_files, numbered_beside, segments_beside};
 pub(crate) use segment::{ReadBuffer, RecordLocation, Segment, is_replaced};
 
-/// A new segment is begun once the last one holds 1/`TARGET_SEGMENTS` of all bytes, within limits. A segment is read in one go when the heap is
-/// opened, which limits its size; but with larger files the operating system finds a page faster.
+/// A new segment is begun once the last one holds 1/`TARGET_SEGMENTS` of all bytes, within limits. A segment is read in one go when the
+/// heap is opened, which limits its size; but with larger files the operating system finds a page faster.
 const TARGET_SEGMENTS: u64 = 32;
 const MIN_SEGMENT_BYTES: u64 = if cfg!(test) { 512 } else { 1024 * 1024 };
 const MAX_SEGMENT_BYTES: u64 = 16 * 1024 * 1024;

@@ -1,7 +1,8 @@
 //! Opening the heap: the index is rebuilt from the files.
 //!
 //! The database knows which keys have a record. The files are read from the newest entry to the oldest, so the first record found of a key
-//! is its latest one, and no key is looked up again. If that entry is damaged, the [manifest] names its key, and no older record of it counts.
+//! is its latest one, and no key is looked up again. If that entry is damaged, the [manifest] names its key, and no older record of it
+//! counts.
 
 use std::collections::{HashMap, VecDeque};
 use std::path::{Path, PathBuf};

@@ -336,8 +336,8 @@ async fn a_node_keeps_to_its_ring_until_configured_to_forget_it() {
     assert_eq!(bench.open_unadmitted().progress().epoch, Some(other));
 }
 
-/// While nodes are refilled and start to vote again, a reader never gets data that was not refilled: neither after `Refill` was acknowledged
-/// nor after `Vote`.
+/// While nodes are refilled and start to vote again, a reader never gets data that was not refilled: neither after `Refill` was
+/// acknowledged nor after `Vote`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_read_is_served_under_a_standing_of_another_moment() {
     const ROUNDS: u64 = 40;

@@ -1,8 +1,8 @@
 //! Committing a batch: one transaction and its fsync, then publication to readers.
 //!
-//! The changes go into the commit log. The same transaction moves a share of the older changes from the log into the heap ([`crate::storage::commit_log`],
-//! [`crate::storage::heap`]). A commit that is too large for the log goes directly into the heap, after everything that the log holds. So does
-//! every commit while [space](crate::storage::space) is tight.
+//! The changes go into the commit log. The same transaction moves a share of the older changes from the log into the heap. A commit that is
+//! too large for the log goes directly into the heap, after everything that the log holds. So does every commit while
+//! [space](crate::storage::space) is tight.
 
 use std::sync::Arc;
 use std::time::Instant;

@@ -225,8 +225,8 @@ pub(crate) fn fence(connection: &Connection) -> rusqlite::Result<()> {
     transaction.commit()
 }
 
-/// Overwrites SQLite's log with its own content, so that everything in it is on disk. [`crate::storage::write::recovery`] says why that is necessary.
-/// Nobody may have the database open.
+/// Overwrites SQLite's log with its own content, so that everything in it is on disk. [`crate::storage::write::recovery`] says why that is
+/// necessary. Nobody may have the database open.
 pub(crate) fn rewrite_log(database: &Path) -> Result<(), HeapError> {
     sqlite::rewrite_log(database).map_err(|source| HeapError::Io {
         path: sqlite::log_of(database),

@@ -32,7 +32,8 @@ const MAX_RESPONSE_BYTES: usize = 4 * 1024 * 1024;
 pub(crate) const MAX_WAITING: usize = 64;
 /// Bytes an entry takes beside key and record.
 const ENTRY_OVERHEAD_BYTES: usize = 48;
-/// Changes are compressed after one to two of these periods. Under the heaviest load they leave the feed sooner, and cost the writer nothing.
+/// Changes are compressed after one to two of these periods. Under the heaviest load they leave the feed sooner, and cost the writer
+/// nothing.
 const UNCOMPRESSED_FOR: Duration = Duration::from_secs(2);
 /// A block ends once its changes have this many bytes. An append compresses one block at most, which bounds how long it holds up the
 /// writer.
