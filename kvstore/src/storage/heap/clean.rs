@@ -196,8 +196,8 @@ impl Heap {
     fn copy_live(&mut self, live: &impl LiveRecords, entries: &[CleanedEntry<'_>]) -> Result<u64, HeapError> {
         let mut copied = 0;
         let keys: Vec<_> = entries.iter().map(|entry| self.fingerprints.of(entry.key)).collect();
-        let index_entry = live.index_entries(keys.iter().copied());
-        for ((key, entry), index_entry) in keys.into_iter().zip(entries).zip(index_entry) {
+        let indexed = live.index_entries(keys.iter().copied());
+        for ((key, entry), index_entry) in keys.into_iter().zip(entries).zip(indexed) {
             let Some(index_entry) = index_entry.filter(|index_entry| index_entry.location == entry.location) else {
                 continue;
             };

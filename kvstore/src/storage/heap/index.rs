@@ -237,8 +237,8 @@ impl Index {
 
     /// After the heap has been opened: whether the record of every key was found intact.
     pub(crate) fn is_complete(&self) -> bool {
-        let mut index_entry = self.shards.iter().flat_map(HashMap::values);
-        index_entry.all(|index_entry| *index_entry != IndexEntry::UNKNOWN && index_entry.digest != DAMAGED)
+        let mut entries = self.shards.iter().flat_map(HashMap::values);
+        entries.all(|index_entry| *index_entry != IndexEntry::UNKNOWN && index_entry.digest != DAMAGED)
     }
 }
 

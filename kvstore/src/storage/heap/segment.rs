@@ -408,7 +408,7 @@ const MAX_AHEAD_BYTES: u64 = 64 * 1024;
 /// read that is close.
 const NEAR_BYTES: u64 = 4 * 1024;
 
-/// Reads records, and reads ahead when they lie side by side. Use a new window after every lookup: bytes that it has read ahead may be
+/// Reads records, and reads ahead when they lie side by side. Use a new buffer after every lookup: bytes that it has read ahead may be
 /// written later.
 #[derive(Debug, Default)]
 pub(crate) struct ReadBuffer {

@@ -173,7 +173,7 @@ async fn a_commit_that_fails_at_its_end_changes_nothing() {
     );
 }
 
-/// It is unknown whether the mark counts. So no file is changed until that is settled, however often the commit is retried.
+/// It is unknown whether the checkpoint was committed. No file is changed until that is known, however often the commit is retried.
 #[tokio::test]
 async fn a_checkpoint_that_fails_at_its_end_leaves_nothing_behind() {
     let bench = Bench::new();

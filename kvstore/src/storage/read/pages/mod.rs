@@ -443,7 +443,7 @@ impl<'a, E: FnMut(ListedRecord<'_>) -> Result<ControlFlow<()>, HeapError>> Looku
         let in_heap: Vec<_> = in_heap
             .map(|(key, _)| view.fingerprints().of(&texts[key.clone()]))
             .collect();
-        let Some((index_entry, segments)) = view.index_entries_at(&in_heap, unapplied.node.heap_version) else {
+        let Some((entries, segments)) = view.index_entries_at(&in_heap, unapplied.node.heap_version) else {
             // The heap has newer records by now. If some records of this page were already returned, the page ends here. Otherwise the list
             // has to start again.
             return if self.has_emitted {
@@ -453,7 +453,7 @@ impl<'a, E: FnMut(ListedRecord<'_>) -> Result<ControlFlow<()>, HeapError>> Looku
             };
         };
         self.has_emitted = true;
-        let mut in_heap = in_heap.into_iter().zip(index_entry).map(|(key, index_entry)| {
+        let mut in_heap = in_heap.into_iter().zip(entries).map(|(key, index_entry)| {
             let (index_entry, segments) = (index_entry?, &*segments);
             Some(InHeap {
                 key,
@@ -462,7 +462,7 @@ impl<'a, E: FnMut(ListedRecord<'_>) -> Result<ControlFlow<()>, HeapError>> Looku
                 view,
             })
         });
-        // Every batch needs a new window: bytes read ahead earlier may have been overwritten.
+        // Every batch needs a new buffer: bytes read ahead earlier may have been overwritten.
         let mut buffer = ReadBuffer::default();
         for (key, stored) in records {
             let key = &texts[key];

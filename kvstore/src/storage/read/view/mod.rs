@@ -276,8 +276,8 @@ impl View {
         heap_version: u64,
     ) -> Option<(Vec<Option<IndexEntry>>, Arc<Segments>)> {
         let inner = self.lock();
-        let index_entry = || keys.iter().map(|key| inner.heap.index_entry(*key)).collect();
-        (inner.unapplied.node.heap_version == heap_version).then(|| (index_entry(), inner.heap.segments()))
+        let entries = || keys.iter().map(|key| inner.heap.index_entry(*key)).collect();
+        (inner.unapplied.node.heap_version == heap_version).then(|| (entries(), inner.heap.segments()))
     }
 
     /// Publishes a commit: the records it changed (`None`: dropped), its effect on the unapplied records, and the changes of the heap.
