@@ -57,7 +57,7 @@ pub use config::Config;
 use crate::bus_loops::{Source, Topics, consume_orders, consume_updates, publish_status};
 use crate::clock::SystemClock;
 #[doc(hidden)]
-pub use crate::compat::*;
+pub use crate::compat::hints;
 use crate::engine::{Engine, Parts};
 use crate::limits::{
     BEAT_EVERY, BODY_MAX_BYTES, DEFERRING_TICK_MAX, OUTBOX_MAX, ROUND_GAP, ROUND_GAP_MAX, ROUND_MAX_SILENCE, ROUND_REST,

@@ -39,7 +39,7 @@ pub mod testing;
 pub mod traces;
 
 #[doc(hidden)]
-pub use compat::*;
+pub use compat::{Allocator, door};
 pub use logging::visible;
 pub use program::Running;
 pub use settings::{secrets, wrap};
