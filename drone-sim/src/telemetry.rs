@@ -1,7 +1,7 @@
 //! The queue of events for the bus, and the loop that publishes them.
 //!
 //! Promises: adding an event never waits. Beyond the limit the oldest events are dropped and counted. Events
-//! leave in their order as long as the bus accepts them. They are hints: the truth is in the KV's records.
+//! leave in their order as long as the bus accepts them. They are only notifications: the truth is in the KV's records.
 //!
 //! While few events wait, each is sent as its own message. More events are combined into arrays, so that the
 //! ticks of a large fleet need few messages. An event with a trace context is always sent alone.

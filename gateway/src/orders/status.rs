@@ -1,6 +1,6 @@
 //! Listens to the dispatcher's announcements of delivery changes, keeps the newest ones and counts all.
 //!
-//! They are notifications, as everything on the bus. The truth is in the KV.
+//! They are only notifications, as everything on the bus. The truth is in the KV.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, PoisonError};

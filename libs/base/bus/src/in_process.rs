@@ -1,6 +1,6 @@
 //! The bus inside one process, for `dronedispatch` and for tests. It keeps the crate's guarantees without a broker.
 //!
-//! Messages are only in memory. That is enough: they are hints, and if the process ends, publisher and subscriber end
+//! Messages are only in memory. That is enough: they are only notifications, and if the process ends, publisher and subscriber end
 //! with it.
 
 use std::collections::{HashMap, VecDeque};

@@ -1,6 +1,6 @@
 //! Publishing and consuming messages, over RabbitMQ or inside one process, behind one small trait.
 //!
-//! Every message on the bus is a *hint*. Losing one, or the broker for an hour, may delay a delivery but must never
+//! Every message on the bus is a best-effort notification. Losing one, or the broker for an hour, may delay a delivery but must never
 //! lose it, because the KV holds the truth. So publishing fails fast while the broker is away, and a subscription waits
 //! until the broker is back.
 //!
@@ -119,7 +119,7 @@ pub const BLOCKED_REASON: &str = "the broker has blocked publishers (its memory 
 /// Why a message was not published.
 #[derive(Debug, thiserror::Error)]
 pub enum PublishError {
-    /// The broker is away. The bus reconnects by itself, and the caller may continue, because messages are hints.
+    /// The broker is away. The bus reconnects by itself, and the caller may continue, because messages are only notifications.
     #[error("the broker is not reachable: {0}")]
     Unavailable(String),
     /// The broker (or a full in-process queue) refused the message, or did not confirm it in time.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::{PublishError, Topic};
 
-/// Largest body, in bytes. Hints have a few hundred. Together with [`WORK_QUEUE_MAX`] it limits a queue to 640 MB.
+/// Largest body, in bytes. Notifications have a few hundred. Together with [`WORK_QUEUE_MAX`] it limits a queue to 640 MB.
 pub const MESSAGE_MAX_BYTES: usize = 64 * 1024;
 
 /// Longest topic name, in bytes: AMQP's limit (255) minus the suffix of dead-letter queues.

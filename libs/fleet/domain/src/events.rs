@@ -1,6 +1,6 @@
 //! The bodies of the bus messages.
 //!
-//! Events are hints: the KV holds the truth, and losing, repeating or delaying one must be harmless. Unknown fields are
+//! Events are only notifications: the KV holds the truth, and losing, repeating or delaying one must be harmless. Unknown fields are
 //! ignored when reading, so that senders may add some.
 
 use std::fmt;

@@ -44,7 +44,7 @@ impl Survivor {
         self.identity.as_ref().is_some_and(|own| own.name.is_some()) && self.identity == other.identity
     }
 
-    /// Uses the strongest evidence that both nodes have. `Card::is_related_to` accepts any evidence, which could mix two clusters that once
+    /// Uses the strongest evidence that both nodes have. `IdentityReport::is_related_to` accepts any evidence, which could mix two clusters that once
     /// shared a node into one backup.
     fn clusters(&self, other: &Self) -> Clusters {
         let is_same = if let (Some(own), Some(other)) = (&self.identity, &other.identity) {
