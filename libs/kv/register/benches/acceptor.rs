@@ -1,4 +1,4 @@
-//! What a decision of the acceptor costs, apart from making it durable.
+//! The CPU cost of an acceptor's decision, without making it durable.
 //!
 //! Each decision is made on a record as it is found in a busy store: a value of 256 bytes, and a lineage of one change (last written by
 //! a blind put) or as long as lineages get (a key that is swapped all the time).
@@ -70,7 +70,7 @@ fn is_taken(decision: &Decision) -> bool {
     matches!(decision.change, Change::Put(_))
 }
 
-/// A request to a node with this record, and what has to come of it.
+/// A request to a node with this record, and the expected decision.
 struct Case<'a> {
     name: &'static str,
     record: Option<&'a Record>,

@@ -1,4 +1,4 @@
-//! What it costs to write envelopes and their answers as postcard and to read them again, the way kvfront and kvstore do it.
+//! The cost of encoding and decoding envelopes and their replies as postcard, as kvfront and kvstore do.
 
 use std::hint::black_box;
 use std::sync::Arc;
@@ -51,7 +51,7 @@ fn envelope(requests: u64) -> Envelope {
     }
 }
 
-/// Answers to reads.
+/// Responses to reads.
 fn answers(replies: u64) -> EnvelopeReply {
     let holds = |number| {
         Reply::Holds(Held {

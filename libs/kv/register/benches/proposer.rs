@@ -1,5 +1,4 @@
-//! What a whole operation costs coordinator and nodes, without network and disk: one coordinator, three acceptors in memory that answer
-//! at once, two of them homes.
+//! The CPU cost of a whole operation, without network and disk: one coordinator and three in-memory acceptors, two of them homes.
 //!
 //! The coordinator's memory is full, as it is on a busy kvfront. Time goes on with the operations, two in a millisecond: each of the
 //! [`KNOWN`] keys that are written again is written every half second, so that its reservation is fresh, and its lineage a few changes long.
@@ -99,7 +98,7 @@ impl Cluster {
                 match action {
                     Action::Done(Outcome::Answered { answer, .. }) => return answer,
                     Action::Done(other) => panic!("{other:?}"),
-                    // Nodes answer at once, so no timer is needed.
+                    // Nodes respond at once, so no timer is needed.
                     Action::Wake { .. } => {}
                     Action::Send { round, rank, request } => {
                         let reply = ask(&mut records[rank], &request);

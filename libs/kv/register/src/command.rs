@@ -1,4 +1,4 @@
-//! How a command turns one state into the next: pure, judged at the ballot the change is made at.
+//! Commands, the change functions of CASPaxos: each maps a state and a ballot to the next state and a response.
 //!
 //! Shared by the proposer, which applies a command to the newest state a quorum knows, and by a kvstore's node-local calls.
 //! Time is the ballot's: an expiry becomes visible only by committing a tombstone whose ballot is at or after it, so two coordinators

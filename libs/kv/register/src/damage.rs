@@ -20,11 +20,11 @@ use crate::paxos::ballot::{Ballot, HlcTime};
 use crate::paxos::message::Reply;
 use crate::state::Key;
 
-/// Why a request for a damaged key fails.
+/// The failure reason for a damaged key.
 pub const ABSTAINS: &str =
     "this node's record of the key is damaged, and has not been restored from the other nodes yet";
 
-/// Why a request fails on a node that is being filled, and has not been given the key.
+/// The failure reason for a key that a refill has not restored yet.
 pub(crate) const NOT_REFILLED: &str =
     "this node's disk was lost, and this key has not been restored from the other nodes yet";
 
@@ -48,12 +48,12 @@ impl Reply {
 /// after the last record or the last of them, whichever is later. Older nodes ignore the query.
 pub const LIST_DAMAGED: &str = "damaged=list";
 
-/// Asks a node for its damaged keys.
+/// A request for a node's damaged keys.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct DamageRequest {
     /// The sender's clock.
     pub clock: HlcTime,
-    /// Incarnation of the coordinator that asks; tells senders apart and nothing else.
+    /// The sending coordinator's incarnation, used only to distinguish senders.
     pub sender: u64,
     /// The sender's ring.
     pub epoch: Epoch,
@@ -68,7 +68,7 @@ pub struct DamageRequest {
 /// Keys that a refill cannot restore. The node durably marks those that it has not been given as damaged, so that it can vote for all others.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Abstain {
-    /// The request fails unless the node is being filled under this incarnation.
+    /// The request fails unless the node is being refilled under this incarnation.
     pub incarnation: u64,
     /// The keys.
     pub keys: Vec<Key>,
@@ -103,7 +103,7 @@ pub struct DamagedKey {
 pub struct DamageStatus {
     /// The keys for which it abstains.
     pub keys: u64,
-    /// How often it has found a damaged file since its start, repaired ones included.
+    /// The number of times that it has found a damaged file since its start, repaired ones included.
     pub found: u64,
     /// It could not name the damaged keys, so it counts as a lost disk until it is refilled. Its records serve only a rescue.
     pub salvaged: bool,

@@ -1,4 +1,4 @@
-//! How coordinators learn of expired values: `POST /internal/expired`.
+//! The long poll with which coordinators find expired values: `POST /internal/expired`.
 //!
 //! A node names the keys whose values have expired in its own copy. That decides nothing: the coordinator reads each key, which commits
 //! the tombstone if the value has indeed expired. A node of a release without this call responds with 404.
@@ -10,22 +10,22 @@ use crate::paxos::ballot::HlcTime;
 use crate::scan::Partitions;
 use crate::state::Key;
 
-/// Asks for keys to expire. The node responds as soon as it has some, or after `wait_ms`.
+/// A request for expired keys. The node responds as soon as it has some, or after `wait_ms`.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct ExpiredRequest {
     /// The sender's clock.
     pub clock: HlcTime,
-    /// Incarnation of the coordinator that asks; tells senders apart and nothing else.
+    /// The sending coordinator's incarnation, used only to distinguish senders.
     pub sender: u64,
     /// The sender's ring.
     pub epoch: Epoch,
-    /// The sender's wall clock in Unix milliseconds. Expiry is judged by it, as the sender's reads will be.
+    /// The sender's wall clock in Unix milliseconds. Expiry is evaluated by it, as the sender's reads will be.
     pub now_ms: u64,
     /// The partitions that this node reports at once. For the others it first gives another node time to report them.
     pub own: Partitions,
     /// At most this many keys. The node has a limit of its own.
     pub limit: u32,
-    /// How long to wait for an expiry, in milliseconds. The node has a limit of its own.
+    /// The maximum wait for an expiry, in milliseconds. The node has a limit of its own.
     pub wait_ms: u32,
 }
 

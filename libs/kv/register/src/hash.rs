@@ -24,8 +24,8 @@ pub(crate) fn high_bits(hash: u64, bits: u32) -> usize {
     (hash >> (u64::BITS - bits)) as usize
 }
 
-/// Tells sequences of parts apart: equal parts in equal order give equal digests, others do not but for a chance of about 2^-64. It is
-/// there to notice differences, not an adversary. Compared between nodes, but never kept on a disk.
+/// A non-cryptographic digest of a sequence of parts. Different sequences collide with a probability of about 2^-64. Digests are compared
+/// between nodes, but never stored.
 ///
 /// Eight bytes at a time: xor, then both halves of the product with an odd number, folded into one (as wyhash by Wang Yi does). Without the
 /// upper half, words that differ in their upper bits only would change so few bits that the next word could cancel the difference.

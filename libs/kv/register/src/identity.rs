@@ -1,4 +1,4 @@
-//! Who a node is: its name, and the id of its cluster.
+//! Node identity: a node's name, and the id of its cluster.
 //!
 //! A quorum is only a quorum if each address leads to the node that the coordinator means. Otherwise one node counts twice, or a healthy
 //! node looks like a lost disk and is [refilled](crate::membership). Two rules prevent that:
@@ -29,7 +29,7 @@ pub const PROCESS_HEADER: &str = "kv-process";
 /// Whether a node with the identity `own` serves a request for `addressee`.
 ///
 /// # Errors
-/// Who the node is instead.
+/// The way in which the node's identity differs.
 pub fn check_addressee(own: Option<&Identity>, addressee: &Identity) -> Result<(), Mismatch> {
     let own = own.ok_or(Mismatch::Unnamed)?;
     if own.cluster != addressee.cluster && !IdentityMutant::AnyClusterServed.is_active() {

@@ -1,4 +1,4 @@
-//! The replicated register: what keeps reads, writes, CAS and locks of one key linearizable on any two of three nodes.
+//! The replicated register: keeps reads, writes, CAS and locks of one key linearizable on any two of three nodes.
 //!
 //! Sans-I/O: messages go in, messages come out, time is passed in. There are no sockets, no disk, no `async` and no clock here, so the
 //! very same code runs behind HTTP and SQLite and under a seeded simulator.
@@ -19,7 +19,7 @@
 //! | recovery from a lost disk | [`membership.rs`](membership), [`repair/refill.rs`](repair::refill) |
 //! | adding and removing nodes | [`reconfiguration.rs`](reconfiguration) |
 //! | node and cluster identity | [`identity.rs`](identity) |
-//! | what is stored, and what is sent | [`state.rs`](state), [`message.rs`](message) |
+//! | stored records and wire messages | [`state.rs`](state), [`message.rs`](message) |
 //! | mutation testing | [`mutants.rs`](mutants) |
 //!
 //! # Three nodes

@@ -1,24 +1,24 @@
-//! Which nodes vote: the first start of a cluster, and a node whose disk was lost or went back in time.
+//! Voting membership: bootstrapping a cluster, and recovering a node whose disk was lost or rolled back.
 //!
 //! A node that has lost its database has forgotten its promises, and cannot detect that itself: its database is just as empty at a
-//! cluster's first start. So nodes remember each other ([`Peer`]): under which incarnation a node votes, and how far its commits had got.
-//! Coordinators carry that memory around; nodes do not talk to each other. A node with a new database is *blank* and counts for nothing
-//! until a coordinator has asked the others what they remember:
+//! cluster's first start. So nodes remember each other ([`Peer`]) by *incarnation*, the random id of a database, and by commit number.
+//! Coordinators relay these entries; nodes do not talk to each other. A node with a new database is *blank*, and does not vote until a
+//! coordinator has queried the others:
 //!
-//! - no other node remembers it: it is new. The others are told to remember it *first*, then it is admitted and votes.
-//! - they remember another incarnation, or more commits than it has: its disk was lost, or is an old copy. It is *filled*: it gets a floor
-//!   above any ballot it can have promised; the other nodes raise their floors to it, so that nothing that counted on the lost answers can
-//!   be chosen any more ([`NodeRequest::Raise`]); each key that any of them holds is committed again above that floor and given to the node
-//!   ([`crate::repair::refill`]); then it votes again.
+//! - No other node remembers it: it is new. The others record it *first*, then it is admitted and votes.
+//! - They remember another incarnation, or more commits than it has: its disk was lost, or is an old copy. It is *refilled*. It gets a
+//!   *floor*, a minimum ballot above any that it can have promised. The others raise their floors to that, so that no proposal that counted
+//!   on the lost votes can still be chosen ([`NodeRequest::Raise`]). Each key is committed again above the floor and sent to the node
+//!   ([`crate::repair::refill`]). Then it votes again.
 //!
 //! A node whose process ended and began again may have been given an old copy of its disk meanwhile. It has [`Standing::Returned`] until
 //! its commit number was compared, which takes one exchange. An old copy is noticed when it is older than what the others, or the
-//! coordinator that admits it, remember; coordinators refresh that memory every few seconds. The commits of a node that is being filled are
-//! not remembered, though it counts for the keys that it has already been given. So a node that starts with such a disk is blank again, and
-//! is filled from the beginning.
+//! coordinator that admits it, remember; coordinators refresh that memory every few seconds. The commits of a node that is being refilled
+//! are not remembered, though it counts for the keys that it has already been given. So a node that starts with such a disk is blank again,
+//! and is filled from the beginning.
 //!
-//! [`plan`] is what a coordinator does about all this: a pure function of what the nodes said, run again and again until it returns no
-//! requests. Every request may be lost, repeated, late, or sent by several coordinators.
+//! [`plan`] is the coordinator's part: a pure function of the nodes' statuses, run repeatedly until it returns no requests. Every request
+//! may be lost, duplicated, late, or sent by several coordinators.
 
 #[cfg(test)]
 mod tests;
@@ -30,14 +30,14 @@ use serde::{Deserialize, Serialize};
 use crate::mutants::Mutant;
 use crate::paxos::ballot::Ballot;
 
-/// Names a ring: nodes, their number of copies, how keys are spread. Coordinators and nodes of different rings refuse each other.
+/// Identifies a ring configuration: nodes, replication factor and key placement. Messages with another epoch are rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 pub struct Epoch(pub u64);
 
-/// Whether a node's answers count towards quorums.
+/// Whether a node's responses count towards quorums.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 pub enum Standing {
-    /// The node's database is new, or its filling was interrupted. It serves no key until a coordinator has found out whether the node is
+    /// The node's database is new, or its refill was interrupted. It serves no key until a coordinator has found out whether the node is
     /// new or has lost its disk.
     #[default]
     Blank,
@@ -49,25 +49,25 @@ pub enum Standing {
     /// The node has restarted, and its disk may be an old copy. It serves no key until a coordinator has compared its commit number with
     /// what the others remember, and admits it.
     Returned,
-    /// The node's answers count for all keys.
+    /// The node's responses count for all keys.
     Voting,
 }
 
-/// What is remembered of a node.
+/// One node's record of another node.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Peer {
     /// Its name in the ring.
     pub name: Arc<str>,
     /// 1 at the first start, and higher with each refill. Of two entries for one node, the one with the higher generation is newer.
     pub generation: u64,
-    /// The random number that the node drew for this generation.
+    /// The random number that the node generated for this generation.
     pub incarnation: u64,
     /// The highest commit number that the node is known to have reached.
     pub commit: u64,
 }
 
 impl Peer {
-    /// What is to be remembered of a node with this status.
+    /// The entry for a node with this status.
     pub(crate) fn of(name: Arc<str>, status: &NodeStatus) -> Self {
         Self {
             name,
@@ -83,9 +83,9 @@ impl Peer {
 pub struct NodeStatus {
     /// See [`Peer::generation`]; 0 while it is new.
     pub generation: u64,
-    /// Drawn when the database was made, and again when it is to be filled.
+    /// Generated when the database was made, and again when it is to be filled.
     pub incarnation: u64,
-    /// Whether it counts.
+    /// Whether it votes.
     pub standing: Standing,
     /// The ring it was admitted to.
     pub epoch: Option<Epoch>,
@@ -93,7 +93,7 @@ pub struct NodeStatus {
     pub floor: Ballot,
     /// Number of its last commit.
     pub commit: u64,
-    /// What it remembers of the other nodes.
+    /// Its records of the other nodes.
     pub peers: Vec<Peer>,
 }
 
@@ -105,9 +105,9 @@ impl NodeStatus {
     }
 
     /// The status after a restart, given the stored one. A voting node becomes [`Standing::Returned`] until it is admitted again. A node
-    /// that was being filled becomes [`Standing::Blank`], as if it had lost its disk again. Its disk may be an old copy from the middle of
-    /// a filling, without the promises made since. That cannot be detected, because the other nodes record no commit numbers of a node that
-    /// is being filled.
+    /// that was being refilled becomes [`Standing::Blank`], as if it had lost its disk again. Its disk may be an old copy from the middle
+    /// of a refill, without the promises made since. That cannot be detected, because the other nodes record no commit numbers of a node
+    /// that is being refilled.
     #[must_use]
     pub fn after_restart(self) -> Self {
         match self.standing {
@@ -125,14 +125,14 @@ impl NodeStatus {
     }
 }
 
-/// A question or order to a node about itself.
+/// A request about a node's own status.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum NodeRequest {
-    /// Asks for the node's status.
+    /// Return the status.
     Status,
     /// Remember these nodes, unless something newer is remembered of them.
     Remember {
-        /// What to remember.
+        /// The entries to merge.
         peers: Vec<Peer>,
     },
     /// To a blank or returned node of this incarnation: vote.
@@ -140,10 +140,10 @@ pub enum NodeRequest {
         /// The incarnation that the request is meant for.
         incarnation: u64,
         /// The commit number that the node reported and the coordinator checked. If the node's number is lower now, its disk was replaced
-        /// by an older copy since, and it refuses.
+        /// by an older copy since, and it rejects.
         commit: u64,
     },
-    /// To a node of this incarnation: your disk was lost; begin anew.
+    /// To a node of this incarnation whose disk was lost: start a refill.
     Refill {
         /// The incarnation that the request is meant for.
         incarnation: u64,
@@ -154,7 +154,7 @@ pub enum NodeRequest {
         /// Its new floor.
         above: Ballot,
     },
-    /// Raise your floor to this, and drop promises up to it.
+    /// Raise the floor to this, and drop promises up to it.
     Raise {
         /// The floor.
         floor: Ballot,
@@ -168,7 +168,7 @@ pub enum NodeRequest {
     },
 }
 
-/// What a node does about a [`NodeRequest`], in one durable transaction.
+/// The effect of a [`NodeRequest`], to be stored in one durable transaction.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeDecision {
     /// False when the request does not fit the node, and nothing changes.
@@ -189,7 +189,7 @@ pub enum DropRecords {
         /// Not above this.
         up_to: Ballot,
     },
-    /// Those whose accepted ballot is not above this, and mere promises.
+    /// Those whose accepted ballot is not above this, and promise-only records.
     Accepted {
         /// Not above this.
         up_to: Ballot,
@@ -208,7 +208,7 @@ impl DropRecords {
     }
 }
 
-/// Decides one request. `fresh_incarnation` is a random number that is used when the node has to begin anew; `epoch` the sender's ring.
+/// Decides one request. `fresh_incarnation` is a random number that is used when the node has to start over; `epoch` the sender's ring.
 #[must_use]
 pub fn decide(node: &NodeStatus, request: &NodeRequest, fresh_incarnation: u64, epoch: Epoch) -> NodeDecision {
     let changed = |status: NodeStatus| NodeDecision {
@@ -304,7 +304,7 @@ pub(crate) fn remember(known: &[Peer], news: &[Peer]) -> Vec<Peer> {
             Some(old) if old.generation == peer.generation && old.incarnation == peer.incarnation => {
                 old.commit = old.commit.max(peer.commit);
             }
-            // Older news; or two nodes of one name, which `plan` resolves by a new generation.
+            // An outdated entry; or two nodes of one name, which `plan` resolves by a new generation.
             Some(_) => {}
         }
     }
@@ -317,15 +317,15 @@ pub(crate) fn remember(known: &[Peer], news: &[Peer]) -> Vec<Peer> {
 pub struct Seen {
     /// Its name in the ring.
     pub name: Arc<str>,
-    /// What it last said of itself; none when it does not answer.
+    /// Its last reported status; `None` if it does not respond.
     pub status: Option<NodeStatus>,
 }
 
-/// What to send to which node (by its place in `nodes`), so that blank nodes are admitted, lost disks are noticed, and nodes remember each
-/// other. The caller plans and sends repeatedly until the plan is empty. Filling a node is a separate job.
+/// The requests, each with an index into `nodes`, that admit blank nodes, start refills of lost disks, and update the nodes' records of
+/// each other. The caller plans and sends repeatedly until the plan is empty. The refill itself is a separate job.
 ///
-/// `may_be_missing` is how many nodes may be away while every key still has a quorum. `above` is the floor of a node whose disk was lost:
-/// above any ballot that can have been drawn by now.
+/// `may_be_missing` is how many nodes may be down while every key still has a quorum. `above` is the floor of a node whose disk was lost:
+/// above any ballot that can have been generated by now.
 #[must_use]
 pub fn plan(nodes: &[Seen], may_be_missing: usize, above: Ballot) -> Vec<(usize, NodeRequest)> {
     let mut said = Vec::new();
@@ -380,10 +380,10 @@ fn others(nodes: &[Seen], place: usize) -> impl Iterator<Item = (usize, &Seen)> 
     nodes.iter().enumerate().filter(move |(other, _)| *other != place)
 }
 
-/// A `Refill` request if the node has lost data: the others remember another incarnation or more commits, or its filling was interrupted.
+/// A `Refill` request if the node has lost data: the others remember another incarnation or more commits, or its refill was interrupted.
 fn lost(status: &NodeStatus, me: &Peer, memories: &[&Peer], above: Ballot) -> Option<NodeRequest> {
     let newest = memories.iter().map(|peer| peer.generation).max();
-    // Its filling was cut off: whether anybody remembers it or not, it is not new.
+    // Its refill was interrupted, so it is not new, even if no node remembers it.
     let half_filled = status.standing == Standing::Blank && status.generation > 0;
     let another = memories.iter().any(|peer| {
         peer.generation > me.generation || peer.generation == me.generation && peer.incarnation != me.incarnation
@@ -402,13 +402,13 @@ fn lost(status: &NodeStatus, me: &Peer, memories: &[&Peer], above: Ballot) -> Op
         .filter(|peer| peer.generation == me.generation)
         .map(|peer| peer.commit)
         .max()?;
-    // A node that is being filled is exempt, because its old data does not count anyway. A blank node is not: its disk may be a copy from
+    // A node that is being refilled is exempt, because its old data does not count anyway. A blank node is not: its disk may be a copy from
     // before its first admission.
     let went_back = !matches!(status.standing, Standing::Filling { .. }) && status.commit < commit;
     went_back.then(|| refill(Some(commit)))
 }
 
-/// Whether a blank node that no other node remembers cannot have voted before. Either all the others have answered, or this is a cluster's
+/// Whether a blank node that no other node remembers cannot have voted before. Either all the others have responded, or this is a cluster's
 /// first start, where a quorum of everything is blank. (A quorum of disks lost at once is data lost in any case.)
 fn is_certainly_new(nodes: &[Seen], place: usize, may_be_missing: usize) -> bool {
     let all_answered = others(nodes, place).all(|(_, other)| other.status.is_some());

@@ -1,4 +1,4 @@
-//! What coordinators and acceptors say to each other.
+//! The wire messages between coordinators and storage nodes.
 //!
 //! Between kvfront and kvstore these travel as postcard (compact, schema in these types) in `POST /internal/exchange`, many at a time.
 
@@ -15,17 +15,17 @@ use crate::state::{Key, State};
 /// Many requests to one node, with the sender's clock.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Envelope {
-    /// The sender's clock, merged by the receiver or refused as skewed.
+    /// The sender's clock, merged by the receiver or rejected as skewed.
     pub clock: HlcTime,
-    /// Incarnation of the coordinator that asks; tells senders apart and nothing else.
+    /// The sending coordinator's incarnation, used only to distinguish senders.
     pub sender: u64,
-    /// The sender's ring; another one than the receiver's is refused.
+    /// The sender's ring; another one than the receiver's is rejected.
     pub epoch: Epoch,
-    /// The questions, answered in this order.
+    /// The requests, served in this order.
     pub requests: Vec<(Key, Request)>,
 }
 
-/// The answer to an [`Envelope`]: one reply per request, in order.
+/// The response to an [`Envelope`]: one reply per request, in order.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct EnvelopeReply {
     /// The node's clock.
@@ -34,7 +34,7 @@ pub struct EnvelopeReply {
     pub incarnation: u64,
     /// Number of the node's last commit.
     pub commit: u64,
-    /// The node's floor.
+    /// The node's floor: an upper bound on the ballots of the records that it has dropped.
     pub floor: Ballot,
     /// Whether the node votes.
     pub standing: Standing,
@@ -47,17 +47,17 @@ pub struct EnvelopeReply {
 pub struct PageRequest {
     /// The sender's clock.
     pub clock: HlcTime,
-    /// Incarnation of the coordinator that asks; tells senders apart and nothing else.
+    /// The sending coordinator's incarnation, used only to distinguish senders.
     pub sender: u64,
     /// The sender's ring.
     pub epoch: Epoch,
-    /// What to list.
+    /// The records to list.
     pub list: List,
     /// At most this many records. The node has a limit of its own.
     pub limit: u32,
 }
 
-/// What a page lists.
+/// A selection of records.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum List {
     /// Records of keys whose text form starts with `prefix`, in key order (or reverse), strictly after `after`.
@@ -74,8 +74,8 @@ pub enum List {
         /// Commit number of the last hint already seen.
         after_commit: u64,
     },
-    /// Records without a live value: tombstones, mere promises, and values that end at or before `expired_at_ms`. In the order of the
-    /// commits that made them, strictly after this commit number.
+    /// Records without a live value: tombstones, promise-only records, and values that end at or before `expired_at_ms`. In the order of
+    /// the commits that made them, strictly after this commit number.
     Ended {
         /// Commit number of the last record already seen.
         after_commit: u64,
@@ -92,12 +92,12 @@ pub enum List {
     },
 }
 
-/// The answer to a [`PageRequest`].
+/// The response to a [`PageRequest`].
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct PageReply {
     /// The node's clock.
     pub clock: HlcTime,
-    /// The node's floor: a page is asked again when it rose between pages of one scan.
+    /// The node's floor: a page is requested again if it rose between pages of one scan.
     pub floor: Ballot,
     /// The node's incarnation.
     pub incarnation: u64,
@@ -116,26 +116,26 @@ pub struct PageRecord {
     pub key: Key,
     /// Number of the commit that last wrote it.
     pub commit: u64,
-    /// What is held.
+    /// The node's copy.
     pub held: Held,
     /// For hints: the home it is kept for.
     pub hint_for: Option<Arc<str>>,
 }
 
-/// A question to a node about itself: `POST /internal/node`.
+/// A request to a node about itself: `POST /internal/node`.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct NodeEnvelope {
     /// The sender's clock.
     pub clock: HlcTime,
-    /// Incarnation of the coordinator that asks; tells senders apart and nothing else.
+    /// The sending coordinator's incarnation, used only to distinguish senders.
     pub sender: u64,
     /// The sender's ring.
     pub epoch: Epoch,
-    /// The question.
+    /// The request.
     pub request: NodeRequest,
 }
 
-/// The answer to a [`NodeEnvelope`], given from what is durable.
+/// The response to a [`NodeEnvelope`], from durable state.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct NodeEnvelopeReply {
     /// The node's clock.
@@ -146,45 +146,45 @@ pub struct NodeEnvelopeReply {
     pub status: NodeStatus,
 }
 
-/// Asks a node for its ring document, or tells it a newer one: `POST /internal/ring`. The only message that is taken under any ring. A node
-/// of a release without ring documents answers 404.
+/// Reads a node's ring document, or delivers a newer one: `POST /internal/ring`. The only message that is accepted under any epoch. A node
+/// of a release without ring documents responds with 404.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct RingRequest {
     /// The sender's clock.
     pub clock: HlcTime,
-    /// Incarnation of the coordinator that asks; tells senders apart and nothing else.
+    /// The sending coordinator's incarnation, used only to distinguish senders.
     pub sender: u64,
     /// The sender's ring.
     pub epoch: Epoch,
-    /// The document to take.
+    /// The document to adopt.
     pub adoption: Option<Adoption>,
 }
 
-/// The answer to a [`RingRequest`], given from what is durable.
+/// The response to a [`RingRequest`], from durable state.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct RingReply {
     /// The node's clock.
     pub clock: HlcTime,
-    /// Why it did not take the document.
+    /// The reason why it did not adopt the document.
     pub rejected: Option<AdoptionError>,
     /// The node after the request.
     pub status: NodeStatus,
     /// Its document, unless it has none or that is the sender's.
     pub document: Option<Document>,
-    /// How many records it stores, those that it is about to drop included.
+    /// The number of stored records, including those that it is about to drop.
     pub records: u64,
-    /// How many partitions are [stale](crate::reconfiguration::Place::stale).
+    /// The number of [stale](crate::reconfiguration::Place::stale) partitions.
     pub stale_partitions: u32,
-    /// It has accepted a proposal for the next document. That may be chosen, though its proposer has told nobody.
+    /// It has accepted a proposal for the next document. That may be chosen, though its proposer has not announced it.
     pub has_proposal: bool,
 }
 
-/// Which hashes of a node's tree are asked for: `POST /internal/hashes`.
+/// A request for hashes of a node's Merkle tree: `POST /internal/hashes`.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct HashRequest {
     /// The sender's clock.
     pub clock: HlcTime,
-    /// Incarnation of the coordinator that asks; tells senders apart and nothing else.
+    /// The sending coordinator's incarnation, used only to distinguish senders.
     pub sender: u64,
     /// The sender's ring.
     pub epoch: Epoch,
@@ -192,23 +192,23 @@ pub struct HashRequest {
     pub partitions: Option<Vec<u16>>,
 }
 
-/// The answer to a [`HashRequest`].
+/// The response to a [`HashRequest`].
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct HashReply {
     /// The node's clock.
     pub clock: HlcTime,
     /// Whether the node votes.
     pub standing: Standing,
-    /// One root per partition; or the leaves of the partitions asked for, in their order.
+    /// One root per partition; or the leaves of the requested partitions, in their order.
     pub hashes: Vec<u64>,
 }
 
-/// A stretch of a node's feed of changes: `POST /internal/changes`. Answered when there is something to tell, or after `wait_ms`.
+/// A long poll of a node's change feed: `POST /internal/changes`. The node responds when it has changes, or after `wait_ms`.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct ChangesRequest {
     /// The sender's clock.
     pub clock: HlcTime,
-    /// Incarnation of the coordinator that asks; tells senders apart and nothing else.
+    /// The sending coordinator's incarnation, used only to distinguish senders.
     pub sender: u64,
     /// The sender's ring.
     pub epoch: Epoch,
@@ -218,11 +218,11 @@ pub struct ChangesRequest {
     pub after_commit: u64,
     /// At most this many. The node has a limit of its own.
     pub limit: u32,
-    /// How long to wait for a change, in milliseconds. The node has a limit of its own.
+    /// The maximum wait for a change, in milliseconds. The node has a limit of its own.
     pub wait_ms: u32,
 }
 
-/// The answer to a [`ChangesRequest`].
+/// The response to a [`ChangesRequest`].
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct ChangesReply {
     /// The node's clock.
@@ -231,10 +231,9 @@ pub struct ChangesReply {
     pub incarnation: u64,
     /// Whether the node votes.
     pub standing: Standing,
-    /// Everything up to this commit number has been told, in this answer or before.
+    /// Everything up to this commit number has been reported, in this response or before.
     pub commit: u64,
-    /// True when the node no longer has all changes after the one asked for (or has a new incarnation). The caller must then list the
-    /// node's records.
+    /// True if the node no longer has all requested changes, or has a new incarnation. The caller must then list the node's records.
     pub lost: bool,
     /// Accepted states in the order of their commits. Dropping a record is not reported.
     pub changes: Vec<AcceptedChange>,
@@ -249,6 +248,6 @@ pub struct AcceptedChange {
     pub key: Key,
     /// The ballot it was accepted at.
     pub accepted: Ballot,
-    /// What was accepted.
+    /// The accepted state.
     pub state: State,
 }

@@ -1,7 +1,8 @@
 //! Mutation testing: deliberate bugs in the protocol, to prove that the simulator and the checker would find them.
 //!
-//! They can be injected only with the feature `teeth`, which only the package `register-with-teeth` (the same sources, for the simulator)
-//! turns on. Without it `is_active` is always `false`, so read `Mutant::X.is_active()` as `false` wherever you meet it.
+//! Each mutant disables one *rule*: a small function whose doc comment begins with "Rule:" and gives its reason. Mutants can be injected
+//! only with the feature `mutants`, which only the package `register-with-mutants` (the same sources, for the simulator) turns on. In the
+//! servers, `Mutant::X.is_active()` is the constant `false`.
 
 use std::cell::Cell;
 
@@ -9,9 +10,9 @@ use std::cell::Cell;
 /// simulator.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Mutant {
-    /// An acceptor promises a ballot that it has promised before. This shows only if two ballots collide; normally each is drawn once.
+    /// An acceptor promises a ballot that it has promised before. This shows only if two ballots collide; normally each is generated once.
     EqualBallotPromised,
-    /// A record handed over is written over newer data.
+    /// A record handed off is written over newer data.
     HintOverNewer,
     /// A spare forgets without raising its floor.
     ForgetWithoutFloor,
@@ -24,20 +25,20 @@ pub enum Mutant {
     /// A node stops reporting its floor once it holds a promise for the key.
     FloorClearedByPromise,
     /// A reservation is used though no quorum granted it. To expose this, the nodes grant no reservations, which the protocol allows.
-    /// (Normally a node that takes an accept also promises the ballot asked for, or has promised more: using the reservation without the
+    /// (Normally a node that takes an accept also promises the requested ballot, or has promised more: using the reservation without the
     /// grant would do no harm.)
     ReservationNotGranted,
     /// A repeated accept grants a reservation without promising it. To expose this, the nodes grant none with the first accept, which the
-    /// protocol allows, and coordinators send the accept again to ask for one. (Otherwise a node lacks the first accept's reservation only
+    /// protocol allows, and coordinators send the accept again to request one. (Otherwise a node lacks the first accept's reservation only
     /// if it got the state in another way, and that hardly ever holds for enough nodes.)
     ReservationByRepetition,
-    /// A refusal is answered from what the coordinator remembers.
+    /// A command is rejected on the coordinator's cached state alone.
     RefusalFromMemory,
     /// A read does not write back what only some hold.
     NoWriteBack,
-    /// A node that tells a digest is taken to hold what another one tells, whatever its digest is.
+    /// Any digest is treated as matching another node's state.
     AnyDigestMatches,
-    /// An accept that only some took is sent again at a higher ballot.
+    /// An accept that only some nodes accepted is sent again at a higher ballot.
     SilentRetry,
     /// A partly accepted change is treated as never chosen, though it may have been chosen and collected.
     LearnIgnoresDropped,
@@ -45,7 +46,7 @@ pub enum Mutant {
     CollectedEarly,
     /// A tombstone is collected before it was chosen.
     CollectedUnchosen,
-    /// A mere promise is taken for refusal when a tombstone is collected.
+    /// A node only promises, without raising its record's floor, when a tombstone is collected.
     CollectedOnPromise,
     /// A tombstone is collected without raising the floor.
     CollectedWithoutFloor,
@@ -65,11 +66,11 @@ pub enum Mutant {
     LowFencePasses,
     /// A retried request takes effect again.
     RetryTwice,
-    /// An accept below a promise is taken.
+    /// An accept below a promise is accepted.
     PromiseIgnored,
     /// One replica less than a majority is a quorum.
     SmallQuorum,
-    /// A request that got no answer is assumed never to have arrived.
+    /// A request that got no response is assumed never to have arrived.
     SilenceIsNever,
     /// A value is reported as expired without a tombstone having been committed.
     ExpiryByOwnClock,
@@ -89,9 +90,9 @@ pub enum Mutant {
     ForgottenWhileJoint,
     /// A node keeps the records of partitions that were taken from it.
     OldPartitionsKept,
-    /// A node that slept through a whole ring votes without being refilled.
+    /// A node that missed a whole ring votes without being refilled.
     SleeperVotes,
-    /// A node that slept through a whole ring keeps its memory of the other nodes, though their names may have been given anew.
+    /// A node that missed a whole ring keeps its memory of the other nodes, though their names may have been given anew.
     SleeperRemembers,
     /// An operation that moves to a newer ring document starts over, though a node may have taken its change.
     MovedWithoutLearning,

@@ -5,13 +5,13 @@
 //! | phase | quorum | meanwhile |
 //! | --- | --- | --- |
 //! | settled | a majority of the list | |
-//! | copying | the same | future homes are [filled](CopyKey), and count for nothing |
+//! | copying | the same | future replicas are [filled](CopyKey), and do not vote |
 //! | joint | a majority of the old list and one of the new | each list that changes is [verified](Verification) |
 //! | settled | a majority of the new list | nodes [drop](Place::stale) what is no longer theirs |
 //!
 //! Why it is safe:
 //! 1. The quorums of neighbouring phases share a node.
-//! 2. Other phases never act together. The new ring is written only after a majority of each list has answered while joint, and a node
+//! 2. Other phases never act together. The new ring is written only after a majority of each list has responded while joint, and a node
 //!    never goes back to an older document.
 //! 3. What was chosen before the joint phase is on a quorum of the new list by the verification, and what is chosen in it by its own
 //!    quorum.

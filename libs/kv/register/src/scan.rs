@@ -38,7 +38,7 @@ impl Partitions {
         }
     }
 
-    /// How many partitions are in the set.
+    /// The number of partitions in the set.
     #[must_use]
     pub fn count(&self) -> u32 {
         self.0.iter().map(|byte| byte.count_ones()).sum()
@@ -63,17 +63,17 @@ impl Partitions {
 pub struct ScanRequest {
     /// The sender's clock.
     pub clock: HlcTime,
-    /// Incarnation of the coordinator that asks; tells senders apart and nothing else.
+    /// The sending coordinator's incarnation, used only to distinguish senders.
     pub sender: u64,
     /// The sender's ring.
     pub epoch: Epoch,
-    /// What to list.
+    /// The keys to list.
     pub range: ScanRange,
     /// At most this many records. The node has a limit of its own.
     pub limit: u32,
 }
 
-/// What a page of a scan lists.
+/// The key range of a page.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct ScanRange {
     /// Text form of the prefix, namespace letter included.
@@ -86,7 +86,7 @@ pub struct ScanRange {
     pub tell: Partitions,
 }
 
-/// How the answer to a [`ScanRequest`] begins. As many [`ScanRecord`]s follow as it says.
+/// The header of the response to a [`ScanRequest`]. The [`ScanRecord`]s follow it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ScanHead {
     /// The node's clock.
@@ -99,7 +99,7 @@ pub struct ScanHead {
     pub standing: Standing,
     /// True when there is nothing after the last record.
     pub end: bool,
-    /// How many records follow.
+    /// The number of records that follow.
     pub records: u32,
 }
 
@@ -110,12 +110,12 @@ pub struct ScanRecord<'a> {
     pub key: &'a str,
     /// Digest of the accepted ballot and state; 0 when there is none.
     pub digest: u64,
-    /// What is held, when it was asked for and there is something.
+    /// The value, if it was requested and a state is accepted.
     #[serde(borrow)]
     pub told: Option<ScanValue<'a>>,
 }
 
-/// The value of a key in a scan, with what a coordinator needs to judge it.
+/// The value of a key in a scan, with its version and expiry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ScanValue<'a> {
     /// JSON text; none for a tombstone.
@@ -123,7 +123,7 @@ pub struct ScanValue<'a> {
     /// Ballot of the last change of the value.
     #[serde(borrow)]
     pub version: BallotBytes<'a>,
-    /// When the value ends, in Unix milliseconds.
+    /// The expiry, in Unix milliseconds.
     pub expires_at_ms: Option<u64>,
 }
 

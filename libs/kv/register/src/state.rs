@@ -1,4 +1,4 @@
-//! What a key holds, and what an acceptor keeps of it.
+//! The data model: keys, the replicated state of a key with its recent changes (*lineage*), and an acceptor's record.
 
 mod digest;
 mod results;
@@ -13,13 +13,12 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 pub use self::digest::{copy_digest, digest_of};
 use crate::paxos::ballot::{Ballot, HlcTime};
 
-/// How long a state remembers a change, in milliseconds before its newest one: an operation's deadline, and the skew of clocks. The last
-/// change is remembered however old it is. When a request is repeated later than this, and others have changed the key since, it can no
-/// longer be told whether it took effect.
+/// The time for which a lineage keeps a change, in milliseconds before its newest one: an operation's deadline plus the clock skew. The
+/// last change is kept however old it is. A later retry has an unknown outcome if others have changed the key since.
 pub const LINEAGE_KEEP_MS: u64 = 3_000;
 
-/// Most changes that a state remembers, however recent. An operation whose answers were lost can still learn its outcome as long as its
-/// change is among these.
+/// The maximum number of changes that a state remembers, however recent. An operation whose responses were lost can still learn its outcome
+/// as long as its change is among these.
 pub const LINEAGE_MAX: usize = 32;
 
 /// The name of a register: a user's key or a lock, in namespaces that cannot reach each other.
@@ -110,22 +109,22 @@ impl RequestId {
     pub const NOBODY: Self = Self(0);
 }
 
-/// The value of a register together with what must travel with it. Replicas that accepted one ballot hold equal states.
+/// The value of a register with its metadata. Replicas that accepted the same ballot hold equal states.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct State {
     /// JSON text; `None` is a tombstone: deleted, expired, or a lock nobody holds.
     pub value: Option<Arc<str>>,
-    /// Ballot of the last change of the *value*: repairs and refused changes keep it. What users see as `version`.
+    /// Ballot of the last change of the *value*: repairs and rejected changes keep it. Users see it as `version`.
     pub version: Ballot,
     /// The highest fencing number this key has seen (data), or handed out (lock).
     pub fence: u64,
-    /// When the value ends, in Unix milliseconds. Expiry shows only once a tombstone is committed at or after it.
+    /// The expiry, in Unix milliseconds. It becomes visible only once a tombstone is committed at or after it.
     pub expires_at_ms: Option<u64>,
-    /// The changes this state was made by.
+    /// The recent changes that led to this state.
     pub lineage: Lineage,
 }
 
-/// The last changes a state was made by: tells whether a change whose answers were lost is part of it.
+/// The recent changes that led to a state. It shows whether a change whose replies were lost has taken effect.
 ///
 /// Written as bytes ([`Lineage::to_bytes`]), on the wire and on disk: otherwise the lineage of a busy key would be larger than its value.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
@@ -138,14 +137,14 @@ pub struct Lineage {
     pub changes: Vec<(Ballot, RequestId)>,
 }
 
-/// What a lineage says of a change.
+/// The result of searching a lineage for a change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Descent {
     /// It is part of the state.
     Part,
     /// It certainly is not.
     NotPart,
-    /// Too long ago to tell.
+    /// The lineage does not reach back that far.
     Unknown,
 }
 
@@ -372,7 +371,7 @@ impl State {
         self.value.is_none()
     }
 
-    /// True when the value has an end and `now_unix_ms` is at or past it.
+    /// True when the value has an expiry and `now_unix_ms` is at or past it.
     #[must_use]
     pub fn is_expired(&self, now_unix_ms: u64) -> bool {
         self.value.is_some() && self.expires_at_ms.is_some_and(|at| at <= now_unix_ms)
@@ -387,7 +386,7 @@ impl State {
     }
 }
 
-/// What a node keeps of one key.
+/// An acceptor's durable record of one key.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Record {
     /// Ballot at which `state` was accepted; zero when nothing was.
@@ -396,9 +395,9 @@ pub struct Record {
     pub state: Option<State>,
     /// No ballot below this one is accepted any more.
     pub promised: Ballot,
-    /// The node's floor when this record was made: what may have been dropped before it.
+    /// The node's floor when this record was created: an upper bound on the ballots that it had dropped by then.
     pub floor: Ballot,
-    /// On a spare: the home (its backend URL) this record is kept for until it is handed over.
+    /// For hinted handoff: the backend URL of the primary replica (home) for which this fallback node (spare) keeps the record.
     pub hint_for: Option<Arc<str>>,
 }
 

@@ -6,7 +6,7 @@ use super::holder::LockHolder;
 use crate::paxos::ballot::Ballot;
 use crate::state::State;
 
-/// What came of a command.
+/// The result of a command.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Answer {
     /// The value of a get.
@@ -30,7 +30,7 @@ pub enum Answer {
     },
     /// A CAS (or a delete by version) found something else.
     NotSwapped {
-        /// What is there.
+        /// The current value.
         current: Option<Arc<str>>,
         /// Its version.
         version: Option<Ballot>,
@@ -46,7 +46,7 @@ pub enum Answer {
         token: Arc<str>,
         /// The fencing number.
         fence: u64,
-        /// When it ends, Unix milliseconds.
+        /// The lease's expiry, in Unix milliseconds.
         expires_at_ms: u64,
         /// Time left at the ballot, milliseconds.
         expires_in_ms: u64,
@@ -59,16 +59,16 @@ pub enum Answer {
         owner: Option<Arc<str>>,
         /// The holder's fence. `None` if a [repeated](super::repeated) acquisition finds the lock free again.
         fence: Option<u64>,
-        /// When it ends, Unix milliseconds.
+        /// The lease's expiry, in Unix milliseconds.
         expires_at_ms: u64,
         /// Time left at the ballot, milliseconds.
         expires_in_ms: u64,
     },
     /// To a release: false when somebody else holds the lock.
     Released(bool),
-    /// A lock is held for longer.
+    /// The lease was extended.
     Renewed {
-        /// When it ends, Unix milliseconds.
+        /// The lease's expiry, in Unix milliseconds.
         expires_at_ms: u64,
         /// Time left at the ballot, milliseconds.
         expires_in_ms: u64,
@@ -98,7 +98,7 @@ pub enum Answer {
     Overflow {
         /// The value found.
         current: i64,
-        /// What was to be added.
+        /// The amount to add.
         by: i64,
     },
     /// From [`repeated`](super::repeated): the lineage has the request, but no result for it. An engine reports an unknown outcome instead.
@@ -109,7 +109,7 @@ pub enum Answer {
 pub const RESULT_FORGOTTEN: &str = "the key remembers an earlier attempt, but not the value that it returned";
 
 impl Answer {
-    /// True when it tells the client that its command has changed something: then it must not be made twice.
+    /// Whether it reports that the command changed the key. Such a command must not be applied twice.
     #[must_use]
     pub fn tells_of_a_change(&self) -> bool {
         matches!(
@@ -124,11 +124,11 @@ impl Answer {
     }
 }
 
-/// What a command does to a state.
+/// The effect of a command on a state.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Applied {
     /// The next state; none when nothing changes.
     pub next: Option<State>,
-    /// What to tell the client, once the next state (or the one it was judged on) is committed.
+    /// The response, to be sent once the next state (or the unchanged one) is committed.
     pub answer: Answer,
 }

@@ -59,7 +59,7 @@ impl Context<'_> {
     }
 }
 
-/// The answer to a [read](Command::is_read) at `now_ms`. `live` is the state, unless it has expired.
+/// The response to a [read](Command::is_read) at `now_ms`. `live` is the state, unless it has expired.
 pub(crate) fn read(command: &Command, live: Option<&State>, now_ms: u64) -> Answer {
     if *command == Command::Inspect {
         return lock::inspected(live, now_ms);
@@ -70,7 +70,7 @@ pub(crate) fn read(command: &Command, live: Option<&State>, now_ms: u64) -> Answ
     }
 }
 
-/// The refusal that `command` gets on this state at any time. None if the command is not refused, if the command or the state depends on
+/// The rejection that `command` gets on this state at any time. None if the command is not rejected, if the command or the state depends on
 /// time, or if this request is already in the state's lineage.
 #[must_use]
 pub fn timeless_refusal(command: &Command, state: &State, request: RequestId) -> Option<Answer> {
@@ -78,19 +78,19 @@ pub fn timeless_refusal(command: &Command, state: &State, request: RequestId) ->
     if !timeless || state.lineage.made_by(request).is_some() {
         return None;
     }
-    // A refusal does not depend on the ballot.
+    // A rejection does not depend on the ballot.
     let Applied { next, answer } = apply(command, Some(state), state.version, request);
     (next.is_none() && !answer.tells_of_a_change()).then_some(answer)
 }
 
-/// The answer to a client whose change is part of `current` already: an earlier attempt made it at `made`. Nothing changes, except that an
-/// expired value gets its tombstone. The answer rests on `current`, judged at `ballot`, as a refusal does.
+/// The response to a client whose change is part of `current` already: an earlier attempt made it at `made`. Nothing changes, except that
+/// an expired value gets its tombstone. The response is based on `current`, evaluated at `ballot`, as a rejection does.
 ///
-/// For a lock, the present state counts. An acquisition is answered with [`Answer::Locked`] only while the command's token still holds the
-/// lock, and a renewal with [`Answer::Renewed`] likewise. A lock that was taken and has ended since is answered with [`Answer::LockHeld`]:
-/// with the present holder and the time that it has left, or none when the lock is free. The client may then ask anew under a new id.
+/// For a lock, the current state counts. An acquisition returns [`Answer::Locked`], and a renewal [`Answer::Renewed`], only while the
+/// command's token still holds the lock. Otherwise an acquisition returns [`Answer::LockHeld`], with the current holder and its remaining
+/// time if there is one. The client may then try again under a new id.
 ///
-/// An increment is answered with the value that it made, whatever the value is now.
+/// An increment returns the value that it produced, whatever the value is now.
 #[must_use]
 pub fn repeated(command: &Command, current: &State, made: Ballot, ballot: Ballot) -> Applied {
     let now_ms = ballot.time.unix_ms();

@@ -1,4 +1,4 @@
-//! What all commands share: the current state, the ballot, and how the next state is built.
+//! The inputs that all commands share, and the construction of the next state.
 
 use std::sync::Arc;
 
@@ -6,7 +6,7 @@ use super::{Answer, Applied};
 use crate::paxos::ballot::Ballot;
 use crate::state::{Lineage, RequestId, State};
 
-/// What a command is applied to, and when.
+/// The state that a command is applied to, and the ballot of the change.
 pub(super) struct Context<'a> {
     pub(super) current: Option<&'a State>,
     /// `current`, unless it is a tombstone or has expired.

@@ -1,7 +1,7 @@
 //! Increments of an integer value.
 //!
-//! The result of an increment depends on the state it was applied to, so the lineage keeps it for retries. For the same reason increments
-//! do not share a turn as blind writes do: each needs the state that the one before it has committed.
+//! An increment's result depends on the previous state, so the state's list of recent changes (its lineage) keeps it for retries. For the
+//! same reason increments are not pipelined as blind writes are: each needs the state that the previous one committed.
 
 use std::sync::Arc;
 
@@ -39,7 +39,7 @@ impl Context<'_> {
     }
 }
 
-/// The answer that the increment at `made`, which is part of `current`, was given.
+/// The response that the increment at `made`, which is part of `current`, was given.
 pub(super) fn repeated(current: &State, made: Ballot) -> Answer {
     let result = if Mutant::RetryReturnsCurrentCount.is_active() {
         current.value.as_ref().and_then(|text| text.parse().ok())

@@ -1,4 +1,4 @@
-//! What a lock's register holds, and the part of it that anybody may see.
+//! The holder of a lock: its stored form, and its public form without the token.
 
 use std::sync::Arc;
 
@@ -43,7 +43,7 @@ pub struct LockHolder {
     pub owner: Option<Arc<str>>,
     /// The fence of its acquisition.
     pub fence: u64,
-    /// When the lock ends, Unix milliseconds.
+    /// The lease's expiry, in Unix milliseconds.
     pub expires_at_ms: u64,
 }
 

@@ -85,7 +85,7 @@ impl Context<'_> {
     }
 }
 
-/// The answer to an inspection. `live` is the lock's state while it is held.
+/// The response to an inspection. `live` is the lock's state while it is held.
 pub(super) fn inspected(live: Option<&State>, now_ms: u64) -> Answer {
     let holder = live.and_then(LockHolder::of);
     let expires_at_ms = holder.as_ref().map_or(now_ms, |holder| holder.expires_at_ms);
@@ -95,7 +95,7 @@ pub(super) fn inspected(live: Option<&State>, now_ms: u64) -> Answer {
     }
 }
 
-/// The answer to an acquisition that does not hold the lock. `live` is the lock's state while it is held.
+/// The response to an acquisition that does not hold the lock. `live` is the lock's state while it is held.
 pub(super) fn rejected(live: Option<&State>, now_ms: u64, was_granted: bool) -> Answer {
     let holder = live.and_then(LockHolder::of);
     let expires_at_ms = holder.as_ref().map_or(now_ms, |holder| holder.expires_at_ms);

@@ -24,7 +24,7 @@ impl VersionSet {
     }
 }
 
-/// What the current version must be and must not be. Both parts have to hold.
+/// A condition on the current version. Both parts have to hold.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub struct Precondition {
     /// The version must be in this set.

@@ -353,7 +353,7 @@ fn a_counter_gets_its_expiry_only_when_it_is_created() {
 #[test]
 fn an_inspection_and_a_repetition_name_the_fence_that_the_holder_got() {
     let mut lock = run(&acquire("t1", Some("me"), 2_000), None, 10_000).next.unwrap();
-    // As a prepare does that hears of an acquisition which was never chosen.
+    // As a prepare does that learns of an acquisition which was never chosen.
     lock.fence += 5;
     let holder = LockHolder {
         owner: Some("me".into()),

@@ -1,4 +1,4 @@
-//! How a node gets its identity.
+//! The request with which a coordinator assigns a name and a cluster id to a node.
 
 use serde::{Deserialize, Serialize};
 
@@ -9,9 +9,9 @@ use crate::mutants::IdentityMutant;
 /// Gives a node its identity: `POST /internal/identity`. It is a compare-and-swap, so it may be late, repeated or concurrent.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Assignment {
-    /// What the node is to store.
+    /// The identity to store.
     pub identity: Identity,
-    /// What the sender saw it store.
+    /// The identity that the sender saw on the node.
     pub replaces: Option<Identity>,
     /// The incarnation that the sender saw.
     pub incarnation: u64,
@@ -20,7 +20,8 @@ pub struct Assignment {
 }
 
 impl Assignment {
-    /// Whether a node accepts it: it is as the sender saw it, or has this identity already.
+    /// Rule: a node accepts an identity only if it is still as the sender saw it, or has that identity already. A late assignment may be
+    /// meant for the node that had this address before.
     #[must_use]
     pub fn fits(&self, own: Option<&Identity>, status: &NodeStatus) -> bool {
         let is_as_seen = own == self.replaces.as_ref()

@@ -1,4 +1,4 @@
-//! What a node says about who it is, and what two such statements have in common.
+//! A node's report of its identity, and comparisons of two reports. An *incarnation* is the random id of a node's database.
 
 use std::sync::Arc;
 
@@ -7,11 +7,11 @@ use crate::membership::NodeStatus;
 use crate::mutants::IdentityMutant;
 use crate::reconfiguration::Document;
 
-/// Drawn at each start of a node, and never stored. It tells two addresses of one node from two nodes with copies of the same files.
+/// A random id per start of a node, never stored. It distinguishes two addresses of one node from two nodes with copies of the same files.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ProcessId(pub u64);
 
-/// A node's response to the question who it is.
+/// A node's response to an identity query.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Card {
     /// None until a coordinator has assigned one.
@@ -55,7 +55,7 @@ impl Card {
         self.status.incarnation == other.status.incarnation && self.process != other.process
     }
 
-    /// Whether an operator has separated them, by giving one the id of a copy.
+    /// Rule: a copy to which an operator gave its own id is another cluster, although its files still remember the original's nodes.
     #[must_use]
     pub fn is_separated_from(&self, other: &Self) -> bool {
         let ids = [self.cluster(), other.cluster()];
@@ -64,8 +64,8 @@ impl Card {
             && !IdentityMutant::CopyIsOriginal.is_active()
     }
 
-    /// Whether they provably belong to one cluster. Incarnations are random, so nodes that know the same one have met. That recognises
-    /// nodes without an id, and nodes that concurrent coordinators gave different ones.
+    /// Rule: two nodes count as one cluster only on proof, because an address may be wrong. Incarnations are random, so nodes that know the
+    /// same one have met. That recognises nodes without an id, and nodes that concurrent coordinators gave different ones.
     #[must_use]
     pub fn is_related_to(&self, other: &Self) -> bool {
         let ring = |card: &Self| card.document.as_ref()?.cluster;

@@ -19,7 +19,7 @@ pub enum ClusterId {
     Copied(u64),
 }
 
-/// A text is no [`ClusterId`] or [`Identity`].
+/// The text is not a valid [`ClusterId`] or [`Identity`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("a cluster id of {ID_DIGITS} hexadecimal digits is expected, for a copy after `{COPY_PREFIX}`")]
 pub struct ParseError;
@@ -48,7 +48,7 @@ impl FromStr for ClusterId {
     }
 }
 
-/// What a node stores about who it is. Its text form is `CLUSTER/NAME`.
+/// A node's stored identity. Its text form is `CLUSTER/NAME`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Identity {
     /// Its cluster.

@@ -1,4 +1,5 @@
-//! A coordinator's judgement of the nodes at its addresses: which cluster it serves, and which address leads to which node.
+//! Cluster discovery: from the nodes' identity reports, a coordinator determines which cluster it serves, and whether each configured
+//! address leads to the right node. A node is *used* once a cluster relies on it.
 
 use std::sync::Arc;
 
@@ -7,18 +8,18 @@ use crate::hash::stable_hash;
 use crate::mutants::IdentityMutant;
 use crate::reconfiguration::Document;
 
-/// The result of asking an address who is there.
+/// The result of an identity query to one address.
 #[derive(Debug, Clone, Copy)]
 pub enum Reached<'a> {
     /// No usable response.
     Nobody,
-    /// A node of a release that does not understand the question.
+    /// A node of a release that does not understand the request.
     OldRelease,
     /// A node.
     Node(&'a Card),
 }
 
-/// Why an address cannot be used. Messages show the text after the name and the URL that the coordinator has for it.
+/// The reason why an address cannot be used. Messages show the text after the node's configured name and URL.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Mismatch {
     /// Another node of this cluster.
@@ -72,7 +73,7 @@ pub enum Mismatch {
     MostAreEmpty(Arc<str>),
 }
 
-/// What a coordinator does with an address.
+/// The coordinator's decision about an address.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Verdict {
     /// Nothing new is known.
@@ -94,7 +95,7 @@ pub struct Survey {
     pub known: Vec<Card>,
 }
 
-/// Judges what was reached at the addresses of [`Document::members`]. `known` is empty at a coordinator's start. From then on it keeps
+/// Evaluates the responses from the addresses of [`Document::members`]. `known` is empty at a coordinator's start. From then on it keeps
 /// the coordinator with one cluster, whatever happens to the addresses.
 #[must_use]
 pub fn identify(ring: &Document, reached: &[Reached<'_>], known: &[Card]) -> Survey {
@@ -135,7 +136,7 @@ pub fn identify(ring: &Document, reached: &[Reached<'_>], known: &[Card]) -> Sur
 /// The responses of one survey.
 struct Addresses<'a> {
     ring: &'a Document,
-    /// The name that an address has in the ring, and who responded there.
+    /// Each address's name in the ring, and the report that came from it.
     found: Vec<(&'a Arc<str>, &'a Card)>,
     silent: usize,
 }

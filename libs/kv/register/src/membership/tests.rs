@@ -121,7 +121,7 @@ fn a_node_is_remembered_before_it_votes() {
             .iter()
             .all(|(_, request)| matches!(request, NodeRequest::Remember { .. }))
     );
-    // Only one node hears of node 0; that is enough for it, and for nobody else.
+    // Only one node learns of node 0; that is enough for it, and for nobody else.
     let (to, of_zero) = first.into_iter().find(|(to, _)| *to != 0).unwrap();
     cluster.say(to, &of_zero);
     let admitted: Vec<_> = plan(&cluster.seen(), 1, above())
@@ -219,7 +219,7 @@ fn a_lost_disk_is_seen_while_one_other_remembers_and_the_node_is_filled() {
 fn an_unremembered_node_waits_for_everybody_once_the_cluster_has_begun() {
     let mut cluster = Cluster::new(3);
     cluster.settle(|_| false);
-    // Node 0 loses its disk, and the only one that remembers it is away: nobody can tell.
+    // Node 0 loses its disk, and the only one that remembers it is down: nobody can tell.
     cluster.nodes[2].peers.retain(|peer| &*peer.name != "n0");
     cluster.nodes[0] = cluster.blank();
     cluster.up = vec![true, false, true];
@@ -335,7 +335,7 @@ fn a_node_that_ends_while_it_is_filled_is_filled_from_the_start() {
         incarnation: filling.incarnation,
         above: above(),
     };
-    // A disk from the middle of the filling, put back in the middle of it, or after it, when all know the new incarnation.
+    // A disk from the middle of the refill, put back in the middle of it, or after it, when all know the new incarnation.
     for voted in [false, true] {
         cluster.nodes[0] = filling.clone();
         if voted {

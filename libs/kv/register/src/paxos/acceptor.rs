@@ -1,13 +1,14 @@
-//! The node's side of the protocol: a pure decision per request.
+//! The Paxos acceptor, which runs on each storage node: one pure decision per request.
 //!
-//! [`decide`] is given what the node holds of the key and the node's floor, and says what to answer and what to change. The caller makes
-//! the change durable *before* it sends the answer, and ensures that each request sees the changes of all earlier ones.
+//! [`decide`] takes the node's record of the key, and returns a reply and a change. The caller makes the change durable *before* it
+//! replies, and ensures that each request sees all earlier changes. Unlike in the paper, records can be dropped. The node's *floor* is an
+//! upper bound on the ballots of all dropped records, and acts as the promise for every key without a record.
 //!
-//! Invariants it keeps, for every order, repetition and loss of requests:
-//! - `promised` and `accepted` of a record never fall, and the node's floor never falls.
-//! - Nothing at or below the promise (below, for an accept), the accepted ballot or the floor is ever taken again. Only a state that is
-//!   known to be chosen passes a promise, and only while the [ring](crate::reconfiguration) changes does it pass the floor.
-//! - A ballot names one state: a second, different one is [`Reply::Corrupt`], never a choice.
+//! Invariants, under any order, duplication and loss of requests. Each decision is checked against them:
+//! - A record's `promised` and `accepted` never decrease, nor does the node's floor.
+//! - A new ballot must be above the promise (or equal to it, for an accept), the accepted ballot and the floor. Only a state known to be
+//!   chosen bypasses a promise, and only while the [ring](crate::reconfiguration) changes does it bypass the floor.
+//! - A ballot identifies one state: a second, different one is [`Reply::Corrupt`].
 
 use crate::command::lww;
 use crate::damage::NOT_REFILLED;
@@ -17,33 +18,33 @@ use crate::paxos::ballot::Ballot;
 use crate::paxos::message::{Held, Reply, Request, Retired};
 use crate::state::{Record, State};
 
-/// What to do about one request.
+/// The acceptor's decision on one request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Decision {
-    /// What to answer, once the change is durable.
+    /// The reply, to be sent once the change is durable.
     pub reply: Reply,
-    /// What to change.
+    /// The change to store.
     pub change: Change,
 }
 
-/// A change of what the node holds of one key.
+/// A change to the node's record of one key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Change {
-    /// Nothing; the reply may leave at once.
+    /// No change; the reply may be sent at once.
     Nothing,
-    /// The record is this now.
+    /// Store this record.
     Put(Record),
-    /// The record, if there was one, is gone, and the node's floor is at least `floor` from the same transaction on.
+    /// Drop the record, if any, and raise the node's floor to `floor` in the same transaction.
     Remove {
         /// The node's new floor: not below its old one.
         floor: Ballot,
     },
 }
 
-/// Decides one request to a node that may not vote, or not on this key. `record` is what it holds of the key, `floor` its floor.
+/// Like [`decide`], for a node that may have no vote, or none on this key.
 ///
-/// A node that is being filled after the loss of its disk has forgotten its promises. Its answers for a key count only once it holds a
-/// state that was proposed after the filling began.
+/// A node that is being refilled after losing its disk has forgotten its promises. It votes on a key only once it holds a state that was
+/// proposed after the refill began.
 #[must_use]
 pub fn decide_as(standing: Standing, record: Option<&Record>, floor: Ballot, request: &Request) -> Decision {
     let above = match standing {
@@ -58,7 +59,7 @@ pub fn decide_as(standing: Standing, record: Option<&Record>, floor: Ballot, req
     };
     match request {
         _ if record.is_some_and(|record| record.accepted > above) => decide(record, floor, request),
-        // The others chose this state after the filling began, so it is valid. The node's older record is discarded, promise included.
+        // The others chose this state after the refill began, so it is valid. The node's older record is discarded, promise included.
         Request::Install { ballot, state } if *ballot > above => install(None, floor.max(above), *ballot, state),
         Request::Copy { ballot, state } if *ballot > above => copy(None, floor.max(above), *ballot, state),
         // The lost disk would have accepted this too, because its promises were all lower, and would then hold the same record. So the
@@ -70,7 +71,7 @@ pub fn decide_as(standing: Standing, record: Option<&Record>, floor: Ballot, req
     }
 }
 
-/// Decides one request to a node that votes. `record` is what the node holds of the key, `floor` the node's floor.
+/// Decides one request to a voting node, given its `record` of the key and its `floor`.
 #[must_use]
 pub fn decide(record: Option<&Record>, floor: Ballot, request: &Request) -> Decision {
     match request {
@@ -109,7 +110,7 @@ pub fn decide(record: Option<&Record>, floor: Ballot, request: &Request) -> Deci
     }
 }
 
-/// What the node answers to a read of a key.
+/// The node's response to a read of a key.
 #[must_use]
 pub fn held(record: Option<&Record>, floor: Ballot) -> Held {
     let Some(record) = record else {
@@ -134,7 +135,7 @@ pub fn held(record: Option<&Record>, floor: Ballot) -> Held {
     }
 }
 
-/// What an accept asks a node to store.
+/// The payload of an accept request.
 struct Proposal<'a> {
     ballot: Ballot,
     state: &'a State,
@@ -144,7 +145,7 @@ struct Proposal<'a> {
 
 fn prepare(record: Option<&Record>, floor: Ballot, ballot: Ballot) -> Decision {
     let bar = record.map_or(floor, |record| record.promised.max(record.accepted));
-    // Equal is refused too: one ballot promised twice lets two changes through under it.
+    // Equal is rejected too: one ballot promised twice lets two changes through under it.
     if ballot < bar || ballot == bar && !Mutant::EqualBallotPromised.is_active() {
         return Decision::only(Reply::Refused { higher: bar });
     }
@@ -260,7 +261,7 @@ fn copy(record: Option<&Record>, floor: Ballot, ballot: Ballot, state: &State) -
         change: Change::Put(Record {
             accepted: ballot,
             state: Some(state.clone()),
-            // The floor may stand for a promise that was dropped, and a record is judged without the floor.
+            // The floor may stand for a dropped promise, and later accepts are compared only with the record's own ballots.
             promised: record.promised.max(record.floor),
             floor: record.floor,
             hint_for: None,
@@ -275,8 +276,8 @@ fn forget(record: Option<&Record>, floor: Ballot, ballot: Ballot) -> Decision {
     remove(record, floor, Mutant::ForgetWithoutFloor.is_active())
 }
 
-/// A node without an accepted state refuses everything up to `ballot` from now on. A promise is not enough for that: an install ignores
-/// promises.
+/// Step 1 of tombstone collection: reports how the record compares with the tombstone at `ballot`. A node without an accepted state rejects
+/// everything up to `ballot` from now on.
 fn retire(record: Option<&Record>, floor: Ballot, ballot: Ballot) -> Decision {
     let Some(record) = record else {
         let change = if floor < ballot {
@@ -314,7 +315,7 @@ fn retire(record: Option<&Record>, floor: Ballot, ballot: Ballot) -> Decision {
 fn collect(record: Option<&Record>, floor: Ballot, ballot: Ballot) -> Decision {
     let dropped = record.filter(|record| match &record.state {
         Some(state) => record.accepted == ballot && state.is_tombstone(),
-        // Dropping a promise while raising the floor over it refuses more than keeping it would.
+        // Dropping a promise while raising the floor over it rejects more than keeping it would.
         None => record.promised <= ballot,
     });
     match dropped {

@@ -1,7 +1,7 @@
 //! Ballots: totally ordered, never reused, close to wall-clock time.
 //!
-//! A [`Ballot`] is a hybrid logical clock reading (Kulkarni et al. 2014, "Logical Physical Clocks", §3) plus the incarnation of the
-//! coordinator that drew it. It is the last-write-wins timestamp and the Paxos ballot in one.
+//! A [`Ballot`] is a hybrid logical clock reading (Kulkarni et al. 2014, "Logical Physical Clocks", §3) plus the *incarnation* of its
+//! coordinator: a random id per process start. It is both the last-write-wins timestamp and the Paxos ballot.
 
 use std::fmt::{self, Write as _};
 use std::str::FromStr;
@@ -15,7 +15,7 @@ pub struct HlcTime(u64);
 impl HlcTime {
     /// Bits of the counter below the milliseconds.
     const COUNTER_BITS: u32 = 16;
-    /// Before anything.
+    /// The lowest reading.
     pub const ZERO: Self = Self(0);
     /// The largest reading; a clock that gets there is broken.
     pub const MAX: Self = Self(u64::MAX);
@@ -46,7 +46,7 @@ impl HlcTime {
         self.0 >> Self::COUNTER_BITS
     }
 
-    /// Unix seconds, the counter as a fraction of a millisecond: what the outside sees as `_ts`.
+    /// Unix seconds, with the counter as a fraction of a millisecond. Clients see this as `_ts`.
     #[must_use]
     #[expect(
         clippy::cast_precision_loss,
@@ -78,17 +78,17 @@ impl HlcTime {
     }
 }
 
-/// A ballot: a clock reading and the incarnation (a random number per start) of the coordinator that drew it.
+/// A ballot: a clock reading and the incarnation (a random number per start) of the coordinator that generated it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 pub struct Ballot {
-    /// When it was drawn.
+    /// The time at which it was generated.
     pub time: HlcTime,
-    /// Who drew it.
+    /// The coordinator that generated it; breaks ties.
     pub incarnation: u64,
 }
 
 impl Ballot {
-    /// Below every ballot that is ever drawn: "nothing accepted", "nothing promised".
+    /// Below every ballot that is ever generated: "nothing accepted", "nothing promised".
     pub const ZERO: Self = Self {
         time: HlcTime::ZERO,
         incarnation: 0,
@@ -174,13 +174,13 @@ impl FromStr for Ballot {
     "clock skew: the sender's clock is {ahead_ms} ms ahead of ours, at most {max_ms} ms are accepted (MAX_CLOCK_SKEW_MS)"
 )]
 pub struct SkewError {
-    /// How far ahead the sender is, in milliseconds.
+    /// The sender's lead, in milliseconds.
     pub ahead_ms: u64,
     /// The bound, in milliseconds.
     pub max_ms: u64,
 }
 
-/// A hybrid logical clock: never goes back, stays close to the wall clock, and refuses to be dragged ahead.
+/// A hybrid logical clock: monotonic, and close to the wall clock, because it rejects readings that are too far ahead.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Clock {
     last: HlcTime,
@@ -205,7 +205,7 @@ impl Clock {
         self.incarnation
     }
 
-    /// The highest reading drawn or merged so far.
+    /// The highest reading generated or merged so far.
     #[must_use]
     pub fn last(&self) -> HlcTime {
         self.last
@@ -225,13 +225,13 @@ impl Clock {
         }
     }
 
-    /// A new ballot that is also above `other` (learnt from a refusal). Fails if `other` is beyond the skew bound.
+    /// A new ballot that is also above `other` (learnt from a rejection). Fails if `other` is beyond the skew bound.
     pub fn ballot_above(&mut self, other: Ballot, now_unix_ms: u64) -> Result<Ballot, SkewError> {
         self.observe(other.time, now_unix_ms)?;
         Ok(self.ballot(now_unix_ms))
     }
 
-    /// Merges a reading from a message; refuses one that is more than the skew bound ahead of the wall clock.
+    /// Merges a reading from a message; rejects one that is more than the skew bound ahead of the wall clock.
     pub fn observe(&mut self, other: HlcTime, now_unix_ms: u64) -> Result<(), SkewError> {
         let ahead_ms = other.unix_ms().saturating_sub(now_unix_ms);
         if ahead_ms > self.max_skew_ms {

@@ -7,12 +7,12 @@ use serde::{Deserialize, Serialize};
 use crate::paxos::ballot::{Ballot, HlcTime};
 use crate::state::State;
 
-/// One question to an acceptor about one key. Each is answered from one durable transaction.
+/// A request to an acceptor about one key. Each is served by one durable transaction.
 ///
 /// Variants are encoded by index. Add new ones at the end, so that an older node rejects them instead of misreading them.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Request {
-    /// What do you hold?
+    /// Return the accepted state.
     Read,
     /// Promise to accept nothing below `ballot`.
     Prepare {
@@ -23,15 +23,15 @@ pub enum Request {
     Accept {
         /// The ballot to store it at.
         ballot: Ballot,
-        /// What to store.
+        /// The proposed state.
         state: State,
-        /// Refuse it when the record has a higher fence than `state`. True for a blind write (put, delete without a read before), whose
+        /// Reject it when the record has a higher fence than `state`. True for a blind write (put, delete without a read before), whose
         /// sender knows no fence, and for a copy of a state under its own ballot, which may be a blind write's. An accept that follows a
         /// prepare carries the highest fence of its quorum, and needs no such check.
         blind: bool,
-        /// Ask for this ballot to be promised along with the accept (the coordinator's next change in one round trip).
+        /// Also promise this ballot, so that the coordinator's next change needs no prepare.
         reserve: Option<Ballot>,
-        /// The receiver is a spare and keeps this for that home.
+        /// For hinted handoff: the receiver is a fallback node (spare), and keeps the state for this primary replica (home).
         hint_for: Option<Arc<str>>,
     },
     /// Store a state known to be chosen, whatever is promised; the promise stays.
@@ -41,24 +41,24 @@ pub enum Request {
         /// The chosen state.
         state: State,
     },
-    /// A spare drops what it handed over: both homes hold `ballot` or newer.
+    /// Drop a hinted record after its handoff: all homes hold `ballot` or newer.
     Forget {
         /// Nothing newer than this is dropped.
         ballot: Ballot,
     },
-    /// First step of collecting the tombstone accepted at `ballot`: a node that holds nothing of the key refuses everything up to it from
+    /// First step of collecting the tombstone accepted at `ballot`: a node that holds nothing of the key rejects everything up to it from
     /// now on.
     Retire {
         /// The tombstone's ballot.
         ballot: Ballot,
     },
-    /// Second step, once all nodes of the list hold the tombstone or refuse: it is dropped. Also drops a record that is nothing but a
-    /// promise up to `ballot`, which needs no first step.
+    /// Second step, once every node holds the tombstone or rejects older states: drop it. Also drops a record that is only a promise up to
+    /// `ballot`, which needs no first step.
     Collect {
         /// The tombstone's ballot; nothing newer is dropped.
         ballot: Ballot,
     },
-    /// Like `Read`, but asks only for a digest. Another node is asked for the full state.
+    /// Like `Read`, but returns only a digest. Another node supplies the full state.
     ReadDigest,
     /// Like `Install`, but the floor does not stop it either: other keys may have raised that above any old key. Only while the ring
     /// changes, to a node of either list, and under the document under which a quorum was seen to hold the state.
@@ -93,27 +93,27 @@ impl Request {
     }
 }
 
-/// An acceptor's answer. New ones go to the end here, too.
+/// An acceptor's reply. As in [`Request`], add new variants at the end.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Reply {
-    /// To `Read`: what it holds. To `ReadDigest`, when nothing is accepted.
+    /// To `Read`: the node's copy. Also to `ReadDigest`, when nothing is accepted.
     Holds(Held),
-    /// To `Prepare`: promised, and what it holds.
+    /// To `Prepare`: the promise, with the node's copy.
     Promised(Held),
-    /// To `Accept`: stored (now or by an earlier copy of the same message). `reserved` tells whether the reservation was granted.
+    /// To `Accept`: stored, now or by an earlier duplicate of the message.
     Accepted {
-        /// The asked-for reservation stands.
+        /// The requested reservation is granted.
         reserved: bool,
     },
     /// To `Install` and `Copy`: the node holds this state or a newer one, or has ignored an `Install` that is not above the floor.
     Installed,
     /// To `Forget` and `Collect`: nothing at or below the ballot is held any more.
     Forgotten,
-    /// To `Retire`: where the node stands.
+    /// To `Retire`: the node's copy compared with the tombstone.
     Retired(Retired),
-    /// To `Prepare` and `Accept`: `higher` stands in the way.
+    /// To `Prepare` and `Accept`: rejected because of the ballot `higher`.
     Refused {
-        /// Promised, accepted or floor, whichever refused it.
+        /// The conflicting promise, accepted ballot or floor.
         higher: Ballot,
     },
     /// To a blind `Accept`: the key has seen this fence, which the writer did not know. Nothing was stored.
@@ -123,7 +123,7 @@ pub enum Reply {
     },
     /// The node could not serve this key durably (disk full, I/O error): nothing was changed, and it does not count.
     Failed {
-        /// What happened, for the log and the 503.
+        /// The cause, for the log and the 503.
         reason: String,
     },
     /// Two different states under one ballot: corruption. Nothing was changed.
@@ -131,16 +131,16 @@ pub enum Reply {
         /// The ballot that names two states.
         ballot: Ballot,
     },
-    /// To `ReadDigest`: the [digest](crate::state::digest_of) of what it holds.
+    /// To `ReadDigest`: the [digest](crate::state::digest_of) of the node's copy.
     Digest(u64),
 }
 
-/// Where a node stands with a tombstone that is to be collected.
+/// A node's copy compared with a tombstone that is to be collected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Retired {
     /// It holds exactly this tombstone.
     Holds,
-    /// It holds nothing, and refuses everything up to the tombstone for good.
+    /// It holds nothing, and rejects everything up to the tombstone for good.
     Refuses,
     /// It holds something older: it has to be given the tombstone first.
     Older,
@@ -148,16 +148,16 @@ pub enum Retired {
     Newer,
 }
 
-/// What a node holds of a key, as told to a coordinator.
+/// A node's copy of a key, as reported to a coordinator.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Held {
     /// Ballot of the accepted state; zero when none.
     pub accepted: Ballot,
     /// The accepted state.
     pub state: Option<State>,
-    /// The promise that stands.
+    /// The highest ballot promised.
     pub promised: Ballot,
-    /// While nothing is accepted: the floor when the record was made, or the node's floor when there is no record. Zero otherwise. If it is
-    /// above the newest ballot in the other answers, this node may have held something newer and dropped it.
+    /// An upper bound on the ballots that the node had dropped when it created the record, or by now if it has none. Zero once a state is
+    /// accepted. If it is above the newest ballot in the other replies, this node may have dropped a newer state.
     pub floor: Ballot,
 }

@@ -1,17 +1,17 @@
-//! The coordinator's side of the protocol: one small state machine per operation.
+//! The Paxos proposer, which runs on a coordinator: one small state machine per operation.
 //!
 //! [`Operation::handle`] takes an [`Event`] (start, a reply, a failure, a timer) and gives [`Action`]s (send, set a timer, done). It
 //! never waits, never reads a clock and never touches the network, so the code that serves HTTP is the code that is simulated.
 //!
-//! The protocol is CASPaxos (Rystsov 2018, §2.2) with six additions, each argued where it is taken:
-//! - *Reads* ask for accepted states only, and write the newest back before they answer. One home tells the state, the others a digest of
-//!   theirs (as Cassandra's digest reads do).
+//! The protocol is CASPaxos (Rystsov 2018, §2.2). A key's primary replicas are its *homes*. There are six additions:
+//! - *Reads* skip the prepare, and write the newest state back before they respond. One home sends the state, and the others a digest of
+//!   theirs, as in Cassandra.
 //! - *Blind writes* (put, delete) go straight to accept: last write wins needs no read.
-//! - *One round trip* when the same coordinator changes a key again: its accept reserved the next ballot ([`memory`]).
-//! - *Spares* stand in for a home that does not answer. A spare hands its record over and forgets it; its raised floor then shows that it
-//!   may have held a record, though it holds none now ([`Doubt`](evidence::Doubt)).
-//! - *Learning*: when some nodes took a change and some did not, a prepare at a higher ballot settles what became of it. Only when that
-//!   cannot be told is the outcome unknown; it is never retried silently then.
+//! - *Fast path*: one round trip when a coordinator changes a key again, because its accept reserved the next ballot ([`memory`]).
+//! - *Spares* are fallback nodes for a home that does not respond. A spare hands its record off and drops it. It then reports a *floor*, an
+//!   upper bound on the ballots that it has dropped, so that its empty reply is not mistaken for absence (`evidence.rs`).
+//! - *Learning*: when only some nodes accepted a change, a prepare at a higher ballot determines its outcome. If that fails, the outcome is
+//!   reported as unknown, and the change is never retried silently.
 //! - *Request ids* ([`Retry`]): a change that a client sends again takes effect once.
 //!
 //! Start in `begin.rs`. A get continues in `read.rs` and `read_repair.rs`, a change in `prepare.rs` and `accept.rs`.
@@ -50,24 +50,24 @@ use random::SplitMix64;
 pub use operation::Operation;
 pub use retry::Retry;
 
-/// How much longer a coordinator pauses when the one that stood in its way is preferred for the key.
+/// The factor by which a coordinator's backoff grows when its competitor is preferred for the key.
 pub const DEFERENCE: u64 = 4;
 
-/// How often a pause is doubled at most.
+/// The maximum number of times that the backoff is doubled.
 const MAX_DOUBLINGS: u32 = 3;
 
-/// How long things may take, in milliseconds.
+/// Timeouts, in milliseconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Limits {
-    /// A whole operation; then it is given up.
+    /// The timeout of a whole operation.
     pub deadline_ms: u64,
-    /// One round of messages; nodes that have not answered by then count as silent.
+    /// The timeout of one round of messages.
     pub phase_ms: u64,
-    /// When a home has been silent that long, the spares are asked.
+    /// The wait for a home, after which the request also goes to the spares.
     pub spare_after_ms: u64,
-    /// Longest pause before the second try of a round. It doubles with each further try, up to 8 times that: a few rounds' time, as other
-    /// changes may wait behind the one that pauses. Each pause is drawn at random below it, so that duelling proposers stop colliding. A
-    /// coordinator that is not preferred for the key waits up to [`DEFERENCE`] times that. 0: no pauses, and no random numbers are drawn.
+    /// The maximum backoff before the first retry of a round. It doubles with each retry, but only up to 8 times this, because other
+    /// changes may be queued behind this one. Each backoff is random, so that duelling proposers stop colliding. A coordinator that is not
+    /// preferred for the key waits up to [`DEFERENCE`] times as long. 0: no backoff, and no random numbers are used.
     pub backoff_ms: u64,
 }
 
@@ -82,20 +82,20 @@ impl Default for Limits {
     }
 }
 
-/// What all operations of one coordinator share.
+/// The state shared by all operations of one coordinator.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Coordinator {
-    /// The clock that draws ballots.
+    /// The clock that generates ballots.
     pub clock: Clock,
-    /// How long things may take.
+    /// The timeouts.
     pub limits: Limits,
     memory: Memory,
     random: SplitMix64,
 }
 
 impl Coordinator {
-    /// A coordinator of this incarnation (a random number drawn at each start, not 0). `seed` feeds the jitter of its pauses. It remembers
-    /// as much as [`MemoryLimits::default`] allows.
+    /// A coordinator with this incarnation (a random id per start, not 0). `seed` feeds the backoff jitter. Its fast-path cache has the
+    /// [default limits](MemoryLimits::default).
     #[must_use]
     pub fn new(incarnation: u64, max_skew_ms: u64, limits: Limits, seed: u64) -> Self {
         Self {
@@ -106,25 +106,25 @@ impl Coordinator {
         }
     }
 
-    /// The same, with other limits for what it remembers; none at all with [`MemoryLimits::NONE`].
+    /// Sets the limits of the fast-path cache; [`MemoryLimits::NONE`] turns it off.
     #[must_use]
     pub fn with_memory(mut self, limits: MemoryLimits) -> Self {
         self.memory = Memory::new(limits);
         self
     }
 
-    /// How many keys are remembered, and how many bytes that takes.
+    /// The number of keys in the fast-path cache, and its size in bytes.
     #[must_use]
     pub fn remembered(&self) -> (usize, usize) {
         (self.memory.len(), self.memory.bytes())
     }
 
-    /// Frees the remembered states whose reservations are too old to be used. Without this call they stay until the limits are reached.
+    /// Frees the cached states whose reservations are too old to be used. Without this call they stay until the limits are reached.
     pub fn drop_stale(&mut self, now_unix_ms: u64) {
         self.memory.drop_stale(now_unix_ms);
     }
 
-    /// A random pause for the given try (0 for the first repetition), in milliseconds, longer when giving way to a preferred coordinator.
+    /// A random backoff in milliseconds (`tries` is 0 for the first retry), longer when yielding to a preferred coordinator.
     fn pause_ms(&mut self, tries: u32, give_way: bool) -> u64 {
         let longest = self.limits.backoff_ms << tries.min(MAX_DOUBLINGS);
         let longest = if give_way {
@@ -139,11 +139,11 @@ impl Coordinator {
 /// The nodes of one key.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Members {
-    /// Which ranks are homes and spares, and which sets of them are a quorum.
+    /// The homes, the spares, and the sets of them that are a quorum.
     pub lists: Lists,
     /// Names (backend URLs) in order of preference; the index is the *rank*.
     pub names: Vec<Arc<str>>,
-    /// Which of them are believed not to answer: with a home among them the spares are asked at once.
+    /// By rank, whether the node is suspected to be down. If a home is, requests go to the spares at once.
     pub suspected: Vec<bool>,
 }
 
@@ -154,103 +154,103 @@ impl Members {
         self.lists.fewest_for_quorum()
     }
 
-    /// The first home that is believed not to answer.
+    /// The first home that is suspected to be down.
     fn suspected_home(&self) -> Option<usize> {
         let mut homes = self.suspected.iter().take(self.lists.homes());
         homes.position(|suspected| *suspected)
     }
 }
 
-/// How many replicas an operation waits for.
+/// The number of replicas that an operation waits for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Consistency {
     /// A majority: linearizable.
     Quorum,
-    /// The first answer or ack. For get, and for an unfenced put without a client's request id; everything else uses a quorum.
+    /// The first response or ack. For get, and for an unfenced put without a client's request id; everything else uses a quorum.
     One,
 }
 
-/// What happens to an operation.
+/// An input to an operation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Event {
     /// Begin. Given once.
     Start,
-    /// A node answered.
+    /// A node responded.
     Reply {
-        /// Round of the request it answers.
+        /// Round of the request.
         round: u32,
-        /// Who answered.
+        /// Rank of the node.
         rank: usize,
-        /// What it said.
+        /// Its reply.
         reply: Reply,
     },
-    /// A node did not answer.
+    /// A node did not respond.
     Failed {
         /// Round of the request.
         round: u32,
-        /// Who did not answer.
+        /// Rank of the node.
         rank: usize,
         /// False only when the request certainly never reached the node.
         delivered: bool,
-        /// What happened, for the error message.
+        /// The cause, for the error message.
         reason: String,
     },
-    /// A timer that was asked for has run out.
+    /// A timer has fired.
     Wake {
-        /// Which.
+        /// The timer's id.
         timer: u32,
     },
 }
 
-/// What an operation wants done.
+/// An output of an operation, which the caller carries out.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Action {
-    /// Send this to the node of this rank, once, and report its answer or failure with the same round.
+    /// Send this to the node of this rank, once, and report its response or failure with the same round.
     Send {
         /// Round to report with.
         round: u32,
         /// Rank of the receiver.
         rank: usize,
-        /// What to send.
+        /// The request.
         request: Request,
     },
-    /// Give [`Event::Wake`] after so many milliseconds.
+    /// Set a timer that delivers [`Event::Wake`].
     Wake {
-        /// Which.
+        /// The timer's id.
         timer: u32,
-        /// When.
+        /// The delay, in milliseconds.
         after_ms: u64,
     },
     /// The operation has ended. Sends that came before it are still to be delivered.
     Done(Outcome),
 }
 
-/// How an operation ended.
+/// The result of an operation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Outcome {
-    /// It took effect (once, whichever attempt did it), or was refused on a committed state.
+    /// It took effect (once, whichever attempt did it), or was rejected on a committed state.
     Answered {
-        /// What to tell the client.
+        /// The response to the client.
         answer: Answer,
-        /// Replicas known to hold the state that the answer rests on.
+        /// Replicas known to hold the state that the response is based on.
         copies: usize,
     },
-    /// No quorum within the deadline; nothing was changed. A change that may be a repetition ends as `Unknown` instead.
+    /// No quorum within the deadline; nothing was changed. A change that may be a retry ends as `Unknown` instead.
     Unavailable {
-        /// Replicas that answered the last round.
+        /// Replicas that responded in the last round.
         answered: usize,
         /// Replicas needed.
         needed: usize,
-        /// Replicas there are.
+        /// Replicas in total.
         of: usize,
-        /// Ranks of those that did not answer.
+        /// Ranks of those that did not respond.
         silent: Vec<usize>,
-        /// Why it did not go on.
+        /// The cause.
         reason: String,
     },
     /// It may or may not take effect.
     Unknown {
-        /// Why that cannot be told.
+        /// The cause.
         reason: String,
     },
     /// Two states under one ballot.

@@ -1,7 +1,7 @@
 //! Quorums: majorities of a key's nodes. Any two share a node, so a read meets every completed write.
 //!
-//! A key has one preference list, or two while the ring changes. Either way its nodes are numbered once: first the homes, then the spares,
-//! then the nodes that do not vote yet. That number is a node's *rank*.
+//! A key has one preference list, or two while the ring changes. Either way its nodes are numbered once: first the primary replicas
+//! (*homes*), then the fallback nodes (*spares*), then the nodes that do not vote yet. That number is a node's *rank*.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use crate::mutants::Mutant;
 pub struct List<'a, N> {
     /// Distinct nodes, homes first.
     pub nodes: &'a [N],
-    /// How many of them are homes.
+    /// The number of homes.
     pub homes: usize,
 }
 
@@ -28,7 +28,7 @@ impl<N: Copy + PartialEq> List<'_, N> {
     }
 }
 
-/// What the ranks of one key are. Cheap to clone.
+/// The roles of one key's nodes, by rank. Cheap to clone.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Lists {
     homes: usize,
@@ -44,7 +44,7 @@ struct ListChange {
     nodes: usize,
     old: Vec<usize>,
     new: Vec<usize>,
-    /// The homes of the new list that are no homes of the old one.
+    /// The homes of the new list that are not homes of the old one.
     future_homes: Vec<usize>,
 }
 
@@ -96,7 +96,7 @@ impl Lists {
         (Self { change, ..self }, nodes)
     }
 
-    /// The ranks below this are homes: every operation asks them.
+    /// The ranks below this are homes: every operation contacts them.
     #[must_use]
     pub const fn homes(&self) -> usize {
         self.homes
@@ -108,7 +108,7 @@ impl Lists {
         self.voters
     }
 
-    /// How many ranks there are, with those that do not vote yet.
+    /// The number of ranks, including those that do not vote yet.
     #[must_use]
     pub fn nodes(&self) -> usize {
         self.change.as_ref().map_or(self.voters, |change| change.nodes)
@@ -159,7 +159,7 @@ impl Lists {
         }
     }
 
-    /// No quorum has fewer nodes than this. Only [`Self::is_quorum`] tells whether so many are one.
+    /// The minimum size of a quorum. With two lists, not every set of this size is one: see [`Self::is_quorum`].
     #[must_use]
     pub fn fewest_for_quorum(&self) -> usize {
         match &self.change {

@@ -1,7 +1,7 @@
-//! Brings one key to its future homes. Each key has its own small state machine.
+//! Copies one key to its future primary replicas (*homes*) during a reconfiguration. Each key has its own small state machine.
 //!
-//! Only a state that a quorum holds may be copied, because a copy passes promises. A coordinator that sees such a state in the pages of the
-//! old homes sends [`Request::Copy`] itself. This job is for the keys on which the pages differ.
+//! Only a state that a quorum holds may be copied, because a copy bypasses promises. A coordinator that sees such a state in the pages of
+//! the old homes sends [`Request::Copy`] itself. This job is for the keys on which the pages differ.
 
 use crate::paxos::ballot::Ballot;
 use crate::paxos::message::{Held, Reply, Request};

@@ -1,4 +1,4 @@
-//! The ring document, and which document may follow which.
+//! The ring document, a numbered version of the cluster's configuration, and the transitions from one document to the next.
 
 use std::sync::Arc;
 
@@ -18,9 +18,9 @@ use crate::state::Key;
 pub struct Member {
     /// Its name.
     pub name: Arc<str>,
-    /// Where it listens.
+    /// Its address.
     pub url: Arc<str>,
-    /// What its places on the circle are hashed from: its own name, or the seat of the node that it replaced.
+    /// The text from which its ring positions are hashed: its own name, or the seat of the node that it replaced.
     pub seat: Arc<str>,
 }
 
@@ -46,14 +46,14 @@ impl Layout {
         self.rf.saturating_mul(2).saturating_sub(1).min(self.nodes.len())
     }
 
-    /// How many nodes may be missing while each preference list still has a quorum.
+    /// The number of nodes that may be down while each preference list still has a quorum.
     #[must_use]
     pub fn may_be_missing(&self) -> usize {
         self.list_len().saturating_sub(1) / 2
     }
 }
 
-/// How far a change has come. See the [module](super).
+/// The progress of a ring change. See the [module](super).
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Phase {
@@ -67,15 +67,15 @@ pub enum Phase {
 
 /// One state of the ring.
 ///
-/// Document 1 comes from the settings and is stored nowhere. Each later one is chosen in a write-once register
-/// ([`Self::successor_key`]) under the document before it, and is then kept by every node that hears of it.
+/// Document 1 comes from the settings and is stored nowhere. Each later one is chosen in a write-once register ([`Self::successor_key`])
+/// under the document before it, and is then kept by every node that learns of it.
 ///
 /// Its JSON is stored on the nodes' disks, so a new field needs a default.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Document {
     /// 1, 2, 3 and so on, without gaps.
     pub number: u64,
-    /// What messages under this document carry.
+    /// The id that messages under this document carry.
     pub epoch: Epoch,
     /// The epoch of document 1. Clusters with the same settings share it.
     pub origin: Epoch,
@@ -91,15 +91,15 @@ pub struct Document {
     pub formed_from: u64,
     /// The number of the document that completed that change. 1 for the first ring.
     pub formed_at: u64,
-    /// No prepare and no accept passes at or below this: it is above every promise that an earlier ring gave.
+    /// The minimum ballot: prepares and accepts at or below it are rejected. It is above every promise that an earlier ring gave.
     pub bar: Ballot,
-    /// The highest floor of any earlier ring: a node that holds nothing of a key cannot rule out a record up to this.
+    /// An upper bound on the ballots that earlier rings dropped: a node without a record of a key cannot rule out one up to this.
     pub floor: Ballot,
-    /// What was known of the nodes of both rings when the last change began. Every node that takes the document remembers it.
+    /// The peer entries of both rings when the last change began. Every node that adopts the document merges them into its own.
     pub peers: Vec<Peer>,
     /// The nodes that the end of the last change left outside: removed ones, or the newcomers of an abandoned change.
     pub left: Vec<Member>,
-    /// When the last change began, in Unix milliseconds. 0 in document 1.
+    /// The start of the last change, in Unix milliseconds. 0 in document 1.
     pub began_unix_ms: u64,
 }
 
@@ -173,7 +173,7 @@ impl Document {
         self.settled_at == self.number && self.formed_at != self.number
     }
 
-    /// What a node under this document has to observe for every key.
+    /// The acceptor rules that this document adds for every key.
     #[must_use]
     pub const fn rules(&self) -> RingRules {
         RingRules {
@@ -195,7 +195,7 @@ impl Document {
         Key::ring(&(self.number + 1).to_string())
     }
 
-    /// The lock of the coordinator that drives the change under this document. It saves work; nothing is safe because of it.
+    /// The lock of the coordinator that drives the change under this document. It saves work; safety does not depend on it.
     #[must_use]
     pub fn driver_key(&self) -> Key {
         Key::ring(&format!("{}.driver", self.number))
@@ -218,7 +218,7 @@ impl Document {
         }
     }
 
-    /// As it is stored.
+    /// The stored form.
     #[must_use]
     pub fn to_json(&self) -> String {
         serde_json::to_string(self).expect("a document has no map, so it always has a JSON form")
@@ -227,7 +227,7 @@ impl Document {
     /// Reads what [`Self::to_json`] wrote.
     ///
     /// # Errors
-    /// The text is no document.
+    /// The text is not a valid document.
     pub fn from_json(text: &str) -> Result<Self, serde_json::Error> {
         serde_json::from_str(text)
     }
@@ -239,7 +239,7 @@ impl Document {
         Some(self.successor(|document| document.phase = Phase::Joint(next.clone())))
     }
 
-    /// From the joint phase back to copying, when the next ring is not well. None in another phase.
+    /// From the joint phase back to copying, when the next ring is unhealthy. None in another phase.
     #[must_use]
     pub fn copy_again(&self) -> Option<Self> {
         let Phase::Joint(next) = &self.phase else { return None };

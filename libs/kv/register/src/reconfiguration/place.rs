@@ -1,4 +1,4 @@
-//! A node's place in the ring, and how it takes a newer document.
+//! A node's adoption of a newer ring document (cluster configuration), and the ring state that it stores.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use crate::partition::partition_of;
 use crate::scan::Partitions;
 use crate::state::Key;
 
-/// A chosen document, as it is told to one node.
+/// A chosen document, as it is sent to one node.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Adoption {
     /// The document; never document 1.
@@ -22,20 +22,20 @@ pub struct Adoption {
     pub keeps: Partitions,
 }
 
-/// What a node stores durably once the ring has changed for the first time.
+/// A node's durable ring state, from the first ring change on.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Place {
-    /// The newest document that it was told.
+    /// The newest document that it has adopted.
     pub document: Document,
     /// Its own name.
     pub name: Arc<str>,
-    /// Partitions that it may still hold records of, though they were taken from it. These records count as nothing: they are in no page,
-    /// scan or hash, and every request for such a partition fails. The node drops them without raising its floor, then empties this set.
+    /// Partitions that it no longer owns, but may still hold records of. These records are ignored: they are in no page, scan or hash, and
+    /// every request for such a partition fails. The node drops them without raising its floor, then empties this set.
     pub stale: Partitions,
 }
 
 impl Place {
-    /// Whether a record of this key counts as nothing. The ring's own keys belong to no partition.
+    /// Whether this key is in a stale partition. The ring's own keys belong to no partition.
     #[must_use]
     pub fn is_stale(&self, key: &Key) -> bool {
         !key.is_ring() && self.stale.contains(partition_of(key))
@@ -48,23 +48,23 @@ impl Place {
     }
 }
 
-/// What a node stores when it takes a document, in one transaction. The same transaction drops all records of the ring's own keys
-/// ([`Key::is_ring`]), which belong to the document before.
+/// The result of an adoption, to be stored in one transaction. The same transaction drops all records of the ring's own keys
+/// ([`Key::is_ring`]), which belong to the previous document.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Adopted {
     /// Its new status. The commit number is unchanged.
     pub status: NodeStatus,
-    /// Its new place.
+    /// Its new ring state.
     pub place: Place,
 }
 
-/// Why a node does not take a document. Taking it could drop the node's records, so a wrong address must not go unnoticed.
+/// The reason why a node rejects a document. Adopting it could drop the node's records, so a wrong address must not go unnoticed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum AdoptionError {
     /// The node serves another cluster.
     #[error("this node belongs to another cluster")]
     OtherCluster,
-    /// The sender takes it for another node of the same cluster.
+    /// The sender mistakes it for another node of the same cluster.
     #[error("this node is {own}, but was addressed as {addressed}; check the URLs")]
     OtherName {
         /// Its name.
@@ -72,7 +72,7 @@ pub enum AdoptionError {
         /// The name in the message.
         addressed: Arc<str>,
     },
-    /// The node is told that it has left, but was never there.
+    /// The document removes the node, but it never was a member.
     #[error("this node is not the one that left the ring")]
     Stranger,
     /// No coordinator sends this.
@@ -80,7 +80,7 @@ pub enum AdoptionError {
     Malformed,
 }
 
-/// Decides whether a node takes a document, and what that changes. `Ok(None)` when it has this one or a newer one. `fresh_incarnation` is
+/// Decides whether a node adopts a document, and what that changes. `Ok(None)` when it has this one or a newer one. `fresh_incarnation` is
 /// a random number, used when the node leaves.
 ///
 /// # Errors
@@ -126,7 +126,7 @@ pub fn adopt(
         let others = document.peers.iter();
         let others = others.filter(|peer| peer.name != *name && document.has_member(&peer.name));
         status.peers = remember(&status.peers, &others.cloned().collect::<Vec<_>>());
-        // It has missed a whole ring, and so cannot tell which of its records it should have dropped. A blank node that once voted is
+        // It has missed a whole ring, and so cannot determine which of its records it should have dropped. A blank node that once voted is
         // refilled.
         if has_missed_a_ring && !Mutant::SleeperVotes.is_active() {
             status.standing = Standing::Blank;

@@ -1,11 +1,11 @@
-//! The first document of a change, and what stands in its way.
+//! The start of a ring change: its preconditions, and its first document.
 
 use std::sync::Arc;
 
 use super::document::{Document, Layout, Phase};
 use crate::membership::{NodeStatus, Peer, Seen, Standing, remember};
 
-/// Why a change cannot begin.
+/// The reason why a change cannot begin.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Obstacle {
     /// One change at a time.
@@ -19,12 +19,12 @@ pub enum Obstacle {
         "rf is {rf} and the ring would have {nodes} node(s); expected at least 1 copy, and at least as many nodes as copies"
     )]
     TooFewNodes {
-        /// Copies asked for.
+        /// The requested number of copies.
         rf: usize,
         /// Nodes of the next ring.
         nodes: usize,
     },
-    /// A newcomer did not say who it is.
+    /// A new node did not report its status.
     #[error("the new node {0} does not answer")]
     NewcomerSilent(Arc<str>),
     /// A newcomer votes somewhere, or did.
@@ -38,17 +38,17 @@ pub enum Obstacle {
     TooManyAway {
         /// Those that are silent, or do not vote.
         names: Vec<Arc<str>>,
-        /// How many may be.
+        /// The maximum tolerated.
         allowed: usize,
     },
 }
 
 impl Document {
     /// The document that begins copying towards `next`. `seen` has the nodes of both rings. A node of the present ring has a status there
-    /// only if it answered under this document. The caller has checked that the newcomers hold no records.
+    /// only if it responded under this document. The caller has checked that the newcomers hold no records.
     ///
     /// # Errors
-    /// What stands in the way.
+    /// The precondition that does not hold.
     pub fn begin_change(&self, mut next: Layout, seen: &[Seen], now_unix_ms: u64) -> Result<Self, Obstacle> {
         next.nodes.sort();
         if self.phase != Phase::Settled {
@@ -83,10 +83,10 @@ impl Document {
         }))
     }
 
-    /// What the voting nodes say of themselves and remember of each other.
+    /// The merged peer entries of the voting nodes, including their own.
     ///
     /// A node that misses both this document and the end of the change has to be refilled (see [`adopt`](super::adopt)). So no more may be
-    /// away than the others can refill, in this ring and in the next, which may have fewer copies.
+    /// down than the others can refill, in this ring and in the next, which may have fewer copies.
     fn present_peers(&self, seen: &[Seen], next: &Layout) -> Result<Vec<Peer>, Obstacle> {
         let (mut peers, mut away) = (Vec::new(), Vec::new());
         for node in &self.ring.nodes {

@@ -1,4 +1,5 @@
-//! What a ring document adds to the [acceptor](crate::paxos::acceptor)'s rules.
+//! The rules that a ring change or a damaged record adds to the [acceptor](crate::paxos::acceptor)'s. A node's *floor* is an upper bound on
+//! the ballots that it has dropped, and a ring's *bar* one on the promises of earlier rings.
 
 use crate::damage::ABSTAINS;
 use crate::membership::Standing;
@@ -43,7 +44,7 @@ impl RingRules {
             Reply::Failed { .. } => {}
             Reply::Refused { higher } => *higher = self.bar.max(*higher),
             _ if self.bars(record, request) => return Decision::only(Reply::Refused { higher: self.bar }),
-            // A record that is only a promise tells the floor of its creation, which may have been under the ring before.
+            // A record that is only a promise reports the floor at its creation, which may have been under the previous ring.
             Reply::Holds(held) | Reply::Promised(held) if held.accepted.is_zero() => {
                 held.floor = held.floor.max(self.floor);
             }
@@ -55,7 +56,8 @@ impl RingRules {
     /// Decides one request for a key whose record is [damaged](crate::damage). Any change replaces that record, and ends the abstention.
     #[must_use]
     pub fn decide_damaged(&self, standing: Standing, above: Ballot, floor: Ballot, request: &Request) -> Decision {
-        // A copy does not pass the floor here: the damage may be older than a refill, and then only the floor bounds what the node has lost.
+        // A copy does not bypass the floor here: the damage may be older than a refill, and then only the floor bounds what the node has
+        // lost.
         let lost_up_to = if Mutant::RestoredBelowPromise.is_active() {
             floor
         } else {
@@ -90,7 +92,7 @@ impl RingRules {
     fn bars(&self, record: Option<&Record>, request: &Request) -> bool {
         let ballot = match request {
             Request::Prepare { ballot } => *ballot,
-            // A repeated accept takes nothing new.
+            // A duplicate accept stores nothing new.
             Request::Accept { ballot, .. } if record.is_none_or(|record| record.accepted != *ballot) => *ballot,
             _ => return false,
         };

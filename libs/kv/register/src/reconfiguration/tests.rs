@@ -118,7 +118,7 @@ fn begun(from: &Document, names: &str) -> Document {
     from.begin_change(layout(names), &all_well(from), 1_000).unwrap()
 }
 
-/// A verification that has heard this clock and this floor.
+/// A verification that has observed this clock and this floor.
 fn verification_at(clock: u64, floor: u64) -> Verification {
     let status = NodeStatus {
         floor: ballot(floor),

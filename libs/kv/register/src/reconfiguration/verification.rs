@@ -1,9 +1,9 @@
-//! Verification of the keys while both rings vote: what has to be seen before the old ring may go.
+//! Verification during joint consensus: the proof that the new ring has every chosen state, so that the old ring may go.
 //!
-//! A list that changes has passed when the verification [covers](Verification::covers) it, and each of its keys is either
-//! [alike](Verification::is_alike) on a quorum or was [carried over](Verification::is_carried_by) by an operation. Keys are compared in
-//! bulk: equal roots or leaves of the hash tree stand for all keys below them. All of this has to be asked under one joint document, and
-//! only the answers of voting nodes count.
+//! A changing preference list passes when the verification [covers](Verification::covers) it, and for each key either both [quorums
+//! agree](Verification::is_alike) or an operation has [carried it over](Verification::is_carried_by). Keys are compared in bulk: equal
+//! Merkle roots or leaves stand for all keys below them. All requests must be sent under one joint document, and only the responses of
+//! voting nodes count.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +14,7 @@ use crate::paxos::ballot::{Ballot, HlcTime};
 use crate::paxos::proposer::Outcome;
 use crate::paxos::quorum::Lists;
 
-/// The clocks and floors that the nodes have shown under one joint document.
+/// The clocks and floors that the nodes have reported under one joint document.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub struct Verification {
     heard: BTreeSet<usize>,
@@ -23,7 +23,7 @@ pub struct Verification {
 }
 
 impl Verification {
-    /// Takes note of a node's status and of the clock in the same answer. `node` is the caller's number for it.
+    /// Records a node's status, and the clock of the same response. `node` is the caller's number for it.
     pub fn hear(&mut self, node: usize, clock: HlcTime, status: &NodeStatus) {
         if status.standing == Standing::Voting {
             self.heard.insert(node);
@@ -32,14 +32,14 @@ impl Verification {
         }
     }
 
-    /// Whether a majority of both lists was heard. `nodes` are their numbers by rank.
+    /// Whether a majority of both lists has responded. `nodes` are their numbers by rank.
     #[must_use]
     pub fn covers(&self, lists: &Lists, nodes: &[usize]) -> bool {
         lists.is_quorum((0..nodes.len()).filter(|rank| self.heard.contains(&nodes[*rank])))
     }
 
-    /// Whether a majority of both lists was heard and shows the same. `shown` gives a node's root, leaf or accepted ballot (zero for
-    /// nothing), or none if the node did not answer.
+    /// Rule: a majority of both lists must report the same data, because copying may have missed a write. `shown` returns a node's root,
+    /// leaf or accepted ballot (zero for nothing), or `None` if the node did not respond.
     #[must_use]
     pub fn is_alike<T: PartialEq>(&self, lists: &Lists, nodes: &[usize], shown: impl Fn(usize) -> Option<T>) -> bool {
         if Mutant::SettledWithoutLook.is_active() {
@@ -53,8 +53,8 @@ impl Verification {
     }
 
     /// Whether a linearizable get with this outcome has brought its key to both quorums. If not, the key has to be
-    /// [settled](crate::paxos::proposer::Operation::settle), and any answer to that will do. A get that finds nothing writes nothing, and
-    /// it may rest on floors that the verification has not heard.
+    /// [settled](crate::paxos::proposer::Operation::settle), and any response to that will do. A get that finds nothing writes nothing, and
+    /// it may depend on floors that the verification has not seen.
     #[must_use]
     pub const fn is_carried_by(get: &Outcome) -> bool {
         matches!(
@@ -66,7 +66,8 @@ impl Verification {
         )
     }
 
-    /// A ballot above every promise that a heard node gave before it took the joint document.
+    /// Rule: the new ring starts above every promise given before the joint phase. Promises are not copied, so its nodes would otherwise
+    /// accept ballots that the old ring had ruled out.
     pub(super) fn bar(&self) -> Ballot {
         if Mutant::PromisesLeftBehind.is_active() {
             return Ballot::ZERO;

@@ -11,7 +11,7 @@
 //!    otherwise by an ordinary `Accept`.
 //! 3. Once every home holds it or something newer, tell the spare to forget it.
 //!
-//! Every step may be lost, repeated or cut off: the next flush starts over.
+//! Every step may be lost, repeated or interrupted: the next flush starts over.
 
 use crate::mutants::Mutant;
 use crate::paxos::ballot::Ballot;
@@ -20,7 +20,7 @@ use crate::paxos::proposer::Event;
 use crate::repair::maintenance::{Action, Ended, Exchange, Maintenance, end};
 use crate::state::State;
 
-/// How often the homes are asked: before and after they are given the record.
+/// The homes are read twice: before and after they are sent the record.
 const MAX_ASKS: u32 = 2;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -49,7 +49,7 @@ pub struct Handoff {
 }
 
 impl Handoff {
-    /// Prepares to hand over a record held by the node of rank `spare`. The key's list has `nodes` nodes, and the first `homes` are its
+    /// Prepares to hand off a record held by the node of rank `spare`. The key's list has `nodes` nodes, and the first `homes` are its
     /// homes.
     #[must_use]
     pub fn new(ballot: Ballot, state: State, homes: usize, spare: usize, nodes: usize) -> Self {
@@ -192,7 +192,7 @@ mod tests {
         }
     }
 
-    /// Runs a hand-over from node 2 to nodes 0 and 1, of which `dead` does not answer.
+    /// Runs a handoff from node 2 to nodes 0 and 1, of which `dead` does not respond.
     fn run(nodes: &mut [Node; 3], dead: Option<usize>) -> Ended {
         let held = nodes[2].0.clone().unwrap();
         let machine = Handoff::new(held.accepted, held.state.unwrap(), 2, 2, 3);
@@ -235,7 +235,7 @@ mod tests {
         let mut nodes: [Node; 3] = Default::default();
         ask(&mut nodes[0], &accept(5));
         ask(&mut nodes[2], &accept(5));
-        // Node 1 missed the write. Its floor has risen since, because it handed over other keys that it held as a spare.
+        // Node 1 missed the write. Its floor has risen since, because it handed off other keys that it held as a spare.
         nodes[1].1 = ballot(6);
         assert_eq!(run(&mut nodes, None), Ended::Settle);
         assert!(nodes[2].0.is_some());
@@ -255,7 +255,7 @@ mod tests {
         };
         ask(&mut nodes[0], &accept_fenced);
         ask(&mut nodes[2], &accept_fenced);
-        // Node 1 missed the fenced change, and accepted a blind write that the others refuse.
+        // Node 1 missed the fenced change, and accepted a blind write that the others reject.
         ask(&mut nodes[1], &accept(7));
         assert_eq!(run(&mut nodes, None), Ended::Settle);
         assert!(nodes[2].0.is_some());

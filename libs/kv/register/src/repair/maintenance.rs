@@ -1,8 +1,8 @@
 //! Maintenance: background jobs that a coordinator runs on one key. Each job is a small state machine: [`Handoff`], [`CollectTombstone`],
 //! [`Refill`].
 //!
-//! Such a machine works in rounds: it sends a request to some nodes of the key's list, and goes on once each of them has answered or
-//! failed. It may be cut off anywhere: the next coordinator that visits the key begins anew.
+//! Such a machine works in rounds: it sends a request to some nodes of the key's list, and continues once each of them has responded or
+//! failed. It may be interrupted anywhere: the next coordinator that visits the key starts over.
 //!
 //! [`Handoff`]: crate::repair::hinted_handoff::Handoff
 //! [`CollectTombstone`]: crate::repair::tombstone_gc::CollectTombstone
@@ -11,23 +11,23 @@
 use crate::paxos::message::{Reply, Request};
 use crate::paxos::proposer::Event;
 
-/// What is to be done next.
+/// An output of a job, which the caller carries out.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Action {
-    /// Send this to the node of this rank, once, and report its answer or failure with the same round.
+    /// Send this to the node of this rank, once, and report its response or failure with the same round.
     Send {
         /// Round to report with.
         round: u32,
         /// Rank of the receiver.
         rank: usize,
-        /// What to send.
+        /// The request.
         request: Request,
     },
     /// The job has ended.
     End(Ended),
 }
 
-/// How a job ended.
+/// The result of a job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Ended {
     /// Run [`Operation::settle`](crate::paxos::proposer::Operation::settle) on the key; then the job may be tried again.
@@ -48,10 +48,10 @@ impl<M: Maintenance> Maintenance for &mut M {
     }
 }
 
-/// A round: one request to several nodes, and their answers.
+/// A round: one request to several nodes, and their responses.
 #[derive(Debug, Clone)]
 pub(crate) struct Exchange {
-    /// Per rank, its answer in this round.
+    /// Per rank, its response in this round.
     pub(crate) answers: Vec<Option<Reply>>,
     round: u32,
     outstanding: usize,
@@ -67,7 +67,7 @@ impl Exchange {
         }
     }
 
-    /// Begins a round: asks the nodes of these ranks.
+    /// Begins a round: sends the request to these ranks.
     pub(crate) fn send(&mut self, ranks: impl IntoIterator<Item = usize>, request: &Request) -> Vec<Action> {
         self.round += 1;
         self.answers.fill(None);
@@ -81,7 +81,7 @@ impl Exchange {
         sends
     }
 
-    /// Takes note of an event. True when the machine has to go on: with the last answer of a round, and at its start.
+    /// Records an event. Returns true if the job must advance: at its start, and with the last reply of a round.
     pub(crate) fn is_completed_by(&mut self, event: Event) -> bool {
         let (round, rank, reply) = match event {
             Event::Start => return self.round == 0,
@@ -103,7 +103,7 @@ pub(crate) fn end(ended: Ended) -> Vec<Action> {
     vec![Action::End(ended)]
 }
 
-/// Runs a job to its end, asking nodes by `ask`: `None` when one does not answer.
+/// Runs a job to its end. `ask` delivers a request, and returns `None` if the node does not respond.
 #[cfg(test)]
 pub(crate) fn run(mut job: impl Maintenance, mut ask: impl FnMut(usize, &Request) -> Option<Reply>) -> Ended {
     let mut events = vec![Event::Start];

@@ -21,7 +21,7 @@ pub const LEAVES_PER_PARTITION: usize = 1 << LEAF_BITS;
 /// Leaves of the whole tree.
 pub const LEAVES: usize = PARTITIONS * LEAVES_PER_PARTITION;
 
-/// A node's hash tree, kept up with every change of a record.
+/// A node's Merkle tree, kept up with every change of a record.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MerkleTree(Vec<u64>);
 

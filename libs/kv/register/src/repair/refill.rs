@@ -1,10 +1,10 @@
 //! Restores one key on a node whose disk was lost, or whose record is [damaged](crate::damage). Each key has its own small state machine.
 //!
-//! The job reads the other nodes of the key's list. If a quorum of them holds the same state, accepted above the node's new floor, then
-//! that state was chosen without the node. It is installed on the node if that is a home. Otherwise the key must be settled first, which
-//! the others can do alone, as they are a quorum. Any state chosen with the lost disk's vote is on at least one of them, and the new ballot
-//! supersedes whatever the lost disk had promised or accepted below the floor. The node gives no promise for that ballot, but accepts it,
-//! so a spare without space only has to promise.
+//! The node's new *floor* is a ballot above any that it can have promised. The job reads the key's other nodes. If a quorum of them holds
+//! the same state above that floor, the state was chosen without the node, and is installed on it if it is a primary replica (*home*).
+//! Otherwise the others, being a quorum, first *settle* the key: they commit it again at a new ballot. Any state chosen with the lost
+//! disk's vote is on at least one of them, and the new ballot supersedes whatever that disk had promised or accepted. The node gives no
+//! promise for that ballot, but accepts it, so a fallback node (*spare*) without space only has to promise.
 //!
 //! While a ring is copying, this covers the keys of the node's future lists too: the lost disk may have voted for them while joint.
 
@@ -42,7 +42,7 @@ pub struct Refill {
     loss: Loss,
     above: Ballot,
     lists: Lists,
-    /// Rank of the node that is being filled.
+    /// Rank of the node that is being refilled.
     target: usize,
     phase: Phase,
     given: Ballot,
@@ -95,7 +95,7 @@ impl Refill {
                 .is_quorum(others.filter(|rank| !replied(*rank, Reply::is_loss)))
     }
 
-    /// The accepted ballot that a node reported; none if it failed to answer.
+    /// The accepted ballot that a node reported; none if it failed to respond.
     fn accepted(&self, rank: usize) -> Option<Ballot> {
         match &self.exchange.answers[rank] {
             Some(Reply::Holds(held)) => Some(held.accepted),

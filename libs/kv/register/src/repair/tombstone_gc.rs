@@ -2,10 +2,10 @@
 //!
 //! A delete writes a *tombstone*, a state without a value, which wins over the copies on replicas that missed the delete.
 //!
-//! A tombstone that only some nodes have dropped would let an older copy come back. So it is collected in two steps: first every node of
-//! the list holds exactly it, or refuses everything up to it for good ([`Request::Retire`]); a quorum must hold it, or it may never have
-//! been chosen. Then each drops it, raising its floor ([`Request::Collect`]). Every step may be lost, repeated or cut off anywhere: a node
-//! that has dropped it refuses what is older, and one that has not is visited again.
+//! Dropping a tombstone on only some nodes would let an older copy come back, so there are two steps. First, every node must hold exactly
+//! the tombstone, or permanently reject everything up to it ([`Request::Retire`]). Then each drops it and raises its *floor*, the ballot up
+//! to which it rejects writes to keys without a record ([`Request::Collect`]). Every step may be lost, repeated or interrupted: a node that
+//! has dropped it rejects older states, and one that has not is visited again.
 
 use crate::mutants::Mutant;
 use crate::paxos::ballot::Ballot;
@@ -14,7 +14,7 @@ use crate::paxos::proposer::Event;
 use crate::repair::maintenance::{Action, Ended, Exchange, Maintenance, end};
 use crate::state::{Key, State};
 
-/// How often the nodes are asked: before and after the lagging ones were given the tombstone.
+/// `Retire` is sent twice: before and after the lagging nodes are sent the tombstone.
 const MAX_ASKS: u32 = 2;
 
 /// Whether a state accepted at `accepted` may be collected: a tombstone whose fence need not be remembered.
@@ -89,7 +89,7 @@ impl CollectTombstone {
             self.nodes
         };
         if holds + refuses + older.len() < enough || !stands(Retired::Newer).is_empty() {
-            // A node is away, or holds something newer.
+            // A node is down, or holds something newer.
             return end(Ended::Done(false));
         }
         if holds < quorum && !Mutant::CollectedUnchosen.is_active() {

@@ -31,7 +31,7 @@ impl Operation {
         purpose: Purpose,
         basis: Basis,
     ) {
-        // A spare that has just promised in place of a home takes the accept in its place too. Otherwise no spare is given a copy.
+        // A fallback node (spare) that has promised in place of a primary replica (home) also gets the accept. No other spare does.
         let spares = if basis == Basis::Promises {
             let lists = &self.members.lists;
             let homes_heard = self.round.heard().filter(|rank| *rank < lists.homes());
@@ -70,7 +70,8 @@ impl Operation {
             if is_chosen {
                 self.send_along(cx);
             }
-            // A state is chosen only with a quorum. After an `Abort` the operation starts over, so its answer does not rest on that state.
+            // A state is chosen only with a quorum. After an `Abort` the operation starts over, so its response does not rest on that
+            // state.
             if is_chosen && !matches!(purpose, Purpose::Abort { .. }) {
                 self.settled = Settled::Accepted;
             }
@@ -91,11 +92,11 @@ impl Operation {
                 }
             };
         }
-        // Wait for more answers only while the acks can still suffice, or while all nodes may refuse the change: then it certainly was not
-        // made, and there is nothing to learn.
+        // Keep waiting only while the acks can still suffice, or while all nodes may yet reject the change: then it certainly had no
+        // effect, and there is nothing to learn.
         let hopeless = !self.is_enough(needed, self.round.acked_or_waiting());
         let all_may_refuse = matches!(purpose, Purpose::Change { .. }) && self.round.may_be_as_if_never_sent();
-        // Nor wait for a silent node while another has refused: the next round does without it.
+        // Do not wait for a slow node once another has rejected: the next round does without it.
         let in_vain = self.round.late && self.round.refusals() > 0;
         if self.round.waiting() > 0 && (!hopeless || all_may_refuse) && !in_vain {
             return;
@@ -106,13 +107,12 @@ impl Operation {
 
         self.seen = self.seen.max(self.round.higher);
         if basis == Basis::Nothing && self.round.fenced {
-            // A fence refused the blind write. Retry with a prepare, which reads the fence and keeps it.
+            // A fence rejected the blind write. Retry with a prepare, which reads the fence and keeps it.
             self.consistency = Consistency::Quorum;
             self.by_change = true;
         }
         match purpose {
-            // The key was changed since its state was remembered. Start over without it, at once: no other coordinator is in the middle of
-            // a change.
+            // The cached state was stale. Start over without backoff: no other coordinator is in the middle of a change.
             Purpose::Change { .. } if basis == Basis::Memory && self.round.as_if_never_sent() => {
                 self.begin(cx, Next::Begin);
             }
@@ -132,7 +132,7 @@ impl Operation {
         asked && Mutant::ReservationByRepetition.is_active()
     }
 
-    /// Only for a mutant: sends once more what was just chosen, for a reservation. If the nodes refuse it now, it is handled like a lost
+    /// Only for a mutant: sends once more what was just chosen, for a reservation. If the nodes reject it now, it is handled like a lost
     /// change.
     fn ask_again(&mut self, cx: &mut Context<'_>, answer: Answer, basis: Basis) {
         if let Request::Accept { ballot, state, .. } = self.round.request.clone() {

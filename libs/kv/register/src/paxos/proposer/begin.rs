@@ -1,4 +1,4 @@
-//! How an attempt begins: with which phase, at which ballot, and after what backoff.
+//! The start of an attempt: choosing its first phase, its ballot and its backoff.
 
 use super::operation::{Context, Next, Operation, Phase, Timer};
 use super::preference::goes_before;
@@ -31,7 +31,7 @@ impl Operation {
         }
     }
 
-    /// Draws a ballot above `seen`. A reservation for this key lies below it and is of no use, so it is forgotten.
+    /// Generates a ballot above `seen`. That makes any reservation for this key useless, so it is dropped.
     pub(super) fn draw_above(&mut self, cx: &mut Context<'_>, seen: Ballot) -> Result<Ballot, SkewError> {
         cx.coordinator.memory.take(&self.key);
         let ballot = cx.coordinator.clock.ballot_above(seen, cx.now_unix_ms)?;
@@ -39,7 +39,7 @@ impl Operation {
         Ok(ballot)
     }
 
-    /// Draws a ballot above everything seen; ends the operation when what was seen lies beyond the skew bound.
+    /// Generates a ballot above all that were seen. Ends the operation if one of those exceeds the clock skew limit.
     pub(super) fn draw(&mut self, cx: &mut Context<'_>) -> Option<Ballot> {
         match self.draw_above(cx, self.seen) {
             Ok(ballot) => Some(ballot),
@@ -50,8 +50,8 @@ impl Operation {
         }
     }
 
-    /// Records that a ballot is used. From the second ballot on, a client's request must look for other attempts: the client may have sent
-    /// one since the first ballot.
+    /// Records the use of a ballot. From the second one on, the operation must check for other attempts at its request: the client may have
+    /// retried since the first.
     pub(super) fn uses(&mut self, ballot: Ballot) {
         if self.retry.is_clients() {
             self.other_attempts_from = self.other_attempts_from.or(self.first_ballot);
@@ -59,13 +59,13 @@ impl Operation {
         }
     }
 
-    /// Begins `next` after a random pause, a longer one when the coordinator that was in the way is preferred for this key.
+    /// Begins `next` after a random backoff, which is longer if the competing coordinator is preferred for this key.
     pub(super) fn pause(&mut self, cx: &mut Context<'_>, next: Next) {
         self.seen = self.seen.max(self.round.higher);
         let (other, own) = (self.round.higher.incarnation, cx.coordinator.clock.incarnation());
         let after_ms = cx.coordinator.pause_ms(self.tries, goes_before(&self.key, other, own));
         self.tries += 1;
-        // A number of its own, so that answers and timers of the round before are ignored.
+        // A new round number, so that replies and timers of the previous round are ignored.
         self.round.number += 1;
         self.phase = Phase::Paused(next);
         cx.wake(Timer::Pause.number(self.round.number), after_ms);

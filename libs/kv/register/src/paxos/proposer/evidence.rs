@@ -1,4 +1,4 @@
-//! What a set of answers proves.
+//! Evaluation of the replies to a read or a prepare: the newest state, the nodes that hold it, and whether a newer one may be missing.
 
 use std::collections::BTreeMap;
 
@@ -7,13 +7,14 @@ use crate::paxos::ballot::Ballot;
 use crate::paxos::message::Held;
 use crate::state::State;
 
-/// Floors above the newest ballot that was told, by rank: those nodes dropped something that may have been newer.
+/// By rank, the floors above the newest reported ballot. A node's *floor* is an upper bound on the ballots of the records that it has
+/// dropped, so these nodes may have dropped a newer state.
 ///
-/// Say a spare hands a record over to both homes and drops it. A home that was asked *before* the hand-over and the spare that was asked
-/// *after* it both hold nothing. That proves nothing, until the homes have been asked after the record was dropped.
+/// Suppose a fallback node (spare) hands a record off to both primary replicas (homes) and drops it. A home that was read *before* the
+/// handoff and the spare read *after* it both report nothing. That proves nothing until the homes are read again.
 pub(super) type Doubt = BTreeMap<usize, Ballot>;
 
-/// What the answers of one round say of a key.
+/// A summary of one round's replies.
 #[derive(Debug)]
 pub(super) struct Evidence {
     /// Ballot of the newest accepted state; zero when no node holds anything.
@@ -22,19 +23,19 @@ pub(super) struct Evidence {
     pub(super) state: Option<State>,
     /// Ranks that hold exactly that.
     pub(super) holders: Vec<usize>,
-    /// Ranks that answered and hold something older (or nothing).
+    /// Ranks that responded and hold something older (or nothing).
     pub(super) behind: Vec<usize>,
-    /// See [`Doubt`]; empty when the answers stand as they are.
+    /// Empty if no node can have dropped a newer state.
     pub(super) doubt: Doubt,
-    /// The highest floor told.
+    /// The highest reported floor.
     pub(super) floor: Ballot,
-    /// The highest fence among all states, the newest or not. A blind write knows no fence: where it reached a node that had missed a
-    /// fenced change, the newest state is its own and the fence is on an older one.
+    /// The highest fencing token in any of the states. A blind write carries none, so if it reached a node that had missed a fenced change,
+    /// the token is only on an older state.
     fence: u64,
 }
 
 impl Evidence {
-    /// Weighs answers. `homes` is how many of the ranks are homes.
+    /// Evaluates the replies. The first `homes` ranks are homes.
     ///
     /// # Errors
     /// The ballot under which two nodes hold different states.
@@ -71,14 +72,14 @@ impl Evidence {
                 Some(_) => {}
             }
         }
-        // If all homes answered and hold nothing, there is no doubt: whatever was chosen before they were asked is on at least one of them.
+        // If all homes report nothing, the key is absent: any state chosen before they were read is on at least one of them.
         if newest.is_zero() && homes_heard == homes {
             evidence.doubt.clear();
         }
         Ok(evidence)
     }
 
-    /// True when the newest state does not know of a fence that an older one has: it must not be spread as it is.
+    /// Whether the newest state lacks the fence of an older one. It must not be replicated unchanged then.
     pub(super) fn forgets_a_fence(&self) -> bool {
         self.state.as_ref().is_some_and(|state| state.fence < self.fence)
     }

@@ -1,4 +1,5 @@
-//! A change in one round trip, at the ballot that the previous accept reserved. [`memory`](super::memory) says why that is safe.
+//! The fast path: a change without a prepare, at the ballot that the previous accept reserved. [`memory`](super::memory) explains why that
+//! is safe.
 
 use super::Consistency;
 use super::memory::Remembered;
@@ -10,15 +11,14 @@ use crate::paxos::message::Request;
 use crate::state::State;
 
 impl Operation {
-    /// Applies the command to the remembered state, and proposes the result at the reserved ballot. Where that state refuses the command,
-    /// the nodes are asked, as only they may refuse it. False when nothing usable is remembered: the command goes the ordinary way.
+    /// Applies the command to the cached state, and proposes the result at the reserved ballot. Returns false if the command needs the
+    /// normal path.
     pub(super) fn propose_remembered(&mut self, cx: &mut Context<'_>) -> bool {
         let Some(remembered) = cx.coordinator.memory.take(&self.key) else {
             return false;
         };
         let (state, reserved) = (&remembered.state, remembered.reserved);
-        // A change happens at the time of its ballot, and the reserved one is in the past: nothing that depends on time is made or judged
-        // at it.
+        // A change happens at the time of its ballot, and the reserved one is in the past. So nothing may depend on time.
         let timeless = self.command.is_timeless_change() && state.expires_at_ms.is_none();
         let fresh = remembered.is_fresh(cx.now_unix_ms);
         let made_before = self.other_attempts_from.is_some() || state.lineage.made_by(self.request()).is_some();
@@ -36,7 +36,7 @@ impl Operation {
                 self.answered(cx, answer, self.members.lists.fewest_for_quorum());
                 true
             }
-            // A read is enough to refuse it. A prepare would void the reservation for the next change.
+            // A read is enough to reject it. A prepare would void the reservation for the next change.
             _ if !self.retry.may_be_repetition() => {
                 self.start_round(cx, Phase::Revalidate { remembered }, Request::Read, self.spares_at_once);
                 true
@@ -45,7 +45,7 @@ impl Operation {
         }
     }
 
-    /// The ballot to ask for along with an accept: the next one, where the next change can make use of it.
+    /// The next ballot, to be reserved along with an accept if the next change could use it.
     pub(super) fn reservation(&self, cx: &mut Context<'_>, state: &State, purpose: &Purpose) -> Option<Ballot> {
         let asks_again = Mutant::ReservationByRepetition.is_active() && matches!(purpose, Purpose::Adopt { .. });
         let useful = (asks_again || matches!(purpose, Purpose::Change { .. }))
@@ -57,7 +57,7 @@ impl Operation {
         useful.then(|| cx.coordinator.clock.ballot(cx.now_unix_ms))
     }
 
-    /// Keeps what was just chosen for the next change, if a quorum granted the ballot asked for.
+    /// Caches the state that was just chosen, if its reservation was granted.
     pub(super) fn remember(&self, cx: &mut Context<'_>) {
         if let Request::Accept {
             state,
@@ -74,8 +74,7 @@ impl Operation {
         }
     }
 
-    /// Refuses the command on the state that a quorum holds. Where that does not refuse it, or is not certain, the command goes the
-    /// ordinary way.
+    /// Rejects the command if it fails on the state that a quorum holds. Otherwise, or if that state is uncertain, starts a prepare.
     pub(super) fn judge_revalidation(&mut self, cx: &mut Context<'_>) {
         let Some(evidence) = self.evidence(cx, Consistency::Quorum) else {
             if matches!(self.phase, Phase::Revalidate { .. }) && self.round.waiting() == 0 {

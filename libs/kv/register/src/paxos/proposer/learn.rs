@@ -27,7 +27,7 @@ impl Operation {
         }
     }
 
-    /// Some nodes took the change at `lost.ballot`, some did not, and this prepare at a higher ballot tells what became of it.
+    /// Determines the outcome of the change at `lost.ballot` from the promises for the higher `ballot`.
     pub(super) fn judge_learn(&mut self, cx: &mut Context<'_>, lost: &LostChange, ballot: Ballot) {
         if self.round.refusals() > 0 {
             return self.pause(cx, Next::Learn(lost.clone()));
@@ -39,7 +39,7 @@ impl Operation {
             return;
         };
         if !evidence.doubt.is_empty() && !known(&evidence.doubt, &self.doubt) {
-            // As in a prepare, ask again: a record that a spare has handed over and dropped is on the homes by now.
+            // A node may have handed off and dropped a newer state. Prepare again: the primary replicas have it by now.
             self.doubt = evidence.doubt;
             self.seen = self.seen.max(ballot);
             return self.begin_learn(cx, lost.clone());
@@ -84,11 +84,12 @@ impl Operation {
     /// Whether a lost blind write may be reported as done because a later blind write of this coordinator has replaced it. That is so once
     /// a state is chosen that descends from the later write.
     ///
-    /// The later write drew its ballot after the lost one had, so it takes effect while the lost one is under way, and it reads nothing.
-    /// Whether the lost write was chosen or not, every history in which it took effect right before the later one fits all answers.
+    /// The later write generated its ballot after the lost one had, so it takes effect while the lost one is under way, and it reads
+    /// nothing. Whether the lost write was chosen or not, every history in which it took effect right before the later one fits all
+    /// responses.
     ///
-    /// That does not hold for a write of another coordinator, nor where the lost write's ballot had been reserved before: the other write
-    /// may have a higher ballot and still have ended before this one was asked for.
+    /// That does not hold for another coordinator's write, nor if the lost write used a reserved ballot: the other write may have a higher
+    /// ballot and still have ended before this one was requested.
     fn is_overwritten(&self, lost: &LostChange, lineage: &Lineage) -> bool {
         let root = lineage
             .blind_root()

@@ -1,11 +1,11 @@
-//! What a coordinator remembers of the keys it changed last, for its next change of each in one round trip.
+//! The fast path's cache: the last chosen state and the reserved ballot of each key that this coordinator changed recently.
 //!
-//! An accept asks the nodes to promise the coordinator's next ballot as well. When a quorum took the accept and granted the reservation,
-//! that quorum stands where a prepare at the reserved ballot would have left it: each of its nodes had exactly this state as its newest
-//! when it promised, and takes nothing below. So the next change may be made of the remembered state and accepted at the reserved ballot
-//! at once. If another coordinator has changed the key meanwhile, it did so above the reservation, and the nodes refuse ours.
+//! An accept also requests a promise for the coordinator's next ballot. A quorum that accepts and grants this *reservation* is in the same
+//! position as after a prepare: each node had exactly this state as its newest when it promised, and rejects lower ballots. So the next
+//! change can be computed from the cached state, and sent as an accept at the reserved ballot. If another coordinator has changed the key
+//! meanwhile, it used a higher ballot, and the nodes reject ours.
 //!
-//! A remembered state is used only for proposals, never for answers: it could be older than what another coordinator has committed since.
+//! A cached state is used only for proposals, never for responses: it could be older than what another coordinator has committed since.
 //! Each entry is used once, so no ballot is proposed twice. Losing entries costs a round trip and nothing else.
 
 use std::collections::BTreeMap;
@@ -16,7 +16,7 @@ use crate::state::{Key, State};
 /// A reservation older than this, in milliseconds, is not used: a change's ballot says when it was made.
 pub const FRESH_MS: u64 = 1_000;
 
-/// How much a coordinator remembers. What was changed longest ago goes first.
+/// Limits of the cache. The least recently changed key is evicted first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct MemoryLimits {
     /// Keys. Default 10,000: reservations stay fresh for a second, so this covers changes of 10,000 different keys per second.
@@ -26,7 +26,7 @@ pub struct MemoryLimits {
 }
 
 impl MemoryLimits {
-    /// Nothing is remembered, and no reservation is asked for.
+    /// Turns the cache and reservations off.
     pub const NONE: Self = Self { entries: 0, bytes: 0 };
 }
 
@@ -39,11 +39,10 @@ impl Default for MemoryLimits {
     }
 }
 
-/// What is counted for an entry beside its key's text and its state: the key twice as a pointer and a length, the reserved ballot, the
-/// number it is ordered by.
+/// An entry's overhead beside its key's text and its state: two key pointers, the reserved ballot and the sequence numbers.
 pub const ENTRY_BYTES: usize = 2 * size_of::<Key>() + size_of::<Ballot>() + 2 * size_of::<u64>();
 
-/// What was last chosen of a key, and the ballot that a quorum reserved for the next change.
+/// A key's last chosen state, and the ballot that a quorum reserved for the next change.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct Remembered {
     /// The chosen state.
@@ -59,12 +58,12 @@ impl Remembered {
     }
 }
 
-/// The keys changed last, in the order of their changes. An entry is taken out to be used, so that is the order of use as well.
+/// An LRU cache. Using an entry removes it, so the order of insertion is also the order of use.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct Memory {
     limits: MemoryLimits,
     entries: BTreeMap<Key, (u64, Remembered)>,
-    /// The keys by the number of their entry: the first was remembered longest ago.
+    /// The keys by sequence number, oldest first.
     order: BTreeMap<u64, Key>,
     bytes: usize,
 }
@@ -99,7 +98,7 @@ impl Memory {
             return;
         }
         self.take(key);
-        // Numbering continues from the last entry, not from a counter, so that memories with the same entries compare equal more often.
+        // Numbering continues from the last entry, not from a counter, so that caches with the same entries compare equal more often.
         let number = self.order.last_key_value().map_or(0, |(last, _)| last + 1);
         self.order.insert(number, key.clone());
         self.entries.insert(key.clone(), (number, remembered));
@@ -125,7 +124,7 @@ impl Memory {
         }
     }
 
-    /// Takes out what is remembered of the key.
+    /// Removes and returns the key's entry.
     pub(super) fn take(&mut self, key: &Key) -> Option<Remembered> {
         let (number, remembered) = self.entries.remove(key)?;
         self.order.remove(&number);

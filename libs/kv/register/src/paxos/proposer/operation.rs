@@ -1,4 +1,4 @@
-//! One operation, from start to outcome: its state, and the events that it handles. Each phase has a file beside this one.
+//! The proposer's state machine for one operation: its state and its event handling. Each phase has a file beside this one.
 
 use super::evidence::{Doubt, Evidence};
 use super::memory::Remembered;
@@ -10,21 +10,21 @@ use crate::paxos::ballot::{Ballot, HlcTime};
 use crate::paxos::message::Request;
 use crate::state::{Key, RequestId, State};
 
-/// Larger values are not used to refuse waiting changes, because comparing them with many changes would be slow.
+/// Larger values are not used to reject waiting changes, because comparing them with many changes would be slow.
 const REFUTES_MAX_BYTES: usize = 2_048;
 
-/// The round of requests whose answers do not matter.
+/// The round number of fire-and-forget requests.
 pub(super) const UNWATCHED: u32 = 0;
 
-/// The timers an operation has at once; a timer's number says which it is and for which round.
+/// An operation's timers. A timer id encodes the kind and the round.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Timer {
     Deadline,
-    /// A home has been silent for long: ask the spares, or stop waiting for it where no spare could help.
+    /// A primary replica (home) is slow: contact the fallback nodes (spares), or stop waiting if none could help.
     Spare,
     /// Stop waiting for this round.
     Phase,
-    /// The pause before a retry is over.
+    /// The backoff before a retry is over.
     Pause,
 }
 
@@ -46,14 +46,14 @@ impl Timer {
     }
 }
 
-/// A change that some nodes took and some did not.
+/// A change with an unknown outcome: some nodes may have accepted it, but no quorum has acknowledged it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct LostChange {
     /// The ballot it was sent at.
     pub(super) ballot: Ballot,
-    /// That ballot was drawn by this operation, and not reserved by one before.
+    /// This operation generated the ballot; it was not an earlier one's reservation.
     pub(super) is_drawn: bool,
-    /// What to say once it is known to have taken effect.
+    /// The response, if the change turns out to have taken effect.
     pub(super) answer: Answer,
 }
 
@@ -67,36 +67,36 @@ impl LostChange {
     }
 }
 
-/// What an accept round is for.
+/// The purpose of an accept round.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) enum Purpose {
     /// The command's own change.
     Change { answer: Answer },
-    /// The command makes no change. A refusal, a read or a repeated request commits the state that its answer rests on before it answers.
+    /// The command changes nothing. A rejection, a read or a retried request first commits the state that its response is based on.
     Confirm { answer: Answer },
-    /// Settling a lost change: it is part of what is being committed.
+    /// Resolves a lost change by committing a state that includes it.
     Adopt { lost: LostChange },
-    /// Settling a lost change: an older state is committed above it, after which the change can never be chosen.
+    /// Resolves a lost change by committing an older state at a higher ballot, so that the change can never be chosen.
     Abort { lost: LostChange },
 }
 
-/// What the state of an accept was made of.
+/// The source of the state from which a proposal was computed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum Basis {
     /// Nothing: a blind write.
     Nothing,
-    /// What is remembered of the last change.
+    /// The fast path's cache.
     Memory,
-    /// What a quorum told with its promises.
+    /// The promises of a quorum.
     Promises,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) enum Phase {
-    /// Not begun, or between rounds; the pause timer begins this.
+    /// Not started, or backing off before this step.
     Paused(Next),
     Read,
-    /// The command would be refused on what is remembered: the nodes are asked whether that still stands.
+    /// The command fails on the cached state: a read checks whether that state is still current.
     Revalidate {
         remembered: Remembered,
     },
@@ -112,7 +112,7 @@ pub(super) enum Phase {
         purpose: Purpose,
         basis: Basis,
     },
-    /// Prepare at a higher ballot, to see what became of a lost change.
+    /// A prepare at a higher ballot, to learn the outcome of a lost change.
     Learn {
         lost: LostChange,
         ballot: Ballot,
@@ -120,7 +120,7 @@ pub(super) enum Phase {
     Ended,
 }
 
-/// What a pause ends with.
+/// The step that follows a backoff.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) enum Next {
     Begin,
@@ -141,7 +141,7 @@ pub struct Operation {
     pub(super) consistency: Consistency,
     pub(super) members: Members,
     pub(super) read_repair: bool,
-    /// Commit the newest state at a new ballot even if everybody agrees on it.
+    /// Commit the newest state at a new ballot even if all nodes agree on it.
     pub(super) settle: bool,
     /// Read the state before changing it, even for a blind command.
     pub(super) by_change: bool,
@@ -149,26 +149,26 @@ pub struct Operation {
     pub(super) among_others: bool,
     pub(super) phase: Phase,
     pub(super) round: Round,
-    /// The highest ballot heard of in a refusal.
+    /// The highest ballot seen in a rejection.
     pub(super) seen: Ballot,
-    /// The doubt that the last prepare ended in.
+    /// The unresolved floors of the previous prepare.
     pub(super) doubt: Doubt,
-    /// A home failed to answer once: from then on the spares are asked together with the homes.
+    /// A home has failed to respond, so each further round also goes to the spares.
     pub(super) spares_at_once: bool,
     pub(super) tries: u32,
-    /// When it is given up, by the coordinator's clock, in Unix milliseconds.
+    /// The deadline, by the coordinator's clock.
     pub(super) deadline_unix_ms: u64,
     pub(super) settled: Settled,
 }
 
-/// A state that a quorum held at some moment of an operation: the one that its answer rests on.
+/// The state that the response is based on. A quorum held it at some moment during the operation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Settled {
     /// None, or it is not known.
     Nothing,
-    /// That of the last round's accept.
+    /// The state of the last accept round.
     Accepted,
-    /// This one, which was found.
+    /// This state, which was read.
     Found(State),
 }
 
@@ -185,7 +185,7 @@ pub(super) struct Context<'a> {
 }
 
 impl Operation {
-    /// An operation on `key` that has not begun. `retry` names it across all attempts at it.
+    /// A new operation on `key`. `retry` identifies the request across all its attempts.
     #[must_use]
     pub fn new(
         key: Key,
@@ -197,7 +197,8 @@ impl Operation {
     ) -> Self {
         let may_be_one = match command {
             Command::Get => true,
-            // With a single ack, a retry cannot tell whether the change was made. So a put that must take effect only once uses a quorum.
+            // With a single ack, a retry cannot determine whether the change was made. So a put that must take effect only once uses a
+            // quorum.
             Command::Put { fence: None, .. } => !retry.is_clients(),
             _ => false,
         };
@@ -226,8 +227,8 @@ impl Operation {
         }
     }
 
-    /// The identity change: commits the newest state again at a new ballot, which supersedes older promises and partial writes. Answers
-    /// what a get would.
+    /// The identity change: commits the newest state again at a new ballot, which supersedes older promises and partial writes. Responds
+    /// like a get.
     #[must_use]
     pub fn settle(key: Key, request: RequestId, members: Members) -> Self {
         let retry = Retry::Never(request);
@@ -238,8 +239,8 @@ impl Operation {
         }
     }
 
-    /// Other operations on the same key are under way at the same coordinator. Their ballots may be above an earlier reservation, and above
-    /// one that this operation could make: it neither uses what is remembered nor remembers anything.
+    /// Marks the operation as concurrent with others on the same key and coordinator. Their ballots may overtake any reservation, so it
+    /// neither reads nor fills the fast path's cache.
     #[must_use]
     pub fn among_others(self) -> Self {
         Self {
@@ -252,11 +253,11 @@ impl Operation {
         self.retry.request()
     }
 
-    /// The refusal that another change of the same key gets on the state that this operation's answer rests on. None if the change is not
-    /// refused, if the state is not known, or if the value is too large to be compared with many waiting changes.
+    /// The rejection that another change of the same key gets on the state that this operation's response is based on. None if the change
+    /// is not rejected, if the state is not known, or if the value is too large to be compared with many waiting changes.
     ///
-    /// A quorum held that state at some moment after this operation was started and before it ended. So the refusal holds for every change
-    /// that was asked for before this one was started and is not answered yet, and for no other.
+    /// A quorum held that state at some moment during this operation. So the rejection is valid only for a change that was requested before
+    /// this operation started, and is still waiting.
     #[must_use]
     pub fn refutes(&self, change: &Command, request: RequestId) -> Option<Answer> {
         let state = match &self.settled {
@@ -266,7 +267,7 @@ impl Operation {
         command::timeless_refusal(change, state.filter(|state| is_quick_to_compare(state))?, request)
     }
 
-    /// The state that its last round wrote to a quorum, if that state is small enough for [refutes](Self::refutes).
+    /// The state that the last round wrote to a quorum, if it is small enough for [`Self::refutes`].
     #[must_use]
     pub fn wrote(&self) -> Option<&State> {
         match (&self.settled, &self.round.request) {
@@ -277,7 +278,7 @@ impl Operation {
         }
     }
 
-    /// The register it is about.
+    /// The operation's key.
     #[must_use]
     pub fn key(&self) -> &Key {
         &self.key
@@ -332,7 +333,7 @@ impl Operation {
                 "too many copies of the key are damaged, so it needs a rescue (see GET /damage)",
             );
         }
-        // A home that certainly does not answer: no need to wait for the timer.
+        // A home has failed, so there is no need to wait for the timer.
         if self.round.home_failed(self.members.lists.homes()) {
             self.spares_at_once = true;
             self.ask_spares(cx);
@@ -354,7 +355,7 @@ impl Operation {
         }
     }
 
-    /// Weighs the round's answers once there are enough; `None` while there are not, or when they ended the operation.
+    /// Evaluates the round's replies. `None` if there are too few, or if they show corruption, which ends the operation.
     pub(super) fn evidence(&mut self, cx: &mut Context<'_>, consistency: Consistency) -> Option<Evidence> {
         if !self.is_enough(consistency, self.round.heard()) {
             return None;
@@ -384,7 +385,7 @@ impl Operation {
             }
             (Timer::Spare, _) if !matches!(self.phase, Phase::Paused(_)) => {
                 if self.round.waiting() > 0 {
-                    // A node that is silent now will be so in the next round. The spares are asked at once then.
+                    // A node that is slow now will probably be slow in the next round too.
                     self.round.late = true;
                     self.spares_at_once = true;
                     if self.round.refusals() == 0 {

@@ -1,4 +1,4 @@
-//! How an operation ends, and what is known by then.
+//! The end of an operation: a response, a definite failure, or an unknown outcome.
 
 use super::evidence::Evidence;
 use super::operation::{Context, Next, Operation, Phase, Purpose};
@@ -6,7 +6,7 @@ use super::{Action, Consistency, Outcome};
 use crate::command::Answer;
 
 impl Operation {
-    /// Whether the answers of these ranks are enough for this consistency.
+    /// Whether the responses of these ranks are enough for this consistency.
     pub(super) fn is_enough(&self, consistency: Consistency, mut ranks: impl Iterator<Item = usize> + Clone) -> bool {
         match consistency {
             Consistency::Quorum => self.members.lists.is_quorum(ranks),
@@ -19,7 +19,7 @@ impl Operation {
         self.members.lists.is_quorum(evidence.holders.iter().copied())
     }
 
-    /// How many answers are needed at least, for error messages.
+    /// The minimum number of replies, for error messages.
     fn needed(&self) -> usize {
         match self.consistency {
             Consistency::Quorum => self.members.lists.fewest_for_quorum(),
@@ -64,7 +64,7 @@ impl Operation {
         Outcome::Unknown { reason }
     }
 
-    /// Ends the operation at its deadline. The outcome is unknown if the change may have taken effect, and unavailable otherwise.
+    /// Fails the operation. The outcome is unknown if the change may have taken effect, and unavailable otherwise.
     pub(super) fn give_up(&mut self, cx: &mut Context<'_>, why: &str) {
         let reason = match &self.round.trouble {
             Some(trouble) => format!("{why}; last error: {trouble}"),
@@ -80,7 +80,7 @@ impl Operation {
                 purpose: Purpose::Change { .. },
                 ..
             } => !self.round.as_if_never_sent(),
-            // Settling a lost change.
+            // Resolving a lost change.
             Phase::Accept { .. } => true,
             Phase::Learn { .. } | Phase::Paused(Next::Learn(_)) => true,
             _ => false,

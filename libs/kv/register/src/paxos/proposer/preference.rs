@@ -1,15 +1,14 @@
-//! Which of two coordinators is preferred for a key: this helps liveness, and safety does not depend on it.
+//! A tie-break between duelling proposers. It helps liveness, and safety does not depend on it.
 //!
-//! Two coordinators that change one key at the same time refuse each other. If both come back at once, they do so again; so the one that
-//! is not preferred pauses longer ([`DEFERENCE`](super::DEFERENCE)), and the other gets through. Preference is a rendezvous hash
-//! (Thaler & Ravishankar 1998) of key and incarnation: every coordinator computes the same order without asking anybody, and the keys are
-//! spread evenly over the coordinators.
+//! Two coordinators that change one key at the same time preempt each other, and do so again if both retry at once. So the one that is not
+//! preferred [backs off longer](super::DEFERENCE). Preference is a rendezvous hash (Thaler & Ravishankar 1998) of the key and the
+//! coordinator's id (incarnation): all compute the same order without communication, and keys are spread evenly over them.
 
 use crate::hash::stable_hash;
 use crate::state::Key;
 
-/// True when the coordinator of incarnation `other` goes before that of incarnation `own`. No coordinator has incarnation 0: a refusal by
-/// a node's bare floor is no reason to give way.
+/// Whether the coordinator `other` is preferred to `own`. No coordinator has incarnation 0: such a ballot is a node's floor, and no reason
+/// to yield.
 pub(super) fn goes_before(key: &Key, other: u64, own: u64) -> bool {
     other != 0 && other != own && (rank(key, other), other) > (rank(key, own), own)
 }

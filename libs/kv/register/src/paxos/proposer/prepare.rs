@@ -11,13 +11,13 @@ use crate::paxos::ballot::Ballot;
 use crate::paxos::message::Request;
 use crate::state::{Lineage, State};
 
-/// What the newest state says of other attempts at the same request.
+/// The result of searching the newest state's recent changes (its lineage) for another attempt at the same request.
 enum EarlierAttempt {
-    /// None is part of it.
+    /// No attempt took effect.
     NotMade,
-    /// One is, made at this ballot.
+    /// An attempt took effect at this ballot.
     Made(Ballot),
-    /// It does not reach back far enough to tell.
+    /// The lineage does not reach back far enough.
     CannotTell,
 }
 
@@ -34,7 +34,7 @@ impl Operation {
 
     pub(super) fn judge_prepare(&mut self, cx: &mut Context<'_>, ballot: Ballot) {
         if self.round.refusals() > 0 {
-            // Another coordinator used a higher ballot: pause for a moment, then go above it.
+            // Another coordinator used a higher ballot: back off, then exceed it.
             return self.pause(cx, Next::Change);
         }
         let Some(evidence) = self.evidence(cx, Consistency::Quorum) else {
@@ -45,7 +45,7 @@ impl Operation {
         };
         let doubtful = !evidence.doubt.is_empty() && !Mutant::ForgottenWitnessInPrepare.is_active();
         if doubtful && !known(&evidence.doubt, &self.doubt) {
-            // A node dropped something before it answered. Ask once more: what it dropped is on the homes by now, or was never chosen.
+            // A node dropped something before it responded. Ask once more: what it dropped is on the homes by now, or was never chosen.
             self.doubt = evidence.doubt;
             self.seen = self.seen.max(ballot);
             return self.begin_change(cx);
@@ -68,7 +68,7 @@ impl Operation {
             return self.unknown(cx, command::RESULT_FORGOTTEN);
         }
         let is_new = matches!(earlier, EarlierAttempt::NotMade) && answer.tells_of_a_change();
-        // A minority may have accepted an earlier attempt, which could still be chosen. Do not answer until that is ruled out.
+        // A minority may have accepted an earlier attempt, which could still be chosen. Do not respond until that is ruled out.
         let may_come_through =
             self.retry.may_be_repetition() && !self.command.is_read() && !matches!(earlier, EarlierAttempt::Made(_));
         let next = next.map(|mut next| {
@@ -93,10 +93,10 @@ impl Operation {
         }
     }
 
-    /// Looks for another attempt at this request in `state`. Where there is no state, one may have been dropped up to `floor`.
+    /// Searches `state` for another attempt at this request. Without a state, one may have been dropped at a ballot up to `floor`.
     ///
     /// An attempt at a ballot below this prepare's that is not in the newest state was never chosen, and never will be: the quorum that
-    /// promised no longer takes it. An attempt above it will prepare at this quorum, and find ours. Only blind writes replace a state
+    /// promised no longer accepts it. An attempt above it will prepare at this quorum, and find ours. Only blind writes replace a state
     /// without reading it, and lineages are limited in length; `since` accounts for both.
     fn earlier_attempt(&self, state: Option<&State>, floor: Ballot) -> EarlierAttempt {
         if self.command.is_read() || Mutant::RetryTwice.is_active() || Mutant::SilentRetry.is_active() {
@@ -113,7 +113,7 @@ impl Operation {
     }
 }
 
-/// True when each doubtful floor was already the same before the nodes were last asked.
+/// Whether the previous prepare saw the same floors. Whatever those nodes dropped was then handed off before this round began.
 pub(super) fn known(doubt: &Doubt, before: &Doubt) -> bool {
     doubt.iter().all(|(rank, floor)| before.get(rank) == Some(floor))
 }

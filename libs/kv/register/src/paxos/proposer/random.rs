@@ -1,4 +1,4 @@
-//! Random numbers for the jitter of pauses: seeded, and part of the coordinator's state, so that a run can be repeated and model checked.
+//! Random numbers for backoff jitter: seeded, and part of the coordinator's state, so that a run can be repeated and model checked.
 
 /// SplitMix64 (Steele, Lea, Flood 2014, "Fast splittable pseudorandom number generators"). Not for secrets.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]

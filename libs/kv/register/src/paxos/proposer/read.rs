@@ -1,7 +1,7 @@
-//! Quorum reads: ask the replicas for their copies, and take the newest.
+//! Quorum reads: fetch the replicas' copies, and return the newest.
 //!
-//! A read needs no prepare and no disk write while a quorum agrees. Some homes send only a digest, and are asked for the state if that
-//! differs. Copies that differ lead to [read repair](super::read_repair).
+//! A read needs no prepare and no disk write while a quorum agrees. Some primary replicas (*homes*) send only a digest, and are read in
+//! full if it differs. Copies that differ lead to [read repair](super::read_repair).
 
 use super::Consistency;
 use super::operation::{Context, Next, Operation, Phase};
@@ -9,7 +9,7 @@ use crate::command;
 use crate::mutants::Mutant;
 use crate::paxos::message::Request;
 
-/// One read in this many asks all homes for their full states: a digest does not show that the state behind it can no longer be read.
+/// One read in this many fetches the full state from all homes: a digest does not show that its state has become unreadable.
 const READS_IN_FULL: u64 = 64;
 
 impl Operation {
@@ -40,7 +40,7 @@ impl Operation {
                 self.consistency = Consistency::Quorum;
                 return self.advance(cx);
             }
-            // A spare holds nothing of most keys: its empty answer counts only when no home can still answer.
+            // A fallback node holds nothing of most keys: its empty reply counts only when no home can still respond.
             let home_heard = self.round.held().any(|(rank, _)| rank < self.members.lists.homes());
             if evidence.newest.is_zero() && !home_heard && self.round.waiting() > 0 {
                 return;
@@ -59,8 +59,8 @@ impl Operation {
         self.repair_and_answer(cx, evidence, answer);
     }
 
-    /// How many homes a read asks for their states. The others tell a digest, for which they need neither read nor send the state. Enough
-    /// homes send their states that every quorum of homes includes one, so a read never depends on one particular node.
+    /// The number of homes that are read in full. The others send a digest, for which they need not load the state. Every quorum of homes
+    /// includes a full read, so a read never depends on one particular node.
     pub(super) fn tellers(&self) -> usize {
         let homes = self.members.lists.homes();
         let all_tell = self.request().0.is_multiple_of(READS_IN_FULL) || self.members.lists.is_joint();

@@ -8,8 +8,8 @@
 //! | a quorum | it is installed on the stale homes, unless read repair is turned off | no |
 //! | fewer nodes | it is *written back* until a quorum has it | yes |
 //!
-//! The first only restores redundancy. The second is needed for linearizability: without it, the next read could ask other nodes and return
-//! an older value. Keys that nobody reads are left to [background repair](crate::repair).
+//! The first only restores redundancy. The second is needed for linearizability: without it, the next read could query other nodes and
+//! return an older value. Keys that nobody reads are left to [background repair](crate::repair).
 
 use super::Action;
 use super::evidence::Evidence;
@@ -53,8 +53,7 @@ impl Operation {
         }
     }
 
-    /// Writes back a newest state that only some nodes hold. It must reach a quorum before it is returned, or a later read could return an
-    /// older one.
+    /// Sends a state that only a minority holds to the other nodes, as an accept at its original ballot.
     fn write_back(&mut self, cx: &mut Context<'_>, holders: &[usize], ballot: Ballot, state: State, answer: Answer) {
         let request = Request::Accept {
             ballot,
@@ -63,10 +62,10 @@ impl Operation {
             reserve: None,
             hint_for: None,
         };
-        // Where a home did not answer the read, the spare that did takes the write-back too.
+        // If a fallback node (spare) served the read in place of a primary replica (home), it gets the write-back too.
         let spares = self.spares_at_once || self.round.held().any(|(rank, _)| rank >= self.members.lists.homes());
         self.round = Round::new(self.round.number + 1, request, self.members.lists.voters());
-        // Nodes that hold it already count, and are not asked.
+        // Nodes that hold it already count as acks.
         for rank in holders {
             self.round.holds_already(*rank);
         }
@@ -92,7 +91,7 @@ impl Operation {
             self.send_along(cx);
             self.answered(cx, answer, copies);
         } else if self.round.waiting() == 0 || self.round.late && self.round.refusals() > 0 {
-            // A promise stands in the way, or a node is silent: commit it at a ballot of our own.
+            // A node has promised a higher ballot, or does not respond: commit the state at a new ballot.
             self.seen = self.seen.max(self.round.higher);
             self.begin_change(cx);
         }

@@ -1,4 +1,4 @@
-//! What an operation does about a ring that changes.
+//! The proposer during a reconfiguration: switching to a newer ring document, and forwarding writes to a key's future replicas.
 
 use super::evidence::Doubt;
 use super::operation::{Context, LostChange, Next, Operation, Phase, Purpose, UNWATCHED};
@@ -8,12 +8,11 @@ use crate::mutants::Mutant;
 use crate::paxos::message::Request;
 
 impl Operation {
-    /// Goes on under a newer ring document, where the key has these `members`. All requests from now on are sent under that document, and
+    /// Continues under a newer ring document, where the key has these `members`. All requests from now on are sent under that document, and
     /// all ranks refer to `members`. The deadline stays.
     ///
-    /// The round under way is given up, because answers under two documents make no quorum. If a node may have taken the change, the
-    /// operation first learns what became of it. So the caller should hand in the rejections that it already has, as failures that were
-    /// not delivered.
+    /// The current round is abandoned, because replies under two documents form no quorum. If a node may have accepted the change, the
+    /// operation first learns its outcome. So the caller should first report the rejections that it has, as undelivered failures.
     pub fn move_to(&mut self, coordinator: &mut Coordinator, now_unix_ms: u64, members: Members) -> Vec<Action> {
         let Some(next) = self.after_the_round() else {
             return Vec::new();
@@ -38,7 +37,7 @@ impl Operation {
         cx.actions
     }
 
-    /// What follows when the round under way is given up. None for an operation that has ended.
+    /// The step that follows when the current round is abandoned. `None` if the operation has ended.
     fn after_the_round(&self) -> Option<Next> {
         Some(match &self.phase {
             Phase::Ended => return None,
@@ -57,10 +56,10 @@ impl Operation {
         })
     }
 
-    /// Whether each accept has to follow a prepare of its own: no blind write, no reserved ballot, no write-back. That is so while joint.
+    /// Rule: while the old and the new list both vote, every accept follows a prepare: no blind write, fast path or write-back.
     ///
-    /// The new nodes know nothing of the old list's promises, and the bar is not in force yet. So a majority of them could take a ballot
-    /// that the old list refuses, and it would count as chosen in the new ring, below a change that may still surface.
+    /// The new nodes lack the old list's promises, and the new ring's minimum ballot (`bar`) is not in force yet. A majority of them could
+    /// accept a ballot that the old list rejects. It would count as chosen in the new ring, below a change that may still surface.
     pub(super) fn must_prepare(&self) -> bool {
         self.members.lists.is_joint() && !Mutant::UnpreparedWhileJoint.is_active()
     }
@@ -71,7 +70,7 @@ impl Operation {
         let Request::Accept { ballot, state, .. } = &self.round.request else {
             return;
         };
-        // While joint, the future homes were asked like the others.
+        // While joint, the future homes got the accept itself.
         for &rank in lists.future_homes().iter().filter(|rank| **rank >= lists.homes()) {
             let is_away = self.members.suspected.get(rank) == Some(&true);
             if !is_away && !self.round.acked().any(|acked| acked == rank) {

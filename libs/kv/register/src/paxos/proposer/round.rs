@@ -1,26 +1,27 @@
-//! One round: a request to several nodes, and what each has answered.
+//! One round of the proposer: a request to several nodes, and the tally of their replies. A node's *rank* is its index in the key's
+//! preference list, which begins with the primary replicas (*homes*).
 
 use crate::mutants::Mutant;
 use crate::paxos::ballot::Ballot;
 use crate::paxos::message::{Held, Reply, Request};
 use crate::state::digest_of;
 
-/// Where one node stands in a round.
+/// One node's status in a round.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Slot {
-    /// Not asked.
+    /// No request was sent.
     Unasked,
-    /// Asked, no answer yet.
+    /// The reply is outstanding.
     Waiting,
-    /// It said what it holds (a read or a promise).
+    /// It reported its copy, to a read or a prepare.
     Held(Held),
-    /// It told the digest of what it holds, and no other node has told a state with this digest yet.
+    /// It reported a digest that matches no full state so far.
     Digest(u64),
-    /// It took the accept; `reserved`: and promised the ballot asked for along with it.
+    /// It accepted. With `reserved`, it also promised the next ballot.
     Acked { reserved: bool },
-    /// It refused: nothing was changed there.
+    /// It rejected the request, and changed nothing.
     Refused,
-    /// No answer will come. `delivered` false: the question certainly never arrived.
+    /// No response will come. `delivered` false: the request certainly never arrived.
     Failed { delivered: bool },
 }
 
@@ -30,13 +31,13 @@ pub(super) struct Round {
     pub(super) number: u32,
     pub(super) request: Request,
     slots: Vec<Slot>,
-    /// The highest ballot that a refusal told.
+    /// The highest ballot reported in a rejection.
     pub(super) higher: Ballot,
-    /// A node refused it for having seen a higher fence.
+    /// A node rejected it for having seen a higher fence.
     pub(super) fenced: bool,
     /// The last failure, for the error message.
     pub(super) trouble: Option<String>,
-    /// A node that was asked has been silent for long.
+    /// A reply is overdue.
     pub(super) late: bool,
     /// The ranks that cannot read their record.
     pub(super) abstaining: Vec<usize>,
@@ -60,7 +61,7 @@ impl Round {
         self.slots[rank] = Slot::Waiting;
     }
 
-    /// This node is known to hold what the round is about.
+    /// Counts a node that already holds the proposed state as an ack.
     pub(super) fn holds_already(&mut self, rank: usize) {
         self.slots[rank] = Slot::Acked { reserved: false };
     }
@@ -69,7 +70,7 @@ impl Round {
         self.slots[rank] == Slot::Unasked
     }
 
-    /// Records an answer. For [`Reply::Corrupt`] it returns the ballot as an error. A second answer to one question is ignored.
+    /// Records a response. For [`Reply::Corrupt`] it returns the ballot as an error. A second response to one request is ignored.
     pub(super) fn answer(&mut self, rank: usize, reply: Reply) -> Result<(), Ballot> {
         if self.slots.get(rank) != Some(&Slot::Waiting) {
             return Ok(());
@@ -107,8 +108,8 @@ impl Round {
         }
     }
 
-    /// Resolves digests: a node whose digest is that of a state another node told in full holds this state. Gives the nodes whose digest
-    /// matches none: they have to tell their states. It gives none while one of the first `tellers` may still tell a matching one.
+    /// Replaces each digest by another node's matching state. Returns the nodes without a match, which must be read in full, but none while
+    /// one of the first `tellers` nodes may still send a match.
     pub(super) fn explain_digests(&mut self, tellers: usize) -> Vec<usize> {
         let tells_later = !self.late && self.slots[..tellers].contains(&Slot::Waiting);
         let mut unexplained = Vec::new();
@@ -125,7 +126,7 @@ impl Round {
         unexplained
     }
 
-    /// Nodes that have not answered by now count as silent.
+    /// Marks all outstanding requests as timed out.
     pub(super) fn give_up_waiting(&mut self) {
         for slot in &mut self.slots {
             if *slot == Slot::Waiting {
@@ -149,22 +150,22 @@ impl Round {
         (0..self.slots.len()).filter(move |rank| wanted(&self.slots[*rank]))
     }
 
-    /// Nodes that said what they hold.
+    /// Nodes that reported their copies.
     pub(super) fn heard(&self) -> impl Iterator<Item = usize> + Clone {
         self.ranks(|slot| matches!(slot, Slot::Held(_)))
     }
 
-    /// Nodes that took it.
+    /// Nodes that accepted.
     pub(super) fn acked(&self) -> impl Iterator<Item = usize> + Clone {
         self.ranks(|slot| matches!(slot, Slot::Acked { .. }))
     }
 
-    /// Nodes that took it, or may still say so.
+    /// Nodes that accepted, or still may.
     pub(super) fn acked_or_waiting(&self) -> impl Iterator<Item = usize> + Clone {
         self.ranks(|slot| matches!(slot, Slot::Acked { .. } | Slot::Waiting))
     }
 
-    /// Nodes that took it and granted the reservation.
+    /// Nodes that accepted and granted the reservation.
     pub(super) fn reserved(&self) -> impl Iterator<Item = usize> + Clone {
         self.ranks(|slot| *slot == Slot::Acked { reserved: true })
     }
@@ -177,7 +178,7 @@ impl Round {
         self.count(|slot| *slot == Slot::Waiting)
     }
 
-    /// Nodes that said anything at all.
+    /// The number of nodes that responded.
     pub(super) fn answered(&self) -> usize {
         self.count(|slot| {
             matches!(
@@ -194,7 +195,7 @@ impl Round {
             .any(|slot| matches!(slot, Slot::Failed { .. }))
     }
 
-    /// The first home that has not given what was asked: the one a spare's record is kept for.
+    /// The first home without a successful reply: the target of a hint.
     pub(super) fn missing_home(&self, homes: usize) -> usize {
         self.slots[..homes]
             .iter()
@@ -202,7 +203,7 @@ impl Round {
             .unwrap_or(0)
     }
 
-    /// Ranks that were asked and did not answer.
+    /// Ranks whose requests failed or are outstanding.
     pub(super) fn silent(&self) -> Vec<usize> {
         let silent = |slot: &Slot| matches!(slot, Slot::Waiting | Slot::Failed { .. });
         self.slots
@@ -213,13 +214,12 @@ impl Round {
             .collect()
     }
 
-    /// True when no node took it and none ever will: every node that was asked refused it or never got it.
+    /// Whether the round certainly had no effect: each node rejected the request or never received it.
     pub(super) fn as_if_never_sent(&self) -> bool {
         self.slots.iter().all(Slot::is_harmless)
     }
 
-    /// True while [`Self::as_if_never_sent`] may still become true: no node is known to have taken it, or to have failed after it may have
-    /// arrived.
+    /// Whether [`Self::as_if_never_sent`] may still become true once the outstanding replies arrive.
     pub(super) fn may_be_as_if_never_sent(&self) -> bool {
         let harmless = |slot: &Slot| slot.is_harmless() || *slot == Slot::Waiting;
         self.slots.iter().all(harmless)
@@ -227,7 +227,7 @@ impl Round {
 }
 
 impl Slot {
-    /// True when the node sent a full state with this digest.
+    /// Rule: a digest stands in only for a state with that digest. Otherwise a stale replica would count towards the newest state's quorum.
     fn tells(&self, digest: u64) -> bool {
         match self {
             Self::Held(Held {
@@ -239,7 +239,7 @@ impl Slot {
         }
     }
 
-    /// True when this node has not taken it and never will.
+    /// Rule: only a rejected or undelivered request certainly had no effect. After a timeout, the node may have stored it, or still may.
     fn is_harmless(&self) -> bool {
         match self {
             Self::Unasked | Self::Refused => true,

@@ -1,4 +1,5 @@
-//! Which nodes a round asks: the homes first, and the spares, with a hint, when a home does not respond.
+//! Sends a round's requests: to the key's primary replicas (*homes*) first, and with a hint to its fallback nodes (*spares*) when a home
+//! does not respond.
 
 use super::Action;
 use super::operation::{Context, Operation, Phase, Timer};
@@ -53,7 +54,7 @@ impl Operation {
         });
     }
 
-    /// The home that a spare stands in for: one suspected to be away, else the first that has not answered.
+    /// The home that a spare stands in for: one suspected to be down, else the first that has not responded.
     fn hinted_home(&self) -> usize {
         let suspected = self.members.suspected_home();
         suspected.unwrap_or_else(|| self.round.missing_home(self.members.lists.homes()))

@@ -56,21 +56,21 @@ fn answer(outcome: Outcome) -> Answer {
     }
 }
 
-/// What becomes of a message.
+/// The fate of a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Fate {
     Arrives,
-    /// Nobody ever hears of it.
+    /// It is dropped.
     Lost,
     /// The node says that it cannot serve it.
     Fails,
-    /// It arrives, and the answer says that the reservation was not granted.
+    /// It arrives, and the response says that the reservation was not granted.
     Ungranted,
 }
 
 type Fates = Box<dyn Fn(usize, &Request) -> Fate>;
 
-/// Three nodes that answer at once, a clock that moves only while everybody waits, and one key.
+/// Three nodes that respond at once, a clock that moves only while everybody waits, and one key.
 struct Cluster {
     nodes: Vec<(Option<Record>, Ballot)>,
     now_ms: u64,
@@ -185,7 +185,7 @@ impl Cluster {
     }
 }
 
-/// The pause of an operation whose first prepare is refused by a ballot of `other`.
+/// The pause of an operation whose first prepare is rejected by a ballot of `other`.
 fn pause_ms(own: u64, other: u64, seed: u64, limits: Limits) -> u64 {
     let mut coordinator = Coordinator::new(own, MAX_SKEW_MS, limits, seed);
     let now_ms = 1_700_000_000_000;

@@ -1,27 +1,20 @@
-//! Changes of one key take turns at a coordinator, and a change that has ended refuses waiting ones that can no longer succeed.
+//! Per-key queues, which serialize a coordinator's changes so that their ballots do not preempt each other. A change that may run has the
+//! key's *turn*. This is only an optimization for hot keys: other coordinators change the same keys.
 //!
-//! *Turns*: without them, the changes of one coordinator would refuse each other at the nodes.
+//! *Early rejection*: of many clients that send a CAS for the same value, only one can succeed, and a round trip for each of the others
+//! would waste the key's time. So a change's final state is used to reject the changes that were already queued when it began
+//! ([`Operation::refutes`]). That is linearizable, because a quorum held the state while they waited. A turn rejects at most
+//! [`REFUSED_AT_ONCE`]: rejected clients retry at once, and all but one of them fail again.
 //!
-//! *Refusals*: of many clients that send a CAS of one hot key, each expects a value that only one of them can still replace. If each had to
-//! ask the nodes to be told so, the key would spend its time on refusals. So when a change ends, its final state is used to refuse the
-//! changes that were already waiting when it began ([`Operation::refutes`]). A state *refutes* a change that would be refused on it. Such a
-//! refusal is not stale: a quorum held that state at some moment while they were waiting. At most [`REFUSED_AT_ONCE`] are refused at a
-//! time: refused clients come back at once, and all but one of them in vain.
+//! *Order*: first in, first out, except that a change that can succeed on the last known state overtakes those that would fail on it.
 //!
-//! *Order*: the change that has waited longest is refused or has its turn first. But a change that the last known state does not refute
-//! goes before those it does, whose turn would be spent on a refusal.
+//! *Holding*: if all queued changes would fail on the state just written, another turn would only confirm that. The rejected clients are
+//! about to retry with the new value, so the turn may be [held](Turns::hold) briefly for one of them.
 //!
-//! *Holding*: while the state just written refutes all waiting changes, another turn would only find that out once more. The refused
-//! clients are about to send changes that it does not refute. So the turn may be [held](Turns::hold) for one of these, for a moment.
-//!
-//! *Blind writes* need not know what is there, so those that wait have a turn together ([`goes_together`]), and more may join them
-//! meanwhile. Each is sent as it comes, at a ballot above those before it, and the nodes take one after the other. Otherwise a key that
-//! many clients write would have one write per round trip to the disk. They wait behind any other waiting change that is not refuted, so
-//! that a stream of writes keeps no other change from its turn. A blind write that comes alone has the turn alone, and is made of the
-//! remembered state. Those of a batch [share from the start](Turns::begin_shared): a batch waits for its slowest key, and of many keys
-//! one is nearly always being written.
-//!
-//! None of this is needed for correctness: other coordinators change the same keys.
+//! *Blind writes* (put, delete) do not read the key, so they share a turn ([`goes_together`]) and are pipelined at increasing ballots.
+//! Otherwise a hot key would get one write per disk round trip. They queue behind any other change that can succeed, so they cannot starve
+//! it. A lone blind write gets an exclusive turn and uses the fast path. Those of a batch [share from the start](Turns::begin_shared): a
+//! batch waits for its slowest key, and one of many keys is nearly always being written.
 
 use std::collections::hash_map::Entry;
 use std::collections::{HashMap, VecDeque};
@@ -30,28 +23,28 @@ use super::{Operation, Retry};
 use crate::command::{self, Answer, Command};
 use crate::state::{Key, RequestId, State};
 
-/// Most changes that one turn refuses. The refused clients retry, and compete for the next turn with the client that had this one. A small
-/// number is fair to both sides, and each further refusal only adds a request that fails.
+/// The maximum number of changes that one turn rejects. The rejected clients retry, and compete for the next turn with the client that had
+/// this one. A small number is fair to both sides, and each further rejection only adds a request that fails.
 pub const REFUSED_AT_ONCE: usize = 3;
 
-/// How many waiting changes are looked at when a turn ends, from the front of the queue.
+/// The number of changes at the head of the queue that are examined when a turn ends.
 const SCAN_MAX: usize = 64;
 
-/// Most blind writes that have a turn together.
+/// The maximum number of blind writes that share a turn.
 pub const TOGETHER_MAX: usize = 256;
 
-/// Whether a change may share a turn with others for which this is true as well: it is a blind write, and is sent as one.
+/// Whether a change is sent as a blind write, and so may share a turn with others.
 #[must_use]
 pub fn goes_together(command: &Command, retry: Retry) -> bool {
     command.is_blind() && !retry.is_clients()
 }
 
-/// A description of a waiting change: enough to tell whether a state refutes it.
+/// A queued change, with enough detail to check whether it would fail on a state.
 #[derive(Debug, Clone)]
 pub struct Change {
     command: Command,
     goes_together: bool,
-    /// None for a repeated request: only a turn of its own can tell what became of the earlier attempt.
+    /// `None` for a retry, which needs its own turn to learn the outcome of the earlier attempt.
     request: Option<RequestId>,
 }
 
@@ -85,7 +78,7 @@ impl Change {
     }
 }
 
-/// When a turn began: after so many changes had joined the queue.
+/// The start of a turn, as the number of changes that had joined the queue by then.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Began {
     joined: u64,
@@ -93,7 +86,7 @@ pub struct Began {
 }
 
 impl Began {
-    /// Whether others have their turn together with this one: see [`Operation::among_others`].
+    /// Whether other changes share the turn: see [`Operation::among_others`].
     #[must_use]
     pub const fn is_among_others(self) -> bool {
         self.among_others
@@ -104,7 +97,7 @@ impl Began {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Hold(u64);
 
-/// The queues of all keys at which a change has a turn. `W` is the address of a waiting change: where its turn or its refusal is sent.
+/// The queues of all keys with a running change. `W` is the address to which a queued change's turn or rejection is sent.
 #[derive(Debug)]
 pub struct Turns<W> {
     queues: HashMap<Key, Queue<W>>,
@@ -112,16 +105,16 @@ pub struct Turns<W> {
 
 #[derive(Debug)]
 struct Queue<W> {
-    /// How many changes have ever joined.
+    /// The number of changes that have ever joined.
     joined: u64,
     waiting: VecDeque<Waiting<W>>,
-    /// How many changes have a turn.
+    /// The number of running changes.
     active: usize,
     /// The active changes are blind writes that share the turn, and others may join them.
     together: bool,
-    /// How often the turn was held.
+    /// The number of holds so far.
     holds: u64,
-    /// While the turn is held: it is for a change that this state does not refute.
+    /// While the turn is held: it goes to a change that can succeed on this state.
     held_for: Option<State>,
 }
 
@@ -152,7 +145,7 @@ impl<W> Default for Turns<W> {
 }
 
 impl<W> Queue<W> {
-    /// Gives a turn to a change that [`goes_together`] with others, or not.
+    /// Starts a change's turn.
     fn give(&mut self, goes_together: bool) -> Began {
         if self.active == 0 {
             self.together = goes_together && self.next_goes_together();
@@ -176,8 +169,8 @@ impl<W> Queue<W> {
 }
 
 impl<W> Turns<W> {
-    /// A turn at once, where no change has one, or where blind writes share it and this one may [join them](goes_together). None where the
-    /// change has to [wait](Self::join).
+    /// Starts a turn if the key is idle, or if this change can [share](goes_together) the running one. `None` if it has to
+    /// [queue](Self::join).
     pub fn begin(&mut self, key: &Key, together: bool) -> Option<Began> {
         match self.queues.entry(key.clone()) {
             Entry::Occupied(mut place) => {
@@ -205,8 +198,8 @@ impl<W> Turns<W> {
         })
     }
 
-    /// Gives a turn back. True when it is to be passed on, by [`Self::hold`] or [`Self::next`]: a change waits, and no other has the turn,
-    /// or only blind writes that the next one may join. The queue ends with the last turn when no change waits.
+    /// Ends a turn. Returns true if the caller must pass it on with [`Self::hold`] or [`Self::next`]: a change is queued, and the key is
+    /// idle or has a shared turn that it may join. An idle, empty queue is removed.
     #[must_use]
     pub fn leave(&mut self, key: &Key) -> bool {
         let Some(queue) = self.queues.get_mut(key) else {
@@ -223,7 +216,7 @@ impl<W> Turns<W> {
         any_waits
     }
 
-    /// Joins the queue of a key. Gives a turn at once where [`Self::begin`] does, or where the turn is held for such a change.
+    /// Joins a key's queue. Starts a turn at once if [`Self::begin`] would, or if the turn is held for such a change.
     pub fn join(&mut self, key: &Key, change: impl FnOnce() -> Change, address: impl FnOnce() -> W) -> Option<Began> {
         let change = change();
         if let Some(began) = self.begin(key, change.goes_together) {
@@ -246,8 +239,8 @@ impl<W> Turns<W> {
         None
     }
 
-    /// Takes out the changes that were waiting before the turn of `ended` began and that it refutes, the first few of them. On the way it
-    /// drops changes whose clients have given up (`is_gone`).
+    /// Removes the first few changes that were queued before `ended` began and that fail on its final state, and returns their rejections.
+    /// Also drops changes whose clients have disconnected (`is_gone`).
     #[must_use]
     pub fn refuted(
         &mut self,
@@ -276,8 +269,8 @@ impl<W> Turns<W> {
         refuted
     }
 
-    /// Takes out the change whose turn is next: the first that the operation which has `ended` does not refute, else the first. To be
-    /// called until it gives none, as others may share the turn. The queue ends when no change is left.
+    /// Dequeues the first change that can succeed on the final state of `ended`, or else the oldest. Call it until it returns `None`,
+    /// because several may share the turn. An idle, empty queue is removed.
     #[must_use]
     pub fn next(&mut self, key: &Key, ended: Option<&Operation>) -> Option<(W, Began)> {
         let queue = self.queues.get_mut(key)?;
@@ -298,9 +291,9 @@ impl<W> Turns<W> {
         }
     }
 
-    /// Instead of passing on a turn with [`Self::next`]: keeps it for the first change to join that is not refuted by what `ended` wrote.
-    /// None when it wrote nothing, when a waiting change is not refuted by that, or when none waits. The caller has to
-    /// [release](Self::release) the hold soon: the waiting changes have no turn before that.
+    /// Instead of [`Self::next`]: holds the turn for the first new change that can succeed on the state that `ended` wrote. `None` if it
+    /// wrote nothing, if a queued change can succeed, or if the queue is empty. The queue is blocked meanwhile, so the caller must
+    /// [release](Self::release) the hold soon.
     #[must_use]
     pub fn hold(&mut self, key: &Key, ended: &Operation) -> Option<Hold> {
         let (queue, state) = (
@@ -316,15 +309,15 @@ impl<W> Turns<W> {
         Some(Hold(queue.holds))
     }
 
-    /// Ends a hold. True when no change has come for the turn: it is to be passed on with [`Self::next`]. Where the queue has ended since
-    /// and begun anew, a later hold may be released too early, which costs a turn and nothing else.
+    /// Ends a hold. Returns true if no change has claimed the turn: pass it on with [`Self::next`]. If the queue was removed and recreated
+    /// meanwhile, a later hold may be released early, which only costs a turn.
     #[must_use]
     pub fn release(&mut self, key: &Key, hold: Hold) -> bool {
         let queue = self.queues.get_mut(key).filter(|queue| queue.holds == hold.0);
         queue.is_some_and(|queue| queue.held_for.take().is_some())
     }
 
-    /// Ends the queue of a key, even while a change has a turn. Gives the addresses of the waiting changes.
+    /// Removes a key's queue, even during a turn. Returns the addresses of the queued changes.
     pub fn abandon(&mut self, key: &Key) -> impl Iterator<Item = W> + use<W> {
         let queue = self.queues.remove(key).unwrap_or_default();
         queue.waiting.into_iter().map(|waiting| waiting.address)

@@ -1,4 +1,4 @@
-//! How a node takes a document, and when it does not.
+//! A node's adoption or rejection of a document.
 
 use super::{ballot, begun, blank, change, first, voting};
 use crate::membership::{Epoch, NodeStatus, Standing};
@@ -27,7 +27,7 @@ fn adoption(document: &Document, name: char) -> Adoption {
     }
 }
 
-/// Tells a node without a document its first one.
+/// Sends a node its first document.
 fn tell_first(status: &NodeStatus, document: &Document, name: char) -> Result<Option<Adopted>, AdoptionError> {
     adopt(status, None, &adoption(document, name), FRESH)
 }

@@ -1,4 +1,4 @@
-//! Which document follows which, and how documents are stored.
+//! Transitions between documents, and their stored form.
 
 use std::collections::HashSet;
 

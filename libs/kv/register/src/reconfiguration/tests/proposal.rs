@@ -4,7 +4,7 @@ use super::{all_well, ballot, begun, blank, first, layout, seen, voting};
 use crate::membership::{NodeStatus, Peer, Standing};
 use crate::reconfiguration::{Document, Layout, Obstacle};
 
-/// Begins a change from `abc` to `abcde`, in which these nodes answer differently.
+/// Begins a change from `abc` to `abcde`, in which these nodes respond differently.
 fn begin_with(changed: &[(char, Option<NodeStatus>)]) -> Result<Document, Obstacle> {
     let mut nodes = all_well(&first());
     for (name, status) in changed {

@@ -1,4 +1,4 @@
-//! What a document adds to a node's decisions, and how a node takes a copy.
+//! The acceptor rules that a document adds, and the handling of copies.
 
 use super::{Node, accept, ballot, copy, prepare, state};
 use crate::membership::Standing;

@@ -31,7 +31,7 @@ fn a_list_is_covered_by_a_majority_of_the_old_nodes_and_one_of_the_new() {
 #[test]
 fn a_key_is_alike_if_both_majorities_were_heard_and_show_the_same() {
     let (lists, nodes) = joint();
-    // One character per node; a dash did not answer.
+    // One character per node; a dash did not respond.
     let is_alike = |heard: &[usize], shown: &str| {
         let shown = |node| shown.chars().nth(node).filter(|shown| *shown != '-');
         hearing(heard).is_alike(&lists, &nodes, shown)

@@ -1,13 +1,13 @@
-//! Reads: one home tells the state, the other a digest of its own.
+//! Reads: one home sends the state, the other a digest of its own.
 
 use std::sync::Mutex;
 
 use super::*;
 
-/// What was asked of whom.
+/// The requests sent, with their receivers.
 type Asked = Arc<Mutex<Vec<(usize, Request)>>>;
 
-/// A cluster that holds `"1"`, what its nodes are asked from now on, and the coordinator.
+/// A cluster that holds `"1"`, the log of further requests, and the coordinator.
 fn cluster() -> (Cluster, Asked, Coordinator) {
     let (mut cluster, mut coordinator) = (Cluster::new(), coordinator(7));
     answer(cluster.run(&mut coordinator, put("1"), never(1)));

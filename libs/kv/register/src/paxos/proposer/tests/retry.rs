@@ -4,7 +4,7 @@ use super::*;
 
 const ACQUIRE_TTL_MS: u64 = 10_000;
 
-/// A repetition whose first attempt was made a minute before the cluster's clock began.
+/// A retry whose first attempt was made a minute before the cluster's clock began.
 fn again(request: u64) -> Retry {
     repeated_from(request, 1_699_999_940_000)
 }
@@ -107,7 +107,7 @@ fn a_first_attempt_does_not_propose_what_is_remembered_of_another() {
     let (mut cluster, mut one) = (Cluster::new(), coordinator(1));
     let made = cluster.run(&mut one, put("1"), again(1));
     assert_eq!(one.remembered().0, 1);
-    // It was on its way for longer than its repetition.
+    // It was on its way for longer than its retry.
     let first = cluster.run(&mut one, put("1"), Retry::First(RequestId(1)));
     assert_eq!(answer(first), answer(made));
     assert_eq!(cluster.state(0).lineage.changes.len(), 1);
@@ -200,7 +200,7 @@ fn a_refused_repetition_kills_the_attempt_that_one_node_took() {
     let outcome = cluster.run(&mut other, cas(json!(5), "1"), Retry::First(RequestId(1)));
     assert!(matches!(outcome, Outcome::Unknown { .. }), "{outcome:?}");
     assert_eq!(cluster.value(0), Some("1"));
-    // The repetition meets the others, who all agree on what was before.
+    // The retry meets the others, who all agree on what was before.
     cluster.fate = only([false, true, true]);
     let refused = answer(cluster.run(&mut coordinator(3), cas(json!(5), "1"), again_after_all()));
     assert!(matches!(refused, Answer::NotSwapped { .. }), "{refused:?}");
@@ -229,7 +229,7 @@ fn a_first_attempt_that_starts_over_sees_that_another_was_made() {
         let actions = operation.handle(one, cluster.now_ms, Event::Start);
         (operation, actions)
     };
-    // Its prepare is under way while the repetition is made; then it is refused, and starts over.
+    // Its prepare is under way while the retry is made; then it is rejected, and starts over.
     let (mut first, prepares) = start(&mut one, &cluster, 1);
     let made = answer(cluster.run(&mut other, cas(json!(0), "1"), again(1)));
     cluster.run(&mut other, cas(json!(1), "0"), never(2));
@@ -237,7 +237,7 @@ fn a_first_attempt_that_starts_over_sees_that_another_was_made() {
     assert_eq!(answer(outcome), made);
     assert_eq!(cluster.value(0), Some("0"), "not a second time");
 
-    // The same, and a blind write hides what became of the repetition.
+    // The same, and a blind write hides what became of the retry.
     let (mut first, prepares) = start(&mut one, &cluster, 3);
     cluster.run(&mut other, cas(json!(0), "1"), again(3));
     cluster.now_ms += 10;

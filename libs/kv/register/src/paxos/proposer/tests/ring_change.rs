@@ -105,7 +105,7 @@ impl Run {
         self.note(actions);
     }
 
-    /// Delivers the oldest `count` requests, and their answers.
+    /// Delivers the oldest `count` requests, and their responses.
     fn deliver(&mut self, count: usize) {
         for _ in 0..count {
             let (round, rank, node, request) = self.sent.pop_front().expect("a request is in flight");

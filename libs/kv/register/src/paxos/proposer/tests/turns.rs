@@ -1,4 +1,4 @@
-//! The order of turns, and waiting changes that are refused without a turn.
+//! Key queues: the order of turns, and the early rejection of queued changes.
 
 use serde_json::json;
 
@@ -238,8 +238,8 @@ fn what_reads_before_it_writes_goes_alone() {
     assert!(!goes_together(&fenced, never(1)));
 }
 
-/// A put of 1 by a coordinator reaches one home; then a put of 2 by `other`, or by the same, is done; then the first one reaches the rest.
-/// What comes of it.
+/// The outcome of a put of 1 that reaches one home, is overtaken by a put of 2 (from `other`, or the same coordinator), and then reaches
+/// the rest.
 fn overtaken(one: &mut Coordinator, other: Option<&mut Coordinator>, cluster: &mut Cluster) -> (Ballot, Outcome) {
     let mut first = Operation::new(key(), put("1"), never(1), Consistency::Quorum, Cluster::members(), true);
     let mut under_way = first.handle(one, cluster.now_ms, Event::Start);
