@@ -18,13 +18,13 @@ use tokio::sync::OwnedSemaphorePermit;
 use crate::background::Workers;
 use crate::clocks::Clocks;
 use crate::config::Config;
-use crate::coordinator::{Front, Fronts, NotStarted, bootstrap};
+use crate::coordinator::{Coordinator, CoordinatorHandle, NotStarted, bootstrap};
 use crate::etcd::EtcdEngine;
 use crate::memory::ReadMemory;
-use crate::metrics::FrontMetrics;
+use crate::metrics::CoordinatorMetrics;
 use crate::model::command::KeyCommand;
 use crate::model::key_space::KeySpace;
-use crate::model::response::{OpError, RegisterAnswer};
+use crate::model::response::{CommandResponse, OpError};
 use crate::scan::{self, ScanRange, export};
 use crate::transport::{OwnCluster, Transport};
 use crate::watch::{Hub, Listener, WatcherLimit};
@@ -40,7 +40,7 @@ const EXPORT_FACTOR: usize = 3;
 #[derive(Debug)]
 pub(crate) enum Engine {
     Nodes {
-        fronts: Arc<Fronts>,
+        coordinators: Arc<CoordinatorHandle>,
         workers: Arc<Workers>,
         hub: Arc<Hub>,
         memory: Box<ReadMemory>,
@@ -73,20 +73,20 @@ impl Engine {
         running.get_or_create(&[("engine", "kvstore")]).set(1);
         let own = OwnCluster::new([config.nodes()?, config.later_nodes()?].concat(), credentials, clocks);
         let newest = bootstrap::find(config, &own).await?;
-        let metrics = Arc::new(FrontMetrics::new(registry));
+        let metrics = Arc::new(CoordinatorMetrics::new(registry));
         let transport = Transport::start_for(own, newest, &metrics);
-        let front = Front::new(
+        let coordinator = Coordinator::new(
             transport,
             metrics,
             limits,
             config.read_repair,
             config.max_concurrent_ops,
         );
-        let fronts = Fronts::new(Arc::new(front), config.has_tls());
+        let coordinators = CoordinatorHandle::new(Arc::new(coordinator), config.has_tls());
         Ok(Self::Nodes {
-            workers: Workers::start(&fronts, config, tasks),
-            hub: Hub::start(Arc::clone(&fronts), watchers, tasks),
-            fronts,
+            workers: Workers::start(&coordinators, config, tasks),
+            hub: Hub::start(Arc::clone(&coordinators), watchers, tasks),
+            coordinators,
             memory: Box::new(ReadMemory::new(
                 service::memory::limit_bytes(),
                 config.max_value_bytes,
@@ -96,14 +96,14 @@ impl Engine {
     }
 
     pub(crate) async fn stop(&self) {
-        if let Self::Nodes { fronts, .. } = self {
-            fronts.current().transport.stop().await;
+        if let Self::Nodes { coordinators, .. } = self {
+            coordinators.current().transport.stop().await;
         }
     }
 
     pub(crate) fn clocks(&self) -> &Clocks {
         match self {
-            Self::Nodes { fronts, .. } => fronts.clocks(),
+            Self::Nodes { coordinators, .. } => coordinators.clocks(),
             Self::Etcd(etcd) => &etcd.clocks,
         }
     }
@@ -111,7 +111,7 @@ impl Engine {
     /// The number of nodes or members.
     pub(crate) fn backends(&self) -> usize {
         match self {
-            Self::Nodes { fronts, .. } => fronts.current().ring.backends().len(),
+            Self::Nodes { coordinators, .. } => coordinators.current().ring.backends().len(),
             Self::Etcd(etcd) => etcd.members,
         }
     }
@@ -119,23 +119,23 @@ impl Engine {
     /// The copies that a write needs.
     pub(crate) fn rf(&self) -> usize {
         match self {
-            Self::Nodes { fronts, .. } => fronts.rf(),
+            Self::Nodes { coordinators, .. } => coordinators.rf(),
             Self::Etcd(etcd) => etcd.majority(),
         }
     }
 
-    /// See [`Front::admit`].
+    /// See [`Coordinator::admit`].
     pub(crate) async fn admit(&self, operations: usize) -> Result<OwnedSemaphorePermit, NotStarted> {
         match self {
-            Self::Nodes { fronts, .. } => fronts.admit(operations).await,
+            Self::Nodes { coordinators, .. } => coordinators.admit(operations).await,
             Self::Etcd(etcd) => etcd.slots.take(operations),
         }
     }
 
-    /// See [`Front::room_for`].
+    /// See [`Coordinator::room_for`].
     pub(crate) fn room_for(&self, operations: usize) -> Result<(), NotStarted> {
         match self {
-            Self::Nodes { fronts, .. } => fronts.room_for(operations),
+            Self::Nodes { coordinators, .. } => coordinators.room_for(operations),
             Self::Etcd(etcd) => etcd.slots.check(operations),
         }
     }
@@ -153,30 +153,30 @@ impl Engine {
             Self::Nodes { .. } => self.backends() * NODE_PAGE_BYTES,
             Self::Etcd(_) => ETCD_PAGE_BYTES,
         };
-        pages + scan::ANSWER_MAX_BYTES
+        pages + scan::RESPONSE_MAX_BYTES
     }
 
     /// Runs one command.
-    pub(crate) async fn run(&self, command: KeyCommand) -> Result<RegisterAnswer, OpError> {
+    pub(crate) async fn run(&self, command: KeyCommand) -> Result<CommandResponse, OpError> {
         let estimate = self.memory().estimate(&command);
         let _reserved = self.memory().reserve_values(&[estimate]).await?;
         let result = match self {
-            Self::Nodes { fronts, .. } => fronts.current().answer(command).await,
-            Self::Etcd(etcd) => etcd.answer(Box::pin(etcd.run(command)).await?),
+            Self::Nodes { coordinators, .. } => coordinators.current().try_run(command).await,
+            Self::Etcd(etcd) => etcd.response_of(Box::pin(etcd.run(command)).await?),
         };
         self.memory().learn(estimate, &result);
         result
     }
 
     /// Runs one attempt of a request that has several inside this kvfront. `retry` takes the place of the command's request.
-    pub(crate) async fn run_as(&self, command: KeyCommand, retry: Retry) -> Result<RegisterAnswer, OpError> {
+    pub(crate) async fn run_as(&self, command: KeyCommand, retry: Retry) -> Result<CommandResponse, OpError> {
         let command = KeyCommand {
             request: None,
             ..command
         };
         match self {
-            Self::Nodes { fronts, .. } => fronts.current().answer_as(command, retry).await,
-            Self::Etcd(etcd) => etcd.answer(Box::pin(etcd.run_as(command, retry)).await?),
+            Self::Nodes { coordinators, .. } => coordinators.current().try_run_as(command, retry).await,
+            Self::Etcd(etcd) => etcd.response_of(Box::pin(etcd.run_as(command, retry)).await?),
         }
     }
 
@@ -188,12 +188,12 @@ impl Engine {
         }
     }
 
-    /// See [`Front::run_all`].
+    /// See [`Coordinator::run_all`].
     pub(crate) async fn run_all(
         &self,
         commands: Vec<KeyCommand>,
         at_once: usize,
-    ) -> Vec<Result<RegisterAnswer, OpError>> {
+    ) -> Vec<Result<CommandResponse, OpError>> {
         let (mut commands, mut results) = (VecDeque::from(commands), Vec::new());
         while !commands.is_empty() {
             results.extend(self.run_wave(&mut commands, at_once).await);
@@ -206,7 +206,7 @@ impl Engine {
         &self,
         commands: &mut VecDeque<KeyCommand>,
         at_once: usize,
-    ) -> Vec<Result<RegisterAnswer, OpError>> {
+    ) -> Vec<Result<CommandResponse, OpError>> {
         let estimates = self.memory().estimate_wave(commands.iter());
         let _reserved = match self.memory().reserve_values(&estimates).await {
             Ok(reserved) => reserved,
@@ -214,12 +214,12 @@ impl Engine {
         };
         let commands: Vec<_> = commands.drain(..estimates.len()).collect();
         let results = match self {
-            Self::Nodes { fronts, .. } => fronts.current().answer_all(commands, at_once).await,
+            Self::Nodes { coordinators, .. } => coordinators.current().try_run_all(commands, at_once).await,
             Self::Etcd(etcd) => {
                 stream::iter(commands)
                     .map(|command| etcd.run(command))
                     .buffered(at_once)
-                    .map(|outcome| etcd.answer(outcome?))
+                    .map(|outcome| etcd.response_of(outcome?))
                     .collect()
                     .await
             }
@@ -231,14 +231,14 @@ impl Engine {
     }
 
     /// The answer in an outcome. An error names the silent nodes as the newest ring ranks them.
-    pub(crate) fn answer(&self, outcome: Outcome, key: &Key) -> Result<RegisterAnswer, OpError> {
+    pub(crate) fn response_of(&self, outcome: Outcome, key: &Key) -> Result<CommandResponse, OpError> {
         match self {
-            Self::Nodes { fronts, .. } => {
-                let front = fronts.current();
-                let names = &front.ring.preference(key).names;
-                RegisterAnswer::named(outcome, |rank| names.get(rank).map(ToString::to_string))
+            Self::Nodes { coordinators, .. } => {
+                let coordinator = coordinators.current();
+                let names = &coordinator.ring.preference(key).names;
+                CommandResponse::named(outcome, |rank| names.get(rank).map(ToString::to_string))
             }
-            Self::Etcd(etcd) => etcd.answer(outcome),
+            Self::Etcd(etcd) => etcd.response_of(outcome),
         }
     }
 
@@ -246,7 +246,7 @@ impl Engine {
     pub(crate) async fn scan(&self, range: ScanRange, limit: usize) -> Result<Vec<u8>, OpError> {
         let _reserved = self.memory().reserve_page(&range, self.scan_bytes()).await?;
         match self {
-            Self::Nodes { fronts, .. } => scan::scan(fronts, range, limit).await,
+            Self::Nodes { coordinators, .. } => scan::scan(coordinators, range, limit).await,
             Self::Etcd(etcd) => Box::pin(etcd.scan(range, limit)).await,
         }
     }
@@ -255,7 +255,7 @@ impl Engine {
         let bytes = EXPORT_FACTOR * self.scan_bytes();
         let _reserved = self.memory().reserve_page(&range, bytes).await?;
         match self {
-            Self::Nodes { fronts, .. } => export::page(fronts, range).await,
+            Self::Nodes { coordinators, .. } => export::page(coordinators, range).await,
             Self::Etcd(etcd) => Box::pin(etcd.export(range)).await,
         }
     }

@@ -15,7 +15,7 @@ use register::{Ballot, Key};
 
 use crate::engine::Engine;
 use crate::model::command::{ClientRequest, KeyCommand};
-use crate::model::response::{Found, OpAnswer, OpError};
+use crate::model::response::{Found, OpError, OpResponse};
 
 /// For this long after the time in its request id, the first attempt at an increment is taken to be the only one. It is the deadline of an
 /// operation, before which a client has no reason to retry.
@@ -119,7 +119,7 @@ impl Ops {
                 "{reason}; this first attempt counts as a retry, because its Request-Id is {age_ms} ms old and less than \
                  {FIRST_INCREMENT_MS} ms are expected; check the client's clock"
             ))),
-            answer => answer?.for_incr(),
+            response => response?.for_incr(),
         }
     }
 
@@ -148,8 +148,8 @@ impl Ops {
             ttl_ms: None,
             fence: query.fence,
         };
-        let answer = self.engine.run(linearizable(key, delete, attempt)).await?;
-        answer.if_precondition_held()?.for_delete()
+        let response = self.engine.run(linearizable(key, delete, attempt)).await?;
+        response.if_precondition_held()?.for_delete()
     }
 
     /// Takes a lock for `ttl_sec`.
@@ -207,15 +207,15 @@ impl Ops {
     ///
     /// # Errors
     /// Those of its own call.
-    pub fn answer_in_batch(&self, op: &Operation, key: &Key, outcome: Outcome) -> Result<OpAnswer, OpError> {
-        self.engine.answer(outcome, key)?.for_op(op, self.engine.rf())
+    pub fn response_in_batch(&self, op: &Operation, key: &Key, outcome: Outcome) -> Result<OpResponse, OpError> {
+        self.engine.response_of(outcome, key)?.for_op(op, self.engine.rf())
     }
 
     /// Runs one operation of a batch by itself.
     ///
     /// # Errors
     /// Those of its own call.
-    pub async fn run_in_batch(&self, op: &Operation, attempt: Option<Attempt>) -> Result<OpAnswer, OpError> {
+    pub async fn run_in_batch(&self, op: &Operation, attempt: Option<Attempt>) -> Result<OpResponse, OpError> {
         let command = self.command_in_batch(op, attempt)?;
         self.engine.run(command).await?.for_op(op, self.engine.rf())
     }
@@ -284,8 +284,8 @@ impl Ops {
         })
     }
 
-    fn consistency(&self, asked: Option<Consistency>) -> Consistency {
-        asked.unwrap_or(self.default_consistency)
+    fn consistency(&self, requested: Option<Consistency>) -> Consistency {
+        requested.unwrap_or(self.default_consistency)
     }
 
     fn checked_value(&self, value: &str) -> Result<Arc<str>, OpError> {

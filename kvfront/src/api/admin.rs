@@ -68,14 +68,16 @@ pub(super) async fn health(State(api): State<Api>) -> Json<Health> {
 }
 
 pub(super) async fn cluster(State(api): State<Api>) -> Json<Cluster> {
-    let (front, workers) = match &api.ops.engine {
-        Engine::Nodes { fronts, workers, .. } => (fronts.current(), workers),
+    let (coordinator, workers) = match &api.ops.engine {
+        Engine::Nodes {
+            coordinators, workers, ..
+        } => (coordinators.current(), workers),
         Engine::Etcd(etcd) => return Json(etcd.report()),
     };
-    let change = ring_change::status(&front, workers.progress(&front));
-    let next_list = front.ring.document().next_ring().map(Layout::list_len);
-    let reports = workers.of(&front);
-    let (ring, home_partitions) = (&front.ring, front.ring.home_partitions());
+    let change = ring_change::status(&coordinator, workers.progress(&coordinator));
+    let next_list = coordinator.ring.document().next_ring().map(Layout::list_len);
+    let reports = workers.of(&coordinator);
+    let (ring, home_partitions) = (&coordinator.ring, coordinator.ring.home_partitions());
     let (members, hints) = (reports.members.snapshot(), reports.hints.snapshot());
     let refills = reports.refills.snapshot();
     let nodes: Vec<_> = ring
@@ -83,7 +85,7 @@ pub(super) async fn cluster(State(api): State<Api>) -> Json<Cluster> {
         .iter()
         .enumerate()
         .map(|(node, backend)| {
-            let (status, queued) = front.transport.status(node);
+            let (status, queued) = coordinator.transport.status(node);
             Node {
                 name: backend.name.to_string(),
                 url: backend.url.to_string(),
@@ -92,7 +94,7 @@ pub(super) async fn cluster(State(api): State<Api>) -> Json<Cluster> {
                 standing: status.standing.map(Into::into),
                 filling: refills[node],
                 generation: members[node].as_ref().map(|status| status.generation),
-                error: front
+                error: coordinator
                     .transport
                     .why_not_refillable(node)
                     .filter(|_| !status.suspected)
@@ -104,8 +106,8 @@ pub(super) async fn cluster(State(api): State<Api>) -> Json<Cluster> {
                 commit: status.commit,
                 floor: status.floor.map(|f| f.to_string()),
                 hints_waiting: hints[node],
-                disk: front.transport.disk(node),
-                damage: front.transport.damage(node),
+                disk: coordinator.transport.disk(node),
+                damage: coordinator.transport.damage(node),
                 queued,
                 home_partitions: home_partitions[node],
             }
@@ -113,7 +115,7 @@ pub(super) async fn cluster(State(api): State<Api>) -> Json<Cluster> {
         .collect();
     Json(Cluster {
         engine: EngineName::Kvstore,
-        status: if front.is_learnt() {
+        status: if coordinator.is_ready() {
             Phase::Serving
         } else {
             Phase::Starting
@@ -122,13 +124,13 @@ pub(super) async fn cluster(State(api): State<Api>) -> Json<Cluster> {
         up: nodes.iter().filter(|node| node.up).count(),
         rf: ring.rf(),
         quorum: ring.quorum(),
-        incarnation: format!("{:016x}", front.clocks.incarnation()),
+        incarnation: format!("{:016x}", coordinator.clocks.incarnation()),
         hints_waiting: hints.iter().flatten().sum(),
-        counters: front.metrics.totals(),
+        counters: coordinator.metrics.totals(),
         nodes: nodes.into_iter().map(Box::new).map(Member::Node).collect(),
         alarms: None,
         own: Some(OwnEngine {
-            cluster_id: front.transport.own_cluster().id().map(|id| id.to_string()),
+            cluster_id: coordinator.transport.own_cluster().id().map(|id| id.to_string()),
             epoch: format!("{:016x}", ring.epoch().0),
             collection: reports.collection.snapshot(),
             repair: reports.repair.snapshot(),
@@ -146,7 +148,7 @@ pub(super) async fn cluster(State(api): State<Api>) -> Json<Cluster> {
 }
 
 pub(super) async fn ring(State(api): State<Api>) -> Result<Json<Ring>, ApiError> {
-    let ring = &api.front()?.ring;
+    let ring = &api.coordinator()?.ring;
     let next = ring.document().next_ring().map(|next| NextRing {
         rf: next.rf,
         ranges: ranges((0..PARTITIONS).filter_map(|partition| ring.next_list(partition))),

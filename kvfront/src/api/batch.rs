@@ -23,7 +23,7 @@ use tokio::time::Instant;
 use super::request_headers::RequestHeaders;
 use super::rights::{self, Action};
 use super::state::Api;
-use crate::model::response::{Found, OpAnswer, OpError};
+use crate::model::response::{Found, OpError, OpResponse};
 use crate::ops::{Attempt, Ops};
 
 /// Bytes of the largest batch body.
@@ -40,7 +40,7 @@ const RESULT_BYTES: usize = 128;
 /// An operation, and its attempt if the client gave it a request id.
 type Op = (Operation, Option<Attempt>);
 /// The answer to an operation; none when it was not run.
-type OpResult = Option<Result<OpAnswer, OpError>>;
+type OpResult = Option<Result<OpResponse, OpError>>;
 
 pub(super) async fn batch(
     State(api): State<Api>,
@@ -64,18 +64,18 @@ pub(super) async fn batch(
     checks.batch(&body)?;
     let all = named_ops(&api.ops, &headers, body.ops)?;
     let budget = ResponseBudget::of_request();
-    let answer = if body.ordered {
-        api.run(move |ops| async move { Ok(answer_body(&all, run_ordered(&ops, &all, &budget).await)) })
+    let response = if body.ordered {
+        api.run(move |ops| async move { Ok(response_body(&all, run_ordered(&ops, &all, &budget).await)) })
             .await?
     } else {
         let groups = group_by_key(&all);
         let at_once = groups.len().min(BATCH_PARALLEL_KEYS);
         api.run_sized(at_once, move |ops| async move {
-            Ok(answer_body(&all, run_grouped(&ops, &all, groups, &budget).await))
+            Ok(response_body(&all, run_grouped(&ops, &all, groups, &budget).await))
         })
         .await?
     };
-    Ok(([(CONTENT_TYPE, "application/json")], answer).into_response())
+    Ok(([(CONTENT_TYPE, "application/json")], response).into_response())
 }
 
 /// One invalid request id fails the whole batch, before any operation runs.
@@ -90,14 +90,14 @@ fn named_ops(all: &Ops, headers: &RequestHeaders, ops: Vec<ReceivedOp>) -> Resul
 
 /// The places in the batch of each key's operations.
 fn group_by_key(ops: &[Op]) -> Vec<Vec<usize>> {
-    let mut places: HashMap<(&str, bool), usize> = HashMap::with_capacity(ops.len());
+    let mut positions: HashMap<(&str, bool), usize> = HashMap::with_capacity(ops.len());
     let mut groups: Vec<Vec<usize>> = Vec::with_capacity(ops.len());
     for (index, (op, _)) in ops.iter().enumerate() {
-        let place = *places.entry(op.target()).or_insert_with(|| {
+        let group_index = *positions.entry(op.target()).or_insert_with(|| {
             groups.push(Vec::new());
             groups.len() - 1
         });
-        groups[place].push(index);
+        groups[group_index].push(index);
     }
     groups
 }
@@ -127,12 +127,12 @@ async fn run_grouped(all: &Ops, ops: &[Op], groups: Vec<Vec<usize>>, budget: &Re
 /// Runs the operations at these places, which have different keys, and stores their results.
 async fn run_waves(all: &Ops, ops: &[Op], indexes: Vec<usize>, budget: &ResponseBudget, results: &mut [OpResult]) {
     let mut commands = VecDeque::with_capacity(indexes.len());
-    let mut places = VecDeque::with_capacity(indexes.len());
+    let mut positions = VecDeque::with_capacity(indexes.len());
     for index in indexes {
         let (op, attempt) = &ops[index];
         match all.command_in_batch(op, *attempt) {
             Ok(command) => {
-                places.push_back(index);
+                positions.push_back(index);
                 commands.push_back(command);
             }
             Err(error) => results[index] = Some(Err(error)),
@@ -141,31 +141,31 @@ async fn run_waves(all: &Ops, ops: &[Op], indexes: Vec<usize>, budget: &Response
     let deadline = Instant::now() + WAVES_TIMEOUT;
     while !commands.is_empty() && Instant::now() < deadline {
         let outcomes = all.engine.run_wave(&mut commands, BATCH_PARALLEL_KEYS).await;
-        for (index, outcome) in places.drain(..outcomes.len()).zip(outcomes) {
-            let answer = outcome.and_then(|answer| answer.for_op(&ops[index].0, all.engine.rf()));
-            results[index] = Some(answer.and_then(|answer| reserved(answer, budget)));
+        for (index, outcome) in positions.drain(..outcomes.len()).zip(outcomes) {
+            let response = outcome.and_then(|response| response.for_op(&ops[index].0, all.engine.rf()));
+            results[index] = Some(response.and_then(|response| reserved(response, budget)));
         }
         if let Err(full) = budget.check() {
-            for (index, command) in std::mem::take(&mut places)
+            for (index, command) in std::mem::take(&mut positions)
                 .into_iter()
                 .zip(std::mem::take(&mut commands))
             {
                 if command.command.is_read() {
                     results[index] = Some(Err(full.into()));
                 } else {
-                    places.push_back(index);
+                    positions.push_back(index);
                     commands.push_back(command);
                 }
             }
         }
     }
-    for index in places {
+    for index in positions {
         let reason = format!("the batch did not reach this operation within {WAVES_TIMEOUT:?}");
         results[index] = Some(Err(OpError::Refused(reason)));
     }
 }
 
-async fn run_one(all: &Ops, (op, attempt): &Op, budget: &ResponseBudget) -> Result<OpAnswer, OpError> {
+async fn run_one(all: &Ops, (op, attempt): &Op, budget: &ResponseBudget) -> Result<OpResponse, OpError> {
     if matches!(op, Operation::Get(_)) {
         budget.check()?;
     }
@@ -173,18 +173,18 @@ async fn run_one(all: &Ops, (op, attempt): &Op, budget: &ResponseBudget) -> Resu
 }
 
 /// The same answer, if its value fits the response.
-fn reserved(answer: OpAnswer, budget: &ResponseBudget) -> Result<OpAnswer, OpError> {
-    if let bytes @ 1.. = value_bytes(&answer) {
+fn reserved(response: OpResponse, budget: &ResponseBudget) -> Result<OpResponse, OpError> {
+    if let bytes @ 1.. = value_bytes(&response) {
         budget.reserve(bytes)?;
     }
-    Ok(answer)
+    Ok(response)
 }
 
 /// The size of the stored value in an answer. The answer to a write that took effect has none.
-fn value_bytes(answer: &OpAnswer) -> usize {
-    match answer {
-        OpAnswer::Found(found) => found.value.len(),
-        OpAnswer::Cas(cas) if !cas.ok => cas.current.as_ref().map_or(0, |current| current.get().len()),
+fn value_bytes(response: &OpResponse) -> usize {
+    match response {
+        OpResponse::Found(found) => found.value.len(),
+        OpResponse::Cas(cas) if !cas.ok => cas.current.as_ref().map_or(0, |current| current.get().len()),
         _ => 0,
     }
 }
@@ -193,7 +193,7 @@ async fn run_ordered(all: &Ops, ops: &[Op], budget: &ResponseBudget) -> Vec<OpRe
     let mut results: Vec<OpResult> = Vec::with_capacity(ops.len());
     for op in ops {
         let result = run_one(all, op, budget).await;
-        let stops = result.as_ref().map_or(true, OpAnswer::is_refusal);
+        let stops = result.as_ref().map_or(true, OpResponse::is_rejection);
         results.push(Some(result));
         if stops {
             break;
@@ -204,9 +204,9 @@ async fn run_ordered(all: &Ops, ops: &[Op], budget: &ResponseBudget) -> Vec<OpRe
 }
 
 /// The body of the answer: for each operation the body of its own call, with the status added.
-fn answer_body(ops: &[Op], results: Vec<OpResult>) -> Vec<u8> {
+fn response_body(ops: &[Op], results: Vec<OpResult>) -> Vec<u8> {
     let values = results.iter().map(|result| match result {
-        Some(Ok(answer)) => value_bytes(answer),
+        Some(Ok(response)) => value_bytes(response),
         _ => 0,
     });
     let mut out = Vec::with_capacity(ops.len() * RESULT_BYTES + values.sum::<usize>());
@@ -220,15 +220,15 @@ fn answer_body(ops: &[Op], results: Vec<OpResult>) -> Vec<u8> {
             last_run = index;
         }
         match result {
-            Some(Ok(OpAnswer::Found(Found { value, version }))) => {
+            Some(Ok(OpResponse::Found(Found { value, version }))) => {
                 write_open_item(&mut out, op.target().0, &value, version);
                 out.extend_from_slice(b",\"status\":200}");
             }
-            Some(Ok(OpAnswer::Put(answer))) => write_result(&mut out, 200, answer),
-            Some(Ok(OpAnswer::Cas(answer))) => write_result(&mut out, 200, answer),
-            Some(Ok(OpAnswer::Incr(answer))) => write_result(&mut out, 200, answer),
-            Some(Ok(OpAnswer::Lock(answer))) => write_result(&mut out, 200, answer),
-            Some(Ok(OpAnswer::Ok(answer))) => write_result(&mut out, 200, answer),
+            Some(Ok(OpResponse::Put(response))) => write_result(&mut out, 200, response),
+            Some(Ok(OpResponse::Cas(response))) => write_result(&mut out, 200, response),
+            Some(Ok(OpResponse::Incr(response))) => write_result(&mut out, 200, response),
+            Some(Ok(OpResponse::Lock(response))) => write_result(&mut out, 200, response),
+            Some(Ok(OpResponse::Ok(response))) => write_result(&mut out, 200, response),
             Some(Err(error)) => write_error(&mut out, error),
             None => {
                 let detail = format!("not run: operation {last_run} of this ordered batch failed or was refused");
@@ -273,17 +273,17 @@ mod tests {
     #[test]
     fn the_body_written_by_hand_is_what_the_types_write() {
         let version = "0000000000000001-0000000000000002".parse().unwrap();
-        let found = OpAnswer::Found(Found {
+        let found = OpResponse::Found(Found {
             value: "7".into(),
             version,
         });
         let results = vec![
             Some(Ok(found)),
-            Some(Ok(OpAnswer::Ok(OkAnswer { ok: true }))),
+            Some(Ok(OpResponse::Ok(OkAnswer { ok: true }))),
             Some(Err(OpError::NotFound)),
             None,
         ];
-        let body = answer_body(&vec![(Operation::Get("a".to_owned()), None); 4], results);
+        let body = response_body(&vec![(Operation::Get("a".to_owned()), None); 4], results);
         let item = Item {
             key: "a".to_owned(),
             value: stored_value("7").unwrap(),

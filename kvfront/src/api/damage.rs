@@ -14,17 +14,19 @@ use super::ring_change::reject_options;
 use super::state::Api;
 use crate::background::damage::listing::{DamageListing, Damaged};
 use crate::background::damage::rescue::{self, RescueError};
-use crate::coordinator::Front;
+use crate::coordinator::Coordinator;
 
 /// How long a report searches long lists for unrestorable keys.
 const SEARCH_TIME: Duration = Duration::from_secs(2);
 
 pub(super) async fn list(State(api): State<Api>) -> Result<Json<DamageReport>, ApiError> {
-    let front = &*api.front()?;
-    let _permit = front.admit(1).await.map_err(|e| not_started(&e))?;
-    let (mut listing, mut report, started) = (DamageListing::new(front), DamageReport::default(), Instant::now());
+    let coordinator = &*api.coordinator()?;
+    let _permit = coordinator.admit(1).await.map_err(|e| not_started(&e))?;
+    let (mut listing, mut report, started) = (DamageListing::new(coordinator), DamageReport::default(), Instant::now());
     while let Some(page) = listing.next().await {
-        report.keys.extend(page.iter().map(|damaged| entry(front, damaged)));
+        report
+            .keys
+            .extend(page.iter().map(|damaged| entry(coordinator, damaged)));
         report.keys.sort_by_key(|key| key.restorable);
         report.truncated |= report.keys.len() > MAX_DAMAGE_REPORT_KEYS;
         report.keys.truncate(MAX_DAMAGE_REPORT_KEYS);
@@ -35,8 +37,8 @@ pub(super) async fn list(State(api): State<Api>) -> Result<Json<DamageReport>, A
     Ok(Json(report))
 }
 
-fn entry(front: &Front, damaged: &Damaged) -> DamagedKey {
-    let name = |node: &usize| front.ring.backends()[*node].name.to_string();
+fn entry(coordinator: &Coordinator, damaged: &Damaged) -> DamagedKey {
+    let name = |node: &usize| coordinator.ring.backends()[*node].name.to_string();
     DamagedKey {
         key: damaged.key.name().to_owned(),
         kind: match &damaged.key {
@@ -45,7 +47,7 @@ fn entry(front: &Front, damaged: &Damaged) -> DamagedKey {
             _ => KeyKind::Lock,
         },
         nodes: damaged.above_by_node.keys().map(name).collect(),
-        restorable: damaged.is_restorable(front),
+        restorable: damaged.is_restorable(coordinator),
     }
 }
 
@@ -62,11 +64,11 @@ pub(super) async fn rescue(
         KeyKind::Lock => Key::lock(&body.key),
         KeyKind::Ring => Key::ring(&body.key),
     };
-    let front = api.front()?;
-    let permit = front.admit(1).await.map_err(|e| not_started(&e))?;
+    let coordinator = api.coordinator()?;
+    let permit = coordinator.admit(1).await.map_err(|e| not_started(&e))?;
     detached(Box::pin(async move {
         let _permit = permit;
-        Ok(Json(rescue::rescue(&front, &key).await?))
+        Ok(Json(rescue::rescue(&coordinator, &key).await?))
     }))
     .await
 }

@@ -19,7 +19,7 @@ use super::errors::{not_started, rule_error};
 use super::kv::PathKey;
 use super::rights::{self, Action};
 use super::state::Api;
-use crate::coordinator::Front;
+use crate::coordinator::Coordinator;
 use crate::ring::quorum_of;
 
 #[derive(Debug, Deserialize, JsonSchema)]
@@ -121,19 +121,22 @@ pub(super) async fn explain(
 ) -> Result<Json<Explained>, ApiError> {
     rights::check(&principal, &name, Action::Read)?;
     kv_api::check_key(&name).map_err(|e| rule_error(&e))?;
-    let front = &api.front()?;
-    let _permit = front.admit(1).await.map_err(|e| not_started(&e))?;
+    let coordinator = &api.coordinator()?;
+    let _permit = coordinator.admit(1).await.map_err(|e| not_started(&e))?;
     let key = Key::data(&name);
     let partition = partition_of(&key);
-    let (settled, next) = (front.ring.settled_list(partition), front.ring.next_list(partition));
+    let (settled, next) = (
+        coordinator.ring.settled_list(partition),
+        coordinator.ring.next_list(partition),
+    );
     let next_nodes = next.iter().flat_map(|next| next.nodes);
     let joining = next_nodes.filter(|node| !settled.nodes.contains(node));
-    let asked = settled.nodes.iter().chain(joining).map(|&node| {
+    let reads = settled.nodes.iter().chain(joining).map(|&node| {
         let role = Role::of(node, settled).unwrap_or(Role::Joining);
         let next_role = next.and_then(|next| Role::of(node, next));
-        copy_of(front, &key, node, (role, next_role), query.values)
+        copy_of(coordinator, &key, node, (role, next_role), query.values)
     });
-    let mut nodes = join_all(asked).await;
+    let mut nodes = join_all(reads).await;
     let newest = nodes.iter().filter_map(|copy| copy.ballot).max();
     for copy in &mut nodes {
         if copy.ballot.is_some() {
@@ -146,10 +149,10 @@ pub(super) async fn explain(
     }
     Ok(Json(Explained {
         partition,
-        epoch: format!("{:016x}", front.ring.epoch().0),
+        epoch: format!("{:016x}", coordinator.ring.epoch().0),
         homes: settled.homes,
         quorum: quorum_of(settled.nodes.len()),
-        phase: front.ring.stage().into(),
+        phase: coordinator.ring.stage().into(),
         next_quorum: next.map(|next| quorum_of(next.nodes.len())),
         version: newest.map(Version::from),
         copies: nodes.iter().filter(|copy| copy.has == Held::Newest).count(),
@@ -160,13 +163,13 @@ pub(super) async fn explain(
 
 /// Asks one node.
 async fn copy_of(
-    front: &Front,
+    coordinator: &Coordinator,
     key: &Key,
     node: usize,
     (role, next_role): (Role, Option<Role>),
     with_value: bool,
 ) -> NodeCopy {
-    let backend = &front.ring.backends()[node];
+    let backend = &coordinator.ring.backends()[node];
     let mut copy = NodeCopy {
         name: backend.name.to_string(),
         url: backend.url.to_string(),
@@ -183,7 +186,7 @@ async fn copy_of(
         error: None,
         ballot: None,
     };
-    match held(front, key, node).await {
+    match held(coordinator, key, node).await {
         Ok(Some(record)) => copy.take(record, with_value),
         Ok(None) => {}
         Err(reason) => {
@@ -192,19 +195,23 @@ async fn copy_of(
         }
     }
     // Taken after the request, because its result updates the node's health.
-    copy.state = NodeState::from(&front.transport.status(node).0);
+    copy.state = NodeState::from(&coordinator.transport.status(node).0);
     copy
 }
 
 /// The record of exactly this key, as the node holds it.
-async fn held(front: &Front, key: &Key, node: usize) -> Result<Option<PageRecord>, String> {
+async fn held(coordinator: &Coordinator, key: &Key, node: usize) -> Result<Option<PageRecord>, String> {
     // In key order, the key itself comes before all that begin with it. A page also says for whom a hint is kept.
     let list = List::Keys {
         prefix: key.as_text().to_owned(),
         after: None,
         reverse: false,
     };
-    let page = front.transport.key_page(node, list, 1).await.map_err(|e| e.reason)?;
+    let page = coordinator
+        .transport
+        .key_page(node, list, 1)
+        .await
+        .map_err(|e| e.reason)?;
     if page.damaged.contains(key) {
         return Err(register::damage::ABSTAINS.to_owned());
     }

@@ -63,7 +63,7 @@ pub(super) async fn get_key(
     checks: Checks,
 ) -> Result<Response, ApiError> {
     let needs_own_order = match rights::check(&principal, &key, Action::Read) {
-        Err(refusal) if !rights::may_be_own_order(&principal, &key) => return Err(refusal),
+        Err(rejection) if !rights::may_be_own_order(&principal, &key) => return Err(rejection),
         checked => checked.is_err(),
     };
     let precondition = checks.conditional(Call::Get)?.unwrap_or_default();
@@ -112,9 +112,9 @@ pub(super) async fn put_key(
     let put = move |ops: std::sync::Arc<crate::ops::Ops>| async move {
         ops.put(&key, &body, precondition, consistency, attempt).await
     };
-    let answer = api.run_sized(cost, put).await?;
-    let etag = answer.version.as_ref().and_then(etag);
-    Ok(with_etag(Json(answer).into_response(), etag))
+    let response = api.run_sized(cost, put).await?;
+    let etag = response.version.as_ref().and_then(etag);
+    Ok(with_etag(Json(response).into_response(), etag))
 }
 
 pub(super) async fn delete_key(
@@ -152,13 +152,13 @@ pub(super) async fn cas(
 }
 
 /// A failed condition returns the current value and has changed nothing, so it can be rejected like a read.
-fn cas_response(answer: CasAnswer) -> Result<Json<CasAnswer>, ApiError> {
-    if let Some(current) = answer.current.as_ref().filter(|_| !answer.ok) {
+fn cas_response(response: CasAnswer) -> Result<Json<CasAnswer>, ApiError> {
+    if let Some(current) = response.current.as_ref().filter(|_| !response.ok) {
         ResponseBudget::of_request()
             .reserve(current.get().len())
             .map_err(OpError::from)?;
     }
-    Ok(Json(answer))
+    Ok(Json(response))
 }
 
 pub(super) async fn scan(
@@ -172,13 +172,13 @@ pub(super) async fn scan(
     checks.unconditional(Call::List)?;
     let limit = limit_of(query.limit)?;
     let range = range_of(query)?;
-    let answer = api
+    let response = api
         .run_sized(
             rights::cost(&principal, &range.prefix, SCAN_OPERATIONS),
             move |ops| async move { ops.engine.scan(range, limit).await },
         )
         .await?;
-    Ok(([(CONTENT_TYPE, "application/json")], answer).into_response())
+    Ok(([(CONTENT_TYPE, "application/json")], response).into_response())
 }
 
 pub(super) async fn export(
@@ -233,8 +233,8 @@ pub(super) fn range_of(query: ScanQuery) -> Result<ScanRange, ApiError> {
 }
 
 /// The consistency as the register names it.
-fn consistency(asked: kv_api::Consistency) -> Consistency {
-    match asked {
+fn consistency(requested: kv_api::Consistency) -> Consistency {
+    match requested {
         kv_api::Consistency::One => Consistency::One,
         kv_api::Consistency::Quorum => Consistency::Quorum,
     }

@@ -20,7 +20,7 @@ use super::state::Api;
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Lets a batch through only if there is room for the largest possible one, because its size is unknown until it is parsed.
-pub(super) async fn refuse_batch_when_busy(State(api): State<Api>, request: Request, next: Next) -> Response {
+pub(super) async fn reject_batch_when_busy(State(api): State<Api>, request: Request, next: Next) -> Response {
     match api.ops.engine.room_for(BATCH_PARALLEL_KEYS) {
         Ok(()) => next.run(request).await,
         Err(reason) => {

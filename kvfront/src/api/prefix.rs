@@ -72,7 +72,7 @@ pub(super) async fn delete(
         let ended = prefix::delete(&ops.engine, range.clone()).await;
         let deleted = ended
             .as_ref()
-            .map_or_else(|stopped| stopped.progress.deleted, |answer| answer.deleted);
+            .map_or_else(|stopped| stopped.progress.deleted, |response| response.deleted);
         if deleted > 0 {
             tracing::info!(prefix = ?range.prefix, deleted, by = ?principal.name, "keys were deleted by prefix");
         }
@@ -144,9 +144,9 @@ mod tests {
 
     #[test]
     fn only_an_error_before_any_change_lacks_the_outcome() {
-        let refused = || OpError::Refused("no space".to_owned());
+        let rejected = || OpError::Refused("no space".to_owned());
         let unknown = OpError::Unknown("a timeout".to_owned());
-        for (cause, deleted, is_unchanged) in [(refused(), 0, true), (refused(), 5, false), (unknown, 0, false)] {
+        for (cause, deleted, is_unchanged) in [(rejected(), 0, true), (rejected(), 5, false), (unknown, 0, false)] {
             let next = Some("k".to_owned());
             let progress = DeletePrefixFailure { deleted, next };
             let error = ApiError::from(Interrupted { cause, progress });

@@ -14,12 +14,12 @@ use tokio::time::timeout;
 
 use super::errors::{RETRY_AFTER_SEC, not_started};
 use super::state::Api;
-use crate::coordinator::{Front, Fronts};
+use crate::coordinator::{Coordinator, CoordinatorHandle};
 use crate::rebalance::{Progress, Rejection, request, role};
 use crate::ring::{Backend, quorum_of};
 
 /// How long the response waits for the first answer of a new node, so that it does not show the node as down.
-const FIRST_ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
+const FIRST_RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How long the response waits for the members to store a settled document.
 const STORE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -41,7 +41,10 @@ pub(super) async fn begin(
     Json(body): Json<RingBody>,
 ) -> Result<Accepted, ApiError> {
     reject_options(&uri, &headers, USE_IF_NUMBER)?;
-    run(api, async move |fronts| request::begin(&fronts, &body).await).await
+    run(api, async move |coordinators| {
+        request::begin(&coordinators, &body).await
+    })
+    .await
 }
 
 pub(super) async fn abandon(
@@ -55,7 +58,7 @@ pub(super) async fn abandon(
     if let Some(field) = warnings.unknown_paths().first() {
         return Err(ApiError::invalid(format!("{field}: this route takes no fields")).with_field(field));
     }
-    run(api, async |fronts| request::abandon(&fronts).await).await
+    run(api, async |coordinators| request::abandon(&coordinators).await).await
 }
 
 /// Ignoring `?dry_run=1` or a condition would act against the sender's will.
@@ -75,20 +78,20 @@ pub(super) fn reject_options(uri: &Uri, headers: &HeaderMap, advice: &str) -> Re
 }
 
 /// Runs a request to its end, whether or not the client waits.
-async fn run<Fut>(api: Api, work: impl FnOnce(Arc<Fronts>) -> Fut) -> Result<Accepted, ApiError>
+async fn run<Fut>(api: Api, work: impl FnOnce(Arc<CoordinatorHandle>) -> Fut) -> Result<Accepted, ApiError>
 where
     Fut: Future<Output = Result<(), Rejection>> + Send + 'static,
 {
-    let fronts = Arc::clone(api.nodes()?.0);
-    let permit = fronts.admit(1).await.map_err(|e| not_started(&e))?;
-    let work = Box::pin(work(fronts));
+    let coordinators = Arc::clone(api.nodes()?.0);
+    let permit = coordinators.admit(1).await.map_err(|e| not_started(&e))?;
+    let work = Box::pin(work(coordinators));
     detached(async move {
         let _permit = permit;
         Ok(work.await?)
     })
     .await?;
-    let front = api.nodes()?.0.current();
-    front.transport.until_tried(FIRST_ANSWER_TIMEOUT).await;
+    let coordinator = api.nodes()?.0.current();
+    coordinator.transport.until_tried(FIRST_RESPONSE_TIMEOUT).await;
     Ok((StatusCode::ACCEPTED, Json(current_status(&api).await?)))
 }
 
@@ -98,7 +101,7 @@ impl From<Rejection> for ApiError {
         match rejection {
             Rejection::Layout(error) => Self::invalid(detail).with_field(error.field),
             Rejection::Obstacle(Obstacle::TooFewNodes { .. }) => Self::invalid(detail).with_field("rf"),
-            Rejection::Obstacle(Obstacle::TooManyAway { .. }) | Rejection::Restless => {
+            Rejection::Obstacle(Obstacle::TooManyAway { .. }) | Rejection::KeepsChanging => {
                 Self::unavailable(detail).retry_after_sec(RETRY_AFTER_SEC)
             }
             Rejection::Outdated { .. } => Self::conflict(detail).with_field("if_number"),
@@ -115,35 +118,35 @@ impl From<Rejection> for ApiError {
 }
 
 async fn current_status(api: &Api) -> Result<RingStatus, ApiError> {
-    let (fronts, workers) = api.nodes()?;
-    let front = fronts.current();
-    if needs_left_nodes(&front) {
-        let tell = |node| front.transport.tell_ring(node);
-        let mut told: FuturesUnordered<_> = (0..front.transport.len()).map(tell).collect();
-        let until_stored = async { while needs_left_nodes(&front) && told.next().await.is_some() {} };
+    let (coordinators, workers) = api.nodes()?;
+    let coordinator = coordinators.current();
+    if needs_left_nodes(&coordinator) {
+        let push = |node| coordinator.transport.push_ring(node);
+        let mut pushes: FuturesUnordered<_> = (0..coordinator.transport.len()).map(push).collect();
+        let until_stored = async { while needs_left_nodes(&coordinator) && pushes.next().await.is_some() {} };
         let _ = timeout(STORE_TIMEOUT, until_stored).await;
     }
-    Ok(status(&front, workers.progress(&front)))
+    Ok(status(&coordinator, workers.progress(&coordinator)))
 }
 
 /// Until the members have stored a settled document, only the nodes that have left may know that it was chosen.
-fn needs_left_nodes(front: &Front) -> bool {
-    let (document, nodes) = (front.ring.document(), front.transport.len());
-    let reports = (0..nodes).filter_map(|node| front.transport.ring_report(node));
+fn needs_left_nodes(coordinator: &Coordinator) -> bool {
+    let (document, nodes) = (coordinator.ring.document(), coordinator.transport.len());
+    let reports = (0..nodes).filter_map(|node| coordinator.transport.ring_report(node));
     let stored = reports.filter(|report| report.reply.status.epoch == Some(document.epoch));
     document.stage() == Stage::Settled && !document.left.is_empty() && stored.count() < quorum_of(nodes)
 }
 
 /// The ring of this front, and the progress under its document.
-pub(super) fn status(front: &Front, progress: Progress) -> RingStatus {
-    let (ring, document) = (&front.ring, front.ring.document());
+pub(super) fn status(coordinator: &Coordinator, progress: Progress) -> RingStatus {
+    let (ring, document) = (&coordinator.ring, coordinator.ring.document());
     let (homes, next_homes) = (ring.home_partitions(), ring.next_home_partitions());
     let next = document.next_ring();
     let node = |(node, backend): (usize, &Backend)| {
         let seat = next.and_then(|next| next.member(&backend.name)).map(|own| &own.seat);
         let mut holders = document.ring.nodes.iter();
         let replaced = holders.find(|holder| holder.name != backend.name && Some(&holder.seat) == seat);
-        let (health, _) = front.transport.status(node);
+        let (health, _) = coordinator.transport.status(node);
         RingNode {
             name: backend.name.to_string(),
             url: backend.url.to_string(),
@@ -153,16 +156,19 @@ pub(super) fn status(front: &Front, progress: Progress) -> RingStatus {
             error: health
                 .error
                 .filter(|_| health.suspected)
-                .or_else(|| front.transport.why_not_refillable(node)),
+                .or_else(|| coordinator.transport.why_not_refillable(node)),
             standing: health.standing.map(Into::into),
-            records: front.transport.ring_report(node).map(|report| report.reply.records),
-            disk: front.transport.disk(node),
-            damage: front.transport.damage(node),
+            records: coordinator
+                .transport
+                .ring_report(node)
+                .map(|report| report.reply.records),
+            disk: coordinator.transport.disk(node),
+            damage: coordinator.transport.damage(node),
             share: share(&homes, node),
             next_share: next_homes.as_deref().map(|homes| share(homes, node)),
         }
     };
-    let needs_left = needs_left_nodes(front);
+    let needs_left = needs_left_nodes(coordinator);
     RingStatus {
         number: document.number,
         phase: document.stage().into(),

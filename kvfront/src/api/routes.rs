@@ -54,7 +54,7 @@ pub(crate) fn routes(api: Api, tasks: Tasks, metrics: Metrics, tracer: Tracer, a
 fn table(api: Api, access: &Access) -> Routes {
     // A key may be named `cas`, `incr` or `batch`, and an empty one gets its own error.
     let special = |path| Routes::new().group("keys", one_key(path)).hidden();
-    let unless_busy = from_fn_with_state(api.clone(), overload::refuse_batch_when_busy);
+    let unless_busy = from_fn_with_state(api.clone(), overload::reject_batch_when_busy);
     let batch = Routes::new()
         .group("keys", [run_batch()])
         .layered(|router| router.route_layer(unless_busy));
@@ -262,7 +262,7 @@ mod tests {
 
     use super::*;
     use crate::background::Workers;
-    use crate::background::hinted_handoff::tests::front_of;
+    use crate::background::hinted_handoff::tests::coordinator_of;
     use crate::engine::Engine;
     use crate::locks::Waiters;
     use crate::ops::Ops;
@@ -298,18 +298,18 @@ mod tests {
             ],
             errors: &[],
         };
-        let front = front_of(&[empty_node().await, empty_node().await], 2).await;
-        let fronts = crate::coordinator::Fronts::new(Arc::clone(&front), false);
+        let coordinator = coordinator_of(&[empty_node().await, empty_node().await], 2).await;
+        let coordinators = crate::coordinator::CoordinatorHandle::new(Arc::clone(&coordinator), false);
         let ops = Arc::new(Ops {
             engine: Engine::Nodes {
                 memory: Box::new(crate::memory::ReadMemory::new(1 << 30, 1, &Metrics::new("test"))),
                 hub: Hub::start(
-                    Arc::clone(&fronts),
+                    Arc::clone(&coordinators),
                     crate::watch::WatcherLimit::Setting(1),
                     &Tasks::new(Shutdown::new()),
                 ),
-                workers: Arc::new(Workers::new(&front.ring)),
-                fronts,
+                workers: Arc::new(Workers::new(&coordinator.ring)),
+                coordinators,
             },
             default_consistency: Consistency::Quorum,
             max_value_bytes: kv_api::MAX_VALUE_BYTES,

@@ -6,7 +6,7 @@ use service::http::{ApiError, detached};
 
 use super::errors;
 use crate::background::Workers;
-use crate::coordinator::{Front, Fronts};
+use crate::coordinator::{Coordinator, CoordinatorHandle};
 use crate::engine::Engine;
 use crate::locks::Waiters;
 use crate::model::response::OpError;
@@ -21,14 +21,16 @@ pub(crate) struct Api {
 
 impl Api {
     /// For the calls that only our own nodes have.
-    pub(super) fn front(&self) -> Result<Arc<Front>, ApiError> {
+    pub(super) fn coordinator(&self) -> Result<Arc<Coordinator>, ApiError> {
         Ok(self.nodes()?.0.current())
     }
 
     /// Likewise, for those that outlast a ring document.
-    pub(super) fn nodes(&self) -> Result<(&Arc<Fronts>, &Workers), ApiError> {
+    pub(super) fn nodes(&self) -> Result<(&Arc<CoordinatorHandle>, &Workers), ApiError> {
         match &self.ops.engine {
-            Engine::Nodes { fronts, workers, .. } => Ok((fronts, workers)),
+            Engine::Nodes {
+                coordinators, workers, ..
+            } => Ok((coordinators, workers)),
             Engine::Etcd(_) => Err(ApiError::not_found(
                 "this kvfront runs on etcd, which has no ring: every member holds every key",
             )),

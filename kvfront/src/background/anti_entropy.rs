@@ -38,15 +38,15 @@ use service::Heartbeat;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-use self::compare::{Finding, differs, judge};
+use self::compare::{Differences, differs, find_differences};
 use super::hinted_handoff::hand_over_record;
 use super::maintenance;
 use super::report::Report;
 use super::throttle::Throttle;
 use super::worker::{Worker, WorkerState, jittered};
-use crate::coordinator::Front;
+use crate::coordinator::Coordinator;
 use crate::model::command::KeyCommand;
-use crate::rebalance::Board;
+use crate::rebalance::SharedProgress;
 use crate::ring::Preference;
 use crate::transport::KeyPage;
 
@@ -81,21 +81,21 @@ pub(crate) struct RepairCounts {
 
 /// See the [module](self).
 pub(super) struct AntiEntropy {
-    front: Arc<Front>,
+    coordinator: Arc<Coordinator>,
     /// Of the last comparison.
     counts: Report<RepairCounts>,
-    change: Board,
+    change: SharedProgress,
     throttle: Arc<Throttle>,
     every: Duration,
-    news: watch::Receiver<()>,
+    updates: watch::Receiver<()>,
     beat: Heartbeat,
 }
 
 impl AntiEntropy {
     pub(super) fn new(
-        front: Arc<Front>,
+        coordinator: Arc<Coordinator>,
         counts: Report<RepairCounts>,
-        change: Board,
+        change: SharedProgress,
         throttle: Arc<Throttle>,
         every: Duration,
         beat: Heartbeat,
@@ -106,9 +106,9 @@ impl AntiEntropy {
             change,
             throttle,
             every,
-            news: front.transport.news(),
+            updates: coordinator.transport.updates(),
             beat,
-            front,
+            coordinator,
         }
     }
 }
@@ -121,10 +121,13 @@ impl Worker for AntiEntropy {
     }
 
     async fn work(&mut self) -> WorkerState {
-        self.news.mark_unchanged();
-        if self.front.is_learnt() && self.front.ring.stage() != Stage::Joint && !self.change.is_tidying() {
+        self.updates.mark_unchanged();
+        if self.coordinator.is_ready() && self.coordinator.ring.stage() != Stage::Joint && !self.change.is_cleaning_up()
+        {
             let counts = self.compare().await;
-            self.front.metrics.compared(counts.partitions_differing, counts.strays);
+            self.coordinator
+                .metrics
+                .compared(counts.partitions_differing, counts.strays);
             if counts.keys_repaired + counts.keys_failed + counts.strays > 0 {
                 tracing::info!(?counts, "replicas differed");
             }
@@ -140,14 +143,14 @@ impl Worker for AntiEntropy {
     async fn idle(&mut self, pause: Duration) {
         tokio::select! {
             () = sleep(pause) => {}
-            _ = self.news.changed() => sleep(HINTS_FIRST.min(self.every)).await,
+            _ = self.updates.changed() => sleep(HINTS_FIRST.min(self.every)).await,
         }
     }
 }
 
 impl AntiEntropy {
     fn may_drop(&self) -> bool {
-        self.front.ring.stage() == Stage::Settled
+        self.coordinator.ring.stage() == Stage::Settled
     }
 
     /// One comparison, and the repair of what differs.
@@ -174,7 +177,7 @@ impl AntiEntropy {
         let mut differing = Vec::new();
         counts.partitions_compared = 0;
         for partition in 0..PARTITIONS {
-            let Some(preference) = self.front.ring.preference_of_partition(partition) else {
+            let Some(preference) = self.coordinator.ring.preference_of_partition(partition) else {
                 break;
             };
             let sums: Vec<Option<u64>> = roots
@@ -197,12 +200,12 @@ impl AntiEntropy {
             let trees = self
                 .hashes(Some(chunk.to_vec()), chunk.len() * LEAVES_PER_PARTITION)
                 .await;
-            for (place, partition) in chunk.iter().map(|partition| usize::from(*partition)).enumerate() {
-                let Some(preference) = self.front.ring.preference_of_partition(partition) else {
+            for (index, partition) in chunk.iter().map(|partition| usize::from(*partition)).enumerate() {
+                let Some(preference) = self.coordinator.ring.preference_of_partition(partition) else {
                     continue;
                 };
                 for leaf in 0..LEAVES_PER_PARTITION {
-                    let at = place * LEAVES_PER_PARTITION + leaf;
+                    let at = index * LEAVES_PER_PARTITION + leaf;
                     let sums: Vec<Option<u64>> = trees.iter().map(|tree| tree.as_ref()?.get(at).copied()).collect();
                     if differs(preference, &sums, self.may_drop()) == Some(true) {
                         differing.extend(u32::try_from(partition * LEAVES_PER_PARTITION + leaf));
@@ -216,12 +219,12 @@ impl AntiEntropy {
     /// Hashes by node; `None` for nodes that do not answer, or do not vote.
     async fn hashes(&self, partitions: Option<Vec<u16>>, expected: usize) -> Vec<Option<Vec<u64>>> {
         self.beat.ok();
-        let (front, partitions) = (&self.front, &partitions);
-        join_all((0..front.transport.len()).map(|node| async move {
-            if front.transport.is_suspected(node) || !front.ring.is_voter(node) {
+        let (coordinator, partitions) = (&self.coordinator, &partitions);
+        join_all((0..coordinator.transport.len()).map(|node| async move {
+            if coordinator.transport.is_suspected(node) || !coordinator.ring.is_voter(node) {
                 return None;
             }
-            let reply = front.transport.hashes(node, partitions.clone()).await.ok()?;
+            let reply = coordinator.transport.hashes(node, partitions.clone()).await.ok()?;
             (reply.standing == Standing::Voting && reply.hashes.len() == expected).then_some(reply.hashes)
         }))
         .await
@@ -239,10 +242,10 @@ impl AntiEntropy {
                 .filter_map(KeyPage::continues_after)
                 .min()
                 .cloned();
-            let answered: Vec<bool> = pages.iter().map(Option::is_some).collect();
+            let responded: Vec<bool> = pages.iter().map(Option::is_some).collect();
             let copies = copies(pages, bound.as_ref());
             let repairs: Vec<(bool, usize)> = stream::iter(copies)
-                .map(|(key, accepted)| self.repair(key, accepted, &answered))
+                .map(|(key, accepted)| self.repair(key, accepted, &responded))
                 .buffer_unordered(PARALLEL_KEYS)
                 .filter_map(std::future::ready)
                 .collect()
@@ -261,51 +264,53 @@ impl AntiEntropy {
 
     async fn pages(&self, leaves: &[u32], after: Option<&str>) -> Vec<Option<KeyPage>> {
         self.beat.ok();
-        let front = &self.front;
-        join_all((0..front.transport.len()).map(|node| async move {
-            if front.transport.is_suspected(node) || !front.ring.is_voter(node) {
+        let coordinator = &self.coordinator;
+        join_all((0..coordinator.transport.len()).map(|node| async move {
+            if coordinator.transport.is_suspected(node) || !coordinator.ring.is_voter(node) {
                 return None;
             }
             let list = List::Leaves {
                 leaves: leaves.to_vec(),
                 after: after.map(str::to_owned),
             };
-            let page = front.transport.key_page(node, list, PAGE_RECORDS).await.ok()?;
+            let page = coordinator.transport.key_page(node, list, PAGE_RECORDS).await.ok()?;
             (page.readable.standing == Standing::Voting).then_some(page)
         }))
         .await
     }
 
     /// Repairs one key; `None` when there is nothing to repair, else whether that went well, and how many strays are left.
-    async fn repair(&self, key: Key, listed: Vec<Ballot>, answered: &[bool]) -> Option<(bool, usize)> {
-        let preference = Arc::clone(self.front.ring.preference(&key));
-        if !preference.voters().iter().all(|node| answered[*node]) {
+    async fn repair(&self, key: Key, listed: Vec<Ballot>, responded: &[bool]) -> Option<(bool, usize)> {
+        let preference = Arc::clone(self.coordinator.ring.preference(&key));
+        if !preference.voters().iter().all(|node| responded[*node]) {
             return None;
         }
-        let Finding {
+        let Differences {
             homes_differ,
             spares,
             strays,
-        } = judge(&preference, &listed, self.may_drop());
+        } = find_differences(&preference, &listed, self.may_drop());
         if !homes_differ && spares.is_empty() && strays.is_empty() {
             return None;
         }
-        self.throttle.turn(&self.beat).await;
+        self.throttle.acquire(&self.beat).await;
         // The pages were read at different times. A key that has changed since is being written, and needs no repair.
         let held = self.read(&key, &preference).await?;
         let moved = |(node, held): (&usize, &Held)| held.accepted != listed[*node];
         if preference.voters().iter().zip(&held).any(moved) {
             return None;
         }
-        let mut well = true;
+        let mut succeeded = true;
         if homes_differ {
-            let outcome = self.front.run_pinned(KeyCommand::get(key.clone())).await;
-            well &= matches!(outcome, Outcome::Answered { .. });
+            let outcome = self.coordinator.run_pinned(KeyCommand::get(key.clone())).await;
+            succeeded &= matches!(outcome, Outcome::Answered { .. });
         }
         for rank in spares {
             let Held { accepted, state, .. } = &held[rank];
-            well &= match state {
-                Some(state) => hand_over_record(&self.front, &key, &preference, rank, *accepted, state.clone()).await,
+            succeeded &= match state {
+                Some(state) => {
+                    hand_over_record(&self.coordinator, &key, &preference, rank, *accepted, state.clone()).await
+                }
                 None => false,
             };
         }
@@ -313,15 +318,15 @@ impl AntiEntropy {
         for node in strays {
             left += usize::from(!self.drop_stray(&key, &preference, node).await);
         }
-        if well && left == 0 {
-            self.front.metrics.key_repaired();
+        if succeeded && left == 0 {
+            self.coordinator.metrics.key_repaired();
         }
-        Some((well, left))
+        Some((succeeded, left))
     }
 
     /// Has a node that is not in the key's list drop its copy, if every home holds that or something newer; true when it is gone.
     async fn drop_stray(&self, key: &Key, preference: &Preference, node: usize) -> bool {
-        let Some(Reply::Holds(stray)) = maintenance::ask(&self.front, node, key, Request::Read).await else {
+        let Some(Reply::Holds(stray)) = maintenance::request(&self.coordinator, node, key, Request::Read).await else {
             return false;
         };
         let Some(held) = self.read(key, preference).await else {
@@ -336,13 +341,13 @@ impl AntiEntropy {
             return false;
         }
         let ballot = stray.accepted;
-        maintenance::ask(&self.front, node, key, Request::Forget { ballot }).await == Some(Reply::Forgotten)
+        maintenance::request(&self.coordinator, node, key, Request::Forget { ballot }).await == Some(Reply::Forgotten)
     }
 
     /// What each voter of a list holds of a key, by rank; `None` when one does not answer.
     async fn read(&self, key: &Key, preference: &Preference) -> Option<Vec<Held>> {
         let reads = preference.voters().iter().map(|node| async {
-            match maintenance::ask(&self.front, *node, key, Request::Read).await {
+            match maintenance::request(&self.coordinator, *node, key, Request::Read).await {
                 Some(Reply::Holds(held)) => Some(held),
                 _ => None,
             }

@@ -17,7 +17,7 @@ use self::listing::{DamageListing, Damaged};
 use super::maintenance::{self, Refilled};
 use super::throttle::Throttle;
 use super::worker::{Worker, WorkerState, jittered};
-use crate::coordinator::Front;
+use crate::coordinator::Coordinator;
 use crate::ring::Preference;
 
 /// The pause after a pass that has restored nothing.
@@ -29,7 +29,7 @@ const PARALLEL_KEYS: usize = 64;
 
 /// See the [module](self).
 pub(super) struct DamageRepair {
-    front: Arc<Front>,
+    coordinator: Arc<Coordinator>,
     throttle: Arc<Throttle>,
     /// The keys without a quorum in the last pass.
     unrestorable: usize,
@@ -40,12 +40,12 @@ impl Worker for DamageRepair {
     const NAME: &'static str = "damage";
 
     async fn work(&mut self) -> WorkerState {
-        let front = &*self.front;
-        let mut listing = DamageListing::new(front);
-        let (mut restored, mut unrestorable, mut by_node) = (0, 0, vec![0; front.transport.len()]);
+        let coordinator = &*self.coordinator;
+        let mut listing = DamageListing::new(coordinator);
+        let (mut restored, mut unrestorable, mut by_node) = (0, 0, vec![0; coordinator.transport.len()]);
         while let Some(page) = listing.next().await {
             self.beat.ok();
-            let (restorable, lost): (Vec<_>, Vec<_>) = page.into_iter().partition(|key| key.is_restorable(front));
+            let (restorable, lost): (Vec<_>, Vec<_>) = page.into_iter().partition(|key| key.is_restorable(coordinator));
             unrestorable += lost.len();
             for node in lost.iter().flat_map(|key| key.above_by_node.keys()) {
                 by_node[*node] += 1;
@@ -55,9 +55,9 @@ impl Worker for DamageRepair {
             restored += records.iter().sum::<usize>();
         }
         for (node, keys) in by_node.into_iter().enumerate() {
-            front.transport.set_unrestorable(node, keys);
+            coordinator.transport.set_unrestorable(node, keys);
         }
-        front.metrics.unrestorable_keys(unrestorable);
+        coordinator.metrics.unrestorable_keys(unrestorable);
         if unrestorable > std::mem::replace(&mut self.unrestorable, unrestorable) {
             tracing::error!(
                 keys = unrestorable,
@@ -73,10 +73,10 @@ impl Worker for DamageRepair {
 }
 
 impl DamageRepair {
-    pub(super) fn new(front: Arc<Front>, throttle: Arc<Throttle>, beat: Heartbeat) -> Self {
+    pub(super) fn new(coordinator: Arc<Coordinator>, throttle: Arc<Throttle>, beat: Heartbeat) -> Self {
         beat.ok();
         Self {
-            front,
+            coordinator,
             throttle,
             unrestorable: 0,
             beat,
@@ -85,28 +85,28 @@ impl DamageRepair {
 
     /// Returns the number of records that it has restored.
     async fn restore(&self, Damaged { key, above_by_node }: Damaged) -> usize {
-        let front = &*self.front;
-        let list = front.ring.preference(&key);
-        let can_help = |node| !above_by_node.contains_key(&node) && !front.transport.is_suspected(node);
-        if !front.is_learnt() || !list.is_quorum(can_help) {
+        let coordinator = &*self.coordinator;
+        let list = coordinator.ring.preference(&key);
+        let can_help = |node| !above_by_node.contains_key(&node) && !coordinator.transport.is_suspected(node);
+        if !coordinator.is_ready() || !list.is_quorum(can_help) {
             return 0;
         }
         let mut restored = 0;
         for (node, above) in above_by_node {
             // At the start of a refill, the bound lies in the future.
-            if front.clocks.tick() <= above.time {
+            if coordinator.clocks.tick() <= above.time {
                 continue;
             }
-            self.throttle.turn(&self.beat).await;
+            self.throttle.acquire(&self.beat).await;
             let mut list = Preference::clone(list);
             // A node outside the list gets the state too. Anti-entropy then drops it, as it does a spare's.
             let rank = list.rank_of(node).unwrap_or_else(|| {
                 list.nodes.push(node);
-                list.names.push(Arc::clone(&front.ring.backends()[node].name));
+                list.names.push(Arc::clone(&coordinator.ring.backends()[node].name));
                 list.lists.nodes()
             });
             let job = Refill::of_damaged(above, list.lists.clone(), rank);
-            restored += usize::from(maintenance::refill(front, &key, &list, job).await == Refilled::Done);
+            restored += usize::from(maintenance::refill(coordinator, &key, &list, job).await == Refilled::Done);
         }
         restored
     }

@@ -6,19 +6,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::stream::{FuturesUnordered, StreamExt};
-use register::identity::{Card, Mismatch, Reached, Verdict, identify};
+use register::identity::{IdentityReport, Mismatch, Reached, Verdict, identify};
 use service::Heartbeat;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::worker::{Worker, WorkerState};
-use crate::coordinator::Front;
-use crate::ring::seeds::{self, Heard, SEEDS_TIMEOUT};
-use crate::transport::{Foreign, RingCallError, SUSPECT_AFTER};
+use crate::coordinator::Coordinator;
+use crate::ring::seeds::{self, SEEDS_TIMEOUT, SeedResponse};
+use crate::transport::{ForeignNode, RingCallError, SUSPECT_AFTER};
 
 /// How often the nodes are asked while one of them is not identified.
-const ASK_EVERY: Duration = Duration::from_millis(500);
+const POLL_EVERY: Duration = Duration::from_millis(500);
 /// The same once all are. A node that rejects a request causes a survey at once.
-const ASK_IDENTIFIED_EVERY: Duration = Duration::from_secs(10);
+const POLL_IDENTIFIED_EVERY: Duration = Duration::from_secs(10);
 /// The shortest pause between two surveys.
 const PAUSE_MIN: Duration = Duration::from_millis(50);
 
@@ -26,17 +26,17 @@ const PAUSE_MIN: Duration = Duration::from_millis(50);
 #[derive(Debug, Clone)]
 enum Response {
     Pending,
-    Card(Box<Card>),
-    Foreign(Foreign),
+    IdentityReport(Box<IdentityReport>),
+    Foreign(ForeignNode),
     Failed(RingCallError),
 }
 
 /// See the [module](self).
 pub(super) struct Discovery {
-    front: Arc<Front>,
+    coordinator: Arc<Coordinator>,
     beat: Heartbeat,
     began: Instant,
-    has_looked_for_twins: bool,
+    has_checked_for_clones: bool,
 }
 
 impl Worker for Discovery {
@@ -46,78 +46,82 @@ impl Worker for Discovery {
         // Nodes that cannot be used are reported by the quorum's check.
         self.beat.ok();
         self.survey().await;
-        let transport = &self.front.transport;
-        if !std::mem::replace(&mut self.has_looked_for_twins, true) {
+        let transport = &self.coordinator.transport;
+        if !std::mem::replace(&mut self.has_checked_for_clones, true) {
             // Early, while both may be running. The finding is kept.
-            drop(transport.own_cluster().look_for_twins().await);
+            drop(transport.own_cluster().check_for_clones().await);
         }
         let is_done = transport.own_cluster().id().is_some()
-            && self.front.is_learnt()
+            && self.coordinator.is_ready()
             && (0..transport.len()).all(|node| transport.is_identified(node));
-        WorkerState::Idle(if is_done { ASK_IDENTIFIED_EVERY } else { ASK_EVERY })
+        WorkerState::Idle(if is_done { POLL_IDENTIFIED_EVERY } else { POLL_EVERY })
     }
 
     async fn idle(&mut self, pause: Duration) {
         sleep(PAUSE_MIN).await;
-        let _ = timeout(pause, self.front.transport.own_cluster().doubt.notified()).await;
+        let _ = timeout(pause, self.coordinator.transport.own_cluster().recheck.notified()).await;
     }
 }
 
 impl Discovery {
-    pub(super) fn new(front: Arc<Front>, beat: Heartbeat) -> Self {
-        if front.ring.document().number > 1 && !front.is_learnt() {
-            front.transport.own_cluster().inherit(front.ring.document());
+    pub(super) fn new(coordinator: Arc<Coordinator>, beat: Heartbeat) -> Self {
+        if coordinator.ring.document().number > 1 && !coordinator.is_ready() {
+            coordinator.transport.own_cluster().inherit(coordinator.ring.document());
         }
         Self {
-            front,
+            coordinator,
             beat,
             began: Instant::now(),
-            has_looked_for_twins: false,
+            has_checked_for_clones: false,
         }
     }
 
     /// Asks all nodes. If some are slow, the others are judged without them first.
     async fn survey(&self) {
-        let nodes = self.front.transport.len();
-        let ask = |node| async move { (node, self.ask(node).await) };
-        let mut asked: FuturesUnordered<_> = (0..nodes).map(ask).collect();
+        let nodes = self.coordinator.transport.len();
+        let query = |node| async move { (node, self.query(node).await) };
+        let mut queries: FuturesUnordered<_> = (0..nodes).map(query).collect();
         let mut responses = vec![Response::Pending; nodes];
-        let patience = Instant::now() + SUSPECT_AFTER;
-        while let Ok(Some((node, response))) = timeout_at(patience, asked.next()).await {
+        let deadline = Instant::now() + SUSPECT_AFTER;
+        while let Ok(Some((node, response))) = timeout_at(deadline, queries.next()).await {
             responses[node] = response;
         }
-        let ((), late) = tokio::join!(self.judge(&responses), asked.collect::<Vec<_>>());
+        let ((), late) = tokio::join!(self.evaluate(&responses), queries.collect::<Vec<_>>());
         if !late.is_empty() {
             for (node, response) in late {
                 responses[node] = response;
             }
-            self.judge(&responses).await;
+            self.evaluate(&responses).await;
         }
     }
 
-    async fn ask(&self, node: usize) -> Response {
-        let (transport, backend) = (&self.front.transport, &self.front.ring.backends()[node]);
-        match transport.card_of(node).await {
-            Ok(card) => match transport.own_cluster().check_url(backend, &card).await {
-                Ok(()) => Response::Card(Box::new(card)),
+    async fn query(&self, node: usize) -> Response {
+        let (transport, backend) = (&self.coordinator.transport, &self.coordinator.ring.backends()[node]);
+        match transport.identity_report(node).await {
+            Ok(report) => match transport.own_cluster().check_url(backend, &report).await {
+                Ok(()) => Response::IdentityReport(Box::new(report)),
                 Err(foreign) => Response::Foreign(foreign),
             },
             Err(error) => Response::Failed(error),
         }
     }
 
-    async fn judge(&self, responses: &[Response]) {
+    async fn evaluate(&self, responses: &[Response]) {
         self.follow_newer_ring(responses);
-        if self.front.is_outdated() {
+        if self.coordinator.is_outdated() {
             return;
         }
-        let (transport, own) = (&self.front.transport, self.front.transport.own_cluster());
+        let (transport, own) = (&self.coordinator.transport, self.coordinator.transport.own_cluster());
         let reached = responses.iter().map(|response| match response {
-            Response::Card(card) => Reached::Node(card),
+            Response::IdentityReport(report) => Reached::Node(report),
             Response::Failed(RingCallError::Unsupported) => Reached::OldRelease,
             _ => Reached::Nobody,
         });
-        let survey = identify(self.front.ring.document(), &reached.collect::<Vec<_>>(), &own.known());
+        let survey = identify(
+            self.coordinator.ring.document(),
+            &reached.collect::<Vec<_>>(),
+            &own.known(),
+        );
         own.set_known(survey.known);
         let is_complete = !responses.iter().any(|response| matches!(response, Response::Pending));
         let mut assignments = Vec::new();
@@ -142,7 +146,7 @@ impl Discovery {
         assignments.sort_by_key(|(_, assignment)| assignment.incarnation);
         let mut assigned = Vec::new();
         for (node, assignment) in assignments {
-            own.doubt.notify_one();
+            own.recheck.notify_one();
             match transport.assign(node, &assignment).await {
                 Ok(true) => assigned.push((node, assignment.identity)),
                 Ok(false) => break,
@@ -156,30 +160,33 @@ impl Discovery {
     }
 
     fn reject(&self, node: usize, reason: &str) {
-        if self.front.transport.deny(node, reason) {
-            tracing::error!(node = %self.front.ring.backends()[node], reason, "the node cannot be used");
+        if self.coordinator.transport.deny(node, reason) {
+            tracing::error!(node = %self.coordinator.ring.backends()[node], reason, "the node cannot be used");
         }
     }
 
     /// Names hold under one document, so a newer one comes first.
     fn follow_newer_ring(&self, responses: &[Response]) {
-        let (ring, transport) = (&self.front.ring, &self.front.transport);
-        let (own, has_served) = (transport.own_cluster(), self.front.is_learnt());
-        let heard = responses.iter().map(|response| match response {
-            Response::Pending => Heard::Pending,
-            Response::Card(card) => Heard::Reply(card.clone()),
+        let (ring, transport) = (&self.coordinator.ring, &self.coordinator.transport);
+        let (own, has_served) = (transport.own_cluster(), self.coordinator.is_ready());
+        let seed_responses = responses.iter().map(|response| match response {
+            Response::Pending => SeedResponse::Pending,
+            Response::IdentityReport(report) => SeedResponse::Reply(report.clone()),
             // A kvfront that has served does not leave its nodes because they are away.
-            _ if has_served || self.began.elapsed() < SEEDS_TIMEOUT => Heard::Silent,
-            _ => Heard::Absent,
+            _ if has_served || self.began.elapsed() < SEEDS_TIMEOUT => SeedResponse::Silent,
+            _ => SeedResponse::Absent,
         });
-        let heard: Vec<_> = heard.collect();
+        let seed_responses: Vec<_> = seed_responses.collect();
         if ring.document().number > 1 || has_served && !own.known().is_empty() {
-            let cards = heard.iter().filter_map(Heard::reply).filter(|card| own.has(card));
-            for document in cards.filter_map(|card| card.document.as_ref()) {
+            let reports = seed_responses
+                .iter()
+                .filter_map(SeedResponse::reply)
+                .filter(|report| own.has(report));
+            for document in reports.filter_map(|report| report.document.as_ref()) {
                 transport.newest().offer(document);
             }
-        } else if let Some((card, document)) = seeds::elect(ring.backends(), Some(ring.epoch()), &heard)
-            && own.join(card)
+        } else if let Some((report, document)) = seeds::elect(ring.backends(), Some(ring.epoch()), &seed_responses)
+            && own.join(report)
         {
             if !has_served {
                 own.inherit(document);

@@ -12,7 +12,7 @@ use tokio::time::{Instant, timeout};
 
 use super::maintenance;
 use super::worker::{Worker, WorkerState};
-use crate::coordinator::Front;
+use crate::coordinator::Coordinator;
 
 const POLL_EVERY: Duration = Duration::from_secs(1);
 /// While a disk is low or full, its state may soon decide whether writes are rejected.
@@ -26,17 +26,17 @@ const DROP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// See the [module](self).
 pub(super) struct DiskWatch {
-    front: Arc<Front>,
+    coordinator: Arc<Coordinator>,
     beat: Heartbeat,
     /// When full nodes next drop their promises, and up to which ballot.
     next_drop: Option<(Instant, Ballot)>,
 }
 
 impl DiskWatch {
-    pub(super) fn new(front: Arc<Front>, beat: Heartbeat) -> Self {
+    pub(super) fn new(coordinator: Arc<Coordinator>, beat: Heartbeat) -> Self {
         beat.ok();
         Self {
-            front,
+            coordinator,
             beat,
             next_drop: None,
         }
@@ -45,12 +45,12 @@ impl DiskWatch {
     /// A refill leaves a promise on a full spare for each key, and its reserve cannot hold them all. Raising the floor replaces them. That
     /// is always safe, because the floor rejects whatever they did.
     async fn drop_promises(&mut self) {
-        let (transport, began) = (&self.front.transport, Instant::now());
+        let (transport, began) = (&self.coordinator.transport, Instant::now());
         let (nodes, standing) = (0..transport.len(), |node| transport.status(node).0.standing);
         if let Some((_, floor)) = self.next_drop.take_if(|(due, _)| *due <= began) {
             let is_full = |node: &usize| transport.is_disk_full(*node) && standing(*node) == Some(Standing::Voting);
             let raise = |node| async move {
-                let response = timeout(DROP_TIMEOUT, transport.ask_node(node, NodeRequest::Raise { floor })).await;
+                let response = timeout(DROP_TIMEOUT, transport.call_node(node, NodeRequest::Raise { floor })).await;
                 if !matches!(response, Ok(Ok(_))) {
                     tracing::debug!(node, "a full node has not dropped its promises yet");
                 }
@@ -63,7 +63,7 @@ impl DiskWatch {
                 .any(|node| matches!(node, Some(Standing::Filling { .. })))
         {
             let floor = Ballot {
-                time: self.front.clocks.tick(),
+                time: self.coordinator.clocks.tick(),
                 incarnation: u64::MAX,
             };
             let pause = PROMISE_AGE.max(began.elapsed() * DROP_PAUSE_FACTOR);
@@ -77,7 +77,7 @@ impl Worker for DiskWatch {
 
     async fn work(&mut self) -> WorkerState {
         self.drop_promises().await;
-        let transport = &self.front.transport;
+        let transport = &self.coordinator.transport;
         join_all((0..transport.len()).map(|node| transport.refresh_disk(node))).await;
         self.beat.ok();
         let mut disks = (0..transport.len()).filter_map(|node| transport.disk(node));
@@ -88,14 +88,19 @@ impl Worker for DiskWatch {
 
 /// Whether a full home of the key may need more space to store this state. One that has it already must not hold up a handoff, or full
 /// nodes would wait for each other to free space.
-pub(super) async fn would_grow_full_home(front: &Front, key: &Key, accepted: Ballot, state: &State) -> bool {
+pub(super) async fn would_grow_full_home(
+    coordinator: &Coordinator,
+    key: &Key,
+    accepted: Ballot,
+    state: &State,
+) -> bool {
     let Some(value) = &state.value else { return false };
-    let preference = front.ring.preference(key);
+    let preference = coordinator.ring.preference(key);
     for &home in &preference.nodes[..preference.homes()] {
-        if !front.transport.is_disk_full(home) {
+        if !coordinator.transport.is_disk_full(home) {
             continue;
         }
-        let Some(Reply::Holds(held)) = maintenance::ask(front, home, key, Request::Read).await else {
+        let Some(Reply::Holds(held)) = maintenance::request(coordinator, home, key, Request::Read).await else {
             return true;
         };
         let old_bytes = held.state.and_then(|old| Some(old.value?.len()));

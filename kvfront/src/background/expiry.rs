@@ -16,8 +16,8 @@ use service::clock::backoff::Backoff;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::worker::{Worker, WorkerState, pause_or_news};
-use crate::coordinator::Front;
+use super::worker::{Worker, WorkerState, sleep_or_update};
+use crate::coordinator::Coordinator;
 use crate::transport::expired::ExpiredClient;
 
 /// The bounds of the number of keys in one node's batch.
@@ -37,7 +37,7 @@ const MAX_PAUSE: Duration = Duration::from_secs(2);
 
 /// See the [module](self).
 pub(super) struct Expiry {
-    front: Arc<Front>,
+    coordinator: Arc<Coordinator>,
     beat: Heartbeat,
 }
 
@@ -45,28 +45,28 @@ impl Worker for Expiry {
     const NAME: &'static str = "expiry";
 
     async fn work(&mut self) -> WorkerState {
-        let voters = (0..self.front.transport.len()).filter(|node| self.front.ring.is_voter(*node));
+        let voters = (0..self.coordinator.transport.len()).filter(|node| self.coordinator.ring.is_voter(*node));
         join_all(voters.map(|node| self.follow(node))).await;
         WorkerState::Done
     }
 }
 
 impl Expiry {
-    pub(super) fn new(front: Arc<Front>, beat: Heartbeat) -> Self {
-        Self { front, beat }
+    pub(super) fn new(coordinator: Arc<Coordinator>, beat: Heartbeat) -> Self {
+        Self { coordinator, beat }
     }
 
     /// Expires what one node reports, for ever.
     async fn follow(&self, node: usize) {
-        let Front { transport, ring, .. } = &*self.front;
-        let (mut client, mut news) = (ExpiredClient::default(), transport.news());
+        let Coordinator { transport, ring, .. } = &*self.coordinator;
+        let (mut client, mut updates) = (ExpiredClient::default(), transport.updates());
         let mut backoff = Backoff::new(FIRST_PAUSE, MAX_PAUSE);
         let mut limit = MIN_BATCH;
         loop {
             self.beat.ok();
-            news.mark_unchanged();
+            updates.mark_unchanged();
             // A kvfront that cannot use keys must not take them from the others.
-            let polled = if self.front.is_learnt() && self.is_up(node) {
+            let polled = if self.coordinator.is_ready() && self.is_up(node) {
                 let own = ring.first_of(|node| self.is_up(node)).swap_remove(node);
                 client.poll(transport, node, own, limit).await
             } else {
@@ -83,7 +83,7 @@ impl Expiry {
                 }
                 Err(reason) => {
                     tracing::debug!(node, reason, "cannot fetch expired keys from a node");
-                    pause_or_news(backoff.next_delay(), &mut news).await;
+                    sleep_or_update(backoff.next_delay(), &mut updates).await;
                 }
             }
         }
@@ -92,18 +92,18 @@ impl Expiry {
     /// Expires keys in a task of their own, which a new ring document does not cancel.
     fn start(&self, mut keys: Vec<Key>) -> JoinHandle<()> {
         // Without a quorum, a key would only wait for its deadline.
-        keys.retain(|key| self.front.ring.preference(key).is_quorum(|node| self.is_up(node)));
-        let front = Arc::clone(&self.front);
+        keys.retain(|key| self.coordinator.ring.preference(key).is_quorum(|node| self.is_up(node)));
+        let coordinator = Arc::clone(&self.coordinator);
         let expire = async move {
-            for _ in 0..front.expire(keys).await {
-                front.metrics.collected("expired");
+            for _ in 0..coordinator.expire(keys).await {
+                coordinator.metrics.collected("expired");
             }
         };
         tokio::spawn(expire.boxed())
     }
 
     fn is_up(&self, node: usize) -> bool {
-        !self.front.transport.is_suspected(node)
+        !self.coordinator.transport.is_suspected(node)
     }
 }
 

@@ -28,8 +28,8 @@ use tokio::sync::watch;
 use super::disks::would_grow_full_home;
 use super::maintenance;
 use super::report::Report;
-use super::worker::{Worker, WorkerState, jittered, pause_or_news};
-use crate::coordinator::Front;
+use super::worker::{Worker, WorkerState, jittered, sleep_or_update};
+use crate::coordinator::Coordinator;
 use crate::ring::Preference;
 use crate::transport::why_not_voting;
 
@@ -51,33 +51,33 @@ struct Cursor {
 
 /// See the [module](self).
 pub(super) struct HintedHandoff {
-    front: Arc<Front>,
+    coordinator: Arc<Coordinator>,
     /// Hints that each node held when last listed.
     waiting: Report<Vec<Option<usize>>>,
     every: Duration,
     cursors: Vec<Cursor>,
-    news: watch::Receiver<()>,
+    updates: watch::Receiver<()>,
     beat: Heartbeat,
 }
 
 impl HintedHandoff {
     pub(super) fn new(
-        front: Arc<Front>,
+        coordinator: Arc<Coordinator>,
         waiting: Report<Vec<Option<usize>>>,
         every: Duration,
         beat: Heartbeat,
     ) -> Self {
-        if front.ring.document().number > 1 && front.is_learnt() {
+        if coordinator.ring.document().number > 1 && coordinator.is_ready() {
             // Documents may follow each other faster than flushes do.
             beat.ok();
         }
         Self {
             waiting,
             every,
-            cursors: vec![Cursor::default(); front.transport.len()],
-            news: front.transport.news(),
+            cursors: vec![Cursor::default(); coordinator.transport.len()],
+            updates: coordinator.transport.updates(),
             beat,
-            front,
+            coordinator,
         }
     }
 }
@@ -90,7 +90,7 @@ impl Worker for HintedHandoff {
     }
 
     async fn work(&mut self) -> WorkerState {
-        if self.front.is_learnt() {
+        if self.coordinator.is_ready() {
             self.flush_all().await;
         } else {
             self.beat.failed("waiting for the clocks of a quorum of nodes");
@@ -99,14 +99,14 @@ impl Worker for HintedHandoff {
     }
 
     async fn idle(&mut self, pause: Duration) {
-        pause_or_news(pause, &mut self.news).await;
+        sleep_or_update(pause, &mut self.updates).await;
     }
 }
 
 impl HintedHandoff {
     async fn flush_all(&mut self) {
         let mut failed = Vec::new();
-        let ring = Arc::clone(&self.front.ring);
+        let ring = Arc::clone(&self.coordinator.ring);
         for node in (0..self.cursors.len()).filter(|node| ring.is_in_settled(*node)) {
             if let Err(error) = self.flush_node(node).await {
                 self.cursors[node] = Cursor::default();
@@ -114,7 +114,7 @@ impl HintedHandoff {
             }
         }
         // The pass counts as healthy as long as no more nodes failed than may be missing.
-        if failed.len() <= self.front.ring.may_be_missing() {
+        if failed.len() <= self.coordinator.ring.may_be_missing() {
             self.beat.ok();
         } else {
             self.beat.failed(failed.join("; "));
@@ -122,16 +122,16 @@ impl HintedHandoff {
     }
 
     async fn flush_node(&mut self, node: usize) -> Result<(), String> {
-        let (front, cursor) = (&self.front, &mut self.cursors[node]);
-        let backend = &front.ring.backends()[node];
-        if front.transport.is_suspected(node) {
+        let (coordinator, cursor) = (&self.coordinator, &mut self.cursors[node]);
+        let backend = &coordinator.ring.backends()[node];
+        if coordinator.transport.is_suspected(node) {
             return Err(format!("{backend}: suspected to be down"));
         }
         for _ in 0..PAGES_PER_PASS {
             let list = List::Hints {
                 after_commit: cursor.after_commit,
             };
-            let page = front
+            let page = coordinator
                 .transport
                 .page(node, list, PAGE_RECORDS)
                 .await
@@ -142,7 +142,7 @@ impl HintedHandoff {
             }
             let last = page.records.iter().map(|record| record.commit).max();
             let handed_over: Vec<bool> = stream::iter(page.records)
-                .map(|record| hand_over(front, &self.beat, node, record))
+                .map(|record| hand_over(coordinator, &self.beat, node, record))
                 .buffer_unordered(PARALLEL_HINTS)
                 .collect()
                 .await;
@@ -150,7 +150,7 @@ impl HintedHandoff {
             let end = page.end || last.is_none();
             // The hints after this page are not counted yet, so until the end of the list this is a lower bound.
             self.waiting.update(|waiting| waiting[node] = Some(left));
-            front.metrics.hints_waiting(&backend.name, left);
+            coordinator.metrics.hints_waiting(&backend.name, left);
             *cursor = match last {
                 Some(after_commit) if !end => Cursor {
                     after_commit,
@@ -167,9 +167,9 @@ impl HintedHandoff {
 }
 
 /// Moves one hint home, if its homes are there; true when its spare has dropped it.
-async fn hand_over(front: &Arc<Front>, beat: &Heartbeat, node: usize, record: PageRecord) -> bool {
+async fn hand_over(coordinator: &Arc<Coordinator>, beat: &Heartbeat, node: usize, record: PageRecord) -> bool {
     let PageRecord { key, held, .. } = record;
-    let preference = Arc::clone(front.ring.preference(&key));
+    let preference = Arc::clone(coordinator.ring.preference(&key));
     let (Some(rank), Some(state)) = (preference.rank_of(node), held.state) else {
         // The ring has changed since (another BACKENDS): such records are not hints any more, and reads still find them.
         tracing::debug!(?key, node, "found a hint that does not belong to this ring");
@@ -177,11 +177,11 @@ async fn hand_over(front: &Arc<Front>, beat: &Heartbeat, node: usize, record: Pa
     };
     let homes_up = preference.nodes[..preference.homes()]
         .iter()
-        .all(|&home| !front.transport.is_suspected(home));
-    if rank < preference.homes() || !homes_up || front.ring.stage() != Stage::Settled {
+        .all(|&home| !coordinator.transport.is_suspected(home));
+    if rank < preference.homes() || !homes_up || coordinator.ring.stage() != Stage::Settled {
         return false;
     }
-    let work = hand_over_record(front, &key, &preference, rank, held.accepted, state);
+    let work = hand_over_record(coordinator, &key, &preference, rank, held.accepted, state);
     let done = tokio::time::timeout(HAND_OVER_TIMEOUT, work).await.unwrap_or(false);
     // A pass over many hints may take minutes, so report progress. Hints that still wait for their home are not progress.
     beat.ok();
@@ -190,7 +190,7 @@ async fn hand_over(front: &Arc<Front>, beat: &Heartbeat, node: usize, record: Pa
 
 /// Moves the record of a spare (of this rank) home; true when the spare has dropped it.
 pub(crate) async fn hand_over_record(
-    front: &Front,
+    coordinator: &Coordinator,
     key: &Key,
     preference: &Preference,
     rank: usize,
@@ -198,19 +198,19 @@ pub(crate) async fn hand_over_record(
     state: State,
 ) -> bool {
     // A full home would reject the value, and settling the key would then store it in that node's reserve.
-    if would_grow_full_home(front, key, accepted, &state).await {
+    if would_grow_full_home(coordinator, key, accepted, &state).await {
         return false;
     }
     let hand_over = Handoff::new(accepted, state, preference.homes(), rank, preference.nodes.len());
-    match maintenance::run(front, key, preference, hand_over).await {
+    match maintenance::run(coordinator, key, preference, hand_over).await {
         Ended::Settle => {
             // Whatever comes of it, the next pass sees the key anew.
-            maintenance::settle(front, key).await;
+            maintenance::settle(coordinator, key).await;
             false
         }
         Ended::Done(forgotten) => {
             if forgotten {
-                front.metrics.hint_handed_over();
+                coordinator.metrics.hint_handed_over();
             }
             forgotten
         }
@@ -229,25 +229,25 @@ pub(crate) mod tests {
 
     use super::*;
     use crate::clocks::Clocks;
-    use crate::metrics::FrontMetrics;
+    use crate::metrics::CoordinatorMetrics;
     use crate::ring::{Backend, Ring};
     use crate::transport::Transport;
     use crate::transport::tests::empty_node;
 
     /// Over these nodes, once those that are there answer.
-    pub(crate) async fn front_of(nodes: &[SocketAddr], there: usize) -> Arc<Front> {
+    pub(crate) async fn coordinator_of(nodes: &[SocketAddr], there: usize) -> Arc<Coordinator> {
         let backends = nodes
             .iter()
             .map(|node| Backend::parse(&format!("http://{node}")).unwrap());
         let ring = Ring::new(backends.collect(), 2).unwrap();
-        let metrics = Arc::new(FrontMetrics::new(&Metrics::new("test")));
+        let metrics = Arc::new(CoordinatorMetrics::new(&Metrics::new("test")));
         let clocks = Arc::new(Clocks::new(500, Limits::default(), system_clock()));
         let transport = Transport::start(ring, clocks, &metrics);
-        let answering = || (0..nodes.len()).filter(|&node| !transport.is_suspected(node)).count();
-        let mut news = transport.news();
-        let all = tokio::time::timeout(Duration::from_secs(10), news.wait_for(|()| answering() == there));
+        let responding = || (0..nodes.len()).filter(|&node| !transport.is_suspected(node)).count();
+        let mut updates = transport.updates();
+        let all = tokio::time::timeout(Duration::from_secs(10), updates.wait_for(|()| responding() == there));
         assert!(all.await.is_ok(), "they answer");
-        Arc::new(Front::new(transport, metrics, Limits::default(), true, 16))
+        Arc::new(Coordinator::new(transport, metrics, Limits::default(), true, 16))
     }
 
     #[tokio::test]
@@ -258,7 +258,7 @@ pub(crate) mod tests {
             .unwrap();
         let nodes = [empty_node().await, empty_node().await, empty_node().await];
         for (nodes, there) in [(nodes, 3), ([nodes[0], nodes[1], away], 2)] {
-            let front = front_of(&nodes, there).await;
+            let coordinator = coordinator_of(&nodes, there).await;
             let state = State {
                 value: None,
                 version: Ballot::ZERO,
@@ -274,14 +274,14 @@ pub(crate) mod tests {
             };
             // Of a key whose home is the node that may be away.
             let is_home = |key: &Key| {
-                let preference = front.ring.preference(key);
+                let preference = coordinator.ring.preference(key);
                 let homes = &preference.nodes[..preference.homes()];
                 homes
                     .iter()
-                    .any(|&home| *front.ring.backends()[home].url == format!("http://{}", nodes[2]))
+                    .any(|&home| *coordinator.ring.backends()[home].url == format!("http://{}", nodes[2]))
             };
             let key = (0..).map(|n| Key::data(&format!("k{n}"))).find(is_home).unwrap();
-            let spare = front.ring.preference(&key).nodes[2];
+            let spare = coordinator.ring.preference(&key).nodes[2];
             let hint = PageRecord {
                 key,
                 commit: 1,
@@ -290,7 +290,7 @@ pub(crate) mod tests {
             };
             let tasks = Tasks::new(Shutdown::new());
             let beat = tasks.check("hint_flush", Duration::from_secs(60));
-            hand_over(&front, &beat, spare, hint).await;
+            hand_over(&coordinator, &beat, spare, hint).await;
             assert_eq!(tasks.readiness().is_ready(), there == 3, "{there} nodes are there");
         }
     }

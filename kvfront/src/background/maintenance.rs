@@ -10,7 +10,7 @@ use register::repair::refill::Refill;
 use register::{Key, Reply, Request};
 use tokio::time::{Instant, timeout, timeout_at};
 
-use crate::coordinator::Front;
+use crate::coordinator::Coordinator;
 use crate::ring::Preference;
 use crate::transport::{Mailbox, Ticket};
 
@@ -22,13 +22,18 @@ const SETTLES_PER_KEY: usize = 4;
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Runs a protocol to its end.
-pub(crate) async fn run(front: &Front, key: &Key, preference: &Preference, protocol: impl Maintenance) -> Ended {
-    timeout(TIMEOUT, steps(front, key, preference, protocol))
+pub(crate) async fn run(
+    coordinator: &Coordinator,
+    key: &Key,
+    preference: &Preference,
+    protocol: impl Maintenance,
+) -> Ended {
+    timeout(TIMEOUT, steps(coordinator, key, preference, protocol))
         .await
         .unwrap_or(Ended::Done(false))
 }
 
-async fn steps(front: &Front, key: &Key, preference: &Preference, mut protocol: impl Maintenance) -> Ended {
+async fn steps(coordinator: &Coordinator, key: &Key, preference: &Preference, mut protocol: impl Maintenance) -> Ended {
     let mailbox = Mailbox::new();
     let mut events = vec![Event::Start];
     for _ in 0..STEPS_MAX {
@@ -37,7 +42,9 @@ async fn steps(front: &Front, key: &Key, preference: &Preference, mut protocol: 
                 match action {
                     Action::Send { round, rank, request } => {
                         let node = preference.nodes[rank];
-                        front.transport.send(node, key.clone(), request, &mailbox, round, rank);
+                        coordinator
+                            .transport
+                            .send(node, key.clone(), request, &mailbox, round, rank);
                     }
                     Action::End(ended) => return ended,
                 }
@@ -59,13 +66,13 @@ pub(super) enum Refilled {
 }
 
 /// Runs a refill, again after each time that it wants the key settled first.
-pub(super) async fn refill(front: &Front, key: &Key, preference: &Preference, job: Refill) -> Refilled {
+pub(super) async fn refill(coordinator: &Coordinator, key: &Key, preference: &Preference, job: Refill) -> Refilled {
     for settled in 0..=SETTLES_PER_KEY {
         let mut job = job.clone();
-        match run(front, key, preference, &mut job).await {
+        match run(coordinator, key, preference, &mut job).await {
             Ended::Done(true) => return Refilled::Done,
             Ended::Done(false) if job.is_blocked_by_damage() => return Refilled::Unrestorable,
-            Ended::Settle if settled < SETTLES_PER_KEY && settle(front, key).await => {}
+            Ended::Settle if settled < SETTLES_PER_KEY && settle(coordinator, key).await => {}
             _ => break,
         }
     }
@@ -73,8 +80,8 @@ pub(super) async fn refill(front: &Front, key: &Key, preference: &Preference, jo
 }
 
 /// Settles a key; true when that came to an end.
-pub(super) async fn settle(front: &Front, key: &Key) -> bool {
-    match front.settle(key).await {
+pub(super) async fn settle(coordinator: &Coordinator, key: &Key) -> bool {
+    match coordinator.settle(key).await {
         Outcome::Answered { .. } => true,
         outcome => {
             tracing::debug!(?key, ?outcome, "a key could not be settled yet");
@@ -84,7 +91,7 @@ pub(super) async fn settle(front: &Front, key: &Key) -> bool {
 }
 
 /// The answer of an operation, or why there is none.
-pub(crate) fn answered(outcome: Outcome) -> Result<Answer, String> {
+pub(crate) fn into_result(outcome: Outcome) -> Result<Answer, String> {
     match outcome {
         Outcome::Answered { answer, .. } => Ok(answer),
         Outcome::Unavailable { reason, .. } | Outcome::Unknown { reason } => Err(reason),
@@ -93,19 +100,25 @@ pub(crate) fn answered(outcome: Outcome) -> Result<Answer, String> {
 }
 
 /// One request to one node about one key; `None` when there is no reply.
-pub(super) async fn ask(front: &Front, node: usize, key: &Key, request: Request) -> Option<Reply> {
-    ask_many(front, vec![(node, key.clone(), request)]).await.pop()?.ok()
+pub(super) async fn request(coordinator: &Coordinator, node: usize, key: &Key, request: Request) -> Option<Reply> {
+    request_many(coordinator, vec![(node, key.clone(), request)])
+        .await
+        .pop()?
+        .ok()
 }
 
 /// Sends requests, each to its node; those for one node travel together. Returns in the same order the reply, or why there is none.
-pub(crate) async fn ask_many(front: &Front, requests: Vec<(usize, Key, Request)>) -> Vec<Result<Reply, String>> {
-    let (mailbox, mut outbox, now) = (Mailbox::new(), front.transport.outbox(), Instant::now());
+pub(crate) async fn request_many(
+    coordinator: &Coordinator,
+    requests: Vec<(usize, Key, Request)>,
+) -> Vec<Result<Reply, String>> {
+    let (mailbox, mut outbox, now) = (Mailbox::new(), coordinator.transport.outbox(), Instant::now());
     let (mut left, mut replies) = (requests.len(), Vec::new());
     replies.resize_with(left, || None);
-    for (place, (node, key, request)) in requests.into_iter().enumerate() {
-        outbox.add(node, key, request, Ticket::new(Arc::clone(&mailbox), 0, 0, place), now);
+    for (index, (node, key, request)) in requests.into_iter().enumerate() {
+        outbox.add(node, key, request, Ticket::new(Arc::clone(&mailbox), 0, 0, index), now);
     }
-    front.transport.send_all(&mut outbox);
+    coordinator.transport.send_all(&mut outbox);
     while left > 0
         && let Ok(events) = timeout_at(now + TIMEOUT, mailbox.take()).await
     {
@@ -123,8 +136,8 @@ pub(crate) async fn ask_many(front: &Front, requests: Vec<(usize, Key, Request)>
 }
 
 /// Says what a node did instead of what it was asked.
-pub(crate) fn describe(front: &Front, node: usize, reply: Result<Reply, String>) -> String {
-    let name = &front.ring.backends()[node].name;
+pub(crate) fn describe(coordinator: &Coordinator, node: usize, reply: Result<Reply, String>) -> String {
+    let name = &coordinator.ring.backends()[node].name;
     match reply {
         Ok(Reply::Failed { reason }) | Err(reason) => format!("{name}: {reason}"),
         Ok(Reply::Corrupt { ballot }) => format!("{name} holds another state under ballot {ballot}"),

@@ -11,16 +11,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use register::membership::{NodeRequest, NodeStatus, Peer, Seen, plan};
+use register::membership::{NodeRequest, NodeStatus, ObservedNode, Peer, plan};
 use register::{Ballot, HlcTime, Standing};
 use service::Heartbeat;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::report::Report;
-use super::status_poll::{ask_all, may_plan, votes};
-use super::worker::{Worker, WorkerState, pause_or_news};
-use crate::coordinator::Front;
+use super::status_poll::{may_plan, query_all, votes};
+use super::worker::{Worker, WorkerState, sleep_or_update};
+use crate::coordinator::Coordinator;
 use crate::transport::why_not_voting;
 
 /// How often every node is asked for its status, when no news calls for it sooner.
@@ -32,22 +32,26 @@ const PLANS_MAX: usize = 16;
 
 /// See the [module](self).
 pub(super) struct Membership {
-    front: Arc<Front>,
+    coordinator: Arc<Coordinator>,
     /// What the nodes last said of themselves.
     members: Report<Vec<Option<NodeStatus>>>,
     progress: LastProgress,
-    news: watch::Receiver<()>,
+    updates: watch::Receiver<()>,
     beat: Heartbeat,
 }
 
 impl Membership {
-    pub(super) fn new(front: Arc<Front>, members: Report<Vec<Option<NodeStatus>>>, beat: Heartbeat) -> Self {
+    pub(super) fn new(
+        coordinator: Arc<Coordinator>,
+        members: Report<Vec<Option<NodeStatus>>>,
+        beat: Heartbeat,
+    ) -> Self {
         Self {
             members,
             progress: LastProgress::default(),
-            news: front.transport.news(),
+            updates: coordinator.transport.updates(),
             beat,
-            front,
+            coordinator,
         }
     }
 }
@@ -56,47 +60,47 @@ impl Worker for Membership {
     const NAME: &'static str = "membership";
 
     async fn work(&mut self) -> WorkerState {
-        self.news.mark_unchanged();
+        self.updates.mark_unchanged();
         self.round().await;
         WorkerState::Idle(MEMBERSHIP_EVERY)
     }
 
     async fn idle(&mut self, pause: Duration) {
-        pause_or_news(pause, &mut self.news).await;
+        sleep_or_update(pause, &mut self.updates).await;
     }
 }
 
 impl Membership {
     /// Asks all nodes, then plans and sends until the plan is empty, or changes nothing.
     async fn round(&mut self) {
-        let front = Arc::clone(&self.front);
-        let mut seen = ask_all(&front).await;
+        let coordinator = Arc::clone(&self.coordinator);
+        let mut seen = query_all(&coordinator).await;
         // For each node to be admitted: what it showed before the others were last asked.
         let mut compared: BTreeMap<usize, (u64, u64)> = BTreeMap::new();
         for _ in 0..PLANS_MAX {
             self.report(&seen);
-            if front.ring.document().has_lost_its_only_node(&seen) {
+            if coordinator.ring.document().has_lost_its_only_node(&seen) {
                 return self.beat.failed(
                     "the ring's only node is empty: if it has left the ring, correct BACKENDS and restart this kvfront; to start \
                      without keys, stop all kvfronts and empty the node again",
                 );
             }
-            if !may_plan(&front, &seen) {
+            if !may_plan(&coordinator, &seen) {
                 return;
             }
-            let above = above_all(&front);
-            let mut planned = plan(&seen, front.ring.may_be_missing(), above);
+            let above = above_all(&coordinator);
+            let mut planned = plan(&seen, coordinator.ring.may_be_missing(), above);
             refill_old_copies(&mut planned, &seen, above, |node, incarnation| {
-                front.transport.commit_shown(node, incarnation)
+                coordinator.transport.commit_shown(node, incarnation)
             });
-            if front.ring.list_len() == 1 {
+            if coordinator.ring.list_len() == 1 {
                 admit_only_copies(&mut planned, &seen);
             }
             let admitted: Vec<_> = planned.iter().filter_map(admission).collect();
             if admitted.iter().any(|(node, shown)| compared.get(node) != Some(shown)) {
                 // The other nodes' answers may predate the end of this node's last run, so ask them once more.
                 compared.extend(admitted);
-                seen = ask_all(&front).await;
+                seen = query_all(&coordinator).await;
                 continue;
             }
             let due = self.progress.due(planned, &seen, Instant::now());
@@ -105,7 +109,7 @@ impl Membership {
             }
             let sent = due
                 .into_iter()
-                .map(|(node, requests)| send_in_order(&front, node, requests));
+                .map(|(node, requests)| send_in_order(&coordinator, node, requests));
             let mut any_changed = false;
             for (node, statuses) in join_all(sent).await {
                 for status in statuses {
@@ -122,9 +126,9 @@ impl Membership {
 
     /// Publishes the nodes' statuses. It runs after each step, because a round with silent nodes may take many seconds while others come
     /// back.
-    fn report(&self, seen: &[Seen]) {
+    fn report(&self, seen: &[ObservedNode]) {
         let statuses: Vec<_> = seen.iter().map(|seen| seen.status.clone()).collect();
-        let missing = missing_votes(&self.front, &statuses);
+        let missing = missing_votes(&self.coordinator, &statuses);
         self.members.update(|members| *members = statuses);
         match missing {
             None => self.beat.ok(),
@@ -134,14 +138,14 @@ impl Membership {
 }
 
 /// A ballot above every ballot that any clock can have drawn so far.
-fn above_all(front: &Front) -> Ballot {
+fn above_all(coordinator: &Coordinator) -> Ballot {
     // Another kvfront's clock may be ahead of a node's by the allowed skew, and the node's ahead of ours by as much. The hybrid clock
     // counts, as the wall clock may have been set back since the nodes were asked.
-    let latest_ms = front
+    let latest_ms = coordinator
         .clocks
         .tick()
         .unix_ms()
-        .saturating_add(front.clocks.max_skew_ms().saturating_mul(2));
+        .saturating_add(coordinator.clocks.max_skew_ms().saturating_mul(2));
     Ballot {
         time: HlcTime::from_unix_ms(latest_ms),
         incarnation: u64::MAX,
@@ -149,31 +153,31 @@ fn above_all(front: &Front) -> Ballot {
 }
 
 /// Says who does not vote, when those who do are too few.
-fn missing_votes(front: &Front, statuses: &[Option<NodeStatus>]) -> Option<String> {
+fn missing_votes(coordinator: &Coordinator, statuses: &[Option<NodeStatus>]) -> Option<String> {
     let why = |(node, status): (usize, &Option<NodeStatus>)| {
         let why = match status {
             Some(status) => {
                 let why = why_not_voting(status.standing)?;
-                front
+                coordinator
                     .transport
                     .why_not_refillable(node)
                     .unwrap_or_else(|| why.to_owned())
             }
-            None => front
+            None => coordinator
                 .transport
                 .status(node)
                 .0
                 .error
                 .unwrap_or_else(|| "no answer".to_owned()),
         };
-        Some(format!("{}: {why}", front.ring.backends()[node]))
+        Some(format!("{}: {why}", coordinator.ring.backends()[node]))
     };
     let voters = statuses
         .iter()
         .enumerate()
-        .filter(|(node, _)| front.ring.is_voter(*node));
+        .filter(|(node, _)| coordinator.ring.is_voter(*node));
     let missing: Vec<_> = voters.filter_map(why).collect();
-    let too_many = !front.ring.has_quorums(|node| votes(statuses[node].as_ref()));
+    let too_many = !coordinator.ring.has_quorums(|node| votes(statuses[node].as_ref()));
     too_many.then(|| format!("too few nodes vote; {}", missing.join("; ")))
 }
 
@@ -186,22 +190,22 @@ fn admission((node, request): &(usize, NodeRequest)) -> Option<(usize, (u64, u64
 }
 
 /// Sends these to one node, one after the other, up to the first that fails. Gives what the node answered.
-async fn send_in_order(front: &Front, node: usize, requests: Vec<NodeRequest>) -> (usize, Vec<NodeStatus>) {
-    let backend = &front.ring.backends()[node];
+async fn send_in_order(coordinator: &Coordinator, node: usize, requests: Vec<NodeRequest>) -> (usize, Vec<NodeStatus>) {
+    let backend = &coordinator.ring.backends()[node];
     let mut statuses = Vec::new();
     for request in requests {
-        match front.transport.ask_node(node, request.clone()).await {
-            Ok(answer) => {
+        match coordinator.transport.call_node(node, request.clone()).await {
+            Ok(response) => {
                 match &request {
-                    NodeRequest::Admit { .. } if answer.done => {
+                    NodeRequest::Admit { .. } if response.done => {
                         tracing::info!(node = %backend, "node admitted: it votes")
                     }
-                    NodeRequest::Refill { generation, .. } if answer.done => {
+                    NodeRequest::Refill { generation, .. } if response.done => {
                         tracing::warn!(node = %backend, generation, "the node's disk was lost or is an old copy; it will be filled");
                     }
                     _ => {}
                 }
-                statuses.push(answer.status);
+                statuses.push(response.status);
             }
             Err(error) => {
                 tracing::debug!(node = %backend, %error, ?request, "not said");
@@ -217,7 +221,7 @@ async fn send_in_order(front: &Front, node: usize, requests: Vec<NodeRequest>) -
 /// Replaces what is planned for nodes that show fewer commits than they have shown us before, under the same incarnation.
 fn refill_old_copies(
     planned: &mut Vec<(usize, NodeRequest)>,
-    seen: &[Seen],
+    seen: &[ObservedNode],
     above: Ballot,
     commit_shown: impl Fn(usize, u64) -> Option<u64>,
 ) {
@@ -252,7 +256,7 @@ fn refill_old_copies(
 
 /// With only one copy of each key, an old copy of a disk cannot be refilled from anywhere, and a refill would end by dropping what it still
 /// holds. So such a node is admitted as it is, and its missing changes stay lost.
-fn admit_only_copies(planned: &mut Vec<(usize, NodeRequest)>, seen: &[Seen]) {
+fn admit_only_copies(planned: &mut Vec<(usize, NodeRequest)>, seen: &[ObservedNode]) {
     planned.retain_mut(|(node, request)| {
         let (NodeRequest::Refill { incarnation, .. }, Some(status)) = (&*request, &seen[*node].status) else {
             return true;
@@ -282,7 +286,7 @@ impl LastProgress {
     fn due(
         &mut self,
         planned: Vec<(usize, NodeRequest)>,
-        seen: &[Seen],
+        seen: &[ObservedNode],
         now: Instant,
     ) -> Vec<(usize, Vec<NodeRequest>)> {
         let mut by_node: BTreeMap<usize, (Vec<Peer>, Vec<NodeRequest>)> = BTreeMap::new();
@@ -309,12 +313,12 @@ impl LastProgress {
         let is_progress = known.iter().any(|old| {
             old.name == peer.name && old.generation == peer.generation && old.incarnation == peer.incarnation
         });
-        let told_and_peer = (node, Arc::clone(&peer.name));
-        let last = self.0.get(&told_and_peer);
+        let node_and_peer = (node, Arc::clone(&peer.name));
+        let last = self.0.get(&node_and_peer);
         if is_progress && last.is_some_and(|last| now.duration_since(*last) < PROGRESS_EVERY) {
             return false;
         }
-        self.0.insert(told_and_peer, now);
+        self.0.insert(node_and_peer, now);
         true
     }
 }
@@ -333,8 +337,8 @@ mod tests {
         }
     }
 
-    fn seen(statuses: Vec<Option<NodeStatus>>) -> Vec<Seen> {
-        let named = |(place, status)| Seen {
+    fn seen(statuses: Vec<Option<NodeStatus>>) -> Vec<ObservedNode> {
+        let named = |(place, status)| ObservedNode {
             name: format!("n{place}").into(),
             status,
         };

@@ -58,8 +58,8 @@ use self::throttle::Throttle;
 pub(crate) use self::tombstone_gc::CollectionCounts;
 use self::tombstone_gc::TombstoneGc;
 use crate::config::Config;
-use crate::coordinator::{Front, Fronts};
-use crate::rebalance::{Board, Progress, Rebalancer};
+use crate::coordinator::{Coordinator, CoordinatorHandle};
+use crate::rebalance::{Progress, Rebalancer, SharedProgress};
 use crate::ring::{Backend, Ring};
 
 /// `/ready` turns to 503 when too few nodes have voted for this long.
@@ -85,7 +85,7 @@ pub(crate) struct Reports {
     /// The last comparison of replicas.
     pub(crate) repair: Report<RepairCounts>,
     /// How far a change of the ring has come.
-    change: Board,
+    change: SharedProgress,
 }
 
 impl Reports {
@@ -125,7 +125,7 @@ impl Workers {
             refills: Report::new(vec![None; nodes]),
             collection: Report::default(),
             repair: Report::default(),
-            change: Board::new(ring.document()),
+            change: SharedProgress::new(ring.document()),
         };
         Self {
             newest: Mutex::new((Arc::clone(ring), Arc::new(reports))),
@@ -133,68 +133,68 @@ impl Workers {
     }
 
     /// The reports, with nodes numbered as this front numbers them.
-    pub(crate) fn of(&self, front: &Front) -> Arc<Reports> {
+    pub(crate) fn of(&self, coordinator: &Coordinator) -> Arc<Reports> {
         // A single assignment cannot be left half done.
         let mut newest = self.newest.lock().unwrap_or_else(PoisonError::into_inner);
         let (ring, reports) = &*newest;
-        if ring.epoch() == front.ring.epoch() {
+        if ring.epoch() == coordinator.ring.epoch() {
             return Arc::clone(reports);
         }
-        let carried = Arc::new(reports.carried(ring, &front.ring, front.clocks.now_unix_ms()));
-        if front.ring.document().number > ring.document().number {
-            *newest = (Arc::clone(&front.ring), Arc::clone(&carried));
+        let carried = Arc::new(reports.carried(ring, &coordinator.ring, coordinator.clocks.now_unix_ms()));
+        if coordinator.ring.document().number > ring.document().number {
+            *newest = (Arc::clone(&coordinator.ring), Arc::clone(&carried));
         }
         carried
     }
 
     /// How far the change of this front's document has come.
-    pub(crate) fn progress(&self, front: &Front) -> Progress {
-        self.of(front).change.snapshot()
+    pub(crate) fn progress(&self, coordinator: &Coordinator) -> Progress {
+        self.of(coordinator).change.snapshot()
     }
 
     /// Starts all workers.
-    pub(crate) fn start(fronts: &Arc<Fronts>, config: &Config, tasks: &Tasks) -> Arc<Self> {
-        let workers = Arc::new(Self::new(&fronts.current().ring));
+    pub(crate) fn start(coordinators: &Arc<CoordinatorHandle>, config: &Config, tasks: &Tasks) -> Arc<Self> {
+        let workers = Arc::new(Self::new(&coordinators.current().ring));
         let reports_of = || {
             let workers = Arc::clone(&workers);
-            move |front: &Front| workers.of(front)
+            move |coordinator: &Coordinator| workers.of(coordinator)
         };
-        worker::start(tasks, fronts, MAX_SILENCE, Discovery::new);
-        worker::start(tasks, fronts, MAX_SILENCE, RingSync::new);
-        worker::start(tasks, fronts, quorum::MAX_SILENCE, QuorumWatch::new);
+        worker::start(tasks, coordinators, MAX_SILENCE, Discovery::new);
+        worker::start(tasks, coordinators, MAX_SILENCE, RingSync::new);
+        worker::start(tasks, coordinators, quorum::MAX_SILENCE, QuorumWatch::new);
         let reports = reports_of();
-        worker::start(tasks, fronts, MEMBERSHIP_MAX_SILENCE, move |front, beat| {
-            let members = reports(&front).members.clone();
-            Membership::new(front, members, beat)
+        worker::start(tasks, coordinators, MEMBERSHIP_MAX_SILENCE, move |coordinator, beat| {
+            let members = reports(&coordinator).members.clone();
+            Membership::new(coordinator, members, beat)
         });
         let (reports, every) = (reports_of(), config.hint_flush());
         let max_silence = (every * HINT_SILENT_PERIODS).max(HINT_MIN_SILENCE);
-        worker::start(tasks, fronts, max_silence, move |front, beat| {
-            let hints = reports(&front).hints.clone();
-            HintedHandoff::new(front, hints, every, beat)
+        worker::start(tasks, coordinators, max_silence, move |coordinator, beat| {
+            let hints = reports(&coordinator).hints.clone();
+            HintedHandoff::new(coordinator, hints, every, beat)
         });
         let shared_throttle = Arc::new(Throttle::new(config.repair_keys_per_sec));
         let (reports, throttle) = (reports_of(), Arc::clone(&shared_throttle));
-        worker::start(tasks, fronts, MAX_SILENCE, move |front, beat| {
-            let refills = reports(&front).refills.clone();
-            Refilling::new(front, refills, Arc::clone(&throttle), beat)
+        worker::start(tasks, coordinators, MAX_SILENCE, move |coordinator, beat| {
+            let refills = reports(&coordinator).refills.clone();
+            Refilling::new(coordinator, refills, Arc::clone(&throttle), beat)
         });
         let throttle = Arc::clone(&shared_throttle);
-        worker::start(tasks, fronts, MAX_SILENCE, move |front, beat| {
-            DamageRepair::new(front, Arc::clone(&throttle), beat)
+        worker::start(tasks, coordinators, MAX_SILENCE, move |coordinator, beat| {
+            DamageRepair::new(coordinator, Arc::clone(&throttle), beat)
         });
-        worker::start(tasks, fronts, MAX_SILENCE, Expiry::new);
-        worker::start(tasks, fronts, MAX_SILENCE, DiskWatch::new);
+        worker::start(tasks, coordinators, MAX_SILENCE, Expiry::new);
+        worker::start(tasks, coordinators, MAX_SILENCE, DiskWatch::new);
         let (reports, every, keep) = (reports_of(), config.collect_every(), config.tombstone_keep());
-        worker::start(tasks, fronts, every + MAX_SILENCE, move |front, beat| {
-            let counts = reports(&front).collection.clone();
-            TombstoneGc::new(front, counts, every, keep, beat)
+        worker::start(tasks, coordinators, every + MAX_SILENCE, move |coordinator, beat| {
+            let counts = reports(&coordinator).collection.clone();
+            TombstoneGc::new(coordinator, counts, every, keep, beat)
         });
         let (reports, every, throttle) = (reports_of(), config.repair_every(), Arc::clone(&shared_throttle));
-        worker::start(tasks, fronts, every + MAX_SILENCE, move |front, beat| {
-            let Reports { repair, change, .. } = &*reports(&front);
+        worker::start(tasks, coordinators, every + MAX_SILENCE, move |coordinator, beat| {
+            let Reports { repair, change, .. } = &*reports(&coordinator);
             AntiEntropy::new(
-                front,
+                coordinator,
                 repair.clone(),
                 change.clone(),
                 Arc::clone(&throttle),
@@ -202,10 +202,16 @@ impl Workers {
                 beat,
             )
         });
-        let (reports, holder) = (reports_of(), Arc::clone(fronts));
-        worker::start(tasks, fronts, MAX_SILENCE, move |front, beat| {
-            let board = reports(&front).change.clone();
-            Rebalancer::new(front, Arc::clone(&holder), board, Arc::clone(&shared_throttle), beat)
+        let (reports, holder) = (reports_of(), Arc::clone(coordinators));
+        worker::start(tasks, coordinators, MAX_SILENCE, move |coordinator, beat| {
+            let progress = reports(&coordinator).change.clone();
+            Rebalancer::new(
+                coordinator,
+                Arc::clone(&holder),
+                progress,
+                Arc::clone(&shared_throttle),
+                beat,
+            )
         });
         workers
     }

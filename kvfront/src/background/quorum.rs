@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use super::worker::{Worker, WorkerState};
 use crate::clocks::set_back_error;
-use crate::coordinator::Front;
+use crate::coordinator::Coordinator;
 use crate::transport::NodeStatus;
 
 /// The interval between two quorum checks.
@@ -19,7 +19,7 @@ pub(super) const MAX_SILENCE: Duration = Duration::from_secs(2);
 
 /// Says in the log when a quorum is missing for long, and when it is there again.
 pub(super) struct QuorumWatch {
-    front: Arc<Front>,
+    coordinator: Arc<Coordinator>,
     beat: Heartbeat,
     missing_since: Option<Instant>,
     /// The log says that the quorum is missing.
@@ -27,9 +27,9 @@ pub(super) struct QuorumWatch {
 }
 
 impl QuorumWatch {
-    pub(super) fn new(front: Arc<Front>, beat: Heartbeat) -> Self {
+    pub(super) fn new(coordinator: Arc<Coordinator>, beat: Heartbeat) -> Self {
         Self {
-            front,
+            coordinator,
             beat,
             missing_since: None,
             is_logged: false,
@@ -41,7 +41,7 @@ impl Worker for QuorumWatch {
     const NAME: &'static str = "quorum";
 
     async fn work(&mut self) -> WorkerState {
-        match missing(&self.front) {
+        match missing(&self.coordinator) {
             None => {
                 self.beat.ok();
                 if self.is_logged {
@@ -63,36 +63,36 @@ impl Worker for QuorumWatch {
 }
 
 /// Why there is no quorum, if there is none.
-fn missing(front: &Front) -> Option<String> {
-    let statuses: Vec<_> = (0..front.transport.len())
-        .map(|node| front.transport.status(node).0)
+fn missing(coordinator: &Coordinator) -> Option<String> {
+    let statuses: Vec<_> = (0..coordinator.transport.len())
+        .map(|node| coordinator.transport.status(node).0)
         .collect();
-    for (status, backend) in statuses.iter().zip(front.ring.backends()) {
-        front.metrics.suspected(&backend.name, status.suspected);
-        front
+    for (status, backend) in statuses.iter().zip(coordinator.ring.backends()) {
+        coordinator.metrics.suspected(&backend.name, status.suspected);
+        coordinator
             .metrics
             .voting(&backend.name, status.standing == Some(Standing::Voting));
     }
     let away = |node: usize| {
         let status = &statuses[node];
-        front.ring.is_voter(node) && (status.suspected || status.standing != Some(Standing::Voting))
+        coordinator.ring.is_voter(node) && (status.suspected || status.standing != Some(Standing::Voting))
     };
-    if front.ring.has_quorums(|node| !away(node)) && front.is_learnt() {
+    if coordinator.ring.has_quorums(|node| !away(node)) && coordinator.is_ready() {
         return None;
     }
-    let names = front.describe_nodes(away);
+    let names = coordinator.describe_nodes(away);
     let is_filling = |node: usize| matches!(statuses[node].standing, Some(Standing::Filling { .. }));
     let lost = (0..statuses.len())
-        .filter(|&node| front.ring.is_in_settled(node) && is_filling(node))
+        .filter(|&node| coordinator.ring.is_in_settled(node) && is_filling(node))
         .count();
-    if front.ring.list_len() > 1 && lost >= front.ring.quorum() {
+    if coordinator.ring.list_len() > 1 && lost >= coordinator.ring.quorum() {
         return Some(format!(
             "{lost} disks are lost, too many for a refill; save the surviving nodes with `dronedispatch backup --from-nodes`; unavailable: {names}"
         ));
     }
-    let clock_error = match front.clocks.ahead_of_wall_ms() {
+    let clock_error = match coordinator.clocks.ahead_of_wall_ms() {
         Some(ahead_ms) => Some(set_back_error(ahead_ms)),
-        None => own_clock_error(&statuses, front.ring.may_be_missing()),
+        None => own_clock_error(&statuses, coordinator.ring.may_be_missing()),
     };
     Some(match clock_error {
         Some(clock) => format!("{clock}; waiting for a quorum of nodes; unavailable: {names}"),

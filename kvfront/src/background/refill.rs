@@ -35,8 +35,8 @@ use tokio::time::sleep;
 use super::maintenance::{self, Refilled};
 use super::report::Report;
 use super::throttle::Throttle;
-use super::worker::{Worker, WorkerState, pause_or_news};
-use crate::coordinator::{Front, follow_successor};
+use super::worker::{Worker, WorkerState, sleep_or_update};
+use crate::coordinator::{Coordinator, follow_successor};
 use crate::model::command::KeyCommand;
 use crate::transport::why_not_voting;
 
@@ -49,9 +49,9 @@ const PARALLEL_KEYS: usize = 64;
 /// Records listed at a time.
 const PAGE_RECORDS: u32 = 512;
 /// Keys that failed and are tried again at the end of a pass; with more of them, something else is wrong.
-const LEFT_OVER_MAX: usize = 1_024;
+const FAILED_KEYS_MAX: usize = 1_024;
 /// How often those are tried.
-const LEFT_OVER_TRIES: usize = 4;
+const FAILED_KEY_RETRIES: usize = 4;
 
 /// The progress of refilling a node.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, JsonSchema)]
@@ -66,18 +66,18 @@ pub(crate) struct RefillProgress {
 }
 
 /// See the [module](self).
-pub(super) struct Refilling {
-    front: Arc<Front>,
+pub(super) struct RefillWorker {
+    coordinator: Arc<Coordinator>,
     /// By node, how far this kvfront has come with filling it.
     progress: Report<Vec<Option<RefillProgress>>>,
     throttle: Arc<Throttle>,
-    news: watch::Receiver<()>,
+    updates: watch::Receiver<()>,
     beat: Heartbeat,
 }
 
-impl Refilling {
+impl RefillWorker {
     pub(super) fn new(
-        front: Arc<Front>,
+        coordinator: Arc<Coordinator>,
         progress: Report<Vec<Option<RefillProgress>>>,
         throttle: Arc<Throttle>,
         beat: Heartbeat,
@@ -85,18 +85,18 @@ impl Refilling {
         Self {
             progress,
             throttle,
-            news: front.transport.news(),
+            updates: coordinator.transport.updates(),
             beat,
-            front,
+            coordinator,
         }
     }
 }
 
-impl Worker for Refilling {
+impl Worker for RefillWorker {
     const NAME: &'static str = "refill";
 
     async fn work(&mut self) -> WorkerState {
-        self.news.mark_unchanged();
+        self.updates.mark_unchanged();
         let failed = self.fill_all().await;
         // A node that cannot be filled yet is not a failure of this kvfront. The health line still says what the refill waits for.
         self.beat.ok();
@@ -110,24 +110,24 @@ impl Worker for Refilling {
     }
 
     async fn idle(&mut self, pause: Duration) {
-        pause_or_news(pause, &mut self.news).await;
+        sleep_or_update(pause, &mut self.updates).await;
     }
 }
 
-impl Refilling {
+impl RefillWorker {
     /// Runs one pass for each node that needs filling. Returns the last error, if any.
     async fn fill_all(&self) -> Option<String> {
-        if self.front.ring.stage() == Stage::Joint {
+        if self.coordinator.ring.stage() == Stage::Joint {
             return None;
         }
         let mut failed = None;
-        for node in 0..self.front.transport.len() {
-            let standing = self.front.transport.status(node).0.standing;
+        for node in 0..self.coordinator.transport.len() {
+            let standing = self.coordinator.transport.status(node).0.standing;
             if !matches!(standing, Some(Standing::Filling { .. })) {
                 self.progress.update(|nodes| nodes[node] = None);
                 continue;
             }
-            let backend = &self.front.ring.backends()[node];
+            let backend = &self.coordinator.ring.backends()[node];
             let before = self.progress.snapshot()[node].unwrap_or_default();
             if before.passes == 0 {
                 tracing::info!(node = %backend, "filling a node from the others");
@@ -152,21 +152,21 @@ impl Refilling {
 
     /// One pass for one node; false when it does not need it any more.
     async fn fill(&self, node: usize) -> Result<bool, String> {
-        let front = &self.front;
-        let ask = front.transport.ask_node(node, NodeRequest::Status).await;
-        let status = ask.map_err(|e| e.reason)?.status;
+        let coordinator = &self.coordinator;
+        let reply = coordinator.transport.call_node(node, NodeRequest::Status).await;
+        let status = reply.map_err(|e| e.reason)?.status;
         let Standing::Filling { above } = status.standing else {
             return Ok(false);
         };
-        front.transport.check_refillable(node).await?;
-        while front.clocks.now_unix_ms() <= above.time.unix_ms() {
-            let left_ms = above.time.unix_ms().saturating_sub(front.clocks.now_unix_ms());
+        coordinator.transport.check_refillable(node).await?;
+        while coordinator.clocks.now_unix_ms() <= above.time.unix_ms() {
+            let left_ms = above.time.unix_ms().saturating_sub(coordinator.clocks.now_unix_ms());
             self.beat.ok();
             sleep(Duration::from_millis(left_ms.clamp(1, 1_000))).await;
         }
-        let is_other = |other: &usize| *other != node && front.ring.is_in_settled(*other);
-        let others: Vec<usize> = (0..front.transport.len()).filter(is_other).collect();
-        tell_all(front, &others, &NodeRequest::Raise { floor: above }).await?;
+        let is_other = |other: &usize| *other != node && coordinator.ring.is_in_settled(*other);
+        let others: Vec<usize> = (0..coordinator.transport.len()).filter(is_other).collect();
+        send_to_all(coordinator, &others, &NodeRequest::Raise { floor: above }).await?;
         self.progress.update(|nodes| {
             let progress = nodes[node].get_or_insert_default();
             (progress.keys, progress.failed) = (0, 0);
@@ -177,13 +177,13 @@ impl Refilling {
             incarnation: status.incarnation,
             above,
         };
-        let mut left_over = Vec::new();
+        let mut failed_keys = Vec::new();
         let mut lost = Vec::new();
-        if front.ring.is_in_settled(node) {
-            lost.push(front.ring.backends()[node].to_string());
+        if coordinator.ring.is_in_settled(node) {
+            lost.push(coordinator.ring.backends()[node].to_string());
         }
         // Of the ring's own keys only this one decides anything. The others may not have a quorum without the node.
-        let successor = front.ring.document().successor_key();
+        let successor = coordinator.ring.document().successor_key();
         let prefixes = [
             Key::DATA.to_string(),
             Key::LOCK.to_string(),
@@ -191,37 +191,43 @@ impl Refilling {
         ];
         for other in &others {
             for prefix in &prefixes {
-                if !pass.walk(*other, prefix, &mut left_over).await? {
-                    lost.push(front.ring.backends()[*other].to_string());
+                if !pass.walk(*other, prefix, &mut failed_keys).await? {
+                    lost.push(coordinator.ring.backends()[*other].to_string());
                     break;
                 }
             }
         }
         // With one copy of each key, the nodes share no keys, so any number of them may be filled at once.
-        if front.ring.list_len() > 1 && lost.len() > front.ring.may_be_missing().max(1) {
+        if coordinator.ring.list_len() > 1 && lost.len() > coordinator.ring.may_be_missing().max(1) {
             return Err(format!("too many nodes have lost their disks: {}", lost.join(", ")));
         }
-        pass.finish(left_over).await?;
-        vote(front, node, &status, above, &others).await?;
+        pass.retry_failed(failed_keys).await?;
+        vote(coordinator, node, &status, above, &others).await?;
         Ok(true)
     }
 }
 
 /// Lets the node vote. The others remember it first, so that they know its incarnation before it votes.
-async fn vote(front: &Front, node: usize, status: &NodeStatus, above: Ballot, others: &[usize]) -> Result<(), String> {
+async fn vote(
+    coordinator: &Coordinator,
+    node: usize,
+    status: &NodeStatus,
+    above: Ballot,
+    others: &[usize],
+) -> Result<(), String> {
     let peer = Peer {
-        name: Arc::clone(&front.ring.backends()[node].name),
+        name: Arc::clone(&coordinator.ring.backends()[node].name),
         generation: status.generation,
         incarnation: status.incarnation,
         commit: status.commit,
     };
-    tell_all(front, others, &NodeRequest::Remember { peers: vec![peer] }).await?;
+    send_to_all(coordinator, others, &NodeRequest::Remember { peers: vec![peer] }).await?;
     let vote = NodeRequest::Vote {
         incarnation: status.incarnation,
         above,
     };
-    match front.transport.ask_node(node, vote).await {
-        Ok(answer) if answer.done => Ok(()),
+    match coordinator.transport.call_node(node, vote).await {
+        Ok(response) if response.done => Ok(()),
         Ok(_) => Err("its refill was restarted in the meantime".to_owned()),
         Err(error) => Err(error.reason),
     }
@@ -229,33 +235,33 @@ async fn vote(front: &Front, node: usize, status: &NodeStatus, above: Ballot, ot
 
 /// Decides a proposal for the next document that some node has accepted. If it is chosen, the lost disk may have answered under that
 /// document already, so the node must not vote under this one.
-async fn has_no_successor(front: &Front, key: &Key) -> bool {
-    if !maintenance::settle(front, key).await {
+async fn has_no_successor(coordinator: &Coordinator, key: &Key) -> bool {
+    if !maintenance::settle(coordinator, key).await {
         return false;
     }
-    if maintenance::answered(front.run_pinned(KeyCommand::get(key.clone())).await) == Ok(Answer::Absent) {
+    if maintenance::into_result(coordinator.run_pinned(KeyCommand::get(key.clone())).await) == Ok(Answer::Absent) {
         return true;
     }
-    follow_successor(front).await;
+    follow_successor(coordinator).await;
     false
 }
 
 /// Tells each of these nodes the same; all of them have to do it.
-async fn tell_all(front: &Front, nodes: &[usize], request: &NodeRequest) -> Result<(), String> {
-    let told = nodes.iter().map(|&node| async move {
-        let backend = &front.ring.backends()[node];
-        match front.transport.ask_node(node, request.clone()).await {
-            Ok(answer) if answer.done => Ok(()),
+async fn send_to_all(coordinator: &Coordinator, nodes: &[usize], request: &NodeRequest) -> Result<(), String> {
+    let sent = nodes.iter().map(|&node| async move {
+        let backend = &coordinator.ring.backends()[node];
+        match coordinator.transport.call_node(node, request.clone()).await {
+            Ok(response) if response.done => Ok(()),
             Ok(_) => Err(format!("{backend} rejected the request: {request:?}")),
             Err(error) => Err(format!("{backend}: {}", error.reason)),
         }
     });
-    join_all(told).await.into_iter().collect()
+    join_all(sent).await.into_iter().collect()
 }
 
 /// One pass over all keys.
 struct Pass<'a> {
-    worker: &'a Refilling,
+    worker: &'a RefillWorker,
     /// The node that is being filled.
     node: usize,
     incarnation: u64,
@@ -264,12 +270,12 @@ struct Pass<'a> {
 }
 
 impl Pass<'_> {
-    /// Visits every key with this prefix that `other` holds, and adds failed keys to `left_over`. Returns false if `other` is being filled
+    /// Visits every key with this prefix that `other` holds, and adds failed keys to `failed_keys`. Returns false if `other` is being filled
     /// itself and so has lost its data. The remaining nodes hold everything that was chosen, as long as no more nodes have lost their disks
     /// than may be missing.
-    async fn walk(&self, other: usize, prefix: &str, left_over: &mut Vec<Key>) -> Result<bool, String> {
-        let front = &self.worker.front;
-        let backend = &front.ring.backends()[other];
+    async fn walk(&self, other: usize, prefix: &str, failed_keys: &mut Vec<Key>) -> Result<bool, String> {
+        let coordinator = &self.worker.coordinator;
+        let backend = &coordinator.ring.backends()[other];
         let mut after = None;
         loop {
             self.worker.beat.ok();
@@ -278,7 +284,7 @@ impl Pass<'_> {
                 after,
                 reverse: false,
             };
-            let page = front.transport.key_page(other, list, PAGE_RECORDS).await;
+            let page = coordinator.transport.key_page(other, list, PAGE_RECORDS).await;
             let page = page.map_err(|e| format!("{backend}: {}", e.reason))?;
             if matches!(page.readable.standing, Standing::Filling { .. }) {
                 return Ok(false);
@@ -292,10 +298,10 @@ impl Pass<'_> {
                 .records
                 .into_iter()
                 .filter(|record| !record.held.accepted.is_zero());
-            self.fill_keys(held.map(|record| record.key).chain(page.damaged), left_over)
+            self.fill_keys(held.map(|record| record.key).chain(page.damaged), failed_keys)
                 .await?;
-            if left_over.len() > LEFT_OVER_MAX {
-                return Err(format!("{} keys could not be filled", left_over.len()));
+            if failed_keys.len() > FAILED_KEYS_MAX {
+                return Err(format!("{} keys could not be filled", failed_keys.len()));
             }
             if after.is_none() {
                 return Ok(true);
@@ -303,7 +309,7 @@ impl Pass<'_> {
         }
     }
 
-    async fn fill_keys(&self, keys: impl Iterator<Item = Key>, left_over: &mut Vec<Key>) -> Result<(), String> {
+    async fn fill_keys(&self, keys: impl Iterator<Item = Key>, failed_keys: &mut Vec<Key>) -> Result<(), String> {
         let results: Vec<(Refilled, Key)> = stream::iter(keys)
             .map(|key| async move { (self.fill_key(&key).await, key) })
             .buffer_unordered(PARALLEL_KEYS)
@@ -313,11 +319,11 @@ impl Pass<'_> {
         for (result, key) in results {
             match result {
                 Refilled::Done => {}
-                Refilled::NotYet => left_over.push(key),
+                Refilled::NotYet => failed_keys.push(key),
                 Refilled::Unrestorable => unrestorable.push(key),
             }
         }
-        let failed = u64::try_from(left_over.len()).unwrap_or(u64::MAX);
+        let failed = u64::try_from(failed_keys.len()).unwrap_or(u64::MAX);
         self.update(|progress| progress.failed = failed);
         if unrestorable.is_empty() {
             return Ok(());
@@ -326,24 +332,24 @@ impl Pass<'_> {
             incarnation: self.incarnation,
             keys: unrestorable,
         };
-        let told = self.worker.front.transport.abstain(self.node, abstain).await;
-        told.map_err(|why| format!("it cannot abstain for keys whose other copies are damaged: {why}"))
+        let sent = self.worker.coordinator.transport.abstain(self.node, abstain).await;
+        sent.map_err(|why| format!("it cannot abstain for keys whose other copies are damaged: {why}"))
     }
 
     async fn fill_key(&self, key: &Key) -> Refilled {
-        let front = &self.worker.front;
-        if key.is_ring() && !has_no_successor(front, key).await {
+        let coordinator = &self.worker.coordinator;
+        if key.is_ring() && !has_no_successor(coordinator, key).await {
             return Refilled::NotYet;
         }
-        let preference = front.ring.preference(key);
+        let preference = coordinator.ring.preference(key);
         let Some(rank) = preference.rank_of(self.node) else {
             return Refilled::Done;
         };
-        self.worker.throttle.turn(&self.worker.beat).await;
+        self.worker.throttle.acquire(&self.worker.beat).await;
         let refill = Refill::in_lists(self.above, preference.lists.clone(), rank);
-        let filled = maintenance::refill(front, key, preference, refill).await;
+        let filled = maintenance::refill(coordinator, key, preference, refill).await;
         if filled == Refilled::Done {
-            front.metrics.key_filled();
+            coordinator.metrics.key_filled();
             self.update(|progress| progress.keys += 1);
         }
         filled
@@ -355,20 +361,20 @@ impl Pass<'_> {
     }
 
     /// Tries the keys that are left over until none is.
-    async fn finish(&self, mut left_over: Vec<Key>) -> Result<(), String> {
-        for _ in 0..LEFT_OVER_TRIES {
-            if left_over.is_empty() {
+    async fn retry_failed(&self, mut failed_keys: Vec<Key>) -> Result<(), String> {
+        for _ in 0..FAILED_KEY_RETRIES {
+            if failed_keys.is_empty() {
                 return Ok(());
             }
             self.worker.beat.ok();
-            let keys = std::mem::take(&mut left_over);
-            self.fill_keys(keys.into_iter(), &mut left_over).await?;
+            let keys = std::mem::take(&mut failed_keys);
+            self.fill_keys(keys.into_iter(), &mut failed_keys).await?;
         }
-        match left_over.first() {
+        match failed_keys.first() {
             None => Ok(()),
             Some(key) => Err(format!(
                 "{} keys could not be filled, among them {key:?}",
-                left_over.len()
+                failed_keys.len()
             )),
         }
     }

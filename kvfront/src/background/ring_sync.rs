@@ -14,23 +14,23 @@ use service::clock::backoff::Backoff;
 use tokio::time::Instant;
 
 use super::worker::{Worker, WorkerState};
-use crate::coordinator::{Front, follow_successor};
+use crate::coordinator::{Coordinator, follow_successor};
 use crate::ring::Backend;
 
 /// How often each node is asked for its document.
-const ASK_EVERY: Duration = Duration::from_secs(1);
+const POLL_EVERY: Duration = Duration::from_secs(1);
 /// The same until this kvfront serves: it may be waiting for a node at another URL.
-const ASK_AT_START_EVERY: Duration = Duration::from_millis(250);
+const POLL_AT_START_EVERY: Duration = Duration::from_millis(250);
 /// The pause between two attempts to tell a node that it has left doubles up to this. Such a node is often gone for good.
 const LEFT_PAUSE_MAX: Duration = Duration::from_secs(30);
 
 /// See the [module](self).
 pub(super) struct RingSync {
-    front: Arc<Front>,
+    coordinator: Arc<Coordinator>,
     beat: Heartbeat,
     began: Instant,
     /// By node: it has confirmed that it has this document, and that it is the node of this name.
-    is_told: Vec<bool>,
+    is_synced: Vec<bool>,
     /// The nodes that have left and may not know it.
     left: Vec<Backend>,
     left_due: Instant,
@@ -38,17 +38,17 @@ pub(super) struct RingSync {
 }
 
 impl RingSync {
-    pub(super) fn new(front: Arc<Front>, beat: Heartbeat) -> Self {
-        let (ring, began) = (&front.ring, Instant::now());
+    pub(super) fn new(coordinator: Arc<Coordinator>, beat: Heartbeat) -> Self {
+        let (ring, began) = (&coordinator.ring, Instant::now());
         let is_reused = |left: &Backend| ring.backends().iter().any(|member| member.url == left.url);
         let left = ring.document().left.iter().map(Backend::of);
         Self {
-            is_told: vec![false; ring.backends().len()],
+            is_synced: vec![false; ring.backends().len()],
             left: left.filter(|left| !is_reused(left)).collect(),
             left_due: began,
-            left_backoff: Backoff::new(ASK_EVERY, LEFT_PAUSE_MAX),
+            left_backoff: Backoff::new(POLL_EVERY, LEFT_PAUSE_MAX),
             began,
-            front,
+            coordinator,
             beat,
         }
     }
@@ -66,14 +66,14 @@ impl Worker for RingSync {
             left = std::mem::take(&mut self.left);
             self.left_due = began + self.left_backoff.next_delay();
         }
-        let tell_left = join_all(left.into_iter().map(|node| self.tell_left(node)));
-        let (is_told, untold) = tokio::join!(self.visit_all(), tell_left);
-        self.is_told = is_told;
-        self.left.extend(untold.into_iter().flatten());
-        let every = if self.front.is_learnt() {
-            ASK_EVERY
+        let notify_removed = join_all(left.into_iter().map(|node| self.notify_removed(node)));
+        let (is_synced, unnotified) = tokio::join!(self.visit_all(), notify_removed);
+        self.is_synced = is_synced;
+        self.left.extend(unnotified.into_iter().flatten());
+        let every = if self.coordinator.is_ready() {
+            POLL_EVERY
         } else {
-            ASK_AT_START_EVERY
+            POLL_AT_START_EVERY
         };
         WorkerState::Idle(every.saturating_sub(began.elapsed()))
     }
@@ -83,24 +83,24 @@ impl RingSync {
     /// Visits all nodes. Returns which of them have this document.
     async fn visit_all(&self) -> Vec<bool> {
         let reads_successor = AtomicBool::new(false);
-        join_all((0..self.is_told.len()).map(|node| self.visit(node, &reads_successor))).await
+        join_all((0..self.is_synced.len()).map(|node| self.visit(node, &reads_successor))).await
     }
 
     async fn visit(&self, node: usize, reads_successor: &AtomicBool) -> bool {
-        let transport = &self.front.transport;
-        let reply = if self.is_told[node] && !transport.must_be_told(node) {
-            match transport.ask_ring(node).await {
-                Ok(reply) if !self.has_document(&reply) => transport.tell_ring(node).await,
+        let transport = &self.coordinator.transport;
+        let reply = if self.is_synced[node] && !transport.needs_ring_push(node) {
+            match transport.fetch_ring(node).await {
+                Ok(reply) if !self.has_document(&reply) => transport.push_ring(node).await,
                 reply => reply,
             }
         } else {
-            transport.tell_ring(node).await
+            transport.push_ring(node).await
         };
         match &reply {
             Ok(reply) if self.has_document(reply) => {
                 // The proposer may have died before it told anybody.
                 if reply.has_proposal && !reads_successor.swap(true, Ordering::Relaxed) {
-                    follow_successor(&self.front).await;
+                    follow_successor(&self.coordinator).await;
                 }
             }
             _ => self.check_override(node).await,
@@ -109,18 +109,18 @@ impl RingSync {
     }
 
     fn has_document(&self, reply: &RingReply) -> bool {
-        reply.rejected.is_none() && reply.status.epoch == Some(self.front.ring.epoch())
+        reply.rejected.is_none() && reply.status.epoch == Some(self.coordinator.ring.epoch())
     }
 
     /// Gives up the URL in `BACKENDS` if the node has not answered there under this document, but the remembered node of its name does at
     /// the document's URL. Any empty node there would take the name, so it is asked before it receives the document.
     async fn check_override(&self, node: usize) {
-        let (ring, transport) = (&self.front.ring, &self.front.transport);
+        let (ring, transport) = (&self.coordinator.ring, &self.coordinator.transport);
         let (used, stored) = (&ring.backends()[node], Backend::of(ring.document().members()[node]));
-        let has_answered = transport
+        let has_responded = transport
             .ring_report(node)
             .is_some_and(|report| report.asked_at >= self.began && self.has_document(&report.reply));
-        if used.url == stored.url || has_answered {
+        if used.url == stored.url || has_responded {
             return;
         }
         let reply = transport.probe(&stored, None).await;
@@ -135,10 +135,10 @@ impl RingSync {
 
     /// The newest incarnation of this name that the document or one of its nodes remembers.
     fn remembered(&self, name: &str) -> Option<u64> {
-        let reports = (0..self.is_told.len()).filter_map(|node| self.front.transport.ring_report(node));
+        let reports = (0..self.is_synced.len()).filter_map(|node| self.coordinator.transport.ring_report(node));
         let reports: Vec<_> = reports.filter(|report| self.has_document(&report.reply)).collect();
         let of_nodes = reports.iter().flat_map(|report| &report.reply.status.peers);
-        let peers = self.front.ring.document().peers.iter().chain(of_nodes);
+        let peers = self.coordinator.ring.document().peers.iter().chain(of_nodes);
         let newest = peers
             .filter(|peer| *peer.name == *name)
             .max_by_key(|peer| peer.generation);
@@ -146,10 +146,10 @@ impl RingSync {
     }
 
     /// Tells a node that it has left, so that it drops its records. Returns it if that has to be tried again.
-    async fn tell_left(&self, node: Backend) -> Option<Backend> {
-        let adoption = self.front.ring.adoption_for(&node.name);
+    async fn notify_removed(&self, node: Backend) -> Option<Backend> {
+        let adoption = self.coordinator.ring.adoption_for(&node.name);
         match self
-            .front
+            .coordinator
             .transport
             .probe(&node, adoption)
             .await

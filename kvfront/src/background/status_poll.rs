@@ -5,48 +5,61 @@ use std::time::Duration;
 
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use register::Standing;
-use register::membership::{NodeRequest, NodeStatus, Seen};
+use register::membership::{NodeRequest, NodeStatus, ObservedNode};
 use tokio::time::timeout;
 
-use crate::coordinator::Front;
+use crate::coordinator::Coordinator;
 
 /// How long suspected nodes are waited for, once the others have answered and are a quorum. Without this limit one silent node would
 /// delay each step of a newcomer's admission by a whole timeout.
 const SUSPECTED_WAIT: Duration = Duration::from_millis(100);
 
 /// Asks every node for its status.
-pub(super) async fn ask_all(front: &Front) -> Vec<Seen> {
-    let (ring, nodes) = (&front.ring, front.transport.len());
-    let ask = |node| async move { (node, ask(front, node).await) };
-    let mut asked: FuturesUnordered<_> = (0..nodes).map(ask).collect();
+pub(super) async fn query_all(coordinator: &Coordinator) -> Vec<ObservedNode> {
+    let (ring, nodes) = (&coordinator.ring, coordinator.transport.len());
+    let query = |node| async move { (node, query(coordinator, node).await) };
+    let mut queries: FuturesUnordered<_> = (0..nodes).map(query).collect();
     let (mut statuses, mut is_pending) = (vec![None; nodes], vec![true; nodes]);
     loop {
-        let only_suspected = (0..nodes).all(|node| !is_pending[node] || front.transport.is_suspected(node));
+        let only_suspected = (0..nodes).all(|node| !is_pending[node] || coordinator.transport.is_suspected(node));
         let next = if only_suspected && ring.has_quorums(|node| votes(statuses[node].as_ref())) {
-            timeout(SUSPECTED_WAIT, asked.next()).await.unwrap_or_default()
+            timeout(SUSPECTED_WAIT, queries.next()).await.unwrap_or_default()
         } else {
-            asked.next().await
+            queries.next().await
         };
         let Some((node, status)) = next else { break };
         (statuses[node], is_pending[node]) = (status, false);
     }
-    let named = ring.backends().iter().zip(statuses).map(|(backend, status)| Seen {
-        name: Arc::clone(&backend.name),
-        status,
-    });
+    let named = ring
+        .backends()
+        .iter()
+        .zip(statuses)
+        .map(|(backend, status)| ObservedNode {
+            name: Arc::clone(&backend.name),
+            status,
+        });
     named.collect()
 }
 
 /// A wiped or new node answers under any document. It counts as silent until it has taken this one, which says what is known of it.
-async fn ask(front: &Front, node: usize) -> Option<NodeStatus> {
-    let status = async || Some(front.transport.ask_node(node, NodeRequest::Status).await.ok()?.status);
+async fn query(coordinator: &Coordinator, node: usize) -> Option<NodeStatus> {
+    let status = async || {
+        Some(
+            coordinator
+                .transport
+                .call_node(node, NodeRequest::Status)
+                .await
+                .ok()?
+                .status,
+        )
+    };
     let has_document =
-        |status: &NodeStatus| front.ring.document().number == 1 || status.epoch == Some(front.ring.epoch());
+        |status: &NodeStatus| coordinator.ring.document().number == 1 || status.epoch == Some(coordinator.ring.epoch());
     let first = status().await?;
     if has_document(&first) {
         return Some(first);
     }
-    front.transport.tell_ring(node).await.ok()?;
+    coordinator.transport.push_ring(node).await.ok()?;
     status().await.filter(has_document)
 }
 
@@ -56,14 +69,15 @@ pub(super) fn votes(status: Option<&NodeStatus>) -> bool {
 
 /// False if this front's document may not be the ring's. Under document 1, blank nodes beside one that has stored a ring may be its wiped
 /// members, and must not be set up as a new cluster. A node that rejected the status request has been asked for its document.
-pub(super) fn may_plan(front: &Front, seen: &[Seen]) -> bool {
+pub(super) fn may_plan(coordinator: &Coordinator, seen: &[ObservedNode]) -> bool {
     let has_stored_ring = |node| {
-        let report = front.transport.ring_report(node);
+        let report = coordinator.transport.ring_report(node);
         seen[node].status.is_none() && report.is_some_and(|report| report.reply.document.is_some())
     };
     let is_set_up = seen
         .iter()
         .filter_map(|seen| seen.status.as_ref())
         .any(|status| status.epoch.is_some());
-    !front.is_outdated() && (front.ring.document().number > 1 || is_set_up || !(0..seen.len()).any(has_stored_ring))
+    !coordinator.is_outdated()
+        && (coordinator.ring.document().number > 1 || is_set_up || !(0..seen.len()).any(has_stored_ring))
 }

@@ -27,13 +27,13 @@ impl Throttle {
     }
 
     /// Waits for the next turn, and reports the caller's loop as healthy meanwhile. A caller that stops waiting has used up its turn.
-    pub(super) async fn turn(&self, beat: &Heartbeat) {
-        self.share(1, 1, beat).await;
+    pub(super) async fn acquire(&self, beat: &Heartbeat) {
+        self.acquire_many(1, 1, beat).await;
     }
 
-    /// Like [`Self::turn`], for `keys` at once, of which `keys_per_turn` make one turn.
-    pub(crate) async fn share(&self, keys: u32, keys_per_turn: u32, beat: &Heartbeat) {
-        let at = self.reserve(Instant::now(), self.every * keys / keys_per_turn);
+    /// Like [`Self::acquire`], for `keys` at once, of which `keys_per_token` make one turn.
+    pub(crate) async fn acquire_many(&self, keys: u32, keys_per_token: u32, beat: &Heartbeat) {
+        let at = self.reserve(Instant::now(), self.every * keys / keys_per_token);
         loop {
             beat.ok();
             let now = Instant::now();
@@ -45,13 +45,13 @@ impl Throttle {
     }
 
     /// The turns of this much time.
-    pub(crate) fn turns_in(&self, span: Duration) -> usize {
+    pub(crate) fn tokens_in(&self, span: Duration) -> usize {
         usize::try_from(span.as_nanos() / self.every.as_nanos().max(1)).unwrap_or(usize::MAX)
     }
 
     /// The time of this many turns.
-    pub(crate) fn time_for(&self, turns: u64) -> Duration {
-        self.every.saturating_mul(u32::try_from(turns).unwrap_or(u32::MAX))
+    pub(crate) fn time_for(&self, tokens: u64) -> Duration {
+        self.every.saturating_mul(u32::try_from(tokens).unwrap_or(u32::MAX))
     }
 
     /// Reserves the next free span of time, and returns its beginning.
@@ -79,7 +79,7 @@ mod tests {
         for _ in 0..60 {
             throttle.reserve(Instant::now(), throttle.every);
         }
-        let mut waiting = std::pin::pin!(throttle.turn(&beat));
+        let mut waiting = std::pin::pin!(throttle.acquire(&beat));
         for _ in 0..50 {
             tokio::select! {
                 () = &mut waiting => panic!("it was not its turn"),

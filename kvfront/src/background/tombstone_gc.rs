@@ -31,7 +31,7 @@ use service::Heartbeat;
 use super::maintenance;
 use super::report::Report;
 use super::worker::{Worker, WorkerState, jittered};
-use crate::coordinator::Front;
+use crate::coordinator::Coordinator;
 use crate::transport::why_not_voting;
 
 /// Records under way at a time.
@@ -82,7 +82,7 @@ pub(crate) struct CollectionCounts {
 
 /// See the [module](self).
 pub(super) struct TombstoneGc {
-    front: Arc<Front>,
+    coordinator: Arc<Coordinator>,
     /// Of the last pass.
     counts: Report<CollectionCounts>,
     every: Duration,
@@ -95,7 +95,7 @@ pub(super) struct TombstoneGc {
 
 impl TombstoneGc {
     pub(super) fn new(
-        front: Arc<Front>,
+        coordinator: Arc<Coordinator>,
         counts: Report<CollectionCounts>,
         every: Duration,
         keep: Duration,
@@ -106,9 +106,9 @@ impl TombstoneGc {
             counts,
             every,
             keep,
-            after_commits: vec![0; front.transport.len()],
+            after_commits: vec![0; coordinator.transport.len()],
             beat,
-            front,
+            coordinator,
         }
     }
 }
@@ -121,7 +121,7 @@ impl Worker for TombstoneGc {
     }
 
     async fn work(&mut self) -> WorkerState {
-        if self.front.is_learnt() {
+        if self.coordinator.is_ready() {
             self.collect_all().await;
         } else {
             self.beat.failed("waiting for a quorum of nodes");
@@ -133,16 +133,16 @@ impl Worker for TombstoneGc {
 impl TombstoneGc {
     async fn collect_all(&mut self) {
         let (mut failed, mut counts) = (Vec::new(), CollectionCounts::default());
-        let ring = Arc::clone(&self.front.ring);
+        let ring = Arc::clone(&self.coordinator.ring);
         for node in (0..self.after_commits.len()).filter(|node| ring.is_in_settled(*node)) {
             self.beat.ok();
             if let Err(error) = self.collect_from(node, &mut counts).await {
-                failed.push(format!("{}: {error}", self.front.ring.backends()[node]));
+                failed.push(format!("{}: {error}", self.coordinator.ring.backends()[node]));
             }
         }
         self.counts.update(|last| *last = counts);
-        self.front.metrics.collection_waits(counts.waiting);
-        if failed.len() > self.front.ring.may_be_missing() {
+        self.coordinator.metrics.collection_waits(counts.waiting);
+        if failed.len() > self.coordinator.ring.may_be_missing() {
             self.beat.failed(failed.join("; "));
         } else {
             self.beat.ok();
@@ -150,17 +150,21 @@ impl TombstoneGc {
     }
 
     async fn collect_from(&mut self, node: usize, counts: &mut CollectionCounts) -> Result<(), String> {
-        let (front, after_commit) = (&self.front, &mut self.after_commits[node]);
-        if front.transport.is_suspected(node) {
+        let (coordinator, after_commit) = (&self.coordinator, &mut self.after_commits[node]);
+        if coordinator.transport.is_suspected(node) {
             return Err("suspected to be down".to_owned());
         }
         for _ in 0..PAGES_PER_PASS {
-            let lists_values = !front.transport.reports_expiry(node);
+            let lists_values = !coordinator.transport.reports_expiry(node);
             let list = List::Ended {
                 after_commit: *after_commit,
-                expired_at_ms: if lists_values { front.clocks.now_unix_ms() } else { 0 },
+                expired_at_ms: if lists_values {
+                    coordinator.clocks.now_unix_ms()
+                } else {
+                    0
+                },
             };
-            let page = front.transport.page(node, list, PAGE_RECORDS).await;
+            let page = coordinator.transport.page(node, list, PAGE_RECORDS).await;
             let page = page.map_err(|error| error.reason)?;
             if let Some(why) = why_not_voting(page.standing) {
                 return Err(why.to_owned());
@@ -169,7 +173,7 @@ impl TombstoneGc {
             let (keep, beat) = (self.keep, &self.beat);
             let visits: Vec<Visit> = stream::iter(page.records)
                 .map(|record| async move {
-                    let visit = visit(front, keep, node, record).await;
+                    let visit = visit(coordinator, keep, node, record).await;
                     beat.ok();
                     visit
                 })
@@ -178,7 +182,7 @@ impl TombstoneGc {
                 .await;
             for label in visits.iter().filter_map(|visit| visit.label()) {
                 counts.collected += 1;
-                front.metrics.collected(label);
+                coordinator.metrics.collected(label);
             }
             counts.waiting += visits.iter().filter(|visit| **visit == Visit::Waiting).count();
             match last {
@@ -193,25 +197,25 @@ impl TombstoneGc {
     }
 }
 
-async fn visit(front: &Arc<Front>, keep: Duration, node: usize, record: PageRecord) -> Visit {
+async fn visit(coordinator: &Arc<Coordinator>, keep: Duration, node: usize, record: PageRecord) -> Visit {
     let PageRecord { key, held, .. } = record;
-    let now_ms = front.clocks.now_unix_ms();
+    let now_ms = coordinator.clocks.now_unix_ms();
     let keep_ms = u64::try_from(keep.as_millis()).unwrap_or(u64::MAX);
     let is_young = |made: register::Ballot| made.time.unix_ms().saturating_add(keep_ms) > now_ms;
-    let preference = Arc::clone(front.ring.preference(&key));
-    let is_changing = front.ring.stage() != Stage::Settled;
+    let preference = Arc::clone(coordinator.ring.preference(&key));
+    let is_changing = coordinator.ring.stage() != Stage::Settled;
     let Some(state) = held.state else {
         if is_changing || is_young(held.promised) {
             return Visit::Kept;
         }
         let collect = Request::Collect { ballot: held.promised };
-        return match maintenance::ask(front, node, &key, collect).await {
+        return match maintenance::request(coordinator, node, &key, collect).await {
             Some(Reply::Forgotten) => Visit::Promise,
             _ => Visit::Failed,
         };
     };
     if state.is_expired(now_ms) {
-        return if maintenance::settle(front, &key).await {
+        return if maintenance::settle(coordinator, &key).await {
             Visit::Expired
         } else {
             Visit::Failed
@@ -220,15 +224,15 @@ async fn visit(front: &Arc<Front>, keep: Duration, node: usize, record: PageReco
     if is_changing || is_young(held.accepted) || !may_be_collected(&key, held.accepted, &state) {
         return Visit::Kept;
     }
-    let is_there = |node: &usize| {
-        let status = front.transport.status(*node).0;
+    let is_available = |node: &usize| {
+        let status = coordinator.transport.status(*node).0;
         !status.suspected && status.standing == Some(Standing::Voting)
     };
-    if !preference.nodes.iter().all(is_there) {
+    if !preference.nodes.iter().all(is_available) {
         return Visit::Waiting;
     }
     match maintenance::run(
-        front,
+        coordinator,
         &key,
         &preference,
         CollectTombstone::new(held.accepted, state, preference.nodes.len()),
@@ -239,7 +243,7 @@ async fn visit(front: &Arc<Front>, keep: Duration, node: usize, record: PageReco
         Ended::Done(false) => Visit::Failed,
         // The tombstone that is made now is collected when it is old enough.
         Ended::Settle => {
-            maintenance::settle(front, &key).await;
+            maintenance::settle(coordinator, &key).await;
             Visit::Failed
         }
     }

@@ -10,7 +10,7 @@ use service::{Heartbeat, Shutdown, Tasks};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-use crate::coordinator::{Front, Fronts};
+use crate::coordinator::{Coordinator, CoordinatorHandle};
 
 /// What a worker does next.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -46,22 +46,22 @@ pub(crate) trait Worker: Send + 'static {
 /// `max_silence`.
 pub(crate) fn start<W: Worker>(
     tasks: &Tasks,
-    fronts: &Arc<Fronts>,
+    coordinators: &Arc<CoordinatorHandle>,
     max_silence: Duration,
-    new: impl Fn(Arc<Front>, Heartbeat) -> W + Send + 'static,
+    new: impl Fn(Arc<Coordinator>, Heartbeat) -> W + Send + 'static,
 ) {
-    let fronts = Arc::clone(fronts);
+    let coordinators = Arc::clone(coordinators);
     tasks.spawn(W::NAME, max_silence, |beat, stop| async move {
         while !stop.is_stopping() {
-            let front = fronts.current();
-            let worker = new(Arc::clone(&front), beat.clone());
+            let coordinator = coordinators.current();
+            let worker = new(Arc::clone(&coordinator), beat.clone());
             let work = async {
                 run(worker, &stop).await;
                 stop.stopped().await;
             };
             tokio::select! {
                 biased;
-                () = front.outdated() => {}
+                () = coordinator.outdated() => {}
                 () = work => {}
             }
         }
@@ -86,11 +86,11 @@ async fn step(worker: &mut impl Worker, state: WorkerState) -> WorkerState {
     worker.work().await
 }
 
-/// Waits for `pause` or for [news](crate::transport::Transport::news) of the nodes, whichever comes first.
-pub(crate) async fn pause_or_news(pause: Duration, news: &mut watch::Receiver<()>) {
+/// Waits for `pause` or for [news](crate::transport::Transport::updates) of the nodes, whichever comes first.
+pub(crate) async fn sleep_or_update(pause: Duration, updates: &mut watch::Receiver<()>) {
     tokio::select! {
         () = sleep(pause) => {}
-        _ = news.changed() => {}
+        _ = updates.changed() => {}
     }
 }
 

@@ -9,8 +9,8 @@ use service::settings::SettingError;
 use tokio::time::{Instant, sleep};
 
 use crate::config::Config;
-use crate::ring::seeds::{self, Heard, SEEDS_TIMEOUT};
-use crate::ring::{Backend, Extras, NewestRing, Ring, RingError};
+use crate::ring::seeds::{self, SEEDS_TIMEOUT, SeedResponse};
+use crate::ring::{Backend, EmbeddedSettings, NewestRing, Ring, RingError};
 use crate::transport::{OwnCluster, RingCallError};
 
 /// The pause between two attempts to ask the nodes for a stored ring.
@@ -22,7 +22,7 @@ const SEEDS_PAUSE: Duration = Duration::from_millis(100);
 /// The settings describe no ring, and the nodes have none.
 pub(crate) async fn find(config: &Config, own: &OwnCluster) -> anyhow::Result<Arc<NewestRing>> {
     let backends = config.nodes()?;
-    let extras = Extras {
+    let extras = EmbeddedSettings {
         later_nodes: config.later_nodes()?,
         are_fixed: config.has_own_nodes,
     };
@@ -45,22 +45,26 @@ async fn stored(backends: &[Backend], own: &OwnCluster) -> Result<Document, Stri
     loop {
         // New connections, because the last ones may have led to wrong nodes.
         let callers: Vec<_> = backends.iter().map(|backend| own.caller(backend)).collect();
-        let answers = join_all(callers.iter().map(|caller| caller.card())).await;
+        let responses = join_all(callers.iter().map(|caller| caller.identify())).await;
         let is_late = Instant::now() >= deadline;
         let (mut heard, mut silent) = (Vec::new(), Vec::new());
-        for (backend, answer) in backends.iter().zip(answers) {
-            heard.push(match answer {
-                Ok(reply) => Heard::Reply(Box::new(reply)),
-                Err(RingCallError::Unsupported) => Heard::Absent,
+        for (backend, response) in backends.iter().zip(responses) {
+            heard.push(match response {
+                Ok(reply) => SeedResponse::Reply(Box::new(reply)),
+                Err(RingCallError::Unsupported) => SeedResponse::Absent,
                 Err(error) => {
                     silent.push(format!("{backend}: {error}"));
-                    if is_late { Heard::Absent } else { Heard::Silent }
+                    if is_late {
+                        SeedResponse::Absent
+                    } else {
+                        SeedResponse::Silent
+                    }
                 }
             });
         }
         match seeds::elect(backends, None, &heard) {
-            Some((card, document)) => {
-                own.join(card);
+            Some((report, document)) => {
+                own.join(report);
                 own.inherit(document);
                 return Ok(document.clone());
             }

@@ -1,4 +1,4 @@
-//! The [`Front`] of the newest ring document, and how the next document is chosen.
+//! The [`Coordinator`] of the newest ring document, and how the next document is chosen.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
@@ -8,26 +8,26 @@ use register::paxos::proposer::{Consistency, Outcome};
 use register::reconfiguration::Document;
 use tokio::sync::OwnedSemaphorePermit;
 
-use super::{Front, NotStarted};
+use super::{Coordinator, NotStarted};
 use crate::clocks::Clocks;
 use crate::model::command::KeyCommand;
 use crate::model::response::OpError;
 use crate::ring::{Backend, RingError};
 
-/// One per kvfront. To follow the ring: take [`Self::current`], work until [`Front::outdated`], and repeat.
+/// One per kvfront. To follow the ring: take [`Self::current`], work until [`Coordinator::outdated`], and repeat.
 #[derive(Debug)]
-pub struct Fronts {
-    current: RwLock<Arc<Front>>,
+pub struct CoordinatorHandle {
+    current: RwLock<Arc<Coordinator>>,
     /// That of `current`, for calls that need nothing else of it.
     rf: AtomicUsize,
     clocks: Arc<Clocks>,
     has_tls: bool,
 }
 
-impl Fronts {
+impl CoordinatorHandle {
     /// `has_tls`: this kvfront has a certificate.
     #[must_use]
-    pub fn new(first: Arc<Front>, has_tls: bool) -> Arc<Self> {
+    pub fn new(first: Arc<Coordinator>, has_tls: bool) -> Arc<Self> {
         Arc::new(Self {
             rf: AtomicUsize::new(first.ring.rf()),
             clocks: Arc::clone(&first.clocks),
@@ -38,10 +38,10 @@ impl Fronts {
 
     /// The front of the newest document that this kvfront knows.
     #[must_use]
-    pub fn current(&self) -> Arc<Front> {
-        let front = self.with(Arc::clone);
-        if !front.is_outdated() {
-            return front;
+    pub fn current(&self) -> Arc<Coordinator> {
+        let coordinator = self.with(Arc::clone);
+        if !coordinator.is_outdated() {
+            return coordinator;
         }
         let mut current = self.current.write().unwrap_or_else(PoisonError::into_inner);
         if current.is_outdated() {
@@ -51,7 +51,7 @@ impl Fronts {
         Arc::clone(&current)
     }
 
-    fn with<T>(&self, read: impl FnOnce(&Arc<Front>) -> T) -> T {
+    fn with<T>(&self, read: impl FnOnce(&Arc<Coordinator>) -> T) -> T {
         // A single assignment cannot be left half done.
         read(&self.current.read().unwrap_or_else(PoisonError::into_inner))
     }
@@ -68,23 +68,23 @@ impl Fronts {
         self.rf.load(Ordering::Relaxed)
     }
 
-    /// See [`Front::admit`].
+    /// See [`Coordinator::admit`].
     ///
     /// # Errors
     /// [`NotStarted`].
     pub async fn admit(&self, operations: usize) -> Result<OwnedSemaphorePermit, NotStarted> {
-        match self.with(|front| front.admit_now(operations)) {
+        match self.with(|coordinator| coordinator.admit_now(operations)) {
             Some(admitted) => admitted,
             None => Box::pin(async { self.current().admit(operations).await }).await,
         }
     }
 
-    /// See [`Front::room_for`].
+    /// See [`Coordinator::room_for`].
     ///
     /// # Errors
     /// [`NotStarted::Busy`].
     pub fn room_for(&self, operations: usize) -> Result<(), NotStarted> {
-        self.with(|front| front.room_for(operations))
+        self.with(|coordinator| coordinator.room_for(operations))
     }
 
     /// Parses a node as `BACKENDS` would.
@@ -102,8 +102,8 @@ impl Fronts {
     /// # Errors
     /// No quorum of the settled ring answered. After [`OpError::Unknown`], the proposal may still be chosen.
     pub async fn propose(&self, document: &Document) -> Result<Document, OpError> {
-        let front = self.current();
-        let before = front.ring.document();
+        let coordinator = self.current();
+        let before = coordinator.ring.document();
         if before.number >= document.number {
             return Ok(before.clone());
         }
@@ -119,12 +119,12 @@ impl Fronts {
             consistency: Consistency::Quorum,
             request: None,
         };
-        let answer = front.answer(proposal).await;
-        match answer.and_then(|answer| answer.for_cas()) {
-            Ok(swap) if swap.ok => front.transport.newest().offer(document),
+        let response = coordinator.try_run(proposal).await;
+        match response.and_then(|response| response.for_cas()) {
+            Ok(swap) if swap.ok => coordinator.transport.newest().offer(document),
             // Nothing was changed, so there is nothing to learn.
-            Err(error @ OpError::Unavailable { .. }) if !front.is_outdated() => return Err(error),
-            _ => follow_successor(&front).await,
+            Err(error @ OpError::Unavailable { .. }) if !coordinator.is_outdated() => return Err(error),
+            _ => follow_successor(&coordinator).await,
         }
         let newest = self.current().ring.document().clone();
         if newest.number < document.number {
@@ -136,14 +136,14 @@ impl Fronts {
 }
 
 /// Reads the register in which the successor of this front's document is chosen, and follows what it holds.
-pub(crate) async fn follow_successor(front: &Front) {
-    let key = front.ring.document().successor_key();
-    match front.run_pinned(KeyCommand::get(key)).await {
+pub(crate) async fn follow_successor(coordinator: &Coordinator) {
+    let key = coordinator.ring.document().successor_key();
+    match coordinator.run_pinned(KeyCommand::get(key)).await {
         Outcome::Answered {
             answer: Answer::Value { value, .. },
             ..
         } => match Document::from_json(&value) {
-            Ok(document) => front.transport.newest().offer(&document),
+            Ok(document) => coordinator.transport.newest().offer(&document),
             Err(error) => tracing::error!(%error, "the next ring document cannot be read"),
         },
         outcome => tracing::debug!(?outcome, "no next ring document was found"),

@@ -17,8 +17,8 @@ use register::paxos::proposer::{Action, Event, Limits, Members, Operation, Outco
 use register::{Reply, Request};
 use tokio::time::{Instant, Sleep, sleep_until};
 
-use super::key_queue::{Refusals, Turn};
-use crate::metrics::{FrontMetrics, OpKind, ReadRepairs};
+use super::key_queue::{Rejections, Turn};
+use crate::metrics::{CoordinatorMetrics, OpKind, ReadRepairs};
 use crate::ring::Preference;
 use crate::transport::{Mailbox, Outbox, SUSPECT_AFTER, Ticket, Transport};
 
@@ -31,7 +31,7 @@ const ACCEPT_MARGIN: Duration = SUSPECT_AFTER;
 /// Operations that one task drives, each under a number that the task has given it.
 pub(crate) struct Driver<'a> {
     transport: &'a Arc<Transport>,
-    metrics: &'a FrontMetrics,
+    metrics: &'a CoordinatorMetrics,
     /// How long an operation may take.
     deadline: Duration,
     mailbox: Arc<Mailbox>,
@@ -47,7 +47,7 @@ pub(crate) struct Driver<'a> {
     outbox: Outbox,
     ended: Vec<(u32, Finished)>,
     /// The refusals that the operations in `ended` gave to waiting changes.
-    refusals: Vec<Refusals>,
+    rejections: Vec<Rejections>,
     /// Runs out no later than the first timer. Reset only when it has run out: most operations end long before.
     sleep: Option<Pin<Box<Sleep>>>,
 }
@@ -61,7 +61,7 @@ pub(crate) struct Running {
     pub(crate) turn: Option<Turn>,
     pub(crate) started: Instant,
     /// The last failure.
-    pub(crate) trouble: Option<String>,
+    pub(crate) last_failure: Option<String>,
     pub(crate) scope: Scope,
     pub(crate) repairs: ReadRepairs,
     /// Its transport, once it has moved to a newer ring document than the driver's.
@@ -107,7 +107,7 @@ enum Timer {
 }
 
 impl<'a> Driver<'a> {
-    pub(crate) fn new(transport: &'a Arc<Transport>, metrics: &'a FrontMetrics, limits: &Limits) -> Self {
+    pub(crate) fn new(transport: &'a Arc<Transport>, metrics: &'a CoordinatorMetrics, limits: &Limits) -> Self {
         Self {
             transport,
             metrics,
@@ -120,7 +120,7 @@ impl<'a> Driver<'a> {
             unsent: VecDeque::new(),
             outbox: transport.outbox(),
             ended: Vec::new(),
-            refusals: Vec::new(),
+            rejections: Vec::new(),
             sleep: None,
         }
     }
@@ -132,14 +132,14 @@ impl<'a> Driver<'a> {
 
     /// Adds an operation, which begins at the next call of [`Self::next`]. Its number has not been used before.
     pub(crate) fn start(&mut self, number: u32, running: Box<Running>) {
-        let place = number as usize;
-        if self.running.len() <= place {
-            self.running.resize_with(place + 1, || None);
+        let index = number as usize;
+        if self.running.len() <= index {
+            self.running.resize_with(index + 1, || None);
         }
         self.metrics.op_started();
         let give_up_at = running.started + self.deadline + DEADLINE_MARGIN;
         self.timers.push(Reverse((give_up_at, number, Timer::GiveUp)));
-        self.running[place] = Some(running);
+        self.running[index] = Some(running);
         self.running_now += 1;
         self.events.push((number, Event::Start));
     }
@@ -151,9 +151,9 @@ impl<'a> Driver<'a> {
             if !self.ended.is_empty() || self.running_now == 0 {
                 // Answer the refused clients first. The client that is answered first sends its next change first, and the key's turn is
                 // held briefly for the first change that arrives. Otherwise the client that just had the turn would win it every time.
-                while let Some(refusals) = self.refusals.last_mut() {
-                    refusals.answered().await;
-                    self.refusals.pop();
+                while let Some(rejections) = self.rejections.last_mut() {
+                    rejections.delivered().await;
+                    self.rejections.pop();
                 }
                 return std::mem::take(&mut self.ended);
             }
@@ -204,7 +204,7 @@ impl<'a> Driver<'a> {
         running.preference = Arc::clone(transport.ring().preference(running.operation.key()));
         let members = members_of(&running.preference, &transport);
         let actions = transport.clocks().move_to(&mut running.operation, members);
-        (running.moved, running.trouble) = (Some(transport), None);
+        (running.moved, running.last_failure) = (Some(transport), None);
         // The ranks have changed.
         running.repairs = ReadRepairs::default();
         self.act(number, actions, now);
@@ -220,7 +220,7 @@ impl<'a> Driver<'a> {
             ..
         } = &event
         {
-            running.trouble = Some(reason.clone());
+            running.last_failure = Some(reason.clone());
         }
         if let Event::Reply { rank, reply, .. } = &event {
             running.repairs.observe(*rank, reply);
@@ -242,7 +242,7 @@ impl<'a> Driver<'a> {
                     request: Request::Accept { .. },
                 } if now >= running.started + self.deadline.saturating_sub(ACCEPT_MARGIN) => {
                     let reason = running
-                        .trouble
+                        .last_failure
                         .as_deref()
                         .unwrap_or("the deadline passed before the message was sent")
                         .to_owned();
@@ -294,11 +294,11 @@ impl<'a> Driver<'a> {
         };
         self.running_now -= 1;
         // The operation knows only the failures of its last round. On full disks, that may be a prepare that went well.
-        if let (Outcome::Unknown { reason } | Outcome::Unavailable { reason, .. }, Some(trouble)) =
-            (&mut outcome, &running.trouble)
-            && !reason.contains(trouble)
+        if let (Outcome::Unknown { reason } | Outcome::Unavailable { reason, .. }, Some(last_failure)) =
+            (&mut outcome, &running.last_failure)
+            && !reason.contains(last_failure)
         {
-            *reason = format!("{reason}; an earlier failure: {trouble}");
+            *reason = format!("{reason}; an earlier failure: {last_failure}");
         }
         self.metrics.op_done(running.kind, &outcome, running.started.elapsed());
         if let Outcome::Corrupt { ballot } = &outcome {
@@ -306,7 +306,7 @@ impl<'a> Driver<'a> {
             tracing::error!(?key, %ballot, "corruption: two different states under one ballot; nothing was changed");
         }
         if let Some(turn) = running.turn {
-            self.refusals.extend(turn.end(&running.operation));
+            self.rejections.extend(turn.end(&running.operation));
         }
         let preference = running.preference;
         self.ended.push((number, Finished { outcome, preference }));

@@ -7,7 +7,7 @@ use std::time::Duration;
 use register::Key;
 use register::command::Answer;
 use register::paxos::proposer::Operation;
-use register::paxos::proposer::key_queue::{self, Began, Change, Hold};
+use register::paxos::proposer::key_queue::{self, Change, Hold, TurnStart};
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{sleep, timeout};
@@ -17,8 +17,8 @@ const HOLD: Duration = Duration::from_millis(1);
 
 /// The queues of changes of this kvfront.
 #[derive(Debug, Default)]
-pub(crate) struct Turns {
-    queues: Mutex<key_queue::Turns<oneshot::Sender<WaitResult>>>,
+pub(crate) struct KeyQueues {
+    queues: Mutex<key_queue::KeyQueues<oneshot::Sender<WaitResult>>>,
 }
 
 /// What a change that waits for its turn gets.
@@ -27,17 +27,17 @@ pub(crate) enum WaitResult {
     /// Its turn.
     Turn(Turn),
     /// A refusal, by the state that the change before it ended on. The sender is to be dropped once the client is answered: see
-    /// [`Refusals`].
-    Refused(Answer, mpsc::Sender<Infallible>),
+    /// [`Rejections`].
+    Rejected(Answer, mpsc::Sender<Infallible>),
 }
 
 /// The refusals that a turn has given at its end. Each waiting task holds a sender until it has answered its client.
 #[derive(Debug)]
-pub(crate) struct Refusals(mpsc::Receiver<Infallible>);
+pub(crate) struct Rejections(mpsc::Receiver<Infallible>);
 
-impl Refusals {
+impl Rejections {
     /// Waits until the clients of all of them are answered, [`HOLD`] at most. Cancel-safe.
-    pub(crate) async fn answered(&mut self) {
+    pub(crate) async fn delivered(&mut self) {
         // Nothing is ever sent: it ends with the last sender.
         drop(timeout(HOLD, self.0.recv()).await);
     }
@@ -46,44 +46,44 @@ impl Refusals {
 /// The right to change a key. Dropping it passes the turn to the next change.
 #[derive(Debug)]
 pub(crate) struct Turn {
-    turns: Arc<Turns>,
+    key_queues: Arc<KeyQueues>,
     key: Key,
-    began: Began,
+    start: TurnStart,
     /// The turn has been given back and, if necessary, passed on.
     passed: bool,
     /// The turn has been given back.
     left: bool,
 }
 
-impl Turns {
-    /// A turn at `key` at once, for a change that may or may not [share it](key_queue::goes_together). None where it has to wait.
-    pub(crate) fn begin(self: &Arc<Self>, key: &Key, together: bool) -> Option<Turn> {
-        let began = self.lock().begin(key, together)?;
-        Some(self.turn(key, began))
+impl KeyQueues {
+    /// A turn at `key` at once, for a change that may or may not [share it](key_queue::can_share_turn). None where it has to wait.
+    pub(crate) fn begin(self: &Arc<Self>, key: &Key, can_share: bool) -> Option<Turn> {
+        let start = self.lock().begin(key, can_share)?;
+        Some(self.turn(key, start))
     }
 
     /// A turn at `key` at once for a blind write, which later ones may join. None where it has to wait.
     pub(crate) fn begin_shared(self: &Arc<Self>, key: &Key) -> Option<Turn> {
-        let began = self.lock().begin_shared(key)?;
-        Some(self.turn(key, began))
+        let start = self.lock().begin_shared(key)?;
+        Some(self.turn(key, start))
     }
 
     /// Waits for a turn at `key`, or for a refusal at the end of another turn. `None` when neither came in time.
     pub(crate) async fn wait(
         self: &Arc<Self>,
         key: &Key,
-        together: bool,
+        can_share: bool,
         change: impl FnOnce() -> Change,
-        patience: Duration,
+        max_wait: Duration,
     ) -> Option<WaitResult> {
-        if let Some(turn) = self.begin(key, together) {
+        if let Some(turn) = self.begin(key, can_share) {
             return Some(WaitResult::Turn(turn));
         }
         let (sender, mut result) = oneshot::channel();
-        if let Some(began) = self.lock().join(key, change, || sender) {
-            return Some(WaitResult::Turn(self.turn(key, began)));
+        if let Some(start) = self.lock().join(key, change, || sender) {
+            return Some(WaitResult::Turn(self.turn(key, start)));
         }
-        match timeout(patience, &mut result).await {
+        match timeout(max_wait, &mut result).await {
             Ok(result) => result.ok(),
             Err(_) => {
                 // A turn that came at the last moment is not lost.
@@ -93,22 +93,22 @@ impl Turns {
         }
     }
 
-    fn turn(self: &Arc<Self>, key: &Key, began: Began) -> Turn {
+    fn turn(self: &Arc<Self>, key: &Key, start: TurnStart) -> Turn {
         Turn {
-            turns: Arc::clone(self),
+            key_queues: Arc::clone(self),
             key: key.clone(),
-            began,
+            start,
             passed: false,
             left: false,
         }
     }
 
-    fn call_next(self: &Arc<Self>, key: &Key, ended: Option<&Operation>) {
+    fn wake_next(self: &Arc<Self>, key: &Key, ended: Option<&Operation>) {
         loop {
-            let Some((next, began)) = self.lock().next(key, ended) else {
+            let Some((next, start)) = self.lock().next(key, ended) else {
                 return;
             };
-            if let Err(WaitResult::Turn(mut unwanted)) = next.send(WaitResult::Turn(self.turn(key, began))) {
+            if let Err(WaitResult::Turn(mut unwanted)) = next.send(WaitResult::Turn(self.turn(key, start))) {
                 // This change has stopped waiting. If no other change has a turn now, the next iteration picks another.
                 unwanted.passed = true;
                 let _ = self.lock().leave(key);
@@ -118,25 +118,25 @@ impl Turns {
 
     /// Releases a hold after [`HOLD`], or at once if there is no runtime to wait on.
     fn release_soon(self: &Arc<Self>, key: &Key, hold: Hold) {
-        let (turns, key) = (Arc::clone(self), key.clone());
+        let (key_queues, key) = (Arc::clone(self), key.clone());
         let Ok(runtime) = Handle::try_current() else {
-            turns.release(&key, hold);
+            key_queues.release(&key, hold);
             return;
         };
         runtime.spawn(async move {
             sleep(HOLD).await;
-            turns.release(&key, hold);
+            key_queues.release(&key, hold);
         });
     }
 
     fn release(self: &Arc<Self>, key: &Key, hold: Hold) {
         let nobody_came = self.lock().release(key, hold);
         if nobody_came {
-            self.call_next(key, None);
+            self.wake_next(key, None);
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, key_queue::Turns<oneshot::Sender<WaitResult>>> {
+    fn lock(&self) -> MutexGuard<'_, key_queue::KeyQueues<oneshot::Sender<WaitResult>>> {
         // The queues are consistent after every statement.
         self.queues.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -144,41 +144,44 @@ impl Turns {
 
 impl Turn {
     /// Whether others have their turn together with this one.
-    pub(crate) const fn is_among_others(&self) -> bool {
-        self.began.is_among_others()
+    pub(crate) const fn is_shared(&self) -> bool {
+        self.start.is_shared()
     }
 
     /// Passes the turn on when `operation` has ended, and refuses the waiting changes that it refutes, if there are any.
-    pub(crate) fn end(mut self, operation: &Operation) -> Option<Refusals> {
+    pub(crate) fn end(mut self, operation: &Operation) -> Option<Rejections> {
         let is_gone = oneshot::Sender::is_closed;
-        let refuted = self.turns.lock().refuted(&self.key, self.began, operation, is_gone);
-        let refusals = (!refuted.is_empty()).then(|| {
-            let (answering, refusals) = mpsc::channel(1);
-            for (waiting, answer) in refuted {
+        let rejected = self
+            .key_queues
+            .lock()
+            .take_rejected(&self.key, self.start, operation, is_gone);
+        let rejections = (!rejected.is_empty()).then(|| {
+            let (responding, rejections) = mpsc::channel(1);
+            for (waiting, answer) in rejected {
                 // A task that has given up waiting needs no answer.
-                drop(waiting.send(WaitResult::Refused(answer, answering.clone())));
+                drop(waiting.send(WaitResult::Rejected(answer, responding.clone())));
             }
-            Refusals(refusals)
+            Rejections(rejections)
         });
-        let is_due = self.turns.lock().leave(&self.key);
+        let is_due = self.key_queues.lock().leave(&self.key);
         self.left = true;
         if is_due {
-            let hold = self.turns.lock().hold(&self.key, operation);
+            let hold = self.key_queues.lock().hold(&self.key, operation);
             match hold {
-                Some(hold) => self.turns.release_soon(&self.key, hold),
-                None => self.turns.call_next(&self.key, Some(operation)),
+                Some(hold) => self.key_queues.release_soon(&self.key, hold),
+                None => self.key_queues.wake_next(&self.key, Some(operation)),
             }
         }
         // Set last, so that `drop` still passes the turn on after a panic above.
         self.passed = true;
-        refusals
+        rejections
     }
 }
 
 impl Drop for Turn {
     fn drop(&mut self) {
-        if !self.passed && (self.left || self.turns.lock().leave(&self.key)) {
-            self.turns.call_next(&self.key, None);
+        if !self.passed && (self.left || self.key_queues.lock().leave(&self.key)) {
+            self.key_queues.wake_next(&self.key, None);
         }
     }
 }
@@ -192,17 +195,17 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_turn_waits_until_its_refusals_are_answered_but_not_for_long() {
         for (slowest, waited) in [(HOLD / 2, HOLD / 2), (10 * HOLD, HOLD)] {
-            let (answering, refusals) = mpsc::channel(1);
+            let (responding, rejections) = mpsc::channel(1);
             for takes in [Duration::ZERO, slowest] {
-                let answering = answering.clone();
+                let responding = responding.clone();
                 tokio::spawn(async move {
                     sleep(takes).await;
-                    drop(answering);
+                    drop(responding);
                 });
             }
-            drop(answering);
+            drop(responding);
             let asked = Instant::now();
-            Refusals(refusals).answered().await;
+            Rejections(rejections).delivered().await;
             // The timer goes in steps of a millisecond.
             let took = asked.elapsed();
             assert!(took >= waited && took <= HOLD + Duration::from_millis(1), "{took:?}");

@@ -6,7 +6,7 @@
 //! | module | job |
 //! | --- | --- |
 //! | `bootstrap` | finds the ring document at start-up |
-//! | `current` | holds the [`Front`] of the newest ring document |
+//! | `current` | holds the [`Coordinator`] of the newest ring document |
 //! | `execute` | coordinates under one document, in the next three steps |
 //! | `admission` | sheds load beyond `MAX_CONCURRENT_OPS` |
 //! | `key_queue` | queues the writes to one key, so that they do not preempt each other |
@@ -20,6 +20,9 @@ mod execute;
 pub(crate) mod key_queue;
 
 pub use self::admission::NotStarted;
-pub use self::current::Fronts;
+pub use self::current::CoordinatorHandle;
 pub(crate) use self::current::follow_successor;
-pub use self::execute::Front;
+pub use self::execute::Coordinator;
+
+#[doc(hidden)]
+pub use crate::compat::{front::Front, fronts::Fronts};

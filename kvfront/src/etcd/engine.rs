@@ -17,9 +17,9 @@ use super::watch::Watches;
 use crate::clocks::Clocks;
 use crate::config::Config;
 use crate::coordinator::admission::Slots;
-use crate::coordinator::key_queue::Turns;
+use crate::coordinator::key_queue::KeyQueues;
 use crate::memory::ReadMemory;
-use crate::metrics::{FrontMetrics, OpKind};
+use crate::metrics::{CoordinatorMetrics, OpKind};
 use crate::model::command::{KeyCommand, retry_of};
 use crate::model::response::OpError;
 use crate::watch::{Clients, WatcherLimit};
@@ -32,10 +32,10 @@ pub(crate) struct EtcdEngine {
     /// The number of members in `BACKENDS`.
     pub(crate) members: usize,
     pub(super) store: Store,
-    pub(super) metrics: Arc<FrontMetrics>,
+    pub(super) metrics: Arc<CoordinatorMetrics>,
     /// How long an operation may take.
-    pub(super) patience: Duration,
-    turns: Arc<Turns>,
+    pub(super) max_wait: Duration,
+    key_queues: Arc<KeyQueues>,
     pub(crate) watchers: Arc<Clients>,
     pub(super) watches: Watches,
     pub(super) stop: Shutdown,
@@ -49,7 +49,7 @@ impl EtcdEngine {
         clocks: Arc<Clocks>,
         registry: &Metrics,
     ) -> Self {
-        let metrics = Arc::new(FrontMetrics::new(registry));
+        let metrics = Arc::new(CoordinatorMetrics::new(registry));
         Self {
             clocks,
             slots: Slots::new(config.max_concurrent_ops),
@@ -57,8 +57,8 @@ impl EtcdEngine {
             members: target.members.len(),
             store: Store::new(target),
             metrics: Arc::clone(&metrics),
-            patience: Duration::from_millis(Limits::default().deadline_ms),
-            turns: Arc::default(),
+            max_wait: Duration::from_millis(Limits::default().deadline_ms),
+            key_queues: Arc::default(),
             watchers: Clients::new(watchers, service::memory::limit_bytes(), metrics),
             watches: Watches::new(),
             stop: Shutdown::new(),
@@ -80,7 +80,7 @@ impl EtcdEngine {
     pub(crate) async fn run_as(&self, command: KeyCommand, retry: Retry) -> Result<Outcome, OpError> {
         let started = Instant::now();
         self.metrics.op_started();
-        let ended = self.in_turn(&command, retry, started + self.patience).await;
+        let ended = self.in_turn(&command, retry, started + self.max_wait).await;
         let permanent = ended.as_ref().err().and_then(permanent_error);
         let outcome = match ended {
             Ok(answer) => Outcome::Answered {
@@ -114,12 +114,12 @@ impl EtcdEngine {
             may_take_effect: is_change && retry.may_be_repetition(),
         };
         // Limit each wait, so that the operation has time left for its own calls. Otherwise a whole long queue would time out.
-        let longest_wait = self.patience / 2;
+        let longest_wait = self.max_wait / 2;
         let _ = timeout(longest_wait, self.store.cluster.measured()).await;
         self.check_clock().map_err(not_started)?;
         let _turn = if is_change {
             let turn = self
-                .turns
+                .key_queues
                 .wait(
                     &command.key,
                     false,
@@ -142,7 +142,7 @@ impl EtcdEngine {
     }
 
     /// Repeats a read for as long as an operation may take.
-    pub(super) async fn patiently<T, Read>(&self, read: impl Fn() -> Read) -> Result<T, OpError>
+    pub(super) async fn with_timeout<T, Read>(&self, read: impl Fn() -> Read) -> Result<T, OpError>
     where
         Read: Future<Output = Result<T, etcd::Error>>,
     {
@@ -158,7 +158,7 @@ impl EtcdEngine {
                 }
             }
         };
-        let ended = timeout(self.patience, tries).await;
+        let ended = timeout(self.max_wait, tries).await;
         ended.unwrap_or(Err(reason)).map_err(|reason| self.unavailable(reason))
     }
 }

@@ -14,7 +14,7 @@ use service::{Heartbeat, Shutdown};
 use super::EtcdEngine;
 use crate::api::cluster_report::{Cluster, EngineName, EtcdMember, Member, NodeState, Phase, Standing};
 use crate::clocks::set_back_error;
-use crate::model::response::{OpError, RegisterAnswer};
+use crate::model::response::{CommandResponse, OpError};
 
 const CHECK_EVERY: Duration = Duration::from_millis(250);
 /// `/ready` turns to 503 when no read has succeeded for this long. An election takes less.
@@ -52,7 +52,7 @@ impl EtcdEngine {
                 // A successful read proves that there is a quorum, and that we may access the keys.
                 let read = self.store.header().await.map_err(|error| error.to_string());
                 if read.is_ok() {
-                    self.store.mark_if_asked().await;
+                    self.store.mark_if_requested().await;
                 }
                 match read.and_then(|_| self.check_clock()) {
                     Ok(()) => beat.ok(),
@@ -126,10 +126,10 @@ impl EtcdEngine {
     }
 
     /// The answer of an operation, or its error.
-    pub(crate) fn answer(&self, outcome: Outcome) -> Result<RegisterAnswer, OpError> {
+    pub(crate) fn response_of(&self, outcome: Outcome) -> Result<CommandResponse, OpError> {
         match outcome {
             Outcome::Unavailable { reason, .. } => Err(self.unavailable(reason)),
-            outcome => RegisterAnswer::named(outcome, |_| None),
+            outcome => CommandResponse::named(outcome, |_| None),
         }
     }
 

@@ -10,7 +10,7 @@ use register::{Key, State};
 use super::EtcdEngine;
 use crate::model::command::KeyCommand;
 use crate::model::response::{Found, OpError};
-use crate::scan::{ANSWER_MAX_BYTES, Items, PAGE_MARGIN, PARALLEL_READS, ROUNDS_MAX, ScanRange};
+use crate::scan::{Items, PAGE_MARGIN, PARALLEL_READS, RESPONSE_MAX_BYTES, ROUNDS_MAX, ScanRange};
 
 /// etcd limits a page by keys and not by bytes. So the first page is small, and its values decide the size of the next.
 const FIRST_PAGE: usize = 128;
@@ -69,7 +69,7 @@ impl EtcdEngine {
             has_ended: false,
         };
         let (mut cells, mut bytes) = (Vec::new(), 0);
-        while !cursor.has_ended && cells.len() < MAX_SCAN_LIMIT && bytes < ANSWER_MAX_BYTES {
+        while !cursor.has_ended && cells.len() < MAX_SCAN_LIMIT && bytes < RESPONSE_MAX_BYTES {
             let page = self.next_page(&mut cursor).await?;
             bytes += page.iter().map(|(_, state)| state.size_bytes()).sum::<usize>();
             cells.extend(page);
@@ -105,7 +105,7 @@ impl EtcdEngine {
             }));
         }
         match self
-            .answer(Box::pin(self.run(KeyCommand::get(key.clone()))).await?)?
+            .response_of(Box::pin(self.run(KeyCommand::get(key.clone()))).await?)?
             .for_get()
         {
             Err(OpError::NotFound) => Ok(None),
@@ -117,9 +117,9 @@ impl EtcdEngine {
         // The first try may have failed because its page was too large.
         let limit = AtomicUsize::new(cursor.limit);
         let read = || self.read_page(&cursor.range, limit.swap(SMALL_PAGE, Ordering::Relaxed));
-        let (found, last) = self.patiently(read).await?;
+        let (found, last) = self.with_timeout(read).await?;
         let bytes: usize = found.iter().map(|found| found.value.len()).sum();
-        cursor.limit = (found.len() * ANSWER_MAX_BYTES / bytes.max(1))
+        cursor.limit = (found.len() * RESPONSE_MAX_BYTES / bytes.max(1))
             .clamp(SMALL_PAGE, MAX_SCAN_LIMIT.min(cursor.limit * GROWTH));
         cursor.has_ended = last.is_none();
         cursor.range.after = last.map(|key| key.name().to_owned());

@@ -43,7 +43,7 @@ impl Store {
     }
 
     /// Marks the namespace if the operator has asked for groups, so that it remembers even if this kvfront never writes.
-    pub(super) async fn mark_if_asked(&self) {
+    pub(super) async fn mark_if_requested(&self) {
         if self.group_writes == Some(true)
             && let Err(error) = self.is_grouping().await
         {

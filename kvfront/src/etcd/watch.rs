@@ -95,7 +95,7 @@ impl EtcdEngine {
             let read = reads.wait_for(|read| read.is_some_and(|(began, _)| began > called));
             *read.await.ok()?
         };
-        let own = self.patiently(|| async {
+        let own = self.with_timeout(|| async {
             let _turn = self.watches.reading.acquire().await;
             let began = Instant::now();
             let position = Position::from(Box::pin(self.store.header()).await?);

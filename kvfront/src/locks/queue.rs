@@ -17,7 +17,7 @@ const FARTHEST_EXPIRY: Duration = Duration::from_secs(3_600);
 
 /// What a waiter asks of the store.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Step {
+pub(super) enum LockRequest {
     Acquire,
     /// A read. Unlike a rejected acquisition it writes nothing, and does not delay the holder's renewal.
     Inspect,
@@ -25,17 +25,17 @@ pub(super) enum Step {
 
 /// Counts what the subscription has told of a lock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct NewsCount(u64);
+pub(super) struct UpdateCount(u64);
 
 #[derive(Debug, Clone, Copy)]
-struct Outlook {
-    news: NewsCount,
+struct Schedule {
+    updates: UpdateCount,
     /// When the lock is expected to be free.
     free_at: Instant,
     check_at: Instant,
 }
 
-impl Outlook {
+impl Schedule {
     fn expect_free_in(&mut self, left_ms: u64) {
         let now = Instant::now();
         self.free_at = now + Duration::from_millis(left_ms).min(FARTHEST_EXPIRY);
@@ -45,24 +45,24 @@ impl Outlook {
 
 /// See the [module](self).
 #[derive(Debug)]
-pub(super) struct Line {
+pub(super) struct WaitQueue {
     turn: Arc<tokio::sync::Mutex<()>>,
-    outlook: watch::Sender<Outlook>,
+    schedule: watch::Sender<Schedule>,
     history: Mutex<History>,
 }
 
-impl Line {
+impl WaitQueue {
     /// Of a lock that may be free.
     pub(super) fn new() -> Self {
         let now = Instant::now();
-        let outlook = Outlook {
-            news: NewsCount(0),
+        let schedule = Schedule {
+            updates: UpdateCount(0),
             free_at: now,
             check_at: now,
         };
         Self {
             turn: Arc::default(),
-            outlook: watch::Sender::new(outlook),
+            schedule: watch::Sender::new(schedule),
             history: Mutex::default(),
         }
     }
@@ -73,35 +73,35 @@ impl Line {
     }
 
     /// Waits until there is a reason to ask the store.
-    pub(super) async fn next_step(&self) -> Step {
-        let mut outlook = self.outlook.subscribe();
+    pub(super) async fn next_request(&self) -> LockRequest {
+        let mut schedule = self.schedule.subscribe();
         loop {
-            let Outlook { free_at, check_at, .. } = *outlook.borrow_and_update();
+            let Schedule { free_at, check_at, .. } = *schedule.borrow_and_update();
             // Checked without the timer, which would add a millisecond.
             match Instant::now() {
-                now if free_at <= now => return Step::Acquire,
-                now if check_at <= now => return Step::Inspect,
+                now if free_at <= now => return LockRequest::Acquire,
+                now if check_at <= now => return LockRequest::Inspect,
                 _ => {}
             }
             tokio::select! {
-                _ = outlook.changed() => {}
+                _ = schedule.changed() => {}
                 () = sleep_until(free_at.min(check_at)) => {}
             }
         }
     }
 
     /// Take it before a step, for [`Self::answered`].
-    pub(super) fn news(&self) -> NewsCount {
-        self.outlook.borrow().news
+    pub(super) fn updates(&self) -> UpdateCount {
+        self.schedule.borrow().updates
     }
 
     /// The store has answered that the lock is held for `left_ms`, or free. News that came meanwhile prevails: the answer may be older, and
     /// if it is newer, more news will follow.
-    pub(super) fn answered(&self, before: NewsCount, left_ms: u64) {
-        self.outlook.send_if_modified(|outlook| {
-            let is_current = outlook.news == before;
+    pub(super) fn answered(&self, before: UpdateCount, left_ms: u64) {
+        self.schedule.send_if_modified(|schedule| {
+            let is_current = schedule.updates == before;
             if is_current {
-                outlook.expect_free_in(left_ms);
+                schedule.expect_free_in(left_ms);
             }
             is_current
         });
@@ -111,17 +111,17 @@ impl Line {
     pub(super) fn changed(&self, state: &State, now_unix_ms: u64) {
         self.history().add(&state.lineage);
         let left_ms = LockHolder::of(state).map_or(0, |holder| holder.expires_at_ms.saturating_sub(now_unix_ms));
-        self.outlook.send_modify(|outlook| {
-            outlook.news.0 += 1;
-            outlook.expect_free_in(left_ms);
+        self.schedule.send_modify(|schedule| {
+            schedule.updates.0 += 1;
+            schedule.expect_free_in(left_ms);
         });
     }
 
     /// The lock may have changed unnoticed.
     pub(super) fn check_now(&self) {
-        self.outlook.send_modify(|outlook| {
-            outlook.news.0 += 1;
-            outlook.check_at = Instant::now();
+        self.schedule.send_modify(|schedule| {
+            schedule.updates.0 += 1;
+            schedule.check_at = Instant::now();
         });
     }
 
@@ -147,37 +147,40 @@ mod tests {
     }
 
     /// The next step, and how long it took on the paused clock.
-    async fn timed_step(line: &Line) -> (Step, Duration) {
+    async fn timed_step(queue: &WaitQueue) -> (LockRequest, Duration) {
         let started = Instant::now();
-        (line.next_step().await, started.elapsed())
+        (queue.next_request().await, started.elapsed())
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_held_lock_is_tried_at_its_expiry_and_checked_until_then() {
-        let line = Line::new();
-        assert_eq!(timed_step(&line).await, (Step::Acquire, Duration::ZERO));
-        line.answered(line.news(), u64::MAX);
-        assert_eq!(timed_step(&line).await, (Step::Inspect, CHECK_EVERY));
-        line.answered(line.news(), 300);
-        assert_eq!(timed_step(&line).await, (Step::Acquire, Duration::from_millis(300)));
+        let queue = WaitQueue::new();
+        assert_eq!(timed_step(&queue).await, (LockRequest::Acquire, Duration::ZERO));
+        queue.answered(queue.updates(), u64::MAX);
+        assert_eq!(timed_step(&queue).await, (LockRequest::Inspect, CHECK_EVERY));
+        queue.answered(queue.updates(), 300);
+        assert_eq!(
+            timed_step(&queue).await,
+            (LockRequest::Acquire, Duration::from_millis(300))
+        );
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_release_that_overtakes_the_rejection_is_not_lost() {
-        let line = Line::new();
-        let before = line.news();
-        line.changed(&released(), 0);
-        line.answered(before, 30_000);
-        assert_eq!(timed_step(&line).await, (Step::Acquire, Duration::ZERO));
+        let queue = WaitQueue::new();
+        let before = queue.updates();
+        queue.changed(&released(), 0);
+        queue.answered(before, 30_000);
+        assert_eq!(timed_step(&queue).await, (LockRequest::Acquire, Duration::ZERO));
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_rejection_from_before_the_subscription_is_checked() {
-        let line = Line::new();
-        line.answered(line.news(), 30_000);
-        let before = line.news();
-        line.check_now();
-        line.answered(before, 30_000);
-        assert_eq!(timed_step(&line).await, (Step::Inspect, Duration::ZERO));
+        let queue = WaitQueue::new();
+        queue.answered(queue.updates(), 30_000);
+        let before = queue.updates();
+        queue.check_now();
+        queue.answered(before, 30_000);
+        assert_eq!(timed_step(&queue).await, (LockRequest::Inspect, Duration::ZERO));
     }
 }

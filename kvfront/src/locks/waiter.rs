@@ -13,9 +13,9 @@ use service::http::release_admission;
 use tokio::sync::{OwnedMutexGuard, oneshot};
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::queue::Step;
+use super::queue::LockRequest;
 use super::status::inspection;
-use super::waiters::{Place, Waiters};
+use super::waiters::{QueueEntry, Waiters};
 use crate::clocks::Clocks;
 use crate::engine::Engine;
 use crate::model::command::{KeyCommand, retry_of};
@@ -66,9 +66,9 @@ impl Waiters {
         let (client, response) = oneshot::channel();
         // In a task, so that a client that hangs up cancels no attempt.
         match self.enter(acquisition.command.key.clone(), acquisition.retry.request()) {
-            Some(place) => {
+            Some(entry) => {
                 release_admission();
-                tokio::spawn(Waiter::new(place, acquisition).serve(client))
+                tokio::spawn(Waiter::new(entry, acquisition).serve(client))
             }
             None => {
                 let waiters = Arc::clone(self);
@@ -82,27 +82,27 @@ impl Waiters {
 
 /// See the [module](self).
 struct Waiter {
-    place: Place,
+    entry: QueueEntry,
     turn: Option<OwnedMutexGuard<()>>,
     acquisition: Acquisition,
     /// Up to this time, the request has not taken effect. `None` while that is not known of the client's earlier attempts.
     without_effect_until: Option<HlcTime>,
     /// An attempt may have taken the lock.
-    is_in_doubt: bool,
+    is_unresolved: bool,
     unknown_outcomes: u32,
     /// The last step has failed.
     has_failed: bool,
 }
 
 impl Waiter {
-    fn new(place: Place, acquisition: Acquisition) -> Self {
-        let is_in_doubt = acquisition.retry.may_be_repetition();
+    fn new(entry: QueueEntry, acquisition: Acquisition) -> Self {
+        let is_unresolved = acquisition.retry.may_be_repetition();
         Self {
-            without_effect_until: (!is_in_doubt).then(|| place.waiters.ops.engine.clocks().tick()),
-            place,
+            without_effect_until: (!is_unresolved).then(|| entry.waiters.ops.engine.clocks().tick()),
+            entry,
             turn: None,
             acquisition,
-            is_in_doubt,
+            is_unresolved,
             unknown_outcomes: 0,
             has_failed: false,
         }
@@ -122,7 +122,7 @@ impl Waiter {
     }
 
     async fn wait(&mut self, client: &mut Client) -> Result<LockAnswer, OpError> {
-        let (stop, deadline) = (self.place.waiters.stop.clone(), self.acquisition.deadline);
+        let (stop, deadline) = (self.entry.waiters.stop.clone(), self.acquisition.deadline);
         // Once the time is up, one answer of the store decides. A lock that it shows as free is still tried.
         let mut is_free = false;
         loop {
@@ -130,10 +130,10 @@ impl Waiter {
                 biased;
                 () = client.closed() => return Err(self.interrupted("the client disconnected")),
                 () = stop.stopped() => return Err(self.interrupted("this kvfront is stopping; try another one, or retry shortly")),
-                () = sleep_until(deadline) => if is_free || self.may_hold() { Step::Acquire } else { Step::Inspect },
-                step = self.next_step() => step,
+                () = sleep_until(deadline) => if is_free || self.may_hold() { LockRequest::Acquire } else { LockRequest::Inspect },
+                step = self.next_request() => step,
             };
-            let (began, news) = (Instant::now(), self.place.line.news());
+            let (began, updates) = (Instant::now(), self.entry.queue.updates());
             let answer = match self.ask(step).await {
                 Ok(answer) => answer,
                 Err(error) => {
@@ -143,9 +143,9 @@ impl Waiter {
             };
             self.has_failed = false;
             let (left_ms, is_final) = self.take_in(&answer)?;
-            self.place.line.answered(news, left_ms);
+            self.entry.queue.answered(updates, left_ms);
             is_free = matches!(answer, Answer::Inspected { holder: None, .. });
-            let is_resolved = step == Step::Acquire || !is_free && !self.may_hold();
+            let is_resolved = step == LockRequest::Acquire || !is_free && !self.may_hold();
             if is_final || is_resolved && Instant::now() >= deadline {
                 let mut response = LockAnswer::of_lock(answer)?;
                 // Rounded down, and the TTL starts after the attempt began: the holder never overestimates its time.
@@ -153,41 +153,41 @@ impl Waiter {
                 response.waited_sec = response.ok.then_some(waited.as_secs_f64());
                 return Ok(response);
             }
-            self.place.waiters.subscribe();
+            self.entry.waiters.subscribe();
         }
     }
 
     /// Waits until there is something to do.
-    async fn next_step(&mut self) -> Step {
+    async fn next_request(&mut self) -> LockRequest {
         if self.has_failed {
             sleep(RETRY_PAUSE).await;
             // A read that fails leaves no doubt, so reads find out when the store is back.
-            return Step::Inspect;
+            return LockRequest::Inspect;
         }
         if self.may_hold() {
-            return Step::Acquire;
+            return LockRequest::Acquire;
         }
-        let (line, turn) = (&self.place.line, &mut self.turn);
+        let (queue, turn) = (&self.entry.queue, &mut self.turn);
         let in_turn = async {
             if turn.is_none() {
-                *turn = Some(line.turn().await);
+                *turn = Some(queue.turn().await);
             }
-            line.next_step().await
+            queue.next_request().await
         };
         tokio::select! {
             step = in_turn => step,
             // The client's retry has got the lock elsewhere. The attempt returns the same result.
-            _ = self.place.took_effect.changed() => Step::Acquire,
+            _ = self.entry.took_effect.changed() => LockRequest::Acquire,
         }
     }
 
     /// Holds an operation's slot only for the step.
-    async fn ask(&self, step: Step) -> Result<Answer, OpError> {
+    async fn ask(&self, step: LockRequest) -> Result<Answer, OpError> {
         let (engine, command) = (self.engine(), &self.acquisition.command);
         let _slot = engine.admit(1).await?;
         let answer = match step {
-            Step::Acquire => engine.run_as(command.clone(), self.retry()).await,
-            Step::Inspect => engine.run(inspection(command.key.clone())).await,
+            LockRequest::Acquire => engine.run_as(command.clone(), self.retry()).await,
+            LockRequest::Inspect => engine.run(inspection(command.key.clone())).await,
         };
         Ok(answer?.into_inner())
     }
@@ -202,13 +202,13 @@ impl Waiter {
             Some(known) => {
                 // The subscription starts moments after the first rejection. In between, as for any first attempt, no retry is expected to
                 // come and go. An attempt in doubt gets no such credit.
-                let subscribed_at = self.place.waiters.subscribed_at();
+                let subscribed_at = self.entry.waiters.subscribed_at();
                 let known = if self.may_hold() {
                     known
                 } else {
                     known.max(subscribed_at)
                 };
-                let until = self.place.line.history().without_effect_until(request, known);
+                let until = self.entry.queue.history().without_effect_until(request, known);
                 Retry::Repeated {
                     request,
                     not_before: until.next(),
@@ -226,10 +226,10 @@ impl Waiter {
                 was_granted,
                 ..
             } => {
-                (self.is_in_doubt, self.unknown_outcomes) = (false, 0);
+                (self.is_unresolved, self.unknown_outcomes) = (false, 0);
                 self.without_effect_until = Some(self.engine().clocks().tick());
                 // A request that has had the lock must not get it again.
-                Ok((expires_in_ms, was_granted || *self.place.took_effect.borrow()))
+                Ok((expires_in_ms, was_granted || *self.entry.took_effect.borrow()))
             }
             Answer::Inspected { expires_in_ms, .. } => Ok((expires_in_ms, false)),
             _ => Err(AnswerError::unexpected(answer).into()),
@@ -237,10 +237,10 @@ impl Waiter {
     }
 
     /// Notes a failed step. Returns an error if it ends the wait.
-    fn go_on_after(&mut self, error: OpError, step: Step) -> Result<(), OpError> {
+    fn go_on_after(&mut self, error: OpError, step: LockRequest) -> Result<(), OpError> {
         let may_pass = match error {
-            OpError::Unknown(_) if step == Step::Acquire => {
-                (self.is_in_doubt, self.unknown_outcomes) = (true, self.unknown_outcomes + 1);
+            OpError::Unknown(_) if step == LockRequest::Acquire => {
+                (self.is_unresolved, self.unknown_outcomes) = (true, self.unknown_outcomes + 1);
                 self.unknown_outcomes < UNKNOWN_OUTCOMES_MAX
             }
             OpError::Unknown(_) | OpError::Unavailable { .. } | OpError::NotStarted(_) => true,
@@ -287,11 +287,11 @@ impl Waiter {
     }
 
     fn may_hold(&self) -> bool {
-        self.is_in_doubt || *self.place.took_effect.borrow()
+        self.is_unresolved || *self.entry.took_effect.borrow()
     }
 
     fn engine(&self) -> &Engine {
-        &self.place.waiters.ops.engine
+        &self.entry.waiters.ops.engine
     }
 }
 

@@ -13,7 +13,7 @@ use service::metrics::Metrics;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
-use super::queue::Line;
+use super::queue::WaitQueue;
 use crate::model::command::KeyCommand;
 use crate::model::response::OpError;
 use crate::ops::Ops;
@@ -30,15 +30,15 @@ pub(crate) struct Waiters {
     pub(super) ops: Arc<Ops>,
     pub(super) stop: Shutdown,
     max: usize,
-    lines: Mutex<Lines>,
+    queues: Mutex<WaitQueues>,
     waiting: Gauge,
     rejected: Counter,
 }
 
 #[derive(Debug)]
-struct Lines {
+struct WaitQueues {
     /// Each line with the number of its waiters.
-    by_lock: HashMap<Key, (Arc<Line>, usize)>,
+    by_lock: HashMap<Key, (Arc<WaitQueue>, usize)>,
     waiters: usize,
     last_left: Instant,
     /// The subscription's task runs.
@@ -48,9 +48,9 @@ struct Lines {
 }
 
 /// A waiter's place in its line, until it is dropped.
-pub(super) struct Place {
+pub(super) struct QueueEntry {
     pub(super) waiters: Arc<Waiters>,
-    pub(super) line: Arc<Line>,
+    pub(super) queue: Arc<WaitQueue>,
     /// True once the subscription has shown that the request changed the lock.
     pub(super) took_effect: watch::Receiver<bool>,
     key: Key,
@@ -60,7 +60,7 @@ pub(super) struct Place {
 impl Waiters {
     /// At most `max` acquisitions wait at a time. `stop` ends all waits.
     pub(crate) fn new(ops: Arc<Ops>, max: usize, metrics: &Metrics, stop: Shutdown) -> Arc<Self> {
-        let lines = Lines {
+        let queues = WaitQueues {
             by_lock: HashMap::new(),
             waiters: 0,
             last_left: Instant::now(),
@@ -71,7 +71,7 @@ impl Waiters {
             ops,
             stop,
             max,
-            lines: Mutex::new(lines),
+            queues: Mutex::new(queues),
             waiting: metrics.register("lock_waiters", "Acquisitions that wait for a lock", Gauge::default()),
             rejected: metrics.register(
                 "lock_waiters_rejected",
@@ -96,28 +96,28 @@ impl Waiters {
     }
 
     /// `None` if too many are waiting.
-    pub(super) fn enter(self: &Arc<Self>, key: Key, request: RequestId) -> Option<Place> {
-        let mut lines = self.lines();
-        if lines.waiters >= self.max {
+    pub(super) fn enter(self: &Arc<Self>, key: Key, request: RequestId) -> Option<QueueEntry> {
+        let mut queues = self.queues();
+        if queues.waiters >= self.max {
             return None;
         }
-        lines.waiters += 1;
+        queues.waiters += 1;
         self.waiting.inc();
-        let (line, waiters) = lines
+        let (queue, waiters) = queues
             .by_lock
             .entry(key.clone())
-            .or_insert_with(|| (Arc::new(Line::new()), 0));
+            .or_insert_with(|| (Arc::new(WaitQueue::new()), 0));
         *waiters += 1;
-        let (line, is_behind_another) = (Arc::clone(line), *waiters > 1);
-        drop(lines);
+        let (queue, is_behind_another) = (Arc::clone(queue), *waiters > 1);
+        drop(queues);
         // It may never be rejected itself: if the one before it gets the lock, it just waits for the release.
         if is_behind_another {
             self.subscribe();
         }
-        let took_effect = line.history().track(request);
-        Some(Place {
+        let took_effect = queue.history().track(request);
+        Some(QueueEntry {
             waiters: Arc::clone(self),
-            line,
+            queue,
             took_effect,
             key,
             request,
@@ -126,7 +126,7 @@ impl Waiters {
 
     /// Starts the subscription unless it runs. An acquisition that is alone and finds its lock free never needs it.
     pub(super) fn subscribe(self: &Arc<Self>) {
-        if std::mem::replace(&mut self.lines().is_subscribed, true) {
+        if std::mem::replace(&mut self.queues().is_subscribed, true) {
             return;
         }
         let waiters = Arc::clone(self);
@@ -143,55 +143,55 @@ impl Waiters {
     async fn unsubscribe_when_idle(&self) {
         loop {
             sleep(LINGER).await;
-            let mut lines = self.lines();
-            if lines.waiters == 0 && lines.last_left.elapsed() >= LINGER {
-                lines.is_subscribed = false;
+            let mut queues = self.queues();
+            if queues.waiters == 0 && queues.last_left.elapsed() >= LINGER {
+                queues.is_subscribed = false;
                 return;
             }
         }
     }
 
     pub(super) fn subscribed_at(&self) -> HlcTime {
-        self.lines().subscribed_at
+        self.queues().subscribed_at
     }
 
-    fn lines(&self) -> MutexGuard<'_, Lines> {
+    fn queues(&self) -> MutexGuard<'_, WaitQueues> {
         // Nothing panics while it is held.
-        self.lines.lock().unwrap_or_else(PoisonError::into_inner)
+        self.queues.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Listener for Waiters {
     fn started(&self) {
-        self.lines().subscribed_at = self.ops.engine.clocks().tick();
+        self.queues().subscribed_at = self.ops.engine.clocks().tick();
         // A lock may have been released between its rejection and now.
         self.missed();
     }
 
     fn changed(&self, key: &Key, state: &State) {
-        let line = self.lines().by_lock.get(key).map(|(line, _)| Arc::clone(line));
-        if let Some(line) = line {
-            line.changed(state, self.ops.engine.clocks().now_unix_ms());
+        let queue = self.queues().by_lock.get(key).map(|(queue, _)| Arc::clone(queue));
+        if let Some(queue) = queue {
+            queue.changed(state, self.ops.engine.clocks().now_unix_ms());
         }
     }
 
     fn missed(&self) {
-        for (line, _) in self.lines().by_lock.values() {
-            line.check_now();
+        for (queue, _) in self.queues().by_lock.values() {
+            queue.check_now();
         }
     }
 }
 
-impl Drop for Place {
+impl Drop for QueueEntry {
     fn drop(&mut self) {
-        self.line.history().forget(self.request);
-        let mut lines = self.waiters.lines();
-        (lines.waiters, lines.last_left) = (lines.waiters - 1, Instant::now());
+        self.queue.history().forget(self.request);
+        let mut queues = self.waiters.queues();
+        (queues.waiters, queues.last_left) = (queues.waiters - 1, Instant::now());
         self.waiters.waiting.dec();
-        if let Some((_, waiters)) = lines.by_lock.get_mut(&self.key) {
+        if let Some((_, waiters)) = queues.by_lock.get_mut(&self.key) {
             *waiters -= 1;
             if *waiters == 0 {
-                lines.by_lock.remove(&self.key);
+                queues.by_lock.remove(&self.key);
             }
         }
     }

@@ -17,7 +17,7 @@ pub(crate) use self::sizes::Estimate;
 use self::sizes::Sizes;
 use crate::model::command::KeyCommand;
 use crate::model::key_space::KeySpace;
-use crate::model::response::{OpError, RegisterAnswer};
+use crate::model::response::{CommandResponse, OpError};
 use crate::scan::ScanRange;
 
 /// Each pool is the memory limit divided by this.
@@ -85,9 +85,9 @@ impl ReadMemory {
     }
 
     /// Corrects later estimates by an operation's result.
-    pub(crate) fn learn(&self, estimate: Estimate, result: &Result<RegisterAnswer, OpError>) {
-        if let Ok(answer) = result {
-            self.sizes.learn(estimate, answer.inner());
+    pub(crate) fn learn(&self, estimate: Estimate, result: &Result<CommandResponse, OpError>) {
+        if let Ok(response) = result {
+            self.sizes.learn(estimate, response.inner());
         }
     }
 

@@ -15,6 +15,8 @@ use register::paxos::proposer::Outcome;
 use service::metrics::{Metrics, latency_histogram};
 
 pub(crate) use self::read_repairs::ReadRepairs;
+#[doc(hidden)]
+pub use crate::compat::FrontMetrics;
 use self::ring::RingMetrics;
 
 /// Bounds of the envelope size histogram, in messages.
@@ -112,12 +114,12 @@ struct NodeLabels {
 
 /// The counters, gauges and histograms of one kvfront.
 #[derive(Debug)]
-pub struct FrontMetrics {
+pub struct CoordinatorMetrics {
     pub(crate) ring: RingMetrics,
     ops: Family<OpLabels, Counter>,
     op_seconds: Family<KindLabels, Histogram>,
     ops_running: Gauge,
-    ops_refuted: Counter,
+    ops_rejected_in_queue: Counter,
     cas_conflicts: Counter,
     read_repairs: Counter,
     envelope_requests: Histogram,
@@ -125,10 +127,10 @@ pub struct FrontMetrics {
     node_suspected: Family<NodeLabels, Gauge>,
     node_voting: Family<NodeLabels, Gauge>,
     node_joining: Family<NodeLabels, Gauge>,
-    clock_refusals: Family<NodeLabels, Counter>,
+    clock_rejections: Family<NodeLabels, Counter>,
     hints_waiting: Family<NodeLabels, Gauge>,
     hints_handed_over: Counter,
-    scan_doubts: Counter,
+    scan_unresolved: Counter,
     keys_filled: Counter,
     collected: Family<CollectedLabels, Counter>,
     collection_waits: Gauge,
@@ -137,7 +139,7 @@ pub struct FrontMetrics {
     keys_repaired: Counter,
     strays: Gauge,
     watchers: Gauge,
-    watchers_refused: Counter,
+    watchers_rejected: Counter,
     watchers_dropped: Counter,
     watch_events: Family<WatchEventLabels, Counter>,
     watch_gaps: Family<WatchGapLabels, Counter>,
@@ -155,7 +157,7 @@ pub(crate) struct Totals {
     hints_handed_over: u64,
 }
 
-impl FrontMetrics {
+impl CoordinatorMetrics {
     /// Registers them all.
     #[must_use]
     pub fn new(metrics: &Metrics) -> Self {
@@ -168,7 +170,7 @@ impl FrontMetrics {
                 Family::new_with_constructor(latency_histogram as fn() -> Histogram),
             ),
             ops_running: metrics.register("ops_running", "Register operations in progress", Gauge::default()),
-            ops_refuted: metrics.register(
+            ops_rejected_in_queue: metrics.register(
                 "ops_refuted",
                 "Queued writes rejected from the result of the preceding write to the same key",
                 Counter::default(),
@@ -204,7 +206,7 @@ impl FrontMetrics {
                 "1 while a node is only in the next ring",
                 Family::default(),
             ),
-            clock_refusals: metrics.register(
+            clock_rejections: metrics.register(
                 "clock_refusals",
                 "Messages rejected by either side because clock skew exceeded MAX_CLOCK_SKEW_MS",
                 Family::default(),
@@ -215,7 +217,7 @@ impl FrontMetrics {
                 "Hints delivered to their home nodes",
                 Counter::default(),
             ),
-            scan_doubts: metrics.register(
+            scan_unresolved: metrics.register(
                 "scan_doubts",
                 "Scanned keys that needed a separate quorum read",
                 Counter::default(),
@@ -252,7 +254,7 @@ unrestorable_keys: metrics.register("unrestorable_keys", "Damaged keys that have
                 Gauge::default(),
             ),
             watchers: metrics.register("watchers", "Open watch streams", Gauge::default()),
-            watchers_refused: metrics.register(
+            watchers_rejected: metrics.register(
                 "watchers_refused",
                 "Watch requests rejected because too many streams were open",
                 Counter::default(),
@@ -301,10 +303,10 @@ unrestorable_keys: metrics.register("unrestorable_keys", "Damaged keys that have
     }
 
     /// Counts a waiting change that was refused based on the state that another change found.
-    pub(crate) fn op_refuted(&self, kind: OpKind, outcome: &Outcome, took: Duration) {
+    pub(crate) fn op_rejected_in_queue(&self, kind: OpKind, outcome: &Outcome, took: Duration) {
         self.op_started();
         self.op_done(kind, outcome, took);
-        self.ops_refuted.inc();
+        self.ops_rejected_in_queue.inc();
     }
 
     pub(crate) fn op_done(&self, kind: OpKind, outcome: &Outcome, took: Duration) {
@@ -317,7 +319,7 @@ unrestorable_keys: metrics.register("unrestorable_keys", "Damaged keys that have
         self.op_seconds
             .get_or_create(&KindLabels { op: labels.op })
             .observe(took.as_secs_f64());
-        let is_refused = matches!(
+        let is_rejected = matches!(
             outcome,
             Outcome::Answered {
                 answer: Answer::NotSwapped { .. },
@@ -325,7 +327,7 @@ unrestorable_keys: metrics.register("unrestorable_keys", "Damaged keys that have
             }
         );
         // A delete by version is refused with the same answer.
-        if kind == OpKind::Cas && is_refused {
+        if kind == OpKind::Cas && is_rejected {
             self.cas_conflicts.inc();
         }
     }
@@ -358,7 +360,7 @@ unrestorable_keys: metrics.register("unrestorable_keys", "Damaged keys that have
         ] {
             gauges.remove(&labels);
         }
-        self.clock_refusals.remove(&labels);
+        self.clock_rejections.remove(&labels);
         for call in NODE_CALLS {
             let node = node.to_owned();
             self.node_errors.remove(&NodeErrorLabels { node, call });
@@ -383,8 +385,8 @@ unrestorable_keys: metrics.register("unrestorable_keys", "Damaged keys that have
             .set(i64::from(joining));
     }
 
-    pub(crate) fn clock_refusal(&self, node: &str) {
-        self.clock_refusals
+    pub(crate) fn clock_rejection(&self, node: &str) {
+        self.clock_rejections
             .get_or_create(&NodeLabels { node: node.to_owned() })
             .inc();
     }
@@ -434,8 +436,8 @@ unrestorable_keys: metrics.register("unrestorable_keys", "Damaged keys that have
         self.watchers.dec();
     }
 
-    pub(crate) fn watch_refused(&self) {
-        self.watchers_refused.inc();
+    pub(crate) fn watch_rejected(&self) {
+        self.watchers_rejected.inc();
     }
 
     pub(crate) fn watcher_dropped(&self) {
@@ -459,8 +461,8 @@ unrestorable_keys: metrics.register("unrestorable_keys", "Damaged keys that have
         self.watch_waits.inc();
     }
 
-    pub(crate) fn scan_doubt(&self) {
-        self.scan_doubts.inc();
+    pub(crate) fn scan_unresolved(&self) {
+        self.scan_unresolved.inc();
     }
 }
 

@@ -13,7 +13,7 @@ pub(crate) struct RingMetrics {
     may_be_missing: Gauge,
     keys_copied: Gauge,
     keys_left: Gauge,
-    tidying: Gauge,
+    cleaning_up: Gauge,
 }
 
 impl RingMetrics {
@@ -37,7 +37,7 @@ impl RingMetrics {
                 "Estimated keys that the current ring change has yet to copy",
                 Gauge::default(),
             ),
-            tidying: metrics.register(
+            cleaning_up: metrics.register(
                 "ring_tidying",
                 "1 while copies that the last change left over are being dropped",
                 Gauge::default(),
@@ -56,10 +56,10 @@ impl RingMetrics {
         set(&self.may_be_missing, document.ring.may_be_missing() as u64);
     }
 
-    pub(crate) fn progress(&self, keys_copied: u64, keys_left: u64, tidying: bool) {
+    pub(crate) fn progress(&self, keys_copied: u64, keys_left: u64, cleaning_up: bool) {
         set(&self.keys_copied, keys_copied);
         set(&self.keys_left, keys_left);
-        self.tidying.set(i64::from(tidying));
+        self.cleaning_up.set(i64::from(cleaning_up));
     }
 }
 

@@ -66,7 +66,7 @@ pub enum OpError {
     #[error(transparent)]
     NotStarted(#[from] NotStarted),
     /// Too few replicas answered; nothing was changed.
-    #[error("{answered} of {of} replicas answered, {needed} are needed{}: {reason}; nothing was changed", no_answer(.silent))]
+    #[error("{answered} of {of} replicas answered, {needed} are needed{}: {reason}; nothing was changed", silent_suffix(.silent))]
     Unavailable {
         /// Replicas that answered.
         answered: usize,
@@ -103,7 +103,7 @@ impl From<AnswerError> for OpError {
     }
 }
 
-fn no_answer(silent: &[String]) -> String {
+fn silent_suffix(silent: &[String]) -> String {
     if silent.is_empty() {
         String::new()
     } else {
@@ -122,7 +122,7 @@ pub struct Found {
 
 /// The answer to one operation of a batch.
 #[derive(Debug, Clone)]
-pub enum OpAnswer {
+pub enum OpResponse {
     /// To a get.
     Found(Found),
     /// To a put.
@@ -137,30 +137,30 @@ pub enum OpAnswer {
     Ok(OkAnswer),
 }
 
-impl OpAnswer {
+impl OpResponse {
     /// True for a change that was refused.
     #[must_use]
-    pub fn is_refusal(&self) -> bool {
+    pub fn is_rejection(&self) -> bool {
         match self {
             Self::Found(_) => false,
-            Self::Put(answer) => !answer.ok,
-            Self::Cas(answer) => !answer.ok,
-            Self::Incr(answer) => !answer.ok,
-            Self::Lock(answer) => !answer.ok,
-            Self::Ok(answer) => !answer.ok,
+            Self::Put(body) => !body.ok,
+            Self::Cas(body) => !body.ok,
+            Self::Incr(body) => !body.ok,
+            Self::Lock(body) => !body.ok,
+            Self::Ok(body) => !body.ok,
         }
     }
 }
 
 /// What a register answered. Each method gives it the shape of one call, or an error when it is no answer to that call.
 #[derive(Debug)]
-pub(crate) struct RegisterAnswer {
+pub(crate) struct CommandResponse {
     answer: Answer,
     /// Copies that the answer rests on.
     copies: usize,
 }
 
-impl RegisterAnswer {
+impl CommandResponse {
     /// The answer of an operation; an error when it has none. `name_of` names the replica of a rank.
     pub(crate) fn named(outcome: Outcome, name_of: impl Fn(usize) -> Option<String>) -> Result<Self, OpError> {
         match outcome {
@@ -192,15 +192,15 @@ impl RegisterAnswer {
     }
 
     /// The answer that the operation would get as a single call.
-    pub(crate) fn for_op(self, op: &Operation, rf: usize) -> Result<OpAnswer, OpError> {
+    pub(crate) fn for_op(self, op: &Operation, rf: usize) -> Result<OpResponse, OpError> {
         match op {
-            Operation::Get(_) => self.for_get().map(OpAnswer::Found),
-            Operation::Put(..) => self.for_put(rf).map(OpAnswer::Put),
-            Operation::Cas(_) => self.for_cas().map(OpAnswer::Cas),
-            Operation::Incr(_) => self.for_incr().map(OpAnswer::Incr),
-            Operation::Delete(..) => self.for_delete().map(OpAnswer::Cas),
-            Operation::Lock(..) => self.for_lock().map(OpAnswer::Lock),
-            Operation::Unlock(..) => self.for_release().map(|ok| OpAnswer::Ok(OkAnswer { ok })),
+            Operation::Get(_) => self.for_get().map(OpResponse::Found),
+            Operation::Put(..) => self.for_put(rf).map(OpResponse::Put),
+            Operation::Cas(_) => self.for_cas().map(OpResponse::Cas),
+            Operation::Incr(_) => self.for_incr().map(OpResponse::Incr),
+            Operation::Delete(..) => self.for_delete().map(OpResponse::Cas),
+            Operation::Lock(..) => self.for_lock().map(OpResponse::Lock),
+            Operation::Unlock(..) => self.for_release().map(|ok| OpResponse::Ok(OkAnswer { ok })),
         }
     }
 

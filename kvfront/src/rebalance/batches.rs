@@ -67,7 +67,7 @@ pub(super) struct Batches {
     throttle: Arc<Throttle>,
     beat: Heartbeat,
     /// Keys for each turn of the throttle.
-    keys_per_turn: u32,
+    keys_per_token: u32,
     /// Keys that may be under way. It begins at one and doubles, as nothing is known of the values at first.
     window: AtomicUsize,
     /// Keys of the next batch.
@@ -75,11 +75,11 @@ pub(super) struct Batches {
 }
 
 impl Batches {
-    pub(super) const fn new(throttle: Arc<Throttle>, beat: Heartbeat, keys_per_turn: u32) -> Self {
+    pub(super) const fn new(throttle: Arc<Throttle>, beat: Heartbeat, keys_per_token: u32) -> Self {
         Self {
             throttle,
             beat,
-            keys_per_turn,
+            keys_per_token,
             window: AtomicUsize::new(1),
             size: AtomicUsize::new(1),
         }
@@ -98,7 +98,7 @@ impl Batches {
             while running.len() * size < window && items.len() > 0 {
                 let batch: Vec<T> = items.by_ref().take(size).collect();
                 let keys = u32::try_from(batch.len()).unwrap_or(u32::MAX);
-                let turn = self.throttle.share(keys, self.keys_per_turn, &self.beat);
+                let turn = self.throttle.acquire_many(keys, self.keys_per_token, &self.beat);
                 let batch = work(batch);
                 running.push(async move {
                     turn.await;
@@ -117,7 +117,11 @@ impl Batches {
     }
 
     fn resize(&self, largest_bytes: usize) {
-        let keys_in = |span| self.throttle.turns_in(span).saturating_mul(self.keys_per_turn as usize);
+        let keys_in = |span| {
+            self.throttle
+                .tokens_in(span)
+                .saturating_mul(self.keys_per_token as usize)
+        };
         let full_batch = (BATCH_BYTES / largest_bytes.max(1)).clamp(1, BATCH_MAX_KEYS);
         let doubled = 2 * self.window.load(Ordering::Relaxed);
         let window = doubled.min(keys_in(WINDOW_SPAN)).clamp(1, WINDOW_BATCHES * full_batch);

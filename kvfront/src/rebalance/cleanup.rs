@@ -18,15 +18,15 @@ use tokio::time::timeout;
 use super::batches::{Batches, Tally};
 use super::context::Context;
 use super::listing::{Row, unreadable};
-use super::merkle_diff::{Shown, Survey};
-use super::nodes::Present;
+use super::merkle_diff::{Shown, TreeComparison};
+use super::nodes::AvailableNodes;
 use crate::background::hinted_handoff::hand_over_record;
-use crate::background::maintenance::{self, answered};
-use crate::coordinator::Front;
+use crate::background::maintenance::{self, into_result};
+use crate::coordinator::Coordinator;
 use crate::ring::Preference;
 
 /// Keys for each turn of the throttle. Dropping a record moves no value, and so costs less than a copy.
-const KEYS_PER_TURN: u32 = 2;
+const KEYS_PER_TOKEN: u32 = 2;
 /// After this many whole passes without a failure, what still differs is the work of clients, and left to the hint flush.
 const CLEAN_PASSES: u32 = 2;
 /// The pause after a pass that could not do everything, unless a node comes or goes.
@@ -38,14 +38,14 @@ const HAND_OVER_TRIES: usize = 2;
 
 /// Returns when all is tidy.
 pub(super) async fn drive(context: &Context) {
-    let (front, board) = (&*context.front, &context.board);
-    let batches = Batches::new(Arc::clone(&context.throttle), context.beat.clone(), KEYS_PER_TURN);
+    let (coordinator, board) = (&*context.coordinator, &context.board);
+    let batches = Batches::new(Arc::clone(&context.throttle), context.beat.clone(), KEYS_PER_TOKEN);
     let mut clean_passes = 0;
     while clean_passes < CLEAN_PASSES {
-        let mut survey = Survey::new(front, Present::now(front), None);
-        let leaves = survey.differing_leaves(&|list, shown| is_tidy(list, shown)).await;
-        let present = survey.answering;
-        let absent = (!present.is_everybody()).then(|| present.describe_absent(front));
+        let mut survey = TreeComparison::new(coordinator, AvailableNodes::now(coordinator), None);
+        let leaves = survey.differing_leaves(&|list, shown| is_clean(list, shown)).await;
+        let present = survey.responding;
+        let absent = (!present.is_everybody()).then(|| present.describe_absent(coordinator));
         if leaves.is_empty() && absent.is_none() {
             break;
         }
@@ -55,35 +55,37 @@ pub(super) async fn drive(context: &Context) {
             rows.retain(|(key, listed)| {
                 // A damaged key is left to its restoration, and then to anti-entropy.
                 let shown = |node| (present.has(node) && listed[node] != unreadable(node)).then_some(listed[node]);
-                let list = front.ring.preference(key);
-                !is_tidy(list, &shown) && !waits_for_space(front, list, listed)
+                let list = coordinator.ring.preference(key);
+                !is_clean(list, &shown) && !waits_for_space(coordinator, list, listed)
             });
             rows
         };
         let tally = context
-            .pass((&leaves, &present), &batches, plan, |rows| tidy_keys(front, rows))
+            .pass((&leaves, &present), &batches, plan, |rows| {
+                clean_up_keys(coordinator, rows)
+            })
             .await;
         match absent.or_else(|| tally.as_ref()?.trouble("tidied")) {
             Some(why) => {
                 context.wait(why).await;
                 // A node may be away for days.
-                let _ = timeout(RECHECK_AFTER, present.changed(front)).await;
+                let _ = timeout(RECHECK_AFTER, present.changed(coordinator)).await;
             }
             None => clean_passes += u32::from(is_whole && tally.is_some()),
         }
     }
-    for node in 0..front.transport.len() {
-        while let Err(why) = clear_marks(front, node, &batches).await {
+    for node in 0..coordinator.transport.len() {
+        while let Err(why) = clear_marks(coordinator, node, &batches).await {
             context.wait(why).await;
         }
     }
-    while let Some(why) = context.sweeping(0..front.transport.len()) {
+    while let Some(why) = context.sweeping(0..coordinator.transport.len()) {
         context.wait(why).await;
     }
 }
 
 /// Whether the homes show the same and the spares nothing, which is the default. Nothing can be done while a node of the list is absent.
-fn is_tidy<T: PartialEq + Default>(list: &Preference, shown: Shown<'_, T>) -> bool {
+fn is_clean<T: PartialEq + Default>(list: &Preference, shown: Shown<'_, T>) -> bool {
     let Some(by_rank) = list.nodes.iter().map(|node| shown(*node)).collect::<Option<Vec<T>>>() else {
         return true;
     };
@@ -92,15 +94,15 @@ fn is_tidy<T: PartialEq + Default>(list: &Preference, shown: Shown<'_, T>) -> bo
 }
 
 /// Whether a full home lacks the newest of the `listed` states.
-fn waits_for_space(front: &Front, list: &Preference, listed: &[Ballot]) -> bool {
+fn waits_for_space(coordinator: &Coordinator, list: &Preference, listed: &[Ballot]) -> bool {
     let is_behind = |home: usize| list.nodes.iter().any(|node| listed[*node] > listed[home]);
     let mut homes = list.nodes[..list.lists.homes()].iter();
-    homes.any(|home| front.transport.is_disk_full(*home) && is_behind(*home))
+    homes.any(|home| coordinator.transport.is_disk_full(*home) && is_behind(*home))
 }
 
-async fn tidy_keys(front: &Front, rows: Vec<Row>) -> Tally {
+async fn clean_up_keys(coordinator: &Coordinator, rows: Vec<Row>) -> Tally {
     let mut tally = Tally::default();
-    let results = join_all(rows.iter().map(|row| tidy_key(front, row))).await;
+    let results = join_all(rows.iter().map(|row| clean_up_key(coordinator, row))).await;
     for ((key, _), result) in rows.iter().zip(results) {
         tally.largest_bytes = tally.largest_bytes.max(*result.as_ref().unwrap_or(&0));
         tally.count(key, result.map(drop));
@@ -109,31 +111,31 @@ async fn tidy_keys(front: &Front, rows: Vec<Row>) -> Tally {
 }
 
 /// Returns the size of the key's state.
-async fn tidy_key(front: &Front, (key, listed): &Row) -> Result<usize, String> {
-    let list = front.ring.preference(key);
+async fn clean_up_key(coordinator: &Coordinator, (key, listed): &Row) -> Result<usize, String> {
+    let list = coordinator.ring.preference(key);
     let (homes, mut bytes) = (&list.nodes[..list.lists.homes()], 0);
     for rank in (homes.len()..list.nodes.len()).filter(|rank| !listed[list.nodes[*rank]].is_zero()) {
-        bytes = bytes.max(empty_spare(front, key, list, rank).await?);
+        bytes = bytes.max(empty_spare(coordinator, key, list, rank).await?);
     }
     if homes.iter().any(|home| listed[*home] != listed[homes[0]]) {
         // The pages were read at different times, and a hand-over may have filled the homes since.
-        let held = join_all(homes.iter().map(|home| read(front, *home, key))).await;
+        let held = join_all(homes.iter().map(|home| read(coordinator, *home, key))).await;
         let held = held.into_iter().collect::<Result<Vec<Held>, _>>()?;
         let sizes = held.iter().filter_map(|held| Some(held.state.as_ref()?.size_bytes()));
         bytes = sizes.fold(bytes, usize::max);
         if held.iter().any(|home| home.accepted != held[0].accepted) {
-            answered(front.settle(key).await)?;
+            into_result(coordinator.settle(key).await)?;
         }
     }
     Ok(bytes)
 }
 
 /// Hands over what the spare of this rank holds, and returns its size.
-async fn empty_spare(front: &Front, key: &Key, list: &Preference, rank: usize) -> Result<usize, String> {
-    let held = read(front, list.nodes[rank], key).await?;
+async fn empty_spare(coordinator: &Coordinator, key: &Key, list: &Preference, rank: usize) -> Result<usize, String> {
+    let held = read(coordinator, list.nodes[rank], key).await?;
     let Some(state) = held.state else { return Ok(0) };
     for _ in 0..HAND_OVER_TRIES {
-        if hand_over_record(front, key, list, rank, held.accepted, state.clone()).await {
+        if hand_over_record(coordinator, key, list, rank, held.accepted, state.clone()).await {
             return Ok(state.size_bytes());
         }
     }
@@ -143,20 +145,20 @@ async fn empty_spare(front: &Front, key: &Key, list: &Preference, rank: usize) -
     ))
 }
 
-async fn read(front: &Front, node: usize, key: &Key) -> Result<Held, String> {
-    let mut replies = maintenance::ask_many(front, vec![(node, key.clone(), Request::Read)]).await;
+async fn read(coordinator: &Coordinator, node: usize, key: &Key) -> Result<Held, String> {
+    let mut replies = maintenance::request_many(coordinator, vec![(node, key.clone(), Request::Read)]).await;
     match replies.remove(0) {
         Ok(Reply::Holds(held)) => Ok(held),
-        other => Err(maintenance::describe(front, node, other)),
+        other => Err(maintenance::describe(coordinator, node, other)),
     }
 }
 
 /// Settles the keys of which this node holds a hint although it is their home.
-async fn clear_marks(front: &Front, node: usize, batches: &Batches) -> Result<(), String> {
-    let name = &front.ring.backends()[node].name;
+async fn clear_marks(coordinator: &Coordinator, node: usize, batches: &Batches) -> Result<(), String> {
+    let name = &coordinator.ring.backends()[node].name;
     let mut after_commit = 0;
     loop {
-        let page = front
+        let page = coordinator
             .transport
             .page(node, List::Hints { after_commit }, PAGE_RECORDS)
             .await;
@@ -164,10 +166,10 @@ async fn clear_marks(front: &Front, node: usize, batches: &Batches) -> Result<()
         after_commit = page.records.last().map_or(after_commit, |record| record.commit);
         let mut keys: Vec<Key> = page.records.into_iter().map(|record| record.key).collect();
         keys.retain(|key| {
-            let list = front.ring.preference(key);
+            let list = coordinator.ring.preference(key);
             list.rank_of(node).is_some_and(|rank| rank < list.lists.homes())
         });
-        let tally = batches.run(keys, |keys| settle_keys(front, keys), || false).await;
+        let tally = batches.run(keys, |keys| settle_keys(coordinator, keys), || false).await;
         if let Some(why) = tally.and_then(|tally| tally.trouble("settled")) {
             return Err(why);
         }
@@ -177,11 +179,11 @@ async fn clear_marks(front: &Front, node: usize, batches: &Batches) -> Result<()
     }
 }
 
-async fn settle_keys(front: &Front, keys: Vec<Key>) -> Tally {
+async fn settle_keys(coordinator: &Coordinator, keys: Vec<Key>) -> Tally {
     let mut tally = Tally::default();
-    let outcomes = join_all(keys.iter().map(|key| front.settle(key))).await;
+    let outcomes = join_all(keys.iter().map(|key| coordinator.settle(key))).await;
     for (key, outcome) in keys.iter().zip(outcomes) {
-        tally.count(key, answered(outcome).map(drop));
+        tally.count(key, into_result(outcome).map(drop));
     }
     tally
 }

@@ -11,19 +11,19 @@ use tokio::time::{Instant, sleep};
 use super::batches::{Batches, Tally};
 use super::listing::{Listing, Row};
 use super::merkle_diff::Leaf;
-use super::nodes::Present;
-use super::progress::Board;
+use super::nodes::AvailableNodes;
+use super::progress::SharedProgress;
 use crate::background::throttle::Throttle;
-use crate::coordinator::{Front, Fronts};
+use crate::coordinator::{Coordinator, CoordinatorHandle};
 
 /// The pause before something that has failed is tried again.
 pub(super) const RETRY_AFTER: Duration = Duration::from_millis(250);
 
 /// See the [module](self).
 pub(super) struct Context {
-    pub(super) front: Arc<Front>,
-    pub(super) fronts: Arc<Fronts>,
-    pub(super) board: Board,
+    pub(super) coordinator: Arc<Coordinator>,
+    pub(super) coordinators: Arc<CoordinatorHandle>,
+    pub(super) board: SharedProgress,
     pub(super) throttle: Arc<Throttle>,
     pub(super) beat: Heartbeat,
     /// When this kvfront took the document.
@@ -32,19 +32,19 @@ pub(super) struct Context {
 
 impl Context {
     pub(super) fn document(&self) -> &Document {
-        self.front.ring.document()
+        self.coordinator.ring.document()
     }
 
     /// What a node last said of its place, under this document.
     pub(super) fn reply_of(&self, node: usize) -> Option<Arc<RingReply>> {
-        let reply = self.front.transport.ring_report(node)?.reply;
+        let reply = self.coordinator.transport.ring_report(node)?.reply;
         (reply.status.epoch == Some(self.document().epoch)).then_some(reply)
     }
 
     /// Which of these nodes are still dropping partitions that were taken from them, if any are.
     pub(super) fn sweeping(&self, nodes: impl Iterator<Item = usize>) -> Option<String> {
         let describe = |node: usize| {
-            let name = &self.front.ring.backends()[node].name;
+            let name = &self.coordinator.ring.backends()[node].name;
             match self.reply_of(node).map(|reply| reply.stale_partitions) {
                 Some(0) => None,
                 Some(_) => Some(format!("{name} is dropping the keys that the last change took from it")),
@@ -64,7 +64,7 @@ impl Context {
     /// Proposes the next document. Whichever is chosen ends all work under this one, so this returns only to have it tried again.
     pub(super) async fn propose(&self, successor: Option<Document>) {
         let Some(successor) = successor else { return };
-        match self.fronts.propose(&successor).await {
+        match self.coordinators.propose(&successor).await {
             Ok(_) => sleep(RETRY_AFTER).await,
             Err(error) => {
                 self.wait(format!("the next ring document could not be written: {error}"))
@@ -77,24 +77,24 @@ impl Context {
     /// keys, and `work` does a batch of that. `None` when it is interrupted: a node has come, gone or failed.
     pub(super) async fn pass<T, F: Future<Output = Tally>>(
         &self,
-        (leaves, present): (&[Leaf], &Present),
+        (leaves, present): (&[Leaf], &AvailableNodes),
         batches: &Batches,
         plan: impl Fn(Vec<Row>) -> Vec<T>,
         work: impl Fn(Vec<T>) -> F,
     ) -> Option<Tally> {
-        let front = &*self.front;
-        let mut listing = Listing::new(front, leaves, present, self.board.snapshot().after.as_deref());
+        let coordinator = &*self.coordinator;
+        let mut listing = Listing::new(coordinator, leaves, present, self.board.snapshot().after.as_deref());
         let mut total = Tally::default();
         loop {
             let asked = Instant::now();
             let rows = tokio::select! {
                 rows = listing.next() => rows,
-                () = present.changed(front) => return None,
+                () = present.changed(coordinator) => return None,
             };
             let rows = match rows {
                 Ok(rows) => rows,
                 Err(error) => {
-                    let name = &front.ring.backends()[error.node].name;
+                    let name = &coordinator.ring.backends()[error.node].name;
                     self.wait(format!("cannot list the keys of {name}: {}", error.reason))
                         .await;
                     return None;
@@ -109,7 +109,11 @@ impl Context {
                 // The throttle does not hold back a pass that mostly compares. Leave the nodes half of the time.
                 sleep(asked.elapsed()).await;
             }
-            total.add(batches.run(jobs, &work, || Present::now(front) != *present).await?);
+            total.add(
+                batches
+                    .run(jobs, &work, || AvailableNodes::now(coordinator) != *present)
+                    .await?,
+            );
             self.board.update(|progress| progress.after = Some(last));
         }
     }

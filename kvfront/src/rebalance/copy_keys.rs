@@ -9,11 +9,11 @@ use register::repair::maintenance::Ended;
 use register::{Ballot, Key, Reply, Request};
 
 use super::batches::Tally;
-use super::copy_plan::{Need, need};
+use super::copy_plan::{CopyPlan, plan_copy};
 use super::listing::{Row, unreadable};
-use super::nodes::{Present, is_bypassed};
+use super::nodes::{AvailableNodes, is_bypassed};
 use crate::background::maintenance;
-use crate::coordinator::Front;
+use crate::coordinator::Coordinator;
 use crate::model::command::KeyCommand;
 
 /// How one key gets there.
@@ -40,19 +40,19 @@ pub(super) struct Bulk {
 
 impl Job {
     /// What a listed key needs, if anything.
-    pub(super) fn of(front: &Front, present: &Present, (key, listed): Row) -> Option<Self> {
-        let preference = front.ring.preference(&key);
+    pub(super) fn of(coordinator: &Coordinator, present: &AvailableNodes, (key, listed): Row) -> Option<Self> {
+        let preference = coordinator.ring.preference(&key);
         let nodes = &preference.nodes;
         if nodes.iter().any(|node| listed[*node] == unreadable(*node)) {
             return Some(Self::Settle(key));
         }
         let is_whole = nodes.iter().all(|node| present.has(*node));
         let shown = |node| present.has(node).then_some(listed[node]);
-        let (from, to) = match need(preference, &shown, |node| is_bypassed(front, node)) {
-            Need::Nothing => return None,
-            Need::Quorum if is_whole => return Some(Self::Ask(key)),
-            Need::Quorum => return Some(Self::Get(key)),
-            Need::Copy { holders, lacking } => (nodes[holders[0]], lacking.into_iter().map(|rank| nodes[rank])),
+        let (from, to) = match plan_copy(preference, &shown, |node| is_bypassed(coordinator, node)) {
+            CopyPlan::Nothing => return None,
+            CopyPlan::Quorum if is_whole => return Some(Self::Ask(key)),
+            CopyPlan::Quorum => return Some(Self::Get(key)),
+            CopyPlan::Copy { holders, lacking } => (nodes[holders[0]], lacking.into_iter().map(|rank| nodes[rank])),
         };
         let (ballot, to): (Ballot, Vec<usize>) = (listed[from], to.collect());
         Some(match to.iter().any(|node| listed[*node] > ballot) {
@@ -64,17 +64,21 @@ impl Job {
 }
 
 /// Does these jobs side by side.
-pub(super) async fn copy_keys(front: &Front, jobs: Vec<Job>) -> Tally {
+pub(super) async fn copy_keys(coordinator: &Coordinator, jobs: Vec<Job>) -> Tally {
     let (mut bulk, mut gets, mut singles) = (Vec::new(), Vec::new(), Vec::new());
     for job in jobs {
         match job {
             Job::Bulk(job) => bulk.push(job),
             Job::Get(key) => gets.push(key),
-            Job::Ask(key) => singles.push(copy_one(front, key, true)),
-            Job::Settle(key) => singles.push(copy_one(front, key, false)),
+            Job::Ask(key) => singles.push(copy_one(coordinator, key, true)),
+            Job::Settle(key) => singles.push(copy_one(coordinator, key, false)),
         }
     }
-    let (mut tally, got, singles) = tokio::join!(copy_bulk(front, bulk), get_all(front, gets), join_all(singles));
+    let (mut tally, got, singles) = tokio::join!(
+        copy_bulk(coordinator, bulk),
+        get_all(coordinator, gets),
+        join_all(singles)
+    );
     tally.add(got);
     for (key, result) in singles {
         tally.count(&key, result);
@@ -82,9 +86,9 @@ pub(super) async fn copy_keys(front: &Front, jobs: Vec<Job>) -> Tally {
     tally
 }
 
-async fn copy_bulk(front: &Front, jobs: Vec<Bulk>) -> Tally {
+async fn copy_bulk(coordinator: &Coordinator, jobs: Vec<Bulk>) -> Tally {
     let reads = jobs.iter().map(|job| (job.from, job.key.clone(), Request::Read));
-    let replies = maintenance::ask_many(front, reads.collect()).await;
+    let replies = maintenance::request_many(coordinator, reads.collect()).await;
     let (mut tally, mut copies, mut sent) = (Tally::default(), Vec::new(), Vec::new());
     for (job, reply) in jobs.into_iter().zip(replies) {
         match reply {
@@ -98,15 +102,15 @@ async fn copy_bulk(front: &Front, jobs: Vec<Bulk>) -> Tally {
                     sent.push(job);
                 }
             }
-            other => tally.count(&job.key, Err(maintenance::describe(front, job.from, other))),
+            other => tally.count(&job.key, Err(maintenance::describe(coordinator, job.from, other))),
         }
     }
-    let mut replies = maintenance::ask_many(front, copies).await.into_iter();
+    let mut replies = maintenance::request_many(coordinator, copies).await.into_iter();
     for job in sent {
         let mut result = Ok(());
         for (node, reply) in job.to.iter().zip(replies.by_ref()) {
             if reply != Ok(Reply::Installed) {
-                result = Err(maintenance::describe(front, *node, reply));
+                result = Err(maintenance::describe(coordinator, *node, reply));
             }
         }
         tally.count(&job.key, result);
@@ -114,10 +118,10 @@ async fn copy_bulk(front: &Front, jobs: Vec<Bulk>) -> Tally {
     tally
 }
 
-async fn get_all(front: &Front, keys: Vec<Key>) -> Tally {
+async fn get_all(coordinator: &Coordinator, keys: Vec<Key>) -> Tally {
     let mut tally = Tally::default();
     let gets = keys.iter().cloned().map(KeyCommand::get).collect();
-    for (key, outcome) in keys.iter().zip(front.run_all(gets, keys.len()).await) {
+    for (key, outcome) in keys.iter().zip(coordinator.run_all(gets, keys.len()).await) {
         if let Outcome::Answered {
             answer: register::command::Answer::Value { value, .. },
             ..
@@ -125,23 +129,23 @@ async fn get_all(front: &Front, keys: Vec<Key>) -> Tally {
         {
             tally.largest_bytes = tally.largest_bytes.max(value.len());
         }
-        tally.count(key, maintenance::answered(outcome).map(drop));
+        tally.count(key, maintenance::into_result(outcome).map(drop));
     }
     tally
 }
 
 /// Settling sends the key along, and the next comparison of the trees shows whether it arrived.
-async fn copy_one(front: &Front, key: Key, asks_first: bool) -> (Key, Result<(), String>) {
-    let preference = Arc::clone(front.ring.preference(&key));
+async fn copy_one(coordinator: &Coordinator, key: Key, asks_first: bool) -> (Key, Result<(), String>) {
+    let preference = Arc::clone(coordinator.ring.preference(&key));
     let ended = if asks_first {
-        maintenance::run(front, &key, &preference, CopyKey::new(preference.lists.clone())).await
+        maintenance::run(coordinator, &key, &preference, CopyKey::new(preference.lists.clone())).await
     } else {
         Ended::Settle
     };
     let result = match ended {
         Ended::Done(true) => Ok(()),
         Ended::Done(false) => Err(format!("not all of {} have answered", preference.names.join(", "))),
-        Ended::Settle => maintenance::answered(front.settle(&key).await).map(drop),
+        Ended::Settle => maintenance::into_result(coordinator.settle(&key).await).map(drop),
     };
     (key, result)
 }

@@ -7,7 +7,7 @@ use crate::ring::Preference;
 
 /// What is to be done.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Need {
+pub(super) enum CopyPlan {
     /// Every node that should hold it does.
     Nothing,
     /// A quorum of the old list shows the same, and other nodes should too. All are ranks.
@@ -22,10 +22,10 @@ pub(super) fn need<T: PartialEq>(
     preference: &Preference,
     shown: Shown<'_, T>,
     is_bypassed: impl Fn(usize) -> bool,
-) -> Need {
+) -> CopyPlan {
     let lists = &preference.lists;
     if !lists.is_changing() {
-        return Need::Nothing;
+        return CopyPlan::Nothing;
     }
     let by_rank: Vec<Option<T>> = preference.nodes.iter().map(|node| shown(*node)).collect();
     let holders_of = |one: &T| -> Vec<usize> {
@@ -34,7 +34,7 @@ pub(super) fn need<T: PartialEq>(
     };
     let mut candidates = by_rank[..lists.voters()].iter().flatten().map(holders_of);
     let Some(holders) = candidates.find(|holders| lists.is_quorum(holders.iter().copied())) else {
-        return Need::Quorum;
+        return CopyPlan::Quorum;
     };
     let lacks = |rank: &usize| by_rank[*rank] != by_rank[holders[0]];
     let present = (0..lists.nodes()).filter(|rank| by_rank[*rank].is_some());
@@ -45,9 +45,9 @@ pub(super) fn need<T: PartialEq>(
     let mut lacking = targets(lists, present.collect(), bypassed);
     lacking.retain(lacks);
     if lacking.is_empty() {
-        Need::Nothing
+        CopyPlan::Nothing
     } else {
-        Need::Copy { holders, lacking }
+        CopyPlan::Copy { holders, lacking }
     }
 }
 
@@ -70,11 +70,11 @@ mod tests {
     use super::*;
 
     /// What is needed when nodes 0 to 4 show this, the old list is 0, 1, 2, and each list has two homes. Ranks are given as nodes.
-    fn judged(new: [usize; 3], shown: [Option<u8>; 5]) -> Need {
+    fn judged(new: [usize; 3], shown: [Option<u8>; 5]) -> CopyPlan {
         judged_bypassing(&[], new, shown)
     }
 
-    fn judged_bypassing(bypassed: &[usize], new: [usize; 3], shown: [Option<u8>; 5]) -> Need {
+    fn judged_bypassing(bypassed: &[usize], new: [usize; 3], shown: [Option<u8>; 5]) -> CopyPlan {
         let list = |nodes| List { nodes, homes: 2 };
         let (lists, nodes) = Lists::copying(list(&[0, 1, 2]), list(&new));
         let preference = Preference {
@@ -83,14 +83,14 @@ mod tests {
             lists,
         };
         let as_nodes = |ranks: Vec<usize>| ranks.into_iter().map(|rank| nodes[rank]).collect();
-        match need(&preference, &|node| shown[node], |node| bypassed.contains(&node)) {
-            Need::Copy { holders, lacking } => copy(as_nodes(holders), as_nodes(lacking)),
+        match plan_copy(&preference, &|node| shown[node], |node| bypassed.contains(&node)) {
+            CopyPlan::Copy { holders, lacking } => copy(as_nodes(holders), as_nodes(lacking)),
             other => other,
         }
     }
 
-    fn copy(holders: Vec<usize>, lacking: Vec<usize>) -> Need {
-        Need::Copy { holders, lacking }
+    fn copy(holders: Vec<usize>, lacking: Vec<usize>) -> CopyPlan {
+        CopyPlan::Copy { holders, lacking }
     }
 
     const NEW: Option<u8> = Some(7);
@@ -102,10 +102,10 @@ mod tests {
             judged([0, 3, 4], [NEW, NEW, EMPTY, EMPTY, EMPTY]),
             copy(vec![0, 1], vec![3])
         );
-        assert_eq!(judged([0, 3, 4], [NEW, NEW, EMPTY, NEW, EMPTY]), Need::Nothing);
+        assert_eq!(judged([0, 3, 4], [NEW, NEW, EMPTY, NEW, EMPTY]), CopyPlan::Nothing);
         assert_eq!(
             judged([1, 0, 2], [NEW, EMPTY, EMPTY, EMPTY, EMPTY]),
-            Need::Nothing,
+            CopyPlan::Nothing,
             "no change"
         );
     }
@@ -125,12 +125,12 @@ mod tests {
 
     #[test]
     fn a_future_home_is_no_witness() {
-        assert_eq!(judged([0, 3, 4], [NEW, Some(5), EMPTY, NEW, NEW]), Need::Quorum);
+        assert_eq!(judged([0, 3, 4], [NEW, Some(5), EMPTY, NEW, NEW]), CopyPlan::Quorum);
     }
 
     #[test]
     fn the_keys_of_an_absent_home_need_the_old_spare_first() {
-        assert_eq!(judged([1, 3, 2], [None, NEW, EMPTY, EMPTY, EMPTY]), Need::Quorum);
+        assert_eq!(judged([1, 3, 2], [None, NEW, EMPTY, EMPTY, EMPTY]), CopyPlan::Quorum);
         assert_eq!(
             judged([1, 3, 2], [None, NEW, NEW, EMPTY, EMPTY]),
             copy(vec![1, 2], vec![3])

@@ -12,12 +12,12 @@ use tokio::time::Instant;
 use super::batches::{Batches, Tally};
 use super::context::Context;
 use super::copy_keys::{Job, copy_keys};
-use super::copy_plan::{Need, need};
+use super::copy_plan::{CopyPlan, plan_copy};
 use super::estimate::Density;
 use super::listing::Row;
-use super::merkle_diff::{Leaf, Survey};
-use super::nodes::{Absences, Present, is_bypassed, partitions, role};
-use crate::coordinator::Front;
+use super::merkle_diff::{Leaf, TreeComparison};
+use super::nodes::{Absences, AvailableNodes, is_bypassed, partitions, role};
+use crate::coordinator::Coordinator;
 
 /// The joint phase begins when fewer keys than this differ.
 const FEW_KEYS: u64 = 1_000;
@@ -32,13 +32,13 @@ const MAX_CALM: Duration = Duration::from_secs(60);
 
 /// Drives the phase. It ends only with its document.
 pub(super) async fn drive(context: &Context) {
-    let (front, board) = (&*context.front, &context.board);
+    let (coordinator, board) = (&*context.coordinator, &context.board);
     let batches = Batches::new(context.throttle.clone(), context.beat.clone(), 1);
-    let mut absences = Absences::new(front.transport.len());
+    let mut absences = Absences::new(coordinator.transport.len());
     let mut passes = Passes::default();
-    let mut steady = (Present::now(front), Instant::now());
+    let mut steady = (AvailableNodes::now(coordinator), Instant::now());
     loop {
-        let present = Present::now(front);
+        let present = AvailableNodes::now(coordinator);
         absences.note(&present);
         if present != steady.0 {
             (steady, passes) = ((present.clone(), Instant::now()), Passes::default());
@@ -47,12 +47,14 @@ pub(super) async fn drive(context: &Context) {
             context.wait(why).await;
             continue;
         }
-        let mut survey = Survey::new(front, present.clone(), None);
+        let mut survey = TreeComparison::new(coordinator, present.clone(), None);
         let leaves = survey
-            .differing_leaves(&|list, shown| need(list, shown, |node| is_bypassed(front, node)) == Need::Nothing)
+            .differing_leaves(&|list, shown| {
+                plan_copy(list, shown, |node| is_bypassed(coordinator, node)) == CopyPlan::Nothing
+            })
             .await;
-        if survey.answering != present {
-            let silent = survey.answering.describe_absent(front);
+        if survey.responding != present {
+            let silent = survey.responding.describe_absent(coordinator);
             context.wait(format!("no hash tree from {silent}")).await;
             continue;
         }
@@ -92,21 +94,21 @@ pub(super) async fn drive(context: &Context) {
 }
 
 /// Why no key can be copied now, or should be.
-fn obstacle(context: &Context, present: &Present, absences: &Absences) -> Option<String> {
-    let (front, ring) = (&*context.front, &context.front.ring);
+fn obstacle(context: &Context, present: &AvailableNodes, absences: &Absences) -> Option<String> {
+    let (coordinator, ring) = (&*context.coordinator, &context.coordinator.ring);
     if !present.has_quorums(ring) {
         return Some(format!(
             "some keys have no quorum without {}",
-            present.describe_absent(front)
+            present.describe_absent(coordinator)
         ));
     }
-    let nodes = 0..front.transport.len();
+    let nodes = 0..coordinator.transport.len();
     let records = nodes.clone().filter_map(|node| Some(context.reply_of(node)?.records));
     let detour = context.throttle.time_for(records.max().unwrap_or(0));
     let is_awaited = |node| absences.is_awaited(node, role(ring, node), detour);
     if nodes.clone().any(is_awaited) {
-        let awaited = front.describe_nodes(is_awaited);
-        return Some(match advice(front) {
+        let awaited = coordinator.describe_nodes(is_awaited);
+        return Some(match advice(coordinator) {
             Some(advice) => format!("{awaited}; {advice}"),
             None => awaited,
         });
@@ -114,7 +116,7 @@ fn obstacle(context: &Context, present: &Present, absences: &Absences) -> Option
     if !present.has_future_quorums(ring) {
         return Some(format!(
             "the next ring has no quorum without {}",
-            present.describe_absent(front)
+            present.describe_absent(coordinator)
         ));
     }
     // A node rejects the keys of a partition that it has yet to sweep.
@@ -122,8 +124,8 @@ fn obstacle(context: &Context, present: &Present, absences: &Absences) -> Option
 }
 
 /// What the operator must do, if waiting for the absent nodes cannot help.
-fn advice(front: &Front) -> Option<&'static str> {
-    let (ring, transport) = (&front.ring, &front.transport);
+fn advice(coordinator: &Coordinator) -> Option<&'static str> {
+    let (ring, transport) = (&coordinator.ring, &coordinator.transport);
     let mut joining = (0..transport.len()).filter(|node| role(ring, *node) == NodeRole::Joining);
     if joining.clone().any(|node| transport.has_rejected(node)) {
         return Some("this new node cannot join, so abandon the change");
@@ -152,7 +154,7 @@ fn density(context: &Context) -> Density {
             .reply_of(node)
             .filter(|reply| reply.status.standing == Standing::Voting)
     };
-    Density::of(&context.front.ring, |node| Some(voting(node)?.records))
+    Density::of(&context.coordinator.ring, |node| Some(voting(node)?.records))
 }
 
 /// An estimate for when all kvfronts have restarted: a published count is dropped with its document.
@@ -160,12 +162,12 @@ pub(super) fn copied_by_earlier_documents(context: &Context, left: u64) -> u64 {
     if context.document().number == context.document().settled_at + 1 {
         return 0;
     }
-    let moving = partitions(&context.front.ring).filter(|(_, list)| !list.lists.future_homes().is_empty());
+    let moving = partitions(&context.coordinator.ring).filter(|(_, list)| !list.lists.future_homes().is_empty());
     density(context).keys_of_partitions(moving.count()).saturating_sub(left)
 }
 
-async fn pass(context: &Context, leaves: &[Leaf], present: &Present, batches: &Batches) -> Option<Tally> {
-    let (front, board) = (&*context.front, &context.board);
+async fn pass(context: &Context, leaves: &[Leaf], present: &AvailableNodes, batches: &Batches) -> Option<Tally> {
+    let (coordinator, board) = (&*context.coordinator, &context.board);
     let advance = |visited: usize, copied: u64| {
         board.update(|progress| {
             // The estimate may be too low, and the pass has not ended.
@@ -179,14 +181,14 @@ async fn pass(context: &Context, leaves: &[Leaf], present: &Present, batches: &B
         let listed = rows.len();
         let jobs: Vec<Job> = rows
             .into_iter()
-            .filter_map(|row| Job::of(front, present, row))
+            .filter_map(|row| Job::of(coordinator, present, row))
             .collect();
         advance(listed - jobs.len(), 0);
         jobs
     };
     let work = |jobs: Vec<Job>| async move {
         let keys = jobs.len();
-        let tally = copy_keys(front, jobs).await;
+        let tally = copy_keys(coordinator, jobs).await;
         advance(keys, tally.done);
         board.wait_for(tally.trouble("copied"));
         tally

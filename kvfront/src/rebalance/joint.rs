@@ -13,10 +13,10 @@ use tokio::time::{Instant, sleep};
 use super::context::Context;
 use super::copying::copied_by_earlier_documents;
 use super::listing::Listing;
-use super::merkle_diff::{Leaf, Survey};
-use super::nodes::{CHECK_EVERY, Present, partitions};
-use crate::background::maintenance::answered;
-use crate::coordinator::Front;
+use super::merkle_diff::{Leaf, TreeComparison};
+use super::nodes::{AvailableNodes, CHECK_EVERY, partitions};
+use crate::background::maintenance::into_result;
+use crate::coordinator::Coordinator;
 use crate::model::command::KeyCommand;
 use crate::transport::SUSPECT_AFTER;
 
@@ -34,7 +34,7 @@ const WARM_UP: Duration = Duration::from_secs(1);
 const FEW_LEAVES: usize = 256;
 
 /// Why a comparison has not passed.
-enum Setback {
+enum ComparisonFailure {
     /// The next comparison may.
     ForNow(String),
     /// There is too much to carry over.
@@ -51,8 +51,8 @@ pub(super) async fn drive(context: &Context) {
     loop {
         match compare(context).await {
             Ok(comparison) => context.propose(context.document().complete(&comparison)).await,
-            Err(Setback::TooManyKeys) => go_back(context, "too many keys differ").await,
-            Err(Setback::ForNow(why)) => {
+            Err(ComparisonFailure::TooManyKeys) => go_back(context, "too many keys differ").await,
+            Err(ComparisonFailure::ForNow(why)) => {
                 context.board.wait_for(Some(why));
                 sleep(CHECK_EVERY).await;
             }
@@ -62,15 +62,15 @@ pub(super) async fn drive(context: &Context) {
 
 /// Goes back to copying when the next ring is not well. Every kvfront watches, because clients fail until one of them acts.
 pub(super) async fn guard(context: &Context) {
-    let front = &*context.front;
+    let coordinator = &*context.coordinator;
     let mut had_quorums = Instant::now();
     loop {
-        let present = Present::now(front);
-        if present.has_future_quorums(&front.ring) {
+        let present = AvailableNodes::now(coordinator);
+        if present.has_future_quorums(&coordinator.ring) {
             had_quorums = Instant::now();
         }
         if had_quorums.elapsed() >= MAX_WITHOUT_QUORUM {
-            let absent = present.describe_absent(front);
+            let absent = present.describe_absent(coordinator);
             go_back(context, &format!("the next ring has no quorum without {absent}")).await;
         } else if context.since.elapsed() >= MAX_JOINT {
             let waiting_for = context.board.snapshot().waiting_for.unwrap_or_default();
@@ -90,76 +90,81 @@ async fn go_back(context: &Context, why: &str) {
 }
 
 /// A comparison that every changing list has passed.
-async fn compare(context: &Context) -> Result<Verification, Setback> {
-    let front = &*context.front;
-    let mut survey = Survey::new(front, Present::now(front), Some(SUSPECT_AFTER));
+async fn compare(context: &Context) -> Result<Verification, ComparisonFailure> {
+    let coordinator = &*context.coordinator;
+    let mut survey = TreeComparison::new(coordinator, AvailableNodes::now(coordinator), Some(SUSPECT_AFTER));
     let status = |node| async move {
-        let answer = front.transport.ask_node(node, NodeRequest::Status).await.ok();
+        let answer = coordinator.transport.call_node(node, NodeRequest::Status).await.ok();
         answer.filter(|answer| answer.status.standing == Standing::Voting)
     };
     let mut comparison = Verification::default();
-    for (node, answer) in survey.ask_all(status).await.into_iter().enumerate() {
+    for (node, answer) in survey.query_all(status).await.into_iter().enumerate() {
         if let Some(answer) = answer {
-            comparison.hear(node, answer.clock, &answer.status);
+            comparison.observe(node, answer.clock, &answer.status);
         }
     }
     // The hashes are a second round on purpose. It shows that a majority had the joint document before any of them lost its disk, so the
     // old ring can prepare nothing that a refilling node would accept.
-    check_cover(front, &comparison, &survey.answering)?;
+    check_cover(coordinator, &comparison, &survey.responding)?;
     let leaves = survey
         .differing_leaves(&|list, shown| {
-            !list.lists.is_changing() || comparison.is_alike(&list.lists, &list.nodes, shown)
+            !list.lists.is_changing() || comparison.quorums_agree(&list.lists, &list.nodes, shown)
         })
         .await;
-    let answering = survey.answering;
+    let responding = survey.responding;
     // This also passes the keys of those leaves that no node lists.
-    check_cover(front, &comparison, &answering)?;
-    if leaves.len() > FEW_LEAVES && !answering.is_everybody() && context.since.elapsed() < WARM_UP {
-        return Err(Setback::ForNow(answering.describe_absent(front)));
+    check_cover(coordinator, &comparison, &responding)?;
+    if leaves.len() > FEW_LEAVES && !responding.is_everybody() && context.since.elapsed() < WARM_UP {
+        return Err(ComparisonFailure::ForNow(responding.describe_absent(coordinator)));
     }
     if leaves.len() > MAX_CARRIED_KEYS {
-        return Err(Setback::TooManyKeys);
+        return Err(ComparisonFailure::TooManyKeys);
     }
     tokio::select! {
-        carried = carry_over(front, &comparison, &leaves, &answering) => carried?,
-        () = one_falls_silent(front, &answering) => return Err(Setback::ForNow("a node has stopped answering".to_owned())),
+        carried = carry_over(coordinator, &comparison, &leaves, &responding) => carried?,
+        () = one_falls_silent(coordinator, &responding) => return Err(ComparisonFailure::ForNow("a node has stopped answering".to_owned())),
     }
     Ok(comparison)
 }
 
 /// Whether the nodes that still answer include a majority of both lists, of each list that changes.
-fn check_cover(front: &Front, comparison: &Verification, answering: &Present) -> Result<(), Setback> {
-    let is_covered = partitions(&front.ring).all(|(_, list)| {
+fn check_cover(
+    coordinator: &Coordinator,
+    comparison: &Verification,
+    responding: &AvailableNodes,
+) -> Result<(), ComparisonFailure> {
+    let is_covered = partitions(&coordinator.ring).all(|(_, list)| {
         let (lists, nodes) = (&list.lists, &list.nodes);
-        !lists.is_changing() || comparison.covers(lists, nodes) && lists.is_quorum(answering.ranks(list))
+        !lists.is_changing() || comparison.covers(lists, nodes) && lists.is_quorum(responding.ranks(list))
     });
     if is_covered {
         return Ok(());
     }
-    let absent = answering.describe_absent(front);
-    Err(Setback::ForNow(format!(
+    let absent = responding.describe_absent(coordinator);
+    Err(ComparisonFailure::ForNow(format!(
         "some keys have no quorum of both rings without {absent}"
     )))
 }
 
-async fn one_falls_silent(front: &Front, answering: &Present) {
-    while !(0..front.transport.len()).any(|node| answering.has(node) && front.transport.is_suspected(node)) {
+async fn one_falls_silent(coordinator: &Coordinator, responding: &AvailableNodes) {
+    while !(0..coordinator.transport.len()).any(|node| responding.has(node) && coordinator.transport.is_suspected(node))
+    {
         sleep(CHECK_EVERY).await;
     }
 }
 
 /// Brings each key of these leaves that is not alike on both quorums to them.
 async fn carry_over(
-    front: &Front,
+    coordinator: &Coordinator,
     comparison: &Verification,
     leaves: &[Leaf],
-    answering: &Present,
-) -> Result<(), Setback> {
-    let (mut listing, mut carried) = (Listing::new(front, leaves, answering, None), 0);
+    responding: &AvailableNodes,
+) -> Result<(), ComparisonFailure> {
+    let (mut listing, mut carried) = (Listing::new(coordinator, leaves, responding, None), 0);
     loop {
         let mut rows = listing.next().await.map_err(|error| {
-            let name = &front.ring.backends()[error.node].name;
-            Setback::ForNow(format!("cannot list the keys of {name}: {}", error.reason))
+            let name = &coordinator.ring.backends()[error.node].name;
+            ComparisonFailure::ForNow(format!("cannot list the keys of {name}: {}", error.reason))
         })?;
         if rows.is_empty() {
             tracing::info!(
@@ -170,33 +175,33 @@ async fn carry_over(
             return Ok(());
         }
         rows.retain(|(key, listed)| {
-            let list = front.ring.preference(key);
-            !comparison.is_alike(&list.lists, &list.nodes, |node| {
-                answering.has(node).then_some(listed[node])
+            let list = coordinator.ring.preference(key);
+            !comparison.quorums_agree(&list.lists, &list.nodes, |node| {
+                responding.has(node).then_some(listed[node])
             })
         });
         carried += rows.len();
         if carried > MAX_CARRIED_KEYS {
-            return Err(Setback::TooManyKeys);
+            return Err(ComparisonFailure::TooManyKeys);
         }
         let keys: Vec<Key> = rows.into_iter().map(|(key, _)| key).collect();
         for keys in keys.chunks(PARALLEL_KEYS) {
-            let failed = |why| Setback::ForNow(format!("a key could not be brought to both quorums: {why}"));
-            carry(front, keys).await.map_err(failed)?;
+            let failed = |why| ComparisonFailure::ForNow(format!("a key could not be brought to both quorums: {why}"));
+            carry(coordinator, keys).await.map_err(failed)?;
         }
     }
 }
 
-async fn carry(front: &Front, keys: &[Key]) -> Result<(), String> {
+async fn carry(coordinator: &Coordinator, keys: &[Key]) -> Result<(), String> {
     let gets = keys.iter().cloned().map(KeyCommand::get).collect();
-    let outcomes = front.run_all(gets, keys.len()).await;
+    let outcomes = coordinator.run_all(gets, keys.len()).await;
     let left = keys
         .iter()
         .zip(outcomes)
         .filter(|(_, get)| !Verification::is_carried_by(get));
-    let settles: Vec<_> = left.map(|(key, _)| front.settle(key)).collect();
+    let settles: Vec<_> = left.map(|(key, _)| coordinator.settle(key)).collect();
     join_all(settles)
         .await
         .into_iter()
-        .try_for_each(|outcome| answered(outcome).map(drop))
+        .try_for_each(|outcome| into_result(outcome).map(drop))
 }

@@ -9,8 +9,8 @@ use register::command::{Answer, Command};
 use register::paxos::proposer::Consistency;
 
 use super::progress::Progress;
-use crate::background::maintenance::answered;
-use crate::coordinator::Front;
+use crate::background::maintenance::into_result;
+use crate::coordinator::Coordinator;
 use crate::model::command::KeyCommand;
 
 /// Another kvfront takes over after this long without a renewal.
@@ -19,20 +19,20 @@ const TTL_MS: u64 = 3_000;
 /// This kvfront's claim to drive under one document.
 #[derive(Debug)]
 pub(super) struct Lease {
-    front: Arc<Front>,
+    coordinator: Arc<Coordinator>,
     lock_key: Key,
     progress_key: Key,
     token: Arc<str>,
 }
 
 impl Lease {
-    pub(super) fn new(front: Arc<Front>) -> Self {
-        let document = front.ring.document();
+    pub(super) fn new(coordinator: Arc<Coordinator>) -> Self {
+        let document = coordinator.ring.document();
         Self {
             lock_key: document.driver_key(),
             progress_key: Key::ring(&format!("{}.progress", document.number)),
             token: format!("{:032x}", rand::random::<u128>()).into(),
-            front,
+            coordinator,
         }
     }
 
@@ -97,6 +97,6 @@ impl Lease {
             consistency: Consistency::Quorum,
             request: None,
         };
-        answered(self.front.run(command).await)
+        into_result(self.coordinator.run(command).await)
     }
 }

@@ -12,8 +12,8 @@ use register::{Ballot, HlcTime, Key};
 use tokio::time::Instant;
 
 use super::merkle_diff::Leaf;
-use super::nodes::Present;
-use crate::coordinator::Front;
+use super::nodes::AvailableNodes;
+use crate::coordinator::Coordinator;
 use crate::transport::{CallError, KeyPage, why_not_voting};
 
 /// Records of a node's first page. A node reads the values that it leaves out, and these may be large.
@@ -47,13 +47,18 @@ struct Source {
 
 /// See the [module](self).
 pub(super) struct Listing<'a> {
-    front: &'a Front,
+    coordinator: &'a Coordinator,
     sources: Vec<Source>,
 }
 
 impl<'a> Listing<'a> {
     /// Lists the keys above `after` on the present nodes.
-    pub(super) fn new(front: &'a Front, leaves: &[Leaf], present: &Present, after: Option<&str>) -> Self {
+    pub(super) fn new(
+        coordinator: &'a Coordinator,
+        leaves: &[Leaf],
+        present: &AvailableNodes,
+        after: Option<&str>,
+    ) -> Self {
         let source = |node: usize| {
             let held = leaves.iter().filter(|leaf| leaf.holders.contains(&node));
             let leaves: Vec<u32> = held.map(|leaf| leaf.number).collect();
@@ -65,8 +70,8 @@ impl<'a> Listing<'a> {
                 waiting: VecDeque::new(),
             }
         };
-        let sources = (0..front.transport.len()).map(source).collect();
-        Self { front, sources }
+        let sources = (0..coordinator.transport.len()).map(source).collect();
+        Self { coordinator, sources }
     }
 
     /// The next keys, in order; none at the end. Cancel-safe.
@@ -74,11 +79,11 @@ impl<'a> Listing<'a> {
     /// # Errors
     /// A node did not answer, or does not vote.
     pub(super) async fn next(&mut self) -> Result<Vec<Row>, CallError> {
-        let front = self.front;
+        let coordinator = self.coordinator;
         let mut pages = Vec::new();
         for (node, source) in self.sources.iter_mut().enumerate() {
             if source.waiting.is_empty() && !source.has_ended {
-                pages.push(source.fetch(front, node));
+                pages.push(source.fetch(coordinator, node));
             }
         }
         join_all(pages).await.into_iter().collect::<Result<(), _>>()?;
@@ -87,13 +92,13 @@ impl<'a> Listing<'a> {
 }
 
 impl Source {
-    async fn fetch(&mut self, front: &Front, node: usize) -> Result<(), CallError> {
+    async fn fetch(&mut self, coordinator: &Coordinator, node: usize) -> Result<(), CallError> {
         let list = List::Leaves {
             leaves: self.leaves.clone(),
             after: self.after.clone(),
         };
         let asked = Instant::now();
-        let page = front.transport.key_page(node, list, self.page_records).await?;
+        let page = coordinator.transport.key_page(node, list, self.page_records).await?;
         let after = page.continues_after().map(|key| key.as_text().to_owned());
         let KeyPage {
             readable: page,

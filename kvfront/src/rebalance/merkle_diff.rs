@@ -9,8 +9,8 @@ use register::partition::PARTITIONS;
 use register::repair::merkle::LEAVES_PER_PARTITION;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::nodes::Present;
-use crate::coordinator::Front;
+use super::nodes::AvailableNodes;
+use crate::coordinator::Coordinator;
 use crate::ring::Preference;
 
 /// Partitions whose leaves are asked for at a time.
@@ -43,19 +43,19 @@ impl Leaf {
 }
 
 /// One comparison of the trees.
-pub(super) struct Survey<'a> {
-    front: &'a Front,
+pub(super) struct TreeComparison<'a> {
+    coordinator: &'a Coordinator,
     /// The nodes that have answered every call so far. The others are not asked again.
-    pub(super) answering: Present,
+    pub(super) responding: AvailableNodes,
     /// How long the other nodes are waited for once every list has a quorum of answers; `None` waits for the calls' timeout.
     grace: Option<Duration>,
 }
 
-impl<'a> Survey<'a> {
-    pub(super) const fn new(front: &'a Front, answering: Present, grace: Option<Duration>) -> Self {
+impl<'a> TreeComparison<'a> {
+    pub(super) const fn new(coordinator: &'a Coordinator, responding: AvailableNodes, grace: Option<Duration>) -> Self {
         Self {
-            front,
-            answering,
+            coordinator,
+            responding,
             grace,
         }
     }
@@ -66,7 +66,7 @@ impl<'a> Survey<'a> {
         let differs = |(partition, list): &(usize, &Preference)| {
             !is_fine(list, &|node| roots[node].as_ref().map(|roots| roots[*partition]))
         };
-        let partitions = super::nodes::partitions(&self.front.ring).filter(differs);
+        let partitions = super::nodes::partitions(&self.coordinator.ring).filter(differs);
         let partitions: Vec<usize> = partitions.map(|(partition, _)| partition).collect();
         let mut leaves = self.leaves_of(&partitions, is_fine).await;
         for _ in 1..COMPARISONS {
@@ -88,7 +88,7 @@ impl<'a> Survey<'a> {
         for chunk in partitions.chunks(PARTITIONS_PER_CALL) {
             let trees = self.hashes(Some(chunk)).await;
             for (place, &partition) in chunk.iter().enumerate() {
-                let Some(list) = self.front.ring.preference_of_partition(partition) else {
+                let Some(list) = self.coordinator.ring.preference_of_partition(partition) else {
                     continue;
                 };
                 for leaf in 0..LEAVES_PER_PARTITION {
@@ -113,27 +113,31 @@ impl<'a> Survey<'a> {
     async fn hashes(&mut self, partitions: Option<&[usize]>) -> Vec<Option<Vec<u64>>> {
         let expected = partitions.map_or(PARTITIONS, |partitions| partitions.len() * LEAVES_PER_PARTITION);
         let numbers = |partitions: &[usize]| partitions.iter().filter_map(|p| u16::try_from(*p).ok()).collect();
-        let (front, partitions) = (self.front, &partitions.map(numbers));
+        let (coordinator, partitions) = (self.coordinator, &partitions.map(numbers));
         let ask = |node| async move {
-            let reply = front.transport.hashes(node, Option::clone(partitions)).await.ok()?;
+            let reply = coordinator
+                .transport
+                .hashes(node, Option::clone(partitions))
+                .await
+                .ok()?;
             (reply.standing == Standing::Voting && reply.hashes.len() == expected).then_some(reply.hashes)
         };
-        self.ask_all(ask).await
+        self.query_all(ask).await
     }
 
-    /// Asks the answering nodes at the same time. Those that give no answer are no longer [answering](Self::answering).
-    pub(super) async fn ask_all<T, F: Future<Output = Option<T>>>(
+    /// Asks the answering nodes at the same time. Those that give no answer are no longer [answering](Self::responding).
+    pub(super) async fn query_all<T, F: Future<Output = Option<T>>>(
         &mut self,
         ask: impl Fn(usize) -> F,
     ) -> Vec<Option<T>> {
-        let nodes = self.answering.0.len();
+        let nodes = self.responding.0.len();
         let mut calls = FuturesUnordered::new();
-        for node in (0..nodes).filter(|node| self.answering.has(*node)) {
+        for node in (0..nodes).filter(|node| self.responding.has(*node)) {
             let call = ask(node);
             calls.push(async move { (node, call.await) });
         }
         let mut answers: Vec<Option<T>> = std::iter::repeat_with(|| None).take(nodes).collect();
-        let (mut answered, mut deadline) = (Present(vec![false; nodes]), None);
+        let (mut answered, mut deadline) = (AvailableNodes(vec![false; nodes]), None);
         loop {
             let next = match deadline {
                 Some(deadline) => timeout_at(deadline, calls.next()).await.unwrap_or(None),
@@ -143,12 +147,12 @@ impl<'a> Survey<'a> {
             answered.0[node] = answer.is_some();
             answers[node] = answer;
             if let (None, Some(grace)) = (deadline, self.grace)
-                && answered.has_quorums(&self.front.ring)
+                && answered.has_quorums(&self.coordinator.ring)
             {
                 deadline = Some(Instant::now() + grace);
             }
         }
-        self.answering = answered;
+        self.responding = answered;
         answers
     }
 }

@@ -37,6 +37,6 @@ mod rejection;
 pub(crate) mod request;
 
 pub(crate) use self::nodes::role;
-pub(crate) use self::progress::{Board, Progress};
+pub(crate) use self::progress::{Progress, SharedProgress};
 pub(crate) use self::rebalancer::Rebalancer;
 pub(crate) use self::rejection::Rejection;

@@ -8,17 +8,17 @@ use register::reconfiguration::Stage;
 use register::{Lists, Standing};
 use tokio::time::{Instant, sleep};
 
-use crate::coordinator::Front;
+use crate::coordinator::Coordinator;
 use crate::ring::{Preference, Ring};
 
 /// How often the nodes' health is looked at while something waits for it. This sends nothing.
 pub(super) const CHECK_EVERY: Duration = Duration::from_millis(50);
 /// A leaving node that is silent for this long is copied around.
-const LEAVING_PATIENCE: Duration = Duration::from_secs(1);
+const LEAVING_TIMEOUT: Duration = Duration::from_secs(1);
 /// A member that stays is waited for as long as copying around it would take, but at least this long.
-const MIN_PATIENCE: Duration = Duration::from_secs(3);
+const MIN_ABSENCE_TIMEOUT: Duration = Duration::from_secs(3);
 /// And at most this long: more than a restart takes.
-const MAX_PATIENCE: Duration = Duration::from_secs(60);
+const MAX_ABSENCE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// What the document means for a node.
 pub(crate) fn role(ring: &Ring, node: usize) -> NodeRole {
@@ -33,10 +33,10 @@ pub(crate) fn role(ring: &Ring, node: usize) -> NodeRole {
 
 /// Whether copying does without this node wherever the next ring has a quorum anyway. A full newcomer holds up the change instead, while
 /// that can still be abandoned.
-pub(super) fn is_bypassed(front: &Front, node: usize) -> bool {
-    match role(&front.ring, node) {
+pub(super) fn is_bypassed(coordinator: &Coordinator, node: usize) -> bool {
+    match role(&coordinator.ring, node) {
         NodeRole::Joining => false,
-        NodeRole::Member => front.transport.is_disk_full(node),
+        NodeRole::Member => coordinator.transport.is_disk_full(node),
         NodeRole::Leaving => true,
     }
 }
@@ -48,15 +48,15 @@ pub(super) fn partitions(ring: &Ring) -> impl Iterator<Item = (usize, &Preferenc
 
 /// By node, whether it answers and votes.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Present(pub(super) Vec<bool>);
+pub(super) struct AvailableNodes(pub(super) Vec<bool>);
 
-impl Present {
-    pub(super) fn now(front: &Front) -> Self {
+impl AvailableNodes {
+    pub(super) fn now(coordinator: &Coordinator) -> Self {
         let votes = |node| {
-            let status = front.transport.status(node).0;
+            let status = coordinator.transport.status(node).0;
             !status.suspected && status.standing == Some(Standing::Voting)
         };
-        Self((0..front.transport.len()).map(votes).collect())
+        Self((0..coordinator.transport.len()).map(votes).collect())
     }
 
     pub(super) fn has(&self, node: usize) -> bool {
@@ -93,15 +93,15 @@ impl Present {
     }
 
     /// Waits until other nodes are present than these.
-    pub(super) async fn changed(&self, front: &Front) {
-        while Self::now(front) == *self {
+    pub(super) async fn changed(&self, coordinator: &Coordinator) {
+        while Self::now(coordinator) == *self {
             sleep(CHECK_EVERY).await;
         }
     }
 
     /// The nodes that are not present, each with the reason.
-    pub(super) fn describe_absent(&self, front: &Front) -> String {
-        front.describe_nodes(|node| !self.has(node))
+    pub(super) fn describe_absent(&self, coordinator: &Coordinator) -> String {
+        coordinator.describe_nodes(|node| !self.has(node))
     }
 }
 
@@ -114,7 +114,7 @@ impl Absences {
         Self(vec![None; nodes])
     }
 
-    pub(super) fn note(&mut self, present: &Present) {
+    pub(super) fn note(&mut self, present: &AvailableNodes) {
         for (node, since) in self.0.iter_mut().enumerate() {
             *since = (!present.has(node)).then(|| since.unwrap_or_else(Instant::now));
         }
@@ -124,8 +124,8 @@ impl Absences {
     pub(super) fn is_awaited(&self, node: usize, role: NodeRole, detour: Duration) -> bool {
         self.0[node].is_some_and(|since| match role {
             NodeRole::Joining => true,
-            NodeRole::Leaving => since.elapsed() < LEAVING_PATIENCE,
-            NodeRole::Member => since.elapsed() < detour.clamp(MIN_PATIENCE, MAX_PATIENCE),
+            NodeRole::Leaving => since.elapsed() < LEAVING_TIMEOUT,
+            NodeRole::Member => since.elapsed() < detour.clamp(MIN_ABSENCE_TIMEOUT, MAX_ABSENCE_TIMEOUT),
         })
     }
 }
@@ -144,11 +144,11 @@ mod tests {
             roles.map(|role| absences.is_awaited(0, role, Duration::from_secs(3_600)))
         };
         for expected in [[true, true, true], [true, true, false], [true, false, false]] {
-            absences.note(&Present(vec![false]));
+            absences.note(&AvailableNodes(vec![false]));
             assert_eq!(awaited(&absences), expected);
-            advance(MAX_PATIENCE / 2).await;
+            advance(MAX_ABSENCE_TIMEOUT / 2).await;
         }
-        absences.note(&Present(vec![true]));
+        absences.note(&AvailableNodes(vec![true]));
         assert_eq!(awaited(&absences), [false; 3]);
     }
 }

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use futures_util::future::join_all;
-use register::membership::{NodeStatus, Seen};
+use register::membership::{NodeStatus, ObservedNode};
 use register::message::RingReply;
 use register::reconfiguration::{AdoptionError, Document, Layout, Member, Obstacle};
 
 use super::rejection::{NodeProblem, Rejection};
-use crate::coordinator::Front;
+use crate::coordinator::Coordinator;
 use crate::ring::Backend;
 use crate::transport::RingCallError;
 
@@ -20,16 +20,16 @@ pub(super) struct Members(Vec<(Backend, Result<RingReply, RingCallError>)>);
 #[derive(Debug)]
 pub(super) struct Probed {
     /// As [`Document::begin_change`] takes them.
-    pub(super) seen: Vec<Seen>,
+    pub(super) seen: Vec<ObservedNode>,
     /// A newcomer that holds records, and how many. One that is in use, or is a member, has a better reason to be rejected.
     pub(super) not_empty: Option<(Backend, u64)>,
 }
 
 impl Members {
     /// Tells each member this front's document. A member that has a newer one makes the front outdated.
-    pub(super) async fn ask(front: &Front) -> Self {
-        let (ring, transport) = (&front.ring, &front.transport);
-        let ask = |node: usize| async move { (ring.backends()[node].clone(), transport.tell_ring(node).await) };
+    pub(super) async fn ask(coordinator: &Coordinator) -> Self {
+        let (ring, transport) = (&coordinator.ring, &coordinator.transport);
+        let ask = |node: usize| async move { (ring.backends()[node].clone(), transport.push_ring(node).await) };
         let members = (0..ring.backends().len()).filter(|&node| ring.is_in_settled(node));
         Self(join_all(members.map(ask)).await)
     }
@@ -50,15 +50,15 @@ impl Members {
     }
 
     /// Asks the URLs of `next` that the settled ring does not have.
-    pub(super) async fn probe(&self, front: &Front, next: &Layout) -> Result<Probed, Rejection> {
-        let document = front.ring.document();
+    pub(super) async fn probe(&self, coordinator: &Coordinator, next: &Layout) -> Result<Probed, Rejection> {
+        let document = coordinator.ring.document();
         let mut seen = Vec::new();
         for (node, reply) in &self.0 {
             if matches!(reply, Err(RingCallError::Unsupported)) {
                 return Err(unfit(node, NodeProblem::OlderRelease));
             }
             let reply = reply.as_ref().ok().filter(|reply| is_under(document, reply));
-            seen.push(Seen {
+            seen.push(ObservedNode {
                 name: Arc::clone(&node.name),
                 status: reply.map(|reply| reply.status.clone()),
             });
@@ -68,8 +68,8 @@ impl Members {
             let node = Backend::of(node);
             async move {
                 let reply = match document.ring.member(&node.name) {
-                    Some(_) => self.ask_moved(front, &node).await,
-                    None => self.ask_newcomer(front, &node).await,
+                    Some(_) => self.ask_moved(coordinator, &node).await,
+                    None => self.ask_newcomer(coordinator, &node).await,
                 };
                 reply.map(|reply| (node, reply))
             }
@@ -78,7 +78,7 @@ impl Members {
         for answer in join_all(next.nodes.iter().filter(is_new).map(ask)).await {
             let (node, reply) = answer?;
             seen.retain(|seen| seen.name != node.name);
-            seen.push(Seen {
+            seen.push(ObservedNode {
                 name: Arc::clone(&node.name),
                 status: Some(reply.status),
             });
@@ -91,24 +91,24 @@ impl Members {
     }
 
     /// A member at its new URL. It receives the document only once it is known to be that member.
-    async fn ask_moved(&self, front: &Front, node: &Backend) -> Result<RingReply, Rejection> {
-        let mut reply = ask_first(front, node).await?;
+    async fn ask_moved(&self, coordinator: &Coordinator, node: &Backend) -> Result<RingReply, Rejection> {
+        let mut reply = ask_first(coordinator, node).await?;
         if self.incarnation_of(&node.name) != Some(reply.status.incarnation) {
             return Err(unfit(node, NodeProblem::OtherNode));
         }
-        if !is_under(front.ring.document(), &reply) {
-            reply = ask(front, node, Some(&node.name)).await?;
+        if !is_under(coordinator.ring.document(), &reply) {
+            reply = ask(coordinator, node, Some(&node.name)).await?;
         }
-        if !is_under(front.ring.document(), &reply) {
+        if !is_under(coordinator.ring.document(), &reply) {
             return Err(unfit(node, NodeProblem::OtherCluster));
         }
         Ok(reply)
     }
 
     /// A node that once was in this cluster may have missed that it left. It receives the document now, under the name that it had.
-    async fn ask_newcomer(&self, front: &Front, node: &Backend) -> Result<RingReply, Rejection> {
-        let document = front.ring.document();
-        let reply = ask_first(front, node).await?;
+    async fn ask_newcomer(&self, coordinator: &Coordinator, node: &Backend) -> Result<RingReply, Rejection> {
+        let document = coordinator.ring.document();
+        let reply = ask_first(coordinator, node).await?;
         let incarnation = reply.status.incarnation;
         let is_it = |member: &&Member| self.incarnation_of(&member.name) == Some(incarnation);
         if let Some(member) = document.ring.nodes.iter().find(is_it) {
@@ -125,17 +125,17 @@ impl Members {
         if !is_behind {
             return Ok(reply);
         }
-        let reply = ask(front, node, Some(&node.name)).await?;
+        let reply = ask(coordinator, node, Some(&node.name)).await?;
         match &reply.rejected {
             Some(AdoptionError::OtherName { own, .. }) if !document.has_member(own) => {
-                ask(front, node, Some(own)).await
+                ask(coordinator, node, Some(own)).await
             }
             _ => Ok(reply),
         }
     }
 }
 
-/// Whether the other cluster whose document a node holds has let it go. Unlike for `Card::has_left`, being unused is not enough: while the
+/// Whether the other cluster whose document a node holds has let it go. Unlike for `IdentityReport::has_left`, being unused is not enough: while the
 /// document lists the node, that cluster may still count on it.
 fn is_released_by(document: &Document, status: &NodeStatus) -> bool {
     status.peers.is_empty() && document.peers.iter().all(|peer| peer.incarnation != status.incarnation)
@@ -151,27 +151,27 @@ fn is_under(document: &Document, reply: &RingReply) -> bool {
 }
 
 /// The first call to a new URL. An open node accepts any key, and would then serve its part of a closed cluster's data to anyone.
-async fn ask_first(front: &Front, node: &Backend) -> Result<RingReply, Rejection> {
-    let reply = ask(front, node, None).await?;
-    match front.transport.lacks_protection(node).await {
+async fn ask_first(coordinator: &Coordinator, node: &Backend) -> Result<RingReply, Rejection> {
+    let reply = ask(coordinator, node, None).await?;
+    match coordinator.transport.lacks_protection(node).await {
         Ok(false) => Ok(reply),
         Ok(true) => Err(unfit(node, NodeProblem::Open)),
-        Err(error) => Err(unfit(node, problem(front, error))),
+        Err(error) => Err(unfit(node, problem(coordinator, error))),
     }
 }
 
 /// With `tell_as`, the node receives this front's document under that name.
-async fn ask(front: &Front, node: &Backend, tell_as: Option<&str>) -> Result<RingReply, Rejection> {
-    let adoption = tell_as.and_then(|name| front.ring.adoption_for(name));
-    let reply = front.transport.probe(node, adoption).await;
-    reply.map_err(|error| unfit(node, problem(front, error)))
+async fn ask(coordinator: &Coordinator, node: &Backend, tell_as: Option<&str>) -> Result<RingReply, Rejection> {
+    let adoption = tell_as.and_then(|name| coordinator.ring.adoption_for(name));
+    let reply = coordinator.transport.probe(node, adoption).await;
+    reply.map_err(|error| unfit(node, problem(coordinator, error)))
 }
 
-fn problem(front: &Front, error: RingCallError) -> NodeProblem {
+fn problem(coordinator: &Coordinator, error: RingCallError) -> NodeProblem {
     match error {
         RingCallError::Unsupported => NodeProblem::NoKvstore,
-        RingCallError::Refused(reason) => NodeProblem::Refuses(reason),
-        RingCallError::Failed(reason) if front.transport.uses_tls() => NodeProblem::SilentOverTls(reason),
+        RingCallError::Refused(reason) => NodeProblem::Rejects(reason),
+        RingCallError::Failed(reason) if coordinator.transport.uses_tls() => NodeProblem::SilentOverTls(reason),
         RingCallError::Failed(reason) => NodeProblem::Silent(reason),
     }
 }

@@ -61,9 +61,9 @@ impl Progress {
 
 /// The progress under one document. Clones share it.
 #[derive(Debug, Clone)]
-pub(crate) struct Board(Arc<Mutex<Progress>>);
+pub(crate) struct SharedProgress(Arc<Mutex<Progress>>);
 
-impl Board {
+impl SharedProgress {
     /// For the document that a kvfront starts with.
     pub(crate) fn new(document: &Document) -> Self {
         Self(Arc::new(Mutex::new(Progress::under(document, None, 0))))
@@ -82,7 +82,7 @@ impl Board {
         self.lock().clone()
     }
 
-    pub(crate) fn is_tidying(&self) -> bool {
+    pub(crate) fn is_cleaning_up(&self) -> bool {
         self.lock().tidying
     }
 

@@ -10,11 +10,11 @@ use tokio::time::{Instant, sleep};
 use super::context::Context;
 use super::estimate::Speed;
 use super::lease::Lease;
-use super::progress::Board;
+use super::progress::SharedProgress;
 use super::{cleanup, copying, joint};
 use crate::background::throttle::Throttle;
 use crate::background::worker::{Worker, WorkerState};
-use crate::coordinator::{Front, Fronts};
+use crate::coordinator::{Coordinator, CoordinatorHandle};
 
 /// How often the driver renews its lease and publishes its progress, and how often the others read both.
 const TICK: Duration = Duration::from_millis(400);
@@ -29,18 +29,18 @@ pub(crate) struct Rebalancer {
 
 impl Rebalancer {
     pub(crate) fn new(
-        front: Arc<Front>,
-        fronts: Arc<Fronts>,
-        board: Board,
+        coordinator: Arc<Coordinator>,
+        coordinators: Arc<CoordinatorHandle>,
+        board: SharedProgress,
         throttle: Arc<Throttle>,
         beat: Heartbeat,
     ) -> Self {
-        announce(&front);
+        announce(&coordinator);
         Self {
-            lease: Lease::new(Arc::clone(&front)),
+            lease: Lease::new(Arc::clone(&coordinator)),
             context: Context {
-                front,
-                fronts,
+                coordinator,
+                coordinators,
                 board,
                 throttle,
                 beat,
@@ -51,15 +51,20 @@ impl Rebalancer {
 
     /// Shows in `/ready` that the worker runs, and in the metrics how far the change is. A change that waits is no fault of this kvfront.
     fn report(&self) {
-        let Context { front, board, beat, .. } = &self.context;
+        let Context {
+            coordinator,
+            board,
+            beat,
+            ..
+        } = &self.context;
         let progress = board.snapshot();
         let (copied, left) = (progress.keys_copied.unwrap_or(0), progress.keys_left.unwrap_or(0));
-        front.metrics.ring.progress(copied, left, progress.tidying);
+        coordinator.metrics.ring.progress(copied, left, progress.tidying);
         beat.ok();
     }
 
     fn has_work(&self) -> bool {
-        self.context.document().stage() != Stage::Settled || self.context.board.is_tidying()
+        self.context.document().stage() != Stage::Settled || self.context.board.is_cleaning_up()
     }
 
     /// Follows or drives, for as long as there is work.
@@ -129,7 +134,7 @@ impl Rebalancer {
             board.update(|progress| {
                 let left = progress.keys_left.filter(|_| progress.waiting_for.is_none());
                 progress.seconds_left =
-                    left.map(|left| speed.seconds_left(left, throttle.turns_in(Duration::from_secs(1))));
+                    left.map(|left| speed.seconds_left(left, throttle.tokens_in(Duration::from_secs(1))));
                 if left.is_none() {
                     speed.reset();
                 }
@@ -159,11 +164,11 @@ impl Worker for Rebalancer {
 }
 
 /// Puts a new document into the metrics and the log.
-fn announce(front: &Front) {
-    let (ring, document) = (&front.ring, front.ring.document());
-    front.metrics.ring.document(document);
+fn announce(coordinator: &Coordinator) {
+    let (ring, document) = (&coordinator.ring, coordinator.ring.document());
+    coordinator.metrics.ring.document(document);
     for (node, backend) in ring.backends().iter().enumerate() {
-        front.metrics.joining(&backend.name, !ring.is_in_settled(node));
+        coordinator.metrics.joining(&backend.name, !ring.is_in_settled(node));
     }
 
     let describe = |layout: &Layout| {

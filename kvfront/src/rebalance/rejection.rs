@@ -30,7 +30,7 @@ pub(crate) enum Rejection {
     #[error("the change was completed before it could be abandoned")]
     Completed,
     #[error("the ring keeps changing; try again")]
-    Restless,
+    KeepsChanging,
     /// The register of the next document gave no answer.
     #[error(transparent)]
     Undecided(#[from] OpError),
@@ -55,7 +55,7 @@ pub(crate) enum NodeProblem {
     )]
     NoKvstore,
     #[error("cannot be used: {0}; expected a kvstore with this cluster's secret, certificates and time")]
-    Refuses(String),
+    Rejects(String),
     #[error("runs a release without ring changes; upgrade all nodes first")]
     OlderRelease,
     #[error("is not empty: it has {0} record(s); expected a kvstore with an empty data folder")]

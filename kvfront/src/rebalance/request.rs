@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use kv_api::RingBody;
-use register::membership::Seen;
+use register::membership::ObservedNode;
 use register::reconfiguration::{Document, Obstacle};
 
 use super::layout::next_ring;
 use super::probe::{Members, Probed};
 use super::rejection::{NodeProblem, Rejection};
-use crate::coordinator::{Front, Fronts};
+use crate::coordinator::{Coordinator, CoordinatorHandle};
 use crate::model::response::OpError;
 use crate::ring::{PARTITIONS, Ring};
 
@@ -17,10 +17,10 @@ use crate::ring::{PARTITIONS, Ring};
 const ATTEMPTS_MAX: usize = 8;
 
 /// Begins the change that `body` asks for, unless it is under way already.
-pub(crate) async fn begin(fronts: &Fronts, body: &RingBody) -> Result<(), Rejection> {
-    let (front, members) = newest(fronts).await?;
-    let document = front.ring.document();
-    let next = next_ring(document, body, &|entry| fronts.parse_backend(entry));
+pub(crate) async fn begin(coordinators: &CoordinatorHandle, body: &RingBody) -> Result<(), Rejection> {
+    let (coordinator, members) = newest(coordinators).await?;
+    let document = coordinator.ring.document();
+    let next = next_ring(document, body, &|entry| coordinators.parse_backend(entry));
     // A repetition still names the number at which its change began.
     let is_repeated = document.next_ring().is_some_and(|ring| next.as_ref() == Ok(ring));
     let oldest = if is_repeated {
@@ -40,7 +40,7 @@ pub(crate) async fn begin(fronts: &Fronts, body: &RingBody) -> Result<(), Reject
         return Ok(());
     }
     // With no node seen, only these obstacles are true. They need no call to a new URL.
-    let now_unix_ms = front.clocks.now_unix_ms();
+    let now_unix_ms = coordinator.clocks.now_unix_ms();
     if let Err(obstacle @ (Obstacle::ChangeUnderWay | Obstacle::NothingToChange | Obstacle::TooFewNodes { .. })) =
         document.begin_change(next.clone(), &[], now_unix_ms)
     {
@@ -48,7 +48,7 @@ pub(crate) async fn begin(fronts: &Fronts, body: &RingBody) -> Result<(), Reject
     }
 
     let checked = async {
-        let Probed { seen, not_empty } = members.probe(&front, &next).await?;
+        let Probed { seen, not_empty } = members.probe(&coordinator, &next).await?;
         let proposal = document.begin_change(next.clone(), &seen, now_unix_ms)?;
         if let Some((node, records)) = not_empty {
             let problem = NodeProblem::NotEmpty(records);
@@ -58,9 +58,9 @@ pub(crate) async fn begin(fronts: &Fronts, body: &RingBody) -> Result<(), Reject
         Ok(proposal)
     };
     let chosen = match checked.await {
-        Ok(proposal) => fronts.propose(&proposal).await?,
+        Ok(proposal) => coordinators.propose(&proposal).await?,
         // A concurrent request may have taken the newcomers meanwhile.
-        Err(rejection) => match newest(fronts).await?.0.ring.document() {
+        Err(rejection) => match newest(coordinators).await?.0.ring.document() {
             newer if newer.number > document.number => newer.clone(),
             _ => return Err(rejection),
         },
@@ -73,34 +73,34 @@ pub(crate) async fn begin(fronts: &Fronts, body: &RingBody) -> Result<(), Reject
 }
 
 /// Abandons the change that is under way. The driver may win the next document, so this goes on until the change has ended.
-pub(crate) async fn abandon(fronts: &Fronts) -> Result<(), Rejection> {
-    let first = newest(fronts).await?.0.ring.document().clone();
+pub(crate) async fn abandon(coordinators: &CoordinatorHandle) -> Result<(), Rejection> {
+    let first = newest(coordinators).await?.0.ring.document().clone();
     let mut proposal = first.abandon().ok_or(Rejection::NoChange)?;
     for _ in 0..ATTEMPTS_MAX {
-        let chosen = fronts.propose(&proposal).await?;
+        let chosen = coordinators.propose(&proposal).await?;
         match chosen.abandon() {
             Some(again) if chosen.settled_at == first.settled_at => proposal = again,
             _ if chosen.formed_at == first.formed_at => return Ok(()),
             _ => return Err(Rejection::Completed),
         }
     }
-    Err(Rejection::Restless)
+    Err(Rejection::KeepsChanging)
 }
 
 /// The front of the newest document that any member has. Another kvfront may have changed the ring a moment ago.
-async fn newest(fronts: &Fronts) -> Result<(Arc<Front>, Members), Rejection> {
+async fn newest(coordinators: &CoordinatorHandle) -> Result<(Arc<Coordinator>, Members), Rejection> {
     for _ in 0..ATTEMPTS_MAX {
-        let front = fronts.current();
-        let members = Members::ask(&front).await;
-        if !front.is_outdated() {
-            return Ok((front, members));
+        let coordinator = coordinators.current();
+        let members = Members::ask(&coordinator).await;
+        if !coordinator.is_outdated() {
+            return Ok((coordinator, members));
         }
     }
-    Err(Rejection::Restless)
+    Err(Rejection::KeepsChanging)
 }
 
 /// Rejects a change that could only wait for nodes that stay in the ring and do not answer.
-fn check_absent(proposal: &Document, seen: &[Seen]) -> Result<(), Rejection> {
+fn check_absent(proposal: &Document, seen: &[ObservedNode]) -> Result<(), Rejection> {
     let stays = |name: &str| proposal.next_ring().is_some_and(|next| next.member(name).is_some());
     let absent = seen.iter().filter(|seen| seen.status.is_none() && stays(&seen.name));
     let absent: Vec<Arc<str>> = absent.map(|seen| Arc::clone(&seen.name)).collect();

@@ -72,8 +72,8 @@ impl Circle {
     }
 
     /// Whether so few nodes are missing that every list has a majority, wherever its nodes are.
-    pub(super) fn has_quorums(&self, is_there: impl Fn(usize) -> bool) -> bool {
-        self.members.iter().filter(|&&node| !is_there(node)).count() <= self.may_be_missing
+    pub(super) fn has_quorums(&self, is_available: impl Fn(usize) -> bool) -> bool {
+        self.members.iter().filter(|&&node| !is_available(node)).count() <= self.may_be_missing
     }
 
     /// For each of so many nodes, the number of partitions that it is a home of.

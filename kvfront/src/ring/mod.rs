@@ -30,7 +30,7 @@ pub use register::partition::PARTITIONS;
 pub use self::backend::{Backend, NODES_MAX, RingError};
 use self::consistent_hashing::Circle;
 pub use self::consistent_hashing::VNODES_PER_NODE;
-pub(crate) use self::newest::Extras;
+pub(crate) use self::newest::EmbeddedSettings;
 pub use self::newest::NewestRing;
 
 /// The preference list of a partition. While the ring changes, it has the nodes of both lists.
@@ -230,10 +230,10 @@ impl Ring {
         self.voting().any(|circle| circle.has(node))
     }
 
-    /// Whether the nodes for which `is_there` holds are a quorum of every list, wherever the lists' nodes are.
+    /// Whether the nodes for which `is_available` holds are a quorum of every list, wherever the lists' nodes are.
     #[must_use]
-    pub fn has_quorums(&self, is_there: impl Fn(usize) -> bool) -> bool {
-        self.voting().all(|circle| circle.has_quorums(&is_there))
+    pub fn has_quorums(&self, is_available: impl Fn(usize) -> bool) -> bool {
+        self.voting().all(|circle| circle.has_quorums(&is_available))
     }
 
     fn voting(&self) -> impl Iterator<Item = &Circle> {
@@ -292,10 +292,10 @@ impl Ring {
     /// For each node, the partitions in whose lists it is the first available voter. Every partition has such a node as long as
     /// [`Self::has_quorums`] holds.
     #[must_use]
-    pub fn first_of(&self, is_there: impl Fn(usize) -> bool) -> Vec<Partitions> {
+    pub fn first_of(&self, is_available: impl Fn(usize) -> bool) -> Vec<Partitions> {
         let mut firsts = vec![Partitions::default(); self.backends.len()];
         for (partition, list) in self.table.iter().enumerate() {
-            if let Some(&first) = list.voters().iter().find(|&&node| is_there(node)) {
+            if let Some(&first) = list.voters().iter().find(|&&node| is_available(node)) {
                 firsts[first].insert(partition);
             }
         }

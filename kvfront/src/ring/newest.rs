@@ -35,7 +35,7 @@ struct Settings {
 
 /// The settings of a kvfront that runs in one process with its nodes.
 #[derive(Debug, Default)]
-pub(crate) struct Extras {
+pub(crate) struct EmbeddedSettings {
     /// The URLs of nodes that `BACKENDS` does not name.
     pub(crate) later_nodes: Vec<Backend>,
     /// No user can change the settings, so the log does not say which values they should have.
@@ -46,10 +46,10 @@ impl NewestRing {
     /// Begins at document 1.
     #[must_use]
     pub fn first(ring: Ring) -> Arc<Self> {
-        Self::first_with(ring, &Extras::default())
+        Self::first_with(ring, &EmbeddedSettings::default())
     }
 
-    pub(crate) fn first_with(ring: Ring, extras: &Extras) -> Arc<Self> {
+    pub(crate) fn first_with(ring: Ring, extras: &EmbeddedSettings) -> Arc<Self> {
         let settings = Settings::new(ring.backends(), ring.rf(), extras);
         Self::new(ring, settings)
     }
@@ -62,7 +62,7 @@ impl NewestRing {
         document: Document,
         backends: &[Backend],
         rf: usize,
-        extras: &Extras,
+        extras: &EmbeddedSettings,
     ) -> Result<Arc<Self>, RingError> {
         let mut settings = Settings::new(backends, rf, extras);
         let ring = settings.ring_of(document)?;
@@ -116,7 +116,7 @@ impl NewestRing {
 
     /// Like [`Self::offer`], on one node's word. Under document 1 that counts only once this kvfront serves, and only if the node
     /// `has_voted` for it or the document remembers one that has.
-    pub(crate) fn hear(&self, document: &Document, has_voted: bool) {
+    pub(crate) fn offer_from_node(&self, document: &Document, has_voted: bool) {
         let is_ours =
             |voters: &Vec<u64>| has_voted || document.peers.iter().any(|peer| voters.contains(&peer.incarnation));
         if self.get().document().number > 1 || self.first_voters.get().is_some_and(is_ours) {
@@ -160,7 +160,7 @@ impl NewestRing {
 }
 
 impl Settings {
-    fn new(backends: &[Backend], rf: usize, extras: &Extras) -> Self {
+    fn new(backends: &[Backend], rf: usize, extras: &EmbeddedSettings) -> Self {
         Self {
             names: backends.iter().map(|backend| Arc::clone(&backend.name)).collect(),
             rf,

@@ -43,13 +43,13 @@ impl Overrides {
             }
         }
         // A node that is reached under two names would count twice in a quorum. Dropping one override may make another one collide.
-        while let Some(place) = applied.iter().position(|backend| {
+        while let Some(index) = applied.iter().position(|backend| {
             let mut plain = members
                 .iter()
                 .filter(|member| applied.iter().all(|own| own.name != member.name));
             plain.any(|member| member.url == backend.url)
         }) {
-            applied.swap_remove(place);
+            applied.swap_remove(index);
         }
         applied
     }

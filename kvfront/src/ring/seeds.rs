@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use register::Epoch;
-use register::identity::Card;
+use register::identity::IdentityReport;
 use register::reconfiguration::Document;
 
 use super::backend::Backend;
@@ -15,18 +15,18 @@ pub(crate) const SEEDS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// What a node of `BACKENDS` has said.
 #[derive(Debug, Clone)]
-pub(crate) enum Heard {
+pub(crate) enum SeedResponse {
     /// The call is under way.
     Pending,
     /// The call failed, and the node is still waited for.
     Silent,
     /// It is not waited for any more.
     Absent,
-    Reply(Box<Card>),
+    Reply(Box<IdentityReport>),
 }
 
-impl Heard {
-    pub(crate) fn reply(&self) -> Option<&Card> {
+impl SeedResponse {
+    pub(crate) fn reply(&self) -> Option<&IdentityReport> {
         match self {
             Self::Reply(reply) => Some(reply),
             _ => None,
@@ -40,37 +40,37 @@ impl Heard {
 pub(crate) fn elect<'a>(
     seeds: &[Backend],
     settings: Option<Epoch>,
-    heard: &'a [Heard],
-) -> Option<(&'a Card, &'a Document)> {
-    let replies = || heard.iter().filter_map(Heard::reply);
+    heard: &'a [SeedResponse],
+) -> Option<(&'a IdentityReport, &'a Document)> {
+    let replies = || heard.iter().filter_map(SeedResponse::reply);
     let under_first = replies().filter(|reply| reply.document.is_none() && reply.status.epoch.is_some());
     let may_be_leftovers = 2 * under_first.count() <= seeds.len();
-    let is_elected = |(holder, document): &(&Card, &Document)| {
+    let is_elected = |(holder, document): &(&IdentityReport, &Document)| {
         let vote = |(seed, heard)| vote(holder, document, seed, heard, may_be_leftovers);
-        let (ayes, noes): (Vec<_>, Vec<_>) = seeds.iter().zip(heard).filter_map(vote).partition(|aye| *aye);
-        let has_member = replies().any(|card| !card.status.is_unused() && card.is_related_to(holder));
-        ayes.len() > noes.len() && (has_member || are_former_settings(holder, document, settings, seeds, heard))
+        let (votes_for, votes_against): (Vec<_>, Vec<_>) = seeds.iter().zip(heard).filter_map(vote).partition(|is_for| *is_for);
+        let has_member = replies().any(|report| !report.status.is_unused() && report.is_related_to(holder));
+        votes_for.len() > votes_against.len() && (has_member || are_former_settings(holder, document, settings, seeds, heard))
     };
-    let documents = replies().filter_map(|card| Some((card, card.document.as_ref()?)));
+    let documents = replies().filter_map(|report| Some((report, report.document.as_ref()?)));
     documents
         .filter(is_elected)
-        .max_by_key(|(card, document)| (document.number, !card.has_left()))
+        .max_by_key(|(report, document)| (document.number, !report.has_left()))
 }
 
 /// Only removed nodes lead to this document. They may be part of a new cluster now, so the other entries must fit the old one too.
 fn are_former_settings(
-    holder: &Card,
+    holder: &IdentityReport,
     document: &Document,
     settings: Option<Epoch>,
     seeds: &[Backend],
-    heard: &[Heard],
+    heard: &[SeedResponse],
 ) -> bool {
     let listed = || document.members().into_iter().chain(&document.left);
-    let fits = |seed: &Backend, heard: &Heard| {
+    let fits = |seed: &Backend, heard: &SeedResponse| {
         let stored_name = heard
             .reply()
-            .filter(|card| card.is_related_to(holder))
-            .and_then(Card::name);
+            .filter(|report| report.is_related_to(holder))
+            .and_then(IdentityReport::name);
         match (stored_name, listed().find(|node| node.name == seed.name)) {
             (Some(name), _) => *name == seed.name,
             (None, Some(node)) => node.url == seed.url,
@@ -83,20 +83,26 @@ fn are_former_settings(
         .zip(heard)
         .filter(|(seed, heard)| !fits(seed, heard))
         .collect();
-    2 * misfits.len() < seeds.len() && misfits.iter().all(|(_, heard)| matches!(heard, Heard::Absent))
+    2 * misfits.len() < seeds.len() && misfits.iter().all(|(_, heard)| matches!(heard, SeedResponse::Absent))
 }
 
 /// Whether a node counts for the document's cluster or against it. `None` if it does not count.
-fn vote(holder: &Card, document: &Document, seed: &Backend, heard: &Heard, may_be_leftovers: bool) -> Option<bool> {
+fn vote(
+    holder: &IdentityReport,
+    document: &Document,
+    seed: &Backend,
+    heard: &SeedResponse,
+    may_be_leftovers: bool,
+) -> Option<bool> {
     let reply = match heard {
-        Heard::Pending => return Some(false),
+        SeedResponse::Pending => return Some(false),
         // By URL, because clusters with the same settings have the same names.
-        Heard::Silent => {
+        SeedResponse::Silent => {
             let mut listed = document.members().into_iter().chain(&document.left);
             return (!listed.any(|node| node.url == seed.url)).then_some(false);
         }
-        Heard::Absent => return None,
-        Heard::Reply(reply) => reply,
+        SeedResponse::Absent => return None,
+        SeedResponse::Reply(reply) => reply,
     };
     if reply.status.epoch.is_some() && reply.is_separated_from(holder) {
         return Some(false);

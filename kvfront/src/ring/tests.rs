@@ -4,13 +4,13 @@ use std::collections::HashSet;
 
 use proptest::prelude::{Just, ProptestConfig, Strategy, prop_assert, prop_assert_eq, proptest};
 
-use register::identity::Card;
+use register::identity::IdentityReport;
 use register::membership::NodeStatus;
 use register::partition::partition_of;
 use register::reconfiguration::{Document, Layout, Member, Phase};
 use register::{Epoch, Key};
 
-use super::seeds::{Heard, elect};
+use super::seeds::{SeedResponse, elect};
 use super::{Backend, NewestRing, PARTITIONS, Ring, RingError, stable_hash};
 
 fn ring(list: &str, rf: usize) -> Ring {
@@ -263,14 +263,14 @@ fn an_override_gives_way_to_a_url_that_a_change_sets() {
 
 #[test]
 fn the_seeds_elect_the_cluster_that_most_of_them_belong_to() {
-    let reply = |epoch: Option<Epoch>, document: Option<&Document>| Card {
+    let reply = |epoch: Option<Epoch>, document: Option<&Document>| IdentityReport {
         status: NodeStatus {
             epoch,
             generation: epoch.map_or(0, |_| 1),
             ..NodeStatus::default()
         },
         document: document.cloned(),
-        ..Card::default()
+        ..IdentityReport::default()
     };
     let with = |document: &Document| reply(Some(document.epoch), Some(document));
     let mut second = copying(add_d);
@@ -288,8 +288,8 @@ fn the_seeds_elect_the_cluster_that_most_of_them_belong_to() {
         ..second.clone()
     };
     let seeds = Backend::parse_list("a=http://a:1,b=http://b:1,x=http://x:1").unwrap();
-    let elect = |heard: [Heard; 3]| elect(&seeds, None, &heard).map(|(_, document)| document.clone());
-    let of = |reply| Heard::Reply(Box::new(reply));
+    let elect = |heard: [SeedResponse; 3]| elect(&seeds, None, &heard).map(|(_, document)| document.clone());
+    let of = |reply| SeedResponse::Reply(Box::new(reply));
     let with = |document: &Document| of(with(document));
     let under_first = |incarnation| {
         let mut reply = reply(Some(second.origin), None);
@@ -299,14 +299,25 @@ fn the_seeds_elect_the_cluster_that_most_of_them_belong_to() {
     let blank = || of(reply(None, None));
     assert_eq!(elect([with(&other), with(&second), with(&third)]), Some(third));
     let won = Some(second.clone());
-    assert_eq!(elect([under_first(7), with(&second), Heard::Pending]), won);
+    assert_eq!(elect([under_first(7), with(&second), SeedResponse::Pending]), won);
     assert_eq!(elect([blank(), blank(), with(&second)]), won);
-    assert_eq!(elect([Heard::Pending, Heard::Pending, with(&other)]), None);
+    assert_eq!(
+        elect([SeedResponse::Pending, SeedResponse::Pending, with(&other)]),
+        None
+    );
     assert_eq!(elect([under_first(7), blank(), with(&other)]), None);
 
-    assert_eq!(elect([with(&second), Heard::Silent, Heard::Absent]), won, "it lists b");
-    assert_eq!(elect([with(&second), blank(), Heard::Silent]), None, "x may outvote it");
-    assert_eq!(elect([with(&second), with(&second), Heard::Silent]), won);
+    assert_eq!(
+        elect([with(&second), SeedResponse::Silent, SeedResponse::Absent]),
+        won,
+        "it lists b"
+    );
+    assert_eq!(
+        elect([with(&second), blank(), SeedResponse::Silent]),
+        None,
+        "x may outvote it"
+    );
+    assert_eq!(elect([with(&second), with(&second), SeedResponse::Silent]), won);
 
     assert_eq!(elect([under_first(8), with(&second), blank()]), None, "another a");
     assert_eq!(elect([with(&second), blank(), under_first(8)]), won, "x was removed");

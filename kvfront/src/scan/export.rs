@@ -5,7 +5,7 @@ use kv_api::{ExportItem, ExportPage, Item, MAX_SCAN_LIMIT, ScanAnswer, stored_va
 use register::message::Held;
 use register::{Key, State};
 
-use crate::coordinator::Fronts;
+use crate::coordinator::CoordinatorHandle;
 use crate::model::command::KeyCommand;
 use crate::model::response::{Found, OpError};
 use crate::scan::{self, ScanRange};
@@ -17,13 +17,13 @@ const REREADS_MAX: usize = 3;
 /// Most ring documents under which a key's nodes are asked in a row.
 const DOCUMENTS_MAX: usize = 8;
 
-pub(crate) async fn page(fronts: &Fronts, range: ScanRange) -> Result<ExportPage, OpError> {
-    let page = scan::scan(fronts, range, MAX_SCAN_LIMIT).await?;
+pub(crate) async fn page(coordinators: &CoordinatorHandle, range: ScanRange) -> Result<ExportPage, OpError> {
+    let page = scan::scan(coordinators, range, MAX_SCAN_LIMIT).await?;
     let ScanAnswer { items, next } =
         serde_json::from_slice(&page).map_err(|error| OpError::Internal(error.to_string()))?;
     drop(page);
     let items: Vec<_> = stream::iter(items)
-        .map(|item| completed(fronts, item))
+        .map(|item| completed(coordinators, item))
         .buffered(PARALLEL_KEYS)
         .try_collect()
         .await?;
@@ -34,10 +34,10 @@ pub(crate) async fn page(fronts: &Fronts, range: ScanRange) -> Result<ExportPage
 }
 
 /// The item with its expiry and fence; `None` if it was deleted meanwhile.
-async fn completed(fronts: &Fronts, mut item: Item) -> Result<Option<ExportItem>, OpError> {
+async fn completed(coordinators: &CoordinatorHandle, mut item: Item) -> Result<Option<ExportItem>, OpError> {
     let key = Key::data(&item.key);
     for rereads in 0..=REREADS_MAX {
-        let copies = copies(fronts, &key).await;
+        let copies = copies(coordinators, &key).await;
         let states = copies.iter().filter_map(|(_, held)| held.state.as_ref());
         let is_its = |state: &&State| Some(state.version.into()) == item.version;
         // If the key still changes after the last reread, use the expiry of the newest value.
@@ -54,7 +54,12 @@ async fn completed(fronts: &Fronts, mut item: Item) -> Result<Option<ExportItem>
                 fence,
             }));
         }
-        match fronts.current().answer(KeyCommand::get(key.clone())).await?.for_get() {
+        match coordinators
+            .current()
+            .try_run(KeyCommand::get(key.clone()))
+            .await?
+            .for_get()
+        {
             Ok(Found { value, version }) => (item.value, item.version) = (stored_value(&value)?, Some(version.into())),
             Err(OpError::NotFound) => return Ok(None),
             Err(error) => return Err(error),
@@ -67,17 +72,17 @@ async fn completed(fronts: &Fronts, mut item: Item) -> Result<Option<ExportItem>
 }
 
 /// What the key's voters hold, by node; nothing unless they are a quorum, because fewer may lack its highest fence.
-async fn copies(fronts: &Fronts, key: &Key) -> Vec<(usize, Held)> {
+async fn copies(coordinators: &CoordinatorHandle, key: &Key) -> Vec<(usize, Held)> {
     for _ in 0..DOCUMENTS_MAX {
-        let front = fronts.current();
-        let preference = front.ring.preference(key);
-        let is_well = |node: usize| !front.transport.is_suspected(node);
-        let asks_all = !preference.is_quorum(is_well);
-        let copies = front.copies(key, |node| asks_all || is_well(node)).await;
+        let coordinator = coordinators.current();
+        let preference = coordinator.ring.preference(key);
+        let is_up = |node: usize| !coordinator.transport.is_suspected(node);
+        let reads_all = !preference.is_quorum(is_up);
+        let copies = coordinator.copies(key, |node| reads_all || is_up(node)).await;
         if preference.is_quorum(|node| copies.iter().any(|(of, _)| *of == node)) {
             return copies;
         }
-        if !front.is_outdated() {
+        if !coordinator.is_outdated() {
             break;
         }
     }

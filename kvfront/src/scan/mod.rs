@@ -29,11 +29,11 @@ use register::partition::partition_of_text;
 use register::scan::{ScanRecord, ScanValue};
 use register::{Ballot, Key};
 
-use self::round::shown;
+use self::round::node_label;
 pub(crate) use self::round::{PAGE_MARGIN, ScanRange};
-use crate::coordinator::{Front, Fronts};
+use crate::coordinator::{Coordinator, CoordinatorHandle};
 use crate::model::command::KeyCommand;
-use crate::model::response::{Found, OpError, RegisterAnswer};
+use crate::model::response::{CommandResponse, Found, OpError};
 use crate::ring::Preference;
 use crate::transport::ScanPage;
 
@@ -45,36 +45,40 @@ pub(crate) const ROUNDS_MAX: usize = 16;
 /// rounds of deleted keys would outlast the client's timeout.
 const READS_MAX: usize = 256;
 /// Bytes of values after which a page of items ends early, with a `next`.
-pub(crate) const ANSWER_MAX_BYTES: usize = 8 << 20;
+pub(crate) const RESPONSE_MAX_BYTES: usize = 8 << 20;
 /// Bytes of an item besides its key and value.
 const ITEM_BYTES: usize = 80;
 
 /// One page of items: a [`kv_api::ScanAnswer`] as JSON.
-pub(crate) async fn scan(fronts: &Fronts, mut range: ScanRange, limit: usize) -> Result<Vec<u8>, OpError> {
+pub(crate) async fn scan(
+    coordinators: &CoordinatorHandle,
+    mut range: ScanRange,
+    limit: usize,
+) -> Result<Vec<u8>, OpError> {
     let mut items = Items::new(limit);
     let mut reads = 0;
     for _ in 0..ROUNDS_MAX {
-        let (front, pages) = round::pages(fronts, &range, limit - items.count).await?;
-        let front = &*front;
-        let records = records(front, &pages, range.reverse)?;
+        let (coordinator, pages) = round::pages(coordinators, &range, limit - items.count).await?;
+        let coordinator = &*coordinator;
+        let records = records(coordinator, &pages, range.reverse)?;
         let bound = safe_bound(&pages, &records, range.reverse);
-        let now_unix_ms = front.clocks.now_unix_ms();
-        let judged = judge_all(&records, bound, &range, limit - items.count, |key, copies| {
-            let preference = front.ring.preference_of_partition(partition_of_text(key));
-            preference.map_or(Verdict::Doubt, |preference| {
-                judge(preference, copies, |node| records[node].is_some(), now_unix_ms)
+        let now_unix_ms = coordinator.clocks.now_unix_ms();
+        let merged = merge_pages(&records, bound, &range, limit - items.count, |key, copies| {
+            let preference = coordinator.ring.preference_of_partition(partition_of_text(key));
+            preference.map_or(Resolution::Unresolved, |preference| {
+                resolve(preference, copies, |node| records[node].is_some(), now_unix_ms)
             })
         });
         let mut read = Vec::new().into_iter();
-        for (index, (key, verdict)) in judged.iter().cloned().enumerate() {
+        for (index, (key, resolution)) in merged.iter().cloned().enumerate() {
             let name = key.get(1..).unwrap_or_default();
-            match verdict {
-                Verdict::Value { value, version } => items.add(name, value, version),
-                Verdict::Absent => {}
-                Verdict::Doubt => {
+            match resolution {
+                Resolution::Value { value, version } => items.add(name, value, version),
+                Resolution::Absent => {}
+                Resolution::Unresolved => {
                     // A few at a time: the pages do not show their sizes, and the response may be full before the last.
                     if read.as_slice().is_empty() {
-                        read = read_next(front, &judged[index..]).await.into_iter();
+                        read = read_next(coordinator, &merged[index..]).await.into_iter();
                         reads += read.len();
                     }
                     if let Some(Found { value, version }) =
@@ -84,7 +88,7 @@ pub(crate) async fn scan(fronts: &Fronts, mut range: ScanRange, limit: usize) ->
                     }
                 }
             }
-            if items.are_enough() {
+            if items.is_full() {
                 return Ok(items.end(Some(name)));
             }
             range.after = Some(name.to_owned());
@@ -132,7 +136,7 @@ impl Items {
         } else {
             // Reserve space on the assumption that the other items are about as large.
             let room = self.limit * (name.len() + value.len() + ITEM_BYTES);
-            self.out.reserve(room.min(ANSWER_MAX_BYTES + 2 * value.len()));
+            self.out.reserve(room.min(RESPONSE_MAX_BYTES + 2 * value.len()));
         }
         write_open_item(&mut self.out, name, value, version);
         self.out.push(b'}');
@@ -140,8 +144,8 @@ impl Items {
         self.value_bytes += value.len();
     }
 
-    pub(crate) fn are_enough(&self) -> bool {
-        self.count >= self.limit || self.value_bytes >= ANSWER_MAX_BYTES
+    pub(crate) fn is_full(&self) -> bool {
+        self.count >= self.limit || self.value_bytes >= RESPONSE_MAX_BYTES
     }
 
     pub(crate) fn end(mut self, next: Option<&str>) -> Vec<u8> {
@@ -157,53 +161,53 @@ impl Items {
 
 /// What the pages say about a key.
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Verdict<'a> {
+enum Resolution<'a> {
     Value { value: &'a str, version: Ballot },
     Absent,
-    Doubt,
+    Unresolved,
 }
 
 /// A copy of a key: the node, and what it tells.
 type KeyCopy<'a> = (usize, ScanRecord<'a>);
 
-fn judge<'a>(
+fn resolve<'a>(
     preference: &Preference,
     copies: &[KeyCopy<'a>],
-    answered: impl Fn(usize) -> bool,
+    responded: impl Fn(usize) -> bool,
     now_unix_ms: u64,
-) -> Verdict<'a> {
+) -> Resolution<'a> {
     let of_list = copies.iter().filter(|(node, _)| preference.voters().contains(node));
     if of_list.clone().all(|(_, record)| record.digest == 0) {
         // Every quorum includes a home. So the key is absent if all homes answered and none has it.
         let homes = &preference.nodes[..preference.homes()];
-        return if homes.iter().all(|&home| answered(home)) {
-            Verdict::Absent
+        return if homes.iter().all(|&home| responded(home)) {
+            Resolution::Absent
         } else {
-            Verdict::Doubt
+            Resolution::Unresolved
         };
     }
-    let Some((digest, told)) = of_list
+    let Some((digest, sent)) = of_list
         .clone()
         .find_map(|(_, record)| Some((record.digest, record.told?)))
     else {
-        return Verdict::Doubt;
+        return Resolution::Unresolved;
     };
     let holds_it = |node: usize| copies.iter().any(|(of, record)| *of == node && record.digest == digest);
     let is_expired =
-        |told: &ScanValue<'_>| told.value.is_some() && told.expires_at_ms.is_some_and(|at| at <= now_unix_ms);
-    if !preference.is_quorum(holds_it) || is_expired(&told) {
-        return Verdict::Doubt;
+        |sent: &ScanValue<'_>| sent.value.is_some() && sent.expires_at_ms.is_some_and(|at| at <= now_unix_ms);
+    if !preference.is_quorum(holds_it) || is_expired(&sent) {
+        return Resolution::Unresolved;
     }
-    told.value.map_or(Verdict::Absent, |value| Verdict::Value {
+    sent.value.map_or(Resolution::Absent, |value| Resolution::Value {
         value,
-        version: told.version.ballot(),
+        version: sent.version.ballot(),
     })
 }
 
 /// Reads the first keys in doubt, each by a get of its own: what they hold, in their order.
-async fn read_next(front: &Front, judged: &[(&str, Verdict<'_>)]) -> Vec<Result<Option<Found>, OpError>> {
-    let in_doubt = judged.iter().filter(|(_, verdict)| *verdict == Verdict::Doubt);
-    let keys: Vec<Key> = in_doubt
+async fn read_next(coordinator: &Coordinator, merged: &[(&str, Resolution<'_>)]) -> Vec<Result<Option<Found>, OpError>> {
+    let unresolved = merged.iter().filter(|(_, resolution)| *resolution == Resolution::Unresolved);
+    let keys: Vec<Key> = unresolved
         .filter_map(|(key, _)| Key::from_text(key))
         .take(PARALLEL_READS)
         .collect();
@@ -211,11 +215,13 @@ async fn read_next(front: &Front, judged: &[(&str, Verdict<'_>)]) -> Vec<Result<
         return Vec::new();
     }
     let get = |key: &Key| {
-        front.metrics.scan_doubt();
+        coordinator.metrics.scan_unresolved();
         KeyCommand::get(key.clone())
     };
-    let outcomes = front.answer_all(keys.iter().map(get).collect(), PARALLEL_READS).await;
-    let read = |answer: Result<RegisterAnswer, OpError>| match answer?.for_get() {
+    let outcomes = coordinator
+        .try_run_all(keys.iter().map(get).collect(), PARALLEL_READS)
+        .await;
+    let read = |response: Result<CommandResponse, OpError>| match response?.for_get() {
         Ok(found) => Ok(Some(found)),
         Err(OpError::NotFound) => Ok(None),
         Err(error) => Err(error),
@@ -225,13 +231,13 @@ async fn read_next(front: &Front, judged: &[(&str, Verdict<'_>)]) -> Vec<Result<
 
 /// The records of each page, by node; none for missing nodes.
 fn records<'a>(
-    front: &Front,
+    coordinator: &Coordinator,
     pages: &'a [Option<ScanPage>],
     reverse: bool,
 ) -> Result<Vec<Option<Vec<ScanRecord<'a>>>>, OpError> {
     let read = |(node, page): (usize, &'a Option<ScanPage>)| {
         let records = page.as_ref().map(|page| page.records(reverse)).transpose();
-        records.map_err(|error| OpError::Internal(format!("{}: invalid page: {error}", shown(front, node))))
+        records.map_err(|error| OpError::Internal(format!("{}: invalid page: {error}", node_label(coordinator, node))))
     };
     pages.iter().enumerate().map(read).collect()
 }
@@ -250,22 +256,22 @@ fn safe_bound<'a>(
     if reverse { keys.max() } else { keys.min() }
 }
 
-/// Merges the records: the keys of all pages up to the bound in the order of the scan, each with what `judge` says of its copies, until
+/// Merges the records: the keys of all pages up to the bound in the order of the scan, each with what `resolve` says of its copies, until
 /// there are `wanted` values or too many bytes of them. Only keys of the range's space.
-fn judge_all<'a>(
+fn merge_pages<'a>(
     records: &[Option<Vec<ScanRecord<'a>>>],
     bound: Option<&str>,
     &ScanRange { space, reverse, .. }: &ScanRange,
     wanted: usize,
-    judge: impl Fn(&'a str, &[KeyCopy<'a>]) -> Verdict<'a>,
-) -> Vec<(&'a str, Verdict<'a>)> {
+    resolve: impl Fn(&'a str, &[KeyCopy<'a>]) -> Resolution<'a>,
+) -> Vec<(&'a str, Resolution<'a>)> {
     let mut ahead: Vec<&[ScanRecord<'a>]> = records
         .iter()
         .map(|records| records.as_deref().unwrap_or_default())
         .collect();
-    let (mut judged, mut copies) = (Vec::with_capacity(wanted), Vec::with_capacity(ahead.len()));
+    let (mut merged, mut copies) = (Vec::with_capacity(wanted), Vec::with_capacity(ahead.len()));
     let (mut values, mut value_bytes) = (0, 0);
-    while values < wanted && value_bytes < ANSWER_MAX_BYTES {
+    while values < wanted && value_bytes < RESPONSE_MAX_BYTES {
         let next_keys = ahead.iter().filter_map(|ahead| ahead.first()).map(|record| record.key);
         let Some(key) = (if reverse { next_keys.max() } else { next_keys.min() }) else {
             break;
@@ -286,14 +292,14 @@ fn judge_all<'a>(
         if !space.contains(key) {
             continue;
         }
-        let verdict = judge(key, &copies);
-        if let Verdict::Value { value, .. } = &verdict {
+        let resolution = resolve(key, &copies);
+        if let Resolution::Value { value, .. } = &resolution {
             values += 1;
             value_bytes += value.len();
         }
-        judged.push((key, verdict));
+        merged.push((key, resolution));
     }
-    judged
+    merged
 }
 
 #[cfg(test)]
@@ -303,7 +309,7 @@ mod tests {
     use register::scan::{BallotBytes, ScanRecord, ScanValue};
     use register::{Ballot, HlcTime};
 
-    use super::{Items, KeyCopy, ScanRange, Verdict, judge, judge_all, safe_bound};
+    use super::{Items, KeyCopy, ScanRange, Resolution, resolve, merge_pages, safe_bound};
     use crate::model::key_space::KeySpace;
     use crate::ring::Preference;
     use crate::transport::ScanPage;
@@ -374,71 +380,79 @@ mod tests {
 
     #[test]
     fn only_what_a_quorum_agrees_on_is_taken_as_it_is() {
-        let judge = |copies: &[KeyCopy<'static>], answered: &[usize]| {
-            judge(&preference(), copies, |node| answered.contains(&node), 1_000)
+        let resolve = |copies: &[KeyCopy<'static>], responded: &[usize]| {
+            resolve(&preference(), copies, |node| responded.contains(&node), 1_000)
         };
-        let value = Verdict::Value {
+        let value = Resolution::Value {
             value: "1",
             version: ballot(5),
         };
         let (five, also_five) = (told(5, Some("1"), None), compared(5, "1"));
-        assert_eq!(judge(&[(0, also_five), (2, five)], &[0, 1, 2]), value);
+        assert_eq!(resolve(&[(0, also_five), (2, five)], &[0, 1, 2]), value);
         assert_eq!(
-            judge(&[(0, five), (1, also_five)], &[0, 1]),
+            resolve(&[(0, five), (1, also_five)], &[0, 1]),
             value,
             "home and spare are a quorum too"
         );
-        assert_eq!(judge(&[(0, five)], &[0, 1]), Verdict::Doubt, "one copy only");
+        assert_eq!(resolve(&[(0, five)], &[0, 1]), Resolution::Unresolved, "one copy only");
         assert_eq!(
-            judge(&[(0, also_five), (1, also_five)], &[0, 1]),
-            Verdict::Doubt,
+            resolve(&[(0, also_five), (1, also_five)], &[0, 1]),
+            Resolution::Unresolved,
             "nobody tells the value"
         );
         for behind in [compared(4, "1"), nothing()] {
             assert_eq!(
-                judge(&[(0, five), (2, behind)], &[0, 1, 2]),
-                Verdict::Doubt,
+                resolve(&[(0, five), (2, behind)], &[0, 1, 2]),
+                Resolution::Unresolved,
                 "a copy behind"
             );
         }
         assert_eq!(
-            judge(&[(0, five), (1, compared(4, "0")), (2, also_five)], &[0, 1, 2]),
+            resolve(&[(0, five), (1, compared(4, "0")), (2, also_five)], &[0, 1, 2]),
             value,
             "a third copy behind"
         );
         assert_eq!(
-            judge(&[(0, five), (2, also_five), (1, compared(6, "2"))], &[0, 1, 2]),
+            resolve(&[(0, five), (2, also_five), (1, compared(6, "2"))], &[0, 1, 2]),
             value,
             "something newer that no quorum holds yet"
         );
         assert_eq!(
-            judge(
+            resolve(
                 &[(0, told(4, Some("0"), None)), (2, also_five), (1, also_five)],
                 &[0, 1, 2]
             ),
-            Verdict::Doubt,
+            Resolution::Unresolved,
             "the one who tells is behind"
         );
         assert_eq!(
-            judge(&[(0, five), (2, compared(5, "22"))], &[0, 1, 2]),
-            Verdict::Doubt,
+            resolve(&[(0, five), (2, compared(5, "22"))], &[0, 1, 2]),
+            Resolution::Unresolved,
             "corruption"
         );
         let (ended, running) = (told(5, Some("1"), Some(1_000)), told(5, Some("1"), Some(1_001)));
-        assert_eq!(judge(&[(0, ended), (2, ended)], &[0, 1, 2]), Verdict::Doubt, "expired");
-        assert_eq!(judge(&[(0, running), (2, running)], &[0, 1, 2]), value);
-        let deleted = told(7, None, None);
-        assert_eq!(judge(&[(0, deleted), (2, deleted)], &[0, 1, 2]), Verdict::Absent);
-        assert_eq!(judge(&[(0, deleted)], &[0, 1, 2]), Verdict::Doubt);
         assert_eq!(
-            judge(&[(0, nothing()), (2, nothing())], &[0, 1, 2]),
-            Verdict::Absent,
+            resolve(&[(0, ended), (2, ended)], &[0, 1, 2]),
+            Resolution::Unresolved,
+            "expired"
+        );
+        assert_eq!(resolve(&[(0, running), (2, running)], &[0, 1, 2]), value);
+        let deleted = told(7, None, None);
+        assert_eq!(resolve(&[(0, deleted), (2, deleted)], &[0, 1, 2]), Resolution::Absent);
+        assert_eq!(resolve(&[(0, deleted)], &[0, 1, 2]), Resolution::Unresolved);
+        assert_eq!(
+            resolve(&[(0, nothing()), (2, nothing())], &[0, 1, 2]),
+            Resolution::Absent,
             "mere promises"
         );
-        assert_eq!(judge(&[(0, nothing())], &[0, 1]), Verdict::Doubt, "a home is missing");
         assert_eq!(
-            judge(&[(7, five), (8, five)], &[7, 8]),
-            Verdict::Doubt,
+            resolve(&[(0, nothing())], &[0, 1]),
+            Resolution::Unresolved,
+            "a home is missing"
+        );
+        assert_eq!(
+            resolve(&[(7, five), (8, five)], &[7, 8]),
+            Resolution::Unresolved,
             "not of the list"
         );
     }
@@ -450,8 +464,8 @@ mod tests {
         let is_value = |(lists, nodes): (register::Lists, Vec<usize>), holders: &[usize]| {
             let names = Vec::new();
             let copies: Vec<_> = holders.iter().map(|&node| (node, told(5, Some("1"), None))).collect();
-            let verdict = judge(&Preference { nodes, names, lists }, &copies, |_| true, 0);
-            matches!(verdict, Verdict::Value { .. })
+            let resolution = resolve(&Preference { nodes, names, lists }, &copies, |_| true, 0);
+            matches!(resolution, Resolution::Value { .. })
         };
         let (copying, joint) = (register::Lists::copying(old, new), register::Lists::joint(old, new));
         assert!(is_value(copying.clone(), &[0, 1]) && !is_value(copying, &[0, 3, 4]));
@@ -479,15 +493,15 @@ mod tests {
             after: None,
             reverse,
         };
-        let judged = judge_all(&records, bound, &range, wanted, |key, copies| {
+        let merged = merge_pages(&records, bound, &range, wanted, |key, copies| {
             let nodes = copies.iter().map(|(node, _)| *node).collect();
             holders.borrow_mut().push((key.to_owned(), nodes));
-            Verdict::Value {
+            Resolution::Value {
                 value: "1",
                 version: ballot(1),
             }
         });
-        assert_eq!(judged.len(), holders.borrow().len());
+        assert_eq!(merged.len(), holders.borrow().len());
         (holders.into_inner(), bound.map(str::to_owned))
     }
 

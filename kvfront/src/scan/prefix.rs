@@ -188,8 +188,8 @@ impl Deletion<'_> {
     /// For each key, whether it had a value to remove.
     async fn remove_all(&self, keys: impl Iterator<Item = &String>) -> Vec<Result<bool, OpError>> {
         let commands = keys.map(|key| removal(key)).collect();
-        let answers = self.engine.run_all(commands, STEP_KEYS).await.into_iter();
-        answers.map(|answer| Ok(answer?.for_delete()?.ok)).collect()
+        let responses = self.engine.run_all(commands, STEP_KEYS).await.into_iter();
+        responses.map(|response| Ok(response?.for_delete()?.ok)).collect()
     }
 }
 

@@ -10,7 +10,7 @@ use register::reconfiguration::Stage;
 use register::scan::{self, Partitions};
 use tokio::time::{Instant, timeout_at};
 
-use crate::coordinator::{Front, Fronts};
+use crate::coordinator::{Coordinator, CoordinatorHandle};
 use crate::model::key_space::KeySpace;
 use crate::model::response::OpError;
 use crate::ring::Ring;
@@ -39,20 +39,21 @@ pub(crate) struct ScanRange {
 
 /// The pages of one range by node, and the front under whose document all of them were given.
 pub(super) async fn pages(
-    fronts: &Fronts,
+    coordinators: &CoordinatorHandle,
     range: &ScanRange,
     wanted: usize,
-) -> Result<(Arc<Front>, Vec<Option<ScanPage>>), OpError> {
+) -> Result<(Arc<Coordinator>, Vec<Option<ScanPage>>), OpError> {
     let mut deadline = None;
     loop {
-        let front = fronts.current();
-        let error = match stable_pages(&front, range, wanted).await {
-            Ok(pages) => return Ok((front, pages)),
+        let coordinator = coordinators.current();
+        let error = match stable_pages(&coordinator, range, wanted).await {
+            Ok(pages) => return Ok((coordinator, pages)),
             Err(error) => error,
         };
         let deadline = *deadline.get_or_insert_with(|| Instant::now() + NEXT_DOCUMENT_TIMEOUT);
-        let may_move = Instant::now() < deadline && (front.is_outdated() || front.ring.stage() == Stage::Joint);
-        if !may_move || timeout_at(deadline, front.outdated()).await.is_err() {
+        let may_move =
+            Instant::now() < deadline && (coordinator.is_outdated() || coordinator.ring.stage() == Stage::Joint);
+        if !may_move || timeout_at(deadline, coordinator.outdated()).await.is_err() {
             return Err(error);
         }
     }
@@ -76,39 +77,45 @@ fn page_limit(home_partitions: usize, wanted: usize) -> usize {
 }
 
 /// The pages of one range by node, all from the same round. Nodes that are missing or have no vote yet are `None`; the call fails if there are too many.
-async fn stable_pages(front: &Front, range: &ScanRange, wanted: usize) -> Result<Vec<Option<ScanPage>>, OpError> {
-    let (ring, nodes) = (&front.ring, front.transport.len());
+async fn stable_pages(
+    coordinator: &Coordinator,
+    range: &ScanRange,
+    wanted: usize,
+) -> Result<Vec<Option<ScanPage>>, OpError> {
+    let (ring, nodes) = (&coordinator.ring, coordinator.transport.len());
     let homes = held_partitions(ring);
-    let mut known_floors: Vec<Option<Ballot>> = (0..nodes).map(|node| front.transport.status(node).0.floor).collect();
+    let mut known_floors: Vec<Option<Ballot>> = (0..nodes)
+        .map(|node| coordinator.transport.status(node).0.floor)
+        .collect();
     // By node, why its request failed in an earlier round.
     let mut failed: Vec<Option<String>> = vec![None; nodes];
     for _ in 0..PAGE_ROUNDS_MAX {
         // Skip suspected nodes, which would only delay the scan, and non-voting nodes, whose answers do not count. Ask them anyway if too
         // many nodes are away.
-        let away: Vec<Option<&str>> = (0..nodes).map(|node| why_away(front, node)).collect();
-        let skip = ring.has_quorums(|node| away[node].is_none());
+        let unavailable: Vec<Option<&str>> = (0..nodes).map(|node| why_unavailable(coordinator, node)).collect();
+        let skip = ring.has_quorums(|node| unavailable[node].is_none());
         let why_left_out = |node: usize| {
-            let away = away[node].filter(|_| skip || !ring.is_voter(node));
-            failed[node].clone().or_else(|| away.map(str::to_owned))
+            let unavailable = unavailable[node].filter(|_| skip || !ring.is_voter(node));
+            failed[node].clone().or_else(|| unavailable.map(str::to_owned))
         };
         let leave_out: Vec<Option<String>> = (0..nodes).map(why_left_out).collect();
-        let all_there = voters(ring).all(|node| leave_out[node].is_none());
-        let tell = front.ring.first_of(|node| leave_out[node].is_none());
-        let ask = |((node, why_not), tell): ((usize, &Option<String>), Partitions)| {
+        let all_available = voters(ring).all(|node| leave_out[node].is_none());
+        let with_values = coordinator.ring.first_of(|node| leave_out[node].is_none());
+        let query = |((node, why_not), with_values): ((usize, &Option<String>), Partitions)| {
             let why_not = why_not.clone();
             // Where a home is missing, spares may have any share.
-            let share = if all_there { homes[node] } else { PARTITIONS };
+            let share = if all_available { homes[node] } else { PARTITIONS };
             async move {
                 match why_not {
                     Some(why) => Err(why),
-                    None => page(front, node, range, tell, page_limit(share, wanted)).await,
+                    None => page(coordinator, node, range, with_values, page_limit(share, wanted)).await,
                 }
             }
         };
-        let pages = join_all(leave_out.iter().enumerate().zip(tell).map(ask)).await;
+        let pages = join_all(leave_out.iter().enumerate().zip(with_values).map(query)).await;
         let missing = voters(ring).filter(|&node| pages[node].is_err()).count();
         if !ring.has_quorums(|node| pages[node].is_ok()) {
-            return Err(too_few(front, &pages));
+            return Err(too_few(coordinator, &pages));
         }
         let mut lacks_values = false;
         for (node, page) in pages.iter().enumerate() {
@@ -125,18 +132,18 @@ async fn stable_pages(front: &Front, range: &ScanRange, wanted: usize) -> Result
             .iter()
             .map(|page| page.as_ref().map(|page| page.head.floor))
             .collect();
-        let still = floors
+        let floors_unchanged = floors
             .iter()
             .zip(&known_floors)
             .all(|(now, known)| now.is_none() || now == known);
-        if missing == 0 || still && !lacks_values {
+        if missing == 0 || floors_unchanged && !lacks_values {
             return Ok(pages);
         }
         known_floors = floors;
     }
     let silent = voters(ring)
-        .filter(|&node| front.transport.is_suspected(node))
-        .map(|node| shown(front, node))
+        .filter(|&node| coordinator.transport.is_suspected(node))
+        .map(|node| node_label(coordinator, node))
         .collect();
     let reason = "while a node is missing, others keep moving records to their homes; try again".to_owned();
     let nodes = voters(ring).count();
@@ -155,21 +162,21 @@ fn voters(ring: &Ring) -> impl Iterator<Item = usize> {
 }
 
 /// Why a node is not expected to answer with anything that counts, if it is not.
-fn why_away(front: &Front, node: usize) -> Option<&'static str> {
-    if !front.ring.is_voter(node) {
+fn why_unavailable(coordinator: &Coordinator, node: usize) -> Option<&'static str> {
+    if !coordinator.ring.is_voter(node) {
         return Some("it is joining the ring");
     }
-    if front.transport.is_suspected(node) {
+    if coordinator.transport.is_suspected(node) {
         return Some("suspected to be down");
     }
-    front.transport.status(node).0.standing.and_then(why_not_voting)
+    coordinator.transport.status(node).0.standing.and_then(why_not_voting)
 }
 
 async fn page(
-    front: &Front,
+    coordinator: &Coordinator,
     node: usize,
     range: &ScanRange,
-    tell: Partitions,
+    with_values: Partitions,
     limit: usize,
 ) -> Result<ScanPage, String> {
     let text = |name: &str| range.space.key(name).as_text().to_owned();
@@ -177,35 +184,39 @@ async fn page(
         prefix: text(&range.prefix),
         after: range.after.as_deref().map(text),
         reverse: range.reverse,
-        tell,
+        tell: with_values,
     };
     let limit = u32::try_from(limit).unwrap_or(u32::MAX);
-    let page = front.transport.scan(node, range, limit).await.map_err(|e| e.reason)?;
+    let page = coordinator
+        .transport
+        .scan(node, range, limit)
+        .await
+        .map_err(|e| e.reason)?;
     // The records of a node that does not vote prove nothing.
     why_not_voting(page.head.standing).map_or(Ok(page), |why| Err(why.to_owned()))
 }
 
-fn too_few(front: &Front, pages: &[Result<ScanPage, String>]) -> OpError {
-    let nodes = voters(&front.ring).count();
-    let failed: Vec<_> = voters(&front.ring)
+fn too_few(coordinator: &Coordinator, pages: &[Result<ScanPage, String>]) -> OpError {
+    let nodes = voters(&coordinator.ring).count();
+    let failed: Vec<_> = voters(&coordinator.ring)
         .filter_map(|node| pages[node].as_ref().err().map(|e| (node, e)))
         .collect();
     let reason = failed
         .iter()
-        .map(|(node, e)| format!("{}: {e}", shown(front, *node)))
+        .map(|(node, e)| format!("{}: {e}", node_label(coordinator, *node)))
         .collect::<Vec<_>>()
         .join("; ");
     OpError::Unavailable {
         answered: nodes - failed.len(),
-        needed: nodes - front.ring.may_be_missing(),
+        needed: nodes - coordinator.ring.may_be_missing(),
         of: nodes,
-        silent: failed.iter().map(|(node, _)| shown(front, *node)).collect(),
+        silent: failed.iter().map(|(node, _)| node_label(coordinator, *node)).collect(),
         reason,
     }
 }
 
-pub(super) fn shown(front: &Front, node: usize) -> String {
-    front.ring.backends()[node].to_string()
+pub(super) fn node_label(coordinator: &Coordinator, node: usize) -> String {
+    coordinator.ring.backends()[node].to_string()
 }
 
 #[cfg(test)]

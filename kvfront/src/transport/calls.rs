@@ -40,7 +40,7 @@ pub struct CallError {
 }
 
 /// An answer that carries the node's clock.
-trait Answer: Sized {
+trait NodeResponse: Sized {
     fn read(body: Bytes) -> Result<Self, postcard::Error>;
     fn clock(&self) -> HlcTime;
 }
@@ -61,7 +61,7 @@ impl KeyPage {
     }
 }
 
-impl Answer for KeyPage {
+impl NodeResponse for KeyPage {
     fn read(body: Bytes) -> Result<Self, postcard::Error> {
         let (readable, rest) = postcard::take_from_bytes(&body)?;
         let damaged = if rest.is_empty() {
@@ -77,7 +77,7 @@ impl Answer for KeyPage {
     }
 }
 
-impl Answer for NodeEnvelopeReply {
+impl NodeResponse for NodeEnvelopeReply {
     fn read(body: Bytes) -> Result<Self, postcard::Error> {
         postcard::from_bytes(&body)
     }
@@ -87,7 +87,7 @@ impl Answer for NodeEnvelopeReply {
     }
 }
 
-impl Answer for HashReply {
+impl NodeResponse for HashReply {
     fn read(body: Bytes) -> Result<Self, postcard::Error> {
         postcard::from_bytes(&body)
     }
@@ -105,7 +105,7 @@ pub(crate) struct ScanPage {
     records: Bytes,
 }
 
-impl Answer for ScanPage {
+impl NodeResponse for ScanPage {
     fn read(body: Bytes) -> Result<Self, postcard::Error> {
         let (head, records) = postcard::take_from_bytes(&body)?;
         let records = body.slice_ref(records);
@@ -128,7 +128,7 @@ impl ScanPage {
         let mut records: Vec<ScanRecord<'_>> = Vec::with_capacity(room);
         let mut rest = self.records.as_ref();
         while !rest.is_empty() {
-            let (record, behind): (ScanRecord<'_>, _) =
+            let (record, remaining): (ScanRecord<'_>, _) =
                 postcard::take_from_bytes(rest).map_err(|e| format!("a record cannot be read: {e}"))?;
             let in_order = records
                 .last()
@@ -137,7 +137,7 @@ impl ScanPage {
                 return Err(format!("{:?} is out of order", record.key));
             }
             records.push(record);
-            rest = behind;
+            rest = remaining;
         }
         if records.len() == count {
             Ok(records)
@@ -185,12 +185,12 @@ impl Transport {
     }
 
     async fn page_at(&self, path: &str, node: usize, list: List, mut limit: u32) -> Result<KeyPage, CallError> {
-        let place = &self.nodes[node];
-        let (places, timeouts) = match &list {
-            List::Keys { .. } => (&place.calls, Timeouts::SHORT),
-            List::Hints { .. } => (&place.background_calls, Timeouts::SHORT),
+        let target = &self.nodes[node];
+        let (permits, timeouts) = match &list {
+            List::Keys { .. } => (&target.calls, Timeouts::SHORT),
+            List::Hints { .. } => (&target.background_calls, Timeouts::SHORT),
             // The node may have to visit all its records for these.
-            List::Ended { .. } | List::Leaves { .. } => (&place.long_calls, Timeouts::long(LONG_CALL_TIMEOUT)),
+            List::Ended { .. } | List::Leaves { .. } => (&target.long_calls, Timeouts::long(LONG_CALL_TIMEOUT)),
         };
         let mut smaller = 0;
         loop {
@@ -201,7 +201,7 @@ impl Transport {
                 list: list.clone(),
                 limit,
             };
-            let page = place.call::<_, KeyPage>(places, request.epoch, "page", path, &request, timeouts);
+            let page = target.call::<_, KeyPage>(permits, request.epoch, "page", path, &request, timeouts);
             match page.await {
                 Err(error) if error.too_large && smaller < SMALLER_PAGES_MAX => {
                     smaller += 1;
@@ -214,7 +214,7 @@ impl Transport {
                         reason: "the node sent an empty page".to_owned(),
                     });
                 }
-                answer => return answer.map_err(|e| CallError { node, reason: e.reason }),
+                response => return response.map_err(|e| CallError { node, reason: e.reason }),
             }
         }
     }
@@ -231,9 +231,9 @@ impl Transport {
             range,
             limit,
         };
-        let place = &self.nodes[node];
-        let page = place.call::<_, ScanPage>(
-            &place.calls,
+        let target = &self.nodes[node];
+        let page = target.call::<_, ScanPage>(
+            &target.calls,
             request.epoch,
             "scan",
             "/internal/scan",
@@ -246,7 +246,7 @@ impl Transport {
                 node,
                 reason: "the node sent an empty page".to_owned(),
             }),
-            answer => answer.map_err(|e| CallError { node, reason: e.reason }),
+            response => response.map_err(|e| CallError { node, reason: e.reason }),
         }
     }
 
@@ -254,18 +254,18 @@ impl Transport {
     ///
     /// # Errors
     /// There was no usable answer within [`REQUEST_TIMEOUT`]; the node may have done what it was told.
-    pub async fn ask_node(&self, node: usize, request: NodeRequest) -> Result<NodeEnvelopeReply, CallError> {
+    pub async fn call_node(&self, node: usize, request: NodeRequest) -> Result<NodeEnvelopeReply, CallError> {
         let envelope = NodeEnvelope {
             clock: self.clocks.tick(),
             sender: self.clocks.incarnation(),
             epoch: self.ring.epoch(),
             request,
         };
-        let place = &self.nodes[node];
+        let target = &self.nodes[node];
         let sent_at = Instant::now();
-        let answer: NodeEnvelopeReply = place
+        let response: NodeEnvelopeReply = target
             .call(
-                &place.background_calls,
+                &target.background_calls,
                 envelope.epoch,
                 "node",
                 "/internal/node",
@@ -274,16 +274,16 @@ impl Transport {
             )
             .await
             .map_err(|e| CallError { node, reason: e.reason })?;
-        let status = &answer.status;
-        place.reported(SelfReport {
-            clock: answer.clock,
+        let status = &response.status;
+        target.reported(SelfReport {
+            clock: response.clock,
             round_trip: sent_at.elapsed(),
             incarnation: status.incarnation,
             commit: status.commit,
             floor: status.floor,
             standing: status.standing,
         });
-        Ok(answer)
+        Ok(response)
     }
 
     /// Asks a node for hashes of its tree: the leaves of these partitions, or the root of each.
@@ -297,25 +297,25 @@ impl Transport {
             epoch: self.ring.epoch(),
             partitions,
         };
-        let place = &self.nodes[node];
-        let answer = place.call(
-            &place.background_calls,
+        let target = &self.nodes[node];
+        let response = target.call(
+            &target.background_calls,
             request.epoch,
             "hashes",
             "/internal/hashes",
             &request,
             Timeouts::SHORT,
         );
-        answer.await.map_err(|e| CallError { node, reason: e.reason })
+        response.await.map_err(|e| CallError { node, reason: e.reason })
     }
 }
 
 impl Node {
     /// Makes one call as soon as a permit is free. The timeout covers the wait for the permit and for the answer. A timeout on the permit
     /// does not count against the node, which was never asked.
-    async fn call<Q: Serialize, R: Answer>(
+    async fn call<Q: Serialize, R: NodeResponse>(
         &self,
-        places: &Semaphore,
+        permits: &Semaphore,
         epoch: Epoch,
         name: &'static str,
         path: &str,
@@ -324,18 +324,18 @@ impl Node {
     ) -> Result<R, PostError> {
         let wait_ms = timeouts.lost_after.as_millis();
         let deadline = Instant::now() + timeouts.lost_after;
-        let Ok(turn) = timeout_at(deadline, places.acquire()).await else {
+        let Ok(permit) = timeout_at(deadline, permits.acquire()).await else {
             let reason = format!("too many requests are queued for this node: no free slot within {wait_ms} ms");
-            self.noted_refusal(name, &reason);
+            self.record_rejection(name, &reason);
             return Err(PostError::unsent(reason));
         };
-        let _turn = turn.map_err(|_| PostError::unsent("kvfront is stopping"))?;
-        let asked = Instant::now();
-        let answer = timeout_at(deadline, self.call_now(epoch, name, path, request, timeouts)).await;
-        answer.unwrap_or_else(|_| {
+        let _permit = permit.map_err(|_| PostError::unsent("kvfront is stopping"))?;
+        let sent_at = Instant::now();
+        let response = timeout_at(deadline, self.call_now(epoch, name, path, request, timeouts)).await;
+        response.unwrap_or_else(|_| {
             let reason = format!("no answer within {wait_ms} ms");
-            if timeouts.is_long() || asked.elapsed() < SUSPECT_AFTER {
-                self.noted_refusal(name, &reason);
+            if timeouts.is_long() || sent_at.elapsed() < SUSPECT_AFTER {
+                self.record_rejection(name, &reason);
             } else {
                 self.failed(name, &reason);
             }
@@ -343,7 +343,7 @@ impl Node {
         })
     }
 
-    async fn call_now<Q: Serialize, R: Answer>(
+    async fn call_now<Q: Serialize, R: NodeResponse>(
         &self,
         epoch: Epoch,
         name: &'static str,
@@ -367,7 +367,7 @@ impl Node {
             }
             // The node is well: it was asked for too much, or for something it will not do.
             Err(error) if error.too_large || error.outdated => {}
-            Err(error) if error.refused || timeouts.is_long() => self.noted_refusal(name, &error.reason),
+            Err(error) if error.rejected || timeouts.is_long() => self.record_rejection(name, &error.reason),
             Err(error) => self.failed(name, &error.reason),
         }
         result

@@ -11,12 +11,12 @@ use tokio::time::timeout;
 
 use super::Transport;
 use super::connection::{Connection, connected};
-use super::rejection::is_ring_refusal;
+use super::rejection::is_ring_rejection;
 
 /// The path of the feed.
 const CHANGES_PATH: &str = "/internal/changes";
 /// Beyond the wait that was asked for, how long an answer may take.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The part of a node's feed that is asked for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -42,20 +42,20 @@ impl ChangesClient {
     ///
     /// # Errors
     /// Why there was no usable answer, for the log. The clock of an answer that was used has been merged.
-    pub(crate) async fn ask(
+    pub(crate) async fn poll(
         &mut self,
         transport: &Transport,
         node: usize,
         range: FeedRange,
     ) -> Result<ChangesReply, String> {
-        let result = self.ask_inner(transport, node, range).await;
+        let result = self.poll_inner(transport, node, range).await;
         if result.is_err() {
             self.slot = None;
         }
         result
     }
 
-    async fn ask_inner(
+    async fn poll_inner(
         &mut self,
         transport: &Transport,
         node: usize,
@@ -80,11 +80,11 @@ impl ChangesClient {
                 .await;
             response.map(|response| (response.status(), response.into_body()))
         };
-        let (status, body) = timeout(range.wait + ANSWER_TIMEOUT, exchange)
+        let (status, body) = timeout(range.wait + RESPONSE_TIMEOUT, exchange)
             .await
-            .map_err(|_| format!("no answer within {:?}", range.wait + ANSWER_TIMEOUT))?
+            .map_err(|_| format!("no answer within {:?}", range.wait + RESPONSE_TIMEOUT))?
             .map_err(|e| e.reason)?;
-        if is_ring_refusal(status, &body) {
+        if is_ring_rejection(status, &body) {
             // The caller asks again, under this document or under the newer one that this finds.
             let reconciled = transport.nodes[node].reconcile(request.epoch, &body).await;
             reconciled.map_err(|e| e.reason)?;

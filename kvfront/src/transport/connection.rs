@@ -53,7 +53,7 @@ pub(super) struct PostError {
     /// True when the reply was larger than [`MAX_REPLY_BYTES`].
     pub(super) too_large: bool,
     /// True when the node answered, and will not do it.
-    pub(super) refused: bool,
+    pub(super) rejected: bool,
     /// True when the node refused it because it was sent under a ring document that is no longer the newest. The node is well.
     pub(super) outdated: bool,
     /// For logs, metrics and the 503.
@@ -66,16 +66,16 @@ impl PostError {
         Self {
             delivered: false,
             too_large: false,
-            refused: false,
+            rejected: false,
             outdated: false,
             reason: reason.into(),
         }
     }
 
     /// The node said no before it looked at anything: as if nothing was sent.
-    pub(super) fn refused(reason: impl Into<String>) -> Self {
+    pub(super) fn rejected(reason: impl Into<String>) -> Self {
         Self {
-            refused: true,
+            rejected: true,
             ..Self::unsent(reason)
         }
     }
@@ -84,7 +84,7 @@ impl PostError {
     pub(super) fn outdated() -> Self {
         Self {
             outdated: true,
-            ..Self::refused("the ring has changed")
+            ..Self::rejected("the ring has changed")
         }
     }
 
@@ -93,7 +93,7 @@ impl PostError {
         Self {
             delivered: true,
             too_large: false,
-            refused: false,
+            rejected: false,
             outdated: false,
             reason: reason.into(),
         }
@@ -173,7 +173,7 @@ impl Connection {
             }
         })?;
         if let Some(found) = wrong_peer(KVSTORE, &response) {
-            return Err(PostError::refused(format!("it is a {found:.32}, not a kvstore")));
+            return Err(PostError::rejected(format!("it is a {found:.32}, not a kvstore")));
         }
         let (head, body) = response.into_parts();
         let body = Limited::new(body, MAX_REPLY_BYTES)

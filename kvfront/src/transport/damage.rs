@@ -18,12 +18,12 @@ const ONLY_COPIES: &str = "its database was damaged, and no other node has copie
 impl Transport {
     /// One page of a node's damaged keys; `None` if the node does not tell, as one of an older release never does.
     pub(crate) async fn damaged_keys(&self, node: usize, after: Option<Key>) -> Option<DamageReply> {
-        self.ask_damage(node, None, after, PAGE_KEYS).await.ok()
+        self.request_damage(node, None, after, PAGE_KEYS).await.ok()
     }
 
     /// Makes a node that is being filled abstain for some keys.
     pub(crate) async fn abstain(&self, node: usize, abstain: Abstain) -> Result<(), String> {
-        let reply = self.ask_damage(node, Some(abstain), None, 1).await;
+        let reply = self.request_damage(node, Some(abstain), None, 1).await;
         reply.map(drop).map_err(|error| error.reason)
     }
 
@@ -32,10 +32,10 @@ impl Transport {
         if !self.has_only_copies(node) {
             return Ok(());
         }
-        match self.ask_damage(node, None, None, 1).await {
+        match self.request_damage(node, None, None, 1).await {
             Ok(reply) if reply.status.salvaged => Err(ONLY_COPIES.to_owned()),
             // An older release rejects the call, and salvages nothing.
-            Err(error) if !error.refused || lock(&self.nodes[node].damage).salvaged => Err(error.reason),
+            Err(error) if !error.rejected || lock(&self.nodes[node].damage).salvaged => Err(error.reason),
             _ => Ok(()),
         }
     }
@@ -61,7 +61,7 @@ impl Transport {
     }
 
     /// A failure is not counted against the node, because an older one fails each poll.
-    async fn ask_damage(
+    async fn request_damage(
         &self,
         node: usize,
         abstain: Option<Abstain>,

@@ -10,9 +10,9 @@ use service::Shutdown;
 
 use super::connection::{Connection, PostError, encode_sized, unreadable};
 use super::health::SelfReport;
-use super::identity::state::Clearance;
+use super::identity::state::IdentityState;
 use super::node::{MessageKind, Node, Timeouts};
-use super::rejection::is_ring_refusal;
+use super::rejection::is_ring_rejection;
 use super::send_queue::{ENVELOPE_MAX_REQUESTS, LaneRole, Pending, Ticket};
 
 /// How often a suspected node is asked whether it is back.
@@ -34,7 +34,7 @@ impl Node {
         let bytes = batch.iter().map(|pending| pending.cost).sum();
         let (requests, tickets): (Vec<_>, Vec<_>) = batch.into_iter().map(|p| ((p.key, p.request), p.ticket)).unzip();
         let sent = requests.len();
-        match self.ask(slot, epoch, requests, bytes).await {
+        match self.send_envelope(slot, epoch, requests, bytes).await {
             Ok(reply) => {
                 self.grow_batches();
                 Ticket::reply_all(tickets.into_iter().zip(reply.replies));
@@ -49,7 +49,7 @@ impl Node {
     }
 
     /// Sends one envelope of about the given size and checks the reply. Updates the node's health on success and on failure.
-    async fn ask(
+    async fn send_envelope(
         &self,
         slot: &mut Option<Connection>,
         epoch: Epoch,
@@ -58,7 +58,7 @@ impl Node {
     ) -> Result<EnvelopeReply, PostError> {
         let expected = requests.len();
         let sent_at = tokio::time::Instant::now();
-        let result = self.ask_inner(slot, epoch, requests, bytes).await.and_then(|reply| {
+        let result = self.post_envelope(slot, epoch, requests, bytes).await.and_then(|reply| {
             if reply.replies.len() == expected {
                 Ok(reply)
             } else {
@@ -69,7 +69,7 @@ impl Node {
             }
         });
         match &result {
-            Ok(reply) => self.answered(SelfReport {
+            Ok(reply) => self.record_response(SelfReport {
                 clock: reply.clock,
                 round_trip: sent_at.elapsed(),
                 incarnation: reply.incarnation,
@@ -88,7 +88,7 @@ impl Node {
         result
     }
 
-    async fn ask_inner(
+    async fn post_envelope(
         &self,
         slot: &mut Option<Connection>,
         epoch: Epoch,
@@ -120,13 +120,13 @@ impl Node {
     /// Sends an empty envelope. A node that is not identified does not count as up if it responds, but it can be identified then.
     async fn probe(&self, slot: &mut Option<Connection>) {
         let epoch = self.newest.get().epoch();
-        if !matches!(*self.clearance.borrow(), Clearance::Unreached(_)) {
-            drop(self.ask(slot, epoch, Vec::new(), 0).await);
+        if !matches!(*self.identity_state.borrow(), IdentityState::Unreached(_)) {
+            drop(self.send_envelope(slot, epoch, Vec::new(), 0).await);
         } else if let Err(error) = self.reach(slot, epoch).await {
             *slot = None;
             self.failed("exchange", &error.reason);
         } else {
-            self.own.doubt.notify_one();
+            self.own.recheck.notify_one();
         }
     }
 
@@ -135,7 +135,7 @@ impl Node {
         let response = self
             .post_connected(slot, None, EXCHANGE_PATH, body, Timeouts::SHORT)
             .await?;
-        if is_ring_refusal(response.status(), response.body()) {
+        if is_ring_rejection(response.status(), response.body()) {
             return Ok(());
         }
         self.check_status(response.status(), response.body())?;
@@ -178,14 +178,14 @@ pub(super) async fn run_lane(node: Arc<Node>, kind: MessageKind, role: LaneRole,
 pub(super) async fn run_probe(node: Arc<Node>, stop: Shutdown) {
     let mut slot = None;
     loop {
-        let in_doubt = node.health.is_suspected() || node.health.is_skewed();
-        if in_doubt || node.health.silent_for(PROBE_QUIET_AFTER) {
+        let is_unhealthy = node.health.is_suspected() || node.health.is_skewed();
+        if is_unhealthy || node.health.silent_for(PROBE_QUIET_AFTER) {
             tokio::select! {
                 () = stop.stopped() => return,
                 () = node.probe(&mut slot) => {}
             }
         }
-        let pause = if !node.health.is_learnt() {
+        let pause = if !node.health.is_clock_known() {
             PROBE_UNKNOWN_EVERY
         } else {
             PROBE_SUSPECTED_EVERY

@@ -30,7 +30,7 @@ pub(super) struct SelfReport {
 
 /// What an answer changed in what is known.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct News {
+pub(super) struct HealthChange {
     /// The node was suspected until now.
     pub(super) came_back: bool,
     /// It had another incarnation or standing.
@@ -74,7 +74,7 @@ pub(super) struct Health {
 
 #[derive(Debug, Default)]
 struct State {
-    last_answer: Option<Instant>,
+    last_response: Option<Instant>,
     last_report: Option<SelfReport>,
     learnt: bool,
     clock_ahead_ms: Option<i64>,
@@ -102,35 +102,35 @@ impl Health {
         self.skewed.load(Ordering::Relaxed)
     }
 
-    pub(super) fn is_learnt(&self) -> bool {
+    pub(super) fn is_clock_known(&self) -> bool {
         lock(&self.state).learnt
     }
 
     /// True until the first envelope has been answered or has failed.
     pub(super) fn is_untried(&self) -> bool {
         let state = lock(&self.state);
-        state.last_answer.is_none() && state.error.is_none()
+        state.last_response.is_none() && state.error.is_none()
     }
 
     /// A good answer to an envelope: the node is well.
-    pub(super) fn answered(&self, report: SelfReport, now_unix_ms: u64) -> News {
+    pub(super) fn record_response(&self, report: SelfReport, now_unix_ms: u64) -> HealthChange {
         let mut state = lock(&self.state);
-        state.last_answer = Some(Instant::now());
+        state.last_response = Some(Instant::now());
         state.error = None;
         state.down_until = None;
         let changed = state.note(report, now_unix_ms);
         self.skewed.store(false, Ordering::Relaxed);
-        News {
+        HealthChange {
             came_back: self.suspected.swap(false, Ordering::Relaxed),
             changed,
         }
     }
 
     /// Records a good answer to a call other than an envelope. It does not clear a suspicion, because envelopes may still fail.
-    pub(super) fn reported(&self, report: SelfReport, now_unix_ms: u64) -> News {
+    pub(super) fn reported(&self, report: SelfReport, now_unix_ms: u64) -> HealthChange {
         let mut state = lock(&self.state);
         self.skewed.store(false, Ordering::Relaxed);
-        News {
+        HealthChange {
             came_back: false,
             changed: state.note(report, now_unix_ms),
         }
@@ -164,7 +164,7 @@ impl Health {
 
     /// True when there was no answer for that long.
     pub(super) fn silent_for(&self, span: Duration) -> bool {
-        lock(&self.state).last_answer.is_none_or(|at| at.elapsed() >= span)
+        lock(&self.state).last_response.is_none_or(|at| at.elapsed() >= span)
     }
 
     /// The highest commit shown under this incarnation while it voted.
@@ -182,7 +182,7 @@ impl Health {
             suspected,
             learnt: state.learnt,
             last_answer_ms_ago: state
-                .last_answer
+                .last_response
                 .map(|at| u64::try_from(at.elapsed().as_millis()).unwrap_or(u64::MAX)),
             error: state.error.clone().or_else(|| {
                 report
@@ -241,7 +241,7 @@ pub(crate) fn why_not_voting(standing: Standing) -> Option<&'static str> {
 
 /// How far our clock is ahead, in milliseconds, when a node's refusal is about that. The
 /// message between kvstore and kvfront has the number only in the text of `SkewError`.
-pub(super) fn clock_refusal_ms(detail: &str) -> Option<i64> {
+pub(super) fn clock_rejection_ms(detail: &str) -> Option<i64> {
     let (_, tail) = detail.split_once("the sender's clock is ")?;
     tail.split_once(" ms ahead")?.0.parse().ok()
 }
@@ -266,13 +266,13 @@ mod tests {
     #[test]
     fn a_node_is_learnt_once_it_votes_and_changes_are_told() {
         let health = Health::new();
-        let news = health.answered(report(1, 0, Standing::Blank), 1_000);
-        assert!(news.came_back && news.changed && !health.is_learnt());
+        let updates = health.record_response(report(1, 0, Standing::Blank), 1_000);
+        assert!(updates.came_back && updates.changed && !health.is_clock_known());
         assert!(health.status().error.unwrap().contains("being set up"));
-        let again = health.answered(report(1, 0, Standing::Blank), 1_000);
+        let again = health.record_response(report(1, 0, Standing::Blank), 1_000);
         assert!(!again.came_back && !again.changed);
         assert!(health.reported(report(1, 1, Standing::Voting), 900).changed);
-        assert!(health.is_learnt());
+        assert!(health.is_clock_known());
         assert_eq!(
             (health.status().error, health.status().clock_ahead_ms),
             (None, Some(100))
@@ -284,7 +284,7 @@ mod tests {
     fn a_slow_response_is_not_a_wrong_clock() {
         let health = Health::new();
         for (now_ms, ahead_ms) in [(1_700, 0), (3_000, -1_200), (600, 400)] {
-            health.answered(report(1, 0, Standing::Voting), now_ms);
+            health.record_response(report(1, 0, Standing::Voting), now_ms);
             assert_eq!(health.status().clock_ahead_ms, Some(ahead_ms));
         }
     }
@@ -293,24 +293,24 @@ mod tests {
     fn the_highest_commit_of_each_incarnation_is_remembered() {
         let health = Health::new();
         for (incarnation, commit) in [(1, 10), (1, 7), (2, 3)] {
-            health.answered(report(incarnation, commit, Standing::Voting), 0);
+            health.record_response(report(incarnation, commit, Standing::Voting), 0);
         }
-        health.answered(report(2, 99, Standing::Returned), 0);
+        health.record_response(report(2, 99, Standing::Returned), 0);
         assert_eq!((health.commit_shown(1), health.commit_shown(2)), (Some(10), Some(3)));
         for incarnation in 3..30 {
-            health.answered(report(incarnation, 1, Standing::Voting), 0);
+            health.record_response(report(incarnation, 1, Standing::Voting), 0);
         }
         assert_eq!((health.commit_shown(1), health.commit_shown(29)), (None, Some(1)));
     }
 
     #[test]
     fn a_refused_clock_is_read_out_of_the_refusal() {
-        let refusal = SkewError {
+        let rejection = SkewError {
             ahead_ms: 3_600_000,
             max_ms: 500,
         };
-        assert_eq!(clock_refusal_ms(&refusal.to_string()), Some(3_600_000));
-        assert_eq!(clock_refusal_ms("another ring"), None);
+        assert_eq!(clock_rejection_ms(&rejection.to_string()), Some(3_600_000));
+        assert_eq!(clock_rejection_ms("another ring"), None);
         let health = Health::new();
         health.skewed(Some(-3_600_000));
         let status = health.status();

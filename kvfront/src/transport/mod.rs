@@ -13,7 +13,7 @@
 //!   `changes` for a node's feed and `expired` for its expired keys.
 //! - `send_queue`: the messages that wait for a node. `connection`: one HTTP connection. `health`: whether a node is suspected.
 //! - `pool`: the tasks of each node. `ring_call`: ring documents. `rejection`: what a node says when it does nothing.
-//! - `clearance`: whether a node may be sent anything. `own_cluster`: whether the stored URLs lead to this cluster. `two_urls`: which of
+//! - `identity_state`: whether a node may be sent anything. `own_cluster`: whether the stored URLs lead to this cluster. `two_urls`: which of
 //!   two URLs leads to the node of a name. `findings`: what these keep for each node.
 
 mod calls;
@@ -50,7 +50,7 @@ pub(crate) use self::calls::{KeyPage, ScanPage};
 pub use self::connection::REQUEST_TIMEOUT;
 pub use self::health::NodeStatus;
 pub(crate) use self::health::why_not_voting;
-pub(crate) use self::identity::cluster::{Foreign, OwnCluster};
+pub(crate) use self::identity::cluster::{ForeignNode, OwnCluster};
 pub(crate) use self::node::SUSPECT_AFTER;
 pub(crate) use self::ring_call::RingCaller;
 pub use self::ring_call::{RingCallError, RingReport};
@@ -61,7 +61,7 @@ use self::node::MessageKind;
 use self::pool::{Pool, StartedNode};
 use self::send_queue::Pending;
 use crate::clocks::Clocks;
-use crate::metrics::FrontMetrics;
+use crate::metrics::CoordinatorMetrics;
 use crate::ring::{Backend, NewestRing, Ring};
 
 /// A message that could not be sent within this time is turned away as not delivered: its round is about to end anyway.
@@ -84,7 +84,7 @@ pub struct Transport {
 impl Transport {
     /// Starts the lanes and the probe of each node of the first ring. They run until [`Self::stop`].
     #[must_use]
-    pub fn start(ring: Ring, clocks: Arc<Clocks>, metrics: &Arc<FrontMetrics>) -> Arc<Self> {
+    pub fn start(ring: Ring, clocks: Arc<Clocks>, metrics: &Arc<CoordinatorMetrics>) -> Arc<Self> {
         Self::start_with(NewestRing::first(ring), clocks, metrics, &Credentials::default())
     }
 
@@ -93,19 +93,23 @@ impl Transport {
     pub fn start_with(
         newest: Arc<NewestRing>,
         clocks: Arc<Clocks>,
-        metrics: &Arc<FrontMetrics>,
+        metrics: &Arc<CoordinatorMetrics>,
         credentials: &Credentials,
     ) -> Arc<Self> {
         Self::start_for(OwnCluster::new(Vec::new(), credentials, clocks), newest, metrics)
     }
 
     /// Like [`Self::start_with`], but a node is used only once a background worker has identified it.
-    pub(crate) fn start_for(own: Arc<OwnCluster>, newest: Arc<NewestRing>, metrics: &Arc<FrontMetrics>) -> Arc<Self> {
+    pub(crate) fn start_for(
+        own: Arc<OwnCluster>,
+        newest: Arc<NewestRing>,
+        metrics: &Arc<CoordinatorMetrics>,
+    ) -> Arc<Self> {
         let pool = Pool {
             newest,
             own,
             metrics: Arc::clone(metrics),
-            news: watch::Sender::default(),
+            updates: watch::Sender::default(),
             tracker: TaskTracker::new(),
             stop: Shutdown::new(),
         };
@@ -165,30 +169,30 @@ impl Transport {
     ///
     /// # Errors
     /// There was no usable answer within [`REQUEST_TIMEOUT`].
-    pub async fn ask_ring(&self, node: usize) -> Result<RingReply, RingCallError> {
-        self.nodes[node].ask_ring(&self.ring, false).await
+    pub async fn fetch_ring(&self, node: usize) -> Result<RingReply, RingCallError> {
+        self.nodes[node].fetch_ring(&self.ring, false).await
     }
 
-    /// Like [`Self::ask_ring`], and tells the node this document unless it is the first.
+    /// Like [`Self::fetch_ring`], and tells the node this document unless it is the first.
     ///
     /// # Errors
     /// There was no usable answer within [`REQUEST_TIMEOUT`].
-    pub async fn tell_ring(&self, node: usize) -> Result<RingReply, RingCallError> {
-        self.nodes[node].ask_ring(&self.ring, true).await
+    pub async fn push_ring(&self, node: usize) -> Result<RingReply, RingCallError> {
+        self.nodes[node].fetch_ring(&self.ring, true).await
     }
 
     /// Whether the node has to be told this document even if it has it: it rejected the last one, or it may not be the node of its name.
     #[must_use]
-    pub fn must_be_told(&self, node: usize) -> bool {
+    pub fn needs_ring_push(&self, node: usize) -> bool {
         let node = &self.nodes[node];
         node.ring_calls.rejection().is_some() || node.is_unconfirmed(self.ring.document())
     }
 
     /// Waits until each node of the newest ring has answered or failed once, or for `limit`. Until then a new node counts as suspected.
     pub async fn until_tried(self: &Arc<Self>, limit: Duration) {
-        let mut news = self.news();
+        let mut updates = self.updates();
         let are_tried = |(): &()| !self.latest().nodes.iter().any(|node| node.health.is_untried());
-        drop(timeout(limit, news.wait_for(are_tried)).await);
+        drop(timeout(limit, updates.wait_for(are_tried)).await);
     }
 
     /// A ring call to any address, over a connection of its own. The document in the answer is not taken.
@@ -242,11 +246,11 @@ impl Transport {
 
     /// Queues messages, each as [`Self::send`] does; those for one node go out together. The outbox is left empty.
     pub(crate) fn send_all(&self, outbox: &mut Outbox) {
-        for (place, pending) in outbox.queues.iter_mut().enumerate() {
+        for (index, pending) in outbox.queues.iter_mut().enumerate() {
             if !pending.is_empty() {
                 let (node, kind) = (
-                    place / MessageKind::ALL.len(),
-                    MessageKind::ALL[place % MessageKind::ALL.len()],
+                    index / MessageKind::ALL.len(),
+                    MessageKind::ALL[index % MessageKind::ALL.len()],
                 );
                 self.nodes[node].queue(kind).push_all(pending);
             }
@@ -273,8 +277,8 @@ impl Transport {
 
     /// True once a node has voted, and its clock has been learnt.
     #[must_use]
-    pub fn is_learnt(&self, node: usize) -> bool {
-        self.nodes[node].health.is_learnt()
+    pub fn is_clock_known(&self, node: usize) -> bool {
+        self.nodes[node].health.is_clock_known()
     }
 
     /// How many nodes there are.
@@ -298,8 +302,8 @@ impl Transport {
 
     /// Changes when a suspected node answers again, and when a node's incarnation or standing changes.
     #[must_use]
-    pub fn news(&self) -> watch::Receiver<()> {
-        self.pool.news.subscribe()
+    pub fn updates(&self) -> watch::Receiver<()> {
+        self.pool.updates.subscribe()
     }
 
     /// The highest commit number that a node has shown under this incarnation while it voted, since this kvfront started.
@@ -328,7 +332,7 @@ pub(crate) struct Outbox {
 
 impl Outbox {
     pub(crate) fn add(&mut self, node: usize, key: Key, request: Request, ticket: Ticket, now: Instant) {
-        let place = node * MessageKind::ALL.len() + MessageKind::of(&request) as usize;
-        self.queues[place].push(Pending::new(self.epoch, key, request, now + QUEUE_WAIT_MAX, ticket));
+        let index = node * MessageKind::ALL.len() + MessageKind::of(&request) as usize;
+        self.queues[index].push(Pending::new(self.epoch, key, request, now + QUEUE_WAIT_MAX, ticket));
     }
 }

@@ -12,14 +12,14 @@ use tokio::sync::{Semaphore, watch};
 use tokio::time::timeout;
 
 use super::connection::{Connection, PostError, REQUEST_TIMEOUT, connected};
-use super::health::{Health, News, SelfReport, clock_refusal_ms};
+use super::health::{Health, HealthChange, SelfReport, clock_rejection_ms};
 use super::identity::cluster::OwnCluster;
-use super::identity::state::{Clearance, Confirmed, KnownDisk};
-use super::rejection::{REFUSED_CLOCK, REFUSED_IDENTITY, Refusal, is_ring_refusal};
+use super::identity::state::{Confirmed, IdentityState, KnownDisk};
+use super::rejection::{REJECTED_CLOCK, REJECTED_IDENTITY, RejectionBody, is_ring_rejection};
 use super::ring_call::{RingCallError, RingCaller};
 use super::send_queue::{ENVELOPE_MAX_REQUESTS, LaneRole, Queue, lock};
 use crate::clocks::Clocks;
-use crate::metrics::FrontMetrics;
+use crate::metrics::CoordinatorMetrics;
 use crate::ring::{Backend, NewestRing, Ring};
 
 /// A node that leaves an envelope unanswered this long is suspected, so that spares are asked at once; the answer may still come.
@@ -94,16 +94,16 @@ impl MessageKind {
 pub(super) struct Node {
     pub(super) backend: Backend,
     pub(super) own: Arc<OwnCluster>,
-    pub(super) clearance: watch::Sender<Clearance>,
+    pub(super) identity_state: watch::Sender<IdentityState>,
     reads: Queue,
     changes: Queue,
     pub(super) health: Health,
     pub(super) clocks: Arc<Clocks>,
-    pub(super) metrics: Arc<FrontMetrics>,
+    pub(super) metrics: Arc<CoordinatorMetrics>,
     pub(super) newest: Arc<NewestRing>,
     pub(super) ring_calls: RingCaller,
     pub(super) confirmed: Mutex<Option<Confirmed>>,
-    news: watch::Sender<()>,
+    updates: watch::Sender<()>,
     /// Requests per envelope: halved when a reply was too large to read, grown again by good replies.
     pub(super) batch_max: AtomicUsize,
     /// Its last poll for expired keys has not failed.
@@ -121,16 +121,16 @@ impl Node {
         backend: Backend,
         own: Arc<OwnCluster>,
         newest: Arc<NewestRing>,
-        metrics: Arc<FrontMetrics>,
-        news: watch::Sender<()>,
+        metrics: Arc<CoordinatorMetrics>,
+        updates: watch::Sender<()>,
     ) -> Self {
         Self {
             ring_calls: own.caller(&backend),
             backend,
-            clearance: watch::Sender::new(if own.identifies_nodes() {
-                Clearance::Pending
+            identity_state: watch::Sender::new(if own.identifies_nodes() {
+                IdentityState::Pending
             } else {
-                Clearance::Granted(None)
+                IdentityState::Granted(None)
             }),
             reads: Queue::default(),
             changes: Queue::default(),
@@ -140,7 +140,7 @@ impl Node {
             metrics,
             newest,
             confirmed: Mutex::default(),
-            news,
+            updates,
             batch_max: AtomicUsize::new(ENVELOPE_MAX_REQUESTS),
             reports_expiry: AtomicBool::new(true),
             disk: KnownDisk::default(),
@@ -181,28 +181,28 @@ impl Node {
             let response = self
                 .post_connected(slot, addressee.as_ref(), path, body.clone(), timeouts)
                 .await?;
-            let (status, answer) = (response.status(), response.into_body());
-            if repeats == RING_REPEATS_MAX || !is_ring_refusal(status, &answer) {
-                return self.check_status(status, &answer).map(|()| answer);
+            let (status, response) = (response.status(), response.into_body());
+            if repeats == RING_REPEATS_MAX || !is_ring_rejection(status, &response) {
+                return self.check_status(status, &response).map(|()| response);
             }
             repeats += 1;
             // Boxed: it is rare, and the future of every message would be larger for it.
-            Box::pin(self.reconcile(epoch, &answer)).await?;
+            Box::pin(self.reconcile(epoch, &response)).await?;
         }
     }
 
     /// After a refusal of a message under `epoch`: takes the node's document if that is newer, or else tells it ours. `Ok` when the node
     /// now takes such messages.
-    pub(super) async fn reconcile(&self, epoch: Epoch, refusal: &[u8]) -> Result<(), PostError> {
+    pub(super) async fn reconcile(&self, epoch: Epoch, body: &[u8]) -> Result<(), PostError> {
         let ring = self.newest.get();
         if ring.epoch() != epoch {
             return Err(PostError::outdated());
         }
-        let reply = self.ask_ring(&ring, true).await;
+        let reply = self.fetch_ring(&ring, true).await;
         if self.newest.get().epoch() != epoch {
             return Err(PostError::outdated());
         }
-        let detail = Refusal::of(refusal).detail;
+        let detail = RejectionBody::of(body).detail;
         let reason = match (self.ring_calls.rejection(), reply) {
             (Some(rejection), _) => rejection,
             (None, Ok(reply)) if reply.status.epoch == Some(epoch) => return Ok(()),
@@ -211,14 +211,14 @@ impl Node {
             }
             (None, _) => format!("the node rejects this kvfront: {detail}"),
         };
-        Err(PostError::refused(reason))
+        Err(PostError::rejected(reason))
     }
 
-    /// Asks the node for its document, and takes that if it is newer. With `tell`, the node gets that of `ring` first.
-    pub(super) async fn ask_ring(&self, ring: &Ring, tell: bool) -> Result<RingReply, RingCallError> {
+    /// Asks the node for its document, and takes that if it is newer. With `push`, the node gets that of `ring` first.
+    pub(super) async fn fetch_ring(&self, ring: &Ring, push: bool) -> Result<RingReply, RingCallError> {
         let addressee = self.addressee().await?;
-        let adoption = tell.then(|| ring.adoption_for(&self.backend.name)).flatten();
-        let confirmed = if tell { self.confirm_name(ring).await? } else { None };
+        let adoption = push.then(|| ring.adoption_for(&self.backend.name)).flatten();
+        let confirmed = if push { self.confirm_name(ring).await? } else { None };
         let before = self.ring_calls.rejection();
         let reply = self.ring_calls.call(addressee.as_ref(), ring.epoch(), adoption).await?;
         if confirmed.is_some() && reply.rejected.is_none() {
@@ -226,7 +226,7 @@ impl Node {
         }
         if let Some(document) = &reply.document {
             let has_voted = self.health.commit_shown(reply.status.incarnation).is_some();
-            self.newest.hear(document, has_voted);
+            self.newest.offer_from_node(document, has_voted);
         }
         if let Some(reason) = self.ring_calls.rejection() {
             if before.as_ref() != Some(&reason) {
@@ -299,18 +299,18 @@ impl Node {
         if status == StatusCode::OK {
             return Ok(());
         }
-        let Refusal { detail, refused } = Refusal::of(body);
+        let RejectionBody { detail, rejected } = RejectionBody::of(body);
         Err(match status {
-            StatusCode::CONFLICT if refused.as_deref() == Some(REFUSED_IDENTITY) => {
-                self.own.doubt.notify_one();
-                PostError::refused(detail)
+            StatusCode::CONFLICT if rejected.as_deref() == Some(REJECTED_IDENTITY) => {
+                self.own.recheck.notify_one();
+                PostError::rejected(detail)
             }
             // The node refused the whole message because of our clock or our ring, before it handled any request. It counts as never sent.
             StatusCode::CONFLICT => {
-                if refused.as_deref() == Some(REFUSED_CLOCK) {
-                    self.clock_refused(clock_refusal_ms(&detail).map(|ours_ahead_ms| -ours_ahead_ms));
+                if rejected.as_deref() == Some(REJECTED_CLOCK) {
+                    self.record_clock_skew(clock_rejection_ms(&detail).map(|ours_ahead_ms| -ours_ahead_ms));
                 }
-                PostError::refused(format!("the node rejects this kvfront: {detail}"))
+                PostError::rejected(format!("the node rejects this kvfront: {detail}"))
             }
             StatusCode::BAD_REQUEST
             | StatusCode::UNAUTHORIZED
@@ -318,10 +318,10 @@ impl Node {
             | StatusCode::PAYLOAD_TOO_LARGE
             | StatusCode::NOT_FOUND
             | StatusCode::METHOD_NOT_ALLOWED => {
-                PostError::refused(format!("the node rejected the request with {status}: {detail}"))
+                PostError::rejected(format!("the node rejected the request with {status}: {detail}"))
             }
             // A node that is stopping also refuses the whole message.
-            StatusCode::SERVICE_UNAVAILABLE if refused.is_some() => {
+            StatusCode::SERVICE_UNAVAILABLE if rejected.is_some() => {
                 PostError::unsent(format!("the node answered {status}: {detail}"))
             }
             _ => PostError::sent(format!("the node answered {status}: {detail}")),
@@ -331,39 +331,39 @@ impl Node {
     pub(super) fn observe(&self, clock: register::HlcTime) -> Result<(), PostError> {
         self.clocks.observe(clock).map_err(|error| {
             let ahead_ms = clock.unix_ms().cast_signed();
-            self.clock_refused(Some(ahead_ms.wrapping_sub(self.clocks.now_unix_ms().cast_signed())));
+            self.record_clock_skew(Some(ahead_ms.wrapping_sub(self.clocks.now_unix_ms().cast_signed())));
             PostError::sent(error.to_string())
         })
     }
 
     /// The node's clock and ours are further apart than is allowed: the node's is ahead by that much (negative: behind).
-    fn clock_refused(&self, ahead_ms: Option<i64>) {
-        self.metrics.clock_refusal(&self.backend.name);
+    fn record_clock_skew(&self, ahead_ms: Option<i64>) {
+        self.metrics.clock_rejection(&self.backend.name);
         self.health.skewed(ahead_ms);
     }
 
-    pub(super) fn answered(&self, report: SelfReport) {
-        let news = self.health.answered(report, self.clocks.now_unix_ms());
-        if news.came_back {
+    pub(super) fn record_response(&self, report: SelfReport) {
+        let updates = self.health.record_response(report, self.clocks.now_unix_ms());
+        if updates.came_back {
             tracing::info!(node = %self.backend, "node answers");
         }
-        self.publish(news);
+        self.publish(updates);
     }
 
     /// Records the node's report about itself. It does not clear a suspicion caused by failed envelopes.
     pub(super) fn reported(&self, report: SelfReport) {
-        let news = self.health.reported(report, self.clocks.now_unix_ms());
-        self.publish(news);
+        let updates = self.health.reported(report, self.clocks.now_unix_ms());
+        self.publish(updates);
     }
 
-    fn publish(&self, news: News) {
-        if news.came_back || news.changed {
-            self.news.send_replace(());
+    fn publish(&self, updates: HealthChange) {
+        if updates.came_back || updates.changed {
+            self.updates.send_replace(());
         }
     }
 
     /// Notes a refusal that says nothing about the node's health.
-    pub(super) fn noted_refusal(&self, call: &'static str, reason: &str) {
+    pub(super) fn record_rejection(&self, call: &'static str, reason: &str) {
         self.metrics.node_error(&self.backend.name, call);
         tracing::debug!(node = %self.backend, call, reason, "the node rejected a request");
     }

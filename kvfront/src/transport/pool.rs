@@ -11,7 +11,7 @@ use tokio_util::task::TaskTracker;
 use super::exchange;
 use super::identity::cluster::OwnCluster;
 use super::node::{MessageKind, Node};
-use crate::metrics::FrontMetrics;
+use crate::metrics::CoordinatorMetrics;
 use crate::ring::{Backend, NewestRing};
 
 /// What the nodes of all ring documents share.
@@ -19,8 +19,8 @@ use crate::ring::{Backend, NewestRing};
 pub(super) struct Pool {
     pub(super) newest: Arc<NewestRing>,
     pub(super) own: Arc<OwnCluster>,
-    pub(super) metrics: Arc<FrontMetrics>,
-    pub(super) news: watch::Sender<()>,
+    pub(super) metrics: Arc<CoordinatorMetrics>,
+    pub(super) updates: watch::Sender<()>,
     pub(super) tracker: TaskTracker,
     pub(super) stop: Shutdown,
 }
@@ -32,7 +32,7 @@ impl Pool {
             Arc::clone(&self.own),
             Arc::clone(&self.newest),
             Arc::clone(&self.metrics),
-            self.news.clone(),
+            self.updates.clone(),
         ));
         let stop = self.stop.child();
         for kind in MessageKind::ALL {

@@ -10,14 +10,14 @@ use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, StatusCode};
 use http_client::Credentials;
 use register::Epoch;
-use register::identity::{Assignment, Card, IDENTITY_HEADER, PROCESS_HEADER, ProcessId};
+use register::identity::{Assignment, IDENTITY_HEADER, IdentityReport, PROCESS_HEADER, ProcessId};
 use register::message::{RingReply, RingRequest};
 use register::reconfiguration::{Adoption, AdoptionError};
 use serde::de::DeserializeOwned;
 use tokio::time::{Instant, timeout};
 
 use super::connection::{Connection, PostError, REQUEST_TIMEOUT, connected, encode};
-use super::rejection::{REFUSED_CLOCK, Refusal};
+use super::rejection::{REJECTED_CLOCK, RejectionBody};
 use super::send_queue::lock;
 use crate::clocks::Clocks;
 use crate::ring::Backend;
@@ -82,10 +82,10 @@ impl RingCaller {
     }
 
     /// Asks who is there. This changes nothing, so it may go to any node.
-    pub(crate) async fn card(&self) -> Result<Card, RingCallError> {
+    pub(crate) async fn identify(&self) -> Result<IdentityReport, RingCallError> {
         // Under no epoch, so that the reply has the document.
         let (reply, headers) = self.exchange(None, Epoch::default(), None).await?;
-        Ok(Card {
+        Ok(IdentityReport {
             identity: parse_header(&headers, IDENTITY_HEADER)?,
             process: parse_header(&headers, PROCESS_HEADER)?.map(ProcessId),
             status: reply.status,
@@ -110,7 +110,7 @@ impl RingCaller {
         epoch: Epoch,
         adoption: Option<Adoption>,
     ) -> Result<RingReply, RingCallError> {
-        let (asked_at, tells) = (Instant::now(), adoption.is_some());
+        let (asked_at, is_push) = (Instant::now(), adoption.is_some());
         let result = self.exchange(addressee, epoch, adoption).await.map(|(reply, _)| reply);
         match &result {
             Ok(reply) => {
@@ -122,7 +122,7 @@ impl RingCaller {
                 if reply.rejected.is_some() {
                     self.disconnect();
                 }
-                if tells {
+                if is_push {
                     lock(&self.rejection).clone_from(&reply.rejected);
                     self.has_rejected.store(reply.rejected.is_some(), Ordering::Relaxed);
                 }
@@ -166,13 +166,13 @@ impl RingCaller {
         });
         let late = || RingCallError::Failed(format!("no answer within {} ms", REQUEST_TIMEOUT.as_millis()));
         let (head, body) = match response.await.map_err(|_| late())? {
-            Err(error) if error.refused => return Err(RingCallError::Refused(error.reason)),
+            Err(error) if error.rejected => return Err(RingCallError::Refused(error.reason)),
             response => response?.into_parts(),
         };
         let reply = match head.status {
             StatusCode::OK => postcard::from_bytes(&body).map_err(|_| no_kvstore())?,
             StatusCode::NOT_FOUND => return Err(RingCallError::Unsupported),
-            StatusCode::CONFLICT if Refusal::of(&body).refused.as_deref() == Some(REFUSED_CLOCK) => {
+            StatusCode::CONFLICT if RejectionBody::of(&body).rejected.as_deref() == Some(REJECTED_CLOCK) => {
                 let reason = "its clock is too far behind this kvfront's (MAX_CLOCK_SKEW_MS)";
                 return Err(RingCallError::Refused(reason.to_owned()));
             }

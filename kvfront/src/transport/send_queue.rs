@@ -212,7 +212,7 @@ struct Inner {
 impl Queue {
     /// Queues all of `pending`, and leaves it empty. Messages that a full queue has no room for fail as certainly not delivered.
     pub(super) fn push_all(&self, pending: &mut Vec<Pending>) {
-        let mut turned_away = Vec::new();
+        let mut rejected = Vec::new();
         let (waiting, was_idle) = {
             let mut inner = lock(&self.inner);
             for pending in pending.drain(..) {
@@ -220,12 +220,12 @@ impl Queue {
                     inner.bytes += pending.cost;
                     inner.waiting.push_back(pending);
                 } else {
-                    turned_away.push(pending);
+                    rejected.push(pending);
                 }
             }
             (inner.waiting.len(), std::mem::take(&mut inner.is_idle))
         };
-        for pending in turned_away {
+        for pending in rejected {
             pending.ticket.fail(false, "the queue for this node is full".to_owned());
         }
         if was_idle {

@@ -24,7 +24,7 @@ use super::send_queue::{
 };
 use super::{CallError, Mailbox, REQUEST_TIMEOUT, SUSPECT_AFTER, Transport};
 use crate::clocks::Clocks;
-use crate::metrics::FrontMetrics;
+use crate::metrics::CoordinatorMetrics;
 use crate::ring::{Backend, Ring};
 
 fn transport_to(addr: SocketAddr) -> Arc<Transport> {
@@ -33,7 +33,7 @@ fn transport_to(addr: SocketAddr) -> Arc<Transport> {
     Transport::start(
         Ring::new(vec![backend], 1).unwrap(),
         clocks,
-        &Arc::new(FrontMetrics::new(&Metrics::new("test"))),
+        &Arc::new(CoordinatorMetrics::new(&Metrics::new("test"))),
     )
 }
 
@@ -74,7 +74,7 @@ async fn read_envelope(stream: &mut TcpStream) -> Option<Envelope> {
     Some(postcard::from_bytes(&body).unwrap())
 }
 
-async fn answer(stream: &mut TcpStream, envelope: &Envelope) {
+async fn response(stream: &mut TcpStream, envelope: &Envelope) {
     let nothing = Held {
         accepted: Ballot::ZERO,
         state: None,
@@ -95,10 +95,10 @@ async fn answer(stream: &mut TcpStream, envelope: &Envelope) {
         standing: register::Standing::Voting,
         replies,
     };
-    write_answer(stream, &reply).await;
+    write_response(stream, &reply).await;
 }
 
-async fn write_answer<T: serde::Serialize>(stream: &mut TcpStream, reply: &T) {
+async fn write_response<T: serde::Serialize>(stream: &mut TcpStream, reply: &T) {
     let body = postcard::to_stdvec(reply).unwrap();
     let head = format!("HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n", body.len());
     stream.write_all(head.as_bytes()).await.unwrap();
@@ -128,7 +128,7 @@ async fn a_request_whose_connection_breaks_is_not_sent_again() {
                     if real && count.fetch_add(1, Ordering::SeqCst) > 0 {
                         return;
                     }
-                    answer(&mut stream, &envelope).await;
+                    response(&mut stream, &envelope).await;
                 }
             });
         }
@@ -161,7 +161,7 @@ async fn a_kept_alive_connection_that_was_closed_meanwhile_is_replaced() {
         while let Ok((mut stream, _)) = listener.accept().await {
             tokio::spawn(async move {
                 if let Some(envelope) = read_envelope(&mut stream).await {
-                    answer(&mut stream, &envelope).await;
+                    response(&mut stream, &envelope).await;
                 }
             });
         }
@@ -211,7 +211,7 @@ async fn a_refused_connection_is_certainly_not_delivered() {
 }
 
 /// What becomes of a message to a node that answers it with this status and body.
-async fn answered_with(status: &'static str, body: &'static str) -> Event {
+async fn responded_with(status: &'static str, body: &'static str) -> Event {
     let (listener, addr) = listener().await;
     tokio::spawn(async move {
         while let Ok((mut stream, _)) = listener.accept().await {
@@ -254,7 +254,7 @@ async fn only_what_a_node_refused_as_a_whole_is_not_delivered() {
         ("500 Internal Server Error", r#"{"detail":"corruption"}"#, true),
         ("200 OK", "no postcard", true),
     ] {
-        match answered_with(status, body).await {
+        match responded_with(status, body).await {
             Event::Failed { delivered, .. } => assert_eq!(delivered, expected, "{status} {body}"),
             other => panic!("{status} {body}: {other:?}"),
         }
@@ -305,7 +305,7 @@ fn slow_at_pages(listener: TcpListener, page_after: Duration) {
                     records: Vec::new(),
                     end: true,
                 };
-                write_answer(&mut stream, &page).await;
+                write_response(&mut stream, &page).await;
             } else if head.contains("/internal/node") {
                 let status = NodeStatus::default();
                 let reply = NodeEnvelopeReply {
@@ -313,9 +313,9 @@ fn slow_at_pages(listener: TcpListener, page_after: Duration) {
                     done: true,
                     status,
                 };
-                write_answer(&mut stream, &reply).await;
+                write_response(&mut stream, &reply).await;
             } else {
-                answer(&mut stream, &postcard::from_bytes(&body).unwrap()).await;
+                response(&mut stream, &postcard::from_bytes(&body).unwrap()).await;
             }
         }
     };
@@ -333,11 +333,14 @@ async fn calls_that_wait_for_each_other_are_no_sign_against_their_node() {
     let page_after = SUSPECT_AFTER / 2;
     slow_at_pages(listener, page_after);
     let transport = transport_to(addr);
-    let mut news = transport.news();
-    timeout(Duration::from_secs(10), news.wait_for(|()| !transport.is_suspected(0)))
-        .await
-        .expect("it answers")
-        .unwrap();
+    let mut updates = transport.updates();
+    timeout(
+        Duration::from_secs(10),
+        updates.wait_for(|()| !transport.is_suspected(0)),
+    )
+    .await
+    .expect("it answers")
+    .unwrap();
     let list = List::Keys {
         prefix: "d".to_owned(),
         after: None,
@@ -348,20 +351,20 @@ async fn calls_that_wait_for_each_other_are_no_sign_against_their_node() {
     let question = async {
         // With a single queue for all calls, this one would wait behind all the pages.
         tokio::task::yield_now().await;
-        transport.ask_node(0, NodeRequest::Status).await
+        transport.call_node(0, NodeRequest::Status).await
     };
     let (pages, question) = tokio::join!(pages, question);
     question.expect("background work does not wait for the scans of clients");
-    let refused: Vec<_> = pages.iter().filter_map(|page| page.as_ref().err()).collect();
+    let rejected: Vec<_> = pages.iter().filter_map(|page| page.as_ref().err()).collect();
     assert!(
-        (in_time..2 * in_time).contains(&refused.len()),
+        (in_time..2 * in_time).contains(&rejected.len()),
         "{} of {}",
-        refused.len(),
+        rejected.len(),
         pages.len()
     );
     let waited = |error: &&&CallError| error.reason.contains("too many requests are queued");
-    assert!(refused.iter().any(|error| waited(&error)), "{refused:?}");
-    assert!(!transport.is_suspected(0), "{refused:?}");
+    assert!(rejected.iter().any(|error| waited(&error)), "{rejected:?}");
+    assert!(!transport.is_suspected(0), "{rejected:?}");
     transport.stop().await;
 }
 

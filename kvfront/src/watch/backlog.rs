@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep};
 use super::locked;
 use super::position::Cursor;
 use super::tail::{Batch, KEPT_FOR, RANGE_LIMIT, is_whole};
-use crate::coordinator::Front;
+use crate::coordinator::Coordinator;
 use crate::transport::KeyPage;
 use crate::transport::changes::{ChangesClient, FeedRange};
 
@@ -88,16 +88,16 @@ impl Backlog {
     }
 
     /// The next changes of a prefix. `None` if the node is away or does not vote.
-    pub(super) async fn fetch(&self, front: &Front, prefix: &Key, cursor: Cursor) -> Option<Fetched> {
+    pub(super) async fn fetch(&self, coordinator: &Coordinator, prefix: &Key, cursor: Cursor) -> Option<Fetched> {
         let _turn = self.fetches.acquire().await;
         match self.cached(prefix, cursor) {
             Some(fetched) => Some(fetched),
             // Boxed, so that those who wait for their turn stay small.
-            None => Box::pin(self.request_changes(front, prefix, cursor)).await,
+            None => Box::pin(self.request_changes(coordinator, prefix, cursor)).await,
         }
     }
 
-    async fn request_changes(&self, front: &Front, prefix: &Key, cursor: Cursor) -> Option<Fetched> {
+    async fn request_changes(&self, coordinator: &Coordinator, prefix: &Key, cursor: Cursor) -> Option<Fetched> {
         let range = FeedRange {
             incarnation: cursor.incarnation,
             after_commit: cursor.commit,
@@ -106,7 +106,7 @@ impl Backlog {
         };
         let asked = Instant::now();
         let mut client = std::mem::take(&mut *locked(&self.client));
-        let reply = client.ask(&front.transport, self.node, range).await;
+        let reply = client.poll(&coordinator.transport, self.node, range).await;
         *locked(&self.client) = client;
         let Some(reply) = reply.ok().filter(|reply| reply.standing == Standing::Voting) else {
             sleep(RETRY_PAUSE).await;
@@ -149,7 +149,7 @@ impl Backlog {
     }
 
     /// A page of the node's records with a prefix. It retries until the node responds and votes, or the future is dropped.
-    pub(super) async fn list(&self, front: &Front, prefix: &Key, after: Option<String>) -> KeyPage {
+    pub(super) async fn list(&self, coordinator: &Coordinator, prefix: &Key, after: Option<String>) -> KeyPage {
         loop {
             let _turn = self.listings.acquire().await;
             let list = List::Keys {
@@ -157,7 +157,7 @@ impl Backlog {
                 after: after.clone(),
                 reverse: false,
             };
-            if let Ok(page) = Box::pin(front.transport.key_page(self.node, list, PAGE_RECORDS)).await
+            if let Ok(page) = Box::pin(coordinator.transport.key_page(self.node, list, PAGE_RECORDS)).await
                 && page.readable.standing == Standing::Voting
             {
                 return page;

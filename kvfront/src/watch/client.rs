@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep};
 
 use super::memory::WatchMemory;
 use super::{WatcherLimit, locked};
-use crate::metrics::FrontMetrics;
+use crate::metrics::CoordinatorMetrics;
 
 /// A queue is full with this many chunks.
 const MAX_CHUNKS: usize = 256;
@@ -42,7 +42,7 @@ pub(crate) struct Clients {
     limit: WatcherLimit,
     slots: Arc<Semaphore>,
     wake_permits: Arc<Semaphore>,
-    metrics: Arc<FrontMetrics>,
+    metrics: Arc<CoordinatorMetrics>,
     pub(crate) memory: WatchMemory,
     catch_ups: Arc<Semaphore>,
     /// By their address.
@@ -51,7 +51,7 @@ pub(crate) struct Clients {
 }
 
 impl Clients {
-    pub(crate) fn new(limit: WatcherLimit, memory_limit_bytes: usize, metrics: Arc<FrontMetrics>) -> Arc<Self> {
+    pub(crate) fn new(limit: WatcherLimit, memory_limit_bytes: usize, metrics: Arc<CoordinatorMetrics>) -> Arc<Self> {
         let memory = WatchMemory::new(memory_limit_bytes);
         Arc::new(Self {
             limit,
@@ -125,7 +125,7 @@ impl Clients {
     /// Both ends of a new client's queue, or the limit that it would exceed.
     pub(crate) fn admit(self: &Arc<Self>) -> Result<(Client, Events), WatcherLimit> {
         let Ok(slot) = Arc::clone(&self.slots).try_acquire_owned() else {
-            self.metrics.watch_refused();
+            self.metrics.watch_rejected();
             return Err(self.limit);
         };
         self.metrics.watch_opened();
@@ -292,7 +292,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn only_stalled_clients_are_disconnected_and_only_when_memory_is_short() {
-        let metrics = Arc::new(FrontMetrics::new(&Metrics::new("test")));
+        let metrics = Arc::new(CoordinatorMetrics::new(&Metrics::new("test")));
         let all = Clients::new(WatcherLimit::Setting(2), 8 * 2 * PIECE_BYTES, metrics);
         let [(stalled, mut unread), (reader, mut read)] = [(); 2].map(|()| all.admit().unwrap());
         let mut send = async || {

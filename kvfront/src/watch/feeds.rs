@@ -13,10 +13,10 @@ use super::client::Clients;
 use super::position::{Cursor, Position, RingMark};
 use super::ring_view::RingView;
 use super::tail::{MAX_BYTES, Tail};
-use crate::coordinator::Front;
+use crate::coordinator::Coordinator;
 
 /// How long a new watcher waits to hear of all nodes.
-const FIRST_WORD_TIMEOUT: Duration = Duration::from_millis(500);
+const FIRST_RESPONSE_TIMEOUT: Duration = Duration::from_millis(500);
 /// Keys that all watchers together settle at a time.
 const MAX_SETTLES: usize = 128;
 /// A key counts as one more of them for each so many bytes, because settling reads all its replicas.
@@ -33,7 +33,7 @@ pub(super) enum Awaited {
 /// One [`Tail`] for each node of one ring document, and what watchers need to read them.
 #[derive(Debug)]
 pub(super) struct Feeds {
-    pub(super) front: Arc<Front>,
+    pub(super) coordinator: Arc<Coordinator>,
     pub(super) ring: RingView,
     pub(super) tails: Vec<Tail>,
     pub(super) backlogs: Vec<Backlog>,
@@ -66,8 +66,8 @@ impl Drop for Subscription {
 }
 
 impl Feeds {
-    pub(super) fn new(front: Arc<Front>, clients: Arc<Clients>) -> Self {
-        let (nodes, memory) = (front.transport.len(), &clients.memory);
+    pub(super) fn new(coordinator: Arc<Coordinator>, clients: Arc<Clients>) -> Self {
+        let (nodes, memory) = (coordinator.transport.len(), &clients.memory);
         let per_node = |bytes: usize| (bytes / nodes).min(MAX_BYTES);
         Self {
             tails: (0..nodes).map(|_| Tail::new(per_node(memory.tails_bytes))).collect(),
@@ -77,8 +77,8 @@ impl Feeds {
             clients,
             settles: Semaphore::new(MAX_SETTLES),
             next: OnceLock::new(),
-            ring: RingView::of(front.ring.document()),
-            front,
+            ring: RingView::of(coordinator.ring.document()),
+            coordinator,
             moved: watch::Sender::new(()),
             started: Instant::now(),
             stop: Shutdown::new(),
@@ -86,12 +86,12 @@ impl Feeds {
     }
 
     /// Creates the feeds under a later document, with the same clock and stop, and sends the watchers there.
-    pub(super) fn hand_over(&self, front: Arc<Front>) -> Arc<Self> {
+    pub(super) fn hand_over(&self, coordinator: Arc<Coordinator>) -> Arc<Self> {
         let next = self.next.get_or_init(|| {
             Arc::new(Self {
                 started: self.started,
                 stop: self.stop.clone(),
-                ..Self::new(front, Arc::clone(&self.clients))
+                ..Self::new(coordinator, Arc::clone(&self.clients))
             })
         });
         self.tails.iter().for_each(Tail::wake_all);
@@ -116,7 +116,8 @@ impl Feeds {
             previous.tails[previous.ring.node(self.ring.nodes[node].name_hash)?].end()
         };
         let tails = self.tails.iter().enumerate();
-        let follow = tails.map(move |(node, tail)| tail.run(&self.front, node, start_of(node), &self.moved, stop));
+        let follow =
+            tails.map(move |(node, tail)| tail.run(&self.coordinator, node, start_of(node), &self.moved, stop));
         futures_util::future::join_all(follow).await;
     }
 
@@ -127,11 +128,11 @@ impl Feeds {
     }
 
     /// Where the nodes are now.
-    pub(super) async fn here_and_now(&self, awaited: Awaited) -> Position {
-        let newest = self.front.clocks.tick();
+    pub(super) async fn current_position(&self, awaited: Awaited) -> Position {
+        let newest = self.coordinator.clocks.tick();
         let mut moved = self.moved.subscribe();
         let is_awaited = |node: usize| {
-            !self.ring.is_learner(node) && (awaited == Awaited::All || !self.front.transport.is_suspected(node))
+            !self.ring.is_learner(node) && (awaited == Awaited::All || !self.coordinator.transport.is_suspected(node))
         };
         let all_known = async {
             while (0..self.tails.len()).any(|node| is_awaited(node) && self.tails[node].end().is_none()) {
@@ -141,7 +142,7 @@ impl Feeds {
             }
         };
         // For a node that is away, start at its last known position.
-        let _ = timeout(FIRST_WORD_TIMEOUT, all_known).await;
+        let _ = timeout(FIRST_RESPONSE_TIMEOUT, all_known).await;
         let cursors_of = |is_member: bool| {
             let nodes = self.ring.nodes.iter().enumerate();
             let nodes = nodes.filter(move |(_, view)| view.is_member == is_member);
@@ -165,7 +166,7 @@ impl Feeds {
     /// The last that is known of a node's feed.
     pub(super) fn end(&self, node: usize) -> Option<Cursor> {
         self.tails[node].end().or_else(|| {
-            let status = self.front.transport.status(node).0;
+            let status = self.coordinator.transport.status(node).0;
             let (incarnation, commit) = status.incarnation.zip(status.commit)?;
             Some(Cursor { incarnation, commit })
         })

@@ -17,7 +17,7 @@ use super::feeds::{Awaited, Feeds};
 use super::topic::{Start, Topic};
 use super::watcher::Watcher;
 use super::{Client, Clients, Listener, Position, WatcherLimit, locked};
-use crate::coordinator::{Fronts, NotStarted};
+use crate::coordinator::{CoordinatorHandle, NotStarted};
 
 /// Topics that take a turn before other tasks run again.
 const MAX_TURNS: usize = 32;
@@ -38,7 +38,7 @@ struct Inbox {
 /// Serves all watchers, and follows the nodes while there are any.
 #[derive(Debug)]
 pub(crate) struct Hub {
-    fronts: Arc<Fronts>,
+    coordinators: Arc<CoordinatorHandle>,
     /// Under the newest ring document.
     feeds: watch::Sender<Arc<Feeds>>,
     pub(crate) clients: Arc<Clients>,
@@ -53,16 +53,16 @@ pub(crate) struct Hub {
 
 impl Hub {
     /// Follows the nodes while there are watchers, until the stop of `tasks`.
-    pub(crate) fn start(fronts: Arc<Fronts>, limit: WatcherLimit, tasks: &Tasks) -> Arc<Self> {
+    pub(crate) fn start(coordinators: Arc<CoordinatorHandle>, limit: WatcherLimit, tasks: &Tasks) -> Arc<Self> {
         let clients = Clients::new(
             limit,
             service::memory::limit_bytes(),
-            Arc::clone(&fronts.current().metrics),
+            Arc::clone(&coordinators.current().metrics),
         );
         let hub = Arc::new(Self {
-            feeds: watch::Sender::new(Arc::new(Feeds::new(fronts.current(), Arc::clone(&clients)))),
+            feeds: watch::Sender::new(Arc::new(Feeds::new(coordinators.current(), Arc::clone(&clients)))),
             clients,
-            fronts,
+            coordinators,
             topics: Mutex::default(),
             turns: Semaphore::new(MAX_TURNS),
             listeners: Arc::default(),
@@ -79,9 +79,9 @@ impl Hub {
     /// Waits until keys can be read, as long as a read would.
     ///
     /// # Errors
-    /// As [`Fronts::admit`].
+    /// As [`CoordinatorHandle::admit`].
     pub(crate) async fn ready(&self) -> Result<(), NotStarted> {
-        self.fronts.admit(1).await.map(drop)
+        self.coordinators.admit(1).await.map(drop)
     }
 
     /// Sends a client the events of keys that start with `prefix`, from `position` on, or from now on.
@@ -92,7 +92,7 @@ impl Hub {
         }
         let hub = Arc::clone(self);
         tokio::spawn(async move {
-            let now = hub.here_and_now(Awaited::All).await;
+            let now = hub.current_position(Awaited::All).await;
             hub.join(client, prefix, Start::Now(now));
         });
     }
@@ -149,7 +149,7 @@ impl Hub {
     pub(crate) async fn listen(&self, prefix: Key, listener: Arc<dyn Listener>) {
         let _listening = Arc::clone(&self.listeners);
         self.wanted.send_replace(());
-        let position = self.here_and_now(Awaited::Unsuspected).await;
+        let position = self.current_position(Awaited::Unsuspected).await;
         listener.started();
         let subscription = self.feeds().subscribe(&prefix, &Arc::default());
         Watcher::new(subscription, &position).run(listener).await;
@@ -164,12 +164,12 @@ impl Hub {
     }
 
     /// Where the nodes of the newest ring document are now.
-    async fn here_and_now(&self, awaited: Awaited) -> Position {
+    async fn current_position(&self, awaited: Awaited) -> Position {
         let mut newest = self.feeds.subscribe();
         loop {
             let feeds = Arc::clone(&newest.borrow_and_update());
             tokio::select! {
-                position = feeds.here_and_now(awaited) => return position,
+                position = feeds.current_position(awaited) => return position,
                 Ok(()) = newest.changed() => {}
             }
         }
@@ -178,15 +178,15 @@ impl Hub {
     /// Gives each ring document its feeds. Those of the one before keep their tails, for watchers that have not taken all.
     async fn run(&self, beat: &Heartbeat, stop: &Shutdown) {
         loop {
-            let (front, mut feeds) = (self.fronts.current(), self.feeds());
+            let (coordinator, mut feeds) = (self.coordinators.current(), self.feeds());
             let mut previous = None;
-            if !Arc::ptr_eq(&front, &feeds.front) {
-                feeds = feeds.hand_over(front);
+            if !Arc::ptr_eq(&coordinator, &feeds.coordinator) {
+                feeds = feeds.hand_over(coordinator);
                 previous = Some(self.feeds.send_replace(Arc::clone(&feeds)));
             }
             tokio::select! {
                 () = self.follow(&feeds, previous, beat, stop) => return,
-                () = feeds.front.outdated() => {}
+                () = feeds.coordinator.outdated() => {}
             }
         }
     }

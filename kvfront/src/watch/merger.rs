@@ -32,7 +32,7 @@ use register::message::{AcceptedChange, Held};
 use register::{Ballot, HlcTime, Key};
 
 use self::feed::FeedProgress;
-use self::former_ring::Crossing;
+use self::former_ring::RingTransition;
 use super::delivered::{Delivered, LastDelivery};
 use super::event::version_of;
 use super::open_key::{Acceptance, OpenKey, SeenVersion, Settle};
@@ -93,7 +93,7 @@ impl RecentDelivery {
 #[derive(Debug, Clone)]
 pub(super) struct Merger {
     ring: RingView,
-    crossing: Option<Crossing>,
+    transition: Option<RingTransition>,
     feeds: Vec<FeedProgress>,
     open: HashMap<Key, OpenKey>,
     open_versions: usize,
@@ -144,7 +144,7 @@ impl Merger {
         });
         Self {
             feeds: feeds.collect(),
-            crossing: Crossing::resumed(&ring, position.ring, &position.cursors),
+            transition: RingTransition::resumed(&ring, position.ring, &position.cursors),
             ring,
             open: HashMap::new(),
             open_versions: 0,
@@ -199,7 +199,7 @@ impl Merger {
             commit: None,
             by_feed: false,
         };
-        self.feeds[node].answered_ms = Some(now_ms);
+        self.feeds[node].responded_ms = Some(now_ms);
         self.take(now_ms, acceptance, change, preference);
     }
 
@@ -244,8 +244,8 @@ impl Merger {
         feed.as_of_ms = feed.as_of_ms.max(as_of_ms);
         if as_of_ms.is_some() && feed.before_hole.is_none() {
             feed.read_under = self.ring.number;
-            if let Some(crossing) = &mut self.crossing {
-                crossing.note_read(feed.name_hash);
+            if let Some(transition) = &mut self.transition {
+                transition.note_read(feed.name_hash);
             }
         }
         self.ready.extend(self.held.iter().cloned());
@@ -255,8 +255,8 @@ impl Merger {
     /// later than `until`. A learner's hole hides nothing, and is passed over.
     pub(super) fn lost(&mut self, node: usize, cursor: Cursor, until: HlcTime) {
         let feed = &mut self.feeds[node];
-        if let Some(crossing) = &mut self.crossing {
-            crossing.note_hole(feed.name_hash);
+        if let Some(transition) = &mut self.transition {
+            transition.note_hole(feed.name_hash);
         }
         if self.ring.is_learner(node) && feed.before_hole.is_none() {
             feed.cursor = Some(cursor);
@@ -311,7 +311,7 @@ impl Merger {
             (feed.filled_ms, feed.hole_until) = (None, HlcTime::ZERO);
             feed.needed.clear();
         }
-        self.crossing = None;
+        self.transition = None;
         self.delivered.note_gap(self.newest);
         self.idle.clear();
         self.idle_of.clear();

@@ -9,7 +9,7 @@ use super::client::Client;
 use super::event;
 use super::memory::WatchMemory;
 use super::position::Position;
-use crate::metrics::FrontMetrics;
+use crate::metrics::CoordinatorMetrics;
 
 /// Bytes of events after which a chunk is sent; one event may be longer.
 const CHUNK_BYTES: usize = 64 << 10;
@@ -54,7 +54,7 @@ pub(super) struct Broadcast {
     text: String,
     /// False if no client's queue is full, which saves checking each.
     may_have_slow: bool,
-    metrics: Arc<FrontMetrics>,
+    metrics: Arc<CoordinatorMetrics>,
 }
 
 /// Which clients of a [`Broadcast`] have a full queue.
@@ -66,7 +66,7 @@ pub(super) enum Slow {
 }
 
 impl Broadcast {
-    pub(super) fn new(clients: Vec<Client>, metrics: Arc<FrontMetrics>) -> Self {
+    pub(super) fn new(clients: Vec<Client>, metrics: Arc<CoordinatorMetrics>) -> Self {
         Self {
             clients,
             text: String::new(),

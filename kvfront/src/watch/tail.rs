@@ -15,7 +15,7 @@ use tokio::time::Instant;
 
 use super::position::Cursor;
 use super::{PrefixMap, locked};
-use crate::coordinator::Front;
+use crate::coordinator::Coordinator;
 use crate::transport::changes::{ChangesClient, FeedRange};
 
 /// Most changes kept per node.
@@ -235,7 +235,7 @@ impl Tail {
     /// Follows the node's feed from `start`, or from now on, until the stop. Then it forgets the feed.
     pub(super) async fn run(
         &self,
-        front: &Front,
+        coordinator: &Coordinator,
         node: usize,
         start: Option<Cursor>,
         moved: &watch::Sender<()>,
@@ -246,8 +246,8 @@ impl Tail {
             let mut backoff = Backoff::new(FIRST_PAUSE, PAUSE_AFTER_FAILURE);
             loop {
                 let asked = Instant::now();
-                let range = self.next_range(front, node, start);
-                let pause = match client.ask(&front.transport, node, range).await {
+                let range = self.next_range(coordinator, node, start);
+                let pause = match client.poll(&coordinator.transport, node, range).await {
                     Ok(reply) if reply.standing != Standing::Voting => PAUSE_AFTER_FAILURE,
                     Ok(reply) => {
                         let came_early = reply.changes.is_empty() && !reply.lost && asked.elapsed() < range.wait / 2;
@@ -276,8 +276,8 @@ impl Tail {
         locked(&self.state).log = None;
     }
 
-    fn next_range(&self, front: &Front, node: usize, start: Option<Cursor>) -> FeedRange {
-        let status = front.transport.status(node).0;
+    fn next_range(&self, coordinator: &Coordinator, node: usize, start: Option<Cursor>) -> FeedRange {
+        let status = coordinator.transport.status(node).0;
         // If the node's position is unknown, ask with an impossible commit number. The node then answers with its position.
         let Cursor { incarnation, commit } = self.end().or(start).unwrap_or(Cursor {
             incarnation: status.incarnation.unwrap_or_default(),

@@ -282,7 +282,7 @@ impl Topic {
 
 /// Sends new clients their first event.
 async fn greet(feeds: &Feeds, clients: Vec<Client>, position: Position) -> Broadcast {
-    let mut clients = Broadcast::new(clients, Arc::clone(&feeds.front.metrics));
+    let mut clients = Broadcast::new(clients, Arc::clone(&feeds.coordinator.metrics));
     clients.position(&position);
     let chunk = clients.take_chunk(&feeds.clients.memory);
     clients.send(chunk).await;

@@ -18,7 +18,7 @@ use super::merger::Merger;
 use super::position::{Cursor, Position};
 use super::sink::{Listener, Sink};
 use super::tail::{Batch, TailRead};
-use crate::coordinator::Front;
+use crate::coordinator::Coordinator;
 use crate::model::command::KeyCommand;
 use crate::transport::KeyPage;
 
@@ -31,7 +31,7 @@ const RECOVERY_POLL: Duration = Duration::from_secs(1);
 /// A write is taken to have reached a feed this long after it got its version, in milliseconds.
 const WRITE_MS: u64 = 2_000;
 /// The pause before a node is asked again after a request brought nothing new.
-const ASK_AGAIN_AFTER: Duration = Duration::from_millis(300);
+const RETRY_AFTER: Duration = Duration::from_millis(300);
 /// How long a watcher waits to hear of the nodes that have the last changes of an earlier ring.
 const OLD_FEEDS_TIMEOUT: Duration = Duration::from_secs(5);
 /// Undelivered bytes up to which a watcher fetches without a turn. Unlike the tails, fetched changes may be held by no other watcher.
@@ -177,7 +177,7 @@ impl Watcher {
     pub(super) fn absorb(&mut self, other: &Self) -> bool {
         let feeds = &self.subscription.feeds;
         let started_ms = feeds.ms_of(self.entered.max(other.entered));
-        let finished = HlcTime::from_unix_ms(feeds.front.clocks.now_unix_ms().saturating_sub(WRITE_MS));
+        let finished = HlcTime::from_unix_ms(feeds.coordinator.clocks.now_unix_ms().saturating_sub(WRITE_MS));
         let is_absorbed = Arc::ptr_eq(feeds, other.feeds()) && self.merger.absorb(&other.merger, started_ms, finished);
         if is_absorbed {
             self.since = self.since.max(other.since);
@@ -347,7 +347,7 @@ impl Watcher {
     fn restart_jobs(&mut self) {
         (self.jobs, self.settling, self.turn) = (JoinSet::new(), 0, Turn::None);
         self.sources = self.feeds().tails.iter().map(|_| Source::default()).collect();
-        let (now_ms, ring) = (self.now_ms(), &self.subscription.feeds.front.ring);
+        let (now_ms, ring) = (self.now_ms(), &self.subscription.feeds.coordinator.ring);
         let preference_of = |key: &Key| Arc::clone(ring.preference(key));
         self.merger.move_to(now_ms, self.feeds().ring.clone(), preference_of);
         if self.merger.has_too_many_holes() {
@@ -389,7 +389,7 @@ impl Watcher {
         let (now_ms, feeds) = (self.now_ms(), &self.subscription.feeds);
         for change in &batch.changes {
             self.merger
-                .show(now_ms, node, change, feeds.front.ring.preference(&change.key));
+                .show(now_ms, node, change, feeds.coordinator.ring.preference(&change.key));
         }
         self.merger
             .reached(node, batch.cursor, batch.as_of.map(|as_of| feeds.ms_of(as_of)));
@@ -408,7 +408,7 @@ impl Watcher {
         self.sources[node].fetching = true;
         let hole = self.sources[node].hole;
         self.jobs.spawn(async move {
-            let fetched = feeds.backlogs[node].fetch(&feeds.front, &prefix, cursor).await;
+            let fetched = feeds.backlogs[node].fetch(&feeds.coordinator, &prefix, cursor).await;
             JobResult::Fetched { node, hole, fetched }
         });
         false
@@ -444,7 +444,7 @@ impl Watcher {
                 }
                 if self.merger.cursor(node) == Some(batch.cursor) {
                     // This watcher is ahead of the tail. Wait for the tail to catch up.
-                    self.sources[node].not_before = Some(Instant::now() + ASK_AGAIN_AFTER);
+                    self.sources[node].not_before = Some(Instant::now() + RETRY_AFTER);
                 }
                 self.take_in(node, &batch);
             }
@@ -455,7 +455,7 @@ impl Watcher {
     /// unless too many have lost it.
     fn lost(&mut self, node: usize, cursor: Cursor) {
         // Our clock has merged the clock in the node's answer, and none of the node's ballots is ahead of that. So this bounds the hole.
-        let until = self.feeds().front.clocks.tick();
+        let until = self.feeds().coordinator.clocks.tick();
         self.merger.lost(node, cursor, until);
         self.sources[node].hole += 1;
         if self.merger.has_too_many_holes() {
@@ -475,7 +475,7 @@ impl Watcher {
         let (feeds, prefix) = (Arc::clone(self.feeds()), self.subscription.prefix.clone());
         let hole = self.sources[node].hole;
         self.jobs.spawn(async move {
-            let page = feeds.backlogs[node].list(&feeds.front, &prefix, after).await;
+            let page = feeds.backlogs[node].list(&feeds.coordinator, &prefix, after).await;
             JobResult::Listed { node, hole, page }
         });
     }
@@ -505,7 +505,7 @@ impl Watcher {
             return;
         }
         for change in changes {
-            let preference = self.subscription.feeds.front.ring.preference(&change.key);
+            let preference = self.subscription.feeds.coordinator.ring.preference(&change.key);
             self.merger.holds(now_ms, node, &Arc::new(change), preference);
         }
         match page.continues_after() {
@@ -522,7 +522,7 @@ impl Watcher {
             let (feeds, bytes) = (Arc::clone(self.feeds()), self.merger.state_bytes(&key));
             self.jobs.spawn(async move {
                 let _turn = feeds.settle_turn(bytes).await;
-                let answers = Box::pin(settle(&feeds.front, &key)).await;
+                let answers = Box::pin(settle(&feeds.coordinator, &key)).await;
                 JobResult::Settled {
                     key,
                     begun_ms: now_ms,
@@ -534,7 +534,7 @@ impl Watcher {
 
     /// Tells that continuity is lost, and goes on from now.
     fn gap(&mut self, gap: Gap) {
-        self.since = self.feeds().front.clocks.tick();
+        self.since = self.feeds().coordinator.clocks.tick();
         let cursors: Vec<Option<Cursor>> = (0..self.sources.len()).map(|node| self.feeds().end(node)).collect();
         for source in &mut self.sources {
             source.hole += 1;
@@ -553,10 +553,10 @@ impl Watcher {
 }
 
 /// Reads a key, which brings its newest state to a quorum, and asks the nodes of its list what they hold. None when it cannot be read.
-async fn settle(front: &Front, key: &Key) -> Option<Vec<(usize, Held)>> {
-    match front.run(KeyCommand::get(key.clone())).await {
+async fn settle(coordinator: &Coordinator, key: &Key) -> Option<Vec<(usize, Held)>> {
+    match coordinator.run(KeyCommand::get(key.clone())).await {
         Outcome::Answered { .. } => {}
         _ => return None,
     }
-    Some(front.copies(key, |_| true).await)
+    Some(coordinator.copies(key, |_| true).await)
 }

@@ -103,7 +103,7 @@ async fn preconditions_count(cluster: Cluster) {
 }
 
 async fn of_racing_conditional_puts_one_wins(cluster: Cluster) {
-    let clients = [cluster.client.clone(), cluster.another_front().await];
+    let clients = [cluster.client.clone(), cluster.another_kvfront().await];
     let tag = put_and_tag(&clients[0], "k", json!("start")).await;
     let race = async |n: usize| {
         let body = json!({ "value": n }).to_string();
@@ -137,8 +137,8 @@ async fn a_cas_sets_an_expiry_and_a_delete_in_a_batch_has_a_fence(cluster: Clust
         {"op": "put", "key": "f", "value": 1, "fence": 7},
         {"op": "delete", "key": "f", "fence": 6},
     ]);
-    let (_, answer) = client.post("/kv/batch", json!({ "ops": ops })).await;
-    let results = &answer["results"];
+    let (_, response) = client.post("/kv/batch", json!({ "ops": ops })).await;
+    let results = &response["results"];
     assert_eq!(
         (&results[0]["ok"], &results[3]["fence_seen"]),
         (&json!(true), &json!(7))

@@ -25,22 +25,22 @@ async fn by_default_one_answer_is_enough_when_it_is_set_so_and_never_for_a_swap(
         .post("/kv/batch", json!({"ops": [{"op": "get", "key": "k"}]}))
         .await;
     assert_eq!(batch["results"][0]["value"], 2, "{batch}");
-    for (status, answer) in [
+    for (status, response) in [
         client.get("/kv/k?consistency=quorum").await,
         client.put_raw("/kv/k?consistency=quorum", "{\"value\":3}").await,
         client.cas(json!({"key": "k", "old": 2, "new": 3})).await,
         client.post("/lock/acquire/k?ttl_sec=5", Value::Null).await,
     ] {
-        assert_eq!(status, 503, "{answer}");
+        assert_eq!(status, 503, "{response}");
     }
 }
 
 async fn operations_of_a_batch_may_do_what_single_calls_may(cluster: Cluster) {
     let client = &cluster.client;
     let run = |ops: Value| async move {
-        let (status, answer) = client.post("/kv/batch", json!({ "ops": ops })).await;
-        assert_eq!(status, 200, "{answer}");
-        answer["results"].clone()
+        let (status, response) = client.post("/kv/batch", json!({ "ops": ops })).await;
+        assert_eq!(status, 200, "{response}");
+        response["results"].clone()
     };
     let first = run(json!([
         {"op": "lock", "key": "l", "ttl_sec": 600, "owner": "me"},
@@ -56,7 +56,7 @@ async fn operations_of_a_batch_may_do_what_single_calls_may(cluster: Cluster) {
         .as_array()
         .unwrap()
         .iter()
-        .map(|answer| answer["ok"] == true)
+        .map(|response| response["ok"] == true)
         .collect();
     assert_eq!(ok, [true, false, false, true, false, false, true, true], "{first}");
     assert!(first[0]["expires_in_sec"].as_f64().unwrap() > 500.0, "{first}");
@@ -78,7 +78,7 @@ async fn operations_of_a_batch_may_do_what_single_calls_may(cluster: Cluster) {
         .as_array()
         .unwrap()
         .iter()
-        .map(|answer| answer["ok"] == true)
+        .map(|response| response["ok"] == true)
         .collect();
     assert_eq!(ok, [false, true, true, true, true, false, false], "{second}");
     assert_eq!(second[6]["value"], 4);

@@ -5,15 +5,15 @@ use kv_api::RequestName;
 use serde_json::{Value, json};
 
 use crate::request_ids::{attempt, name, now_ms};
-use crate::support::{Answer, Client, Cluster, eventually, metric};
+use crate::support::{HttpResponse, Client, Cluster, eventually, metric};
 
 const INCR: (&str, &str) = ("POST", "/kv/incr");
 
 /// Retries while nothing was changed, as happens on a busy machine.
-async fn incr(client: &Client, body: Value) -> Answer {
+async fn incr(client: &Client, body: Value) -> HttpResponse {
     eventually("an increment is run", || async {
-        let (status, answer) = client.post(INCR.1, body.clone()).await;
-        (status != 503 || answer["outcome"] == "unknown").then_some((status, answer))
+        let (status, response) = client.post(INCR.1, body.clone()).await;
+        (status != 503 || response["outcome"] == "unknown").then_some((status, response))
     })
     .await
 }
@@ -91,7 +91,7 @@ async fn fence_and_expiry_apply(cluster: Cluster) {
 }
 
 async fn a_retry_returns_its_original_value_on_any_kvfront(cluster: Cluster) {
-    let (client, other) = (&cluster.client, cluster.another_front().await);
+    let (client, other) = (&cluster.client, cluster.another_kvfront().await);
     let (id, body) = (name().to_string(), json!({"key": "c", "by": 5}));
     let first = attempt(client, INCR, &body, &id, Some(1)).await;
     assert_eq!(first.1["value"], 5);
@@ -117,8 +117,8 @@ async fn a_first_attempt_that_arrives_after_its_retry_does_not_count_again(clust
     assert_eq!(attempt(client, INCR, &body, &id, Some(2)).await.1["value"], 1);
     let mut later = 0;
     while later < register::state::LINEAGE_MAX {
-        let (status, answer) = incr(client, body.clone()).await;
-        assert!(status == 200 || answer["outcome"] == "unknown", "{answer}");
+        let (status, response) = incr(client, body.clone()).await;
+        assert!(status == 200 || response["outcome"] == "unknown", "{response}");
         later += usize::from(status == 200);
     }
     let count = client.value("c").await;
@@ -129,16 +129,16 @@ async fn a_first_attempt_that_arrives_after_its_retry_does_not_count_again(clust
 }
 
 async fn concurrent_clients_never_get_the_same_number(cluster: Cluster) {
-    let other = cluster.another_front().await;
+    let other = cluster.another_kvfront().await;
     let clients = [&cluster.client, &other].into_iter().cycle().take(40);
-    let answers = join_all(clients.map(|client| incr(client, json!({"key": "tickets"})))).await;
-    let unknown = answers.iter().filter(|(_, body)| body["outcome"] == "unknown").count();
-    let mut tickets: Vec<u64> = answers.iter().filter_map(|(_, body)| body["value"].as_u64()).collect();
+    let responses = join_all(clients.map(|client| incr(client, json!({"key": "tickets"})))).await;
+    let unknown = responses.iter().filter(|(_, body)| body["outcome"] == "unknown").count();
+    let mut tickets: Vec<u64> = responses.iter().filter_map(|(_, body)| body["value"].as_u64()).collect();
     tickets.sort_unstable();
-    assert!(!tickets.is_empty() && tickets.is_sorted_by(|a, b| a < b), "{answers:?}");
+    assert!(!tickets.is_empty() && tickets.is_sorted_by(|a, b| a < b), "{responses:?}");
     let count = cluster.client.value("tickets").await.unwrap().as_u64().unwrap();
     let possible = tickets.len()..=tickets.len() + unknown;
-    assert!(possible.contains(&count.try_into().unwrap()), "{count}: {answers:?}");
+    assert!(possible.contains(&count.try_into().unwrap()), "{count}: {responses:?}");
 }
 
 async fn a_batch_counts_in_order_and_once(cluster: Cluster) {

@@ -16,7 +16,7 @@ fn started(flags: &[&str]) -> Etcd {
     etcd
 }
 
-async fn front(etcd: &Etcd, flags: &[&str]) -> Client {
+async fn kvfront(etcd: &Etcd, flags: &[&str]) -> Client {
     let client = Client::on(&etcd.backends(), flags).await;
     client.until_ready().await;
     client
@@ -30,9 +30,9 @@ async fn batch(client: &Client, op: impl Fn(usize) -> Value) -> Vec<Value> {
         op
     };
     let ops: Vec<Value> = (0..KEYS).map(with_key).collect();
-    let (status, answer) = client.post("/kv/batch", json!({ "ops": ops })).await;
-    assert_eq!(status, 200, "{answer}");
-    answer["results"].as_array().unwrap().clone()
+    let (status, response) = client.post("/kv/batch", json!({ "ops": ops })).await;
+    assert_eq!(status, 200, "{response}");
+    response["results"].as_array().unwrap().clone()
 }
 
 /// Puts each key's number, and returns the changes as a watcher gets them.
@@ -58,7 +58,7 @@ fn revisions(changes: &[Event]) -> usize {
 #[ignore = "needs etcd"]
 async fn a_watcher_resumes_after_any_change_of_a_shared_revision() {
     let etcd = started(&[]);
-    let client = front(&etcd, &[]).await;
+    let client = kvfront(&etcd, &[]).await;
     let changes = put_all(&client).await;
     assert!(revisions(&changes) < KEYS);
     let inner = changes.iter().find(|change| change.id.split('-').count() == 4).unwrap();
@@ -77,7 +77,7 @@ async fn a_watcher_resumes_after_any_change_of_a_shared_revision() {
 #[ignore = "needs etcd"]
 async fn swaps_of_two_kvfronts_succeed_and_fail_one_by_one() {
     let etcd = started(&[]);
-    let (one, other) = (front(&etcd, &[]).await, front(&etcd, &[]).await);
+    let (one, other) = (kvfront(&etcd, &[]).await, kvfront(&etcd, &[]).await);
     put_all(&one).await;
     let swap = |new: &'static str| move |n| json!({ "op": "cas", "old": n, "new": new });
     let (ones, others) = tokio::join!(batch(&one, swap("one")), batch(&other, swap("other")));
@@ -95,7 +95,7 @@ async fn swaps_of_two_kvfronts_succeed_and_fail_one_by_one() {
 async fn a_group_beyond_the_limits_of_etcd_is_sent_call_by_call() {
     for limit in ["--max-txn-ops=8", "--max-request-bytes=600"] {
         let etcd = started(&[limit]);
-        put_all(&front(&etcd, &[]).await).await;
+        put_all(&kvfront(&etcd, &[]).await).await;
     }
 }
 
@@ -103,7 +103,7 @@ async fn a_group_beyond_the_limits_of_etcd_is_sent_call_by_call() {
 #[ignore = "needs etcd"]
 async fn a_full_quota_stops_groups_too() {
     let etcd = started(&["--quota-backend-bytes=2000000"]);
-    let client = front(&etcd, &[]).await;
+    let client = kvfront(&etcd, &[]).await;
     let put = |_| json!({ "op": "put", "value": "x".repeat(5_000) });
     for _ in 0..1_000 {
         let results = batch(&client, put).await;
@@ -118,9 +118,9 @@ async fn a_full_quota_stops_groups_too() {
 #[ignore = "needs etcd"]
 async fn existing_data_gets_shared_revisions_only_once_the_operator_allows_them() {
     let etcd = started(&[]);
-    let is_grouped = async |flags: &[&str]| revisions(&put_all(&front(&etcd, flags).await).await) < KEYS;
+    let is_grouped = async |flags: &[&str]| revisions(&put_all(&kvfront(&etcd, flags).await).await) < KEYS;
     assert!(!is_grouped(&["--backends-group-writes", "0"]).await);
     assert!(!is_grouped(&[]).await, "an older kvfront may be watching");
-    front(&etcd, &["--backends-group-writes", "1"]).await;
+    kvfront(&etcd, &["--backends-group-writes", "1"]).await;
     assert!(is_grouped(&[]).await, "the namespace remembers it without a write");
 }

@@ -22,15 +22,15 @@ async fn serves_only_once_it_knows_the_clocks_of_a_quorum() {
     let two = StandIn::start().await;
     two.set(Mood::Skewed);
     let client = Client::start(&[one.addr, two.addr, dead], &[]).await;
-    let (status, answer) = eventually("two nodes are named", || async {
-        let (status, answer) = client.get("/kv/x").await;
-        let detail = answer["detail"].as_str().unwrap().to_owned();
+    let (status, response) = eventually("two nodes are named", || async {
+        let (status, response) = client.get("/kv/x").await;
+        let detail = response["detail"].as_str().unwrap().to_owned();
         // The healthy node is new, and it is not known yet whether its disk was lost.
-        (detail.contains("skew") && detail.contains("not admitted yet")).then_some((status, answer))
+        (detail.contains("skew") && detail.contains("not admitted yet")).then_some((status, response))
     })
     .await;
     assert_eq!(status, 503);
-    let detail = answer["detail"].as_str().unwrap();
+    let detail = response["detail"].as_str().unwrap();
     for addr in [one.addr, two.addr, dead] {
         assert!(detail.contains(&addr.to_string()), "{detail}");
     }
@@ -64,17 +64,17 @@ async fn a_silent_node_costs_little_and_two_make_a_503_that_names_them() {
     }
     nodes[0].set(Mood::Silent);
     nodes[1].set(Mood::Silent);
-    let (status, answer) = client.get("/kv/k0").await;
+    let (status, response) = client.get("/kv/k0").await;
     assert_eq!(status, 503);
     assert_eq!(
-        (&answer["answered"], &answer["needed"], &answer["replicas"]),
+        (&response["answered"], &response["needed"], &response["replicas"]),
         (&json!(1), &json!(2), &json!(3)),
-        "{answer}"
+        "{response}"
     );
-    let silent = answer["silent"].to_string();
+    let silent = response["silent"].to_string();
     assert!(
         silent.contains(&addrs[0].to_string()) && silent.contains(&addrs[1].to_string()),
-        "{answer}"
+        "{response}"
     );
     nodes[1].set(Mood::Well);
     until("served again", async || client.get("/kv/k0").await.0 == 200).await;
@@ -88,15 +88,15 @@ async fn a_change_that_only_mute_nodes_took_is_of_unknown_outcome() {
     nodes[0].set(Mood::Mute);
     nodes[1].set(Mood::Mute);
     nodes[2].set(Mood::Mute);
-    let (status, answer) = client.put_raw("/kv/k", "{\"value\":2}").await;
-    assert_eq!((status, &answer["outcome"]), (503, &json!("unknown")), "{answer}");
-    assert!(answer["detail"].as_str().unwrap().contains("not known"), "{answer}");
+    let (status, response) = client.put_raw("/kv/k", "{\"value\":2}").await;
+    assert_eq!((status, &response["outcome"]), (503, &json!("unknown")), "{response}");
+    assert!(response["detail"].as_str().unwrap().contains("not known"), "{response}");
     for node in &nodes {
         node.set(Mood::Well);
     }
     eventually("it reads as one or the other, and stays so", || async {
-        let (status, answer) = client.get("/kv/k").await;
-        (status == 200).then(|| assert!(answer["value"] == 1 || answer["value"] == 2, "{answer}"))
+        let (status, response) = client.get("/kv/k").await;
+        (status == 200).then(|| assert!(response["value"] == 1 || response["value"] == 2, "{response}"))
     })
     .await;
     let settled = client.value("k").await;
@@ -114,21 +114,21 @@ async fn a_change_that_every_node_refuses_until_the_deadline_is_not_done() {
     let mut asked: Vec<u32> = (0..16).collect();
     while !asked.is_empty() {
         assert!(Instant::now() < deadline, "not known of {asked:?}");
-        let answers = futures_util::future::join_all(asked.iter().map(put)).await;
+        let responses = futures_util::future::join_all(asked.iter().map(put)).await;
         let mut again = Vec::new();
-        for (n, (status, answer)) in asked.into_iter().zip(answers) {
-            assert_eq!(status, 503, "{answer}");
-            if answer["outcome"] == "unknown" {
+        for (n, (status, response)) in asked.into_iter().zip(responses) {
+            assert_eq!(status, 503, "{response}");
+            if response["outcome"] == "unknown" {
                 // A refusal was on its way when the deadline came. On a busy machine some may take longer than the 250 ms that kvfront
                 // leaves for them.
                 again.push(n);
-                assert!(again.len() <= 4, "{answer}");
+                assert!(again.len() <= 4, "{response}");
                 continue;
             }
-            let detail = answer["detail"].as_str().unwrap();
+            let detail = response["detail"].as_str().unwrap();
             assert!(
                 detail.contains("stopping") && detail.contains("nothing was changed"),
-                "{answer}"
+                "{response}"
             );
         }
         asked = again;
@@ -144,17 +144,17 @@ async fn a_kvfront_whose_clock_is_refused_says_so_at_once_and_serves_again() {
     nodes[1].set(Mood::Skewed);
     let put = || client.put_raw("/kv/k", "{\"value\":2}");
     // Of the first ones the third node may have taken some, which is told when their time is over.
-    let answer = eventually("it is not tried any more", || async {
+    let response = eventually("it is not tried any more", || async {
         let asked = Instant::now();
-        let (status, answer) = put().await;
-        assert_eq!(status, 503, "{answer}");
-        (asked.elapsed() < Duration::from_secs(1)).then_some(answer)
+        let (status, response) = put().await;
+        assert_eq!(status, 503, "{response}");
+        (asked.elapsed() < Duration::from_secs(1)).then_some(response)
     })
     .await;
-    assert_eq!(answer.get("outcome"), None, "{answer}");
-    assert!(answer["detail"].as_str().unwrap().contains("clock"), "{answer}");
-    let (status, answer) = client.get("/kv/k").await;
-    assert_eq!(status, 503, "{answer}");
+    assert_eq!(response.get("outcome"), None, "{response}");
+    assert!(response["detail"].as_str().unwrap().contains("clock"), "{response}");
+    let (status, response) = client.get("/kv/k").await;
+    assert_eq!(status, 503, "{response}");
     nodes[0].set(Mood::Well);
     until("served again", async || put().await.0 == 200).await;
 }
@@ -180,9 +180,9 @@ async fn a_clock_far_ahead_is_refused_and_shown() {
     .await;
     nodes[1].set(Mood::Ahead);
     until("503 that says why", async || {
-        let (status, answer) = client.get("/kv/k").await;
+        let (status, response) = client.get("/kv/k").await;
         // On a machine that stalled, it may also be that no node answered.
-        status == 503 && answer["detail"].as_str().unwrap().contains("skew")
+        status == 503 && response["detail"].as_str().unwrap().contains("skew")
     })
     .await;
 }
@@ -209,11 +209,11 @@ async fn what_queues_up_travels_together() {
     let ops: Vec<_> = (0..500)
         .map(|n| json!({ "op": "put", "key": format!("k{n}"), "value": n }))
         .collect();
-    let (status, answer) = client.post("/kv/batch", json!({ "ops": ops })).await;
+    let (status, response) = client.post("/kv/batch", json!({ "ops": ops })).await;
     assert_eq!(status, 200);
     assert!(
-        answer["results"].as_array().unwrap().iter().all(|r| r["ok"] == true),
-        "{answer}"
+        response["results"].as_array().unwrap().iter().all(|r| r["ok"] == true),
+        "{response}"
     );
     let largest = nodes.iter().flat_map(StandIn::envelopes).max();
     assert!(largest > Some(4), "{largest:?}");
@@ -228,15 +228,15 @@ async fn too_much_at_once_is_turned_away() {
     for node in &nodes {
         node.set(Mood::Silent);
     }
-    let answers = futures_util::future::join_all((0..4).map(|_| client.get("/kv/x"))).await;
-    let busy = |(status, answer): &&(u16, serde_json::Value)| {
+    let responses = futures_util::future::join_all((0..4).map(|_| client.get("/kv/x"))).await;
+    let busy = |(status, response): &&(u16, serde_json::Value)| {
         *status == 503
-            && answer["detail"]
+            && response["detail"]
                 .as_str()
                 .is_some_and(|d| d.contains("MAX_CONCURRENT_OPS"))
     };
-    assert_eq!(answers.iter().filter(busy).count(), 3, "{answers:?}");
-    assert!(answers.iter().all(|(status, _)| *status == 503), "{answers:?}");
+    assert_eq!(responses.iter().filter(busy).count(), 3, "{responses:?}");
+    assert!(responses.iter().all(|(status, _)| *status == 503), "{responses:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -259,9 +259,9 @@ async fn an_operation_ends_though_its_client_hangs_up() {
     .await;
     // A swap takes two rounds, and the nodes have not answered the first when kvfront lets go of the connection.
     stream.shutdown().await.unwrap();
-    let mut answer = Vec::new();
-    let _ = stream.read_to_end(&mut answer).await;
-    assert!(answer.is_empty(), "{}", String::from_utf8_lossy(&answer));
+    let mut response = Vec::new();
+    let _ = stream.read_to_end(&mut response).await;
+    assert!(response.is_empty(), "{}", String::from_utf8_lossy(&response));
     nodes.iter().for_each(|node| node.set(Mood::Well));
     until("it is done", async || client.value("k").await == Some(json!(1))).await;
 }

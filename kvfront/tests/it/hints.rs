@@ -96,11 +96,11 @@ async fn changes_go_on_while_any_one_node_is_away() {
     for away in 0..3 {
         cluster.stores[away].stop().await;
         for _ in 0..5 {
-            let (status, answer) = cluster
+            let (status, response) = cluster
                 .client
                 .cas(json!({ "key": "cas", "old": n, "new": n + 1 }))
                 .await;
-            assert_eq!((status, &answer["ok"]), (200, &json!(true)), "{answer}");
+            assert_eq!((status, &response["ok"]), (200, &json!(true)), "{response}");
             n += 1;
         }
         let (_, lock) = cluster
@@ -188,8 +188,8 @@ async fn the_ring_and_what_was_counted_are_told() {
     let cluster = Cluster::start().await;
     cluster.client.put("cas", json!(1)).await;
     for old in [2, 3] {
-        let (_, answer) = cluster.client.cas(json!({ "key": "cas", "old": old, "new": 4 })).await;
-        assert_eq!(answer["ok"], false, "{answer}");
+        let (_, response) = cluster.client.cas(json!({ "key": "cas", "old": old, "new": 4 })).await;
+        assert_eq!(response["ok"], false, "{response}");
     }
     let (_, report) = cluster.client.get("/cluster").await;
     assert_eq!(report["counters"]["cas_conflicts"], 2, "{report}");

@@ -11,9 +11,9 @@ async fn a_key_lives_on_exactly_its_two_homes() {
     let cluster = Cluster::start().await;
     for i in 0..20 {
         let key = format!("delivery:{i}");
-        let answer = cluster.client.put(&key, json!({ "n": i })).await;
-        assert_eq!(answer["rf"], 2);
-        assert!(answer["written"].as_u64().unwrap() >= 2, "{answer}");
+        let response = cluster.client.put(&key, json!({ "n": i })).await;
+        assert_eq!(response["rf"], 2);
+        assert!(response["written"].as_u64().unwrap() >= 2, "{response}");
         assert_eq!(cluster.client.value(&key).await, Some(json!({ "n": i })));
     }
     for i in 0..20 {
@@ -80,15 +80,15 @@ async fn bad_calls_get_the_documented_status_and_a_reason(cluster: Cluster) {
         ("{\"value\":1,\"ttl_sec\":\"x\"}", 422, "ttl_sec"),
         ("{\"value\":1,\"fence\":-1}", 422, "fence"),
     ] {
-        let (got, answer) = client.put_raw("/kv/bad", body).await;
-        assert_eq!(got, status, "{body}: {answer}");
-        assert!(answer["detail"].as_str().unwrap().contains(part), "{body}: {answer}");
+        let (got, response) = client.put_raw("/kv/bad", body).await;
+        assert_eq!(got, status, "{body}: {response}");
+        assert!(response["detail"].as_str().unwrap().contains(part), "{body}: {response}");
     }
     for bytes in [(1 << 20) - 1, 2 << 20] {
         let value = format!("{{\"value\":\"{}\"}}", "x".repeat(bytes));
-        let (status, answer) = client.put_raw("/kv/large", value).await;
-        assert_eq!(status, 413, "{answer}");
-        assert!(answer["detail"].as_str().unwrap().contains("1048576"), "{answer}");
+        let (status, response) = client.put_raw("/kv/large", value).await;
+        assert_eq!(status, 413, "{response}");
+        assert!(response["detail"].as_str().unwrap().contains("1048576"), "{response}");
     }
     let largest = format!("{{\"value\":\"{}\"}}", "x".repeat((1 << 20) - 2));
     assert_eq!(client.put_raw("/kv/large", largest).await.0, 200);
@@ -128,9 +128,9 @@ async fn cas_by_value_and_by_version(cluster: Cluster) {
         client.cas(json!({ "key": "c", "old": null, "new": 80 })).await.1["ok"],
         true
     );
-    let (status, refused) = client.cas(json!({ "key": "c", "old": 81, "new": 1 })).await;
+    let (status, rejected) = client.cas(json!({ "key": "c", "old": 81, "new": 1 })).await;
     assert_eq!(
-        (status, &refused["ok"], &refused["current"]),
+        (status, &rejected["ok"], &rejected["current"]),
         (200, &json!(false), &json!(80))
     );
     let (_, swapped) = client
@@ -143,9 +143,9 @@ async fn cas_by_value_and_by_version(cluster: Cluster) {
         .cas(json!({ "key": "c", "old": { "b": 2, "a": 1 }, "new": 5 }))
         .await;
     assert_eq!(swapped["ok"], true, "objects ignore key order");
-    let (_, refused) = client.cas(json!({ "key": "c", "version": version, "new": 6 })).await;
+    let (_, rejected) = client.cas(json!({ "key": "c", "version": version, "new": 6 })).await;
     assert_eq!(
-        (&refused["ok"], &refused["current"], &refused["version"]),
+        (&rejected["ok"], &rejected["current"], &rejected["version"]),
         (&json!(false), &json!(5), &swapped["version"])
     );
     assert_eq!(
@@ -220,8 +220,8 @@ async fn of_racing_cas_exactly_one_wins_each_time(cluster: Cluster) {
 async fn of_cas_racing_through_several_kvfronts_exactly_one_wins_each_time(cluster: Cluster) {
     let clients = [
         cluster.client.clone(),
-        cluster.another_front().await,
-        cluster.another_front().await,
+        cluster.another_kvfront().await,
+        cluster.another_kvfront().await,
     ];
     assert_eq!(
         race(&clients, 100).await,
@@ -242,14 +242,14 @@ async fn count_up(clients: &[Client], writers: usize, each: usize) -> (u64, u64)
                         let (status, got) = client.get("/kv/counter").await;
                         assert_eq!(status, 200, "{got}");
                         let next = got["value"].as_u64().unwrap() + 1;
-                        let (status, answer) = client
+                        let (status, response) = client
                             .cas(json!({ "key": "counter", "version": got["version"], "new": next }))
                             .await;
-                        match (status, answer["ok"].as_bool()) {
+                        match (status, response["ok"].as_bool()) {
                             (200, Some(true)) => certain += 1,
                             (200, Some(false)) => continue,
                             _ => {
-                                assert_eq!(answer["outcome"], "unknown", "{status} {answer}");
+                                assert_eq!(response["outcome"], "unknown", "{status} {response}");
                                 unknown += 1;
                             }
                         }
@@ -286,8 +286,8 @@ async fn puts_of_one_key_side_by_side_are_all_done_and_the_last_one_stays(cluste
             let mut written = Vec::new();
             for turn in 0..20 {
                 let value = json!([writer, turn]);
-                let answer = client.put("hot", value.clone()).await;
-                written.push((answer["version"].as_str().unwrap().to_owned(), value));
+                let response = client.put("hot", value.clone()).await;
+                written.push((response["version"].as_str().unwrap().to_owned(), value));
             }
             assert!(
                 written.is_sorted_by_key(|(version, _)| version.clone()),
@@ -307,7 +307,7 @@ async fn puts_of_one_key_side_by_side_are_all_done_and_the_last_one_stays(cluste
 
 async fn counters_through_several_kvfronts_lose_nothing(cluster: Cluster) {
     cluster.client.put("counter", json!(0)).await;
-    let clients = [cluster.client.clone(), cluster.another_front().await];
+    let clients = [cluster.client.clone(), cluster.another_kvfront().await];
     let (certain, unknown) = count_up(&clients, 4, 10).await;
     let counted = cluster.client.value("counter").await.unwrap().as_u64().unwrap();
     assert_eq!(
@@ -320,8 +320,8 @@ async fn counters_through_several_kvfronts_lose_nothing(cluster: Cluster) {
 async fn deletes_and_times_to_live(cluster: Cluster) {
     let client = &cluster.client;
     let put = client.put("d", json!(1)).await;
-    let (_, refused) = client.delete("/kv/d?version=0000000000000001-0000000000000001").await;
-    assert_eq!((&refused["ok"], &refused["current"]), (&json!(false), &json!(1)));
+    let (_, rejected) = client.delete("/kv/d?version=0000000000000001-0000000000000001").await;
+    assert_eq!((&rejected["ok"], &rejected["current"]), (&json!(false), &json!(1)));
     let (_, deleted) = client
         .delete(&format!("/kv/d?version={}", put["version"].as_str().unwrap()))
         .await;

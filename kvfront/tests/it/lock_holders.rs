@@ -133,7 +133,7 @@ async fn changes_of_locks_are_watched(cluster: &Cluster) {
     }
 
     let grant = acquire(client, "w:2").await;
-    let other = cluster.another_front().await;
+    let other = cluster.another_kvfront().await;
     let mut resumed = Events::at(&other, &format!("/locks/watch?prefix=w:2&after={}", seen[4].id)).await;
     assert_eq!(resumed.change().await.data["fence"], grant["fence"]);
 }

@@ -11,7 +11,7 @@ use service::Shutdown;
 use tokio::task::JoinHandle;
 
 use crate::lock_holders::{acquire, as_holder};
-use crate::support::{Answer, Client, Cluster, any_port, listen, metric, now, until};
+use crate::support::{HttpResponse, Client, Cluster, any_port, listen, metric, now, until};
 use crate::watch::Events;
 
 /// The start of the line of the gauge, without that of the counter.
@@ -22,7 +22,7 @@ fn new_id() -> String {
 }
 
 /// Sends a waiting acquisition, with a request id and the number of its attempt if given.
-fn wait(client: &Client, name: &str, named: Option<(&str, u32)>) -> JoinHandle<Answer> {
+fn wait(client: &Client, name: &str, named: Option<(&str, u32)>) -> JoinHandle<HttpResponse> {
     let url = format!("{}/lock/acquire/{name}?wait_sec=60&ttl_sec=600", client.base);
     let mut request = client.http.post(url);
     if let Some((id, attempt)) = named {
@@ -38,7 +38,7 @@ async fn until_waiting(client: &Client, waiters: u64) {
     until("so many wait", async || metric(client, WAITERS).await == waiters).await;
 }
 
-async fn granted(waiter: JoinHandle<Answer>) -> Value {
+async fn granted(waiter: JoinHandle<HttpResponse>) -> Value {
     let (status, body) = waiter.await.unwrap();
     assert_eq!((status, &body["ok"]), (200, &json!(true)), "{body}");
     body
@@ -143,7 +143,7 @@ async fn a_request_that_has_had_the_lock_does_not_wait_for_it_again(client: &Cli
 }
 
 async fn acquisitions_wait(cluster: Cluster) {
-    let (one, other) = (&cluster.client, &cluster.another_front().await);
+    let (one, other) = (&cluster.client, &cluster.another_kvfront().await);
     bad_waits_are_rejected(one).await;
     a_wait_ends_with_the_time_or_the_holders_expiry(one).await;
     each_release_serves_one_of_many(one, other).await;

@@ -15,12 +15,12 @@ async fn a_lock_goes_from_hand_to_hand(cluster: Cluster) {
         (first["expires_in_sec"].as_f64().unwrap() - 30.0).abs() < 0.5 + asked.elapsed().as_secs_f64(),
         "{first}"
     );
-    let (status, refused) = post("/lock/acquire/job%2F1?owner=b").await;
+    let (status, rejected) = post("/lock/acquire/job%2F1?owner=b").await;
     assert_eq!(
-        (status, &refused["ok"], &refused["token"]),
+        (status, &rejected["ok"], &rejected["token"]),
         (200, &json!(false), &Value::Null)
     );
-    assert!(refused["expires_at"].as_f64().unwrap() > 1e9, "{refused}");
+    assert!(rejected["expires_at"].as_f64().unwrap() > 1e9, "{rejected}");
 
     let token = first["token"].as_str().unwrap();
     assert_eq!(post("/lock/release/job%2F1?token=wrong").await.1["ok"], false);
@@ -57,8 +57,8 @@ async fn a_lock_ends_by_itself(cluster: Cluster) {
     assert_eq!(first["ok"], true);
     let again = || client.post("/lock/acquire/l?ttl_sec=5&owner=b", Value::Null);
     let second = eventually("free again", || async {
-        let (_, answer) = again().await;
-        (answer["ok"] == true).then_some(answer)
+        let (_, response) = again().await;
+        (response["ok"] == true).then_some(response)
     })
     .await;
     let expiry = |grant: &Value| grant["expires_at"].as_f64().unwrap();
@@ -84,12 +84,12 @@ async fn of_many_that_want_a_lock_one_gets_it(cluster: Cluster) {
         let client = cluster.client.clone();
         async move { client.post("/lock/acquire/one?owner=x", Value::Null).await }
     });
-    let answers = futures_util::future::join_all(wanting).await;
-    let got = answers
+    let responses = futures_util::future::join_all(wanting).await;
+    let got = responses
         .iter()
-        .filter(|(status, answer)| *status == 200 && answer["ok"] == true)
+        .filter(|(status, response)| *status == 200 && response["ok"] == true)
         .count();
-    assert_eq!(got, 1, "{answers:?}");
+    assert_eq!(got, 1, "{responses:?}");
 }
 
 crate::support::on_both_engines!(

@@ -60,7 +60,7 @@ async fn a_crowd_gets_its_changes_and_resumes_at_another_kvfront(cluster: Cluste
     until("all have gone", async || metric(client, "watchers ").await == 0).await;
 
     write(1).await;
-    let other = cluster.another_front().await;
+    let other = cluster.another_kvfront().await;
     let resume = async |n: usize| Events::open(&other, &format!("{}&after={}", query(n), ids[n])).await;
     let mut crowd = join_all((0..WATCHERS).map(resume)).await;
     read(&mut crowd, 1).await;
@@ -98,7 +98,7 @@ async fn clients_resume_from_many_positions_at_once(cluster: Cluster) {
         cluster.client.put("k", json!(number)).await;
         ids.push(events.until(&json!(number)).await.pop().unwrap().id);
     }
-    let other = cluster.another_front().await;
+    let other = cluster.another_kvfront().await;
     let mut resumed = Vec::new();
     // Each is behind all that came before it.
     for (next, id) in ids.iter().enumerate().rev() {

@@ -42,9 +42,9 @@ async fn one_node_alone_is_not_set_up_and_says_so() {
     cluster.stores[0].start_again().await;
     let client = Client::start(&cluster.addrs(), &[]).await;
     let detail = eventually("it says what it waits for", || async {
-        let (status, answer) = client.get("/kv/k").await;
+        let (status, response) = client.get("/kv/k").await;
         assert_eq!(status, 503);
-        let detail = answer["detail"].as_str()?.to_owned();
+        let detail = response["detail"].as_str()?.to_owned();
         detail.contains("being set up").then_some(detail)
     })
     .await;
@@ -90,11 +90,11 @@ async fn another_ring_is_refused_and_told() {
     let other = Client::start(&cluster.addrs(), &["--rf", "1"]).await;
     until("it says that its ring is another", async || {
         let (status, ready) = other.get("/ready").await;
-        let (kv_status, answer) = other.get("/kv/k").await;
+        let (kv_status, response) = other.get("/kv/k").await;
         assert_eq!((status, kv_status), (503, 503));
         let told = |text: String| text.contains("the node rejects this kvfront") && text.contains("ring");
         let (_, report) = other.get("/cluster").await;
-        told(ready.to_string()) && told(answer.to_string()) && told(report.to_string())
+        told(ready.to_string()) && told(response.to_string()) && told(report.to_string())
     })
     .await;
     assert_eq!(cluster.client.value("k").await, Some(json!(1)), "the others go on");

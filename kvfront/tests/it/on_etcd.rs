@@ -6,7 +6,7 @@ use rand::seq::IndexedRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
 use serde_json::{Value, json};
 
-use crate::support::{Answer, Client, Cluster, DEADLINE, metric, until};
+use crate::support::{HttpResponse, Client, Cluster, DEADLINE, metric, until};
 
 /// Blanks what differs between any two runs.
 fn blank(value: &mut Value) {
@@ -28,8 +28,8 @@ fn blank(value: &mut Value) {
     }
 }
 
-async fn random_calls(client: &Client) -> Vec<Answer> {
-    let (mut dice, mut answers) = (StdRng::seed_from_u64(1), Vec::new());
+async fn random_calls(client: &Client) -> Vec<HttpResponse> {
+    let (mut dice, mut responses) = (StdRng::seed_from_u64(1), Vec::new());
     let (mut version, mut token) = (Value::Null, String::new());
     for _ in 0..600 {
         let [name, other] = [(); 2].map(|()| *["a", "a\0", "ab", "b/ü", "\u{10FFFF}", ""].choose(&mut dice).unwrap());
@@ -38,7 +38,7 @@ async fn random_calls(client: &Client) -> Vec<Answer> {
             dice.random_range(0..3),
             dice.random_bool(0.2).then(|| dice.random_range(1..9)),
         );
-        let mut answer = match dice.random_range(0..12) {
+        let mut response = match dice.random_range(0..12) {
             0 | 1 => client.get(&format!("/kv/{key}")).await,
             2 => {
                 client
@@ -83,13 +83,13 @@ async fn random_calls(client: &Client) -> Vec<Answer> {
                 .await,
             _ => client.get("/export").await,
         };
-        version = answer.1["version"].clone();
-        token = answer.1["token"].as_str().map_or(token, str::to_owned);
-        blank(&mut answer.1);
-        answers.push(answer);
+        version = response.1["version"].clone();
+        token = response.1["token"].as_str().map_or(token, str::to_owned);
+        blank(&mut response.1);
+        responses.push(response);
     }
-    answers.push(client.get("/health").await);
-    answers
+    responses.push(client.get("/health").await);
+    responses
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -109,21 +109,21 @@ async fn a_full_quota_is_named_and_writes_go_on_once_it_is_mended() {
     let cluster = Cluster::on_etcd(&["--quota-backend-bytes=4000000"]).await;
     let (client, etcd) = (&cluster.client, cluster.etcd.as_ref().unwrap());
     let mut written = 0;
-    let (status, refusal) = loop {
-        let answer = client
+    let (status, rejection) = loop {
+        let response = client
             .put_raw(
                 "/kv/k",
                 json!({"value": [written + 1, "x".repeat(100_000)]}).to_string(),
             )
             .await;
-        if answer.0 != 200 {
-            break answer;
+        if response.0 != 200 {
+            break response;
         }
         written += 1;
     };
     assert!(
-        status == 503 && refusal["outcome"].is_null() && refusal["detail"].to_string().contains("NOSPACE"),
-        "{refusal}"
+        status == 503 && rejection["outcome"].is_null() && rejection["detail"].to_string().contains("NOSPACE"),
+        "{rejection}"
     );
     assert_eq!(client.value("k").await.unwrap()[0], written);
     until("the alarm shows", async || metric(client, "etcd_alarm").await == 1).await;
@@ -216,8 +216,8 @@ async fn a_failure_that_a_retry_would_meet_again_is_no_503() {
     client.until_ready().await;
     for bytes in [20_000, 900_000] {
         let body = json!({"value": "x".repeat(bytes)}).to_string();
-        let (status, answer) = client.put_raw("/kv/k", body).await;
-        assert_eq!(status, 413, "{answer}");
+        let (status, response) = client.put_raw("/kv/k", body).await;
+        assert_eq!(status, 413, "{response}");
     }
     client.put("damaged", json!(1)).await;
     let keys = etcd.control(&["get", "--prefix", "/", "--keys-only", "--hex"]).unwrap();
@@ -228,8 +228,8 @@ async fn a_failure_that_a_retry_would_meet_again_is_no_503() {
     let cell = keys.lines().map(bytes).find(|key| key.ends_with(b"damaged")).unwrap();
     etcd.control(&["put", str::from_utf8(&cell).unwrap(), "foreign"])
         .unwrap();
-    for (status, answer) in [client.get("/kv/damaged").await, client.delete("/kv/damaged").await] {
-        assert!(status == 500 && answer["outcome"].is_null(), "{status} {answer}");
+    for (status, response) in [client.get("/kv/damaged").await, client.delete("/kv/damaged").await] {
+        assert!(status == 500 && response["outcome"].is_null(), "{status} {response}");
     }
 }
 
@@ -238,14 +238,14 @@ async fn a_failure_that_a_retry_would_meet_again_is_no_503() {
 async fn a_user_needs_rights_only_for_its_namespace() {
     let etcd = etcd_with_user(&["--bcrypt-cost=4"]);
     let run = |command: &str| etcd.control(&command.split(' ').collect::<Vec<_>>()).unwrap();
-    let front = async |namespace, password| {
+    let kvfront = async |namespace, password| {
         Client::on(
             &format!("{}/{namespace}", etcd.backends()),
             &["--backends-user=kv", "--backends-pass", password],
         )
         .await
     };
-    let client = front("own", "secret").await;
+    let client = kvfront("own", "secret").await;
     client.put("k", json!(1)).await;
     until("its member counts as up", async || {
         client.get("/cluster").await.1["up"] == 1
@@ -260,7 +260,7 @@ async fn a_user_needs_rights_only_for_its_namespace() {
         ("other", "secret", "permission denied"),
         ("own", "wrong", "authentication failed"),
     ] {
-        let (status, answer) = front(namespace, password).await.get("/kv/k").await;
-        assert!(status == 503 && answer.to_string().contains(why), "{answer}");
+        let (status, response) = kvfront(namespace, password).await.get("/kv/k").await;
+        assert!(status == 503 && response.to_string().contains(why), "{response}");
     }
 }

@@ -15,7 +15,7 @@ async fn changed(value: u64) -> Nodes {
     nodes
 }
 
-async fn front_on(urls: [String; 3]) -> Client {
+async fn kvfront_on(urls: [String; 3]) -> Client {
     let [a, b, c] = urls;
     Client::on(&format!("kv0={a},kv1={b},kv2={c}"), &[]).await
 }
@@ -31,7 +31,7 @@ async fn until_kv2(client: &Client, what: &str, holds: impl Fn(&Value) -> bool) 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_empty_node_does_not_get_the_name_of_a_living_one() {
     let nodes = changed(1).await;
-    let stale = front_on([0, 1, 3].map(|node| nodes.url(node))).await;
+    let stale = kvfront_on([0, 1, 3].map(|node| nodes.url(node))).await;
     until_kv2(&stale, "the ring's URL is used", |kv2| kv2["url"] == nodes.url(2)).await;
     assert_eq!(nodes.stores[3].ring_reply().await.status.epoch, None);
 }
@@ -45,7 +45,7 @@ async fn a_removed_node_does_not_get_its_name_back_from_its_successor() {
     let accepted = nodes.begin(&json!({"nodes": ["kv0", "kv1", successor]})).await;
     assert_eq!(accepted["nodes"][2]["up"], true, "{accepted}");
     let number = nodes.until_completed().await["number"].as_u64().unwrap();
-    let stale = nodes.another_front(&[]).await;
+    let stale = nodes.another_kvfront(&[]).await;
     until_kv2(&stale, "the ring's URL is used", |kv2| kv2["url"] == nodes.url(3)).await;
     let removed = nodes.stores[2].ring_reply().await.document;
     assert!(removed.is_none_or(|document| document.number < number));
@@ -55,7 +55,7 @@ async fn a_removed_node_does_not_get_its_name_back_from_its_successor() {
 async fn swapped_urls_do_not_make_a_node_look_lost() {
     let nodes = changed(1).await;
     for _ in 0..3 {
-        let stale = front_on([0, 2, 1].map(|node| nodes.url(node))).await;
+        let stale = kvfront_on([0, 2, 1].map(|node| nodes.url(node))).await;
         until_kv2(&stale, "the ring's URL is used", |kv2| kv2["url"] == nodes.url(2)).await;
         stale.put("k", json!(2)).await;
     }
@@ -70,7 +70,7 @@ async fn a_wiped_node_at_a_new_url_is_filled() {
     nodes.stores[2].stop().await;
     nodes.stores[2].lose_disk();
     nodes.stores[2].start_elsewhere().await;
-    front_on([0, 1, 2].map(|node| nodes.url(node))).await;
+    kvfront_on([0, 1, 2].map(|node| nodes.url(node))).await;
     until("it votes again", async || {
         nodes.stores[2].ring_reply().await.status.standing == Standing::Voting
     })
@@ -108,7 +108,7 @@ async fn an_empty_node_at_the_ring_s_url_does_not_replace_a_moved_one_that_is_aw
     stores[3].start_again().await;
     stores[2].start_elsewhere().await;
     stores[2].stop().await;
-    let client = front_on(urls(&stores)).await;
+    let client = kvfront_on(urls(&stores)).await;
     client.put("k", json!(1)).await;
     // Each probe fails 50 ms after the last, so by then the ring's URL has been asked.
     until("the node is missed for a while", async || {
@@ -128,7 +128,7 @@ async fn one_node_of_a_cluster_with_the_same_settings_is_not_followed() {
     for store in &mut own.stores[..2] {
         store.stop().await;
     }
-    let client = front_on([own.url(0), own.url(1), other.url(2)]).await;
+    let client = kvfront_on([own.url(0), own.url(1), other.url(2)]).await;
     until("it has asked the stranger", async || {
         client.get("/cluster").await.1["nodes"][2]["error"]
             .to_string()

@@ -174,7 +174,7 @@ async fn a_request_ends_early_when_slots_run_short_and_the_next_one_continues() 
 #[tokio::test(flavor = "multi_thread")]
 async fn concurrent_deletes_count_each_key_once_and_pass_a_busy_key() {
     let cluster = Cluster::start().await;
-    let (client, other) = (&cluster.client, cluster.another_front().await);
+    let (client, other) = (&cluster.client, cluster.another_kvfront().await);
     fill(client, numbered("k", 100)).await;
     let (first, second) = tokio::join!(delete(client, "k"), delete(&other, "k"));
     let both = Total {

@@ -4,7 +4,7 @@ use kv_api::RequestName;
 use serde_json::{Value, json};
 
 use crate::stand_in::{Mood, StandIn};
-use crate::support::{Answer, Client, Cluster, eventually};
+use crate::support::{HttpResponse, Client, Cluster, eventually};
 
 pub(crate) fn now_ms() -> u64 {
     (service::clock::system_clock())()
@@ -21,7 +21,7 @@ pub(crate) async fn attempt(
     body: &Value,
     name: &str,
     attempt: Option<u32>,
-) -> Answer {
+) -> HttpResponse {
     let (method, path) = call;
     let method = reqwest::Method::from_bytes(method.as_bytes()).unwrap();
     let mut request = reqwest::Client::new()
@@ -39,7 +39,7 @@ pub(crate) async fn attempt(
 async fn a_repetition_gets_the_first_answer_and_changes_nothing(cluster: Cluster) {
     let client = &cluster.client;
     // Another kvfront knows nothing of what the first has done.
-    let other = cluster.another_front().await;
+    let other = cluster.another_kvfront().await;
     let swap = name().to_string();
     let body = json!({"key": "c", "old": null, "new": 1});
     let (status, first) = attempt(client, ("POST", "/kv/cas"), &body, &swap, Some(1)).await;
@@ -81,8 +81,8 @@ async fn a_lock_that_is_asked_for_twice_is_held_once_and_by_who_asked(cluster: C
     let release = name().to_string();
     let path = format!("/lock/release/l?token={}", first["token"].as_str().unwrap());
     for number in [1, 2] {
-        let (_, answer) = attempt(client, ("POST", &path), &Value::Null, &release, Some(number)).await;
-        assert_eq!(answer["ok"], true, "attempt {number}");
+        let (_, response) = attempt(client, ("POST", &path), &Value::Null, &release, Some(number)).await;
+        assert_eq!(response["ok"], true, "attempt {number}");
     }
 }
 
@@ -102,11 +102,11 @@ async fn operations_of_a_batch_are_named_one_by_one(cluster: Cluster) {
     }
     assert_eq!(first["results"][2]["token"], again["results"][2]["token"]);
     assert_eq!(again["results"][3]["value"], 2);
-    let (status, answer) = attempt(client, ("POST", "/kv/batch"), &json!({"ops": []}), &one, None).await;
-    assert_eq!((status, &answer["field"]), (422, &json!("Request-Id")), "{answer}");
+    let (status, response) = attempt(client, ("POST", "/kv/batch"), &json!({"ops": []}), &one, None).await;
+    assert_eq!((status, &response["field"]), (422, &json!("Request-Id")), "{response}");
     let body = json!({"ops": [{"op": "put", "key": "b", "value": 1}, {"op": "put", "key": "c", "value": 1, "request_id": "x"}]});
-    let (status, answer) = client.post("/kv/batch", body).await;
-    assert_eq!((status, &answer["field"]), (422, &json!("request_id")), "{answer}");
+    let (status, response) = client.post("/kv/batch", body).await;
+    assert_eq!((status, &response["field"]), (422, &json!("request_id")), "{response}");
     assert_eq!(client.value("b").await, None, "nothing of it was done");
 }
 
@@ -116,18 +116,18 @@ async fn names_that_cannot_be_used_are_refused(cluster: Cluster) {
         attempt(client, ("PUT", "/kv/n"), &json!({"value": 1}), &name, number).await
     };
     for bad in ["order-1", "017f22e2-79b0-4cc3-98c4-dc0c0c07398f"] {
-        let (status, answer) = put(bad.to_owned(), None).await;
-        assert_eq!((status, &answer["field"]), (422, &json!("Request-Id")), "{answer}");
+        let (status, response) = put(bad.to_owned(), None).await;
+        assert_eq!((status, &response["field"]), (422, &json!("Request-Id")), "{response}");
     }
     let ahead = RequestName::new(now_ms() + 5_000, 1);
-    let (status, answer) = put(ahead.to_string(), None).await;
+    let (status, response) = put(ahead.to_string(), None).await;
     assert_eq!(status, 422);
     assert!(
-        answer["detail"].as_str().unwrap().contains("MAX_CLOCK_SKEW_MS"),
-        "{answer}"
+        response["detail"].as_str().unwrap().contains("MAX_CLOCK_SKEW_MS"),
+        "{response}"
     );
-    let (status, answer) = put(name().to_string(), Some(0)).await;
-    assert_eq!((status, &answer["field"]), (422, &json!("Request-Attempt")), "{answer}");
+    let (status, response) = put(name().to_string(), Some(0)).await;
+    assert_eq!((status, &response["field"]), (422, &json!("Request-Attempt")), "{response}");
     assert_eq!(client.value("n").await, None);
 }
 
@@ -136,8 +136,8 @@ async fn what_cannot_be_told_any_more_is_unknown(cluster: Cluster) {
     // First sent an hour ago, as it says; since then the key was written blindly.
     let old = RequestName::new(now_ms() - 3_600_000, rand::random()).to_string();
     client.put("k", json!(1)).await;
-    let (status, answer) = attempt(client, ("PUT", "/kv/k"), &json!({"value": 2}), &old, Some(2)).await;
-    assert_eq!((status, &answer["outcome"]), (503, &json!("unknown")), "{answer}");
+    let (status, response) = attempt(client, ("PUT", "/kv/k"), &json!({"value": 2}), &old, Some(2)).await;
+    assert_eq!((status, &response["outcome"]), (503, &json!("unknown")), "{response}");
     assert_eq!(client.value("k").await, Some(json!(1)));
     let (status, _) = attempt(client, ("PUT", "/kv/k"), &json!({"value": 2}), &old, Some(1)).await;
     assert_eq!(status, 200, "known to be the first");
@@ -159,12 +159,12 @@ async fn a_change_whose_answers_were_lost_is_told_by_its_repetition() {
     for node in &nodes {
         node.set(Mood::Well);
     }
-    let answer = eventually("an answer", || async {
-        let (status, answer) = attempt(&client, ("POST", "/kv/cas"), &body, &increment, Some(2)).await;
-        (status == 200).then_some(answer)
+    let response = eventually("an answer", || async {
+        let (status, response) = attempt(&client, ("POST", "/kv/cas"), &body, &increment, Some(2)).await;
+        (status == 200).then_some(response)
     })
     .await;
-    assert_eq!(answer["ok"], true, "{answer}");
+    assert_eq!(response["ok"], true, "{response}");
     let (_, other) = client.cas(json!({"key": "k", "old": 1, "new": 2})).await;
     assert_eq!(other["ok"], true, "it was made once: {other}");
 }

@@ -86,8 +86,8 @@ async fn a_member_that_stays_away_does_not_stop_the_change_and_is_filled_afterwa
     let mut rig = Rig::start(3, 2, 5, FAST).await;
     rig.stores[0].stop().await;
     rig.begin(&[0, 1, 2, 3, 4], 2).await;
-    let is_left_untidy = |status: &Value| status["last_change"] == "completed" && waits_for(status, "n0");
-    let status = rig.status("completed without n0", is_left_untidy).await;
+    let needs_cleanup = |status: &Value| status["last_change"] == "completed" && waits_for(status, "n0");
+    let status = rig.status("completed without n0", needs_cleanup).await;
     assert_eq!(status["tidying"], true);
     rig.check_values().await;
     rig.stores[0].start_again().await;
@@ -169,12 +169,12 @@ async fn every_kvfront_shows_the_progress_and_another_drives_when_the_driver_die
     let mut rig = Rig::start(3, 2, 4, CRAWL).await;
     rig.begin(&[0, 1, 2, 3], 2).await;
     rig.copied(1).await;
-    rig.start_front(FAST).await;
+    rig.start_kvfront(FAST).await;
     let status = rig.copied(3).await;
     let left = status["keys_left"].as_u64().unwrap();
     assert!((KEYS as u64 / 4..KEYS as u64).contains(&left), "{status}");
     assert!(status["seconds_left"].as_u64() > Some(5), "{status}");
-    rig.stop_front().await;
+    rig.stop_kvfront().await;
     rig.ends("completed").await;
 }
 
@@ -183,7 +183,7 @@ async fn after_a_restart_of_everything_no_key_is_copied_again() {
     let mut rig = Rig::start(3, 2, 4, SLOW / 2).await;
     rig.begin(&[0, 1, 2, 3], 2).await;
     rig.copied(25).await;
-    rig.stop_front().await;
+    rig.stop_kvfront().await;
     let ring = rig.ring().await;
     let had = rig.stores[3].records(ring.epoch()).await.len();
     let gets = |key: &&String| ring.preference(&Key::data(key)).lists.future_homes().len() == 1;
@@ -193,7 +193,7 @@ async fn after_a_restart_of_everything_no_key_is_copied_again() {
         store.stop().await;
         store.start_again().await;
     }
-    rig.start_front(SLOW).await;
+    rig.start_kvfront(SLOW).await;
     let mut most = 0;
     rig.status("settled", |status| {
         most = most.max(status["keys_copied"].as_u64().unwrap_or(0));
@@ -261,7 +261,7 @@ async fn a_joint_ring_whose_newcomers_are_dead_goes_back_to_copying() {
     let mut rig = Rig::start(3, 2, 5, CRAWL).await;
     rig.begin(&[0, 1, 2, 3, 4], 2).await;
     rig.copied(1).await;
-    rig.stop_front().await;
+    rig.stop_kvfront().await;
     // As if the driver had gone joint, and had died together with the newcomers.
     let ring = rig.ring().await;
     let joint = Ring::of(ring.document().join().unwrap(), &[]).unwrap();
@@ -271,7 +271,7 @@ async fn a_joint_ring_whose_newcomers_are_dead_goes_back_to_copying() {
     for store in 0..3 {
         rig.stores[store].adopt(joint.adoption_for(&format!("n{store}"))).await;
     }
-    rig.start_front(FAST).await;
+    rig.start_kvfront(FAST).await;
     let status = rig
         .status("back", |status| status["phase"] == "copying" && waits_for(status, "n3"))
         .await;
@@ -288,13 +288,13 @@ async fn the_look_carries_over_what_copying_has_left() {
     let mut rig = Rig::start(3, 2, 6, CRAWL).await;
     rig.begin(&[3, 4, 5], 2).await;
     rig.copied(1).await;
-    rig.stop_front().await;
+    rig.stop_kvfront().await;
     let ring = rig.ring().await;
     let joint = Ring::of(ring.document().join().unwrap(), &[]).unwrap();
     for (n, store) in rig.stores.iter().enumerate() {
         store.adopt(joint.adoption_for(&format!("n{n}"))).await;
     }
-    rig.start_front(FAST).await;
+    rig.start_kvfront(FAST).await;
     rig.status("completed", |status| status["last_change"] == "completed")
         .await;
     for store in 0..3 {

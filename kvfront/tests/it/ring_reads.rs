@@ -134,7 +134,7 @@ async fn follow(events: &mut Events, last: &BTreeMap<String, u64>, first: u64) -
 #[tokio::test(flavor = "multi_thread")]
 async fn a_stream_and_its_positions_outlast_a_ring_that_grows() {
     let nodes = Nodes::start(3, 2, &[]).await;
-    let other = nodes.another_front(&[]).await;
+    let other = nodes.another_kvfront(&[]).await;
     nodes.fill("k", KEYS).await;
     let (mut events, start) = Events::from_now(&other, "prefix=w").await;
     nodes.begin(&nodes.ring_of(&[0, 1, 2, 3, 4])).await;

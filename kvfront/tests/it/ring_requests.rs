@@ -4,10 +4,10 @@ use axum::http::StatusCode;
 use serde_json::{Value, json};
 
 use crate::ring_support::{MANY_KEYS, Nodes, SLOW, put_ring};
-use crate::support::{Answer, Client, Cluster, Store, any_port, listen, until};
+use crate::support::{HttpResponse, Client, Cluster, Store, any_port, listen, until};
 
 #[track_caller]
-fn assert_rejected((status, body): &Answer, expected: u16, words: &str) {
+fn assert_rejected((status, body): &HttpResponse, expected: u16, words: &str) {
     let detail = body["detail"].as_str().unwrap_or_default();
     assert!(
         *status == expected && detail.contains(words),
@@ -59,9 +59,9 @@ async fn a_request_that_cannot_work_is_rejected_with_its_reason_and_changes_noth
         (with(&stranger(StatusCode::OK).await), 409, "not from a kvstore"),
         (with(&stranger(StatusCode::CONFLICT).await), 409, "answered 409"),
     ] {
-        let answer = put_ring(&nodes.client, &body).await;
-        assert_rejected(&answer, status, words);
-        assert!(!answer.1.to_string().contains("private"), "{answer:?}");
+        let response = put_ring(&nodes.client, &body).await;
+        assert_rejected(&response, status, words);
+        assert!(!response.1.to_string().contains("private"), "{response:?}");
     }
     let dry_run = nodes.client.put_raw("/ring?dry_run=1", r#"{"rf":3}"#).await;
     assert_rejected(&dry_run, 422, "dry_run");
@@ -92,8 +92,8 @@ async fn a_node_with_records_or_with_a_dead_members_disk_is_no_newcomer_and_keep
     let copies = nodes.stores[0].copies().await;
     nodes.stores[3].give(copies.clone()).await;
     nodes.stores[3].start_again().await;
-    let answer = put_ring(&nodes.client, &nodes.ring_of(&[1, 2, 3])).await;
-    assert_rejected(&answer, 409, "is not empty");
+    let response = put_ring(&nodes.client, &nodes.ring_of(&[1, 2, 3])).await;
+    assert_rejected(&response, 409, "is not empty");
 
     nodes.stores[3].stop().await;
     nodes.stores[3].lose_disk();
@@ -104,8 +104,8 @@ async fn a_node_with_records_or_with_a_dead_members_disk_is_no_newcomer_and_keep
     }
     nodes.stores[3].put_back(&disk);
     nodes.stores[3].start_again().await;
-    let answer = put_ring(&nodes.client, &nodes.ring_of(&[1, 2, 3])).await;
-    assert_rejected(&answer, 409, "kv0 and kv3 are the same node");
+    let response = put_ring(&nodes.client, &nodes.ring_of(&[1, 2, 3])).await;
+    assert_rejected(&response, 409, "kv0 and kv3 are the same node");
     nodes.stores[3].stop().await;
     assert_eq!(nodes.stores[3].copies().await, copies);
 }
@@ -133,8 +133,8 @@ async fn a_closed_cluster_takes_only_a_closed_newcomer() {
     };
     assert_rejected(&add().await, 409, "SECURE=1");
     close(&mut new).await;
-    let answer = add().await;
-    assert_eq!(answer.0, 202, "{answer:?}");
+    let response = add().await;
+    assert_eq!(response.0, 202, "{response:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -169,7 +169,7 @@ async fn etcd_has_no_ring_to_change() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_change_is_shown_repeated_and_abandoned_on_any_kvfront_and_its_newcomer_joins_again() {
     let mut nodes = Nodes::start(3, 1, &SLOW).await;
-    let other = nodes.another_front(&SLOW).await;
+    let other = nodes.another_kvfront(&SLOW).await;
     nodes.fill("k", MANY_KEYS).await;
     let (_, ring_before) = nodes.client.get("/ring").await;
     let body =
@@ -228,14 +228,14 @@ async fn a_change_is_shown_repeated_and_abandoned_on_any_kvfront_and_its_newcome
 #[tokio::test(flavor = "multi_thread")]
 async fn of_two_concurrent_requests_one_wins_and_the_other_is_told() {
     let nodes = Nodes::start(3, 2, &[]).await;
-    let other = nodes.another_front(&[]).await;
+    let other = nodes.another_kvfront(&[]).await;
     let (mut first, mut second) = (nodes.ring_of(&[0, 1, 2, 3]), nodes.ring_of(&[0, 1, 2, 4]));
     (first["if_number"], second["if_number"]) = (json!(1), json!(1));
-    let answers = tokio::join!(put_ring(&nodes.client, &first), put_ring(&other, &second));
-    let winner = match (answers.0.0, answers.1.0) {
+    let responses = tokio::join!(put_ring(&nodes.client, &first), put_ring(&other, &second));
+    let winner = match (responses.0.0, responses.1.0) {
         (202, 409) => "kv3",
         (409, 202) => "kv4",
-        _ => panic!("{answers:?}"),
+        _ => panic!("{responses:?}"),
     };
     for client in [&nodes.client, &other] {
         assert_eq!(client.get("/ring/change").await.1["nodes"][3]["name"], winner);

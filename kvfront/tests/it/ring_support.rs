@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::support::{Answer, Client, Store, eventually};
+use crate::support::{HttpResponse, Client, Store, eventually};
 
 /// So many keys are copied before the joint phase. A few hundred would be left to it.
 pub(crate) const MANY_KEYS: usize = 3_000;
@@ -39,7 +39,7 @@ impl Nodes {
         nodes
     }
 
-    pub(crate) async fn another_front(&self, flags: &[&str]) -> Client {
+    pub(crate) async fn another_kvfront(&self, flags: &[&str]) -> Client {
         let client = Client::on(&self.backends, flags).await;
         client.until_ready().await;
         client
@@ -103,6 +103,6 @@ fn entry(stores: &[Store], node: usize) -> String {
     format!("kv{node}=http://{}", stores[node].addr)
 }
 
-pub(crate) async fn put_ring(client: &Client, body: &Value) -> Answer {
+pub(crate) async fn put_ring(client: &Client, body: &Value) -> HttpResponse {
     client.put_raw("/ring", body.to_string()).await
 }

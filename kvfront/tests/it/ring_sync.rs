@@ -5,13 +5,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use kvfront::clocks::Clocks;
-use kvfront::coordinator::{Front, Fronts};
-use kvfront::metrics::FrontMetrics;
+use kvfront::coordinator::{Coordinator, CoordinatorHandle};
+use kvfront::metrics::CoordinatorMetrics;
 use kvfront::model::command::KeyCommand;
 use kvfront::ring::{Backend, Ring};
 use kvfront::transport::{RingCallError, Transport};
 use register::command::{Answer, apply};
-use register::membership::Seen;
+use register::membership::ObservedNode;
 use register::paxos::proposer::{Limits, Outcome};
 use register::reconfiguration::{Document, Layout, Member};
 use register::{Ballot, Key, Reply, Request, RequestId};
@@ -25,16 +25,16 @@ use crate::stand_in::StandIn;
 use crate::support::{Client, Cluster, any_port, eventually, listen, now, until};
 
 /// A coordinator without upkeep: it learns of a document only when a node rejects one of its messages.
-fn coordinator(nodes: &[SocketAddr]) -> Arc<Fronts> {
+fn start_coordinators(nodes: &[SocketAddr]) -> Arc<CoordinatorHandle> {
     let backends = nodes
         .iter()
         .map(|node| Backend::parse(&format!("http://{node}")).unwrap());
     let ring = Ring::new(backends.collect(), 2).unwrap();
-    let metrics = Arc::new(FrontMetrics::new(&Metrics::new("test")));
+    let metrics = Arc::new(CoordinatorMetrics::new(&Metrics::new("test")));
     let clocks = Arc::new(Clocks::new(500, Limits::default(), system_clock()));
     let transport = Transport::start(ring, clocks, &metrics);
-    Fronts::new(
-        Arc::new(Front::new(transport, metrics, Limits::default(), true, 16)),
+    CoordinatorHandle::new(
+        Arc::new(Coordinator::new(transport, metrics, Limits::default(), true, 16)),
         false,
     )
 }
@@ -45,7 +45,7 @@ async fn first_change(cluster: &Cluster, first: &Document) -> Document {
     for store in &cluster.stores {
         let name: Arc<str> = store.url().into();
         let (url, seat) = (Arc::clone(&name), Arc::clone(&name));
-        seen.push(Seen {
+        seen.push(ObservedNode {
             name: Arc::clone(&name),
             status: Some(store.ring_reply().await.status),
         });
@@ -87,7 +87,7 @@ async fn count_until(client: &Client, key: &str, is_done: &AtomicBool) -> u64 {
 #[tokio::test(flavor = "multi_thread")]
 async fn no_call_fails_while_nodes_come_and_go() {
     let mut cluster = whole_cluster().await;
-    let other = cluster.another_front().await;
+    let other = cluster.another_kvfront().await;
     cluster.start_spare().await;
     cluster.start_spare().await;
     let is_done = AtomicBool::new(false);
@@ -115,14 +115,14 @@ async fn no_call_fails_while_nodes_come_and_go() {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_operation_that_is_rejected_goes_on_under_the_newer_document() {
     let mut cluster = whole_cluster().await;
-    let front = coordinator(&cluster.addrs()).current();
-    drop(front.admit(1).await.unwrap());
+    let coordinator = start_coordinators(&cluster.addrs()).current();
+    drop(coordinator.admit(1).await.unwrap());
     cluster.start_spare().await;
     cluster.start_spare().await;
     let document = cluster.change_to(&[2, 3, 4], 2).await;
     cluster.client.put("k", json!(2)).await;
     let get = || KeyCommand::get(Key::data("k"));
-    for outcome in front.run_all(vec![get(), get()], 2).await {
+    for outcome in coordinator.run_all(vec![get(), get()], 2).await {
         let Outcome::Answered {
             answer: Answer::Value { value, .. },
             ..
@@ -132,8 +132,8 @@ async fn an_operation_that_is_rejected_goes_on_under_the_newer_document() {
         };
         assert_eq!(&*value, "2");
     }
-    assert_eq!(*front.latest().ring.document(), document);
-    assert!(matches!(front.run_pinned(get()).await, Outcome::Unknown { .. }));
+    assert_eq!(*coordinator.latest().ring.document(), document);
+    assert!(matches!(coordinator.run_pinned(get()).await, Outcome::Unknown { .. }));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -170,27 +170,27 @@ async fn a_document_that_was_chosen_but_never_told_is_finished() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_dead_newcomer_costs_nothing_and_a_node_that_was_away_is_told() {
     let mut cluster = whole_cluster().await;
-    let fronts = coordinator(&cluster.addrs());
+    let coordinators = start_coordinators(&cluster.addrs());
     let newcomer = cluster.start_spare().await;
-    let front = fronts.current();
-    let second = first_change(&cluster, front.ring.document()).await;
+    let coordinator = coordinators.current();
+    let second = first_change(&cluster, coordinator.ring.document()).await;
     for node in 0..3 {
-        front.transport.ask_ring(node).await.unwrap();
+        coordinator.transport.fetch_ring(node).await.unwrap();
     }
     cluster.stores[newcomer].stop().await;
     cluster.stores[0].stop().await;
-    assert_eq!(fronts.propose(&second).await.unwrap(), second);
+    assert_eq!(coordinators.propose(&second).await.unwrap(), second);
     // The nodes are behind: this tells them.
-    let read = fronts.current().run(KeyCommand::get(Key::data("k"))).await;
+    let read = coordinators.current().run(KeyCommand::get(Key::data("k"))).await;
     assert!(matches!(read, Outcome::Answered { .. }), "{read:?}");
     let late = Client::ready(&cluster.addrs()[..3], &[]).await;
     for n in 0..10 {
         late.put(&format!("k{n}"), json!(n)).await;
     }
     let third = second.abandon().unwrap();
-    assert_eq!(fronts.propose(&third).await.unwrap(), third);
+    assert_eq!(coordinators.propose(&third).await.unwrap(), third);
     assert_eq!(
-        fronts.propose(&second.join().unwrap()).await.unwrap(),
+        coordinators.propose(&second.join().unwrap()).await.unwrap(),
         third,
         "too late"
     );
@@ -204,18 +204,18 @@ async fn a_dead_newcomer_costs_nothing_and_a_node_that_was_away_is_told() {
 async fn nodes_of_an_older_release_serve_and_get_no_key_of_the_ring() {
     let (nodes, addrs) = StandIn::three().await;
     Client::ready(&addrs, &[]).await.put("k", json!(1)).await;
-    let fronts = coordinator(&addrs);
-    let front = fronts.current();
+    let coordinators = start_coordinators(&addrs);
+    let coordinator = coordinators.current();
     assert_eq!(
-        front.transport.ask_ring(0).await.unwrap_err(),
+        coordinator.transport.fetch_ring(0).await.unwrap_err(),
         RingCallError::Unsupported
     );
-    let first = front.ring.document();
+    let first = coordinator.ring.document();
     let second = Document {
         number: 2,
         ..first.clone()
     };
-    let error = fronts.propose(&second).await.unwrap_err().to_string();
+    let error = coordinators.propose(&second).await.unwrap_err().to_string();
     assert!(error.contains("supports ring documents"), "{error}");
     assert!(!nodes.iter().any(|node| node.was_asked_about(&first.successor_key())));
 }

@@ -32,8 +32,8 @@ async fn scans_are_complete_ordered_and_current(mut cluster: Cluster) {
     let puts: Vec<Value> = (0..60)
         .map(|i| json!({ "op": "put", "key": format!("s:{i:03}"), "value": i }))
         .collect();
-    let (status, answer) = cluster.client.post("/kv/batch", json!({ "ops": puts })).await;
-    assert_eq!(status, 200, "{answer}");
+    let (status, response) = cluster.client.post("/kv/batch", json!({ "ops": puts })).await;
+    assert_eq!(status, 200, "{response}");
     for key in ["s", "t", "r:1", "s;"] {
         cluster.client.put(key, json!("outside")).await;
     }
@@ -72,11 +72,11 @@ async fn scans_are_complete_ordered_and_current(mut cluster: Cluster) {
     );
     // With two nodes away, the scan fails.
     cluster.stop_node(1).await;
-    let (status, answer) = client.get("/kv?prefix=s%3A").await;
+    let (status, response) = client.get("/kv?prefix=s%3A").await;
     assert_eq!(
-        (status, &answer["answered"], &answer["replicas"]),
+        (status, &response["answered"], &response["replicas"]),
         (503, &json!(1), &json!(3)),
-        "{answer}"
+        "{response}"
     );
     cluster.start_node(0).await;
     cluster.start_node(1).await;
@@ -105,8 +105,8 @@ async fn a_page_ends_early_when_deleted_keys_must_be_read_one_by_one() {
             };
             let batch = json!({ "ops": keys.iter().map(with_key).collect::<Vec<_>>() });
             until("the batch is done", async || {
-                let (_, answer) = client.post("/kv/batch", batch.clone()).await;
-                let results = answer["results"].as_array();
+                let (_, response) = client.post("/kv/batch", batch.clone()).await;
+                let results = response["results"].as_array();
                 results.is_some_and(|results| results.iter().all(|result| result["status"] == 200))
             })
             .await;
@@ -139,8 +139,8 @@ async fn what_a_scan_shows_is_not_unread_by_a_later_get() {
                 while writing.load(Ordering::Relaxed) {
                     n += 1;
                     let body = format!("{{\"value\":{n}}}");
-                    let (status, answer) = client.put_raw(&format!("/kv/w:{key}"), body).await;
-                    assert!(status == 200 || answer["outcome"] == "unknown", "{status} {answer}");
+                    let (status, response) = client.put_raw(&format!("/kv/w:{key}"), body).await;
+                    assert!(status == 200 || response["outcome"] == "unknown", "{status} {response}");
                 }
                 n
             })
@@ -183,7 +183,7 @@ async fn what_a_scan_shows_is_not_unread_by_a_later_get() {
 }
 
 async fn a_batch_answers_each_operation_on_its_own(cluster: Cluster) {
-    let (status, answer) = cluster
+    let (status, response) = cluster
         .client
         .post(
             "/kv/batch",
@@ -201,10 +201,10 @@ async fn a_batch_answers_each_operation_on_its_own(cluster: Cluster) {
             ] }),
         )
         .await;
-    assert_eq!(status, 200, "{answer}");
-    let results = answer["results"].as_array().unwrap();
+    assert_eq!(status, 200, "{response}");
+    let results = response["results"].as_array().unwrap();
     let statuses: Vec<_> = results.iter().map(|r| r["status"].as_u64().unwrap()).collect();
-    assert_eq!(statuses, [200, 200, 200, 200, 200, 404, 200, 200, 422, 422], "{answer}");
+    assert_eq!(statuses, [200, 200, 200, 200, 200, 404, 200, 200, 422, 422], "{response}");
     assert_eq!((&results[1]["value"], &results[2]["ok"]), (&json!(1), &json!(true)));
     assert_eq!((&results[3]["ok"], &results[3]["current"]), (&json!(false), &json!(2)));
     assert_eq!(
@@ -214,15 +214,15 @@ async fn a_batch_answers_each_operation_on_its_own(cluster: Cluster) {
     );
 
     let many: Vec<_> = (0..1_025).map(|_| json!({ "op": "get", "key": "a" })).collect();
-    let (status, answer) = cluster.client.post("/kv/batch", json!({ "ops": many })).await;
+    let (status, response) = cluster.client.post("/kv/batch", json!({ "ops": many })).await;
     assert_eq!(status, 413);
-    assert!(answer["detail"].as_str().unwrap().contains("1025"));
-    let (status, answer) = cluster
+    assert!(response["detail"].as_str().unwrap().contains("1025"));
+    let (status, response) = cluster
         .client
         .post("/kv/batch", json!({ "ops": [{ "op": "jump", "key": "a" }] }))
         .await;
-    assert_eq!(status, 422, "{answer}");
-    assert!(answer["detail"].as_str().unwrap().contains("jump"), "{answer}");
+    assert_eq!(status, 422, "{response}");
+    assert!(response["detail"].as_str().unwrap().contains("jump"), "{response}");
 }
 
 async fn an_ordered_batch_stops_at_the_first_refusal(cluster: Cluster) {
@@ -231,24 +231,24 @@ async fn an_ordered_batch_stops_at_the_first_refusal(cluster: Cluster) {
         { "op": "cas", "key": "y", "old": 5, "new": 6 },
         { "op": "put", "key": "z", "value": 1 },
     ]);
-    let (_, answer) = cluster
+    let (_, response) = cluster
         .client
         .post("/kv/batch", json!({ "ops": ops, "ordered": true }))
         .await;
-    let statuses: Vec<_> = answer["results"]
+    let statuses: Vec<_> = response["results"]
         .as_array()
         .unwrap()
         .iter()
         .map(|r| r["status"].as_u64().unwrap())
         .collect();
-    assert_eq!(statuses, [200, 200, 424], "{answer}");
-    assert_eq!(answer["results"][1]["ok"], false);
+    assert_eq!(statuses, [200, 200, 424], "{response}");
+    assert_eq!(response["results"][1]["ok"], false);
     assert_eq!(
         (cluster.client.value("x").await, cluster.client.value("z").await),
         (Some(json!(1)), None)
     );
-    let (_, answer) = cluster.client.post("/kv/batch", json!({ "ops": ops })).await;
-    assert_eq!(answer["results"][2]["status"], 200, "unordered, each is on its own");
+    let (_, response) = cluster.client.post("/kv/batch", json!({ "ops": ops })).await;
+    assert_eq!(response["results"][2]["status"], 200, "unordered, each is on its own");
 }
 
 crate::support::on_both_engines!(

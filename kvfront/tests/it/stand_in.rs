@@ -129,12 +129,12 @@ async fn moody(node: &StandIn) -> Option<Response> {
                 ahead_ms: 60_000,
                 max_ms: 500,
             };
-            let refusal = json!({ "detail": skew.to_string(), "refused": "clock" });
-            Some((StatusCode::CONFLICT, axum::Json(refusal)).into_response())
+            let rejection = json!({ "detail": skew.to_string(), "refused": "clock" });
+            Some((StatusCode::CONFLICT, axum::Json(rejection)).into_response())
         }
         Mood::Stopping => {
-            let refusal = json!({ "detail": "the node is stopping", "refused": "stopping" });
-            Some((StatusCode::SERVICE_UNAVAILABLE, axum::Json(refusal)).into_response())
+            let rejection = json!({ "detail": "the node is stopping", "refused": "stopping" });
+            Some((StatusCode::SERVICE_UNAVAILABLE, axum::Json(rejection)).into_response())
         }
         Mood::Broken => Some((StatusCode::INTERNAL_SERVER_ERROR, "no JSON").into_response()),
         Mood::Well | Mood::Held | Mood::Mute | Mood::Ahead => None,
@@ -143,8 +143,8 @@ async fn moody(node: &StandIn) -> Option<Response> {
 
 async fn node_itself(State(node): State<StandIn>, body: Bytes) -> Response {
     let envelope: NodeEnvelope = postcard::from_bytes(&body).unwrap();
-    if let Some(refusal) = moody(&node).await {
-        return refusal;
+    if let Some(rejection) = moody(&node).await {
+        return rejection;
     }
     let clock = node.clock();
     let reply = {
@@ -172,8 +172,8 @@ async fn exchange(State(node): State<StandIn>, body: Bytes) -> Response {
     let envelope: Envelope = postcard::from_bytes(&body).unwrap();
     let keys = envelope.requests.iter().map(|(key, _)| key.clone());
     node.inner.lock().unwrap().asked_about.extend(keys);
-    if let Some(refusal) = moody(&node).await {
-        return refusal;
+    if let Some(rejection) = moody(&node).await {
+        return rejection;
     }
     let clock = node.clock();
     let reply = {
@@ -224,8 +224,8 @@ async fn exchange(State(node): State<StandIn>, body: Bytes) -> Response {
 
 async fn page(State(node): State<StandIn>, body: Bytes) -> Response {
     let request: PageRequest = postcard::from_bytes(&body).unwrap();
-    if let Some(refusal) = moody(&node).await {
-        return refusal;
+    if let Some(rejection) = moody(&node).await {
+        return rejection;
     }
     if node.mood() == Mood::Mute {
         std::future::pending::<()>().await;
@@ -285,8 +285,8 @@ async fn page(State(node): State<StandIn>, body: Bytes) -> Response {
 
 async fn scan(State(node): State<StandIn>, body: Bytes) -> Response {
     let request: ScanRequest = postcard::from_bytes(&body).unwrap();
-    if let Some(refusal) = moody(&node).await {
-        return refusal;
+    if let Some(rejection) = moody(&node).await {
+        return rejection;
     }
     if node.mood() == Mood::Mute {
         std::future::pending::<()>().await;

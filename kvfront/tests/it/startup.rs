@@ -25,8 +25,8 @@ async fn calls_of_every_kind_wait_for_a_new_cluster() {
         reqwest::get(format!("{}/watch", client.base)),
     );
     assert_eq!((read.0, &read.1["detail"]), (404, &json!("Key not found")));
-    for (status, answer) in [written, swapped, deleted, locked, unlocked] {
-        assert_eq!((status, &answer["ok"]), (200, &json!(true)), "{answer}");
+    for (status, response) in [written, swapped, deleted, locked, unlocked] {
+        assert_eq!((status, &response["ok"]), (200, &json!(true)), "{response}");
     }
     assert_eq!(batched.1["results"][1]["value"], 1, "{}", batched.1);
     assert_eq!(page, (200, json!({"items": [], "next": null})));
@@ -44,7 +44,7 @@ async fn a_cluster_that_does_not_get_ready_is_told_at_the_deadline() {
         let client = client.clone();
         async move { client.get(&format!("/kv/k{n}")).await }
     });
-    let answers = futures_util::future::join_all(calls).await;
+    let responses = futures_util::future::join_all(calls).await;
     assert!(
         asked.elapsed() > Duration::from_secs(1),
         "{:?}: they waited",
@@ -52,15 +52,15 @@ async fn a_cluster_that_does_not_get_ready_is_told_at_the_deadline() {
     );
     let said = |text: &str| {
         let says =
-            |(status, answer): &&(u16, Value)| *status == 503 && answer["detail"].as_str().unwrap().contains(text);
-        answers.iter().filter(says).count()
+            |(status, response): &&(u16, Value)| *status == 503 && response["detail"].as_str().unwrap().contains(text);
+        responses.iter().filter(says).count()
     };
     assert_eq!(
         said("starting: waiting for the clocks of a quorum of nodes"),
         4,
-        "{answers:?}"
+        "{responses:?}"
     );
-    assert_eq!(said("MAX_CONCURRENT_OPS"), 1, "waiting takes room: {answers:?}");
+    assert_eq!(said("MAX_CONCURRENT_OPS"), 1, "waiting takes room: {responses:?}");
     nodes.iter().for_each(|node| node.set(Mood::Well));
     until("served", async || client.get("/kv/k").await.0 == 404).await;
 }

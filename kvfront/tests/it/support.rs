@@ -223,8 +223,8 @@ impl Store {
     async fn ask<Q: Serialize, R: DeserializeOwned>(&self, path: &str, message: &Q) -> R {
         let url = format!("http://{}/internal/{path}", self.addr);
         let body = postcard::to_stdvec(message).unwrap();
-        let answer = reqwest::Client::new().post(url).body(body).send().await.unwrap();
-        let (status, body) = (answer.status(), answer.bytes().await.unwrap());
+        let response = reqwest::Client::new().post(url).body(body).send().await.unwrap();
+        let (status, body) = (response.status(), response.bytes().await.unwrap());
         assert_eq!(status, 200, "{}", String::from_utf8_lossy(&body));
         postcard::from_bytes(&body).unwrap()
     }
@@ -292,18 +292,18 @@ impl Store {
             epoch,
             requests: vec![(key, request)],
         };
-        let mut answer: EnvelopeReply = self.ask("exchange", &envelope).await;
-        answer.replies.remove(0)
+        let mut response: EnvelopeReply = self.ask("exchange", &envelope).await;
+        response.replies.remove(0)
     }
 
     /// What it holds itself of a key.
     pub(crate) async fn own(&self, key: &str) -> Option<Value> {
         let url = format!("http://{}/kv/{}", self.addr, kv_api::encode_key(key));
-        let answer = reqwest::get(url).await.unwrap();
-        if answer.status() == 404 {
+        let response = reqwest::get(url).await.unwrap();
+        if response.status() == 404 {
             return None;
         }
-        Some(answer.json::<Value>().await.unwrap()["value"]["data"].clone())
+        Some(response.json::<Value>().await.unwrap()["value"]["data"].clone())
     }
 }
 
@@ -320,7 +320,7 @@ pub(crate) struct Client {
 }
 
 /// Status and body of an answer.
-pub(crate) type Answer = (u16, Value);
+pub(crate) type HttpResponse = (u16, Value);
 
 impl Client {
     /// Of a kvfront that listens there.
@@ -359,27 +359,27 @@ impl Client {
         until("ready", async || self.get("/ready").await.0 == 200).await;
     }
 
-    pub(crate) async fn send(&self, request: reqwest::RequestBuilder) -> Answer {
-        let answer = request.send().await.unwrap();
-        let status = answer.status().as_u16();
-        let text = answer.text().await.unwrap();
+    pub(crate) async fn send(&self, request: reqwest::RequestBuilder) -> HttpResponse {
+        let response = request.send().await.unwrap();
+        let status = response.status().as_u16();
+        let text = response.text().await.unwrap();
         (status, serde_json::from_str(&text).unwrap_or(Value::String(text)))
     }
 
-    pub(crate) async fn get(&self, path: &str) -> Answer {
+    pub(crate) async fn get(&self, path: &str) -> HttpResponse {
         self.send(self.http.get(format!("{}{path}", self.base))).await
     }
 
-    pub(crate) async fn delete(&self, path: &str) -> Answer {
+    pub(crate) async fn delete(&self, path: &str) -> HttpResponse {
         self.send(self.http.delete(format!("{}{path}", self.base))).await
     }
 
-    pub(crate) async fn post(&self, path: &str, body: Value) -> Answer {
+    pub(crate) async fn post(&self, path: &str, body: Value) -> HttpResponse {
         self.send(self.http.post(format!("{}{path}", self.base)).body(body.to_string()))
             .await
     }
 
-    pub(crate) async fn put_raw(&self, path: &str, body: impl Into<reqwest::Body>) -> Answer {
+    pub(crate) async fn put_raw(&self, path: &str, body: impl Into<reqwest::Body>) -> HttpResponse {
         self.send(self.http.put(format!("{}{path}", self.base)).body(body))
             .await
     }
@@ -421,7 +421,7 @@ impl Client {
         }
     }
 
-    pub(crate) async fn cas(&self, body: Value) -> Answer {
+    pub(crate) async fn cas(&self, body: Value) -> HttpResponse {
         self.post("/kv/cas", body).await
     }
 }
@@ -463,11 +463,11 @@ impl Cluster {
     }
 
     /// A further kvfront, once it is ready.
-    pub(crate) async fn another_front(&self) -> Client {
-        self.another_front_with(&[]).await
+    pub(crate) async fn another_kvfront(&self) -> Client {
+        self.another_kvfront_with(&[]).await
     }
 
-    pub(crate) async fn another_front_with(&self, flags: &[&str]) -> Client {
+    pub(crate) async fn another_kvfront_with(&self, flags: &[&str]) -> Client {
         let client = match &self.etcd {
             Some(etcd) => Client::on(&etcd.backends(), flags).await,
             None => Client::start(&self.addrs(), flags).await,
@@ -558,7 +558,7 @@ impl Cluster {
     }
 
     /// Asks for a ring of the stores at these places, with `rf` copies.
-    pub(crate) async fn propose(&self, stores: &[usize], rf: usize) -> Answer {
+    pub(crate) async fn propose(&self, stores: &[usize], rf: usize) -> HttpResponse {
         let nodes: Vec<_> = stores.iter().map(|&place| self.stores[place].url()).collect();
         let body = json!({ "nodes": nodes, "rf": rf });
         self.client.put_raw("/ring", body.to_string()).await

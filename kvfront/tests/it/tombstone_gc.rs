@@ -18,8 +18,8 @@ async fn tombstones_ended_values_and_released_locks_leave_all_nodes() {
     for n in 0..40 {
         cluster.client.put(&format!("k{n}"), json!(n)).await;
         let body = json!({ "value": n, "ttl_sec": 0.3 }).to_string();
-        let (status, answer) = cluster.client.put_raw(&format!("/kv/ends{n}"), body).await;
-        assert_eq!(status, 200, "{answer}");
+        let (status, response) = cluster.client.put_raw(&format!("/kv/ends{n}"), body).await;
+        assert_eq!(status, 200, "{response}");
     }
     let (_, lock) = cluster.client.post("/lock/acquire/l", json!({})).await;
     assert_eq!(lock["ok"], true, "{lock}");
@@ -50,10 +50,10 @@ async fn a_node_that_slept_through_a_thousand_deletes_brings_none_back() {
     let mut cluster = Cluster::with(3, &QUICKLY).await;
     let batch = async |cluster: &Cluster, op: &dyn Fn(usize) -> serde_json::Value| {
         let ops: Vec<_> = (0..KEYS).map(op).collect();
-        let (status, answer) = cluster.client.post("/kv/batch", json!({ "ops": ops })).await;
-        assert_eq!(status, 200, "{answer}");
-        let results = answer["results"].as_array().unwrap();
-        assert!(results.iter().all(|result| result["ok"] == true), "{answer}");
+        let (status, response) = cluster.client.post("/kv/batch", json!({ "ops": ops })).await;
+        assert_eq!(status, 200, "{response}");
+        let results = response["results"].as_array().unwrap();
+        assert!(results.iter().all(|result| result["ok"] == true), "{response}");
     };
     batch(
         &cluster,
@@ -121,6 +121,6 @@ async fn a_fence_that_must_be_remembered_keeps_its_tombstone() {
     })
     .await;
     let lower = json!({ "value": 2, "fence": 6 }).to_string();
-    let (status, answer) = cluster.client.put_raw("/kv/fenced", lower).await;
-    assert_eq!((status, &answer["fence_seen"]), (200, &json!(7)), "{answer}");
+    let (status, response) = cluster.client.put_raw("/kv/fenced", lower).await;
+    assert_eq!((status, &response["fence_seen"]), (200, &json!(7)), "{response}");
 }

@@ -20,7 +20,7 @@ pub(crate) struct Event {
 
 /// A stream of events.
 pub(crate) struct Events {
-    answer: reqwest::Response,
+    response: reqwest::Response,
     text: String,
 }
 
@@ -30,12 +30,12 @@ impl Events {
     }
 
     pub(crate) async fn at(client: &Client, path: &str) -> Self {
-        let answer = reqwest::get(format!("{}{path}", client.base)).await.unwrap();
-        assert_eq!(answer.status(), 200, "{:?}", answer.text().await);
-        assert_eq!(answer.headers()["content-type"], "text/event-stream");
-        assert_eq!(answer.headers()["x-accel-buffering"], "no");
+        let response = reqwest::get(format!("{}{path}", client.base)).await.unwrap();
+        assert_eq!(response.status(), 200, "{:?}", response.text().await);
+        assert_eq!(response.headers()["content-type"], "text/event-stream");
+        assert_eq!(response.headers()["x-accel-buffering"], "no");
         Self {
-            answer,
+            response,
             text: String::new(),
         }
     }
@@ -67,7 +67,7 @@ impl Events {
                     data: serde_json::from_str(&field("data: ")).unwrap(),
                 });
             }
-            let piece = timeout(DEADLINE, self.answer.chunk()).await.expect("an event in time");
+            let piece = timeout(DEADLINE, self.response.chunk()).await.expect("an event in time");
             let piece = piece.ok()??;
             self.text.push_str(std::str::from_utf8(&piece).unwrap());
         }
@@ -208,10 +208,10 @@ async fn a_watcher_resumes_at_another_kvfront_after_a_node_was_restarted(mut clu
     // The restart empties the node's feed but keeps its records.
     cluster.stop_node(1).await;
     cluster.start_node(1).await;
-    let client = cluster.another_front().await;
+    let client = cluster.another_kvfront().await;
     let put = || async {
-        let answer = client.put_raw("/kv/k15", "{\"value\":15}").await;
-        (answer.0 == 200).then_some(())
+        let response = client.put_raw("/kv/k15", "{\"value\":15}").await;
+        (response.0 == 200).then_some(())
     };
     eventually("the nodes vote again", put).await;
     for (from, first) in [(&last, 10), (&start.id, 0)] {
@@ -334,7 +334,7 @@ async fn a_reader_that_is_slower_than_the_nodes_remember_gets_a_gap() {
 
 async fn watchers_and_what_they_are_told_are_counted(cluster: Cluster) {
     let client = &cluster
-        .another_front_with(&["--max-watchers", &WATCHERS_MAX.to_string()])
+        .another_kvfront_with(&["--max-watchers", &WATCHERS_MAX.to_string()])
         .await;
     assert_eq!(metric(client, "watchers ").await, 0);
     let (mut events, _) = Events::from_now(client, "prefix=w:").await;
@@ -361,15 +361,15 @@ async fn watchers_and_what_they_are_told_are_counted(cluster: Cluster) {
 }
 
 async fn what_is_no_position_is_refused(cluster: Cluster) {
-    let (status, answer) = cluster.client.get("/watch?after=yesterday").await;
-    assert_eq!((status, &answer["field"]), (422, &json!("after")), "{answer}");
+    let (status, response) = cluster.client.get("/watch?after=yesterday").await;
+    assert_eq!((status, &response["field"]), (422, &json!("after")), "{response}");
     let path = format!("/watch?prefix={}", "p".repeat(kv_api::MAX_KEY_BYTES + 1));
     assert_eq!(cluster.client.get(&path).await.0, 422);
     let request = reqwest::Client::new()
         .get(format!("{}/watch", cluster.client.base))
         .header("Last-Event-ID", "1-");
-    let (status, answer) = cluster.client.send(request).await;
-    assert_eq!((status, &answer["field"]), (422, &json!("Last-Event-ID")), "{answer}");
+    let (status, response) = cluster.client.send(request).await;
+    assert_eq!((status, &response["field"]), (422, &json!("Last-Event-ID")), "{response}");
 }
 
 async fn a_scan_meanwhile_shows_every_key_that_stays_exactly_once(mut cluster: Cluster) {
@@ -401,10 +401,10 @@ async fn a_scan_meanwhile_shows_every_key_that_stays_exactly_once(mut cluster: C
         let mut after = String::new();
         loop {
             let (status, page) = eventually("a page", || async {
-                let answer = client.get(&format!("/kv?prefix=s:&limit=7&after={after}")).await;
+                let response = client.get(&format!("/kv?prefix=s:&limit=7&after={after}")).await;
                 // While it is not known yet that the node has gone, a page may be refused, and says so.
-                assert!(answer.0 == 200 || answer.0 == 503, "{answer:?}");
-                (answer.0 == 200).then_some(answer)
+                assert!(response.0 == 200 || response.0 == 503, "{response:?}");
+                (response.0 == 200).then_some(response)
             })
             .await;
             assert_eq!(status, 200);

@@ -12,15 +12,15 @@ pub(super) fn differs(preference: &Preference, sums: &[Option<u64>], may_drop: b
     let of_list: Option<Vec<u64>> = preference.voters().iter().map(|&node| sums[node]).collect();
     let (homes, spares) = of_list.as_ref()?.split_at(preference.homes());
     let homes_differ = homes.windows(2).any(|pair| pair[0] != pair[1]);
-    let strangers = sums.iter().enumerate();
-    let strangers = strangers.filter(|(node, _)| preference.rank_of(*node).is_none());
-    let strays = strangers.filter_map(|(_, sum)| *sum).any(|sum| sum != 0);
+    let outsiders = sums.iter().enumerate();
+    let outsiders = outsiders.filter(|(node, _)| preference.rank_of(*node).is_none());
+    let strays = outsiders.filter_map(|(_, sum)| *sum).any(|sum| sum != 0);
     Some(homes_differ || may_drop && (spares.iter().any(|sum| *sum != 0) || strays))
 }
 
 /// What is wrong with one key's replicas.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Finding {
+pub(super) struct Differences {
     /// The homes hold different ballots.
     pub(super) homes_differ: bool,
     /// Ranks of spares that hold something.
@@ -30,10 +30,10 @@ pub(super) struct Finding {
 }
 
 /// Judges the ballots that the nodes (by number) hold of a key; zero for nothing.
-pub(super) fn judge(preference: &Preference, accepted: &[Ballot], may_drop: bool) -> Finding {
+pub(super) fn find_differences(preference: &Preference, accepted: &[Ballot], may_drop: bool) -> Differences {
     let (homes, spares) = preference.nodes.split_at(preference.homes());
     let holds = |node: usize| may_drop && !accepted[node].is_zero();
-    Finding {
+    Differences {
         homes_differ: homes.windows(2).any(|pair| accepted[pair[0]] != accepted[pair[1]]),
         spares: (preference.homes()..)
             .zip(spares)
@@ -93,19 +93,19 @@ mod tests {
             time: HlcTime::from_unix_ms(n),
             incarnation: 1,
         };
-        let judge = |held: [u64; 4]| {
+        let find_differences = |held: [u64; 4]| {
             let accepted = held.map(|n| if n == 0 { Ballot::ZERO } else { ballot(n) });
-            judge(&preference(), &accepted, true)
+            find_differences(&preference(), &accepted, true)
         };
-        let fine = Finding {
+        let fine = Differences {
             homes_differ: false,
             spares: vec![],
             strays: vec![],
         };
-        assert_eq!(judge([5, 0, 5, 0]), fine);
-        assert_eq!(judge([0, 0, 0, 0]), fine);
-        assert!(judge([5, 0, 0, 0]).homes_differ);
-        assert_eq!(judge([5, 0, 5, 4]).spares, [2]);
-        assert_eq!(judge([5, 6, 5, 0]).strays, [1]);
+        assert_eq!(find_differences([5, 0, 5, 0]), fine);
+        assert_eq!(find_differences([0, 0, 0, 0]), fine);
+        assert!(find_differences([5, 0, 0, 0]).homes_differ);
+        assert_eq!(find_differences([5, 0, 5, 4]).spares, [2]);
+        assert_eq!(find_differences([5, 6, 5, 0]).strays, [1]);
     }
 }

@@ -6,7 +6,7 @@ use futures_util::future::join_all;
 use register::partition::partition_of;
 use register::{Ballot, Key, Standing};
 
-use crate::coordinator::Front;
+use crate::coordinator::Coordinator;
 use crate::ring::quorum_of;
 
 /// A key that some nodes cannot read.
@@ -19,25 +19,30 @@ pub(crate) struct Damaged {
 
 impl Damaged {
     /// Whether the other nodes are a quorum. One that is down counts, because it may return with its copy.
-    pub(crate) fn is_restorable(&self, front: &Front) -> bool {
+    pub(crate) fn is_restorable(&self, coordinator: &Coordinator) -> bool {
         let can_read = |node: &usize| !self.above_by_node.contains_key(node);
         if self.key.is_ring() {
             // A node that is being filled lists the keys that it cannot get, except for the ring's own: its refill waits for those.
-            let is_filling = |node| matches!(front.transport.status(node).0.standing, Some(Standing::Filling { .. }));
-            return front
+            let is_filling = |node| {
+                matches!(
+                    coordinator.transport.status(node).0.standing,
+                    Some(Standing::Filling { .. })
+                )
+            };
+            return coordinator
                 .ring
                 .preference(&self.key)
                 .is_quorum(|node| can_read(&node) && !is_filling(node));
         }
         // If only the next list lacks a quorum, the change returns to copying, and the key is restored then.
-        let nodes = front.ring.settled_list(partition_of(&self.key)).nodes;
+        let nodes = coordinator.ring.settled_list(partition_of(&self.key)).nodes;
         nodes.iter().copied().filter(can_read).count() >= quorum_of(nodes.len())
     }
 }
 
 /// One pass over the damaged keys of the nodes that respond.
 pub(crate) struct DamageListing<'a> {
-    front: &'a Front,
+    coordinator: &'a Coordinator,
     /// The nodes that may have keys after `after`.
     nodes: Vec<usize>,
     after: Option<Key>,
@@ -45,10 +50,10 @@ pub(crate) struct DamageListing<'a> {
 }
 
 impl<'a> DamageListing<'a> {
-    pub(crate) fn new(front: &'a Front) -> Self {
-        let nodes = (0..front.transport.len()).filter(|node| !front.transport.is_suspected(*node));
+    pub(crate) fn new(coordinator: &'a Coordinator) -> Self {
+        let nodes = (0..coordinator.transport.len()).filter(|node| !coordinator.transport.is_suspected(*node));
         Self {
-            front,
+            coordinator,
             nodes: nodes.collect(),
             after: None,
             has_ended: false,
@@ -60,9 +65,9 @@ impl<'a> DamageListing<'a> {
         if self.has_ended {
             return None;
         }
-        let (transport, after) = (&self.front.transport, &self.after);
-        let ask = |node| async move { Some((node, transport.damaged_keys(node, after.clone()).await?)) };
-        let pages = join_all(std::mem::take(&mut self.nodes).into_iter().map(ask)).await;
+        let (transport, after) = (&self.coordinator.transport, &self.after);
+        let query = |node| async move { Some((node, transport.damaged_keys(node, after.clone()).await?)) };
+        let pages = join_all(std::mem::take(&mut self.nodes).into_iter().map(query)).await;
         // A page says nothing about the keys after its last one.
         let open = pages.iter().flatten().filter(|(_, page)| !page.end);
         self.after = open.filter_map(|(_, page)| Some(&page.keys.last()?.key)).min().cloned();

@@ -7,8 +7,8 @@ use register::message::Held;
 use register::reconfiguration::Stage;
 use register::{Ballot, Key, Lineage, Reply, Request, State};
 
-use crate::background::maintenance::{answered, ask_many, describe};
-use crate::coordinator::Front;
+use crate::background::maintenance::{describe, into_result, request_many};
+use crate::coordinator::Coordinator;
 
 /// Why a key was not rescued.
 #[derive(Debug, thiserror::Error)]
@@ -20,14 +20,14 @@ pub(crate) enum RescueError {
 }
 
 /// Makes the newest surviving copy, or the key's absence, its current state.
-pub(crate) async fn rescue(front: &Front, key: &Key) -> Result<RescueAnswer, RescueError> {
-    if front.ring.stage() == Stage::Joint {
+pub(crate) async fn rescue(coordinator: &Coordinator, key: &Key) -> Result<RescueAnswer, RescueError> {
+    if coordinator.ring.stage() == Stage::Joint {
         // The old list alone may still have a quorum, and the change returns to it.
         return Err(RescueError::Interrupted("the ring is in its joint phase".to_owned()));
     }
-    let list = front.ring.preference(key);
+    let list = coordinator.ring.preference(key);
     let is_known = |reply: &Reply| matches!(reply, Reply::Holds(_)) || reply.is_loss();
-    let reads = ask_all(front, key, list.voters(), Request::Read, is_known).await?;
+    let reads = query_all(coordinator, key, list.voters(), Request::Read, is_known).await?;
     let survivors: Vec<usize> = reads
         .iter()
         .filter(|(_, reply)| !reply.is_loss())
@@ -39,14 +39,14 @@ pub(crate) async fn rescue(front: &Front, key: &Key) -> Result<RescueAnswer, Res
 
     // The reads have merged the nodes' clocks, so this lies above their lost promises.
     let ballot = Ballot {
-        time: front.clocks.tick(),
-        incarnation: front.clocks.incarnation(),
+        time: coordinator.clocks.tick(),
+        incarnation: coordinator.clocks.incarnation(),
     };
     let is_promised = |reply: &Reply| matches!(reply, Reply::Promised(_));
-    let promises = ask_all(front, key, &survivors, Request::Prepare { ballot }, is_promised).await?;
+    let promises = query_all(coordinator, key, &survivors, Request::Prepare { ballot }, is_promised).await?;
     let (source, state) = surviving_state(&promises, ballot);
     let found = !state.is_tombstone() && !state.is_expired(ballot.time.unix_ms());
-    let source = source.map(|node| front.ring.backends()[node].name.to_string());
+    let source = source.map(|node| coordinator.ring.backends()[node].name.to_string());
     tracing::warn!(
         ?key,
         found,
@@ -56,8 +56,8 @@ pub(crate) async fn rescue(front: &Front, key: &Key) -> Result<RescueAnswer, Res
 
     // An install passes promises, so clients that keep retrying the key cannot hold the rescue up.
     let install = Request::Install { ballot, state };
-    ask_many(
-        front,
+    request_many(
+        coordinator,
         list.voters()
             .iter()
             .map(|node| (*node, key.clone(), install.clone()))
@@ -65,7 +65,7 @@ pub(crate) async fn rescue(front: &Front, key: &Key) -> Result<RescueAnswer, Res
     )
     .await;
     // A quorum is enough: it restores the remaining nodes.
-    answered(front.settle(key).await).map_err(RescueError::Interrupted)?;
+    into_result(coordinator.settle(key).await).map_err(RescueError::Interrupted)?;
     Ok(RescueAnswer { found, source })
 }
 
@@ -98,21 +98,21 @@ fn surviving_state(promises: &[(usize, Reply)], ballot: Ballot) -> (Option<usize
 }
 
 /// The reply of each node. It fails unless all are as expected: a silent node may hold the newest copy.
-async fn ask_all(
-    front: &Front,
+async fn query_all(
+    coordinator: &Coordinator,
     key: &Key,
     nodes: &[usize],
     request: Request,
     is_expected: fn(&Reply) -> bool,
 ) -> Result<Vec<(usize, Reply)>, RescueError> {
     let requests = nodes.iter().map(|node| (*node, key.clone(), request.clone())).collect();
-    let replies = ask_many(front, requests).await;
+    let replies = request_many(coordinator, requests).await;
     let check = |(node, reply)| match reply {
         Ok(reply) if is_expected(&reply) => Ok((node, reply)),
         Ok(Reply::Refused { .. }) => Err(RescueError::Interrupted(
             "another request for the key came first".to_owned(),
         )),
-        other => Err(RescueError::Interrupted(describe(front, node, other))),
+        other => Err(RescueError::Interrupted(describe(coordinator, node, other))),
     };
     nodes.iter().copied().zip(replies).map(check).collect()
 }

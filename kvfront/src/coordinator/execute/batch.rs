@@ -2,11 +2,11 @@
 
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use register::paxos::proposer::Outcome;
-use register::paxos::proposer::key_queue::goes_together;
+use register::paxos::proposer::key_queue::can_share_turn;
 
-use super::{CLOCK_REFUSED, Front, KeyCommand, answer_of, lost, retry_of};
+use super::{CLOCK_SKEW_ERROR, Coordinator, KeyCommand, lost, response_of, retry_of};
 use crate::coordinator::driver::{Finished, Running, Scope};
-use crate::model::response::{OpError, RegisterAnswer};
+use crate::model::response::{CommandResponse, OpError};
 
 /// What came of starting a command.
 enum Started {
@@ -17,30 +17,30 @@ enum Started {
     MustWait(KeyCommand),
 }
 
-impl Front {
+impl Coordinator {
     /// Runs commands side by side, at most `at_once` at a time: as [`Self::run`] does each, and cheaper. Gives their outcomes in the same
     /// order.
     pub async fn run_all(&self, commands: Vec<KeyCommand>, at_once: usize) -> Vec<Outcome> {
-        let finished = self.finish_all(commands, at_once).await.into_iter();
+        let finished = self.execute_all(commands, at_once).await.into_iter();
         finished
             .map(|finished| finished.map_or_else(lost, |finished| finished.outcome))
             .collect()
     }
 
     /// Like [`Self::run_all`], with errors that name the silent nodes.
-    pub(crate) async fn answer_all(
+    pub(crate) async fn try_run_all(
         &self,
         commands: Vec<KeyCommand>,
         at_once: usize,
-    ) -> Vec<Result<RegisterAnswer, OpError>> {
-        let finished = self.finish_all(commands, at_once).await.into_iter();
-        let unnamed = || RegisterAnswer::named(lost(), |_| None);
+    ) -> Vec<Result<CommandResponse, OpError>> {
+        let finished = self.execute_all(commands, at_once).await.into_iter();
+        let unnamed = || CommandResponse::named(lost(), |_| None);
         finished
-            .map(|finished| finished.map_or_else(unnamed, answer_of))
+            .map(|finished| finished.map_or_else(unnamed, response_of))
             .collect()
     }
 
-    async fn finish_all(&self, commands: Vec<KeyCommand>, at_once: usize) -> Vec<Option<Finished>> {
+    async fn execute_all(&self, commands: Vec<KeyCommand>, at_once: usize) -> Vec<Option<Finished>> {
         let mut outcomes: Vec<Option<Finished>> = std::iter::repeat_with(|| None).take(commands.len()).collect();
         let mut commands = (0..).zip(commands);
         let mut driver = self.driver();
@@ -54,7 +54,7 @@ impl Front {
                     Started::Running(running) => driver.start(number, running),
                     Started::Ended(outcome) => outcomes[number as usize] = Some(outcome),
                     Started::MustWait(command) => {
-                        waiting.push(async move { (number, self.finish(command, Scope::AnyDocument).await) });
+                        waiting.push(async move { (number, self.execute(command, Scope::AnyDocument).await) });
                     }
                 }
             }
@@ -82,18 +82,18 @@ impl Front {
         let turn = if command.command.is_read() {
             None
         } else {
-            let turn = if goes_together(&command.command, retry) {
-                self.turns.begin_shared(&command.key)
+            let turn = if can_share_turn(&command.command, retry) {
+                self.key_queues.begin_shared(&command.key)
             } else {
-                self.turns.begin(&command.key, false)
+                self.key_queues.begin(&command.key, false)
             };
             match turn {
                 Some(turn) => Some(turn),
                 None => return Started::MustWait(command),
             }
         };
-        if self.is_clock_refused(&command.key, command.consistency) {
-            return Started::Ended(self.not_started(&command.key, retry, CLOCK_REFUSED.to_owned()));
+        if self.is_clock_skewed(&command.key, command.consistency) {
+            return Started::Ended(self.not_started(&command.key, retry, CLOCK_SKEW_ERROR.to_owned()));
         }
         let KeyCommand {
             key,

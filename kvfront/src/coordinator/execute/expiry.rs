@@ -4,11 +4,11 @@ use register::Key;
 use register::command::{Answer, Command};
 use register::paxos::proposer::{Consistency, Outcome};
 
-use super::{Front, retry_of};
+use super::{Coordinator, retry_of};
 use crate::coordinator::driver::Scope;
 use crate::metrics::OpKind;
 
-impl Front {
+impl Coordinator {
     /// Reads keys side by side, which commits the tombstone of each expired value and repairs outdated copies. Unlike [`Self::settle`], it
     /// writes nothing if a key was renewed or another kvfront was faster. Returns how many keys are absent.
     pub(crate) async fn expire(&self, keys: Vec<Key>) -> usize {

@@ -7,10 +7,10 @@ use register::Key;
 use register::command::{Answer, Command};
 use register::paxos::proposer::{Consistency, Outcome};
 
-use super::{Front, retry_of};
+use super::{Coordinator, retry_of};
 use crate::coordinator::driver::Scope;
 
-impl Front {
+impl Coordinator {
     /// Whether the command writes a value, and too few of the key's nodes have space for a longer one.
     pub(super) fn may_lack_space(&self, key: &Key, command: &Command) -> bool {
         let is_full = |node| self.transport.is_disk_full(node);

@@ -17,24 +17,24 @@ use std::time::Duration;
 
 use register::command::Command;
 use register::message::Held;
-use register::paxos::proposer::key_queue::{Change, goes_together};
+use register::paxos::proposer::key_queue::{Change, can_share_turn};
 use register::paxos::proposer::{Consistency, Event, Limits, Operation, Outcome, Retry};
 use register::{Key, Reply, Request, RequestId};
 use tokio::time::{Instant, timeout};
 
 use super::admission::{NotStarted, Slots};
 use super::driver::{Driver, Finished, Running, Scope, members_of};
-use super::key_queue::{Turn, Turns, WaitResult};
+use super::key_queue::{KeyQueues, Turn, WaitResult};
 use crate::clocks::Clocks;
-use crate::metrics::{FrontMetrics, OpKind, ReadRepairs};
+use crate::metrics::{CoordinatorMetrics, OpKind, ReadRepairs};
 use crate::model::command::{KeyCommand, retry_of};
-use crate::model::response::{OpError, RegisterAnswer};
+use crate::model::response::{CommandResponse, OpError};
 use crate::ring::Ring;
 use crate::transport::{Mailbox, Transport};
 
-/// Everything an operation needs. One per ring document: [`Fronts`](crate::coordinator::Fronts) has the newest.
+/// Everything an operation needs. One per ring document: [`CoordinatorHandle`](crate::coordinator::CoordinatorHandle) has the newest.
 #[derive(Debug)]
-pub struct Front {
+pub struct Coordinator {
     /// Where keys live.
     pub ring: Arc<Ring>,
     /// The way to the nodes.
@@ -42,25 +42,25 @@ pub struct Front {
     /// The clock, and what the coordinator remembers.
     pub clocks: Arc<Clocks>,
     /// What is counted.
-    pub metrics: Arc<FrontMetrics>,
+    pub metrics: Arc<CoordinatorMetrics>,
     limits: Limits,
     read_repair: bool,
     // These three are shared by the fronts of all documents.
     slots: Arc<Slots>,
     serving: Arc<AtomicBool>,
-    turns: Arc<Turns>,
+    key_queues: Arc<KeyQueues>,
 }
 
 /// Why nothing is started while too few nodes have clocks that fit this one's.
-const CLOCK_REFUSED: &str =
+const CLOCK_SKEW_ERROR: &str =
     "clock skew: the clocks of this kvfront and the nodes are too far apart (MAX_CLOCK_SKEW_MS)";
 
-impl Front {
-    /// Over a started transport. Operations wait until [`Self::is_learnt`].
+impl Coordinator {
+    /// Over a started transport. Operations wait until [`Self::is_ready`].
     #[must_use]
     pub fn new(
         transport: Arc<Transport>,
-        metrics: Arc<FrontMetrics>,
+        metrics: Arc<CoordinatorMetrics>,
         limits: Limits,
         read_repair: bool,
         max_concurrent_ops: usize,
@@ -75,7 +75,7 @@ impl Front {
             read_repair,
             slots: Arc::new(Slots::new(max_concurrent_ops)),
             serving: Arc::default(),
-            turns: Arc::default(),
+            key_queues: Arc::default(),
         }
     }
 
@@ -92,7 +92,7 @@ impl Front {
             read_repair: self.read_repair,
             slots: Arc::clone(&self.slots),
             serving: Arc::clone(&self.serving),
-            turns: Arc::clone(&self.turns),
+            key_queues: Arc::clone(&self.key_queues),
         }
     }
 
@@ -124,32 +124,32 @@ impl Front {
         names.join("; ")
     }
 
-    /// Runs one command to its end, under newer documents if the ring changes. Changes of one key take [`Turns`].
+    /// Runs one command to its end, under newer documents if the ring changes. Changes of one key take [`KeyQueues`].
     pub async fn run(&self, command: KeyCommand) -> Outcome {
-        self.finish(command, Scope::AnyDocument).await.outcome
+        self.execute(command, Scope::AnyDocument).await.outcome
     }
 
     /// Like [`Self::run`], but only under this document: the outcome is unknown if the ring changes first.
     pub async fn run_pinned(&self, command: KeyCommand) -> Outcome {
-        self.finish(command, Scope::ThisDocument).await.outcome
+        self.execute(command, Scope::ThisDocument).await.outcome
     }
 
     /// Like [`Self::run`], with an error that names the silent nodes.
-    pub(crate) async fn answer(&self, command: KeyCommand) -> Result<RegisterAnswer, OpError> {
-        answer_of(self.finish(command, Scope::AnyDocument).await)
+    pub(crate) async fn try_run(&self, command: KeyCommand) -> Result<CommandResponse, OpError> {
+        response_of(self.execute(command, Scope::AnyDocument).await)
     }
 
-    /// Like [`Self::answer`], with `retry` for a command that has no request.
-    pub(crate) async fn answer_as(&self, command: KeyCommand, retry: Retry) -> Result<RegisterAnswer, OpError> {
-        answer_of(self.finish_as(command, retry, Scope::AnyDocument).await)
+    /// Like [`Self::try_run`], with `retry` for a command that has no request.
+    pub(crate) async fn try_run_as(&self, command: KeyCommand, retry: Retry) -> Result<CommandResponse, OpError> {
+        response_of(self.execute_as(command, retry, Scope::AnyDocument).await)
     }
 
-    fn finish(&self, command: KeyCommand, scope: Scope) -> impl Future<Output = Finished> {
+    fn execute(&self, command: KeyCommand, scope: Scope) -> impl Future<Output = Finished> {
         let retry = retry_of(command.request, &self.clocks);
-        self.finish_as(command, retry, scope)
+        self.execute_as(command, retry, scope)
     }
 
-    async fn finish_as(&self, command: KeyCommand, retry: Retry, scope: Scope) -> Finished {
+    async fn execute_as(&self, command: KeyCommand, retry: Retry, scope: Scope) -> Finished {
         let KeyCommand {
             key,
             command,
@@ -157,8 +157,8 @@ impl Front {
             request,
         } = command;
         let kind = OpKind::from(&command);
-        if self.is_clock_refused(&key, consistency) {
-            return self.not_started(&key, retry, CLOCK_REFUSED.to_owned());
+        if self.is_clock_skewed(&key, consistency) {
+            return self.not_started(&key, retry, CLOCK_SKEW_ERROR.to_owned());
         }
         // Boxed: it is rare, and the future of every command would be larger for it.
         if self.may_lack_space(&key, &command)
@@ -169,17 +169,17 @@ impl Front {
         let turn = if command.is_read() {
             None
         } else {
-            let asked = Instant::now();
-            let patience = Duration::from_millis(self.limits.deadline_ms);
+            let queued_at = Instant::now();
+            let max_wait = Duration::from_millis(self.limits.deadline_ms);
             let change = || Change::new(command.clone(), retry);
-            let together = goes_together(&command, retry);
-            match self.turns.wait(&key, together, change, patience).await {
+            let can_share = can_share_turn(&command, retry);
+            match self.key_queues.wait(&key, can_share, change, max_wait).await {
                 Some(WaitResult::Turn(turn)) => Some(turn),
-                Some(WaitResult::Refused(answer, _answering)) => {
+                Some(WaitResult::Rejected(answer, _responding)) => {
                     let copies = self.ring.preference(&key).quorum();
-                    let refused = Outcome::Answered { answer, copies };
-                    self.metrics.op_refuted(kind, &refused, asked.elapsed());
-                    return self.finished(&key, refused);
+                    let rejected = Outcome::Answered { answer, copies };
+                    self.metrics.op_rejected_in_queue(kind, &rejected, queued_at.elapsed());
+                    return self.finished(&key, rejected);
                 }
                 None => {
                     let waited_ms = self.limits.deadline_ms;
@@ -214,8 +214,8 @@ impl Front {
             ReadRepairs::default()
         };
         let mut operation = Operation::new(key, command, retry, consistency, members, self.read_repair);
-        if turn.as_ref().is_some_and(Turn::is_among_others) {
-            operation = operation.among_others();
+        if turn.as_ref().is_some_and(Turn::is_shared) {
+            operation = operation.concurrent();
         }
         Box::new(Running {
             kind,
@@ -223,7 +223,7 @@ impl Front {
             preference,
             turn,
             started: Instant::now(),
-            trouble: None,
+            last_failure: None,
             scope,
             repairs,
             moved: None,
@@ -232,7 +232,7 @@ impl Front {
 
     /// Whether the clocks of too many nodes of the key's list are too far from this one's, so that their messages fail. Trying until the
     /// deadline would only keep clients from asking another kvfront. The probe notices when a node takes messages again.
-    fn is_clock_refused(&self, key: &Key, consistency: Consistency) -> bool {
+    fn is_clock_skewed(&self, key: &Key, consistency: Consistency) -> bool {
         let preference = self.ring.preference(key);
         let fits = |node: usize| !self.transport.is_skewed(node);
         match consistency {
@@ -263,11 +263,11 @@ impl Front {
         Finished { outcome, preference }
     }
 
-    /// What the voters of a key's list hold, by node. Only those for which `is_asked` holds count, and only if they answer in time.
-    pub(crate) async fn copies(&self, key: &Key, is_asked: impl Fn(usize) -> bool) -> Vec<(usize, Held)> {
+    /// What the voters of a key's list hold, by node. Only those for which `should_read` holds count, and only if they answer in time.
+    pub(crate) async fn copies(&self, key: &Key, should_read: impl Fn(usize) -> bool) -> Vec<(usize, Held)> {
         let nodes = self.ring.preference(key).voters();
         let (mailbox, mut left, mut copies) = (Mailbox::new(), 0_usize, Vec::new());
-        for (rank, &node) in nodes.iter().enumerate().filter(|(_, node)| is_asked(**node)) {
+        for (rank, &node) in nodes.iter().enumerate().filter(|(_, node)| should_read(**node)) {
             self.transport.send(node, key.clone(), Request::Read, &mailbox, 1, rank);
             left += 1;
         }
@@ -301,7 +301,7 @@ impl Front {
             preference,
             turn: None,
             started: Instant::now(),
-            trouble: None,
+            last_failure: None,
             scope: Scope::ThisDocument,
             repairs: ReadRepairs::default(),
             moved: None,
@@ -333,6 +333,6 @@ fn lost() -> Outcome {
     }
 }
 
-fn answer_of(Finished { outcome, preference }: Finished) -> Result<RegisterAnswer, OpError> {
-    RegisterAnswer::named(outcome, |rank| preference.names.get(rank).map(ToString::to_string))
+fn response_of(Finished { outcome, preference }: Finished) -> Result<CommandResponse, OpError> {
+    CommandResponse::named(outcome, |rank| preference.names.get(rank).map(ToString::to_string))
 }

@@ -6,22 +6,22 @@ use std::time::Duration;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::timeout;
 
-use super::{Front, NotStarted};
+use super::{Coordinator, NotStarted};
 
 /// A call that waits for the start gives up this long before its deadline, so that its client still learns that nothing was started.
 const START_MARGIN: Duration = Duration::from_millis(250);
 
-impl Front {
+impl Coordinator {
     /// True once the clocks of a quorum of every preference list are known. A new ballot is then above all acknowledged ones.
     #[must_use]
-    pub fn is_learnt(&self) -> bool {
+    pub fn is_ready(&self) -> bool {
         if self.serving.load(Ordering::Relaxed) {
             return true;
         }
         let transport = self.transport.latest();
-        let enough = transport.ring().has_quorums(|node| transport.is_learnt(node));
+        let enough = transport.ring().has_quorums(|node| transport.is_clock_known(node));
         if enough {
-            let voters = (0..transport.len()).filter(|&node| transport.is_learnt(node));
+            let voters = (0..transport.len()).filter(|&node| transport.is_clock_known(node));
             let voters = voters.filter_map(|node| transport.status(node).0.incarnation);
             transport.newest().began_to_serve(voters.collect());
             self.serving.store(true, Ordering::Relaxed);
@@ -30,15 +30,15 @@ impl Front {
     }
 
     /// Room for `operations` at once (capped at half of all there is), held until dropped. A call that comes before
-    /// [`Self::is_learnt`] keeps its room and waits, for as long as an operation may take.
+    /// [`Self::is_ready`] keeps its room and waits, for as long as an operation may take.
     ///
     /// # Errors
     /// [`NotStarted`]: too busy, or the clocks could not be learnt in time.
     pub async fn admit(&self, operations: usize) -> Result<OwnedSemaphorePermit, NotStarted> {
         let room = self.slots.take(operations)?;
-        if !self.is_learnt() {
+        if !self.is_ready() {
             // Boxed: it happens at the start only, and every operation's future would be larger for it.
-            Box::pin(self.learn()).await?;
+            Box::pin(self.wait_until_ready()).await?;
         }
         Ok(room)
     }
@@ -50,17 +50,18 @@ impl Front {
             .then(|| self.slots.take(operations))
     }
 
-    /// Waits until [`Self::is_learnt`], until shortly before an operation's deadline.
-    async fn learn(&self) -> Result<(), NotStarted> {
-        let mut news = self.transport.news();
-        let patience = Duration::from_millis(self.limits.deadline_ms).saturating_sub(START_MARGIN);
-        // `news` fires when a node votes for the first time.
-        let learnt = timeout(patience, news.wait_for(|()| self.is_learnt())).await.is_ok();
-        if learnt {
+    /// Waits until [`Self::is_ready`], until shortly before an operation's deadline.
+    async fn wait_until_ready(&self) -> Result<(), NotStarted> {
+        let mut updates = self.transport.updates();
+        let max_wait = Duration::from_millis(self.limits.deadline_ms).saturating_sub(START_MARGIN);
+        // `updates` fires when a node votes for the first time.
+        let is_ready = timeout(max_wait, updates.wait_for(|()| self.is_ready())).await.is_ok();
+        if is_ready {
             return Ok(());
         }
-        let front = self.latest();
-        let missing = front.describe_nodes(|node| front.ring.is_voter(node) && !front.transport.is_learnt(node));
+        let coordinator = self.latest();
+        let missing = coordinator
+            .describe_nodes(|node| coordinator.ring.is_voter(node) && !coordinator.transport.is_clock_known(node));
         Err(NotStarted::Learning(missing))
     }
 

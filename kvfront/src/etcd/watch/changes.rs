@@ -9,7 +9,7 @@ use tokio::time::sleep;
 
 use super::super::group_commit::Rank;
 use super::super::store::Store;
-use super::position::{Place, Position};
+use super::position::{ChangeIndex, Position};
 use crate::model::key_space::KeySpace;
 use crate::scan::ScanRange;
 
@@ -17,9 +17,9 @@ use crate::scan::ScanRange;
 pub(super) const REOPEN_PAUSES: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(2));
 
 pub(super) struct Change {
-    pub(super) place: Place,
+    pub(super) place: ChangeIndex,
     /// Like `place`, but the end of the revision for its last change.
-    pub(super) resume_at: Place,
+    pub(super) resume_at: ChangeIndex,
     pub(super) key: Key,
     /// `None` if another program wrote the key.
     pub(super) state: Option<State>,
@@ -40,7 +40,7 @@ impl Loss {
         }
     }
 
-    pub(super) fn affects(self, place: Place) -> bool {
+    pub(super) fn affects(self, place: ChangeIndex) -> bool {
         match self {
             Self::Restored => true,
             Self::Compacted { first_revision } => place.next_revision() < first_revision,
@@ -50,7 +50,7 @@ impl Loss {
 
 pub(super) enum Update {
     /// The next changes, maybe none, and the place after them.
-    Changes(Vec<Change>, Place),
+    Changes(Vec<Change>, ChangeIndex),
     /// The watch continues at this current position.
     Lost(Loss, Position),
 }
@@ -138,17 +138,17 @@ impl<'a> Changes<'a> {
             .header
             .filter(|_| response.events.is_empty() && !response.created)
         {
-            self.position.place = self.position.place.max(Place::end_of(progress.revision));
+            self.position.place = self.position.place.max(ChangeIndex::end_of(progress.revision));
         }
         let (layout, mut changes) = (&self.store.layout, Vec::new());
         let mut cells = response.events.into_iter().filter_map(|event| event.kv).peekable();
         while let Some(found) = cells.next() {
             let (revision, rank) = (found.mod_revision, Rank::of(&found.key));
             // A member that was behind when the watch began may report older changes.
-            if (Place { revision, rank }) <= self.position.place {
+            if (ChangeIndex { revision, rank }) <= self.position.place {
                 continue;
             }
-            self.position.place = Place { revision, rank };
+            self.position.place = ChangeIndex { revision, rank };
             let (key, state) = match layout.read_cell(&found) {
                 Ok((key, state)) => (Some(key), Some(state)),
                 Err(_) => (layout.key_of_cell(String::from_utf8_lossy(&found.key).as_bytes()), None),
@@ -157,10 +157,10 @@ impl<'a> Changes<'a> {
                 .peek()
                 .map_or(response.fragment, |next| next.mod_revision == revision)
             {
-                self.position.place = Place::end_of(revision);
+                self.position.place = ChangeIndex::end_of(revision);
             }
             changes.push(Change {
-                place: Place { revision, rank },
+                place: ChangeIndex { revision, rank },
                 resume_at: self.position.place,
                 key: key.unwrap_or_else(|| self.space.key("")),
                 state,

@@ -16,7 +16,7 @@ use super::super::store::Store;
 use super::changes::{Loss, Update};
 use super::feed::{Feed, Subscriber};
 use super::position::Position;
-use crate::metrics::FrontMetrics;
+use crate::metrics::CoordinatorMetrics;
 use crate::model::key_space::KeySpace;
 use crate::watch::{Clients, HEARTBEAT_EVERY};
 
@@ -35,7 +35,7 @@ pub(super) type Arrival = (Subscriber, Position);
 /// See the [module](self).
 pub(super) struct FanOut<'a> {
     store: &'a Store,
-    metrics: &'a FrontMetrics,
+    metrics: &'a CoordinatorMetrics,
     clients: &'a Clients,
     space: KeySpace,
     /// Newest first.
@@ -46,7 +46,12 @@ pub(super) struct FanOut<'a> {
 }
 
 impl<'a> FanOut<'a> {
-    pub(super) fn new(store: &'a Store, metrics: &'a FrontMetrics, clients: &'a Clients, space: KeySpace) -> Self {
+    pub(super) fn new(
+        store: &'a Store,
+        metrics: &'a CoordinatorMetrics,
+        clients: &'a Clients,
+        space: KeySpace,
+    ) -> Self {
         Self {
             store,
             metrics,

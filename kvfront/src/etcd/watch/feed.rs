@@ -11,8 +11,8 @@ use tokio::time::{Instant, sleep_until};
 
 use super::super::store::Store;
 use super::changes::{Change, Changes, Loss, Update};
-use super::position::{Place, Position};
-use crate::metrics::FrontMetrics;
+use super::position::{ChangeIndex, Position};
+use crate::metrics::CoordinatorMetrics;
 use crate::model::key_space::KeySpace;
 use crate::watch::{Client, Clients, PrefixMap, event};
 
@@ -33,14 +33,14 @@ pub(super) struct Subscriber {
 }
 
 impl Subscriber {
-    pub(super) async fn send_position(&mut self, metrics: &FrontMetrics) {
+    pub(super) async fn send_position(&mut self, metrics: &CoordinatorMetrics) {
         let mut text = String::new();
         event::position(&mut text, &self.position);
         metrics.watch_events("position", 1);
         self.send(text.into()).await;
     }
 
-    pub(super) async fn send_gap(&mut self, loss: Loss, now: Position, metrics: &FrontMetrics) {
+    pub(super) async fn send_gap(&mut self, loss: Loss, now: Position, metrics: &CoordinatorMetrics) {
         let mut text = String::new();
         event::gap(&mut text, loss.reason(), &now);
         metrics.watch_gaps(GAP_CAUSE, 1);
@@ -53,7 +53,7 @@ impl Subscriber {
         self.client.push(chunk).await;
     }
 
-    fn advance_to(&mut self, place: Place) {
+    fn advance_to(&mut self, place: ChangeIndex) {
         self.position.place = self.position.place.max(place);
     }
 }
@@ -63,9 +63,9 @@ impl Subscriber {
 struct Chunk {
     text: String,
     /// The place of each event, and its offset in the text.
-    events: Vec<(Place, usize)>,
+    events: Vec<(ChangeIndex, usize)>,
     /// The places of those that are gaps.
-    gaps: Vec<Place>,
+    gaps: Vec<ChangeIndex>,
 }
 
 impl Chunk {
@@ -84,7 +84,7 @@ impl Chunk {
     }
 
     /// Sends each subscriber the events after its position.
-    async fn send(self, subscribers: &mut [Subscriber], all: &Clients, metrics: &FrontMetrics) {
+    async fn send(self, subscribers: &mut [Subscriber], all: &Clients, metrics: &CoordinatorMetrics) {
         let text = all.memory.chunk(self.text);
         for subscriber in subscribers {
             let after = subscriber.position.place;
@@ -107,13 +107,13 @@ pub(super) struct Feed<'a> {
     pub(super) opens_at: Instant,
     updates: BoxStream<'a, Update>,
     subscribers: PrefixMap<Vec<Subscriber>>,
-    metrics: &'a FrontMetrics,
+    metrics: &'a CoordinatorMetrics,
 }
 
 impl<'a> Feed<'a> {
     pub(super) fn new(
         store: &'a Store,
-        metrics: &'a FrontMetrics,
+        metrics: &'a CoordinatorMetrics,
         space: KeySpace,
         position: Position,
         opens_at: Instant,
@@ -185,7 +185,7 @@ impl<'a> Feed<'a> {
     }
 
     /// Sends the changes up to `end` to the matching subscribers. Removes and returns those whose queues are full.
-    pub(super) async fn send(&mut self, changes: &[Change], end: Place, all: &Clients) -> Vec<Subscriber> {
+    pub(super) async fn send(&mut self, changes: &[Change], end: ChangeIndex, all: &Clients) -> Vec<Subscriber> {
         let mut matches: HashMap<&str, Vec<&Change>> = HashMap::new();
         for change in changes {
             self.subscribers.for_each_match(change.key.as_text(), |prefix, _| {

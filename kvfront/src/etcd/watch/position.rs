@@ -15,17 +15,17 @@ const RANK_DIGITS: usize = 16;
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Position {
     pub(super) cluster: u64,
-    pub(super) place: Place,
+    pub(super) place: ChangeIndex,
 }
 
 /// A place in the order of a cluster's changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Place {
+pub(super) struct ChangeIndex {
     pub(super) revision: i64,
     pub(super) rank: Rank,
 }
 
-impl Place {
+impl ChangeIndex {
     pub(super) const fn end_of(revision: i64) -> Self {
         Self {
             revision,
@@ -50,7 +50,7 @@ impl From<Header> for Position {
     fn from(header: Header) -> Self {
         Self {
             cluster: header.cluster_id,
-            place: Place::end_of(header.revision),
+            place: ChangeIndex::end_of(header.revision),
         }
     }
 }
@@ -78,7 +78,7 @@ impl FromStr for Position {
                 Some(_) => return None,
                 None => Rank::END,
             };
-            let place = Place { revision, rank };
+            let place = ChangeIndex { revision, rank };
             Some(Self { cluster, place })
         };
         read().ok_or(ParsePositionError)

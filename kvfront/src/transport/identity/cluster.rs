@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use http_client::Credentials;
 use register::Epoch;
-use register::identity::{Card, ClusterId, Mismatch};
+use register::identity::{ClusterId, IdentityReport, Mismatch};
 use register::message::RingReply;
 use register::reconfiguration::{Adoption, Document};
 use tokio::sync::Notify;
@@ -25,14 +25,14 @@ const FIRST_LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Why a URL of the stored ring is not used.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum Foreign {
+pub(crate) enum ForeignNode {
     #[error(transparent)]
     Node(Mismatch),
     #[error(
         "the ring's stored URLs are not used, because {seed} and {stored} run on copies of the same files; name every node in \
          BACKENDS, and give a copied cluster its own id with `dronedispatch new-cluster-id`"
     )]
-    Twins { seed: Backend, stored: Arc<str> },
+    Clones { seed: Backend, stored: Arc<str> },
     #[error("this URL is from the ring of the cluster that was copied; name every node of the copy in BACKENDS")]
     Original,
 }
@@ -45,13 +45,13 @@ pub(crate) struct OwnCluster {
     pub(crate) credentials: Credentials,
     pub(crate) clocks: Arc<Clocks>,
     /// See [`register::identity::Survey::known`].
-    known: Mutex<Vec<Card>>,
+    known: Mutex<Vec<IdentityReport>>,
     /// The URLs that the ring had before this kvfront served. Later ones were added to this very cluster.
     inherited: Mutex<BTreeSet<Arc<str>>>,
     /// Whether the inherited URLs are this cluster's, once that is proven either way.
-    proof: OnceLock<Result<(), Foreign>>,
+    proof: OnceLock<Result<(), ForeignNode>>,
     /// Notified when the nodes should be identified again.
-    pub(crate) doubt: Notify,
+    pub(crate) recheck: Notify,
 }
 
 impl OwnCluster {
@@ -63,7 +63,7 @@ impl OwnCluster {
             known: Mutex::default(),
             inherited: Mutex::default(),
             proof: OnceLock::new(),
-            doubt: Notify::new(),
+            recheck: Notify::new(),
         })
     }
 
@@ -73,28 +73,28 @@ impl OwnCluster {
     }
 
     pub(crate) fn id(&self) -> Option<ClusterId> {
-        lock(&self.known).iter().find_map(Card::cluster)
+        lock(&self.known).iter().find_map(IdentityReport::cluster)
     }
 
-    pub(crate) fn known(&self) -> Vec<Card> {
+    pub(crate) fn known(&self) -> Vec<IdentityReport> {
         lock(&self.known).clone()
     }
 
-    pub(crate) fn set_known(&self, known: Vec<Card>) {
+    pub(crate) fn set_known(&self, known: Vec<IdentityReport>) {
         *lock(&self.known) = known;
     }
 
     /// Whether this node belongs to the cluster, or did.
-    pub(crate) fn has(&self, card: &Card) -> bool {
-        lock(&self.known).iter().any(|own| own.is_related_to(card))
+    pub(crate) fn has(&self, report: &IdentityReport) -> bool {
+        lock(&self.known).iter().any(|own| own.is_related_to(report))
     }
 
     /// Makes this node's cluster the own one, unless another one is. Returns whether it is the own one now.
-    pub(crate) fn join(&self, card: &Card) -> bool {
+    pub(crate) fn join(&self, report: &IdentityReport) -> bool {
         if lock(&self.known).is_empty() {
-            self.set_known(vec![card.clone()]);
+            self.set_known(vec![report.clone()]);
         }
-        self.has(card)
+        self.has(report)
     }
 
     /// Notes a stored document that this kvfront finds at its start.
@@ -123,23 +123,23 @@ impl OwnCluster {
         drop(http_client::lookup(&backend.authority, FIRST_LOOKUP_TIMEOUT).await);
         let caller = self.caller(backend);
         if adoption.is_some() {
-            let checked = self.check_url(backend, &caller.card().await?).await;
+            let checked = self.check_url(backend, &caller.identify().await?).await;
             checked.map_err(|foreign| RingCallError::Refused(foreign.to_string()))?;
         }
         caller.call(None, epoch, adoption).await
     }
 
     /// `Ok` unless the node that has responded at this URL may be the original of this cluster's files, or a copy of them.
-    pub(crate) async fn check_url(&self, backend: &Backend, card: &Card) -> Result<(), Foreign> {
+    pub(crate) async fn check_url(&self, backend: &Backend, report: &IdentityReport) -> Result<(), ForeignNode> {
         let is_inherited = lock(&self.inherited).contains(&backend.url) && !self.is_seed(&backend.url);
-        let is_separated = lock(&self.known).iter().any(|own| own.is_separated_from(card));
+        let is_separated = lock(&self.known).iter().any(|own| own.is_separated_from(report));
         let is_copy = matches!(self.id(), Some(ClusterId::Copied(_)));
         if is_separated && is_inherited && is_copy {
-            Err(Foreign::Original)
-        } else if is_separated && !card.status.is_unused() {
-            Err(Foreign::Node(Mismatch::OtherCluster(card.identity.clone())))
+            Err(ForeignNode::Original)
+        } else if is_separated && !report.status.is_unused() {
+            Err(ForeignNode::Node(Mismatch::OtherCluster(report.identity.clone())))
         } else if is_inherited {
-            self.look_for_twins().await
+            self.check_for_clones().await
         } else {
             Ok(())
         }
@@ -150,7 +150,7 @@ impl OwnCluster {
     }
 
     /// Compares the nodes of `BACKENDS` with those at the inherited URLs. If most are the same, a twin is only a leftover of a move.
-    pub(crate) async fn look_for_twins(&self) -> Result<(), Foreign> {
+    pub(crate) async fn check_for_clones(&self) -> Result<(), ForeignNode> {
         if let Some(proof) = self.proof.get() {
             return proof.clone();
         }
@@ -166,7 +166,7 @@ impl OwnCluster {
             return Ok(());
         }
         let stored: Vec<_> = inherited.iter().map(Backend::at).collect();
-        let (here, there) = (self.ask_all(&moved).await, self.ask_all(&stored).await);
+        let (here, there) = (self.query_all(&moved).await, self.query_all(&stored).await);
         let same = here
             .iter()
             .filter(|(_, own)| there.iter().any(|(_, other)| other.is_same_node(own)));
@@ -174,29 +174,29 @@ impl OwnCluster {
             return self.proof.get_or_init(|| Ok(())).clone();
         }
         for (seed, own) in here {
-            let Some((twin, _)) = there.iter().find(|(_, other)| other.is_twin_of(&own)) else {
+            let Some((copy, _)) = there.iter().find(|(_, other)| other.is_twin_of(&own)) else {
                 continue;
             };
             // One node that has restarted between the two questions would look like two.
             if self
                 .caller(seed)
-                .card()
+                .identify()
                 .await
                 .is_ok_and(|again| again.is_same_node(&own))
             {
-                let twins = Foreign::Twins {
+                let clones = ForeignNode::Clones {
                     seed: seed.clone(),
-                    stored: Arc::clone(&twin.url),
+                    stored: Arc::clone(&copy.url),
                 };
-                tracing::warn!("{twins}");
-                return self.proof.get_or_init(|| Err(twins)).clone();
+                tracing::warn!("{clones}");
+                return self.proof.get_or_init(|| Err(clones)).clone();
             }
         }
         Ok(())
     }
 
-    async fn ask_all<'a>(&self, backends: &'a [Backend]) -> Vec<(&'a Backend, Card)> {
-        let ask = |backend| async move { Some((backend, self.caller(backend).card().await.ok()?)) };
-        join_all(backends.iter().map(ask)).await.into_iter().flatten().collect()
+    async fn query_all<'a>(&self, backends: &'a [Backend]) -> Vec<(&'a Backend, IdentityReport)> {
+        let query = |backend| async move { Some((backend, self.caller(backend).identify().await.ok()?)) };
+        join_all(backends.iter().map(query)).await.into_iter().flatten().collect()
     }
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use http_client::Credentials;
 
-use super::state::Clearance;
+use super::state::IdentityState;
 use crate::ring::Backend;
 use crate::transport::{RingCallError, RingCaller, Transport};
 
@@ -22,7 +22,7 @@ impl Transport {
             tls: self.pool.own.credentials.tls.clone(),
         };
         let caller = RingCaller::new(backend.clone(), keyless, Arc::clone(&self.clocks));
-        match caller.card().await {
+        match caller.identify().await {
             Ok(_) => Ok(true),
             Err(RingCallError::Refused(_)) => Ok(false),
             Err(error) => Err(error),
@@ -37,6 +37,6 @@ impl Transport {
     /// Whether the URL leads to another node, or the node rejected the last document that it was told.
     pub(crate) fn has_rejected(&self, node: usize) -> bool {
         let node = &self.nodes[node];
-        node.ring_calls.rejection().is_some() || matches!(*node.clearance.borrow(), Clearance::Denied(_))
+        node.ring_calls.rejection().is_some() || matches!(*node.identity_state.borrow(), IdentityState::Denied(_))
     }
 }

@@ -8,7 +8,7 @@ use kv_api::DiskStatus;
 
 /// What is known of the node at one URL.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Clearance {
+pub(crate) enum IdentityState {
     /// It is being asked who it is. Requests wait.
     Pending,
     /// It has not said who it is, for this reason. It only gets probes.

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use register::identity::Card;
+use register::identity::IdentityReport;
 use register::reconfiguration::Document;
 use tokio::time::timeout;
 
@@ -40,7 +40,7 @@ impl Node {
         let Some(stored) = self.stored_elsewhere(document) else {
             return Ok(None);
         };
-        let own = self.ring_calls.card().await?;
+        let own = self.ring_calls.identify().await?;
         let confirmed = Some(Confirmed {
             incarnation: own.status.incarnation,
             instead_of: Arc::clone(&stored.url),
@@ -50,11 +50,11 @@ impl Node {
         }
         let own_claim = claim(document, name, &own);
         // Operations may be waiting for a known node, and this kvfront may have no route to the document's URL.
-        let patience = own_claim.map_or(REQUEST_TIMEOUT, |_| SUSPECT_AFTER);
-        if let Ok(Ok(other)) = timeout(patience, self.own.caller(&stored).card()).await {
+        let max_wait = own_claim.map_or(REQUEST_TIMEOUT, |_| SUSPECT_AFTER);
+        if let Ok(Ok(other)) = timeout(max_wait, self.own.caller(&stored).identify()).await {
             let is_other_better = if other.status.incarnation == own.status.incarnation {
                 // One node never goes back to an older document. So this one is the disk that a moved node left behind.
-                number_of(&own) < number_of(&other) && number_of(&self.ring_calls.card().await?) < number_of(&other)
+                number_of(&own) < number_of(&other) && number_of(&self.ring_calls.identify().await?) < number_of(&other)
             } else {
                 // Of two equals, the document's is the one that all kvfronts agree on.
                 claim(document, name, &other) >= own_claim
@@ -85,16 +85,16 @@ impl Node {
             let ring = self.newest.get();
             if self.is_unconfirmed(ring.document()) {
                 // Boxed: it is rare, and the future of every message would be larger for it.
-                let reply = Box::pin(self.ask_ring(&ring, true)).await;
+                let reply = Box::pin(self.fetch_ring(&ring, true)).await;
                 reply.map_err(|error| PostError::unsent(error.to_string()))?;
             }
         }
-        self.ring_calls.rejection().map(PostError::refused).map_or(Ok(()), Err)
+        self.ring_calls.rejection().map(PostError::rejected).map_or(Ok(()), Err)
     }
 }
 
 /// The node's generation, if the document remembers it under this name, or it was admitted or filled since the document's peers were noted.
-fn claim(document: &Document, name: &str, reply: &Card) -> Option<u64> {
+fn claim(document: &Document, name: &str, reply: &IdentityReport) -> Option<u64> {
     let status = &reply.status;
     let is_known = match document
         .peers
@@ -110,6 +110,6 @@ fn claim(document: &Document, name: &str, reply: &Card) -> Option<u64> {
     is_known.then_some(status.generation)
 }
 
-fn number_of(reply: &Card) -> u64 {
+fn number_of(reply: &IdentityReport) -> u64 {
     reply.document.as_ref().map_or(1, |document| document.number)
 }

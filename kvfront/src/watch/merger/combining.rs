@@ -35,7 +35,7 @@ impl Merger {
 
     /// Whether no feed has a hole, and no earlier ring is left to read.
     pub(in crate::watch) fn is_continuous(&self) -> bool {
-        self.crossing.is_none() && self.feeds.iter().all(|feed| feed.before_hole.is_none())
+        self.transition.is_none() && self.feeds.iter().all(|feed| feed.before_hole.is_none())
     }
 
     fn is_at_rest(&self, started_ms: u64) -> bool {
@@ -46,11 +46,11 @@ impl Merger {
             .filter(|(_, node)| node.is_member);
         let unread = members.filter(|(feed, _)| feed.as_of_ms <= Some(started_ms)).count();
         let has_set_aside = !self.open.is_empty() || !self.unsure.is_empty() || self.unsure_all > HlcTime::ZERO;
-        let is_past_answers = |feed: &FeedProgress| feed.answered_ms.is_none() || feed.as_of_ms > feed.answered_ms;
+        let is_past_responses = |feed: &FeedProgress| feed.responded_ms.is_none() || feed.as_of_ms > feed.responded_ms;
         let is_idle = |open_key: &OpenKey| !open_key.skipped && open_key.versions.values().all(|seen| seen.idle);
         self.is_continuous()
             && (unread == 0 || (unread < self.ring.quorum && !has_set_aside))
-            && self.feeds.iter().all(is_past_answers)
+            && self.feeds.iter().all(is_past_responses)
             && self.open.values().all(is_idle)
     }
 

@@ -12,7 +12,7 @@ impl Merger {
     /// The next change to deliver. Once it is given out, [`Self::position`] is the one after it.
     pub(in crate::watch) fn next(&mut self, now_ms: u64) -> Option<Delivery> {
         self.end_holes(now_ms);
-        self.end_crossing();
+        self.end_transition();
         while let Some(key) = self.ready.pop_front() {
             if let Some((version, follows)) = self.choose(now_ms, &key) {
                 let last = self.last(&key);

@@ -15,7 +15,7 @@ pub(super) struct FeedProgress {
     /// Everything the node committed before this time was taken in, in milliseconds.
     pub(super) as_of_ms: Option<u64>,
     /// When the node last answered directly, which may be ahead of its feed, in milliseconds.
-    pub(super) answered_ms: Option<u64>,
+    pub(super) responded_ms: Option<u64>,
     /// While the feed has a hole: the cursor before the hole.
     pub(super) before_hole: Option<Option<Cursor>>,
     /// When the hole was filled, in milliseconds. It ends once all that came of it is decided.

@@ -7,7 +7,7 @@ use super::super::ring_view::RingView;
 
 /// What is left to do about a ring that another has replaced. Nodes are the hashes of their names.
 #[derive(Debug, Clone)]
-pub(super) struct Crossing {
+pub(super) struct RingTransition {
     /// The last document of that ring that the watcher knew.
     pub(super) number: u64,
     /// Its members, except those with a hole in their feed. Listing cannot fill that: they drop what is no longer theirs.
@@ -18,7 +18,7 @@ pub(super) struct Crossing {
     pub(super) read: HashSet<u64>,
 }
 
-impl Crossing {
+impl RingTransition {
     /// Of a position, if the ring has changed since. One without a mark is from the first ring, and does not say how many feeds suffice.
     pub(super) fn resumed(ring: &RingView, mark: Option<RingMark>, cursors: &[(u64, Cursor)]) -> Option<Self> {
         let mark = mark.unwrap_or(RingMark {

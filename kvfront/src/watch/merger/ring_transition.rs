@@ -17,7 +17,7 @@ use super::super::position::{Cursor, RingMark};
 use super::super::ring_view::RingView;
 use super::Merger;
 use super::feed::FeedProgress;
-use super::former_ring::Crossing;
+use super::former_ring::RingTransition;
 use crate::ring::Preference;
 
 impl Merger {
@@ -30,8 +30,8 @@ impl Merger {
     ) {
         let before = std::mem::replace(&mut self.ring, ring);
         let ring = &self.ring;
-        if self.crossing.is_none() && before.number < ring.formed_at {
-            let mut crossing = Crossing {
+        if self.transition.is_none() && before.number < ring.formed_at {
+            let mut transition = RingTransition {
                 number: before.number,
                 members: before.members(),
                 cover: before.cover(),
@@ -40,12 +40,12 @@ impl Merger {
             for feed in &self.feeds {
                 // The document before the one that completes a change is joint.
                 if feed.read_under + 1 >= ring.formed_at {
-                    crossing.note_read(feed.name_hash);
+                    transition.note_read(feed.name_hash);
                 } else if feed.before_hole.is_some() || feed.cursor.is_none() {
-                    crossing.note_hole(feed.name_hash);
+                    transition.note_hole(feed.name_hash);
                 }
             }
-            self.crossing = Some(crossing);
+            self.transition = Some(transition);
         }
 
         let mut feeds: Vec<Option<FeedProgress>> = std::mem::take(&mut self.feeds).into_iter().map(Some).collect();
@@ -76,39 +76,41 @@ impl Merger {
 
     /// Whether changes of an earlier ring may never be shown, if only the nodes for which `is_readable` holds show their feeds.
     pub(in crate::watch) fn is_cut_off(&self, is_readable: impl Fn(usize) -> bool) -> bool {
-        self.crossing.as_ref().is_some_and(|crossing| {
-            let counts = |name: &&u64| crossing.read.contains(name) || self.ring.node(**name).is_some_and(&is_readable);
+        self.transition.as_ref().is_some_and(|transition| {
+            let counts =
+                |name: &&u64| transition.read.contains(name) || self.ring.node(**name).is_some_and(&is_readable);
             // Nothing is known of the nodes of a ring in between.
-            crossing.number < self.ring.formed_from || crossing.members.iter().filter(counts).count() < crossing.cover
+            transition.number < self.ring.formed_from
+                || transition.members.iter().filter(counts).count() < transition.cover
         })
     }
 
     /// A version up to this may have been chosen without any feed having shown it yet.
     pub(super) fn hidden_up_to(&self) -> Ballot {
-        match &self.crossing {
-            Some(crossing) if !crossing.is_read() => self.ring.bar,
+        match &self.transition {
+            Some(transition) if !transition.is_read() => self.ring.bar,
             _ => Ballot::ZERO,
         }
     }
 
     /// Ends the crossing once all that it brought is decided: only then may a position leave the earlier ring out.
-    pub(super) fn end_crossing(&mut self) {
+    pub(super) fn end_transition(&mut self) {
         let is_decided = |open_key: &OpenKey| open_key.versions.range(..=self.ring.bar).all(|(_, seen)| seen.idle);
-        if self.crossing.as_ref().is_some_and(Crossing::is_read) && self.open.values().all(is_decided) {
-            self.crossing = None;
+        if self.transition.as_ref().is_some_and(RingTransition::is_read) && self.open.values().all(is_decided) {
+            self.transition = None;
         }
     }
 
     /// Moves the cursors of the members to the front, and returns the mark that says so.
     pub(super) fn mark(&self, cursors: &mut [(u64, Cursor)]) -> RingMark {
-        let is_member = |name: u64| match &self.crossing {
-            Some(crossing) => crossing.members.contains(&name),
+        let is_member = |name: u64| match &self.transition {
+            Some(transition) => transition.members.contains(&name),
             None => self.ring.node(name).is_some_and(|node| self.ring.nodes[node].is_member),
         };
         cursors.sort_by_key(|(name, _)| !is_member(*name));
         let members = cursors.partition_point(|(name, _)| is_member(*name));
-        let (number, cover) = match &self.crossing {
-            Some(crossing) => (crossing.number, crossing.cover),
+        let (number, cover) = match &self.transition {
+            Some(transition) => (transition.number, transition.cover),
             None => (self.ring.number, self.ring.cover()),
         };
         RingMark { number, members, cover }

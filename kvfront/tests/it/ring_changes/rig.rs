@@ -30,11 +30,11 @@ const POLL_EVERY: Duration = Duration::from_millis(100);
 async fn poll<T: Debug>(what: &str, ask: impl AsyncFn() -> T, mut holds: impl FnMut(&T) -> bool) -> T {
     let deadline = Instant::now() + DEADLINE;
     loop {
-        let answer = ask().await;
-        if holds(&answer) {
-            return answer;
+        let response = ask().await;
+        if holds(&response) {
+            return response;
         }
-        assert!(Instant::now() < deadline, "not within {DEADLINE:?}: {what}: {answer:?}");
+        assert!(Instant::now() < deadline, "not within {DEADLINE:?}: {what}: {response:?}");
         tokio::time::sleep(POLL_EVERY).await;
     }
 }
@@ -50,7 +50,7 @@ pub(super) struct Rig {
     pub(super) stores: Vec<Store>,
     /// What each key should hold; `None` once it is deleted.
     pub(super) expected: BTreeMap<String, Option<Value>>,
-    fronts: Vec<Running>,
+    kvfronts: Vec<Running>,
     /// The size and the RF of the first ring.
     first: (usize, usize),
     _dir: tempfile::TempDir,
@@ -67,11 +67,11 @@ impl Rig {
         let mut rig = Self {
             stores: started,
             expected: (0..KEYS).map(|n| (format!("k{n}"), Some(json!(n)))).collect(),
-            fronts: Vec::new(),
+            kvfronts: Vec::new(),
             first: (members, rf),
             _dir: dir,
         };
-        rig.start_front(pace).await;
+        rig.start_kvfront(pace).await;
         until("all nodes vote", async || {
             let (_, report) = rig.client().get("/cluster").await;
             let votes = |node: &Value| node["up"] == true && node["standing"] == "voting";
@@ -89,7 +89,7 @@ impl Rig {
     }
 
     /// Starts a further kvfront with the settings of the first ring. From now on it is [`Self::client`].
-    pub(super) async fn start_front(&mut self, pace: u32) {
+    pub(super) async fn start_kvfront(&mut self, pace: u32) {
         let backends: Vec<String> = (0..self.first.0).map(|store| self.entry(store)).collect();
         let args = [
             "kvfront".to_owned(),
@@ -105,12 +105,12 @@ impl Rig {
         let client = Client::of(format!("http://{}", listener.local_addr().unwrap()));
         let task = tokio::spawn(kvfront::run(config, listener, shutdown.clone()));
         client.until_ready().await;
-        self.fronts.push(Running { client, shutdown, task });
+        self.kvfronts.push(Running { client, shutdown, task });
     }
 
     /// Stops the kvfront that was started first.
-    pub(super) async fn stop_front(&mut self) {
-        let Running { client, shutdown, task } = self.fronts.remove(0);
+    pub(super) async fn stop_kvfront(&mut self) {
+        let Running { client, shutdown, task } = self.kvfronts.remove(0);
         drop(client);
         shutdown.stop();
         task.await.unwrap().unwrap();
@@ -118,12 +118,12 @@ impl Rig {
 
     /// Replaces the only kvfront by one with another pace.
     pub(super) async fn set_pace(&mut self, pace: u32) {
-        self.stop_front().await;
-        self.start_front(pace).await;
+        self.stop_kvfront().await;
+        self.start_kvfront(pace).await;
     }
 
     pub(super) fn client(&self) -> &Client {
-        &self.fronts.last().unwrap().client
+        &self.kvfronts.last().unwrap().client
     }
 
     /// Begins a change towards a ring of these stores.
