@@ -1,6 +1,6 @@
-//! The coordinator's clock and memory, shared by every operation of this kvfront.
+//! The hybrid logical clock, which issues ballots, and the cache of recently chosen states. All operations of this kvfront share both.
 //!
-//! One mutex around `register`'s [`Coordinator`]: held for the length of one state-machine step, never across an `await`.
+//! They live in `register`'s [`Coordinator`], behind a mutex that is held for one state-machine step, never across an `await`.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -9,7 +9,7 @@ use register::paxos::ballot::SkewError;
 use register::paxos::proposer::{Action, Coordinator, Event, Limits, Members, Operation};
 use service::clock::WallClock;
 
-/// The hybrid logical clock and what the coordinator remembers, behind one lock.
+/// The hybrid logical clock and the proposer's cache, behind one lock.
 pub struct Clocks {
     coordinator: Mutex<Coordinator>,
     max_skew_ms: u64,
@@ -23,7 +23,7 @@ impl std::fmt::Debug for Clocks {
 }
 
 impl Clocks {
-    /// A coordinator of a fresh incarnation, drawn at random: ballots of different starts never meet.
+    /// Draws a random incarnation, so that the ballots of different process starts never collide.
     #[must_use]
     pub fn new(max_skew_ms: u64, limits: Limits, wall: WallClock) -> Self {
         let coordinator = Coordinator::new(rand::random(), max_skew_ms, limits, rand::random());
@@ -46,7 +46,7 @@ impl Clocks {
         (self.wall)()
     }
 
-    /// A new reading of the hybrid clock, for an envelope.
+    /// A new reading of the hybrid clock, for an envelope (a batch of messages to a node).
     #[must_use]
     pub fn tick(&self) -> HlcTime {
         let now = self.now_unix_ms();
@@ -65,7 +65,7 @@ impl Clocks {
         self.lock().clock.observe(other, now)
     }
 
-    /// The coordinator's incarnation: who is asking.
+    /// The random id of this process, which is part of its ballots and messages.
     #[must_use]
     pub fn incarnation(&self) -> u64 {
         self.lock().clock.incarnation()
@@ -90,7 +90,7 @@ impl Clocks {
         operation.handle(&mut self.lock(), now, event)
     }
 
-    /// Lets an operation go on under a newer ring document.
+    /// Moves an operation to a newer ring document.
     pub(crate) fn move_to(&self, operation: &mut Operation, members: Members) -> Vec<Action> {
         let now = self.now_unix_ms();
         operation.move_to(&mut self.lock(), now, members)
@@ -98,12 +98,12 @@ impl Clocks {
 
     fn lock(&self) -> MutexGuard<'_, Coordinator> {
         // A panic inside a step could leave the remembered state of one key incomplete. Continuing is safe, because that state is only used
-        // for proposals, never for answers.
+        // for proposals, never for responses.
         self.coordinator.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// The error message for a wall clock that was ahead and has been corrected. The nodes keep refusing this kvfront until it restarts.
+/// The error message for a wall clock that was ahead and has been corrected. The nodes keep rejecting this kvfront until it restarts.
 pub(crate) fn set_back_error(ahead_ms: u64) -> String {
     format!(
         "this machine's clock was set back, and versions issued earlier are {ahead_ms} ms ahead of it; restart this kvfront"

@@ -2,9 +2,9 @@
 
 use kv_api::Operation;
 use register::Key;
-use register::paxos::proposer::Outcome;
 use register::membership::NodeRequest;
 use register::message::{NodeEnvelopeReply, RingReply};
+use register::paxos::proposer::Outcome;
 use tokio::sync::watch;
 
 use crate::coordinator::Coordinator;
@@ -31,35 +31,53 @@ pub mod fronts {
 
 #[doc(hidden)]
 impl Coordinator {
-#[must_use]
-pub fn is_learnt(&self) -> bool { self.is_ready() }
+    #[must_use]
+    pub fn is_learnt(&self) -> bool {
+        self.is_ready()
+    }
 }
 
 #[doc(hidden)]
 impl OpResponse {
-#[must_use]
-pub fn is_refusal(&self) -> bool { self.is_rejection() }
+    #[must_use]
+    pub fn is_refusal(&self) -> bool {
+        self.is_rejection()
+    }
 }
 
 #[doc(hidden)]
 impl Ops {
-pub fn answer_in_batch(&self, op: &Operation, key: &Key, outcome: Outcome) -> Result<OpResponse, OpError> { self.response_in_batch(op, key, outcome) }
+    pub fn answer_in_batch(&self, op: &Operation, key: &Key, outcome: Outcome) -> Result<OpResponse, OpError> {
+        self.response_in_batch(op, key, outcome)
+    }
 }
 
 #[doc(hidden)]
 impl Transport {
-pub async fn ask_node(&self, node: usize, request: NodeRequest) -> Result<NodeEnvelopeReply, CallError> { self.call_node(node, request).await }
+    pub async fn ask_node(&self, node: usize, request: NodeRequest) -> Result<NodeEnvelopeReply, CallError> {
+        self.call_node(node, request).await
+    }
 
-pub async fn ask_ring(&self, node: usize) -> Result<RingReply, RingCallError> { self.fetch_ring(node).await }
+    pub async fn ask_ring(&self, node: usize) -> Result<RingReply, RingCallError> {
+        self.fetch_ring(node).await
+    }
 
-pub async fn tell_ring(&self, node: usize) -> Result<RingReply, RingCallError> { self.push_ring(node).await }
+    pub async fn tell_ring(&self, node: usize) -> Result<RingReply, RingCallError> {
+        self.push_ring(node).await
+    }
 
-#[must_use]
-pub fn must_be_told(&self, node: usize) -> bool { self.needs_ring_push(node) }
+    #[must_use]
+    pub fn must_be_told(&self, node: usize) -> bool {
+        self.needs_ring_push(node)
+    }
 
-#[must_use]
-pub fn is_learnt(&self, node: usize) -> bool { self.is_clock_known(node) }
+    #[must_use]
+    pub fn is_learnt(&self, node: usize) -> bool {
+        self.is_clock_known(node)
+    }
 
-#[must_use]
-pub fn news(&self) -> watch::Receiver<()> { self.updates() }
+    #[must_use]
+    pub fn news(&self) -> watch::Receiver<()> {
+        self.updates()
+    }
 }

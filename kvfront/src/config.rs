@@ -26,7 +26,7 @@ const BACKGROUND_SEC_MAX: f64 = 86_400.0;
 /// The smallest pause between two passes of a loop, in seconds.
 const PAUSE_SEC_MIN: f64 = 0.05;
 
-/// How many replicas a get or put waits for when the call does not say.
+/// The consistency of a get or put that does not specify one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum DefaultConsistency {
     /// A majority of the key's nodes: linearizable.
@@ -48,11 +48,11 @@ impl From<DefaultConsistency> for Consistency {
 #[derive(Debug, Clone, Parser)]
 #[command(name = "kvfront", version)]
 pub struct Config {
-    /// Where traces go.
+    /// Tracing.
     #[command(flatten)]
     pub traces: TraceArgs,
 
-    /// Who is let in.
+    /// Access control.
     #[command(flatten)]
     pub door: DoorArgs,
 

@@ -1,4 +1,4 @@
-//! What stores the keys: our own nodes, or etcd. Everything above this module is the same for both.
+//! The storage engine: kvstore nodes, through the coordinator, or etcd. Everything above this module is the same for both.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -230,7 +230,7 @@ impl Engine {
         results
     }
 
-    /// The answer in an outcome. An error names the silent nodes as the newest ring ranks them.
+    /// Converts an outcome to a response. An error names the unresponsive nodes by their ranks in the newest ring.
     pub(crate) fn response_of(&self, outcome: Outcome, key: &Key) -> Result<CommandResponse, OpError> {
         match self {
             Self::Nodes { coordinators, .. } => {

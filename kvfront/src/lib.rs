@@ -20,13 +20,13 @@
 //! | range scans | `scan/` | |
 //! | change feeds | `watch/` | |
 //!
-//! A request goes down this list, and its response up:
+//! A put passes through these files, and its response returns the same way:
 //!
-//! 1. `api` parses the HTTP request.
-//! 2. [`ops`] validates it and builds a command of the [`model`].
-//! 3. `engine` passes that to the [`coordinator`], or to `etcd` if etcd stores the keys.
-//! 4. The coordinator finds the key's nodes on the [`ring`] and runs the protocol.
-//! 5. [`transport`] batches the messages to the nodes.
+//! 1. `api/routes.rs` and `api/kv.rs` route and parse the HTTP request.
+//! 2. `ops.rs` validates it and builds a command of the [`model`].
+//! 3. `engine.rs` passes that to the [`coordinator`], or to `etcd/` if etcd stores the keys.
+//! 4. `coordinator/execute/` waits in the `key_queue.rs` and finds the key's nodes on the [`ring`]. `driver.rs` runs CASPaxos on them.
+//! 5. `transport/send_queue.rs` batches the messages for each node, and `exchange.rs` posts them to its `/internal/exchange`.
 
 mod api;
 mod background;
@@ -69,10 +69,10 @@ use crate::locks::{MAX_LOCK_WAITERS, Waiters};
 use crate::ops::Ops;
 use crate::watch::WatcherLimit;
 
-/// Serves until `shutdown`. Operations under way then are answered within the server's grace.
+/// Serves until `shutdown`. Operations in progress may finish within the server's grace period.
 ///
 /// # Errors
-/// A setting that cannot be used. Nodes that are away are no error: `/ready` and every 503 name them.
+/// A setting that cannot be used. Nodes that are down are no error: `/ready` and every 503 name them.
 pub fn run(config: Config, listener: TcpListener, shutdown: Shutdown) -> Running {
     Box::pin(coordinate(config, listener, shutdown))
 }

@@ -9,7 +9,7 @@ fn main() -> ExitCode {
     allocator::disable_huge_pages();
     service::program::serve(|config, listener, shutdown| async {
         let result = kvfront::run(config, listener, shutdown).await;
-        // Whether `RF` fits is known only after the nodes were asked. It ends the program like any other wrong setting.
+        // Whether `RF` fits is known only after the nodes were contacted. It ends the program like any other wrong setting.
         result.map_err(|error| match error.downcast::<SettingError>() {
             Ok(setting) => exit_with(&setting.to_string()),
             Err(other) => other,

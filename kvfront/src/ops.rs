@@ -1,7 +1,7 @@
 //! The operations of the KV API, independent of HTTP. Each checks its input and builds a register command. [`crate::model::response`] turns the
-//! outcome into an answer.
+//! outcome into a response.
 //!
-//! Single calls and batches run through the same functions, so both answer alike.
+//! Single requests and batches run through the same functions, so their responses agree.
 
 use std::sync::Arc;
 
@@ -21,20 +21,20 @@ use crate::model::response::{Found, OpError, OpResponse};
 /// operation, before which a client has no reason to retry.
 const FIRST_INCREMENT_MS: u64 = 2_000;
 
-/// What an operation needs besides its engine.
+/// The KV operations: an engine, with the defaults and limits of requests.
 #[derive(Debug)]
 pub struct Ops {
     pub(crate) engine: Engine,
-    /// For gets and puts that do not say.
+    /// For gets and puts that specify none.
     pub default_consistency: Consistency,
     /// Largest value, in bytes of JSON text.
     pub max_value_bytes: usize,
 }
 
-/// A change as its client named it, and which attempt at it this is.
+/// One attempt of a write that has a request id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Attempt {
-    /// The name, the same in all attempts.
+    /// The request id, the same in all attempts.
     pub name: RequestName,
     /// It is known that no other attempt was made before.
     pub is_first: bool,
@@ -66,7 +66,7 @@ impl Ops {
     /// Writes a value; with a precondition, only while that holds.
     ///
     /// # Errors
-    /// [`OpError::PreconditionFailed`], and those of any operation. A fence that is too low is an answer, not an error.
+    /// [`OpError::PreconditionFailed`], and those of any operation. A fence that is too low is a response, not an error.
     pub async fn put(
         &self,
         key: &str,
@@ -95,10 +95,10 @@ impl Ops {
             .for_put(self.engine.rf())
     }
 
-    /// Changes a value only from an expected one.
+    /// Compare-and-swap: writes a value only if the current one is as expected.
     ///
     /// # Errors
-    /// Those of any operation. A value or version that differs is an answer, not an error.
+    /// Those of any operation. A value or version that differs is a response, not an error.
     pub async fn cas(&self, body: &CasRequest, attempt: Option<Attempt>) -> Result<CasAnswer, OpError> {
         let key = data_key(&body.key)?;
         let cas = self.cas_command(body)?;
@@ -108,7 +108,7 @@ impl Ops {
     /// Adds to an integer.
     ///
     /// # Errors
-    /// [`OpError::NotAnInteger`], [`OpError::Overflow`], and those of any operation. A fence that is too low is an answer, not an error.
+    /// [`OpError::NotAnInteger`], [`OpError::Overflow`], and those of any operation. A fence that is too low is a response, not an error.
     pub async fn incr(&self, body: &IncrRequest, attempt: Option<Attempt>) -> Result<IncrAnswer, OpError> {
         let incr = linearizable(data_key(&body.key)?, incr_command(body)?, attempt);
         let now_ms = self.engine.clocks().now_unix_ms();
@@ -126,7 +126,7 @@ impl Ops {
     /// Deletes a key; with a version or a precondition, only while that holds.
     ///
     /// # Errors
-    /// [`OpError::PreconditionFailed`], and those of any operation. A version that differs is an answer, not an error.
+    /// [`OpError::PreconditionFailed`], and those of any operation. A version that differs is a response, not an error.
     pub async fn delete(
         &self,
         key: &str,
@@ -155,7 +155,7 @@ impl Ops {
     /// Takes a lock for `ttl_sec`.
     ///
     /// # Errors
-    /// Those of any operation. A lock that is held is an answer, not an error.
+    /// Those of any operation. A lock that is held is a response, not an error.
     pub async fn acquire(
         &self,
         name: &str,
@@ -169,7 +169,7 @@ impl Ops {
             .for_lock()
     }
 
-    /// Frees a lock: only that of `token`, or, without token, only one taken without owner. True when it is free for the caller's sake.
+    /// Releases the lock held by `token` or, without a token, one taken without an owner. Returns false if somebody else holds it.
     ///
     /// # Errors
     /// Those of any operation.
@@ -185,7 +185,7 @@ impl Ops {
     /// The command of an operation of a batch, checked like that of its own call.
     ///
     /// # Errors
-    /// A part of it breaks a rule.
+    /// The operation is invalid.
     pub fn command_in_batch(&self, op: &Operation, attempt: Option<Attempt>) -> Result<KeyCommand, OpError> {
         let (name, is_lock) = op.target();
         let key = if is_lock { lock_key(name) } else { data_key(name) }?;
@@ -203,7 +203,7 @@ impl Ops {
         Ok(linearizable(key, change?, attempt))
     }
 
-    /// The answer to an operation of a batch, as its own call would give it.
+    /// The response to an operation of a batch, as its own call would give it.
     ///
     /// # Errors
     /// Those of its own call.
@@ -241,10 +241,10 @@ impl Ops {
         self.engine.run(linearizable(key, renew, attempt)).await?.for_lock()
     }
 
-    /// Reads the headers of a named change, or the field of a named operation.
+    /// Parses a request id, from a header or from a field of a batch.
     ///
     /// # Errors
-    /// [`OpError::Named`]: no UUID of version 7, or its time is further ahead of this clock than clocks may be apart.
+    /// [`OpError::Named`]: it is not a UUID of version 7, or its time is ahead of this clock by more than the allowed skew.
     pub fn attempt(&self, field: &'static str, name: &str, is_first: bool) -> Result<Attempt, OpError> {
         let wrong = |problem: String| OpError::Named { field, problem };
         let name: RequestName = name

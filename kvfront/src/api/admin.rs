@@ -1,4 +1,4 @@
-//! `/health`, `/cluster` and `/ring`: what people and dashboards look at.
+//! The status routes for operators and dashboards: `/health`, `/cluster` and `/ring`.
 
 use axum::extract::State;
 use register::paxos::quorum::List;

@@ -1,7 +1,7 @@
-//! `POST /kv/batch`: many operations in one call, each on its own.
+//! `POST /kv/batch`: many independent operations in one request. A batch is not a transaction.
 //!
 //! Operations on one key run in their order, others in parallel. An `ordered` batch runs all of them one after the other and stops at
-//! the first that fails or is refused.
+//! the first that fails or is rejected.
 //!
 //! A batch that has begun returns 200, so that no client repeats its writes. If a value does not fit the response's memory, only its
 //! operation fails. That is always a get or a failed condition, which has changed nothing.
@@ -28,18 +28,18 @@ use crate::ops::{Attempt, Ops};
 
 /// Bytes of the largest batch body.
 pub(super) const BATCH_BODY_MAX_BYTES: usize = 16 << 20;
-/// Keys of one batch that are worked on at a time.
+/// The most keys of one batch that are processed concurrently.
 pub(super) const BATCH_PARALLEL_KEYS: usize = 128;
-/// No wave of operations begins later than this. During an outage, each would wait for its own timeout.
+/// No wave (group of concurrent operations) starts later than this. During an outage, each would wait for its own timeout.
 const WAVES_TIMEOUT: Duration = Duration::from_secs(15);
-/// Status of what an ordered batch did not run.
+/// The status of the operations that an ordered batch skipped.
 const NOT_RUN: u16 = 424;
-/// About how many bytes an answer without a value has.
+/// About how many bytes a response without a value has.
 const RESULT_BYTES: usize = 128;
 
 /// An operation, and its attempt if the client gave it a request id.
 type Op = (Operation, Option<Attempt>);
-/// The answer to an operation; none when it was not run.
+/// The result of an operation; `None` if it was not run.
 type OpResult = Option<Result<OpResponse, OpError>>;
 
 pub(super) async fn batch(
@@ -88,7 +88,7 @@ fn named_ops(all: &Ops, headers: &RequestHeaders, ops: Vec<ReceivedOp>) -> Resul
         .collect()
 }
 
-/// The places in the batch of each key's operations.
+/// The indexes of each key's operations.
 fn group_by_key(ops: &[Op]) -> Vec<Vec<usize>> {
     let mut positions: HashMap<(&str, bool), usize> = HashMap::with_capacity(ops.len());
     let mut groups: Vec<Vec<usize>> = Vec::with_capacity(ops.len());
@@ -124,7 +124,7 @@ async fn run_grouped(all: &Ops, ops: &[Op], groups: Vec<Vec<usize>>, budget: &Re
     results
 }
 
-/// Runs the operations at these places, which have different keys, and stores their results.
+/// Runs the operations at these indexes, which have different keys, and stores their results.
 async fn run_waves(all: &Ops, ops: &[Op], indexes: Vec<usize>, budget: &ResponseBudget, results: &mut [OpResult]) {
     let mut commands = VecDeque::with_capacity(indexes.len());
     let mut positions = VecDeque::with_capacity(indexes.len());
@@ -172,7 +172,7 @@ async fn run_one(all: &Ops, (op, attempt): &Op, budget: &ResponseBudget) -> Resu
     reserved(all.run_in_batch(op, *attempt).await?, budget)
 }
 
-/// The same answer, if its value fits the response.
+/// Reserves memory for the value in an operation's response, or fails the operation.
 fn reserved(response: OpResponse, budget: &ResponseBudget) -> Result<OpResponse, OpError> {
     if let bytes @ 1.. = value_bytes(&response) {
         budget.reserve(bytes)?;
@@ -180,7 +180,7 @@ fn reserved(response: OpResponse, budget: &ResponseBudget) -> Result<OpResponse,
     Ok(response)
 }
 
-/// The size of the stored value in an answer. The answer to a write that took effect has none.
+/// The size of the stored value in a response. The response to a write that took effect has none.
 fn value_bytes(response: &OpResponse) -> usize {
     match response {
         OpResponse::Found(found) => found.value.len(),
@@ -203,7 +203,7 @@ async fn run_ordered(all: &Ops, ops: &[Op], budget: &ResponseBudget) -> Vec<OpRe
     results
 }
 
-/// The body of the answer: for each operation the body of its own call, with the status added.
+/// The batch's response: for each operation, the body and status that it would get as a single request.
 fn response_body(ops: &[Op], results: Vec<OpResult>) -> Vec<u8> {
     let values = results.iter().map(|result| match result {
         Some(Ok(response)) => value_bytes(response),
@@ -240,7 +240,7 @@ fn response_body(ops: &[Op], results: Vec<OpResult>) -> Vec<u8> {
     out
 }
 
-/// A body, and the status that its own call would be answered with.
+/// An operation's response body, with its HTTP status.
 #[derive(Serialize)]
 struct WithStatus<T> {
     #[serde(flatten)]

@@ -1,4 +1,4 @@
-//! `POST /kv/incr`
+//! `POST /kv/incr`: atomic increments.
 
 use axum::extract::State;
 use kv_api::{IncrAnswer, IncrRequest};

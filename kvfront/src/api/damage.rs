@@ -1,4 +1,4 @@
-//! `GET /damage` and `POST /damage/rescue`.
+//! `GET /damage` lists keys with corrupt replicas, and `POST /damage/rescue` recovers one that has lost its quorum.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Errors as HTTP answers: the one place where a status is chosen.
+//! Maps operation errors to HTTP statuses and bodies.
 
 use kv_api::{ApiRuleError, QuorumFailure};
 use service::http::{ApiError, ResponseFull};
@@ -6,7 +6,7 @@ use service::http::{ApiError, ResponseFull};
 use crate::coordinator::NotStarted;
 use crate::model::response::OpError;
 
-/// Seconds after which a 503 suggests to try again.
+/// The `Retry-After` of a 503.
 pub(super) const RETRY_AFTER_SEC: u64 = 1;
 
 impl From<OpError> for ApiError {
@@ -49,7 +49,7 @@ impl From<ResponseFull> for OpError {
     }
 }
 
-/// A broken rule of the API: 400 when it cannot be read, 422 when it is readable but not allowed.
+/// A validation error: 400 if the input is malformed, 422 if it is well-formed but not allowed.
 pub(super) fn rule_error(rule: &ApiRuleError) -> ApiError {
     if rule.is_malformed() {
         ApiError::malformed(rule.to_string())

@@ -161,7 +161,7 @@ pub(super) async fn explain(
     }))
 }
 
-/// Asks one node.
+/// Reads one node's replica.
 async fn copy_of(
     coordinator: &Coordinator,
     key: &Key,
@@ -201,7 +201,7 @@ async fn copy_of(
 
 /// The record of exactly this key, as the node holds it.
 async fn held(coordinator: &Coordinator, key: &Key, node: usize) -> Result<Option<PageRecord>, String> {
-    // In key order, the key itself comes before all that begin with it. A page also says for whom a hint is kept.
+    // The key sorts before all others that begin with it. Unlike a read, a page also names a hint's target node.
     let list = List::Keys {
         prefix: key.as_text().to_owned(),
         after: None,

@@ -23,8 +23,8 @@ use crate::scan::{self, ScanRange};
 /// Bytes of an item besides its key and value.
 const ITEM_BYTES: usize = 80;
 
-/// How many operations a scan counts as. It reads so much from every node that only a few scans at a time get their pages before these are
-/// given up, and each page that is missing causes hundreds of reads.
+/// The operation slots that a scan takes. It reads so much from every node that more than a few concurrent scans make pages time out, and
+/// each missing page causes hundreds of reads.
 pub(super) const SCAN_OPERATIONS: usize = 4 * scan::PARALLEL_READS;
 
 /// The key of the path, decoded from its raw form: an encoded `/` or `:` is part of the key, and so is a plain one.
@@ -232,7 +232,7 @@ pub(super) fn range_of(query: ScanQuery) -> Result<ScanRange, ApiError> {
     })
 }
 
-/// The consistency as the register names it.
+/// Converts the API's consistency level to the protocol's.
 fn consistency(requested: kv_api::Consistency) -> Consistency {
     match requested {
         kv_api::Consistency::One => Consistency::One,

@@ -1,4 +1,4 @@
-//! The HTTP edge: routes, keys out of paths, queries and bodies in, answers out.
+//! The HTTP API: `routes` has the route table, and the other modules have the handlers.
 //!
 //! A client that hangs up never cancels an operation: each runs in a task of its own.
 

@@ -1,7 +1,7 @@
-//! Refuses a batch under overload before it is parsed.
+//! Load shedding for batches: rejects one under overload before it is parsed.
 //!
-//! Parsing a large batch costs more than refusing it. Clients that retry without a pause would otherwise keep kvfront busy with nothing but
-//! batches that it then refuses.
+//! Parsing a large batch costs more than rejecting it. Clients that retry without a pause would otherwise keep kvfront busy with nothing but
+//! batches that it then rejects.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ use super::batch::{BATCH_BODY_MAX_BYTES, BATCH_PARALLEL_KEYS};
 use super::errors;
 use super::state::Api;
 
-/// How long the body of a refused batch is still taken in. After that its connection is closed, and the client may miss the refusal.
+/// How long the body of a rejected batch is drained. After that its connection is closed, and the client may miss the rejection.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Lets a batch through only if there is room for the largest possible one, because its size is unknown until it is parsed.
@@ -24,7 +24,7 @@ pub(super) async fn reject_batch_when_busy(State(api): State<Api>, request: Requ
     match api.ops.engine.room_for(BATCH_PARALLEL_KEYS) {
         Ok(()) => next.run(request).await,
         Err(reason) => {
-            // Answering before the request is fully read closes the connection, and the client may then miss the answer.
+            // Responding before the request is fully read closes the connection, and the client may then miss the response.
             let _ = timeout(DRAIN_TIMEOUT, drain(request.into_body())).await;
             errors::not_started(&reason).into_response()
         }

@@ -1,4 +1,4 @@
-//! The request id headers. A client names a change with them, so that a retry does not apply it twice.
+//! The request id headers: an idempotency key, so that a retry does not apply a write twice.
 
 use axum::extract::FromRequestParts;
 use axum::http::HeaderMap;
@@ -10,7 +10,7 @@ use service::http::route::Input;
 use crate::model::response::OpError;
 use crate::ops::{Attempt, Ops};
 
-/// The headers that name a change, as they came.
+/// The request id, not yet validated, and the attempt number.
 #[derive(Debug)]
 pub(super) struct RequestHeaders {
     id: Option<String>,
@@ -48,20 +48,20 @@ fn text(headers: &HeaderMap, name: &str) -> Option<String> {
 }
 
 impl RequestHeaders {
-    /// The attempt at a single change; none when it is not named.
+    /// The attempt of a single write; `None` without a request id.
     pub(super) fn attempt(&self, ops: &Ops) -> Result<Option<Attempt>, OpError> {
         let name = self.id.as_deref();
         name.map(|name| ops.attempt(REQUEST_ID_HEADER, name, self.is_first))
             .transpose()
     }
 
-    /// The attempt at one operation of a batch, which has a name of its own.
+    /// The attempt of one operation in a batch, which has its own request id.
     pub(super) fn attempt_in_batch(&self, ops: &Ops, name: Option<&str>) -> Result<Option<Attempt>, OpError> {
         name.map(|name| ops.attempt("request_id", name, self.is_first))
             .transpose()
     }
 
-    /// A batch has a name per operation, not one for all.
+    /// Rejects a request id for a whole batch: each operation needs its own.
     pub(super) fn check_batch(&self) -> Result<(), OpError> {
         if self.id.is_some() {
             let problem = "a batch is not named as a whole; give a request_id per operation".to_owned();

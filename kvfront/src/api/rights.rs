@@ -1,4 +1,4 @@
-//! Which keys a sender may use. The route's right only says that it may use some.
+//! Authorization per key. The route's right only admits a client to the KV as a whole.
 
 use access::{AUDIT_PREFIX, AUTH_PREFIX};
 use domain::keys;
@@ -12,7 +12,7 @@ use crate::scan::prefix::RESERVED;
 /// Largest record that a drone may write. Several services read the whole fleet many times a second.
 const DRONE_RECORD_MAX_BYTES: usize = 16 * 1024;
 
-/// What a request does with a key.
+/// The kind of access to a key.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Action<'a> {
     Read,
@@ -39,7 +39,7 @@ impl<'a> From<&'a Operation> for Action<'a> {
     }
 }
 
-/// Refuses with 403 unless one of the sender's roles allows the action.
+/// Rejects with 403 unless one of the sender's roles allows the action.
 pub(super) fn check(principal: &Principal, key: &str, action: Action<'_>) -> Result<(), ApiError> {
     if principal.roles.iter().any(|role| allows(role, key, action)) {
         return Ok(());
@@ -110,7 +110,7 @@ fn is_reserved(key: &str, action: Action<'_>) -> bool {
         .any(|prefix| key.starts_with(prefix) || is_list && prefix.starts_with(key))
 }
 
-/// Whether a drone asks for an order. Only the record tells whether it is its own: see [`is_flown_by`].
+/// Whether a drone requests an order. Ownership can only be checked after the read: see [`is_flown_by`].
 pub(super) fn may_be_own_order(principal: &Principal, key: &str) -> bool {
     keys::delivery_id(key).is_some() && principal.roles.iter().any(|role| matches!(role, Role::Drone(_)))
 }

@@ -18,14 +18,14 @@ use crate::coordinator::{Coordinator, CoordinatorHandle};
 use crate::rebalance::{Progress, Rejection, request, role};
 use crate::ring::{Backend, quorum_of};
 
-/// How long the response waits for the first answer of a new node, so that it does not show the node as down.
+/// How long the response waits for the first response of a new node, so that it does not show the node as down.
 const FIRST_RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How long the response waits for the members to store a settled document.
 const STORE_TIMEOUT: Duration = Duration::from_secs(1);
-/// Why the nodes that have left are still needed.
+/// The reason why removed nodes must keep running.
 const NOT_STORED: &str = "most members have not stored the new ring yet; keep the nodes that have left running";
-/// Ends the rejection of a condition.
+/// The advice in the error for a conditional header.
 const USE_IF_NUMBER: &str = "; PUT /ring has if_number in its body";
 
 type Accepted = (StatusCode, Json<RingStatus>);
@@ -137,7 +137,7 @@ fn needs_left_nodes(coordinator: &Coordinator) -> bool {
     document.stage() == Stage::Settled && !document.left.is_empty() && stored.count() < quorum_of(nodes)
 }
 
-/// The ring of this front, and the progress under its document.
+/// The ring of this coordinator, and the progress under its document.
 pub(super) fn status(coordinator: &Coordinator, progress: Progress) -> RingStatus {
     let (ring, document) = (&coordinator.ring, coordinator.ring.document());
     let (homes, next_homes) = (ring.home_partitions(), ring.next_home_partitions());

@@ -24,8 +24,7 @@ use crate::locks::MAX_LOCK_WAITERS;
 
 const DOCUMENT: &str = include_str!("../../../docs/kv-openapi.json");
 
-/// On top of twice the largest value (a CAS carries two), so that a value somewhat too large is answered cleanly instead of by a closed
-/// connection.
+/// Added to twice the largest value (a CAS carries two), so that a slightly oversized value gets an error response, not a closed connection.
 const BODY_MARGIN_BYTES: usize = 1 << 20;
 
 /// The route of a single key.
@@ -36,7 +35,7 @@ const CONDITIONAL: &str = "`If-Match` and `If-None-Match` take a list of version
 
 /// All routes of a kvfront.
 ///
-/// A traced call has a single span here, however many nodes it asks. Messages to a node are shared by many operations, so they cannot be
+/// A traced call has a single span here, however many nodes it contacts. Messages to a node are shared by many operations, so they cannot be
 /// attributed to one.
 pub(crate) fn routes(api: Api, tasks: Tasks, metrics: Metrics, tracer: Tracer, access: &Access) -> ShortCuts {
     let body_limit = 2 * api.ops.max_value_bytes + BODY_MARGIN_BYTES;

@@ -1,4 +1,4 @@
-//! The state of the handlers.
+//! The handlers' shared state, and how they admit and spawn an operation.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use crate::locks::Waiters;
 use crate::model::response::OpError;
 use crate::ops::Ops;
 
-/// What the handlers share.
+/// The handlers' shared state.
 #[derive(Debug, Clone)]
 pub(crate) struct Api {
     pub(crate) ops: Arc<Ops>,
@@ -20,12 +20,12 @@ pub(crate) struct Api {
 }
 
 impl Api {
-    /// For the calls that only our own nodes have.
+    /// The current coordinator; 404 on etcd.
     pub(super) fn coordinator(&self) -> Result<Arc<Coordinator>, ApiError> {
         Ok(self.nodes()?.0.current())
     }
 
-    /// Likewise, for those that outlast a ring document.
+    /// Like [`Self::coordinator`], for requests that may span several ring documents.
     pub(super) fn nodes(&self) -> Result<(&Arc<CoordinatorHandle>, &Workers), ApiError> {
         match &self.ops.engine {
             Engine::Nodes {

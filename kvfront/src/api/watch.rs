@@ -18,9 +18,9 @@ use crate::engine::Engine;
 use crate::model::key_space::KeySpace;
 use crate::watch::{ParsePositionError, WatcherLimit};
 
-/// What clients of event streams send when they come back.
+/// The header that an event stream's client sends when it reconnects.
 const LAST_EVENT_ID: &str = "last-event-id";
-/// Seconds after which a watcher that is one too many may try again.
+/// The `Retry-After` for a client beyond the limit of watchers.
 const RETRY_AFTER_SEC: u64 = 5;
 
 pub(super) async fn watch(
@@ -59,7 +59,7 @@ async fn stream(
         let detail = format!("prefix: at most {} bytes are allowed", kv_api::MAX_KEY_BYTES);
         return Err(ApiError::invalid(detail).with("field", "prefix"));
     }
-    // A client that comes back repeats its URL; what it got last is newer.
+    // A client reconnects with its original URL, so the header has the newer position.
     let (field, after) = match headers.get(LAST_EVENT_ID).filter(|id| !id.is_empty()) {
         Some(id) => (
             "Last-Event-ID",

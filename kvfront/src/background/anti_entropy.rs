@@ -12,11 +12,11 @@
 //! - a node that is not in the key's list, as after a change of the ring: it drops its copy once every home holds that or something newer.
 //!   A copy that no home has is kept and reported: it may be all that is left of the key.
 //!
-//! Only nodes that vote are compared, and only keys whose whole list answers. `REPAIR_KEYS_PER_SEC` limits it. Several kvfronts may do it
-//! at the same time.
+//! Only voting nodes are compared, and only keys whose whole preference list responds. `REPAIR_KEYS_PER_SEC` limits the rate. Several
+//! kvfronts may repair concurrently.
 //!
 //! While the ring is copying, nodes drop nothing, so only the homes of the settled ring are compared. Repair pauses while the ring is
-//! joint, and while the tidying after a change does the same work.
+//! joint, and while the cleanup after a change does the same work.
 
 mod compare;
 
@@ -52,13 +52,13 @@ use crate::transport::KeyPage;
 
 /// The pause before differing partitions are compared again: far longer than a change takes.
 const RECHECK_AFTER: Duration = Duration::from_secs(1);
-/// A node that has just come back is given hints first.
+/// The delay after a node recovers, so that hinted handoff runs first.
 const HINTS_FIRST: Duration = Duration::from_secs(1);
-/// Partitions whose leaves are asked for at a time.
+/// Partitions per request for leaves.
 const LEAVES_OF_PARTITIONS: usize = 256;
-/// Records listed at a time.
+/// Records per page.
 const PAGE_RECORDS: u32 = 1_024;
-/// Keys under way at a time.
+/// The most keys processed concurrently.
 const PARALLEL_KEYS: usize = 32;
 
 /// The last comparison of the replicas.
@@ -82,7 +82,7 @@ pub(crate) struct RepairCounts {
 /// See the [module](self).
 pub(super) struct AntiEntropy {
     coordinator: Arc<Coordinator>,
-    /// Of the last comparison.
+    /// The result of the last comparison.
     counts: Report<RepairCounts>,
     change: SharedProgress,
     throttle: Arc<Throttle>,
@@ -171,7 +171,7 @@ impl AntiEntropy {
         counts
     }
 
-    /// The partitions whose roots are not as they should be, ascending.
+    /// The partitions whose Merkle roots differ, ascending.
     async fn differing_partitions(&self, counts: &mut RepairCounts) -> Vec<u16> {
         let roots = self.hashes(None, PARTITIONS).await;
         let mut differing = Vec::new();
@@ -193,7 +193,7 @@ impl AntiEntropy {
         differing
     }
 
-    /// The leaves of these partitions that are not as they should be, ascending.
+    /// The differing leaves of these partitions, ascending.
     async fn differing_leaves(&self, partitions: &[u16]) -> Vec<u32> {
         let mut differing = Vec::new();
         for chunk in partitions.chunks(LEAVES_OF_PARTITIONS) {
@@ -216,7 +216,7 @@ impl AntiEntropy {
         differing
     }
 
-    /// Hashes by node; `None` for nodes that do not answer, or do not vote.
+    /// Hashes by node; `None` for nodes that do not respond, or do not vote.
     async fn hashes(&self, partitions: Option<Vec<u16>>, expected: usize) -> Vec<Option<Vec<u64>>> {
         self.beat.ok();
         let (coordinator, partitions) = (&self.coordinator, &partitions);
@@ -235,7 +235,7 @@ impl AntiEntropy {
         let mut after: Option<String> = None;
         loop {
             let pages = self.pages(&leaves, after.as_deref()).await;
-            // A page says nothing about keys behind its last record.
+            // A page says nothing about keys after its last record.
             let bound = pages
                 .iter()
                 .flatten()
@@ -279,7 +279,7 @@ impl AntiEntropy {
         .await
     }
 
-    /// Repairs one key; `None` when there is nothing to repair, else whether that went well, and how many strays are left.
+    /// Repairs one key. Returns whether that succeeded and how many stray copies remain, or `None` if it needed no repair.
     async fn repair(&self, key: Key, listed: Vec<Ballot>, responded: &[bool]) -> Option<(bool, usize)> {
         let preference = Arc::clone(self.coordinator.ring.preference(&key));
         if !preference.voters().iter().all(|node| responded[*node]) {
@@ -324,7 +324,7 @@ impl AntiEntropy {
         Some((succeeded, left))
     }
 
-    /// Has a node that is not in the key's list drop its copy, if every home holds that or something newer; true when it is gone.
+    /// Drops the copy on a node outside the key's list, if every home holds that or something newer. Returns true once it is gone.
     async fn drop_stray(&self, key: &Key, preference: &Preference, node: usize) -> bool {
         let Some(Reply::Holds(stray)) = maintenance::request(&self.coordinator, node, key, Request::Read).await else {
             return false;
@@ -344,7 +344,7 @@ impl AntiEntropy {
         maintenance::request(&self.coordinator, node, key, Request::Forget { ballot }).await == Some(Reply::Forgotten)
     }
 
-    /// What each voter of a list holds of a key, by rank; `None` when one does not answer.
+    /// Reads each voter's record of a key, by rank; `None` if one does not respond.
     async fn read(&self, key: &Key, preference: &Preference) -> Option<Vec<Held>> {
         let reads = preference.voters().iter().map(|node| async {
             match maintenance::request(&self.coordinator, *node, key, Request::Read).await {
@@ -356,8 +356,7 @@ impl AntiEntropy {
     }
 }
 
-/// What each node holds of each key up to the bound: the accepted ballot, zero for nothing. Damaged keys are left to
-/// [their own worker](super::damage).
+/// Each node's accepted ballot for each key up to the bound; zero if it has none. Damaged keys are left to [their own worker](super::damage).
 fn copies(pages: Vec<Option<KeyPage>>, bound: Option<&Key>) -> BTreeMap<Key, Vec<Ballot>> {
     let nodes = pages.len();
     let mut copies: BTreeMap<Key, Vec<Ballot>> = BTreeMap::new();

@@ -22,9 +22,9 @@ use crate::ring::Preference;
 
 /// The pause after a pass that has restored nothing.
 const POLL_EVERY: Duration = Duration::from_secs(1);
-/// The pause after any other pass. Damage seldom comes alone, and the reports are out of date.
+/// The pause after any other pass. More damage is likely, and the reports are out of date.
 const POLL_AGAIN_AFTER: Duration = Duration::from_millis(100);
-/// Keys under way at a time.
+/// The most keys processed concurrently.
 const PARALLEL_KEYS: usize = 64;
 
 /// See the [module](self).

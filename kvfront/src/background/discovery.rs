@@ -1,4 +1,4 @@
-//! Finds out which URL leads to which node, and gives new nodes their identity. [`register::identity`] decides.
+//! Node discovery: finds out which URL leads to which node, and assigns identities to new nodes. [`register::identity`] has the rules.
 //!
 //! A kvfront that starts with outdated settings also finds its stored ring here.
 
@@ -15,11 +15,11 @@ use crate::coordinator::Coordinator;
 use crate::ring::seeds::{self, SEEDS_TIMEOUT, SeedResponse};
 use crate::transport::{ForeignNode, RingCallError, SUSPECT_AFTER};
 
-/// How often the nodes are asked while one of them is not identified.
+/// The polling interval while a node is unidentified.
 const POLL_EVERY: Duration = Duration::from_millis(500);
-/// The same once all are. A node that rejects a request causes a survey at once.
+/// The interval once all are identified. A node that rejects a request triggers a poll at once.
 const POLL_IDENTIFIED_EVERY: Duration = Duration::from_secs(10);
-/// The shortest pause between two surveys.
+/// The shortest pause between two polls.
 const PAUSE_MIN: Duration = Duration::from_millis(50);
 
 /// The response from one URL.
@@ -48,7 +48,7 @@ impl Worker for Discovery {
         self.survey().await;
         let transport = &self.coordinator.transport;
         if !std::mem::replace(&mut self.has_checked_for_clones, true) {
-            // Early, while both may be running. The finding is kept.
+            // Check early, while both the original and its clone may be running. The result is cached.
             drop(transport.own_cluster().check_for_clones().await);
         }
         let is_done = transport.own_cluster().id().is_some()
@@ -76,7 +76,7 @@ impl Discovery {
         }
     }
 
-    /// Asks all nodes. If some are slow, the others are judged without them first.
+    /// Queries all nodes. If some are slow, the others are evaluated without them first.
     async fn survey(&self) {
         let nodes = self.coordinator.transport.len();
         let query = |node| async move { (node, self.query(node).await) };
@@ -165,14 +165,14 @@ impl Discovery {
         }
     }
 
-    /// Names hold under one document, so a newer one comes first.
+    /// Adopts a newer ring document. That comes first, because node names are valid only under one document.
     fn follow_newer_ring(&self, responses: &[Response]) {
         let (ring, transport) = (&self.coordinator.ring, &self.coordinator.transport);
         let (own, has_served) = (transport.own_cluster(), self.coordinator.is_ready());
         let seed_responses = responses.iter().map(|response| match response {
             Response::Pending => SeedResponse::Pending,
             Response::IdentityReport(report) => SeedResponse::Reply(report.clone()),
-            // A kvfront that has served does not leave its nodes because they are away.
+            // A kvfront that has served does not switch clusters because its nodes are down.
             _ if has_served || self.began.elapsed() < SEEDS_TIMEOUT => SeedResponse::Silent,
             _ => SeedResponse::Absent,
         });

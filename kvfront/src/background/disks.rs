@@ -42,8 +42,8 @@ impl DiskWatch {
         }
     }
 
-    /// A refill leaves a promise on a full spare for each key, and its reserve cannot hold them all. Raising the floor replaces them. That
-    /// is always safe, because the floor rejects whatever they did.
+    /// A refill leaves a promise on a full spare for each key, and its reserve cannot hold them all. Raising the floor (a promise for all
+    /// keys without a record) replaces them. That is always safe, because the floor rejects every ballot that they did.
     async fn drop_promises(&mut self) {
         let (transport, began) = (&self.coordinator.transport, Instant::now());
         let (nodes, standing) = (0..transport.len(), |node| transport.status(node).0.standing);

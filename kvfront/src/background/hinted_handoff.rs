@@ -1,17 +1,16 @@
 //! Hinted handoff: delivers the writes that a node missed while it was down.
 //!
-//! When a home of a key is down, a spare stores the write instead, marked as a *hint*. The write still reaches a quorum, so the store stays
-//! available. Once the home is back, this worker copies the record to it and removes it from the spare.
+//! When a *home* (a regular replica) of a key is down, a *spare* (a fallback node) stores the write instead, marked as a *hint*. The write
+//! still reaches a quorum. Once the home is back, this worker copies the record to it and removes it from the spare.
 //!
 //! Every `HINT_FLUSH_SEC`, and at once when a node comes back, each node's hints are listed oldest first, page by page, and run through
 //! `register`'s handoff. A pass is bounded; the next one resumes where it ended.
 //!
 //! While the ring changes, nodes drop nothing, so hints are only counted.
 //!
-//! Several kvfronts may flush the same hints at the same time, without a lock: installing twice is installing once, a forget names the
-//! ballot it may drop, and a settling change is an ordinary operation. Doing a hint twice costs a few messages; a lock per node would
-//! cost as many on each pass, and a holder that dies would delay the flush by the lock's TTL. A random part in the pause keeps kvfronts
-//! from flushing in step.
+//! Several kvfronts may flush the same hints concurrently, without a lock: `Install` is idempotent, `Forget` names the ballot it may drop,
+//! and settling a key is an ordinary Paxos round. Delivering a hint twice costs a few messages. A lock per node would cost as many on each
+//! pass, and a crashed holder would delay the flush by its TTL. Jitter keeps kvfronts from flushing in step.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,16 +32,16 @@ use crate::coordinator::Coordinator;
 use crate::ring::Preference;
 use crate::transport::why_not_voting;
 
-/// Hints that are handed over at a time.
+/// The most concurrent handoffs.
 const PARALLEL_HINTS: usize = 64;
-/// Hints listed at a time.
+/// Hints per page.
 const PAGE_RECORDS: u32 = 256;
-/// Pages of one node in one pass; the next pass goes on behind them.
+/// Pages of one node in one pass; the next pass resumes after them.
 const PAGES_PER_PASS: usize = 64;
-/// A hand-over that takes longer is left to the next pass.
+/// A handoff that takes longer is left to the next pass.
 const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Where the next pass over a node begins, and what is left from the pages before.
+/// The start of the next pass over a node, and the number of undelivered hints before it.
 #[derive(Debug, Clone, Copy, Default)]
 struct Cursor {
     after_commit: u64,
@@ -166,7 +165,7 @@ impl HintedHandoff {
     }
 }
 
-/// Moves one hint home, if its homes are there; true when its spare has dropped it.
+/// Delivers one hint, if its homes are up. Returns true once the spare has dropped it.
 async fn hand_over(coordinator: &Arc<Coordinator>, beat: &Heartbeat, node: usize, record: PageRecord) -> bool {
     let PageRecord { key, held, .. } = record;
     let preference = Arc::clone(coordinator.ring.preference(&key));
@@ -188,7 +187,7 @@ async fn hand_over(coordinator: &Arc<Coordinator>, beat: &Heartbeat, node: usize
     done
 }
 
-/// Moves the record of a spare (of this rank) home; true when the spare has dropped it.
+/// Moves a record from the spare of this rank to the homes. Returns true once the spare has dropped it.
 pub(crate) async fn hand_over_record(
     coordinator: &Coordinator,
     key: &Key,
@@ -204,7 +203,7 @@ pub(crate) async fn hand_over_record(
     let hand_over = Handoff::new(accepted, state, preference.homes(), rank, preference.nodes.len());
     match maintenance::run(coordinator, key, preference, hand_over).await {
         Ended::Settle => {
-            // Whatever comes of it, the next pass sees the key anew.
+            // Whatever the outcome, the next pass checks the key again.
             maintenance::settle(coordinator, key).await;
             false
         }
@@ -234,7 +233,7 @@ pub(crate) mod tests {
     use crate::transport::Transport;
     use crate::transport::tests::empty_node;
 
-    /// Over these nodes, once those that are there answer.
+    /// Over these nodes, once those that are there response.
     pub(crate) async fn coordinator_of(nodes: &[SocketAddr], there: usize) -> Arc<Coordinator> {
         let backends = nodes
             .iter()
@@ -272,7 +271,7 @@ pub(crate) mod tests {
                 promised: Ballot::ZERO,
                 floor: Ballot::ZERO,
             };
-            // Of a key whose home is the node that may be away.
+            // Of a key whose home is the node that may be down.
             let is_home = |key: &Key| {
                 let preference = coordinator.ring.preference(key);
                 let homes = &preference.nodes[..preference.homes()];

@@ -1,4 +1,4 @@
-//! Runs the maintenance protocols of `register` on one key: hand-over, collection, refill, copy.
+//! Drives `register`'s repair protocols on one key: hinted handoff, tombstone collection, refill and copy.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,11 +14,11 @@ use crate::coordinator::Coordinator;
 use crate::ring::Preference;
 use crate::transport::{Mailbox, Ticket};
 
-/// Steps of one protocol run before it is given up: far more than any needs.
+/// The most steps of one protocol run: far more than any needs.
 const STEPS_MAX: usize = 64;
 /// A refill settles a key this often before it leaves it for later.
 const SETTLES_PER_KEY: usize = 4;
-/// A protocol run that takes longer is given up, and so is a single request.
+/// The timeout of a protocol run, and of a single request.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Runs a protocol to its end.
@@ -65,7 +65,7 @@ pub(super) enum Refilled {
     Unrestorable,
 }
 
-/// Runs a refill, again after each time that it wants the key settled first.
+/// Runs a refill. Whenever it needs the key settled first, settles it and retries.
 pub(super) async fn refill(coordinator: &Coordinator, key: &Key, preference: &Preference, job: Refill) -> Refilled {
     for settled in 0..=SETTLES_PER_KEY {
         let mut job = job.clone();
@@ -79,7 +79,7 @@ pub(super) async fn refill(coordinator: &Coordinator, key: &Key, preference: &Pr
     Refilled::NotYet
 }
 
-/// Settles a key; true when that came to an end.
+/// [Settles](Coordinator::settle) a key: commits its current state again. Returns true on success.
 pub(super) async fn settle(coordinator: &Coordinator, key: &Key) -> bool {
     match coordinator.settle(key).await {
         Outcome::Answered { .. } => true,
@@ -90,7 +90,7 @@ pub(super) async fn settle(coordinator: &Coordinator, key: &Key) -> bool {
     }
 }
 
-/// The answer of an operation, or why there is none.
+/// The result of an operation, or the reason for its failure.
 pub(crate) fn into_result(outcome: Outcome) -> Result<Answer, String> {
     match outcome {
         Outcome::Answered { answer, .. } => Ok(answer),
@@ -135,7 +135,7 @@ pub(crate) async fn request_many(
     replies.into_iter().map(|reply| reply.unwrap_or_else(late)).collect()
 }
 
-/// Says what a node did instead of what it was asked.
+/// Describes a node's failure or unexpected reply, for an error message.
 pub(crate) fn describe(coordinator: &Coordinator, node: usize, reply: Result<Reply, String>) -> String {
     let name = &coordinator.ring.backends()[node].name;
     match reply {

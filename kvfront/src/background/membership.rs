@@ -1,10 +1,10 @@
-//! Who votes: the cluster's first start, nodes that come back, lost disks, and what nodes remember of each other.
+//! Membership: decides which nodes vote, at the cluster's first start, after a restart and after the loss of a disk.
 //!
-//! `register::membership` decides. This worker asks every node for its status, sends what the plan asks for, and repeats both until the
-//! plan is empty. Every kvfront does it; each request may be made by several of them, late or twice.
+//! `register::membership` makes the plan. This worker polls every node's status, sends the planned requests, and repeats both until the
+//! plan is empty. Every kvfront does so, because each request is safe to delay or repeat.
 //!
-//! On top of what the nodes remember, this kvfront knows the highest commit that each incarnation has shown it. A node that shows less
-//! under the same incarnation was given an old copy of its disk, though no other node was told of the commits in between.
+//! Nodes record each other's progress. This kvfront also tracks the highest commit of each incarnation (one database of a node). A node
+//! that reports less under the same incarnation runs on an old copy of its disk, even if no other node has recorded the later commits.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,7 +23,7 @@ use super::worker::{Worker, WorkerState, sleep_or_update};
 use crate::coordinator::Coordinator;
 use crate::transport::why_not_voting;
 
-/// How often every node is asked for its status, when no news calls for it sooner.
+/// The interval between status polls, unless a change of a node's state triggers one sooner.
 const MEMBERSHIP_EVERY: Duration = Duration::from_secs(1);
 /// The shortest interval between two reports to a node that another node has only committed more. Each report is a durable write.
 const PROGRESS_EVERY: Duration = Duration::from_secs(2);
@@ -33,7 +33,7 @@ const PLANS_MAX: usize = 16;
 /// See the [module](self).
 pub(super) struct Membership {
     coordinator: Arc<Coordinator>,
-    /// What the nodes last said of themselves.
+    /// The nodes' last reported statuses.
     members: Report<Vec<Option<NodeStatus>>>,
     progress: LastProgress,
     updates: watch::Receiver<()>,
@@ -71,11 +71,11 @@ impl Worker for Membership {
 }
 
 impl Membership {
-    /// Asks all nodes, then plans and sends until the plan is empty, or changes nothing.
+    /// Polls all nodes, then plans and sends until the plan is empty or changes nothing.
     async fn round(&mut self) {
         let coordinator = Arc::clone(&self.coordinator);
         let mut seen = query_all(&coordinator).await;
-        // For each node to be admitted: what it showed before the others were last asked.
+        // For each node to be admitted: its incarnation and commit from before the others were last polled.
         let mut compared: BTreeMap<usize, (u64, u64)> = BTreeMap::new();
         for _ in 0..PLANS_MAX {
             self.report(&seen);
@@ -98,7 +98,7 @@ impl Membership {
             }
             let admitted: Vec<_> = planned.iter().filter_map(admission).collect();
             if admitted.iter().any(|(node, shown)| compared.get(node) != Some(shown)) {
-                // The other nodes' answers may predate the end of this node's last run, so ask them once more.
+                // The other nodes' responses may predate the end of this node's last run, so poll them once more.
                 compared.extend(admitted);
                 seen = query_all(&coordinator).await;
                 continue;
@@ -124,7 +124,7 @@ impl Membership {
         self.report(&seen);
     }
 
-    /// Publishes the nodes' statuses. It runs after each step, because a round with silent nodes may take many seconds while others come
+    /// Publishes the nodes' statuses. It runs after each step, because a round with unresponsive nodes may take many seconds while others come
     /// back.
     fn report(&self, seen: &[ObservedNode]) {
         let statuses: Vec<_> = seen.iter().map(|seen| seen.status.clone()).collect();
@@ -137,10 +137,10 @@ impl Membership {
     }
 }
 
-/// A ballot above every ballot that any clock can have drawn so far.
+/// A ballot above every ballot that any clock can have issued so far.
 fn above_all(coordinator: &Coordinator) -> Ballot {
     // Another kvfront's clock may be ahead of a node's by the allowed skew, and the node's ahead of ours by as much. The hybrid clock
-    // counts, as the wall clock may have been set back since the nodes were asked.
+    // counts, as the wall clock may have been set back since the nodes were contacted.
     let latest_ms = coordinator
         .clocks
         .tick()
@@ -152,7 +152,7 @@ fn above_all(coordinator: &Coordinator) -> Ballot {
     }
 }
 
-/// Says who does not vote, when those who do are too few.
+/// Describes the non-voting nodes, if too few vote.
 fn missing_votes(coordinator: &Coordinator, statuses: &[Option<NodeStatus>]) -> Option<String> {
     let why = |(node, status): (usize, &Option<NodeStatus>)| {
         let why = match status {
@@ -181,7 +181,7 @@ fn missing_votes(coordinator: &Coordinator, statuses: &[Option<NodeStatus>]) -> 
     too_many.then(|| format!("too few nodes vote; {}", missing.join("; ")))
 }
 
-/// What an admission is for: the node, and the incarnation and commit number that it showed.
+/// The node, incarnation and commit number of an `Admit` request.
 fn admission((node, request): &(usize, NodeRequest)) -> Option<(usize, (u64, u64))> {
     match request {
         NodeRequest::Admit { incarnation, commit } => Some((*node, (*incarnation, *commit))),
@@ -189,7 +189,7 @@ fn admission((node, request): &(usize, NodeRequest)) -> Option<(usize, (u64, u64
     }
 }
 
-/// Sends these to one node, one after the other, up to the first that fails. Gives what the node answered.
+/// Sends requests to one node in order, up to the first failure. Returns the statuses in its responses.
 async fn send_in_order(coordinator: &Coordinator, node: usize, requests: Vec<NodeRequest>) -> (usize, Vec<NodeStatus>) {
     let backend = &coordinator.ring.backends()[node];
     let mut statuses = Vec::new();
@@ -209,7 +209,7 @@ async fn send_in_order(coordinator: &Coordinator, node: usize, requests: Vec<Nod
             }
             Err(error) => {
                 tracing::debug!(node = %backend, %error, ?request, "not said");
-                // Stop at the first failure. If this node voted before it remembers the others, a node that is away now would be left
+                // Stop at the first failure. If this node voted before it remembers the others, a node that is down now would be left
                 // waiting when it comes back.
                 break;
             }
@@ -218,7 +218,7 @@ async fn send_in_order(coordinator: &Coordinator, node: usize, requests: Vec<Nod
     (node, statuses)
 }
 
-/// Replaces what is planned for nodes that show fewer commits than they have shown us before, under the same incarnation.
+/// Plans a refill instead for each node whose commit number has gone back under the same incarnation.
 fn refill_old_copies(
     planned: &mut Vec<(usize, NodeRequest)>,
     seen: &[ObservedNode],
@@ -277,12 +277,12 @@ fn admit_only_copies(planned: &mut Vec<(usize, NodeRequest)>, seen: &[ObservedNo
     });
 }
 
-/// When each node was last told of another one's progress.
+/// The time at which each node was last sent another one's progress.
 #[derive(Debug, Default)]
 struct LastProgress(BTreeMap<(usize, Arc<str>), Instant>);
 
 impl LastProgress {
-    /// What is to be sent to each node now. What it is to remember of several nodes goes in one request.
+    /// The requests that are due, by node. A node's `Remember` requests are merged into one.
     fn due(
         &mut self,
         planned: Vec<(usize, NodeRequest)>,

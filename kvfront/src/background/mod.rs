@@ -1,19 +1,19 @@
-//! Background work: what kvfront does without a request, each job in a [worker](worker::Worker) of its own.
+//! Background work: membership, repair and garbage collection, each job in its own [worker](worker::Worker).
 //!
 //! | module | in `/ready` | job |
 //! | --- | --- | --- |
 //! | [`discovery`] | `identity` | find out which URL leads to which node |
-//! | [`ring_sync`] | `ring` | learn newer ring documents, and tell the nodes |
-//! | [`quorum`] | `quorum` | notice when too few nodes answer |
+//! | [`ring_sync`] | `ring` | fetch newer ring documents, and push them to the nodes |
+//! | [`quorum`] | `quorum` | detect the loss of a quorum |
 //! | [`membership`] | `membership` | decide with the nodes who votes |
 //! | [`hinted_handoff`] | `hint_flush` | move records that spares keep for a home back to it |
 //! | [`refill`] | `refill` | fill a node whose disk was lost |
 //! | [`damage`] | `damage` | restore records that a node cannot read |
 //! | [`expiry`] | `expiry` | replace expired values with tombstones |
-//! | [`tombstone_gc`] | `collect` | drop tombstones and mere promises |
+//! | [`tombstone_gc`] | `collect` | drop tombstones, and promises without a value |
 //! | [`anti_entropy`] | `repair` | compare replicas, and repair those that differ |
 //! | [`disks`] | `disks` | learn which nodes are short of disk space |
-//! | [`rebalance`](crate::rebalance) | `ring_change` | drive a change of the ring, and tidy after it |
+//! | [`rebalance`](crate::rebalance) | `ring_change` | drive a change of the ring, and clean up after it |
 //!
 //! Every kvfront does all of it, and several may do the same at the same time: no step needs a lock or a leader. Only a change of the
 //! ring has one driver, to save work. Each worker works under one ring document, and is replaced with the next.
@@ -71,25 +71,25 @@ const HINT_MIN_SILENCE: Duration = Duration::from_secs(30);
 /// `/ready` turns to 503 when one of the other workers made no step for this long beyond its pause.
 const MAX_SILENCE: Duration = Duration::from_secs(60);
 
-/// What the workers last found, for `/cluster`. Lists are by node, under one ring document.
+/// The workers' latest results, for `/cluster`. Lists are by node, under one ring document.
 #[derive(Debug)]
 pub(crate) struct Reports {
-    /// What the nodes said of themselves; `None` for those that did not answer when last asked.
+    /// The nodes' statuses; `None` for those that missed the last poll.
     pub(crate) members: Report<Vec<Option<NodeStatus>>>,
     /// Hints that each node held when last listed; `None` before the first listing.
     pub(crate) hints: Report<Vec<Option<usize>>>,
-    /// How far this kvfront has come with each node that it is filling.
+    /// The progress of each refill that this kvfront runs.
     pub(crate) refills: Report<Vec<Option<RefillProgress>>>,
     /// The last collection.
     pub(crate) collection: Report<CollectionCounts>,
     /// The last comparison of replicas.
     pub(crate) repair: Report<RepairCounts>,
-    /// How far a change of the ring has come.
+    /// The progress of a ring change.
     change: SharedProgress,
 }
 
 impl Reports {
-    /// Reports for the nodes of `ring`, which begin with what these say of the same nodes of `before`.
+    /// Carries the reports over from `before` to `ring`, matching nodes by name.
     fn carried(&self, before: &Ring, ring: &Ring, now_unix_ms: u64) -> Self {
         Self {
             members: by_name(&self.members, before, ring),
@@ -132,7 +132,7 @@ impl Workers {
         }
     }
 
-    /// The reports, with nodes numbered as this front numbers them.
+    /// The reports, with nodes numbered as this coordinator numbers them.
     pub(crate) fn of(&self, coordinator: &Coordinator) -> Arc<Reports> {
         // A single assignment cannot be left half done.
         let mut newest = self.newest.lock().unwrap_or_else(PoisonError::into_inner);
@@ -147,7 +147,7 @@ impl Workers {
         carried
     }
 
-    /// How far the change of this front's document has come.
+    /// The progress of the ring change under this coordinator's document.
     pub(crate) fn progress(&self, coordinator: &Coordinator) -> Progress {
         self.of(coordinator).change.snapshot()
     }

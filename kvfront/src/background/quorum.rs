@@ -17,12 +17,12 @@ const CHECK_EVERY: Duration = Duration::from_millis(100);
 /// `/ready` turns to 503 when no quorum was there for this long, and the log says so.
 pub(super) const MAX_SILENCE: Duration = Duration::from_secs(2);
 
-/// Says in the log when a quorum is missing for long, and when it is there again.
+/// Logs a lasting loss of the quorum, and its return.
 pub(super) struct QuorumWatch {
     coordinator: Arc<Coordinator>,
     beat: Heartbeat,
     missing_since: Option<Instant>,
-    /// The log says that the quorum is missing.
+    /// The loss has been logged.
     is_logged: bool,
 }
 
@@ -100,7 +100,7 @@ fn missing(coordinator: &Coordinator) -> Option<String> {
     })
 }
 
-/// What is wrong with this machine's clock, when more nodes than may be missing differ from it in the same direction.
+/// Blames this machine's clock, if more nodes than may be missing differ from it in the same direction.
 fn own_clock_error(statuses: &[NodeStatus], may_be_missing: usize) -> Option<String> {
     let skewed = statuses.iter().filter(|status| status.is_skewed);
     let mut ahead_ms: Vec<i64> = skewed.filter_map(|status| status.clock_ahead_ms).collect();

@@ -1,12 +1,12 @@
-//! Filling a node whose disk was lost: every key that any other node holds is committed again without it, and given to it.
+//! Refill: rebuilds a node that has lost its disk. Every key of the other nodes is committed again without it, and copied to it.
 //!
-//! 1. Wait until our clock has passed the node's new floor, so that what we commit lies above it. (Before the next step, so that no floor
-//!    of the others lies in the future, where it would stop new keys from being written.)
-//! 2. All other nodes raise their floors to it: nothing that counted on answers of the lost disk can be chosen any more.
+//! 1. Wait until our clock has passed the node's new *floor*, which replaces its lost promises, so that our commits lie above it.
+//!    This comes first, because a floor in the future would stop the other nodes from accepting new keys.
+//! 2. All other nodes raise their floors to it: no proposal that relied on the lost disk's replies can be chosen any more.
 //! 3. Every key of every other node goes through [`Refill`]. A key that is being changed meanwhile is tried again; a pass counts only when
 //!    none is left. Others that are being filled themselves are left out, as long as not more have lost their disks than may be missing.
 //!    If damaged records leave a key without a quorum, the node abstains for it.
-//! 4. The others are told to remember the node, then it votes.
+//! 4. The others record the node's new incarnation, then it votes.
 //!
 //! "The others" are the nodes of the settled ring, which hold all that is chosen. While the ring is copying, the node is also given the keys
 //! of its future lists. While it is joint, no node is filled.
@@ -40,17 +40,17 @@ use crate::coordinator::{Coordinator, follow_successor};
 use crate::model::command::KeyCommand;
 use crate::transport::why_not_voting;
 
-/// The interval between two checks for a node to fill, unless news triggers one sooner.
+/// The interval between checks for a node to fill, unless a change of a node's state triggers one sooner.
 const POLL_EVERY: Duration = Duration::from_secs(1);
 /// Pause after a pass that failed.
 const RETRY_AFTER: Duration = Duration::from_millis(500);
-/// Keys under way at a time.
+/// The most keys processed concurrently.
 const PARALLEL_KEYS: usize = 64;
-/// Records listed at a time.
+/// Records per page.
 const PAGE_RECORDS: u32 = 512;
-/// Keys that failed and are tried again at the end of a pass; with more of them, something else is wrong.
+/// The most failed keys that are retried at the end of a pass. More of them indicate another problem.
 const FAILED_KEYS_MAX: usize = 1_024;
-/// How often those are tried.
+/// The most retries of those keys.
 const FAILED_KEY_RETRIES: usize = 4;
 
 /// The progress of refilling a node.
@@ -68,7 +68,7 @@ pub(crate) struct RefillProgress {
 /// See the [module](self).
 pub(super) struct RefillWorker {
     coordinator: Arc<Coordinator>,
-    /// By node, how far this kvfront has come with filling it.
+    /// The progress of this kvfront's refills, by node.
     progress: Report<Vec<Option<RefillProgress>>>,
     throttle: Arc<Throttle>,
     updates: watch::Receiver<()>,
@@ -233,8 +233,8 @@ async fn vote(
     }
 }
 
-/// Decides a proposal for the next document that some node has accepted. If it is chosen, the lost disk may have answered under that
-/// document already, so the node must not vote under this one.
+/// Decides a proposal for the next document that some node has accepted. If it is chosen, the lost disk may have voted under that document
+/// already, so the node must not vote under this one.
 async fn has_no_successor(coordinator: &Coordinator, key: &Key) -> bool {
     if !maintenance::settle(coordinator, key).await {
         return false;
@@ -246,7 +246,7 @@ async fn has_no_successor(coordinator: &Coordinator, key: &Key) -> bool {
     false
 }
 
-/// Tells each of these nodes the same; all of them have to do it.
+/// Sends a request to each of these nodes. Fails unless all apply it.
 async fn send_to_all(coordinator: &Coordinator, nodes: &[usize], request: &NodeRequest) -> Result<(), String> {
     let sent = nodes.iter().map(|&node| async move {
         let backend = &coordinator.ring.backends()[node];
@@ -360,7 +360,7 @@ impl Pass<'_> {
         self.worker.progress.update(change);
     }
 
-    /// Tries the keys that are left over until none is.
+    /// Retries the failed keys until all have succeeded.
     async fn retry_failed(&self, mut failed_keys: Vec<Key>) -> Result<(), String> {
         for _ in 0..FAILED_KEY_RETRIES {
             if failed_keys.is_empty() {

@@ -1,4 +1,4 @@
-//! What a worker last found: written by the worker, read for `/cluster`.
+//! A worker's latest result: written by the worker, read for `/cluster`.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 

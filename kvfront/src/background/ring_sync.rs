@@ -1,6 +1,6 @@
-//! Keeps this kvfront and the nodes at the same ring document, also while no client sends anything.
+//! Keeps this kvfront and the nodes at the same ring document (the versioned cluster configuration), even without client traffic.
 //!
-//! Each node is dealt with on its own, so that a silent one delays no other.
+//! Nodes are polled independently, so that an unresponsive one delays no other.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -17,11 +17,11 @@ use super::worker::{Worker, WorkerState};
 use crate::coordinator::{Coordinator, follow_successor};
 use crate::ring::Backend;
 
-/// How often each node is asked for its document.
+/// The interval between polls of a node's document.
 const POLL_EVERY: Duration = Duration::from_secs(1);
 /// The same until this kvfront serves: it may be waiting for a node at another URL.
 const POLL_AT_START_EVERY: Duration = Duration::from_millis(250);
-/// The pause between two attempts to tell a node that it has left doubles up to this. Such a node is often gone for good.
+/// The longest backoff between attempts to notify a removed node. Such a node is often gone for good.
 const LEFT_PAUSE_MAX: Duration = Duration::from_secs(30);
 
 /// See the [module](self).
@@ -58,7 +58,7 @@ impl Worker for RingSync {
     const NAME: &'static str = "ring";
 
     async fn work(&mut self) -> WorkerState {
-        // Nodes that are away are reported by the quorum's check.
+        // Nodes that are down are reported by the quorum's check.
         self.beat.ok();
         let began = Instant::now();
         let mut left = Vec::new();
@@ -98,7 +98,7 @@ impl RingSync {
         };
         match &reply {
             Ok(reply) if self.has_document(reply) => {
-                // The proposer may have died before it told anybody.
+                // The proposer may have crashed before announcing the result.
                 if reply.has_proposal && !reads_successor.swap(true, Ordering::Relaxed) {
                     follow_successor(&self.coordinator).await;
                 }
@@ -112,8 +112,8 @@ impl RingSync {
         reply.rejected.is_none() && reply.status.epoch == Some(self.coordinator.ring.epoch())
     }
 
-    /// Gives up the URL in `BACKENDS` if the node has not answered there under this document, but the remembered node of its name does at
-    /// the document's URL. Any empty node there would take the name, so it is asked before it receives the document.
+    /// Drops the URL in `BACKENDS` if the node has not responded there under this document, but its known incarnation does at the
+    /// document's URL. Any empty node there would accept the name, so the incarnation is checked before the document is sent.
     async fn check_override(&self, node: usize) {
         let (ring, transport) = (&self.coordinator.ring, &self.coordinator.transport);
         let (used, stored) = (&ring.backends()[node], Backend::of(ring.document().members()[node]));
@@ -145,7 +145,7 @@ impl RingSync {
         newest.map(|peer| peer.incarnation)
     }
 
-    /// Tells a node that it has left, so that it drops its records. Returns it if that has to be tried again.
+    /// Notifies a removed node, so that it drops its records. Returns the node if that has to be retried.
     async fn notify_removed(&self, node: Backend) -> Option<Backend> {
         let adoption = self.coordinator.ring.adoption_for(&node.name);
         match self
@@ -155,7 +155,7 @@ impl RingSync {
             .await
             .map(|reply| reply.rejected)
         {
-            // A stranger at its address is the same node with a new disk.
+            // An unknown node at its address is the same node with a new disk.
             Ok(None | Some(AdoptionError::Stranger)) => None,
             Ok(Some(error)) => {
                 tracing::info!(%node, %error, "another node has the address of one that has left the ring");

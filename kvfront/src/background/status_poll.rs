@@ -1,4 +1,4 @@
-//! Asks the nodes of both rings for their status, as the [membership](super::membership) needs it.
+//! Polls the status of the nodes of the current and the next ring, for the [membership](super::membership) worker.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,11 +10,11 @@ use tokio::time::timeout;
 
 use crate::coordinator::Coordinator;
 
-/// How long suspected nodes are waited for, once the others have answered and are a quorum. Without this limit one silent node would
+/// How long suspected nodes are waited for, once the others have responded and are a quorum. Without this limit one unresponsive node would
 /// delay each step of a newcomer's admission by a whole timeout.
 const SUSPECTED_WAIT: Duration = Duration::from_millis(100);
 
-/// Asks every node for its status.
+/// Queries every node's status.
 pub(super) async fn query_all(coordinator: &Coordinator) -> Vec<ObservedNode> {
     let (ring, nodes) = (&coordinator.ring, coordinator.transport.len());
     let query = |node| async move { (node, query(coordinator, node).await) };
@@ -41,7 +41,7 @@ pub(super) async fn query_all(coordinator: &Coordinator) -> Vec<ObservedNode> {
     named.collect()
 }
 
-/// A wiped or new node answers under any document. It counts as silent until it has taken this one, which says what is known of it.
+/// A wiped or new node responds under any document. It counts as unresponsive until it has adopted this one, which records its history.
 async fn query(coordinator: &Coordinator, node: usize) -> Option<NodeStatus> {
     let status = async || {
         Some(
@@ -67,7 +67,7 @@ pub(super) fn votes(status: Option<&NodeStatus>) -> bool {
     status.is_some_and(|status| status.standing == Standing::Voting)
 }
 
-/// False if this front's document may not be the ring's. Under document 1, blank nodes beside one that has stored a ring may be its wiped
+/// False if this coordinator's document may not be the ring's. Under document 1, blank nodes beside one that has stored a ring may be its wiped
 /// members, and must not be set up as a new cluster. A node that rejected the status request has been asked for its document.
 pub(super) fn may_plan(coordinator: &Coordinator, seen: &[ObservedNode]) -> bool {
     let has_stored_ring = |node| {

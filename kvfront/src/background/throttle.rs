@@ -1,4 +1,4 @@
-//! Limits the rate at which background work processes keys, so that clients keep most of the nodes' capacity.
+//! A token bucket that limits the keys per second of background work, so that clients keep most of the nodes' capacity.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
@@ -6,12 +6,12 @@ use std::time::Duration;
 use service::Heartbeat;
 use tokio::time::{Instant, sleep_until};
 
-/// Turns that went unused for this long may be caught up on.
+/// Unused tokens accumulate for at most this long.
 const BURST: Duration = Duration::from_millis(50);
-/// A worker that waits for its turn reports that it is well this often, so that it does not seem stuck.
+/// The heartbeat interval of a worker that waits for a token, so that it does not seem stuck.
 const BEAT_EVERY: Duration = Duration::from_secs(1);
 
-/// So many turns a second, for all workers that share it.
+/// A fixed rate of tokens, shared by several workers.
 #[derive(Debug)]
 pub(crate) struct Throttle {
     every: Duration,
@@ -26,12 +26,12 @@ impl Throttle {
         }
     }
 
-    /// Waits for the next turn, and reports the caller's loop as healthy meanwhile. A caller that stops waiting has used up its turn.
+    /// Waits for a token, and reports the caller as healthy meanwhile. A cancelled wait still uses up its token.
     pub(super) async fn acquire(&self, beat: &Heartbeat) {
         self.acquire_many(1, 1, beat).await;
     }
 
-    /// Like [`Self::acquire`], for `keys` at once, of which `keys_per_token` make one turn.
+    /// Like [`Self::acquire`], for `keys` at once, of which `keys_per_token` cost one token.
     pub(crate) async fn acquire_many(&self, keys: u32, keys_per_token: u32, beat: &Heartbeat) {
         let at = self.reserve(Instant::now(), self.every * keys / keys_per_token);
         loop {
@@ -44,12 +44,12 @@ impl Throttle {
         }
     }
 
-    /// The turns of this much time.
+    /// The number of tokens issued in `span`.
     pub(crate) fn tokens_in(&self, span: Duration) -> usize {
         usize::try_from(span.as_nanos() / self.every.as_nanos().max(1)).unwrap_or(usize::MAX)
     }
 
-    /// The time of this many turns.
+    /// The time that it takes to issue this many tokens.
     pub(crate) fn time_for(&self, tokens: u64) -> Duration {
         self.every.saturating_mul(u32::try_from(tokens).unwrap_or(u32::MAX))
     }

@@ -3,13 +3,13 @@
 //! A delete cannot just remove a record: a replica that missed it would bring the old value back at the next repair. So it writes a
 //! *tombstone*, which wins over older values like any other write. The tombstone can go only once no replica holds anything older.
 //!
-//! Every `COLLECT_EVERY_SEC`, each node's list of such records is gone through, page by page, in bounded passes that go on where the last
-//! one ended.
+//! Every `COLLECT_EVERY_SEC`, each node's list of such records is read page by page. A pass is bounded, and the next one resumes where it
+//! ended.
 //!
 //! - An expired value is settled, which commits its tombstone, but only if its node does not report it to [`super::expiry`].
-//! - A tombstone is kept for `TOMBSTONE_KEEP_SEC`, so that operations under way learn what became of them. Then it goes through
-//!   [`CollectTombstone`], which needs every node of the key's list: while one is away, its keys' tombstones wait.
-//! - A mere promise is dropped by its node alone.
+//! - A tombstone is kept for `TOMBSTONE_KEEP_SEC`, so that running operations can learn their outcome. Then it goes through
+//!   [`CollectTombstone`], which needs every node of the key's list: while one is down, its keys' tombstones wait.
+//! - A promise without a state is dropped by its node alone.
 //!
 //! While the ring changes, nodes drop nothing: values still expire, and all else waits.
 //!
@@ -34,14 +34,14 @@ use super::worker::{Worker, WorkerState, jittered};
 use crate::coordinator::Coordinator;
 use crate::transport::why_not_voting;
 
-/// Records under way at a time.
+/// The most records processed concurrently.
 const PARALLEL_RECORDS: usize = 64;
-/// Records listed at a time.
+/// Records per page.
 const PAGE_RECORDS: u32 = 512;
-/// Pages of one node in one pass; the next pass goes on behind them.
+/// Pages of one node in one pass; the next pass resumes after them.
 const PAGES_PER_PASS: usize = 64;
 
-/// What became of one record.
+/// The result of visiting one record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Visit {
     /// The value had expired and is now a tombstone.
@@ -52,14 +52,14 @@ enum Visit {
     Promise,
     /// It is to be kept: too young, its fence must be remembered, or the ring is changing.
     Kept,
-    /// It waits for a node that is away or does not vote.
+    /// It waits for a node that is down or does not vote.
     Waiting,
-    /// Something else is in the way; the next pass sees it again.
+    /// Collection failed; the next pass retries it.
     Failed,
 }
 
 impl Visit {
-    /// The label in metrics, of what has gone.
+    /// The metric label of a collected record.
     fn label(self) -> Option<&'static str> {
         match self {
             Self::Expired => Some("expired"),
@@ -83,12 +83,12 @@ pub(crate) struct CollectionCounts {
 /// See the [module](self).
 pub(super) struct TombstoneGc {
     coordinator: Arc<Coordinator>,
-    /// Of the last pass.
+    /// The result of the last pass.
     counts: Report<CollectionCounts>,
     every: Duration,
     /// How long tombstones and promises are kept.
     keep: Duration,
-    /// By node, the commit up to which its list was gone through.
+    /// By node, the commit at which the next pass resumes.
     after_commits: Vec<u64>,
     beat: Heartbeat,
 }

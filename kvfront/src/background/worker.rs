@@ -1,7 +1,7 @@
-//! What all background workers have in common: a name, a state, and one runner.
+//! The trait and the runner that all background workers share.
 //!
-//! A [`Worker`] does one piece of work at a time and says how it goes on. [`start`] runs it in a task of its own until the service stops;
-//! `/ready` lists it under its name, with its last success and its last error.
+//! A [`Worker`] does one piece of work at a time and returns its next state. [`start`] runs it in its own task until the service stops.
+//! `/ready` lists it by name, with its last success and its last error.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use tokio::time::sleep;
 
 use crate::coordinator::{Coordinator, CoordinatorHandle};
 
-/// What a worker does next.
+/// A worker's next step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum WorkerState {
     /// It works again at once.
@@ -25,7 +25,7 @@ pub(crate) enum WorkerState {
 
 /// The body of a background loop. [`start`] runs the loop.
 pub(crate) trait Worker: Send + 'static {
-    /// What `/ready` calls it.
+    /// Its name in `/ready`.
     const NAME: &'static str;
 
     /// The state it starts in.
@@ -86,7 +86,7 @@ async fn step(worker: &mut impl Worker, state: WorkerState) -> WorkerState {
     worker.work().await
 }
 
-/// Waits for `pause` or for [news](crate::transport::Transport::updates) of the nodes, whichever comes first.
+/// Waits for `pause`, or until a node's [state changes](crate::transport::Transport::updates).
 pub(crate) async fn sleep_or_update(pause: Duration, updates: &mut watch::Receiver<()>) {
     tokio::select! {
         () = sleep(pause) => {}

@@ -1,16 +1,16 @@
-//! The limit of operations under way, `MAX_CONCURRENT_OPS`.
+//! Admission control: limits concurrent operations to `MAX_CONCURRENT_OPS`.
 
 use std::sync::Arc;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// Why an operation was not even started: nothing was changed.
+/// The reason why an operation was not admitted. Nothing was changed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NotStarted {
     /// The clocks of too few nodes are known.
     #[error("starting: waiting for the clocks of a quorum of nodes; no response yet from: {0}")]
     Learning(String),
-    /// Too much is under way.
+    /// Too many operations are in progress.
     #[error(
         "too many operations are in progress (at most {0}, MAX_CONCURRENT_OPS); nothing was changed, try again shortly"
     )]
@@ -40,7 +40,7 @@ impl Slots {
             .map_err(|_| NotStarted::Busy(self.max))
     }
 
-    /// Whether there is such room now.
+    /// Checks that this many slots are free, without reserving them.
     pub(crate) fn check(&self, operations: usize) -> Result<(), NotStarted> {
         if self.free.available_permits() < self.needed(operations) {
             return Err(NotStarted::Busy(self.max));

@@ -1,4 +1,4 @@
-//! The ring that a kvfront starts with.
+//! Finds the initial ring: from the settings, or from the document that the nodes have stored.
 
 use std::sync::Arc;
 use std::time::Duration;

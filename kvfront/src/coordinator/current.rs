@@ -1,4 +1,4 @@
-//! The [`Coordinator`] of the newest ring document, and how the next document is chosen.
+//! The current [`Coordinator`], which is replaced with each new ring document, and the CAS that chooses the next document.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
@@ -18,7 +18,7 @@ use crate::ring::{Backend, RingError};
 #[derive(Debug)]
 pub struct CoordinatorHandle {
     current: RwLock<Arc<Coordinator>>,
-    /// That of `current`, for calls that need nothing else of it.
+    /// The replication factor of `current`, readable without the lock.
     rf: AtomicUsize,
     clocks: Arc<Clocks>,
     has_tls: bool,
@@ -36,7 +36,7 @@ impl CoordinatorHandle {
         })
     }
 
-    /// The front of the newest document that this kvfront knows.
+    /// The coordinator of the newest document that this kvfront knows.
     #[must_use]
     pub fn current(&self) -> Arc<Coordinator> {
         let coordinator = self.with(Arc::clone);
@@ -62,7 +62,7 @@ impl CoordinatorHandle {
         &self.clocks
     }
 
-    /// Copies of a key at rest.
+    /// The replication factor.
     #[must_use]
     pub fn rf(&self) -> usize {
         self.rf.load(Ordering::Relaxed)
@@ -97,10 +97,10 @@ impl CoordinatorHandle {
 
     /// Proposes the successor of the current document. Returns the newest document afterwards, whose number is at least the proposal's.
     /// It is the proposal unless another one was chosen, or the ring has gone further already. This kvfront follows it from now on, and
-    /// tells the nodes in the background.
+    /// sends it to the nodes in the background.
     ///
     /// # Errors
-    /// No quorum of the settled ring answered. After [`OpError::Unknown`], the proposal may still be chosen.
+    /// No quorum of the settled ring responded. After [`OpError::Unknown`], the proposal may still be chosen.
     pub async fn propose(&self, document: &Document) -> Result<Document, OpError> {
         let coordinator = self.current();
         let before = coordinator.ring.document();
@@ -135,7 +135,7 @@ impl CoordinatorHandle {
     }
 }
 
-/// Reads the register in which the successor of this front's document is chosen, and follows what it holds.
+/// Reads the register in which the successor of this coordinator's document is chosen, and follows what it holds.
 pub(crate) async fn follow_successor(coordinator: &Coordinator) {
     let key = coordinator.ring.document().successor_key();
     match coordinator.run_pinned(KeyCommand::get(key)).await {

@@ -1,11 +1,11 @@
-//! Drives register operations: feeds replies and time to `register`'s state machines, and sends the messages they ask for. One operation,
-//! or many of one task side by side.
+//! The I/O loop of the CASPaxos proposer: feeds replies and timers to `register`'s state machines, and sends their messages. One driver
+//! runs one operation, or many concurrently in one task.
 //!
 //! Operations that are driven together share a mailbox, a timer and the wake-ups of their task, and what they send to one node at a time is
 //! queued as one. So a hundred of them cost little more than their steps.
 //!
-//! When the ring changes, an operation moves to the newest document at its next timer. A round that nodes reject ends in a pause of a few
-//! milliseconds, so that is soon. And a round whose answers are on their way is not given up, which would leave its outcome to be learnt.
+//! When the ring changes, an operation moves to the newest document at its next timer. That is soon, because a rejected round backs off for
+//! only a few milliseconds. A round with replies in flight is not abandoned, which would leave its outcome unknown.
 
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, VecDeque};
@@ -22,10 +22,10 @@ use crate::metrics::{CoordinatorMetrics, OpKind, ReadRepairs};
 use crate::ring::Preference;
 use crate::transport::{Mailbox, Outbox, SUSPECT_AFTER, Ticket, Transport};
 
-/// Beyond the operation's own deadline, how long until it is given up as unknown. Only reached when the state machine forgets a timer.
+/// The time after an operation's deadline at which it ends as unknown. Only reached if the state machine fails to set a timer.
 const DEADLINE_MARGIN: Duration = Duration::from_secs(1);
 /// No accept is sent this close to an operation's deadline. An accept in flight at the deadline makes the outcome unknown, even if every
-/// node has refused the change so far. Healthy nodes answer within this margin.
+/// node has rejected the change so far. Healthy nodes respond within this margin.
 const ACCEPT_MARGIN: Duration = SUSPECT_AFTER;
 
 /// Operations that one task drives, each under a number that the task has given it.
@@ -38,17 +38,17 @@ pub(crate) struct Driver<'a> {
     /// By number; none for those that have ended.
     running: Vec<Option<Box<Running>>>,
     running_now: usize,
-    /// Soonest first. Those of operations that have ended are passed over.
+    /// Soonest first. Timers of finished operations are skipped.
     timers: BinaryHeap<Reverse<(Instant, u32, Timer)>>,
-    /// What has arrived, and is next to be looked at.
+    /// Events that wait to be handled.
     events: Vec<(u32, Event)>,
     /// Failure events for requests that were not sent, such as accepts too close to the deadline.
     unsent: VecDeque<Event>,
     outbox: Outbox,
     ended: Vec<(u32, Finished)>,
-    /// The refusals that the operations in `ended` gave to waiting changes.
+    /// The rejections that the operations in `ended` sent to queued writes.
     rejections: Vec<Rejections>,
-    /// Runs out no later than the first timer. Reset only when it has run out: most operations end long before.
+    /// Fires no later than the first timer. It is reset lazily, because most operations end long before.
     sleep: Option<Pin<Box<Sleep>>>,
 }
 
@@ -57,7 +57,7 @@ pub(crate) struct Running {
     pub(crate) kind: OpKind,
     pub(crate) operation: Operation,
     pub(crate) preference: Arc<Preference>,
-    /// The turn of a change. It is passed on when the change ends.
+    /// A write's turn in its key queue, which is passed on when it ends.
     pub(crate) turn: Option<Turn>,
     pub(crate) started: Instant,
     /// The last failure.
@@ -68,7 +68,7 @@ pub(crate) struct Running {
     pub(crate) moved: Option<Arc<Transport>>,
 }
 
-/// Under which ring documents an operation may run.
+/// The ring documents under which an operation may run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Scope {
     /// It follows the ring.
@@ -98,10 +98,10 @@ pub(crate) fn members_of(preference: &Preference, transport: &Transport) -> Memb
     }
 }
 
-/// What is due.
+/// The purpose of a timer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Timer {
-    /// A timer of the operation's own.
+    /// Requested by the state machine.
     Wake(u32),
     GiveUp,
 }
@@ -125,7 +125,7 @@ impl<'a> Driver<'a> {
         }
     }
 
-    /// How many have not ended.
+    /// The number of unfinished operations.
     pub(crate) fn running(&self) -> usize {
         self.running_now
     }
@@ -149,8 +149,8 @@ impl<'a> Driver<'a> {
         loop {
             self.work();
             if !self.ended.is_empty() || self.running_now == 0 {
-                // Answer the refused clients first. The client that is answered first sends its next change first, and the key's turn is
-                // held briefly for the first change that arrives. Otherwise the client that just had the turn would win it every time.
+                // Respond to the rejected clients first. The first client to get a response sends its next write first, and the key's turn
+                // is held briefly for the first write that arrives. Otherwise the client that just had the turn would win it every time.
                 while let Some(rejections) = self.rejections.last_mut() {
                     rejections.delivered().await;
                     self.rejections.pop();
@@ -161,7 +161,7 @@ impl<'a> Driver<'a> {
         }
     }
 
-    /// Looks at everything that has arrived, and sends what is to be sent.
+    /// Handles all pending events, and sends the resulting messages.
     fn work(&mut self) {
         if !self.events.is_empty() {
             let now = Instant::now();
@@ -293,7 +293,7 @@ impl<'a> Driver<'a> {
             return;
         };
         self.running_now -= 1;
-        // The operation knows only the failures of its last round. On full disks, that may be a prepare that went well.
+        // The operation knows only the failures of its last round. On full disks, that may be a prepare that succeeded.
         if let (Outcome::Unknown { reason } | Outcome::Unavailable { reason, .. }, Some(last_failure)) =
             (&mut outcome, &running.last_failure)
             && !reason.contains(last_failure)
@@ -327,9 +327,9 @@ impl<'a> Driver<'a> {
         None
     }
 
-    /// Waits until something has arrived, or time is up for something.
+    /// Waits for an event or a timer.
     async fn wait(&mut self) {
-        // Each running operation has a timer at least: the one that gives it up.
+        // Each running operation has at least its `GiveUp` timer.
         let Some(first) = self.first_timer() else { return };
         let sleep = match &mut self.sleep {
             Some(sleep) => {

@@ -1,4 +1,5 @@
-//! Waiting for a turn at a key: `register`'s [queues of changes](register::paxos::proposer::key_queue), with tasks that wait in them.
+//! Key queues: the writes to one key take turns, so that their Paxos rounds do not preempt each other.
+//! [`register::paxos::proposer::key_queue`] has the rules; this module lets tasks wait in the queues.
 
 use std::convert::Infallible;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -12,31 +13,30 @@ use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{sleep, timeout};
 
-/// How long a turn is kept for a change that is not refuted already: about what refused clients take to send their next one.
+/// How long a turn is held for a write that can still succeed: about the time that rejected clients take to send their next one.
 const HOLD: Duration = Duration::from_millis(1);
 
-/// The queues of changes of this kvfront.
+/// This kvfront's queues of writes, by key.
 #[derive(Debug, Default)]
 pub(crate) struct KeyQueues {
     queues: Mutex<key_queue::KeyQueues<oneshot::Sender<WaitResult>>>,
 }
 
-/// What a change that waits for its turn gets.
+/// The result of waiting in a key queue.
 #[derive(Debug)]
 pub(crate) enum WaitResult {
-    /// Its turn.
+    /// The write may run.
     Turn(Turn),
-    /// A refusal, by the state that the change before it ended on. The sender is to be dropped once the client is answered: see
-    /// [`Rejections`].
+    /// Its condition fails on the state that the preceding write left. Drop the sender after responding to the client: see [`Rejections`].
     Rejected(Answer, mpsc::Sender<Infallible>),
 }
 
-/// The refusals that a turn has given at its end. Each waiting task holds a sender until it has answered its client.
+/// The rejections sent at the end of a turn. Each rejected task holds a sender until it has responded to its client.
 #[derive(Debug)]
 pub(crate) struct Rejections(mpsc::Receiver<Infallible>);
 
 impl Rejections {
-    /// Waits until the clients of all of them are answered, [`HOLD`] at most. Cancel-safe.
+    /// Waits until all rejected clients have their response, for at most [`HOLD`]. Cancel-safe.
     pub(crate) async fn delivered(&mut self) {
         // Nothing is ever sent: it ends with the last sender.
         drop(timeout(HOLD, self.0.recv()).await);
@@ -56,19 +56,19 @@ pub(crate) struct Turn {
 }
 
 impl KeyQueues {
-    /// A turn at `key` at once, for a change that may or may not [share it](key_queue::can_share_turn). None where it has to wait.
+    /// Takes a turn at `key`, [shared](key_queue::can_share_turn) or not. `None` if the write has to wait.
     pub(crate) fn begin(self: &Arc<Self>, key: &Key, can_share: bool) -> Option<Turn> {
         let start = self.lock().begin(key, can_share)?;
         Some(self.turn(key, start))
     }
 
-    /// A turn at `key` at once for a blind write, which later ones may join. None where it has to wait.
+    /// Takes a turn at `key` for a blind write, which later ones may join. `None` if it has to wait.
     pub(crate) fn begin_shared(self: &Arc<Self>, key: &Key) -> Option<Turn> {
         let start = self.lock().begin_shared(key)?;
         Some(self.turn(key, start))
     }
 
-    /// Waits for a turn at `key`, or for a refusal at the end of another turn. `None` when neither came in time.
+    /// Waits for a turn at `key`, or for a rejection at the end of another turn. `None` when neither came in time.
     pub(crate) async fn wait(
         self: &Arc<Self>,
         key: &Key,
@@ -143,12 +143,12 @@ impl KeyQueues {
 }
 
 impl Turn {
-    /// Whether others have their turn together with this one.
+    /// Whether other writes share this turn.
     pub(crate) const fn is_shared(&self) -> bool {
         self.start.is_shared()
     }
 
-    /// Passes the turn on when `operation` has ended, and refuses the waiting changes that it refutes, if there are any.
+    /// Passes the turn on after `operation`, and rejects the queued writes whose conditions fail on its result.
     pub(crate) fn end(mut self, operation: &Operation) -> Option<Rejections> {
         let is_gone = oneshot::Sender::is_closed;
         let rejected = self
@@ -158,7 +158,7 @@ impl Turn {
         let rejections = (!rejected.is_empty()).then(|| {
             let (responding, rejections) = mpsc::channel(1);
             for (waiting, answer) in rejected {
-                // A task that has given up waiting needs no answer.
+                // A task that has given up waiting needs no response.
                 drop(waiting.send(WaitResult::Rejected(answer, responding.clone())));
             }
             Rejections(rejections)

@@ -6,8 +6,8 @@
 //! | module | job |
 //! | --- | --- |
 //! | `bootstrap` | finds the ring document at start-up |
-//! | `current` | holds the [`Coordinator`] of the newest ring document |
-//! | `execute` | coordinates under one document, in the next three steps |
+//! | `current` | holds the [`Coordinator`] of the newest ring document (the versioned cluster configuration) |
+//! | `execute` | runs a command under one document, in the next three steps |
 //! | `admission` | sheds load beyond `MAX_CONCURRENT_OPS` |
 //! | `key_queue` | queues the writes to one key, so that they do not preempt each other |
 //! | `driver` | feeds replies and time to the protocol's state machine |

@@ -1,7 +1,7 @@
-//! Memory for the values that are on their way from the store, on either engine.
+//! Limits the memory of values that are being read from the store, on either engine.
 //!
-//! A request does not show how much it will read, so it reserves an estimate first, and waits its turn if that does not fit. An operation
-//! reserves by the `sizes` of values, and a scan for the largest pages.
+//! A request does not show how much it will read, so it reserves an estimate first, and waits if that does not fit. An operation reserves
+//! the predicted size of its value (`sizes`), and a scan that of the largest pages.
 
 mod sizes;
 
@@ -22,11 +22,11 @@ use crate::scan::ScanRange;
 
 /// Each pool is the memory limit divided by this.
 const POOL_DIVISOR: usize = 4;
-/// A value exists so many times: received, in one piece, and decoded.
+/// The copies of a value in memory: as received, made contiguous, and decoded.
 const VALUE_COPIES: usize = 3;
 /// Values up to this size reserve nothing, so they never wait behind large ones. `MAX_CONCURRENT_OPS` limits them.
 const SMALL_VALUE_BYTES: usize = 4 << 10;
-/// While the process is above its high-water mark, everything reserves so many times more.
+/// The factor on all reservations while the process is above its high-water mark.
 const SHORTAGE_FACTOR: usize = 3;
 /// The longest wait for memory.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(2);

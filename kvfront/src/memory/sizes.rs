@@ -16,7 +16,7 @@ use crate::model::command::KeyCommand;
 const SLOTS: usize = 1 << 18;
 /// These bits of an entry hold the size as a power of two, and the others a part of the key's hash.
 const POWER_MASK: u16 = 0x1f;
-/// An unexpected size loses this fraction of itself with each operation that finds none.
+/// A recent unexpected size decays by 1/`DECAY` with each operation that finds no larger one.
 const DECAY: usize = 16;
 
 /// The prediction for one operation.

@@ -1,4 +1,4 @@
-//! What kvfront counts. Names are prefixed with `kvfront_` in `/metrics`.
+//! kvfront's Prometheus metrics. Names are prefixed with `kvfront_` in `/metrics`.
 
 mod read_repairs;
 mod ring;
@@ -15,9 +15,9 @@ use register::paxos::proposer::Outcome;
 use service::metrics::{Metrics, latency_histogram};
 
 pub(crate) use self::read_repairs::ReadRepairs;
+use self::ring::RingMetrics;
 #[doc(hidden)]
 pub use crate::compat::FrontMetrics;
-use self::ring::RingMetrics;
 
 /// Bounds of the envelope size histogram, in messages.
 const ENVELOPE_BOUNDS: [f64; 13] = [
@@ -27,7 +27,7 @@ const ENVELOPE_BOUNDS: [f64; 13] = [
 /// The values of the label `call`.
 const NODE_CALLS: [&str; 5] = ["exchange", "page", "scan", "node", "hashes"];
 
-/// The kinds of register operations, as metrics tell them apart.
+/// The kinds of register operations, for the label `op`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum OpKind {
     Get,
@@ -278,7 +278,7 @@ unrestorable_keys: metrics.register("unrestorable_keys", "Damaged keys that have
         }
     }
 
-    /// What `/cluster` shows of the counters.
+    /// The counters that `/cluster` shows.
     pub(crate) fn totals(&self) -> Totals {
         Totals {
             cas_conflicts: self.cas_conflicts.get(),
@@ -302,7 +302,7 @@ unrestorable_keys: metrics.register("unrestorable_keys", "Damaged keys that have
         self.ops_running.dec();
     }
 
-    /// Counts a waiting change that was refused based on the state that another change found.
+    /// Counts a queued write that was rejected from the result of the preceding one.
     pub(crate) fn op_rejected_in_queue(&self, kind: OpKind, outcome: &Outcome, took: Duration) {
         self.op_started();
         self.op_done(kind, outcome, took);
@@ -326,7 +326,7 @@ unrestorable_keys: metrics.register("unrestorable_keys", "Damaged keys that have
                 ..
             }
         );
-        // A delete by version is refused with the same answer.
+        // A delete by version is rejected with the same response.
         if kind == OpKind::Cas && is_rejected {
             self.cas_conflicts.inc();
         }

@@ -1,11 +1,11 @@
-//! Which messages of a read count as read repairs.
+//! Counts read repairs by observing the messages of a read.
 //!
 //! A read updates a stale home in one of three ways: an `Install` if a quorum has the newest state, a write-back if not, and an `Accept` at a
 //! new ballot if the write-back is rejected. The last goes to current copies too, so the type of a message does not identify a repair.
 
 use register::{Ballot, Reply, Request};
 
-/// What one read has seen of the copies. The sets have one bit per rank, so that reads do not allocate for a metric.
+/// The replicas' states as one read has seen them. The sets have one bit per rank, so that reads do not allocate for a metric.
 #[derive(Debug, Default)]
 pub(crate) struct ReadRepairs {
     /// Homes that have not been counted. The default has none, and counts nothing.

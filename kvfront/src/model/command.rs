@@ -11,9 +11,8 @@ use crate::clocks::Clocks;
 pub struct ClientRequest {
     /// Drawn at random by the client for one change of one key, and the same in every attempt. Not 0 ([`RequestId::NOBODY`]).
     pub id: RequestId,
-    /// In a repetition: when the first attempt was sent at the earliest, in Unix milliseconds, by a clock within `MAX_CLOCK_SKEW_MS`. A
-    /// later time than the true one could let the change be made twice; an earlier one only makes *outcome unknown* likelier. None in
-    /// the first attempt.
+    /// In a retry: a lower bound on when the first attempt was sent, in Unix milliseconds, by a clock within `MAX_CLOCK_SKEW_MS`. Too late
+    /// a time could apply the change twice; too early a one only makes an unknown outcome likelier. `None` in the first attempt.
     pub first_attempt_unix_ms: Option<u64>,
     /// If the attempt begins before this time, in Unix milliseconds, it counts as the first one despite `first_attempt_unix_ms`. Later, its
     /// client may have given up on it and sent a retry, which the key may have forgotten already.
@@ -25,11 +24,11 @@ pub struct ClientRequest {
 pub struct KeyCommand {
     /// The key.
     pub key: Key,
-    /// What to do with it.
+    /// The command to apply.
     pub command: Command,
-    /// How many answers are enough.
+    /// The consistency level.
     pub consistency: Consistency,
-    /// The name that its client gave a change: this is one of maybe several attempts that together take effect once.
+    /// The client's request id. All attempts with the same id together take effect at most once.
     pub request: Option<ClientRequest>,
 }
 
@@ -46,7 +45,7 @@ impl KeyCommand {
     }
 }
 
-/// The name of an operation: its client's, or a random one. It depends on the time, so ask again after a wait.
+/// The retry mode of an operation, with its client's request id or a random one. It depends on the time, so recompute it after a wait.
 pub(crate) fn retry_of(request: Option<ClientRequest>, clocks: &Clocks) -> Retry {
     let Some(request) = request else {
         // Zero is not a valid request id, so 1 replaces it (a chance of one in 2^64).

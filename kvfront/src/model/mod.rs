@@ -1,4 +1,4 @@
-//! What both engines take and return, without I/O: a [`command`] on a key, and its [`response`].
+//! The input and output of both engines, without I/O: a [`command`] on a key, and its [`response`].
 
 pub mod command;
 pub(crate) mod key_space;

@@ -1,6 +1,6 @@
-//! Turns the outcome of an operation into an answer or an error of the KV API.
+//! Turns the outcome of an operation into a response or an error of the KV API.
 //!
-//! `kv_api` has the shapes of the answers, and `api::errors` chooses the HTTP status.
+//! `kv_api` has the shapes of the responses, and `api::errors` chooses the HTTP status.
 
 use std::sync::Arc;
 
@@ -15,16 +15,16 @@ use crate::coordinator::NotStarted;
 /// Most characters of a stored value that an error repeats.
 const SHOWN_CHARS: usize = 60;
 
-/// Why an operation has no proper answer.
+/// The failure of an operation.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum OpError {
-    /// Nobody holds the key.
+    /// The key does not exist.
     #[error("{}", kv_api::KEY_NOT_FOUND)]
     NotFound,
-    /// A part of the call breaks a rule.
+    /// The request fails validation.
     #[error(transparent)]
     Rule(#[from] kv_api::ApiRuleError),
-    /// A part of the call has the wrong shape; the text names it.
+    /// A part of the request has the wrong shape; the text names it.
     #[error("{0}")]
     Invalid(String),
     /// The request id or attempt number of a change is invalid.
@@ -32,13 +32,13 @@ pub enum OpError {
     Named {
         /// The header or field.
         field: &'static str,
-        /// What is wrong, and what was expected.
+        /// The problem, and what was expected.
         problem: String,
     },
     /// The value is too large.
     #[error("value: it has {bytes} bytes; at most {max} are allowed (MAX_VALUE_BYTES)")]
     TooLarge {
-        /// Bytes it has.
+        /// The actual size.
         bytes: usize,
         /// Bytes allowed.
         max: usize,
@@ -59,27 +59,27 @@ pub enum OpError {
     Overflow {
         /// The value found.
         current: i64,
-        /// What was to be added.
+        /// The increment.
         by: i64,
     },
     /// It could not be started.
     #[error(transparent)]
     NotStarted(#[from] NotStarted),
-    /// Too few replicas answered; nothing was changed.
+    /// Too few replicas responded; nothing was changed.
     #[error("{answered} of {of} replicas answered, {needed} are needed{}: {reason}; nothing was changed", silent_suffix(.silent))]
     Unavailable {
-        /// Replicas that answered.
+        /// Replicas that responded.
         answered: usize,
-        /// Replicas that have to.
+        /// The size of a quorum.
         needed: usize,
-        /// Replicas there are for this key.
+        /// All replicas of this key.
         of: usize,
-        /// URLs of those that did not answer.
+        /// URLs of those that did not respond.
         silent: Vec<String>,
-        /// What happened last.
+        /// The last failure.
         reason: String,
     },
-    /// It failed for another reason than a missing quorum, for example because etcd refuses it.
+    /// It failed for another reason than a missing quorum, for example because etcd rejects it.
     #[error("{0}; nothing was changed")]
     Refused(String),
     /// It may or may not have taken effect.
@@ -88,7 +88,7 @@ pub enum OpError {
     /// Two states under one ballot.
     #[error("corruption: the replicas hold two different states under version {0}; nothing was changed, see the log")]
     Corrupt(Ballot),
-    /// The register answered something that does not belong to the question.
+    /// An internal error, such as a result that does not match the command.
     #[error("internal error: {0}")]
     Internal(String),
 }
@@ -120,7 +120,7 @@ pub struct Found {
     pub version: Ballot,
 }
 
-/// The answer to one operation of a batch.
+/// The response to one operation of a batch.
 #[derive(Debug, Clone)]
 pub enum OpResponse {
     /// To a get.
@@ -138,7 +138,7 @@ pub enum OpResponse {
 }
 
 impl OpResponse {
-    /// True for a change that was refused.
+    /// True for a change that was rejected.
     #[must_use]
     pub fn is_rejection(&self) -> bool {
         match self {
@@ -152,16 +152,16 @@ impl OpResponse {
     }
 }
 
-/// What a register answered. Each method gives it the shape of one call, or an error when it is no answer to that call.
+/// A command's result. Each `for_*` method converts it to the response of one API operation, and fails if it does not match.
 #[derive(Debug)]
 pub(crate) struct CommandResponse {
     answer: Answer,
-    /// Copies that the answer rests on.
+    /// The number of replicas that confirmed it.
     copies: usize,
 }
 
 impl CommandResponse {
-    /// The answer of an operation; an error when it has none. `name_of` names the replica of a rank.
+    /// Converts an outcome to a result or an error. `name_of` names the replica of a rank.
     pub(crate) fn named(outcome: Outcome, name_of: impl Fn(usize) -> Option<String>) -> Result<Self, OpError> {
         match outcome {
             Outcome::Answered { answer, copies } => Ok(Self { answer, copies }),
@@ -191,7 +191,7 @@ impl CommandResponse {
         self.answer
     }
 
-    /// The answer that the operation would get as a single call.
+    /// The response that the operation would get as a single call.
     pub(crate) fn for_op(self, op: &Operation, rf: usize) -> Result<OpResponse, OpError> {
         match op {
             Operation::Get(_) => self.for_get().map(OpResponse::Found),
@@ -220,7 +220,7 @@ impl CommandResponse {
         }
     }
 
-    /// `rf` is how many copies are wanted.
+    /// `rf` is the replication factor.
     pub(crate) fn for_put(self, rf: usize) -> Result<PutAnswer, OpError> {
         Ok(PutAnswer::of_put(self.answer, self.copies, rf)?)
     }

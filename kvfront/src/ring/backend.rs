@@ -10,7 +10,7 @@ pub const NODES_MAX: usize = 256;
 /// Characters of the longest name.
 const NAME_MAX_CHARS: usize = 64;
 
-/// Why no ring can be built of these settings.
+/// An error in `BACKENDS` or `RF`.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RingError {
     /// `BACKENDS` names nothing.
@@ -21,7 +21,7 @@ pub enum RingError {
     BadUrl {
         /// The entry as given.
         entry: String,
-        /// What is wrong with it.
+        /// The problem with it.
         problem: String,
     },
     /// One node is named twice.
@@ -41,18 +41,18 @@ pub enum RingError {
     /// `RF` does not fit.
     #[error("RF={rf} with {nodes} backend(s): RF must be at least 1 and at most the number of nodes in BACKENDS")]
     BadRf {
-        /// The replication factor asked for.
+        /// The requested replication factor.
         rf: usize,
-        /// Nodes there are.
+        /// The number of nodes.
         nodes: usize,
     },
 }
 
-/// A node: what it is called, and where it listens. Shown as its name, with the URL after it when that says more.
+/// A node's name and address. Displayed as its name, followed by the URL if that differs.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Backend {
-    /// Its name everywhere: in the ring (where it decides which keys live there), in hints, in what the nodes remember of each other.
-    /// The URL, when `BACKENDS` gives no other: such a node may not move.
+    /// Its name in the ring (where it determines the node's keys), in hints, and in the nodes' records of each other. It defaults to the
+    /// URL, and the node then cannot change its address.
     pub name: Arc<str>,
     /// `http://host:port` in lower case.
     pub url: Arc<str>,
@@ -109,7 +109,7 @@ impl Backend {
     }
 
     /// Parses one entry of `BACKENDS`: a URL, or a name (`[A-Za-z0-9_.-]`, at most 64 characters), `=` and a URL. A missing port means 80;
-    /// a single trailing slash is forgiven.
+    /// a single trailing slash is accepted.
     ///
     /// # Errors
     /// [`RingError::BadUrl`], saying what is wrong with the entry.
@@ -118,7 +118,7 @@ impl Backend {
             entry: entry.to_owned(),
             problem,
         };
-        // A `=` behind a `:` is part of a URL (which may not have it either).
+        // A `=` after a `:` is part of the URL (where it is invalid too).
         let (name, url) = match entry.trim().split_once('=') {
             Some((name, url)) if !name.contains(':') => (Some(name.trim()), url.trim()),
             _ => (None, entry.trim()),
@@ -138,7 +138,7 @@ impl Backend {
     }
 
     /// Parses the whole of `BACKENDS`: distinct nodes, sorted by name. The order of the sorted list is the nodes' numbering in this
-    /// process; no answer depends on the order they were given in.
+    /// process; no response depends on the order they were given in.
     ///
     /// # Errors
     /// [`RingError`]: nothing named, an entry that cannot be used, a node named twice, too many nodes.
@@ -173,7 +173,7 @@ fn is_name(name: &str) -> bool {
     fits && name.bytes().all(|b| b.is_ascii_alphanumeric() || b"_.-".contains(&b))
 }
 
-/// `host:port` of a plain URL; what is wrong with it, otherwise.
+/// The `host:port` of a plain URL, or the problem with it.
 fn authority_of(url: &str) -> Result<String, String> {
     let uri: http::Uri = url.parse().map_err(|e| format!("not a URL ({e})"))?;
     match uri.scheme_str() {

@@ -25,7 +25,7 @@ use super::backend::Backend;
 /// Virtual nodes per node: the shares of the nodes then differ by about a tenth.
 pub const VNODES_PER_NODE: usize = 128;
 
-/// The lists of one layout. Nodes are numbered as in the backends of the whole document.
+/// The preference lists of one ring layout. Nodes are numbered as in the backends of the whole document.
 #[derive(Debug)]
 pub(super) struct Circle {
     /// By partition. Neighbours that begin at the same virtual node share their list.
@@ -76,7 +76,7 @@ impl Circle {
         self.members.iter().filter(|&&node| !is_available(node)).count() <= self.may_be_missing
     }
 
-    /// For each of so many nodes, the number of partitions that it is a home of.
+    /// For each node, the number of partitions that it is a home of.
     pub(super) fn home_partitions(&self, nodes: usize) -> Vec<usize> {
         let mut counts = vec![0; nodes];
         for &node in self.lists.iter().flat_map(|list| &list[..self.rf]) {
@@ -86,7 +86,7 @@ impl Circle {
     }
 }
 
-/// The virtual nodes of these seats, by position.
+/// The virtual nodes, by position. A *seat* is the name that a node's positions are hashed from; its replacement inherits it.
 fn clockwise(seats: &[(usize, &str)]) -> Vec<VNode> {
     let vnodes = seats.iter().flat_map(|&(node, seat)| {
         (0..VNODES_PER_NODE).map(move |i| VNode {

@@ -1,7 +1,8 @@
-//! Where a key lives under one ring document: key → partition → preference list of distinct nodes, homes first.
+//! Key placement: key → partition → preference list of distinct nodes, homes (the regular replicas) first. A *ring document* is one version
+//! of the cluster's configuration. It has the *settled* ring and, during a change, the *next* one.
 //!
-//! What it promises: the same seats and the same RF give the same lists in every kvfront and every version, whatever the order of
-//! `BACKENDS` (otherwise two coordinators would write one key to different homes). Every list names each node at most once.
+//! The same layout gives the same lists in every kvfront and every release, whatever the order of `BACKENDS`. Otherwise two coordinators
+//! would write one key to different homes. Every list names each node at most once.
 //!
 //! - `backend`: a node's name and address. `consistent_hashing`: the lists of one layout.
 //! - `newest`: the newest document that this kvfront knows. `overrides`: the URLs that `BACKENDS` gives instead of the document's.
@@ -36,12 +37,12 @@ pub use self::newest::NewestRing;
 /// The preference list of a partition. While the ring changes, it has the nodes of both lists.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Preference {
-    /// Node numbers (indices into [`Ring::backends`]): homes, then spares, then nodes that do not vote yet. A place in this list is a
+    /// Node numbers (indices into [`Ring::backends`]): homes, then spares, then nodes that do not vote yet. An index into this list is a
     /// *rank*.
     pub nodes: Vec<usize>,
     /// The nodes' names in the same order.
     pub names: Vec<Arc<str>>,
-    /// What the ranks are, and which of them are a quorum.
+    /// The role of each rank, and the sets of ranks that form a quorum.
     pub lists: Lists,
 }
 
@@ -98,7 +99,7 @@ pub struct Ring {
     settled: Circle,
     next: Option<Circle>,
     table: Vec<Arc<Preference>>,
-    /// The list of the ring's own keys.
+    /// The list of the ring's own keys: internal registers, such as the one in which the next document is chosen.
     own: Arc<Preference>,
 }
 
@@ -148,7 +149,7 @@ impl Ring {
         })
     }
 
-    /// The document that this is the ring of.
+    /// The document that this ring was built from.
     #[must_use]
     pub fn document(&self) -> &Document {
         &self.document
@@ -160,7 +161,7 @@ impl Ring {
         self.document.stage()
     }
 
-    /// Where a key lives. The ring's own keys live on all nodes of the settled ring.
+    /// The preference list of a key. The ring's own keys live on all nodes of the settled ring.
     #[must_use]
     pub fn preference(&self, key: &Key) -> &Arc<Preference> {
         if key.is_ring() {
@@ -170,7 +171,7 @@ impl Ring {
         }
     }
 
-    /// Where the keys of a partition live; `None` for a number that is not below [`PARTITIONS`].
+    /// The preference list of a partition; `None` for a number that is not below [`PARTITIONS`].
     #[must_use]
     pub fn preference_of_partition(&self, partition: usize) -> Option<&Arc<Preference>> {
         self.table.get(partition)
@@ -182,7 +183,7 @@ impl Ring {
         self.settled.list(partition)
     }
 
-    /// The same in the next ring; `None` unless a change is under way.
+    /// The same in the next ring; `None` unless a change is in progress.
     #[must_use]
     pub fn next_list(&self, partition: usize) -> Option<List<'_, usize>> {
         self.next.as_ref().map(|next| next.list(partition))
@@ -200,7 +201,7 @@ impl Ring {
         ranges
     }
 
-    /// The nodes of both rings, sorted by name. A node's number is its place here, and holds only under this document.
+    /// The nodes of both rings, sorted by name. A node's number is its index here, and is valid only under this document.
     #[must_use]
     pub fn backends(&self) -> &[Backend] {
         &self.backends
@@ -218,7 +219,7 @@ impl Ring {
         self.settled.has(node)
     }
 
-    /// Whether a change is under way whose ring has this node.
+    /// Whether a change is in progress whose ring has this node.
     #[must_use]
     pub fn is_in_next(&self, node: usize) -> bool {
         self.next.as_ref().is_some_and(|next| next.has(node))
@@ -265,7 +266,7 @@ impl Ring {
         self.document.epoch
     }
 
-    /// Copies of a key at rest in the settled ring.
+    /// The replication factor of the settled ring.
     #[must_use]
     pub fn rf(&self) -> usize {
         self.document.ring.rf
@@ -308,7 +309,7 @@ impl Ring {
         self.settled.home_partitions(self.backends.len())
     }
 
-    /// The same in the next ring; `None` unless a change is under way.
+    /// The same in the next ring; `None` unless a change is in progress.
     #[must_use]
     pub fn next_home_partitions(&self) -> Option<Vec<usize>> {
         self.next.as_ref().map(|next| next.home_partitions(self.backends.len()))

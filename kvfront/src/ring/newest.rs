@@ -102,7 +102,7 @@ impl NewestRing {
         );
     }
 
-    /// Takes a chosen document if it follows the newest one. Document 1 is followed only by those that began with the same settings.
+    /// Adopts a chosen document if it follows the newest one. Document 1 is followed only by those that began with the same settings.
     pub(crate) fn offer(&self, document: &Document) {
         if self.get().document().origin == document.origin {
             self.join(document);
@@ -114,8 +114,8 @@ impl NewestRing {
         self.first_voters.get_or_init(|| voters);
     }
 
-    /// Like [`Self::offer`], on one node's word. Under document 1 that counts only once this kvfront serves, and only if the node
-    /// `has_voted` for it or the document remembers one that has.
+    /// Like [`Self::offer`], for a document that a single node reports. Under document 1 it is trusted only once this kvfront serves, and
+    /// only if the node `has_voted` for it or the document lists one that has.
     pub(crate) fn offer_from_node(&self, document: &Document, has_voted: bool) {
         let is_ours =
             |voters: &Vec<u64>| has_voted || document.peers.iter().any(|peer| voters.contains(&peer.incarnation));

@@ -1,7 +1,7 @@
 //! The URLs that `BACKENDS` gives to named nodes, where they differ from a stored document's.
 //!
-//! Two kvfronts may reach one node at different addresses, and a node may move without a change of the ring. So the setting goes before
-//! the document. But a change may also give a node a new URL, and the setting is then out of date.
+//! Two kvfronts may reach one node at different addresses, and a node may move without a change of the ring. So the setting overrides the
+//! document. But a change may also give a node a new URL, and the setting is then out of date.
 
 use std::sync::Arc;
 

@@ -1,6 +1,6 @@
-//! Which cluster the nodes of `BACKENDS` belong to, while this kvfront has no stored document.
+//! Determines the cluster by a majority of the seed nodes (`BACKENDS`), while this kvfront has no stored ring document.
 //!
-//! One node's word is not enough: a node that was removed may serve another cluster by now, and still be named in `BACKENDS`.
+//! One node's report is not enough: a node that was removed may serve another cluster by now, and still be named in `BACKENDS`.
 
 use std::time::Duration;
 
@@ -10,13 +10,13 @@ use register::reconfiguration::Document;
 
 use super::backend::Backend;
 
-/// How long a starting kvfront waits for nodes that do not answer, if they could outvote the others.
+/// How long a starting kvfront waits for nodes that do not respond, if they could outvote the others.
 pub(crate) const SEEDS_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// What a node of `BACKENDS` has said.
+/// The state of the request to one seed node.
 #[derive(Debug, Clone)]
 pub(crate) enum SeedResponse {
-    /// The call is under way.
+    /// The call is in progress.
     Pending,
     /// The call failed, and the node is still waited for.
     Silent,
@@ -34,9 +34,8 @@ impl SeedResponse {
     }
 }
 
-/// The newest document of the cluster that more nodes belong to than to all others together, whatever the awaited nodes will answer.
-/// `heard` is in the order of `seeds`. Nodes that belong to no cluster do not count. `settings` is the epoch of document 1,
-/// if the settings describe one. The result includes the node that has the document.
+/// The newest document of the cluster that has a majority of the seeds, however the pending ones respond, and the node that has it. `heard`
+/// is in the order of `seeds`. Nodes of no cluster do not count. `settings` is the epoch of document 1, if the settings describe one.
 pub(crate) fn elect<'a>(
     seeds: &[Backend],
     settings: Option<Epoch>,
@@ -47,9 +46,11 @@ pub(crate) fn elect<'a>(
     let may_be_leftovers = 2 * under_first.count() <= seeds.len();
     let is_elected = |(holder, document): &(&IdentityReport, &Document)| {
         let vote = |(seed, heard)| vote(holder, document, seed, heard, may_be_leftovers);
-        let (votes_for, votes_against): (Vec<_>, Vec<_>) = seeds.iter().zip(heard).filter_map(vote).partition(|is_for| *is_for);
+        let (votes_for, votes_against): (Vec<_>, Vec<_>) =
+            seeds.iter().zip(heard).filter_map(vote).partition(|is_for| *is_for);
         let has_member = replies().any(|report| !report.status.is_unused() && report.is_related_to(holder));
-        votes_for.len() > votes_against.len() && (has_member || are_former_settings(holder, document, settings, seeds, heard))
+        votes_for.len() > votes_against.len()
+            && (has_member || are_former_settings(holder, document, settings, seeds, heard))
     };
     let documents = replies().filter_map(|report| Some((report, report.document.as_ref()?)));
     documents
@@ -118,7 +119,7 @@ fn vote(
     if peers().any(|peer| peer.incarnation == reply.status.incarnation) {
         return Some(true);
     }
-    // It may have been removed long ago, without hearing of it.
+    // It may have been removed long ago, without being notified.
     let is_leftover = may_be_leftovers && peers().all(|peer| peer.name != seed.name);
     (!is_leftover).then_some(false)
 }

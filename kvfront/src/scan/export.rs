@@ -10,11 +10,11 @@ use crate::model::command::KeyCommand;
 use crate::model::response::{Found, OpError};
 use crate::scan::{self, ScanRange};
 
-/// Keys whose nodes are asked at a time.
+/// The most keys whose replicas are read concurrently.
 const PARALLEL_KEYS: usize = 256;
 /// How often a key is read again because it changed between reading its value and reading its expiry.
 const REREADS_MAX: usize = 3;
-/// Most ring documents under which a key's nodes are asked in a row.
+/// The most attempts to read a key's replicas, each under a newer ring document.
 const DOCUMENTS_MAX: usize = 8;
 
 pub(crate) async fn page(coordinators: &CoordinatorHandle, range: ScanRange) -> Result<ExportPage, OpError> {
@@ -71,7 +71,7 @@ async fn completed(coordinators: &CoordinatorHandle, mut item: Item) -> Result<O
     )))
 }
 
-/// What the key's voters hold, by node; nothing unless they are a quorum, because fewer may lack its highest fence.
+/// The records of the key's voters, by node. Empty unless they are a quorum, because fewer may lack its highest fence.
 async fn copies(coordinators: &CoordinatorHandle, key: &Key) -> Vec<(usize, Held)> {
     for _ in 0..DOCUMENTS_MAX {
         let coordinator = coordinators.current();

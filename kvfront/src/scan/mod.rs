@@ -3,20 +3,20 @@
 //! A scan has everything that was acknowledged before it began and not changed since, and no later read shows a value older than one in it.
 //! How:
 //!
-//! - A page says nothing about keys after its last record. So a round judges keys only up to the smallest last key among the pages that
-//!   have not reached the end. The next round begins there. Every round asks all nodes for the same range, so each range is judged from
-//!   answers of the same round.
+//! - A page says nothing about keys after its last record. So a round resolves keys only up to the smallest last key among the pages that
+//!   have not reached the end. The next round begins there. Every round reads the same range from all nodes, so each key is resolved from
+//!   responses of the same round.
 //! - A value is accepted if a quorum of its key's list holds exactly this value and it has not expired: a get from those nodes would find
 //!   the same. Every other case (a lagging or damaged copy, an expired value, a possible tombstone) is resolved by a regular get.
 //! - Nodes may be missing as long as every preference list still has a quorum among the others (RF = 2: one). Fewer is a 503: a scan
 //!   that silently lacks keys is worse than none. A node that does not vote counts as missing, whatever it holds.
-//! - While a node is missing, a record can be overlooked: its home was asked before a hand-over, and its spare after it had dropped the
+//! - While a node is missing, a record can be overlooked: its home was read before a hinted handoff, and its spare after it had dropped the
 //!   record. Dropping raises the spare's floor, so a round counts only when no floor differs from the one known before the round began.
 //! - While the ring changes, a node may hold keys that it does not vote for. Only the voters of a key's lists count. All pages of a round
-//!   are given under one ring document; a round that meets a newer one is asked again under that.
+//!   are read under one ring document; a round that meets a newer one is retried under that.
 //!
-//! One node sends the values of a partition: the first of its list that is there. The others send digests, by which copies are compared. A
-//! value is copied once, from the message into the answer.
+//! The first available node of a partition's list sends the values. The others send digests, by which replicas are compared. A value is
+//! copied once, from the message into the response.
 //!
 //! [`export`] and [`prefix`] build on scans: backups, and counting or deleting by prefix.
 
@@ -37,11 +37,11 @@ use crate::model::response::{CommandResponse, Found, OpError};
 use crate::ring::Preference;
 use crate::transport::ScanPage;
 
-/// Doubtful keys that are read at a time.
+/// The most unresolved keys that are read concurrently.
 pub(crate) const PARALLEL_READS: usize = 32;
 /// Most rounds in one call. After a long run of deleted keys, the call returns fewer items than requested, and a `next`.
 pub(crate) const ROUNDS_MAX: usize = 16;
-/// Doubtful keys after which a call begins no further round. While a node is down, reading one writes it to a spare, so [`ROUNDS_MAX`]
+/// Unresolved keys after which a call begins no further round. While a node is down, reading one writes it to a spare, so [`ROUNDS_MAX`]
 /// rounds of deleted keys would outlast the client's timeout.
 const READS_MAX: usize = 256;
 /// Bytes of values after which a page of items ends early, with a `next`.
@@ -112,7 +112,7 @@ fn at_key(name: &str, mut error: OpError) -> OpError {
     error
 }
 
-/// The answer as it is being written.
+/// Builds the JSON response.
 pub(crate) struct Items {
     out: Vec<u8>,
     limit: usize,
@@ -159,7 +159,7 @@ impl Items {
     }
 }
 
-/// What the pages say about a key.
+/// A key's state according to the pages. An unresolved key needs a quorum read.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Resolution<'a> {
     Value { value: &'a str, version: Ballot },
@@ -167,7 +167,7 @@ enum Resolution<'a> {
     Unresolved,
 }
 
-/// A copy of a key: the node, and what it tells.
+/// A replica of a key: the node, and its record.
 type KeyCopy<'a> = (usize, ScanRecord<'a>);
 
 fn resolve<'a>(
@@ -178,7 +178,7 @@ fn resolve<'a>(
 ) -> Resolution<'a> {
     let of_list = copies.iter().filter(|(node, _)| preference.voters().contains(node));
     if of_list.clone().all(|(_, record)| record.digest == 0) {
-        // Every quorum includes a home. So the key is absent if all homes answered and none has it.
+        // Every quorum includes a home. So the key is absent if all homes responded and none has it.
         let homes = &preference.nodes[..preference.homes()];
         return if homes.iter().all(|&home| responded(home)) {
             Resolution::Absent
@@ -204,9 +204,14 @@ fn resolve<'a>(
     })
 }
 
-/// Reads the first keys in doubt, each by a get of its own: what they hold, in their order.
-async fn read_next(coordinator: &Coordinator, merged: &[(&str, Resolution<'_>)]) -> Vec<Result<Option<Found>, OpError>> {
-    let unresolved = merged.iter().filter(|(_, resolution)| *resolution == Resolution::Unresolved);
+/// Reads the first unresolved keys, each by its own get. Returns the results in key order.
+async fn read_next(
+    coordinator: &Coordinator,
+    merged: &[(&str, Resolution<'_>)],
+) -> Vec<Result<Option<Found>, OpError>> {
+    let unresolved = merged
+        .iter()
+        .filter(|(_, resolution)| *resolution == Resolution::Unresolved);
     let keys: Vec<Key> = unresolved
         .filter_map(|(key, _)| Key::from_text(key))
         .take(PARALLEL_READS)
@@ -256,8 +261,8 @@ fn safe_bound<'a>(
     if reverse { keys.max() } else { keys.min() }
 }
 
-/// Merges the records: the keys of all pages up to the bound in the order of the scan, each with what `resolve` says of its copies, until
-/// there are `wanted` values or too many bytes of them. Only keys of the range's space.
+/// Merges the pages in scan order up to the bound, and resolves each key from its replicas. Stops at `wanted` values or at the size limit.
+/// Keys outside the range's space are skipped.
 fn merge_pages<'a>(
     records: &[Option<Vec<ScanRecord<'a>>>],
     bound: Option<&str>,
@@ -309,7 +314,7 @@ mod tests {
     use register::scan::{BallotBytes, ScanRecord, ScanValue};
     use register::{Ballot, HlcTime};
 
-    use super::{Items, KeyCopy, ScanRange, Resolution, resolve, merge_pages, safe_bound};
+    use super::{Items, KeyCopy, Resolution, ScanRange, merge_pages, resolve, safe_bound};
     use crate::model::key_space::KeySpace;
     use crate::ring::Preference;
     use crate::transport::ScanPage;

@@ -135,7 +135,7 @@ pub(crate) async fn delete(engine: &Engine, range: ScanRange) -> Result<DeletePr
 struct Deletion<'a> {
     engine: &'a Engine,
     budget: Budget<'a>,
-    /// What remains. `after` never passes a key whose delete has failed.
+    /// The remaining range. `after` never passes a key whose delete has failed.
     range: ScanRange,
     deleted: u64,
 }

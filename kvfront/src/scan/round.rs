@@ -16,16 +16,16 @@ use crate::model::response::OpError;
 use crate::ring::Ring;
 use crate::transport::{ScanPage, why_not_voting};
 
-/// Times a range is asked again because a floor rose, or because a node that was to tell values did not answer.
+/// The most attempts at a range. It is retried if a floor rose, or if a node that was to send values did not respond.
 const PAGE_ROUNDS_MAX: usize = 4;
-/// Records a node is asked for beyond its share, for tombstones and copies among them.
+/// Records requested beyond a node's expected share, to allow for tombstones and extra copies.
 pub(crate) const PAGE_MARGIN: usize = 16;
-/// How many standard deviations beyond its share: keys are spread by their hashes.
+/// Standard deviations requested beyond that share, as keys are spread by their hashes.
 const PAGE_DEVIATIONS: usize = 3;
-/// How long a round goes on under new ring documents. A joint phase whose next ring has no quorum ends sooner.
+/// How long a round is retried under new ring documents. A joint phase whose next ring has no quorum ends sooner.
 const NEXT_DOCUMENT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// What to scan.
+/// The range and direction of a scan.
 #[derive(Debug, Clone)]
 pub(crate) struct ScanRange {
     pub(crate) space: KeySpace,
@@ -37,7 +37,7 @@ pub(crate) struct ScanRange {
     pub(crate) reverse: bool,
 }
 
-/// The pages of one range by node, and the front under whose document all of them were given.
+/// The pages of one range by node, and the coordinator under whose document all of them were read.
 pub(super) async fn pages(
     coordinators: &CoordinatorHandle,
     range: &ScanRange,
@@ -68,7 +68,7 @@ fn held_partitions(ring: &Ring) -> Vec<usize> {
     homes
 }
 
-/// How many records to request from a node that is a home of `home_partitions` partitions, in order to judge `wanted` keys.
+/// How many records to request from a node that is a home of `home_partitions` partitions, in order to resolve `wanted` keys.
 fn page_limit(home_partitions: usize, wanted: usize) -> usize {
     // Binomial: each key is one of the node's with the same chance.
     let share = wanted * home_partitions / PARTITIONS;
@@ -90,8 +90,8 @@ async fn stable_pages(
     // By node, why its request failed in an earlier round.
     let mut failed: Vec<Option<String>> = vec![None; nodes];
     for _ in 0..PAGE_ROUNDS_MAX {
-        // Skip suspected nodes, which would only delay the scan, and non-voting nodes, whose answers do not count. Ask them anyway if too
-        // many nodes are away.
+        // Skip suspected nodes, which would only delay the scan, and non-voting nodes, whose responses do not count. Query them anyway if
+        // too many nodes are unavailable.
         let unavailable: Vec<Option<&str>> = (0..nodes).map(|node| why_unavailable(coordinator, node)).collect();
         let skip = ring.has_quorums(|node| unavailable[node].is_none());
         let why_left_out = |node: usize| {
@@ -161,7 +161,7 @@ fn voters(ring: &Ring) -> impl Iterator<Item = usize> {
     (0..ring.backends().len()).filter(|&node| ring.is_voter(node))
 }
 
-/// Why a node is not expected to answer with anything that counts, if it is not.
+/// The reason not to expect a usable page from a node, if any.
 fn why_unavailable(coordinator: &Coordinator, node: usize) -> Option<&'static str> {
     if !coordinator.ring.is_voter(node) {
         return Some("it is joining the ring");

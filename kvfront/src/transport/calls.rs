@@ -1,5 +1,5 @@
-//! Calls to a node besides envelopes: pages, hashes, changes, and questions about the node itself. One at a time per connection, and
-//! each of them harmless when it is made twice.
+//! Unbatched calls to a node: pages of records, Merkle hashes and membership requests. A connection carries one at a time, and all are
+//! idempotent.
 
 use std::time::Duration;
 
@@ -23,23 +23,23 @@ use super::send_queue::lock;
 
 /// The timeout for lists for which the node may have to visit all its records.
 const LONG_CALL_TIMEOUT: Duration = Duration::from_secs(30);
-/// Times a page is asked again for an eighth of the records, because it was too large to be read.
+/// The most retries of an oversized page, each for an eighth of the records.
 const SMALLER_PAGES_MAX: usize = 3;
 
-/// Bytes that a record of a scan with something accepted has at least: two texts, a ballot and a digest.
+/// The minimum size of a scan record with an accepted state: two strings, a ballot and a digest.
 const SCAN_RECORD_MIN_BYTES: usize = 20;
 
-/// Why a call has no usable answer.
+/// The failure of a call.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{node}: {reason}")]
 pub struct CallError {
     /// Number of the node.
     pub node: usize,
-    /// What happened.
+    /// The cause.
     pub reason: String,
 }
 
-/// An answer that carries the node's clock.
+/// A response that carries the node's clock.
 trait NodeResponse: Sized {
     fn read(body: Bytes) -> Result<Self, postcard::Error>;
     fn clock(&self) -> HlcTime;
@@ -169,10 +169,10 @@ impl ScanPage {
 }
 
 impl Transport {
-    /// Asks a node for one page of at most `limit` records; for fewer, when that many are too large to be read.
+    /// Requests one page of at most `limit` records, or fewer if that many exceed the size limit.
     ///
     /// # Errors
-    /// There was no usable answer within [`REQUEST_TIMEOUT`], or much longer for a list that may take long.
+    /// There was no usable response within [`REQUEST_TIMEOUT`], or much longer for a list that may take long.
     /// A page in key order also fails if it meets a damaged record.
     pub async fn page(&self, node: usize, list: List, limit: u32) -> Result<PageReply, CallError> {
         Ok(self.page_at("/internal/page", node, list, limit).await?.readable)
@@ -219,10 +219,10 @@ impl Transport {
         }
     }
 
-    /// Asks a node for one page of a scan, of at most `limit` records.
+    /// Requests one page of a scan, of at most `limit` records.
     ///
     /// # Errors
-    /// There was no usable answer within [`REQUEST_TIMEOUT`].
+    /// There was no usable response within [`REQUEST_TIMEOUT`].
     pub(crate) async fn scan(&self, node: usize, range: ScanRange, limit: u32) -> Result<ScanPage, CallError> {
         let request = ScanRequest {
             clock: self.clocks.tick(),
@@ -250,10 +250,10 @@ impl Transport {
         }
     }
 
-    /// Asks or tells a node something about itself.
+    /// Sends a membership request, which reads or changes the node's own status.
     ///
     /// # Errors
-    /// There was no usable answer within [`REQUEST_TIMEOUT`]; the node may have done what it was told.
+    /// There was no usable response within [`REQUEST_TIMEOUT`]; the node may have applied the request.
     pub async fn call_node(&self, node: usize, request: NodeRequest) -> Result<NodeEnvelopeReply, CallError> {
         let envelope = NodeEnvelope {
             clock: self.clocks.tick(),
@@ -286,10 +286,10 @@ impl Transport {
         Ok(response)
     }
 
-    /// Asks a node for hashes of its tree: the leaves of these partitions, or the root of each.
+    /// Requests hashes of a node's Merkle trees: the leaves of these partitions, or the root of each.
     ///
     /// # Errors
-    /// There was no usable answer within [`REQUEST_TIMEOUT`].
+    /// There was no usable response within [`REQUEST_TIMEOUT`].
     pub async fn hashes(&self, node: usize, partitions: Option<Vec<u16>>) -> Result<HashReply, CallError> {
         let request = HashRequest {
             clock: self.clocks.tick(),
@@ -311,8 +311,8 @@ impl Transport {
 }
 
 impl Node {
-    /// Makes one call as soon as a permit is free. The timeout covers the wait for the permit and for the answer. A timeout on the permit
-    /// does not count against the node, which was never asked.
+    /// Makes one call as soon as a permit is free. The timeout covers the wait for the permit and for the response. A timeout on the permit
+    /// does not count against the node, which was never contacted.
     async fn call<Q: Serialize, R: NodeResponse>(
         &self,
         permits: &Semaphore,
@@ -365,7 +365,7 @@ impl Node {
                     lock(&self.idle_connections).push(connection);
                 }
             }
-            // The node is well: it was asked for too much, or for something it will not do.
+            // The node is healthy: it rejected the request, or the response was too large.
             Err(error) if error.too_large || error.outdated => {}
             Err(error) if error.rejected || timeouts.is_long() => self.record_rejection(name, &error.reason),
             Err(error) => self.failed(name, &error.reason),

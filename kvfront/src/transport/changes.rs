@@ -1,6 +1,6 @@
-//! A node's feed of changes, asked by long polling over a connection of its own.
+//! Long-polls a node's change feed, over a dedicated connection.
 //!
-//! Apart from the lanes: a poll that waits for a change is no sign that the node is away, so nothing here suspects it.
+//! A poll that waits for a change is no sign of a failure, so it never makes the node suspected.
 
 use std::time::Duration;
 
@@ -15,10 +15,10 @@ use super::rejection::is_ring_rejection;
 
 /// The path of the feed.
 const CHANGES_PATH: &str = "/internal/changes";
-/// Beyond the wait that was asked for, how long an answer may take.
+/// The time allowed for a response, on top of the requested wait.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The part of a node's feed that is asked for.
+/// The requested part of a node's feed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct FeedRange {
     /// The incarnation that `after_commit` counts in.
@@ -38,10 +38,10 @@ pub(crate) struct ChangesClient {
 }
 
 impl ChangesClient {
-    /// Asks the node of this number for a part of its feed.
+    /// Requests a part of a node's feed, and merges the clock of its response.
     ///
     /// # Errors
-    /// Why there was no usable answer, for the log. The clock of an answer that was used has been merged.
+    /// The cause, for the log.
     pub(crate) async fn poll(
         &mut self,
         transport: &Transport,
@@ -85,7 +85,7 @@ impl ChangesClient {
             .map_err(|_| format!("no answer within {:?}", range.wait + RESPONSE_TIMEOUT))?
             .map_err(|e| e.reason)?;
         if is_ring_rejection(status, &body) {
-            // The caller asks again, under this document or under the newer one that this finds.
+            // The caller retries, under this document or under the newer one that this finds.
             let reconciled = transport.nodes[node].reconcile(request.epoch, &body).await;
             reconciled.map_err(|e| e.reason)?;
         }

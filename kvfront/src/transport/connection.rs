@@ -1,4 +1,4 @@
-//! One HTTP/1.1 connection to a node, owned by one task, and nothing sent twice.
+//! One HTTP/1.1 connection to a node, owned by one task, with at-most-once delivery.
 //!
 //! A pooling client may quietly send a request again on another connection. Here that would be wrong: whether a change was *sent*
 //! decides whether it may be started over (`register::paxos::proposer`). So the connection is ours, and each failure says whether the
@@ -19,11 +19,11 @@ use register::identity::IDENTITY_HEADER;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-/// An envelope or a call that is not answered by then counts as lost.
+/// The timeout of an envelope or a call.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
-/// The longest wait for DNS. A slower lookup goes on, and serves the next attempt.
+/// The longest wait for DNS. A slower lookup continues, and serves the next attempt.
 const LOOKUP_TIMEOUT: Duration = Duration::from_millis(300);
-/// A TCP connection that is not there by then counts as refused.
+/// The timeout for opening a TCP connection.
 pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_millis(300);
 /// The same for the TLS handshake after it.
 const TLS_TIMEOUT: Duration = Duration::from_millis(500);
@@ -45,16 +45,16 @@ impl fmt::Debug for Connection {
     }
 }
 
-/// Why there is no answer.
+/// The failure of a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct PostError {
     /// False when the request certainly never reached the node.
     pub(super) delivered: bool,
     /// True when the reply was larger than [`MAX_REPLY_BYTES`].
     pub(super) too_large: bool,
-    /// True when the node answered, and will not do it.
+    /// True if the node rejected the request.
     pub(super) rejected: bool,
-    /// True when the node refused it because it was sent under a ring document that is no longer the newest. The node is well.
+    /// True if it was rejected for an outdated ring document. The node is healthy.
     pub(super) outdated: bool,
     /// For logs, metrics and the 503.
     pub(super) reason: String,
@@ -72,7 +72,7 @@ impl PostError {
         }
     }
 
-    /// The node said no before it looked at anything: as if nothing was sent.
+    /// The node rejected the request before processing it, so it counts as not delivered.
     pub(super) fn rejected(reason: impl Into<String>) -> Self {
         Self {
             rejected: true,
@@ -80,7 +80,7 @@ impl PostError {
         }
     }
 
-    /// The node refused it, and this kvfront has a newer ring document by now.
+    /// The node rejected it, and this kvfront has a newer ring document by now.
     pub(super) fn outdated() -> Self {
         Self {
             outdated: true,
@@ -116,7 +116,7 @@ impl Connection {
         let mut builder = Builder::new();
         let handshake = builder.max_buf_size(MAX_BUFFER_BYTES).handshake(TokioIo::new(stream));
         let (sender, connection) = handshake.await.map_err(|e| cannot(&e))?;
-        // Ends when the sender is dropped or the peer closes; its error reaches the request that was under way.
+        // Ends when the sender is dropped or the peer closes; its error reaches the request that was in progress.
         let running = async move {
             if let Err(error) = connection.await {
                 tracing::debug!(%error, "connection to a node ended");
@@ -132,7 +132,7 @@ impl Connection {
         self.sender.is_closed()
     }
 
-    /// Sends one request and reads the whole answer. The caller sets the time limit, and drops the connection after any error.
+    /// Sends one request and reads the whole response. The caller sets the time limit, and drops the connection after any error.
     pub(super) async fn post(
         &mut self,
         authority: &str,
@@ -187,7 +187,7 @@ impl Connection {
     }
 }
 
-/// The connection in `slot`, made anew when there is none or the last one is closed.
+/// The connection in `slot`, reopened if it is missing or closed.
 pub(super) async fn connected<'a>(
     slot: &'a mut Option<Connection>,
     authority: &str,
@@ -200,7 +200,7 @@ pub(super) async fn connected<'a>(
     slot.as_mut().ok_or_else(|| PostError::unsent("no connection"))
 }
 
-/// An answer that cannot be read.
+/// The error for a response that cannot be decoded.
 #[expect(clippy::needless_pass_by_value, reason = "the shape `map_err` takes")]
 pub(super) fn unreadable(error: postcard::Error) -> PostError {
     PostError::sent(format!("cannot decode the response: {error}"))
@@ -210,7 +210,7 @@ pub(super) fn encode<T: serde::Serialize>(message: &T) -> Result<Bytes, PostErro
     encode_sized(message, 0)
 }
 
-/// With room for so many bytes at once.
+/// Encodes into a buffer with a capacity of `bytes`.
 pub(super) fn encode_sized<T: serde::Serialize>(message: &T, bytes: usize) -> Result<Bytes, PostError> {
     postcard::to_extend(message, Vec::with_capacity(bytes))
         .map(Bytes::from)

@@ -1,4 +1,4 @@
-//! The records that a node cannot read.
+//! `POST /internal/damage`: lists the records that a node cannot read.
 
 use kv_api::NodeDamage;
 use register::Key;
@@ -9,14 +9,14 @@ use super::connection::{PostError, REQUEST_TIMEOUT, encode, unreadable};
 use super::node::Timeouts;
 use super::send_queue::lock;
 
-/// Damaged keys listed at a time.
+/// Damaged keys per page.
 const PAGE_KEYS: u32 = 1_024;
 
 /// Why a salvaged node stays out of a ring with one copy of each key.
 const ONLY_COPIES: &str = "its database was damaged, and no other node has copies of its keys: save all nodes with `dronedispatch backup --from-nodes`, then restore that file into a new, empty cluster";
 
 impl Transport {
-    /// One page of a node's damaged keys; `None` if the node does not tell, as one of an older release never does.
+    /// One page of a node's damaged keys; `None` if the request fails, as it always does with an older release.
     pub(crate) async fn damaged_keys(&self, node: usize, after: Option<Key>) -> Option<DamageReply> {
         self.request_damage(node, None, after, PAGE_KEYS).await.ok()
     }

@@ -11,7 +11,7 @@ use super::node::Timeouts;
 use super::send_queue::lock;
 
 impl Transport {
-    /// Asks a node about its disk. A failure does not make it suspected.
+    /// Fetches a node's disk status. A failure does not make it suspected.
     pub(crate) async fn refresh_disk(&self, node: usize) {
         let node = &self.nodes[node];
         let mut slot = lock(&node.idle_connections).pop();
@@ -26,7 +26,7 @@ impl Transport {
         *lock(&node.disk.status) = status;
     }
 
-    /// `None` if the node did not tell when it was last asked, as one of an older release never does.
+    /// The last disk status; `None` if that request failed, as it always does with an older release.
     pub(crate) fn disk(&self, node: usize) -> Option<DiskStatus> {
         *lock(&self.nodes[node].disk.status)
     }

@@ -1,4 +1,5 @@
-//! A lane carries one envelope at a time to its node, over a connection of its own; a probe asks a quiet or suspected node how it is.
+//! `POST /internal/exchange`: sends an *envelope*, a batch of Paxos messages, to a node. A *lane* is a task that sends one envelope at a
+//! time over its own connection. A *probe* is an empty envelope, as a health check of an idle or suspected node.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -15,17 +16,17 @@ use super::node::{MessageKind, Node, Timeouts};
 use super::rejection::is_ring_rejection;
 use super::send_queue::{ENVELOPE_MAX_REQUESTS, LaneRole, Pending, Ticket};
 
-/// How often a suspected node is asked whether it is back.
+/// The probe interval for a suspected node.
 const PROBE_SUSPECTED_EVERY: Duration = Duration::from_millis(250);
-/// At first nothing is known of a node; asking often makes the start quick.
+/// The probe interval until a node's clock is known. It is short for a quick start-up.
 const PROBE_UNKNOWN_EVERY: Duration = Duration::from_millis(50);
-/// A node that had nothing to answer this long is asked how it is.
+/// A node is probed after being idle for this long.
 const PROBE_QUIET_AFTER: Duration = Duration::from_secs(2);
 /// The path envelopes go to.
 const EXCHANGE_PATH: &str = "/internal/exchange";
 
 impl Node {
-    /// Sends one envelope and answers every ticket of it.
+    /// Sends one envelope, and completes the ticket of each message in it.
     async fn exchange(&self, slot: &mut Option<Connection>, batch: Vec<Pending>) {
         let Some(epoch) = batch.first().map(|first| first.epoch) else {
             return;
@@ -58,16 +59,19 @@ impl Node {
     ) -> Result<EnvelopeReply, PostError> {
         let expected = requests.len();
         let sent_at = tokio::time::Instant::now();
-        let result = self.post_envelope(slot, epoch, requests, bytes).await.and_then(|reply| {
-            if reply.replies.len() == expected {
-                Ok(reply)
-            } else {
-                Err(PostError::sent(format!(
-                    "the node sent {} replies to {expected} requests",
-                    reply.replies.len()
-                )))
-            }
-        });
+        let result = self
+            .post_envelope(slot, epoch, requests, bytes)
+            .await
+            .and_then(|reply| {
+                if reply.replies.len() == expected {
+                    Ok(reply)
+                } else {
+                    Err(PostError::sent(format!(
+                        "the node sent {} replies to {expected} requests",
+                        reply.replies.len()
+                    )))
+                }
+            });
         match &result {
             Ok(reply) => self.record_response(SelfReport {
                 clock: reply.clock,
@@ -158,7 +162,7 @@ fn fail_all(tickets: Vec<Ticket>, error: &PostError) {
     }
 }
 
-/// Carries envelopes of one kind until the stop.
+/// Sends envelopes of one kind until shutdown.
 pub(super) async fn run_lane(node: Arc<Node>, kind: MessageKind, role: LaneRole, stop: Shutdown) {
     let mut slot = None;
     let work = async {
@@ -174,7 +178,7 @@ pub(super) async fn run_lane(node: Arc<Node>, kind: MessageKind, role: LaneRole,
     }
 }
 
-/// Asks a suspected or quiet node how it is, until the stop: learns its clock, and finds out when it is back.
+/// Probes a suspected or idle node until shutdown, to learn its clock and detect its recovery.
 pub(super) async fn run_probe(node: Arc<Node>, stop: Shutdown) {
     let mut slot = None;
     loop {

@@ -1,4 +1,4 @@
-//! A node's expired keys, requested by long polling. A poll that waits is no sign that the node is away, so nothing here suspects it.
+//! A node's expired keys, requested by long polling. A poll that waits is no sign that the node is down, so nothing here suspects it.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;

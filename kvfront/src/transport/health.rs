@@ -11,12 +11,12 @@ use tokio::time::Instant;
 
 use super::send_queue::lock;
 
-/// After a refused connection, messages fail at once for this long instead of each trying to connect.
+/// After a failed connection attempt, messages fail at once for this long instead of each trying to connect.
 pub(super) const RECONNECT_PAUSE: Duration = Duration::from_millis(100);
 /// Incarnations of one node whose commits are remembered; more in one kvfront's life mean that its disk is lost over and over.
 const INCARNATIONS_MAX: usize = 8;
 
-/// What a node says of itself with each good answer.
+/// The status that a node includes in each successful response.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct SelfReport {
     pub(super) clock: HlcTime,
@@ -28,7 +28,7 @@ pub(super) struct SelfReport {
     pub(super) standing: Standing,
 }
 
-/// What an answer changed in what is known.
+/// The effect of a response on a node's known state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct HealthChange {
     /// The node was suspected until now.
@@ -40,17 +40,17 @@ pub(super) struct HealthChange {
 /// A snapshot, for `/cluster`.
 #[derive(Debug, Clone)]
 pub struct NodeStatus {
-    /// Not asked first, because it failed or was silent.
+    /// It has failed or timed out, so other nodes are tried first.
     pub suspected: bool,
     /// True once it has voted and its clock has been learnt, since this kvfront started.
     pub learnt: bool,
-    /// How long ago it last gave a good answer, in milliseconds.
+    /// How long ago it last gave a good response, in milliseconds.
     pub last_answer_ms_ago: Option<u64>,
     /// Why it is suspected, or does not vote.
     pub error: Option<String>,
-    /// How far its clock was ahead of ours (negative: behind) at its last answer, in milliseconds. Less what the round trip explains.
+    /// How far its clock was ahead of ours (negative: behind) at its last response, in milliseconds. Less what the round trip explains.
     pub clock_ahead_ms: Option<i64>,
-    /// Messages refused, by it or by us, because the clocks were too far apart.
+    /// Messages rejected, by it or by us, because the clocks were too far apart.
     pub clock_refusals: u64,
     /// The last exchange with it failed because the clocks were too far apart.
     pub is_skewed: bool,
@@ -106,13 +106,13 @@ impl Health {
         lock(&self.state).learnt
     }
 
-    /// True until the first envelope has been answered or has failed.
+    /// True until the first envelope has succeeded or failed.
     pub(super) fn is_untried(&self) -> bool {
         let state = lock(&self.state);
         state.last_response.is_none() && state.error.is_none()
     }
 
-    /// A good answer to an envelope: the node is well.
+    /// Records a successful response to an envelope, which clears any suspicion.
     pub(super) fn record_response(&self, report: SelfReport, now_unix_ms: u64) -> HealthChange {
         let mut state = lock(&self.state);
         state.last_response = Some(Instant::now());
@@ -126,7 +126,7 @@ impl Health {
         }
     }
 
-    /// Records a good answer to a call other than an envelope. It does not clear a suspicion, because envelopes may still fail.
+    /// Records a good response to a call other than an envelope. It does not clear a suspicion, because envelopes may still fail.
     pub(super) fn reported(&self, report: SelfReport, now_unix_ms: u64) -> HealthChange {
         let mut state = lock(&self.state);
         self.skewed.store(false, Ordering::Relaxed);
@@ -136,7 +136,7 @@ impl Health {
         }
     }
 
-    /// Records a refusal for clock skew, and how far the node's clock is ahead, if known.
+    /// Records a rejection for clock skew, and how far the node's clock is ahead, if known.
     pub(super) fn skewed(&self, ahead_ms: Option<i64>) {
         let mut state = lock(&self.state);
         state.clock_refusals += 1;
@@ -144,7 +144,7 @@ impl Health {
         state.clock_ahead_ms = ahead_ms.or(state.clock_ahead_ms);
     }
 
-    /// A failure or too long a silence. True when the node was not suspected until now.
+    /// Records a failure or a timeout. Returns true if the node was not suspected before.
     pub(super) fn suspect(&self, reason: &str) -> bool {
         lock(&self.state).error = Some(reason.to_owned());
         !self.suspected.swap(true, Ordering::Relaxed)
@@ -162,7 +162,7 @@ impl Health {
         down.then(|| state.error.clone().unwrap_or_else(|| "cannot connect".to_owned()))
     }
 
-    /// True when there was no answer for that long.
+    /// True when there was no response for that long.
     pub(super) fn silent_for(&self, span: Duration) -> bool {
         lock(&self.state).last_response.is_none_or(|at| at.elapsed() >= span)
     }
@@ -201,7 +201,7 @@ impl Health {
 }
 
 impl State {
-    /// Takes over what a node said of itself; true when its incarnation or standing is another than before.
+    /// Stores a node's report. Returns true if its incarnation or standing has changed.
     fn note(&mut self, report: SelfReport, now_unix_ms: u64) -> bool {
         let before = self.last_report.replace(report);
         self.learnt |= report.standing == Standing::Voting;
@@ -229,7 +229,7 @@ impl State {
     }
 }
 
-/// What a node that does not vote is waiting for.
+/// The reason why a node of this standing does not vote.
 pub(crate) fn why_not_voting(standing: Standing) -> Option<&'static str> {
     match standing {
         Standing::Voting => None,
@@ -239,7 +239,7 @@ pub(crate) fn why_not_voting(standing: Standing) -> Option<&'static str> {
     }
 }
 
-/// How far our clock is ahead, in milliseconds, when a node's refusal is about that. The
+/// How far our clock is ahead, in milliseconds, when a node's rejection is about that. The
 /// message between kvstore and kvfront has the number only in the text of `SkewError`.
 pub(super) fn clock_rejection_ms(detail: &str) -> Option<i64> {
     let (_, tail) = detail.split_once("the sender's clock is ")?;

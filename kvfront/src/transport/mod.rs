@@ -1,20 +1,17 @@
-//! Messages to the nodes, batched.
+//! The transport to the kvstores. Messages to one node are batched into an *envelope*, and sent by a *lane*: a task with one connection.
 //!
 //! Each message gets exactly one event back, in its operation's [`Mailbox`]: the reply, or a failure that says whether the node can have
 //! received it. Nothing is ever sent twice.
 //!
-//! Whatever is queued for a node while an envelope is under way goes out as the next one: few large messages under load, no added delay
-//! when idle. Reads and changes are queued apart, as reads do not wait for the disk. A second envelope of reads is sent beside the first
-//! when many are waiting. Changes have one lane only, so that they arrive in the order in which they were queued, as long as each envelope
-//! is answered: blind writes of one key that overtook each other would cost more than a second envelope gains.
+//! Whatever is queued for a node while an envelope is in flight goes out as the next one: large batches under load, no added delay when
+//! idle. Reads and writes are queued separately, as reads do not wait for the disk. A second lane sends reads when many are waiting. Writes
+//! have only one lane, so they arrive in queue order as long as each envelope gets its response: reordering blind writes to one key would
+//! cost more than a second lane gains.
 //!
-//! - `vetting`: checks of a new node.
-//! - `node`: what waits for a node and how it is posted; `exchange`: envelopes; `calls`: everything else but the long polls,
-//!   `changes` for a node's feed and `expired` for its expired keys.
-//! - `send_queue`: the messages that wait for a node. `connection`: one HTTP connection. `health`: whether a node is suspected.
-//! - `pool`: the tasks of each node. `ring_call`: ring documents. `rejection`: what a node says when it does nothing.
-//! - `identity_state`: whether a node may be sent anything. `own_cluster`: whether the stored URLs lead to this cluster. `two_urls`: which of
-//!   two URLs leads to the node of a name. `findings`: what these keep for each node.
+//! - A Paxos message passes through `send_queue`, `exchange`, `node` and `connection`.
+//! - Other requests: `calls`, `ring_call`, `damage`, `disk`, and the long polls `changes` and `expired`.
+//! - `health`: failure detection. `identity`: checks that a URL leads to the right node.
+//! - `pool`: the tasks of each node. `rejection`: a node's error responses.
 
 mod calls;
 pub(crate) mod changes;
@@ -64,9 +61,9 @@ use crate::clocks::Clocks;
 use crate::metrics::CoordinatorMetrics;
 use crate::ring::{Backend, NewestRing, Ring};
 
-/// A message that could not be sent within this time is turned away as not delivered: its round is about to end anyway.
+/// A message that is queued for this long fails as not delivered: its round is about to end anyway.
 const QUEUE_WAIT_MAX: Duration = Duration::from_millis(600);
-/// How long the lanes may take to end at a stop.
+/// The longest wait for the lanes at shutdown.
 const STOP_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The nodes of one ring document. Every message is sent under that document. A node's connections, queues and health are shared with the
@@ -88,7 +85,7 @@ impl Transport {
         Self::start_with(NewestRing::first(ring), clocks, metrics, &Credentials::default())
     }
 
-    /// Like [`Self::start`], at any document, and for nodes that ask for a key or a certificate.
+    /// Like [`Self::start`], at any document, and for nodes that require a key or a certificate.
     #[must_use]
     pub fn start_with(
         newest: Arc<NewestRing>,
@@ -165,51 +162,51 @@ impl Transport {
         Arc::clone(latest)
     }
 
-    /// Asks a node for its ring document. A newer one is taken.
+    /// Fetches a node's ring document, and adopts it if it is newer.
     ///
     /// # Errors
-    /// There was no usable answer within [`REQUEST_TIMEOUT`].
+    /// There was no usable response within [`REQUEST_TIMEOUT`].
     pub async fn fetch_ring(&self, node: usize) -> Result<RingReply, RingCallError> {
         self.nodes[node].fetch_ring(&self.ring, false).await
     }
 
-    /// Like [`Self::fetch_ring`], and tells the node this document unless it is the first.
+    /// Like [`Self::fetch_ring`], but first sends the node this document, unless it is document 1.
     ///
     /// # Errors
-    /// There was no usable answer within [`REQUEST_TIMEOUT`].
+    /// There was no usable response within [`REQUEST_TIMEOUT`].
     pub async fn push_ring(&self, node: usize) -> Result<RingReply, RingCallError> {
         self.nodes[node].fetch_ring(&self.ring, true).await
     }
 
-    /// Whether the node has to be told this document even if it has it: it rejected the last one, or it may not be the node of its name.
+    /// Whether the node must be sent this document even if it has it: it rejected the last one, or its name is unconfirmed.
     #[must_use]
     pub fn needs_ring_push(&self, node: usize) -> bool {
         let node = &self.nodes[node];
         node.ring_calls.rejection().is_some() || node.is_unconfirmed(self.ring.document())
     }
 
-    /// Waits until each node of the newest ring has answered or failed once, or for `limit`. Until then a new node counts as suspected.
+    /// Waits until each node of the newest ring has responded or failed once, or for `limit`. Until then a new node counts as suspected.
     pub async fn until_tried(self: &Arc<Self>, limit: Duration) {
         let mut updates = self.updates();
         let are_tried = |(): &()| !self.latest().nodes.iter().any(|node| node.health.is_untried());
         drop(timeout(limit, updates.wait_for(are_tried)).await);
     }
 
-    /// A ring call to any address, over a connection of its own. The document in the answer is not taken.
+    /// A ring call to any address, over a new connection. The document in the response is not adopted.
     ///
     /// # Errors
-    /// There was no usable answer within [`REQUEST_TIMEOUT`].
+    /// There was no usable response within [`REQUEST_TIMEOUT`].
     pub async fn probe(&self, backend: &Backend, adoption: Option<Adoption>) -> Result<RingReply, RingCallError> {
         self.pool.own.probe(backend, self.ring.epoch(), adoption).await
     }
 
-    /// A node's last answer to a ring call, under whichever document. `None` before the first, and after a 404.
+    /// A node's last response to a ring call, under whichever document. `None` before the first, and after a 404.
     #[must_use]
     pub fn ring_report(&self, node: usize) -> Option<RingReport> {
         self.nodes[node].ring_calls.last()
     }
 
-    /// False for a node that may be of a release without ring documents. That would refuse a whole envelope with one of the ring's keys.
+    /// False for a node that may be of a release without ring documents. That would reject a whole envelope with one of the ring's keys.
     #[must_use]
     pub fn knows_documents(&self, node: usize) -> bool {
         self.ring.document().number > 1 || self.ring_report(node).is_some()
@@ -234,7 +231,7 @@ impl Transport {
         self.send_ticket(node, key, request, ticket);
     }
 
-    /// Where messages that are to be queued together are gathered.
+    /// An empty buffer for messages that are to be queued together.
     pub(crate) fn outbox(&self) -> Outbox {
         Outbox {
             epoch: self.ring.epoch(),
@@ -263,7 +260,7 @@ impl Transport {
         &self.clocks
     }
 
-    /// True while a node is suspected to be away.
+    /// True while a node is suspected to be down.
     #[must_use]
     pub fn is_suspected(&self, node: usize) -> bool {
         self.nodes[node].health.is_suspected()
@@ -293,14 +290,14 @@ impl Transport {
         self.nodes.is_empty()
     }
 
-    /// What is known of a node, and how many messages wait for it.
+    /// A node's status, and the number of messages queued for it.
     #[must_use]
     pub fn status(&self, node: usize) -> (NodeStatus, usize) {
         let node = &self.nodes[node];
         (node.health.status(), node.waiting())
     }
 
-    /// Changes when a suspected node answers again, and when a node's incarnation or standing changes.
+    /// Notifies when a suspected node recovers, and when a node's incarnation or standing changes.
     #[must_use]
     pub fn updates(&self) -> watch::Receiver<()> {
         self.pool.updates.subscribe()
@@ -312,7 +309,7 @@ impl Transport {
         self.nodes[node].health.commit_shown(incarnation)
     }
 
-    /// Ends lanes and probes. What was under way is answered as not known.
+    /// Stops lanes and probes. Messages in flight fail as possibly delivered.
     pub async fn stop(&self) {
         self.pool.stop.stop();
         self.pool.tracker.close();

@@ -1,4 +1,4 @@
-//! One node: what waits for it, its health, and how a message is posted to it.
+//! The client of one node: its send queues and health, and the timeouts and errors of a request to it.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::sync::{Arc, Mutex};
@@ -22,29 +22,29 @@ use crate::clocks::Clocks;
 use crate::metrics::CoordinatorMetrics;
 use crate::ring::{Backend, NewestRing, Ring};
 
-/// A node that leaves an envelope unanswered this long is suspected, so that spares are asked at once; the answer may still come.
+/// A node that takes this long for an envelope is suspected, so that spares are used at once. The response may still arrive.
 pub(crate) const SUSPECT_AFTER: Duration = Duration::from_millis(250);
-/// Pages of keys under way from one node at a time; more wait.
+/// The most concurrent page requests to one node; more wait.
 pub(super) const CALLS_PER_NODE: usize = 4;
 /// Other short calls, all from background workers: they do not wait behind the scans of clients.
 const BACKGROUND_CALLS_PER_NODE: usize = 4;
-/// Long calls under way to one node at a time.
+/// Long calls in progress to one node at a time.
 const LONG_CALLS_PER_NODE: usize = 2;
 
-/// How often one message is repeated after its node was told the ring document. Once is enough unless the node is replaced meanwhile.
+/// The most retries of a message after updating its node's ring document. One is enough unless the node is replaced meanwhile.
 const RING_REPEATS_MAX: usize = 2;
 
-/// How long a node may take to answer.
+/// How long a node may take to respond.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Timeouts {
     /// The node is suspected after this long, unless this is as long as `lost_after`.
     suspect_after: Duration,
-    /// Then the answer counts as lost.
+    /// Then the response counts as lost.
     pub(super) lost_after: Duration,
 }
 
 impl Timeouts {
-    /// For what is answered at once.
+    /// For requests that normally complete at once.
     pub(super) const SHORT: Self = Self {
         suspect_after: SUSPECT_AFTER,
         lost_after: REQUEST_TIMEOUT,
@@ -63,12 +63,12 @@ impl Timeouts {
     }
 }
 
-/// What a lane carries. Reads do not wait for the disk, so they do not wait behind changes.
+/// The kind of messages that a lane carries. Reads do not wait for the disk, so they must not queue behind writes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum MessageKind {
-    /// Answered from memory or a read of the disk.
+    /// Served from memory or by a read of the disk.
     Read,
-    /// Answered after a commit.
+    /// Acknowledged after a commit.
     Change,
 }
 
@@ -191,8 +191,8 @@ impl Node {
         }
     }
 
-    /// After a refusal of a message under `epoch`: takes the node's document if that is newer, or else tells it ours. `Ok` when the node
-    /// now takes such messages.
+    /// Handles the rejection of a message under `epoch`: adopts the node's document if that is newer, or else sends it ours. `Ok` if the
+    /// node now accepts such messages.
     pub(super) async fn reconcile(&self, epoch: Epoch, body: &[u8]) -> Result<(), PostError> {
         let ring = self.newest.get();
         if ring.epoch() != epoch {
@@ -214,7 +214,7 @@ impl Node {
         Err(PostError::rejected(reason))
     }
 
-    /// Asks the node for its document, and takes that if it is newer. With `push`, the node gets that of `ring` first.
+    /// Fetches the node's document, and adopts it if it is newer. With `push`, sends it the document of `ring` first.
     pub(super) async fn fetch_ring(&self, ring: &Ring, push: bool) -> Result<RingReply, RingCallError> {
         let addressee = self.addressee().await?;
         let adoption = push.then(|| ring.adoption_for(&self.backend.name)).flatten();
@@ -305,7 +305,7 @@ impl Node {
                 self.own.recheck.notify_one();
                 PostError::rejected(detail)
             }
-            // The node refused the whole message because of our clock or our ring, before it handled any request. It counts as never sent.
+            // The node rejected the whole message because of our clock or our ring, before it handled any request. It counts as never sent.
             StatusCode::CONFLICT => {
                 if rejected.as_deref() == Some(REJECTED_CLOCK) {
                     self.record_clock_skew(clock_rejection_ms(&detail).map(|ours_ahead_ms| -ours_ahead_ms));
@@ -320,7 +320,7 @@ impl Node {
             | StatusCode::METHOD_NOT_ALLOWED => {
                 PostError::rejected(format!("the node rejected the request with {status}: {detail}"))
             }
-            // A node that is stopping also refuses the whole message.
+            // A node that is stopping also rejects the whole message.
             StatusCode::SERVICE_UNAVAILABLE if rejected.is_some() => {
                 PostError::unsent(format!("the node answered {status}: {detail}"))
             }
@@ -336,7 +336,7 @@ impl Node {
         })
     }
 
-    /// The node's clock and ours are further apart than is allowed: the node's is ahead by that much (negative: behind).
+    /// Records excessive clock skew. The node's clock is ahead by `ahead_ms` (negative: behind).
     fn record_clock_skew(&self, ahead_ms: Option<i64>) {
         self.metrics.clock_rejection(&self.backend.name);
         self.health.skewed(ahead_ms);
@@ -362,7 +362,7 @@ impl Node {
         }
     }
 
-    /// Notes a refusal that says nothing about the node's health.
+    /// Notes a rejection that says nothing about the node's health.
     pub(super) fn record_rejection(&self, call: &'static str, reason: &str) {
         self.metrics.node_error(&self.backend.name, call);
         tracing::debug!(node = %self.backend, call, reason, "the node rejected a request");

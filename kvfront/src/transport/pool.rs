@@ -14,7 +14,7 @@ use super::node::{MessageKind, Node};
 use crate::metrics::CoordinatorMetrics;
 use crate::ring::{Backend, NewestRing};
 
-/// What the nodes of all ring documents share.
+/// The state shared by the nodes of all ring documents.
 #[derive(Debug)]
 pub(super) struct Pool {
     pub(super) newest: Arc<NewestRing>,

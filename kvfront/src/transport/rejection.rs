@@ -1,8 +1,8 @@
-//! The body of a node's refusal.
+//! The JSON body with which a node rejects a request.
 
 use http::StatusCode;
 
-/// [`RejectionBody::rejected`] when it is the clock.
+/// [`RejectionBody::rejected`] for clock skew.
 pub(super) const REJECTED_CLOCK: &str = "clock";
 /// [`RejectionBody::rejected`] when the request was meant for another node.
 pub(super) const REJECTED_IDENTITY: &str = "identity";
@@ -13,13 +13,13 @@ const REJECTED_RING: &str = "ring";
 #[serde(default)]
 pub(super) struct RejectionBody {
     pub(super) detail: String,
-    /// Why nothing of the message was done; missing where something may have been.
+    /// The reason why no part of the message was processed; missing if some part may have been.
     #[serde(rename = "refused")]
     pub(super) rejected: Option<String>,
 }
 
 impl RejectionBody {
-    /// Empty if the body is no refusal.
+    /// Parses a body. The result is empty if it is not a rejection.
     pub(super) fn of(body: &[u8]) -> Self {
         serde_json::from_slice(body).unwrap_or_default()
     }

@@ -1,4 +1,4 @@
-//! `POST /internal/ring`: asks a node for its ring document, or tells it a newer one. The response also says who the node is.
+//! `POST /internal/ring`: fetches a node's ring document, or sends it a newer one. The response also has the node's identity.
 //!
 //! A failure says nothing about the node's health: a node of an older release does not know the call.
 
@@ -28,13 +28,13 @@ const IDENTITY_PATH: &str = "/internal/identity";
 /// Why there is no [`RingReply`].
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RingCallError {
-    /// It answered 404.
+    /// The node returned 404.
     #[error("it does not support ring documents; expected a kvstore of this release")]
     Unsupported,
-    /// It answered, but not as a kvstore that takes the call. The text quotes nothing of the body, which may be any server's.
+    /// It rejected the call, or is not a kvstore. The text quotes nothing of the body, which may be any server's.
     #[error("{0}")]
     Refused(String),
-    /// It did not answer.
+    /// It did not respond.
     #[error("{0}")]
     Failed(String),
 }
@@ -48,13 +48,13 @@ impl From<PostError> for RingCallError {
 /// A node's last [`RingReply`].
 #[derive(Debug, Clone)]
 pub struct RingReport {
-    /// What it said.
+    /// The reply.
     pub reply: Arc<RingReply>,
-    /// When it was asked.
+    /// The time of the request.
     pub asked_at: Instant,
 }
 
-/// Makes ring calls to one address, and keeps what they last showed.
+/// Makes ring calls to one address, and keeps the last result.
 #[derive(Debug)]
 pub(crate) struct RingCaller {
     backend: Backend,
@@ -62,7 +62,7 @@ pub(crate) struct RingCaller {
     clocks: Arc<Clocks>,
     idle: Mutex<Option<Connection>>,
     last: Mutex<Option<RingReport>>,
-    /// Why the node rejected the last document that it was told.
+    /// The node's rejection of the last document sent to it.
     rejection: Mutex<Option<AdoptionError>>,
     /// Whether there is a rejection; read before each message.
     has_rejected: AtomicBool,
@@ -81,7 +81,7 @@ impl RingCaller {
         }
     }
 
-    /// Asks who is there. This changes nothing, so it may go to any node.
+    /// Requests the node's identity. This changes nothing, so it may go to any node.
     pub(crate) async fn identify(&self) -> Result<IdentityReport, RingCallError> {
         // Under no epoch, so that the reply has the document.
         let (reply, headers) = self.exchange(None, Epoch::default(), None).await?;
@@ -98,12 +98,12 @@ impl RingCaller {
         *lock(&self.idle) = None;
     }
 
-    /// Whether the node has that identity afterwards.
+    /// Assigns an identity. Returns whether the node has it afterwards.
     pub(super) async fn assign(&self, assignment: &Assignment) -> Result<bool, RingCallError> {
         Ok(self.post(None, IDENTITY_PATH, encode(assignment)?).await?.0)
     }
 
-    /// One call under `epoch`, within [`REQUEST_TIMEOUT`]. It is harmless to repeat.
+    /// One idempotent call under `epoch`, within [`REQUEST_TIMEOUT`].
     pub(super) async fn call(
         &self,
         addressee: Option<&HeaderValue>,
@@ -186,7 +186,7 @@ impl RingCaller {
         lock(&self.last).clone()
     }
 
-    /// Says why the node rejected the last document that it was told, if it did.
+    /// Describes the node's rejection of the last document sent to it, if any.
     pub(super) fn rejection(&self) -> Option<String> {
         if !self.has_rejected.load(Ordering::Relaxed) {
             return None;

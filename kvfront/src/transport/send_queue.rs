@@ -1,4 +1,4 @@
-//! What waits to be sent to a node, and where its answer goes.
+//! The bounded queue of messages to one node, and the mailboxes that receive their replies.
 //!
 //! Each message that was queued gets exactly one event back, whatever happens to the lane that carries it.
 
@@ -10,20 +10,19 @@ use register::{Epoch, Key, Reply, Request};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-/// Messages of one kind that may wait for one node; more are turned away as not delivered.
+/// The most queued messages of one kind for one node; more fail as not delivered.
 pub(super) const QUEUE_MAX_REQUESTS: usize = 32_768;
-/// Their bytes.
+/// The same limit in bytes.
 pub(super) const QUEUE_MAX_BYTES: usize = 64 << 20;
-/// With this many messages waiting, an extra lane sends a second envelope while one is under way. With fewer it is not worth it: an
+/// With this many messages waiting, an extra lane sends a second envelope while one is in progress. With fewer it is not worth it: an
 /// envelope costs both sides a few system calls and task switches, however few messages it carries.
 pub(super) const EXTRA_LANE_REQUESTS: usize = 64;
-/// Requests in one envelope: what a kvstore accepts.
+/// The most requests that a kvstore accepts in one envelope.
 pub(super) const ENVELOPE_MAX_REQUESTS: usize = 4_096;
 /// Bytes of one envelope, by [`cost_of`]. This is half of what a kvstore accepts, because the cost is only an estimate.
 pub(super) const ENVELOPE_MAX_BYTES: usize = 8 << 20;
 
-/// Where the events of one operation, or of several that one task drives, wait until the task takes them. Holds at most one event per
-/// message that was sent.
+/// The incoming events of the operations that one task drives. Holds at most one event per message that was sent.
 #[derive(Debug, Default)]
 pub struct Mailbox {
     events: Mutex<Vec<(u32, Event)>>,
@@ -31,7 +30,7 @@ pub struct Mailbox {
 }
 
 impl Mailbox {
-    /// An empty one.
+    /// An empty mailbox.
     #[must_use]
     pub fn new() -> Arc<Self> {
         Arc::default()
@@ -51,15 +50,14 @@ impl Mailbox {
         self.arrived.notify_one();
     }
 
-    /// Waits until there is something, then takes all of it. Cancel-safe; for one task at a time, which has one operation.
+    /// Waits for an event, then takes all. Cancel-safe; for one task at a time, which has one operation.
     pub async fn take(&self) -> Vec<Event> {
         let mut events = Vec::new();
         self.take_into(&mut events).await;
         events.into_iter().map(|(_, event)| event).collect()
     }
 
-    /// Waits until there is something, then puts all of it into `events`, which is empty: each event with the number of its operation.
-    /// Cancel-safe; for one task at a time.
+    /// Waits for an event, then moves all into the empty `events`, each with the number of its operation. Cancel-safe; for one task at a time.
     pub(crate) async fn take_into(&self, events: &mut Vec<(u32, Event)>) {
         loop {
             std::mem::swap(&mut *lock(&self.events), events);
@@ -71,7 +69,7 @@ impl Mailbox {
     }
 }
 
-/// The right to answer one message, once. Dropped unanswered it says that the outcome is not known.
+/// A one-shot reply handle for one message. Dropping it unused fails the message as possibly delivered.
 #[derive(Debug)]
 pub(crate) struct Ticket {
     mailbox: Option<Arc<Mailbox>>,
@@ -91,7 +89,7 @@ impl Ticket {
         }
     }
 
-    /// Answers the messages of one envelope, in its order. A task that has several of them is woken once.
+    /// Delivers the replies of one envelope, in order. A task that has several of them is woken once.
     pub(super) fn reply_all(tickets: impl Iterator<Item = (Self, Reply)>) {
         let mut woken_next: Option<Arc<Mailbox>> = None;
         for (mut ticket, reply) in tickets {
@@ -243,9 +241,8 @@ impl Queue {
         }
     }
 
-    /// Waits until a lane of this role has something to send, and takes as much as fits one envelope: at most `max_requests`, all under
-    /// one ring document. Messages that have waited past their time are turned away as not delivered. Cancel-safe; any number of lanes
-    /// may wait.
+    /// Waits until a lane of this role has something to send, and takes as much as fits one envelope: at most `max_requests`, all under one
+    /// ring document. Expired messages fail as not delivered. Cancel-safe; any number of lanes may wait.
     pub(super) async fn take(&self, role: LaneRole, max_requests: usize) -> Vec<Pending> {
         let (at_least, woken) = match role {
             LaneRole::Main => (1, &self.main_lane),
@@ -273,7 +270,7 @@ impl Queue {
         }
     }
 
-    /// (what to send, what is too late, how many are left)
+    /// Returns the messages to send, the expired ones, and the number that remain.
     fn take_now(&self, at_least: usize, max_requests: usize, now: Instant) -> (Vec<Pending>, Vec<Pending>, usize) {
         let mut inner = lock(&self.inner);
         if inner.waiting.len() < at_least {

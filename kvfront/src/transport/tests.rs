@@ -1,4 +1,4 @@
-//! Each message is answered once and sent at most once, and a failure says correctly whether it can have arrived.
+//! Each message gets one event and is sent at most once, and a failure says correctly whether it can have arrived.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -118,7 +118,7 @@ async fn a_request_whose_connection_breaks_is_not_sent_again() {
     let (listener, addr) = listener().await;
     let seen = Arc::new(AtomicUsize::new(0));
     let count = Arc::clone(&seen);
-    // Reads whole requests and hangs up without a word, after a first good answer on each connection.
+    // Reads whole requests and hangs up without a word, after a first good response on each connection.
     tokio::spawn(async move {
         while let Ok((mut stream, _)) = listener.accept().await {
             let count = Arc::clone(&count);
@@ -156,7 +156,7 @@ async fn a_request_whose_connection_breaks_is_not_sent_again() {
 #[tokio::test]
 async fn a_kept_alive_connection_that_was_closed_meanwhile_is_replaced() {
     let (listener, addr) = listener().await;
-    // One answer per connection, then it is closed: every further message meets a closed connection.
+    // One response per connection, then it is closed: every further message meets a closed connection.
     tokio::spawn(async move {
         while let Ok((mut stream, _)) = listener.accept().await {
             tokio::spawn(async move {
@@ -210,7 +210,7 @@ async fn a_refused_connection_is_certainly_not_delivered() {
     transport.stop().await;
 }
 
-/// What becomes of a message to a node that answers it with this status and body.
+/// The event for a message to a node that responds with this status and body.
 async fn responded_with(status: &'static str, body: &'static str) -> Event {
     let (listener, addr) = listener().await;
     tokio::spawn(async move {
@@ -283,7 +283,7 @@ async fn a_silent_node_is_suspected_and_its_messages_fail_in_time() {
     transport.stop().await;
 }
 
-/// Where a node listens that is well, and holds nothing.
+/// The address of a healthy, empty node.
 pub(crate) async fn empty_node() -> SocketAddr {
     let (listener, addr) = listener().await;
     slow_at_pages(listener, Duration::ZERO);

@@ -1,4 +1,4 @@
-//! Anti-entropy: replicas that were damaged behind everybody's back are made alike again.
+//! Anti-entropy: replicas that were changed directly on a node converge again.
 
 use register::{Key, Reply, Request};
 use serde_json::json;

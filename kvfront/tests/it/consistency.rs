@@ -1,4 +1,4 @@
-//! Options of calls and settings: how many answers are enough, and in a batch all that single calls may choose.
+//! Consistency levels, by request and by setting, and the options of operations in a batch.
 
 use serde_json::{Value, json};
 

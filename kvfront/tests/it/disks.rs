@@ -15,7 +15,7 @@ async fn votes_again(cluster: &Cluster, store: usize, generation: u64) {
     .await;
 }
 
-/// Every key has the value of its number, whichever other node is away.
+/// Every key has the value of its number, whichever other node is down.
 async fn survives_the_loss_of_any_other(cluster: &mut Cluster, store: usize, keys: &[String]) {
     for other in (0..3).filter(|other| *other != store) {
         cluster.stores[other].stop().await;

@@ -119,7 +119,7 @@ async fn a_change_that_every_node_refuses_until_the_deadline_is_not_done() {
         for (n, (status, response)) in asked.into_iter().zip(responses) {
             assert_eq!(status, 503, "{response}");
             if response["outcome"] == "unknown" {
-                // A refusal was on its way when the deadline came. On a busy machine some may take longer than the 250 ms that kvfront
+                // A rejection was on its way when the deadline came. On a busy machine some may take longer than the 250 ms that kvfront
                 // leaves for them.
                 again.push(n);
                 assert!(again.len() <= 4, "{response}");
@@ -143,7 +143,7 @@ async fn a_kvfront_whose_clock_is_refused_says_so_at_once_and_serves_again() {
     client.put("k", json!(1)).await;
     nodes[1].set(Mood::Skewed);
     let put = || client.put_raw("/kv/k", "{\"value\":2}");
-    // Of the first ones the third node may have taken some, which is told when their time is over.
+    // Of the first ones the third node may have taken some, which is reported at their timeout.
     let response = eventually("it is not tried any more", || async {
         let asked = Instant::now();
         let (status, response) = put().await;
@@ -181,7 +181,7 @@ async fn a_clock_far_ahead_is_refused_and_shown() {
     nodes[1].set(Mood::Ahead);
     until("503 that says why", async || {
         let (status, response) = client.get("/kv/k").await;
-        // On a machine that stalled, it may also be that no node answered.
+        // On a machine that stalled, it may also be that no node responded.
         status == 503 && response["detail"].as_str().unwrap().contains("skew")
     })
     .await;
@@ -257,7 +257,7 @@ async fn an_operation_ends_though_its_client_hangs_up() {
         nodes.iter().any(|node| node.was_asked_about(&Key::data("k")))
     })
     .await;
-    // A swap takes two rounds, and the nodes have not answered the first when kvfront lets go of the connection.
+    // A swap takes two rounds, and the nodes have not responded to the first when kvfront lets go of the connection.
     stream.shutdown().await.unwrap();
     let mut response = Vec::new();
     let _ = stream.read_to_end(&mut response).await;

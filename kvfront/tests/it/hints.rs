@@ -1,4 +1,4 @@
-//! A home goes away and comes back: spares help out and hand over.
+//! Hinted handoff: spares store writes while a home is down, and deliver them when it returns.
 
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,4 @@
-//! Who holds a lock: shown, listed and watched, and never with its token.
+//! Lock holders are shown, listed and watched, never with their tokens.
 
 use serde_json::{Value, json};
 

@@ -1,4 +1,4 @@
-//! Who votes: a cluster's first start, nodes that come back, another ring.
+//! Membership: a cluster's first start, nodes that come back, another ring.
 
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,4 @@
-//! What only etcd has, and a comparison of the two engines' answers. The other files run on both where they can.
+//! Behaviour specific to etcd, and a comparison of the two engines' responses. The other files run on both where they can.
 
 use etcd::testing::Etcd;
 use rand::rngs::StdRng;

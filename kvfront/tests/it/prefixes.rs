@@ -11,7 +11,7 @@ use crate::watch::Events;
 
 on_both_engines!(a_delete_removes_the_values_with_its_prefix_and_nothing_else);
 
-/// What the requests of one count or delete add up to.
+/// The totals over the requests of one count or delete.
 #[derive(Debug, Default)]
 pub(crate) struct Total {
     keys: u64,

@@ -1,4 +1,4 @@
-//! kvfront as a program of its own: what it takes from its surroundings, and what it says.
+//! kvfront as a program of its own: its environment variables and its output.
 
 use std::io::{BufRead, BufReader};
 use std::net::SocketAddr;
@@ -17,7 +17,7 @@ use crate::support::{Client, DEADLINE, eventually};
 pub(crate) struct Program {
     process: Child,
     pub(crate) addr: SocketAddr,
-    /// What it has said on standard error.
+    /// Its standard error.
     log: Arc<Mutex<String>>,
 }
 

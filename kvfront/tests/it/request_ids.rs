@@ -1,4 +1,4 @@
-//! Changes that their clients have named: sent again, they take effect once.
+//! Request ids: a retried write takes effect once.
 
 use kv_api::RequestName;
 use serde_json::{Value, json};
@@ -150,7 +150,7 @@ async fn a_change_whose_answers_were_lost_is_told_by_its_repetition() {
     client.put("k", json!(0)).await;
     let increment = name().to_string();
     let body = json!({"key": "k", "old": 0, "new": 1});
-    // Done by the nodes, or by some, and not answered.
+    // Done by the nodes, or by some, without a response.
     for node in &nodes {
         node.set(Mood::Mute);
     }

@@ -29,15 +29,15 @@ use crate::support::{any_port, listen};
 pub(crate) enum Mood {
     /// Not at all.
     Well,
-    /// Takes requests and never answers; nothing is done.
+    /// Takes requests and never responds; nothing is done.
     Silent,
-    /// Takes requests, and goes on with them as soon as its mood is another.
+    /// Takes requests, and continues with them as soon as its behaviour changes.
     Held,
-    /// Does what it is asked, and never answers.
+    /// Does what it is asked, and never responds.
     Mute,
-    /// Refuses every envelope as skewed.
+    /// Rejects every envelope as skewed.
     Skewed,
-    /// Refuses every envelope, as it is about to stop.
+    /// Rejects every envelope, as it is about to stop.
     Stopping,
     /// Fails.
     Broken,
@@ -117,7 +117,7 @@ impl StandIn {
     }
 }
 
-/// What a mood answers before anything is done.
+/// The response that a behaviour forces before the request is handled.
 async fn moody(node: &StandIn) -> Option<Response> {
     while node.mood() == Mood::Held {
         tokio::time::sleep(Duration::from_millis(1)).await;

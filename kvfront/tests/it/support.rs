@@ -229,7 +229,7 @@ impl Store {
         postcard::from_bytes(&body).unwrap()
     }
 
-    /// What it says of itself.
+    /// Its status.
     pub(crate) async fn status(&self, epoch: Epoch) -> NodeStatus {
         let envelope = NodeEnvelope {
             clock: now(),
@@ -240,7 +240,7 @@ impl Store {
         self.ask::<_, NodeEnvelopeReply>("node", &envelope).await.status
     }
 
-    /// Its answer to a question about its ring document, which it gives under any ring.
+    /// Its response to a request about its ring document, which it gives under any ring.
     pub(crate) async fn ring_reply(&self) -> RingReply {
         self.adopt(None).await
     }
@@ -296,7 +296,7 @@ impl Store {
         response.replies.remove(0)
     }
 
-    /// What it holds itself of a key.
+    /// Its own record of a key.
     pub(crate) async fn own(&self, key: &str) -> Option<Value> {
         let url = format!("http://{}/kv/{}", self.addr, kv_api::encode_key(key));
         let response = reqwest::get(url).await.unwrap();
@@ -319,7 +319,7 @@ pub(crate) struct Client {
     pub(crate) http: reqwest::Client,
 }
 
-/// Status and body of an answer.
+/// Status and body of a response.
 pub(crate) type HttpResponse = (u16, Value);
 
 impl Client {
@@ -502,7 +502,7 @@ impl Cluster {
         }
     }
 
-    /// A new cluster, whose kvfront has answered `/health` and nothing else yet.
+    /// A new cluster, whose kvfront has responded `/health` and nothing else yet.
     pub(crate) async fn just_started() -> Self {
         let (stores, dir) = Self::stores(3).await;
         let client = Client::start(&stores.iter().map(|s| s.addr).collect::<Vec<_>>(), &[]).await;
@@ -587,7 +587,7 @@ impl Cluster {
         .await;
     }
 
-    /// What `/cluster` says of the node of this place in `stores`.
+    /// The entry in `/cluster` for the node at this index of `stores`.
     pub(crate) async fn report_of(&self, store: usize) -> Value {
         let (_, report) = self.client.get("/cluster").await;
         let url = format!("http://{}", self.stores[store].addr);
@@ -632,7 +632,7 @@ impl Cluster {
             .collect()
     }
 
-    /// What each store holds of a key itself.
+    /// Each store's own record of a key.
     pub(crate) async fn copies(&self, key: &str) -> Vec<Option<Value>> {
         let mut copies = Vec::new();
         for store in &self.stores {

@@ -1,4 +1,4 @@
-//! What has ended leaves all nodes, and never comes back.
+//! Tombstone collection: deleted and expired keys leave all nodes, and never reappear.
 
 use register::{Ballot, Key, Reply, Request};
 use serde_json::json;
@@ -93,7 +93,7 @@ async fn a_promise_that_nothing_followed_is_dropped() {
     let (key, epoch) = (Key::data("promised"), cluster.ring().epoch());
     for store in &cluster.stores {
         let reply = store.request(epoch, key.clone(), Request::Prepare { ballot }).await;
-        // Promised is stored; on a busy machine one may be gone again before the next has answered.
+        // Promised is stored; on a busy machine one may be gone again before the next has responded.
         assert!(matches!(reply, Reply::Promised(_)), "{reply:?}");
     }
     nothing_is_left(&cluster).await;

@@ -40,7 +40,7 @@ impl Events {
         }
     }
 
-    /// From now on: what was done before this returns is not told.
+    /// From now on: what was done before this returns is not reported.
     pub(crate) async fn from_now(client: &Client, query: &str) -> (Self, Event) {
         let mut events = Self::open(client, query).await;
         let first = events.next().await;
@@ -402,7 +402,7 @@ async fn a_scan_meanwhile_shows_every_key_that_stays_exactly_once(mut cluster: C
         loop {
             let (status, page) = eventually("a page", || async {
                 let response = client.get(&format!("/kv?prefix=s:&limit=7&after={after}")).await;
-                // While it is not known yet that the node has gone, a page may be refused, and says so.
+                // While it is not known yet that the node has gone, a page may be rejected, and says so.
                 assert!(response.0 == 200 || response.0 == 503, "{response:?}");
                 (response.0 == 200).then_some(response)
             })

@@ -1,13 +1,12 @@
 //! The expected state of replicas, as pure functions: all homes agree, and all other nodes hold nothing.
 //!
-//! Unless nodes `may_drop` records, what the others hold is left alone.
+//! Unless `may_drop` is set, records on the other nodes are ignored.
 
 use register::Ballot;
 
 use crate::ring::Preference;
 
-/// Whether the nodes' sums (by node) over the same keys of one partition are not as they should be; `None` when a node of the list is
-/// missing.
+/// Whether the nodes' hashes of the same keys of one partition call for a repair; `None` if a node of the list is missing.
 pub(super) fn differs(preference: &Preference, sums: &[Option<u64>], may_drop: bool) -> Option<bool> {
     let of_list: Option<Vec<u64>> = preference.voters().iter().map(|&node| sums[node]).collect();
     let (homes, spares) = of_list.as_ref()?.split_at(preference.homes());
@@ -18,7 +17,7 @@ pub(super) fn differs(preference: &Preference, sums: &[Option<u64>], may_drop: b
     Some(homes_differ || may_drop && (spares.iter().any(|sum| *sum != 0) || strays))
 }
 
-/// What is wrong with one key's replicas.
+/// The differences between one key's replicas.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Differences {
     /// The homes hold different ballots.
@@ -29,7 +28,7 @@ pub(super) struct Differences {
     pub(super) strays: Vec<usize>,
 }
 
-/// Judges the ballots that the nodes (by number) hold of a key; zero for nothing.
+/// Compares the nodes' accepted ballots of a key. Zero means no record.
 pub(super) fn find_differences(preference: &Preference, accepted: &[Ballot], may_drop: bool) -> Differences {
     let (homes, spares) = preference.nodes.split_at(preference.homes());
     let holds = |node: usize| may_drop && !accepted[node].is_zero();

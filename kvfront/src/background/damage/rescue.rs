@@ -54,7 +54,7 @@ pub(crate) async fn rescue(coordinator: &Coordinator, key: &Key) -> Result<Rescu
         "rescuing a damaged key: later writes than the surviving copy are lost"
     );
 
-    // An install passes promises, so clients that keep retrying the key cannot hold the rescue up.
+    // An install ignores promises, so clients that keep retrying the key cannot block the rescue.
     let install = Request::Install { ballot, state };
     request_many(
         coordinator,
@@ -97,7 +97,7 @@ fn surviving_state(promises: &[(usize, Reply)], ballot: Ballot) -> (Option<usize
     (source, state)
 }
 
-/// The reply of each node. It fails unless all are as expected: a silent node may hold the newest copy.
+/// The reply of each node. It fails unless all are as expected: an unresponsive node may hold the newest copy.
 async fn query_all(
     coordinator: &Coordinator,
     key: &Key,

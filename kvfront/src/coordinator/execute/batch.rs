@@ -1,4 +1,4 @@
-//! Many commands side by side, under one driver.
+//! Executes a batch of commands concurrently, with one driver.
 
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use register::paxos::proposer::Outcome;
@@ -8,18 +8,17 @@ use super::{CLOCK_SKEW_ERROR, Coordinator, KeyCommand, lost, response_of, retry_
 use crate::coordinator::driver::{Finished, Running, Scope};
 use crate::model::response::{CommandResponse, OpError};
 
-/// What came of starting a command.
+/// The result of starting a command.
 enum Started {
     Running(Box<Running>),
-    /// It was refused before anything was sent.
+    /// It was rejected before anything was sent.
     Ended(Finished),
-    /// Another change has the turn at its key, or disks are full and the key has to be read first.
+    /// It has to wait in its key queue, or disks are full and the key has to be read first.
     MustWait(KeyCommand),
 }
 
 impl Coordinator {
-    /// Runs commands side by side, at most `at_once` at a time: as [`Self::run`] does each, and cheaper. Gives their outcomes in the same
-    /// order.
+    /// Runs at most `at_once` commands concurrently, which is cheaper than a [`Self::run`] for each. Returns the outcomes in the same order.
     pub async fn run_all(&self, commands: Vec<KeyCommand>, at_once: usize) -> Vec<Outcome> {
         let finished = self.execute_all(commands, at_once).await.into_iter();
         finished
@@ -27,7 +26,7 @@ impl Coordinator {
             .collect()
     }
 
-    /// Like [`Self::run_all`], with errors that name the silent nodes.
+    /// Like [`Self::run_all`], with errors that name the unresponsive nodes.
     pub(crate) async fn try_run_all(
         &self,
         commands: Vec<KeyCommand>,
@@ -44,7 +43,7 @@ impl Coordinator {
         let mut outcomes: Vec<Option<Finished>> = std::iter::repeat_with(|| None).take(commands.len()).collect();
         let mut commands = (0..).zip(commands);
         let mut driver = self.driver();
-        // Changes of keys at which another change has the turn.
+        // Writes that could not start at once.
         let mut waiting = FuturesUnordered::new();
         loop {
             while driver.running() + waiting.len() < at_once
@@ -73,7 +72,7 @@ impl Coordinator {
         outcomes
     }
 
-    /// Starts a command, unless it has to wait for its turn.
+    /// Starts a command, unless it has to wait.
     fn start(&self, command: KeyCommand) -> Started {
         if self.may_lack_space(&command.key, &command.command) {
             return Started::MustWait(command);

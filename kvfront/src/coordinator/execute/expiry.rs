@@ -9,7 +9,7 @@ use crate::coordinator::driver::Scope;
 use crate::metrics::OpKind;
 
 impl Coordinator {
-    /// Reads keys side by side, which commits the tombstone of each expired value and repairs outdated copies. Unlike [`Self::settle`], it
+    /// Reads keys concurrently, which commits the tombstone of each expired value and repairs outdated copies. Unlike [`Self::settle`], it
     /// writes nothing if a key was renewed or another kvfront was faster. Returns how many keys are absent.
     pub(crate) async fn expire(&self, keys: Vec<Key>) -> usize {
         let mut driver = self.driver();

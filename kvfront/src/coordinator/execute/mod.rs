@@ -1,9 +1,9 @@
-//! The coordinator: what every call shares, and the way to run an operation on a key: admission, the turn at the key, then the
-//! [driver](crate::coordinator::driver).
+//! Executes a command on a key. `execute` checks for clock skew and full disks, waits in the [key queue](super::key_queue) if the command
+//! writes, and passes it to the [driver](super::driver), which runs Paxos.
 //!
 //! An operation that was started ends within the limits' deadline.
 //!
-//! - `readiness`: when a call may start. `batch`: the commands of a batch. `expiry`: the tombstones of expired values.
+//! - `readiness`: when a request may start. `batch`: many commands at once. `expiry`: the tombstones of expired values.
 //! - `full_disks`: writes that no quorum has space for.
 
 mod batch;
@@ -32,31 +32,31 @@ use crate::model::response::{CommandResponse, OpError};
 use crate::ring::Ring;
 use crate::transport::{Mailbox, Transport};
 
-/// Everything an operation needs. One per ring document: [`CoordinatorHandle`](crate::coordinator::CoordinatorHandle) has the newest.
+/// The coordinator for one version of the ring. [`CoordinatorHandle`](super::CoordinatorHandle) has the current one.
 #[derive(Debug)]
 pub struct Coordinator {
-    /// Where keys live.
+    /// The placement of keys.
     pub ring: Arc<Ring>,
-    /// The way to the nodes.
+    /// The connections to the nodes.
     pub transport: Arc<Transport>,
-    /// The clock, and what the coordinator remembers.
+    /// The hybrid clock and the proposer's cache.
     pub clocks: Arc<Clocks>,
-    /// What is counted.
+    /// The metrics.
     pub metrics: Arc<CoordinatorMetrics>,
     limits: Limits,
     read_repair: bool,
-    // These three are shared by the fronts of all documents.
+    // These three are shared by the coordinators of all documents.
     slots: Arc<Slots>,
     serving: Arc<AtomicBool>,
     key_queues: Arc<KeyQueues>,
 }
 
-/// Why nothing is started while too few nodes have clocks that fit this one's.
+/// The error while too few nodes have clocks close to this one's.
 const CLOCK_SKEW_ERROR: &str =
     "clock skew: the clocks of this kvfront and the nodes are too far apart (MAX_CLOCK_SKEW_MS)";
 
 impl Coordinator {
-    /// Over a started transport. Operations wait until [`Self::is_ready`].
+    /// Creates a coordinator on a started transport. Operations wait until [`Self::is_ready`].
     #[must_use]
     pub fn new(
         transport: Arc<Transport>,
@@ -79,7 +79,7 @@ impl Coordinator {
         }
     }
 
-    /// The front of the newest ring document.
+    /// The coordinator of the newest ring document.
     #[must_use]
     pub fn latest(&self) -> Self {
         let transport = self.transport.latest();
@@ -124,7 +124,7 @@ impl Coordinator {
         names.join("; ")
     }
 
-    /// Runs one command to its end, under newer documents if the ring changes. Changes of one key take [`KeyQueues`].
+    /// Runs one command to its end, under newer documents if the ring changes. Writes to one key wait in its queue.
     pub async fn run(&self, command: KeyCommand) -> Outcome {
         self.execute(command, Scope::AnyDocument).await.outcome
     }
@@ -134,7 +134,7 @@ impl Coordinator {
         self.execute(command, Scope::ThisDocument).await.outcome
     }
 
-    /// Like [`Self::run`], with an error that names the silent nodes.
+    /// Like [`Self::run`], with an error that names the unresponsive nodes.
     pub(crate) async fn try_run(&self, command: KeyCommand) -> Result<CommandResponse, OpError> {
         response_of(self.execute(command, Scope::AnyDocument).await)
     }
@@ -230,8 +230,8 @@ impl Coordinator {
         })
     }
 
-    /// Whether the clocks of too many nodes of the key's list are too far from this one's, so that their messages fail. Trying until the
-    /// deadline would only keep clients from asking another kvfront. The probe notices when a node takes messages again.
+    /// Whether clock skew makes the messages to too many of the key's nodes fail. Retrying until the deadline would only keep clients from
+    /// failing over to another kvfront. The health probe detects when a node accepts messages again.
     fn is_clock_skewed(&self, key: &Key, consistency: Consistency) -> bool {
         let preference = self.ring.preference(key);
         let fits = |node: usize| !self.transport.is_skewed(node);
@@ -241,7 +241,7 @@ impl Coordinator {
         }
     }
 
-    /// An attempt that was refused before anything was sent.
+    /// An attempt that was rejected before anything was sent.
     fn not_started(&self, key: &Key, retry: Retry, reason: String) -> Finished {
         if retry.may_be_repetition() {
             let reason = format!("an earlier attempt may have taken effect; {reason}");
@@ -263,7 +263,7 @@ impl Coordinator {
         Finished { outcome, preference }
     }
 
-    /// What the voters of a key's list hold, by node. Only those for which `should_read` holds count, and only if they answer in time.
+    /// Reads a key's record from each voter that `should_read` selects. Nodes that time out are left out.
     pub(crate) async fn copies(&self, key: &Key, should_read: impl Fn(usize) -> bool) -> Vec<(usize, Held)> {
         let nodes = self.ring.preference(key).voters();
         let (mailbox, mut left, mut copies) = (Mailbox::new(), 0_usize, Vec::new());
@@ -290,7 +290,7 @@ impl Coordinator {
         copies
     }
 
-    /// Commits again, by an identity change, whatever a key holds. Only under this document, like [`Self::run_pinned`].
+    /// Commits a key's current state again, by a Paxos round that changes nothing. Only under this document, like [`Self::run_pinned`].
     pub async fn settle(&self, key: &Key) -> Outcome {
         let preference = Arc::clone(self.ring.preference(key));
         let request = RequestId(rand::random::<u64>().max(1));

@@ -1,4 +1,4 @@
-//! When a call may start: there is room for it, and the nodes' clocks are known.
+//! Readiness: a request may start once it has operation slots and the nodes' clocks are known.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -8,7 +8,7 @@ use tokio::time::timeout;
 
 use super::{Coordinator, NotStarted};
 
-/// A call that waits for the start gives up this long before its deadline, so that its client still learns that nothing was started.
+/// A request that waits for readiness fails this long before its deadline, so that its client still learns that nothing was started.
 const START_MARGIN: Duration = Duration::from_millis(250);
 
 impl Coordinator {
@@ -29,8 +29,8 @@ impl Coordinator {
         enough
     }
 
-    /// Room for `operations` at once (capped at half of all there is), held until dropped. A call that comes before
-    /// [`Self::is_ready`] keeps its room and waits, for as long as an operation may take.
+    /// Reserves slots for `operations` (at most half of all slots) until the permit is dropped. Before [`Self::is_ready`], it keeps the
+    /// slots and waits, for as long as an operation may take.
     ///
     /// # Errors
     /// [`NotStarted`]: too busy, or the clocks could not be learnt in time.
@@ -65,7 +65,7 @@ impl Coordinator {
         Err(NotStarted::Learning(missing))
     }
 
-    /// Whether [`Self::admit`] would find room for so many operations now, without taking it.
+    /// Checks whether [`Self::admit`] would find enough free slots, without reserving them.
     ///
     /// # Errors
     /// [`NotStarted::Busy`].

@@ -46,7 +46,7 @@ pub(crate) struct OwnCluster {
     pub(crate) clocks: Arc<Clocks>,
     /// See [`register::identity::Survey::known`].
     known: Mutex<Vec<IdentityReport>>,
-    /// The URLs that the ring had before this kvfront served. Later ones were added to this very cluster.
+    /// The URLs that the ring had before this kvfront served. Later ones were certainly added to this cluster.
     inherited: Mutex<BTreeSet<Arc<str>>>,
     /// Whether the inherited URLs are this cluster's, once that is proven either way.
     proof: OnceLock<Result<(), ForeignNode>>,
@@ -67,7 +67,7 @@ impl OwnCluster {
         })
     }
 
-    /// Without `BACKENDS` there is no background work that would identify the nodes, so they are taken as addressed.
+    /// False without `BACKENDS`: no worker would identify the nodes then, so their URLs are trusted.
     pub(crate) fn identifies_nodes(&self) -> bool {
         !self.seeds.is_empty()
     }
@@ -89,7 +89,7 @@ impl OwnCluster {
         lock(&self.known).iter().any(|own| own.is_related_to(report))
     }
 
-    /// Makes this node's cluster the own one, unless another one is. Returns whether it is the own one now.
+    /// Joins this node's cluster, unless one was joined already. Returns whether the node belongs to the joined cluster.
     pub(crate) fn join(&self, report: &IdentityReport) -> bool {
         if lock(&self.known).is_empty() {
             self.set_known(vec![report.clone()]);
@@ -149,7 +149,8 @@ impl OwnCluster {
         self.seeds.iter().any(|seed| *seed.url == *url)
     }
 
-    /// Compares the nodes of `BACKENDS` with those at the inherited URLs. If most are the same, a twin is only a leftover of a move.
+    /// Detects nodes that run on copies of the same files, by comparing those of `BACKENDS` with those at the inherited URLs. If most are
+    /// the same nodes, a clone is only a leftover of a move.
     pub(crate) async fn check_for_clones(&self) -> Result<(), ForeignNode> {
         if let Some(proof) = self.proof.get() {
             return proof.clone();
@@ -177,7 +178,7 @@ impl OwnCluster {
             let Some((copy, _)) = there.iter().find(|(_, other)| other.is_twin_of(&own)) else {
                 continue;
             };
-            // One node that has restarted between the two questions would look like two.
+            // One node that has restarted between the two requests would look like two.
             if self
                 .caller(seed)
                 .identify()
@@ -197,6 +198,10 @@ impl OwnCluster {
 
     async fn query_all<'a>(&self, backends: &'a [Backend]) -> Vec<(&'a Backend, IdentityReport)> {
         let query = |backend| async move { Some((backend, self.caller(backend).identify().await.ok()?)) };
-        join_all(backends.iter().map(query)).await.into_iter().flatten().collect()
+        join_all(backends.iter().map(query))
+            .await
+            .into_iter()
+            .flatten()
+            .collect()
     }
 }

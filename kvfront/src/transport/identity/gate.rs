@@ -1,4 +1,4 @@
-//! Whether a node may be sent anything: only after it was [identified](register::identity), and only requests that name its identity.
+//! Blocks requests to a node until it is [identified](register::identity). Each request then names the identity that it is meant for.
 
 use std::time::Duration;
 
@@ -31,21 +31,21 @@ impl Node {
         }
     }
 
-    /// True if that is a change.
+    /// Returns whether the state has changed.
     fn set_identity_state(&self, identity_state: &IdentityState) -> bool {
         self.identity_state.send_replace(identity_state.clone()) != *identity_state
     }
 }
 
 impl Transport {
-    /// Asks the node at a member's URL who it is.
+    /// Requests the identity of the node at a member's URL.
     pub(crate) async fn identity_report(&self, node: usize) -> Result<IdentityReport, RingCallError> {
-        // Keeps a recent result at hand. With slow DNS, the first new connection after a quiet time would fail otherwise.
+        // Warms the DNS cache. With slow DNS, the first new connection after a quiet time would fail otherwise.
         drop(http_client::lookup(&self.nodes[node].backend.authority, Duration::ZERO).await);
         self.nodes[node].ring_calls.identify().await
     }
 
-    /// False if the node has changed since it was asked.
+    /// Assigns an identity. Returns false if the node has changed since its report.
     pub(crate) async fn assign(&self, node: usize, assignment: &Assignment) -> Result<bool, RingCallError> {
         self.nodes[node].ring_calls.assign(assignment).await
     }
@@ -69,7 +69,7 @@ impl Transport {
         self.nodes[node].set_identity_state(&IdentityState::Denied(reason.into()))
     }
 
-    /// Notes that the node has not said who it is. That revokes nothing.
+    /// Records that the identity request failed. An earlier grant stays valid.
     pub(crate) fn note_unreached(&self, node: usize, error: &RingCallError) {
         let node = &self.nodes[node];
         if !matches!(*node.identity_state.borrow(), IdentityState::Granted(_)) {

@@ -1,4 +1,4 @@
-//! What a change of the ring has to know about a new node, besides its answer.
+//! Security and identity checks of a node before a ring change.
 
 use std::sync::Arc;
 
@@ -9,10 +9,10 @@ use crate::ring::Backend;
 use crate::transport::{RingCallError, RingCaller, Transport};
 
 impl Transport {
-    /// Whether this kvfront is closed, and the node at this address takes a call without a key.
+    /// Whether this kvfront uses an API key, but the node at this address accepts a call without one.
     ///
     /// # Errors
-    /// It did not answer.
+    /// It did not respond.
     pub(crate) async fn lacks_protection(&self, backend: &Backend) -> Result<bool, RingCallError> {
         if self.pool.own.credentials.authorization.is_none() {
             return Ok(false);
@@ -34,7 +34,7 @@ impl Transport {
         self.pool.own.credentials.tls.is_mutual()
     }
 
-    /// Whether the URL leads to another node, or the node rejected the last document that it was told.
+    /// Whether the URL leads to another node, or the node rejected the last document sent to it.
     pub(crate) fn has_rejected(&self, node: usize) -> bool {
         let node = &self.nodes[node];
         node.ring_calls.rejection().is_some() || matches!(*node.identity_state.borrow(), IdentityState::Denied(_))

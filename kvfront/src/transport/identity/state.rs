@@ -1,4 +1,4 @@
-//! What has been found out about one node besides its health.
+//! The results of one node's identity checks.
 
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex};
@@ -6,27 +6,27 @@ use std::sync::{Arc, Mutex};
 use http::HeaderValue;
 use kv_api::DiskStatus;
 
-/// What is known of the node at one URL.
+/// Whether the node at one URL may receive requests.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum IdentityState {
-    /// It is being asked who it is. Requests wait.
+    /// The identity request is in flight. Other requests wait.
     Pending,
-    /// It has not said who it is, for this reason. It only gets probes.
+    /// The identity request failed, for this reason. The node only gets probes.
     Unreached(Arc<str>),
     /// It must not be used, for this reason.
     Denied(Arc<str>),
-    /// Requests to it name this identity, unless its release knows none. So the clearance holds even if another node takes the URL.
+    /// Requests name this identity, unless the node's release has none. So the grant stays safe even if another node takes the URL.
     Granted(Option<HeaderValue>),
 }
 
-/// The node of this incarnation has the name, though the document gives that URL.
+/// Confirms that this incarnation is the member, although the ring document gives the URL `instead_of`.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Confirmed {
     pub(crate) incarnation: u64,
     pub(crate) instead_of: Arc<str>,
 }
 
-/// What a node last reported.
+/// The disk status that a node last reported.
 #[derive(Debug, Default)]
 pub(crate) struct KnownDisk {
     pub(crate) status: Mutex<Option<DiskStatus>>,

@@ -1,7 +1,7 @@
-//! Which node has a member's name, when this kvfront reaches it at another URL than the document gives.
+//! Decides which node is a member when `BACKENDS` and the ring document give different URLs for its name.
 //!
-//! An empty node takes any name that it is given. If `BACKENDS` is out of date, that would make a second node of the name, and two kvfronts
-//! would count different nodes in their quorums. So both URLs are asked before the first receives a document.
+//! An empty node accepts any name. If `BACKENDS` is out of date, that would create a second node of the name, and two kvfronts would count
+//! different nodes in their quorums. So both URLs are queried before either receives a document.
 
 use std::sync::Arc;
 
@@ -33,8 +33,8 @@ impl Node {
         })
     }
 
-    /// `Ok` if this node may be told the document under its name, with what is confirmed once it accepts. If the name belongs to the node
-    /// at the document's URL, that URL is used from now on.
+    /// `Ok` if this node may receive the document under its name, with the confirmation to store once it accepts. If the name belongs to
+    /// the node at the document's URL, that URL is used from now on.
     pub(in crate::transport) async fn confirm_name(&self, ring: &Ring) -> Result<Option<Confirmed>, RingCallError> {
         let (document, name) = (ring.document(), &*self.backend.name);
         let Some(stored) = self.stored_elsewhere(document) else {
@@ -56,7 +56,7 @@ impl Node {
                 // One node never goes back to an older document. So this one is the disk that a moved node left behind.
                 number_of(&own) < number_of(&other) && number_of(&self.ring_calls.identify().await?) < number_of(&other)
             } else {
-                // Of two equals, the document's is the one that all kvfronts agree on.
+                // A tie goes to the document's URL, on which all kvfronts agree.
                 claim(document, name, &other) >= own_claim
             };
             // It rejects the name if it is another member, or serves another cluster.

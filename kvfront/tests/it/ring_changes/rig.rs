@@ -26,7 +26,7 @@ const DEADLINE: Duration = Duration::from_secs(45);
 const PARALLEL_CALLS: usize = 8;
 const POLL_EVERY: Duration = Duration::from_millis(100);
 
-/// Asks until the answer is as it should be. A failure shows the last answer.
+/// Polls until the response is as expected. A failure shows the last response.
 async fn poll<T: Debug>(what: &str, ask: impl AsyncFn() -> T, mut holds: impl FnMut(&T) -> bool) -> T {
     let deadline = Instant::now() + DEADLINE;
     loop {
@@ -48,7 +48,7 @@ struct Running {
 pub(super) struct Rig {
     /// Store `i` is named `n{i}`.
     pub(super) stores: Vec<Store>,
-    /// What each key should hold; `None` once it is deleted.
+    /// Each key's expected value; `None` once it is deleted.
     pub(super) expected: BTreeMap<String, Option<Value>>,
     kvfronts: Vec<Running>,
     /// The size and the RF of the first ring.
@@ -133,7 +133,7 @@ impl Rig {
     }
 
     pub(super) async fn request(&self, body: Value) {
-        // On a loaded machine a node may seem not to answer. Repeating the request is harmless.
+        // On a loaded machine a node may seem not to respond. Repeating the request is harmless.
         let ask = async || self.client().put_raw("/ring", body.to_string()).await;
         poll("the change begins", ask, |(status, _)| *status == 202).await;
     }
@@ -174,7 +174,7 @@ impl Rig {
         self.status("keys are copied", has_copied).await
     }
 
-    /// Waits for the end of the change and of the tidying. Then every key has to be right, and on its homes only.
+    /// Waits for the end of the change and of the cleanup. Then every key has to be right, and on its homes only.
     pub(super) async fn ends(&self, how: &str) -> Value {
         self.status(how, |status| status["last_change"] == how).await;
         let status = self.status("tidy", |status| status["tidying"] == false).await;
