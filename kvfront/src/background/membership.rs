@@ -408,7 +408,7 @@ mod tests {
     }
 
     #[test]
-    fn news_is_told_at_once_and_progress_now_and_then() {
+    fn a_new_incarnation_is_sent_at_once_and_progress_now_and_then() {
         let mut other = status(20, 8, Standing::Voting);
         other.peers = vec![peer(0, 10, 3)];
         let seen = seen(vec![Some(status(10, 5, Standing::Voting)), Some(other)]);

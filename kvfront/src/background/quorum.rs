@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_of_our_own_that_is_off_is_told_from_a_node_s() {
+    fn a_clock_of_our_own_that_is_off_is_distinguished_from_a_node_s() {
         let fine = || status(Some(3), false);
         let off = |ms| status(Some(ms), true);
         assert_eq!(

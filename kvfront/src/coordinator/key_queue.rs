@@ -193,7 +193,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn a_turn_waits_until_its_refusals_are_answered_but_not_for_long() {
+    async fn a_turn_waits_until_its_rejections_are_delivered_but_not_for_long() {
         for (slowest, waited) in [(HOLD / 2, HOLD / 2), (10 * HOLD, HOLD)] {
             let (responding, rejections) = mpsc::channel(1);
             for takes in [Duration::ZERO, slowest] {

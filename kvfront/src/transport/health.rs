@@ -264,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_is_learnt_once_it_votes_and_changes_are_told() {
+    fn a_node_is_learnt_once_it_votes_and_changes_are_reported() {
         let health = Health::new();
         let updates = health.record_response(report(1, 0, Standing::Blank), 1_000);
         assert!(updates.came_back && updates.changed && !health.is_clock_known());
@@ -304,7 +304,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refused_clock_is_read_out_of_the_refusal() {
+    fn a_rejected_clock_is_read_out_of_the_rejection() {
         let rejection = SkewError {
             ahead_ms: 3_600_000,
             max_ms: 500,

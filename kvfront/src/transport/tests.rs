@@ -232,7 +232,7 @@ async fn responded_with(status: &'static str, body: &'static str) -> Event {
 }
 
 #[tokio::test]
-async fn only_what_a_node_refused_as_a_whole_is_not_delivered() {
+async fn only_what_a_node_rejected_as_a_whole_is_not_delivered() {
     for (status, body, expected) in [
         ("409 Conflict", r#"{"detail":"clock skew","refused":"clock"}"#, false),
         ("409 Conflict", r#"{"detail":"another ring","refused":"ring"}"#, false),

@@ -9,7 +9,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::Instant;
 
-use crate::stand_in::{Mood, StandIn};
+use crate::stand_in::{Behaviour, StandIn};
 use crate::support::{Client, Cluster, DEADLINE, eventually, until};
 
 #[tokio::test(flavor = "multi_thread")]
@@ -20,7 +20,7 @@ async fn serves_only_once_it_knows_the_clocks_of_a_quorum() {
     };
     let one = StandIn::start().await;
     let two = StandIn::start().await;
-    two.set(Mood::Skewed);
+    two.set(Behaviour::Skewed);
     let client = Client::start(&[one.addr, two.addr, dead], &[]).await;
     let (status, response) = eventually("two nodes are named", || async {
         let (status, response) = client.get("/kv/x").await;
@@ -40,7 +40,7 @@ async fn serves_only_once_it_knows_the_clocks_of_a_quorum() {
         assert!(ready.to_string().contains(says), "{ready}");
     }
     assert_eq!(client.get("/health").await.0, 200);
-    two.set(Mood::Well);
+    two.set(Behaviour::Well);
     client.until_ready().await;
     client.put("x", json!(1)).await;
     assert_eq!(client.value("x").await, Some(json!(1)));
@@ -52,18 +52,18 @@ async fn a_silent_node_costs_little_and_two_make_a_503_that_names_them() {
     let (nodes, addrs) = StandIn::three().await;
     let client = Client::ready(&addrs, &[]).await;
     for (i, node) in nodes.iter().enumerate() {
-        node.set(Mood::Silent);
+        node.set(Behaviour::Silent);
         for n in 0..4 {
             let asked = Instant::now();
             client.put(&format!("k{n}"), json!(i)).await;
             assert!(asked.elapsed() < Duration::from_millis(900), "{:?}", asked.elapsed());
             assert_eq!(client.value(&format!("k{n}")).await, Some(json!(i)));
         }
-        node.set(Mood::Well);
+        node.set(Behaviour::Well);
         until("all up", async || client.get("/cluster").await.1["up"] == 3).await;
     }
-    nodes[0].set(Mood::Silent);
-    nodes[1].set(Mood::Silent);
+    nodes[0].set(Behaviour::Silent);
+    nodes[1].set(Behaviour::Silent);
     let (status, response) = client.get("/kv/k0").await;
     assert_eq!(status, 503);
     assert_eq!(
@@ -76,7 +76,7 @@ async fn a_silent_node_costs_little_and_two_make_a_503_that_names_them() {
         silent.contains(&addrs[0].to_string()) && silent.contains(&addrs[1].to_string()),
         "{response}"
     );
-    nodes[1].set(Mood::Well);
+    nodes[1].set(Behaviour::Well);
     until("served again", async || client.get("/kv/k0").await.0 == 200).await;
 }
 
@@ -85,14 +85,14 @@ async fn a_change_that_only_mute_nodes_took_is_of_unknown_outcome() {
     let (nodes, addrs) = StandIn::three().await;
     let client = Client::ready(&addrs, &[]).await;
     client.put("k", json!(1)).await;
-    nodes[0].set(Mood::Mute);
-    nodes[1].set(Mood::Mute);
-    nodes[2].set(Mood::Mute);
+    nodes[0].set(Behaviour::Mute);
+    nodes[1].set(Behaviour::Mute);
+    nodes[2].set(Behaviour::Mute);
     let (status, response) = client.put_raw("/kv/k", "{\"value\":2}").await;
     assert_eq!((status, &response["outcome"]), (503, &json!("unknown")), "{response}");
     assert!(response["detail"].as_str().unwrap().contains("not known"), "{response}");
     for node in &nodes {
-        node.set(Mood::Well);
+        node.set(Behaviour::Well);
     }
     eventually("it reads as one or the other, and stays so", || async {
         let (status, response) = client.get("/kv/k").await;
@@ -105,10 +105,10 @@ async fn a_change_that_only_mute_nodes_took_is_of_unknown_outcome() {
 
 /// This holds wherever the deadline falls within the last attempt.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_change_that_every_node_refuses_until_the_deadline_is_not_done() {
+async fn a_change_that_every_node_rejects_until_the_deadline_is_not_done() {
     let (nodes, addrs) = StandIn::three().await;
     let client = Client::ready(&addrs, &[]).await;
-    nodes.iter().for_each(|node| node.set(Mood::Stopping));
+    nodes.iter().for_each(|node| node.set(Behaviour::Stopping));
     let put = async |n: &u32| client.put_raw(&format!("/kv/k{n}"), "{\"value\":1}").await;
     let deadline = Instant::now() + DEADLINE;
     let mut asked: Vec<u32> = (0..16).collect();
@@ -136,12 +136,12 @@ async fn a_change_that_every_node_refuses_until_the_deadline_is_not_done() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_kvfront_whose_clock_is_refused_says_so_at_once_and_serves_again() {
+async fn a_kvfront_whose_clock_is_rejected_says_so_at_once_and_serves_again() {
     let (nodes, addrs) = StandIn::three().await;
     let client = Client::ready(&addrs, &[]).await;
-    nodes[0].set(Mood::Skewed);
+    nodes[0].set(Behaviour::Skewed);
     client.put("k", json!(1)).await;
-    nodes[1].set(Mood::Skewed);
+    nodes[1].set(Behaviour::Skewed);
     let put = || client.put_raw("/kv/k", "{\"value\":2}");
     // Of the first ones the third node may have taken some, which is reported at their timeout.
     let response = eventually("it is not tried any more", || async {
@@ -155,15 +155,15 @@ async fn a_kvfront_whose_clock_is_refused_says_so_at_once_and_serves_again() {
     assert!(response["detail"].as_str().unwrap().contains("clock"), "{response}");
     let (status, response) = client.get("/kv/k").await;
     assert_eq!(status, 503, "{response}");
-    nodes[0].set(Mood::Well);
+    nodes[0].set(Behaviour::Well);
     until("served again", async || put().await.0 == 200).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_clock_far_ahead_is_refused_and_shown() {
+async fn a_clock_far_ahead_is_rejected_and_shown() {
     let (nodes, addrs) = StandIn::three().await;
     let client = Client::ready(&addrs, &[]).await;
-    nodes[0].set(Mood::Ahead);
+    nodes[0].set(Behaviour::Ahead);
     client.put("k", json!(1)).await;
     until("the skew is shown", async || {
         client.put("k", json!(1)).await;
@@ -178,7 +178,7 @@ async fn a_clock_far_ahead_is_refused_and_shown() {
         shown && node["error"].as_str().is_some_and(|e| e.contains("clock skew"))
     })
     .await;
-    nodes[1].set(Mood::Ahead);
+    nodes[1].set(Behaviour::Ahead);
     until("503 that says why", async || {
         let (status, response) = client.get("/kv/k").await;
         // On a machine that stalled, it may also be that no node responded.
@@ -188,10 +188,10 @@ async fn a_clock_far_ahead_is_refused_and_shown() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn broken_nodes_are_no_answer() {
+async fn broken_nodes_give_no_response() {
     let (nodes, addrs) = StandIn::three().await;
     let client = Client::ready(&addrs, &[]).await;
-    nodes[2].set(Mood::Broken);
+    nodes[2].set(Behaviour::Broken);
     for n in 0..6 {
         client.put(&format!("k{n}"), json!(n)).await;
         assert_eq!(client.value(&format!("k{n}")).await, Some(json!(n)));
@@ -226,7 +226,7 @@ async fn too_much_at_once_is_turned_away() {
     let (nodes, addrs) = StandIn::three().await;
     let client = Client::ready(&addrs, &["--max-concurrent-ops", "1"]).await;
     for node in &nodes {
-        node.set(Mood::Silent);
+        node.set(Behaviour::Silent);
     }
     let responses = futures_util::future::join_all((0..4).map(|_| client.get("/kv/x"))).await;
     let busy = |(status, response): &&(u16, serde_json::Value)| {
@@ -243,7 +243,7 @@ async fn too_much_at_once_is_turned_away() {
 async fn an_operation_ends_though_its_client_hangs_up() {
     let (nodes, addrs) = StandIn::three().await;
     let client = Client::ready(&addrs, &[]).await;
-    nodes.iter().for_each(|node| node.set(Mood::Held));
+    nodes.iter().for_each(|node| node.set(Behaviour::Held));
     let mut stream = TcpStream::connect(client.base.trim_start_matches("http://"))
         .await
         .unwrap();
@@ -262,7 +262,7 @@ async fn an_operation_ends_though_its_client_hangs_up() {
     let mut response = Vec::new();
     let _ = stream.read_to_end(&mut response).await;
     assert!(response.is_empty(), "{}", String::from_utf8_lossy(&response));
-    nodes.iter().for_each(|node| node.set(Mood::Well));
+    nodes.iter().for_each(|node| node.set(Behaviour::Well));
     until("it is done", async || client.value("k").await == Some(json!(1))).await;
 }
 
@@ -293,7 +293,7 @@ async fn with_rf_1_and_with_five_nodes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_wrong_clock_of_its_own_is_told_apart_from_sick_nodes() {
+async fn a_wrong_clock_of_its_own_is_distinguished_from_sick_nodes() {
     let (nodes, addrs) = StandIn::three().await;
     let client = Client::ready(&addrs, &[]).await;
     let says = async |text: &str| {
@@ -305,11 +305,11 @@ async fn a_wrong_clock_of_its_own_is_told_apart_from_sick_nodes() {
         .await;
     };
     for node in &nodes {
-        node.set(Mood::Skewed);
+        node.set(Behaviour::Skewed);
     }
     says("this machine's clock is 60000 ms ahead of the clocks of 3 of 3 nodes").await;
     for node in &nodes {
-        node.set(Mood::Ahead);
+        node.set(Behaviour::Ahead);
     }
     says("ms behind the clocks of 3 of 3 nodes").await;
     let (_, report) = client.get("/cluster").await;
@@ -317,7 +317,7 @@ async fn a_wrong_clock_of_its_own_is_told_apart_from_sick_nodes() {
     let (_, metrics) = client.get("/metrics").await;
     assert!(metrics.as_str().unwrap().contains("kvfront_clock_refusals_total{"));
     for node in &nodes {
-        node.set(Mood::Well);
+        node.set(Behaviour::Well);
     }
     client.until_ready().await;
 }

@@ -115,7 +115,7 @@ async fn changes_go_on_while_any_one_node_is_away() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_keys_journey_is_told_while_a_home_is_away_and_after() {
+async fn a_keys_journey_is_reported_while_a_home_is_away_and_after() {
     let mut cluster = Cluster::start().await;
     let key = "drone:7/x";
     cluster.client.put("drone:7", json!("another key")).await;
@@ -184,7 +184,7 @@ async fn a_keys_journey_is_told_while_a_home_is_away_and_after() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_ring_and_what_was_counted_are_told() {
+async fn the_ring_and_what_was_counted_are_reported() {
     let cluster = Cluster::start().await;
     cluster.client.put("cas", json!(1)).await;
     for old in [2, 3] {

@@ -84,7 +84,7 @@ async fn nodes_remember_each_other_and_how_far_they_got() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn another_ring_is_refused_and_told() {
+async fn another_ring_is_rejected_and_reported() {
     let cluster = Cluster::start().await;
     cluster.client.put("k", json!(1)).await;
     let other = Client::start(&cluster.addrs(), &["--rf", "1"]).await;

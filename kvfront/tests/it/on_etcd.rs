@@ -94,7 +94,7 @@ async fn random_calls(client: &Client) -> Vec<HttpResponse> {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs etcd"]
-async fn the_same_calls_get_the_same_answers() {
+async fn the_same_calls_get_the_same_responses() {
     let theirs = Cluster::on_etcd(&[]).await;
     let ours = Cluster::start().await;
     let (ours, theirs) = tokio::join!(random_calls(&ours.client), random_calls(&theirs.client));

@@ -10,7 +10,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use crate::stand_in::{Mood, StandIn};
+use crate::stand_in::{Behaviour, StandIn};
 use crate::support::{Client, DEADLINE, eventually};
 
 /// The process is killed when the test ends, whether it passes or fails.
@@ -94,7 +94,7 @@ async fn no_log_tells_a_locks_token() {
     let token = lock["token"].as_str().unwrap();
     let calls = ["renew", "release"].map(|call| format!("/lock/{call}/l?token={token}"));
     assert_eq!(client.post(&calls[0], Value::Null).await.1["ok"], true);
-    nodes.iter().for_each(|node| node.set(Mood::Broken));
+    nodes.iter().for_each(|node| node.set(Behaviour::Broken));
     for call in &calls {
         assert_eq!(client.post(call, Value::Null).await.0, 503);
     }

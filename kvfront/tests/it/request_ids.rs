@@ -3,7 +3,7 @@
 use kv_api::RequestName;
 use serde_json::{Value, json};
 
-use crate::stand_in::{Mood, StandIn};
+use crate::stand_in::{Behaviour, StandIn};
 use crate::support::{HttpResponse, Client, Cluster, eventually};
 
 pub(crate) fn now_ms() -> u64 {
@@ -144,7 +144,7 @@ async fn what_cannot_be_told_any_more_is_unknown(cluster: Cluster) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_change_whose_answers_were_lost_is_told_by_its_repetition() {
+async fn a_change_whose_responses_were_lost_is_resolved_by_its_retry() {
     let (nodes, addrs) = StandIn::three().await;
     let client = Client::ready(&addrs, &[]).await;
     client.put("k", json!(0)).await;
@@ -152,12 +152,12 @@ async fn a_change_whose_answers_were_lost_is_told_by_its_repetition() {
     let body = json!({"key": "k", "old": 0, "new": 1});
     // Done by the nodes, or by some, without a response.
     for node in &nodes {
-        node.set(Mood::Mute);
+        node.set(Behaviour::Mute);
     }
     let (status, lost) = attempt(&client, ("POST", "/kv/cas"), &body, &increment, Some(1)).await;
     assert_eq!(status, 503, "{lost}");
     for node in &nodes {
-        node.set(Mood::Well);
+        node.set(Behaviour::Well);
     }
     let response = eventually("an answer", || async {
         let (status, response) = attempt(&client, ("POST", "/kv/cas"), &body, &increment, Some(2)).await;

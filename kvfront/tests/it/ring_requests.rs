@@ -226,7 +226,7 @@ async fn a_change_is_shown_repeated_and_abandoned_on_any_kvfront_and_its_newcome
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn of_two_concurrent_requests_one_wins_and_the_other_is_told() {
+async fn of_two_concurrent_requests_one_wins_and_the_other_is_rejected() {
     let nodes = Nodes::start(3, 2, &[]).await;
     let other = nodes.another_kvfront(&[]).await;
     let (mut first, mut second) = (nodes.ring_of(&[0, 1, 2, 3]), nodes.ring_of(&[0, 1, 2, 4]));

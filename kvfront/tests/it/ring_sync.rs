@@ -137,7 +137,7 @@ async fn an_operation_that_is_rejected_goes_on_under_the_newer_document() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_document_that_was_chosen_but_never_told_is_finished() {
+async fn a_document_that_was_chosen_but_never_announced_is_finished() {
     let mut cluster = whole_cluster().await;
     let first = cluster.ring().document().clone();
     let newcomer = cluster.start_spare().await;
@@ -168,7 +168,7 @@ async fn a_document_that_was_chosen_but_never_told_is_finished() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_dead_newcomer_costs_nothing_and_a_node_that_was_away_is_told() {
+async fn a_dead_newcomer_costs_nothing_and_a_node_that_was_down_is_updated() {
     let mut cluster = whole_cluster().await;
     let coordinators = start_coordinators(&cluster.addrs());
     let newcomer = cluster.start_spare().await;
@@ -221,7 +221,7 @@ async fn nodes_of_an_older_release_serve_and_get_no_key_of_the_ring() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_kvfront_that_slept_through_a_change_never_answers_with_an_old_value() {
+async fn a_kvfront_that_slept_through_a_change_never_responds_with_an_old_value() {
     let mut cluster = whole_cluster().await;
     let program = Program::start(&cluster.addrs(), 1_024, &[]);
     let sleeper = Client::of(format!("http://{}", program.addr));
@@ -287,7 +287,7 @@ async fn too_few_backends_without_a_stored_ring_end_the_start() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_wiped_member_is_told_the_document_and_filled() {
+async fn a_wiped_member_is_sent_the_document_and_filled() {
     let mut cluster = whole_cluster().await;
     let document = cluster.change_to(&[0, 1, 2], 3).await;
     cluster.stores[0].stop().await;

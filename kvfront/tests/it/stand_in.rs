@@ -26,7 +26,7 @@ use crate::support::{any_port, listen};
 
 /// How a stand-in misbehaves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Mood {
+pub(crate) enum Behaviour {
     /// Not at all.
     Well,
     /// Takes requests and never responds; nothing is done.
@@ -55,7 +55,7 @@ pub(crate) struct StandIn {
 struct Inner {
     records: BTreeMap<String, (Key, Record, u64)>,
     status: NodeStatus,
-    mood: Mood,
+    behaviour: Behaviour,
     envelopes: Vec<usize>,
     asked_about: BTreeSet<Key>,
 }
@@ -68,7 +68,7 @@ impl StandIn {
                 incarnation: rand::random(),
                 ..NodeStatus::default()
             },
-            mood: Mood::Well,
+            behaviour: Behaviour::Well,
             envelopes: Vec::new(),
             asked_about: BTreeSet::new(),
         };
@@ -93,8 +93,8 @@ impl StandIn {
         (nodes, addrs)
     }
 
-    pub(crate) fn set(&self, mood: Mood) {
-        self.inner.lock().unwrap().mood = mood;
+    pub(crate) fn set(&self, behaviour: Behaviour) {
+        self.inner.lock().unwrap().behaviour = behaviour;
     }
 
     /// Sizes of the envelopes received, probes left out.
@@ -107,24 +107,24 @@ impl StandIn {
         self.inner.lock().unwrap().asked_about.contains(key)
     }
 
-    fn mood(&self) -> Mood {
-        self.inner.lock().unwrap().mood
+    fn behaviour(&self) -> Behaviour {
+        self.inner.lock().unwrap().behaviour
     }
 
     fn clock(&self) -> HlcTime {
         let now = (service::clock::system_clock())();
-        HlcTime::from_unix_ms(if self.mood() == Mood::Ahead { now + 60_000 } else { now })
+        HlcTime::from_unix_ms(if self.behaviour() == Behaviour::Ahead { now + 60_000 } else { now })
     }
 }
 
 /// The response that a behaviour forces before the request is handled.
 async fn moody(node: &StandIn) -> Option<Response> {
-    while node.mood() == Mood::Held {
+    while node.behaviour() == Behaviour::Held {
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
-    match node.mood() {
-        Mood::Silent => std::future::pending().await,
-        Mood::Skewed => {
+    match node.behaviour() {
+        Behaviour::Silent => std::future::pending().await,
+        Behaviour::Skewed => {
             let skew = SkewError {
                 ahead_ms: 60_000,
                 max_ms: 500,
@@ -132,12 +132,12 @@ async fn moody(node: &StandIn) -> Option<Response> {
             let rejection = json!({ "detail": skew.to_string(), "refused": "clock" });
             Some((StatusCode::CONFLICT, axum::Json(rejection)).into_response())
         }
-        Mood::Stopping => {
+        Behaviour::Stopping => {
             let rejection = json!({ "detail": "the node is stopping", "refused": "stopping" });
             Some((StatusCode::SERVICE_UNAVAILABLE, axum::Json(rejection)).into_response())
         }
-        Mood::Broken => Some((StatusCode::INTERNAL_SERVER_ERROR, "no JSON").into_response()),
-        Mood::Well | Mood::Held | Mood::Mute | Mood::Ahead => None,
+        Behaviour::Broken => Some((StatusCode::INTERNAL_SERVER_ERROR, "no JSON").into_response()),
+        Behaviour::Well | Behaviour::Held | Behaviour::Mute | Behaviour::Ahead => None,
     }
 }
 
@@ -162,7 +162,7 @@ async fn node_itself(State(node): State<StandIn>, body: Bytes) -> Response {
             status: inner.status.clone(),
         }
     };
-    if node.mood() == Mood::Mute {
+    if node.behaviour() == Behaviour::Mute {
         std::future::pending::<()>().await;
     }
     postcard::to_stdvec(&reply).unwrap().into_response()
@@ -216,7 +216,7 @@ async fn exchange(State(node): State<StandIn>, body: Bytes) -> Response {
             replies,
         }
     };
-    if node.mood() == Mood::Mute {
+    if node.behaviour() == Behaviour::Mute {
         std::future::pending::<()>().await;
     }
     postcard::to_stdvec(&reply).unwrap().into_response()
@@ -227,7 +227,7 @@ async fn page(State(node): State<StandIn>, body: Bytes) -> Response {
     if let Some(rejection) = moody(&node).await {
         return rejection;
     }
-    if node.mood() == Mood::Mute {
+    if node.behaviour() == Behaviour::Mute {
         std::future::pending::<()>().await;
     }
     let clock = node.clock();
@@ -288,7 +288,7 @@ async fn scan(State(node): State<StandIn>, body: Bytes) -> Response {
     if let Some(rejection) = moody(&node).await {
         return rejection;
     }
-    if node.mood() == Mood::Mute {
+    if node.behaviour() == Behaviour::Mute {
         std::future::pending::<()>().await;
     }
     let (clock, range) = (node.clock(), &request.range);

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use crate::stand_in::{Mood, StandIn};
+use crate::stand_in::{Behaviour, StandIn};
 use crate::support::{Client, Cluster, until};
 
 #[tokio::test(flavor = "multi_thread")]
@@ -35,9 +35,9 @@ async fn calls_of_every_kind_wait_for_a_new_cluster() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_cluster_that_does_not_get_ready_is_told_at_the_deadline() {
+async fn a_cluster_that_does_not_get_ready_is_reported_at_the_deadline() {
     let (nodes, addrs) = StandIn::three().await;
-    nodes.iter().for_each(|node| node.set(Mood::Skewed));
+    nodes.iter().for_each(|node| node.set(Behaviour::Skewed));
     let client = Client::start(&addrs, &["--max-concurrent-ops", "4"]).await;
     let asked = Instant::now();
     let calls = (0..5).map(|n| {
@@ -61,6 +61,6 @@ async fn a_cluster_that_does_not_get_ready_is_told_at_the_deadline() {
         "{responses:?}"
     );
     assert_eq!(said("MAX_CONCURRENT_OPS"), 1, "waiting takes room: {responses:?}");
-    nodes.iter().for_each(|node| node.set(Mood::Well));
+    nodes.iter().for_each(|node| node.set(Behaviour::Well));
     until("served", async || client.get("/kv/k").await.0 == 404).await;
 }

@@ -235,7 +235,7 @@ async fn a_watcher_resumes_at_another_kvfront_after_a_node_was_restarted(mut clu
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn when_all_nodes_have_forgotten_the_newest_is_told_or_a_gap() {
+async fn when_all_nodes_have_forgotten_the_newest_is_reported_or_a_gap() {
     let mut cluster = Cluster::start().await;
     let (events, start) = Events::from_now(&cluster.client, "").await;
     drop(events);
