@@ -36,9 +36,6 @@ pub mod config;
 pub mod coordinator;
 mod engine;
 mod etcd;
-#[cfg(test)]
-#[path = "../../tests/idle_clock.rs"]
-mod idle_clock;
 mod locks;
 mod memory;
 pub mod metrics;

@@ -1,7 +1,7 @@
 //! Authorization per key. The route's right only admits a client to the KV as a whole.
 
+use access::drone_keys as keys;
 use access::{AUDIT_PREFIX, AUTH_PREFIX};
-use domain::keys;
 use kv_api::{CasRequest, Operation, PutBody, RawValue};
 use serde_json::Value;
 use service::auth::{Principal, Role};

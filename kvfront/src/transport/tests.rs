@@ -263,7 +263,7 @@ async fn only_what_a_node_rejected_as_a_whole_is_not_delivered() {
 
 #[tokio::test]
 async fn a_silent_node_is_suspected_and_its_messages_fail_in_time() {
-    crate::idle_clock::start();
+    test_support::idle_clock::start();
     let (listener, addr) = listener().await;
     tokio::spawn(async move {
         let mut open = Vec::new();
@@ -328,7 +328,7 @@ fn slow_at_pages(listener: TcpListener, page_after: Duration) {
 
 #[tokio::test]
 async fn calls_that_wait_for_each_other_are_no_sign_against_their_node() {
-    crate::idle_clock::start();
+    test_support::idle_clock::start();
     let (listener, addr) = listener().await;
     let page_after = SUSPECT_AFTER / 2;
     slow_at_pages(listener, page_after);

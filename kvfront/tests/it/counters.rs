@@ -5,7 +5,7 @@ use kv_api::RequestName;
 use serde_json::{Value, json};
 
 use crate::request_ids::{attempt, name, now_ms};
-use crate::support::{HttpResponse, Client, Cluster, eventually, metric};
+use crate::support::{Client, Cluster, HttpResponse, eventually, metric};
 
 const INCR: (&str, &str) = ("POST", "/kv/incr");
 
@@ -132,10 +132,19 @@ async fn concurrent_clients_never_get_the_same_number(cluster: Cluster) {
     let other = cluster.another_kvfront().await;
     let clients = [&cluster.client, &other].into_iter().cycle().take(40);
     let responses = join_all(clients.map(|client| incr(client, json!({"key": "tickets"})))).await;
-    let unknown = responses.iter().filter(|(_, body)| body["outcome"] == "unknown").count();
-    let mut tickets: Vec<u64> = responses.iter().filter_map(|(_, body)| body["value"].as_u64()).collect();
+    let unknown = responses
+        .iter()
+        .filter(|(_, body)| body["outcome"] == "unknown")
+        .count();
+    let mut tickets: Vec<u64> = responses
+        .iter()
+        .filter_map(|(_, body)| body["value"].as_u64())
+        .collect();
     tickets.sort_unstable();
-    assert!(!tickets.is_empty() && tickets.is_sorted_by(|a, b| a < b), "{responses:?}");
+    assert!(
+        !tickets.is_empty() && tickets.is_sorted_by(|a, b| a < b),
+        "{responses:?}"
+    );
     let count = cluster.client.value("tickets").await.unwrap().as_u64().unwrap();
     let possible = tickets.len()..=tickets.len() + unknown;
     assert!(possible.contains(&count.try_into().unwrap()), "{count}: {responses:?}");

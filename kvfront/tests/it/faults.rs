@@ -48,7 +48,7 @@ async fn serves_only_once_it_knows_the_clocks_of_a_quorum() {
 
 #[tokio::test]
 async fn a_silent_node_costs_little_and_two_make_a_503_that_names_them() {
-    crate::idle_clock::start();
+    test_support::idle_clock::start();
     let (nodes, addrs) = StandIn::three().await;
     let client = Client::ready(&addrs, &[]).await;
     for (i, node) in nodes.iter().enumerate() {
@@ -203,7 +203,7 @@ async fn broken_nodes_give_no_response() {
 
 #[tokio::test]
 async fn what_queues_up_travels_together() {
-    crate::idle_clock::start();
+    test_support::idle_clock::start();
     let (nodes, addrs) = StandIn::three().await;
     let client = Client::ready(&addrs, &[]).await;
     let ops: Vec<_> = (0..500)

@@ -3,8 +3,8 @@
 use std::time::{Duration, Instant};
 
 use serde_json::json;
+use test_support::speed;
 
-use crate::speed;
 use crate::support::{Client, Cluster, eventually, metric, until};
 
 async fn hints_are_delivered(cluster: &Cluster) {

@@ -82,7 +82,10 @@ async fn bad_calls_get_the_documented_status_and_a_reason(cluster: Cluster) {
     ] {
         let (got, response) = client.put_raw("/kv/bad", body).await;
         assert_eq!(got, status, "{body}: {response}");
-        assert!(response["detail"].as_str().unwrap().contains(part), "{body}: {response}");
+        assert!(
+            response["detail"].as_str().unwrap().contains(part),
+            "{body}: {response}"
+        );
     }
     for bytes in [(1 << 20) - 1, 2 << 20] {
         let value = format!("{{\"value\":\"{}\"}}", "x".repeat(bytes));

@@ -11,7 +11,7 @@ use service::Shutdown;
 use tokio::task::JoinHandle;
 
 use crate::lock_holders::{acquire, as_holder};
-use crate::support::{HttpResponse, Client, Cluster, any_port, listen, metric, now, until};
+use crate::support::{Client, Cluster, HttpResponse, any_port, listen, metric, now, until};
 use crate::watch::Events;
 
 /// The start of the line of the gauge, without that of the counter.

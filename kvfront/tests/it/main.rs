@@ -16,8 +16,6 @@ mod etcd_groups;
 mod expiry;
 mod faults;
 mod hints;
-#[path = "../../../tests/idle_clock.rs"]
-mod idle_clock;
 mod kv;
 mod lock_holders;
 mod lock_waits;
@@ -37,8 +35,6 @@ mod ring_requests;
 mod ring_support;
 mod ring_sync;
 mod scans_and_batches;
-#[path = "../../../tests/speed.rs"]
-mod speed;
 mod stand_in;
 mod startup;
 mod support;

@@ -4,8 +4,8 @@ use std::time::{Duration, Instant};
 
 use register::Standing;
 use serde_json::json;
+use test_support::speed;
 
-use crate::speed;
 use crate::support::{Client, Cluster, eventually, until};
 
 #[tokio::test(flavor = "multi_thread")]

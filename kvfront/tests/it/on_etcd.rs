@@ -6,7 +6,7 @@ use rand::seq::IndexedRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
 use serde_json::{Value, json};
 
-use crate::support::{HttpResponse, Client, Cluster, DEADLINE, metric, until};
+use crate::support::{Client, Cluster, DEADLINE, HttpResponse, metric, until};
 
 /// Blanks what differs between any two runs.
 fn blank(value: &mut Value) {

@@ -4,9 +4,9 @@
 
 use kvfront::EtcdArgs;
 use kvfront::answers::{Found, OpAnswer, OpError};
+use kvfront::coordinator::{Front as _, Fronts as _};
 use kvfront::front::{ClientRequest, Front, KeyCommand, NotStarted};
 use kvfront::fronts::Fronts;
-use kvfront::ring::VNODES_PER_NODE;
-use kvfront::coordinator::{Front as _, Fronts as _};
 use kvfront::metrics::FrontMetrics;
 use kvfront::model::answers::OpAnswer as _;
+use kvfront::ring::VNODES_PER_NODE;

@@ -4,7 +4,7 @@ use kv_api::RequestName;
 use serde_json::{Value, json};
 
 use crate::stand_in::{Behaviour, StandIn};
-use crate::support::{HttpResponse, Client, Cluster, eventually};
+use crate::support::{Client, Cluster, HttpResponse, eventually};
 
 pub(crate) fn now_ms() -> u64 {
     (service::clock::system_clock())()
@@ -127,7 +127,11 @@ async fn names_that_cannot_be_used_are_refused(cluster: Cluster) {
         "{response}"
     );
     let (status, response) = put(name().to_string(), Some(0)).await;
-    assert_eq!((status, &response["field"]), (422, &json!("Request-Attempt")), "{response}");
+    assert_eq!(
+        (status, &response["field"]),
+        (422, &json!("Request-Attempt")),
+        "{response}"
+    );
     assert_eq!(client.value("n").await, None);
 }
 

@@ -4,7 +4,7 @@ use axum::http::StatusCode;
 use serde_json::{Value, json};
 
 use crate::ring_support::{MANY_KEYS, Nodes, SLOW, put_ring};
-use crate::support::{HttpResponse, Client, Cluster, Store, any_port, listen, until};
+use crate::support::{Client, Cluster, HttpResponse, Store, any_port, listen, until};
 
 #[track_caller]
 fn assert_rejected((status, body): &HttpResponse, expected: u16, words: &str) {

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::support::{HttpResponse, Client, Store, eventually};
+use crate::support::{Client, HttpResponse, Store, eventually};
 
 /// So many keys are copied before the joint phase. A few hundred would be left to it.
 pub(crate) const MANY_KEYS: usize = 3_000;

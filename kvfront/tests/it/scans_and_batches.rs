@@ -204,7 +204,11 @@ async fn a_batch_answers_each_operation_on_its_own(cluster: Cluster) {
     assert_eq!(status, 200, "{response}");
     let results = response["results"].as_array().unwrap();
     let statuses: Vec<_> = results.iter().map(|r| r["status"].as_u64().unwrap()).collect();
-    assert_eq!(statuses, [200, 200, 200, 200, 200, 404, 200, 200, 422, 422], "{response}");
+    assert_eq!(
+        statuses,
+        [200, 200, 200, 200, 200, 404, 200, 200, 422, 422],
+        "{response}"
+    );
     assert_eq!((&results[1]["value"], &results[2]["ok"]), (&json!(1), &json!(true)));
     assert_eq!((&results[3]["ok"], &results[3]["current"]), (&json!(false), &json!(2)));
     assert_eq!(

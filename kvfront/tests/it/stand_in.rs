@@ -113,7 +113,11 @@ impl StandIn {
 
     fn clock(&self) -> HlcTime {
         let now = (service::clock::system_clock())();
-        HlcTime::from_unix_ms(if self.behaviour() == Behaviour::Ahead { now + 60_000 } else { now })
+        HlcTime::from_unix_ms(if self.behaviour() == Behaviour::Ahead {
+            now + 60_000
+        } else {
+            now
+        })
     }
 }
 

@@ -1,6 +1,5 @@
 //! Clusters to test against.
 
-use std::future::Future;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -19,10 +18,10 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use service::Shutdown;
 use service::metrics::Metrics;
+use test_support::speed;
+pub(crate) use test_support::{eventually, until};
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
-
-use crate::speed;
 
 /// Makes two tests of each function that takes a [`Cluster`]: one on our own nodes, one on etcd.
 macro_rules! on_both_engines {
@@ -48,26 +47,6 @@ pub(crate) use on_both_engines;
 
 /// Nothing here may take longer.
 pub(crate) const DEADLINE: Duration = speed::HUNG_AFTER;
-
-/// Polls until the condition gives a value.
-pub(crate) async fn eventually<T, Fut: Future<Output = Option<T>>>(
-    what: &str,
-    mut condition: impl FnMut() -> Fut,
-) -> T {
-    let deadline = Instant::now() + DEADLINE;
-    loop {
-        if let Some(value) = condition().await {
-            return value;
-        }
-        assert!(Instant::now() < deadline, "not within {DEADLINE:?}: {what}");
-        tokio::time::sleep(Duration::from_millis(10)).await;
-    }
-}
-
-/// Polls until the condition holds.
-pub(crate) async fn until(what: &str, holds: impl AsyncFn() -> bool) {
-    eventually(what, || async { holds().await.then_some(()) }).await;
-}
 
 pub(crate) async fn listen(addr: SocketAddr) -> TcpListener {
     let deadline = Instant::now() + DEADLINE;

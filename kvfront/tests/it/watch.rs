@@ -67,7 +67,9 @@ impl Events {
                     data: serde_json::from_str(&field("data: ")).unwrap(),
                 });
             }
-            let piece = timeout(DEADLINE, self.response.chunk()).await.expect("an event in time");
+            let piece = timeout(DEADLINE, self.response.chunk())
+                .await
+                .expect("an event in time");
             let piece = piece.ok()??;
             self.text.push_str(std::str::from_utf8(&piece).unwrap());
         }
@@ -369,7 +371,11 @@ async fn what_is_no_position_is_refused(cluster: Cluster) {
         .get(format!("{}/watch", cluster.client.base))
         .header("Last-Event-ID", "1-");
     let (status, response) = cluster.client.send(request).await;
-    assert_eq!((status, &response["field"]), (422, &json!("Last-Event-ID")), "{response}");
+    assert_eq!(
+        (status, &response["field"]),
+        (422, &json!("Last-Event-ID")),
+        "{response}"
+    );
 }
 
 async fn a_scan_meanwhile_shows_every_key_that_stays_exactly_once(mut cluster: Cluster) {

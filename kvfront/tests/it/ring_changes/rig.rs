@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures_util::stream::{self, StreamExt};
 use kvfront::ring::Ring;
@@ -28,15 +28,18 @@ const POLL_EVERY: Duration = Duration::from_millis(100);
 
 /// Polls until the response is as expected. A failure shows the last response.
 async fn poll<T: Debug>(what: &str, ask: impl AsyncFn() -> T, mut holds: impl FnMut(&T) -> bool) -> T {
-    let deadline = Instant::now() + DEADLINE;
-    loop {
+    let check = async || {
         let response = ask().await;
         if holds(&response) {
-            return response;
+            Ok(response)
+        } else {
+            Err(format!("{response:?}"))
         }
-        assert!(Instant::now() < deadline, "not within {DEADLINE:?}: {what}: {response:?}");
-        tokio::time::sleep(POLL_EVERY).await;
-    }
+    };
+    test_support::Wait::up_to(DEADLINE)
+        .every(POLL_EVERY)
+        .until_ok(what, check)
+        .await
 }
 
 struct Running {
