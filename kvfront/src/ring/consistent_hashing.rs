@@ -8,19 +8,17 @@
 //! - The circle is cut into [`PARTITIONS`] equal arcs. The keys of one share a list, so a lookup is one hash and one index.
 //! - The first RF nodes of a list are the key's *homes*. The others are *spares*, which stand in for a home that is down.
 //!
-//! No unspecified hash is used: positions come from [`stable_hash`], which `register` defines and golden tests pin. `hashring` sorts them.
-//! Its `get_with_replicas` returns *virtual* nodes and copies the whole circle on each call, so it is called once.
+//! Positions come from [`stable_hash`], which golden tests pin, so that every kvfront and every release places keys alike.
 
-use std::hash::{BuildHasher, Hash, Hasher};
 use std::sync::Arc;
 
-use hashring::HashRing;
 use register::hash::stable_hash;
 use register::partition::{PARTITION_BITS, PARTITIONS};
 use register::paxos::quorum::List;
 use register::reconfiguration::Layout;
 
 use super::backend::Backend;
+use super::hashring_adapter::{VNode, sort_clockwise};
 
 /// Virtual nodes per node: the shares of the nodes then differ by about a tenth.
 pub const VNODES_PER_NODE: usize = 128;
@@ -94,12 +92,7 @@ fn clockwise(seats: &[(usize, &str)]) -> Vec<VNode> {
             node,
         })
     });
-    let mut circle = HashRing::with_hasher(PointHasher::default());
-    circle.batch_add(vnodes.collect());
-    // `get_with_replicas(_, n)` returns n + 1 virtual nodes.
-    circle
-        .get_with_replicas(&Point(0), circle.len() - 1)
-        .expect("the ring holds at least one node")
+    sort_clockwise(vnodes.collect())
 }
 
 /// The first `list_len` distinct nodes met clockwise from the virtual node `first`.
@@ -114,53 +107,4 @@ fn walk(vnodes: &[VNode], first: usize, list_len: usize) -> Arc<[usize]> {
         }
     }
     nodes.into()
-}
-
-/// A virtual node: its place on the circle is computed by us, `hashring` only sorts by it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct VNode {
-    point: u64,
-    node: usize,
-}
-
-impl Hash for VNode {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        state.write_u64(self.point);
-    }
-}
-
-/// A place on the circle to look up.
-#[derive(Debug, Clone, Copy)]
-struct Point(u64);
-
-impl Hash for Point {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        state.write_u64(self.0);
-    }
-}
-
-/// Hands a position through unchanged, so that no library's hash decides where data lives.
-#[derive(Debug, Clone, Copy, Default, PartialEq)]
-struct PointHasher(u64);
-
-impl Hasher for PointHasher {
-    fn finish(&self) -> u64 {
-        self.0
-    }
-
-    fn write(&mut self, bytes: &[u8]) {
-        self.0 = stable_hash(bytes);
-    }
-
-    fn write_u64(&mut self, point: u64) {
-        self.0 = point;
-    }
-}
-
-impl BuildHasher for PointHasher {
-    type Hasher = Self;
-
-    fn build_hasher(&self) -> Self {
-        Self(0)
-    }
 }

@@ -10,6 +10,7 @@
 
 mod backend;
 mod consistent_hashing;
+mod hashring_adapter;
 mod newest;
 mod overrides;
 pub(crate) mod seeds;

@@ -14,7 +14,7 @@ use tokio::time::timeout;
 use super::connection::{Connection, PostError, REQUEST_TIMEOUT, connected};
 use super::health::{Health, HealthChange, SelfReport, clock_rejection_ms};
 use super::identity::cluster::OwnCluster;
-use super::identity::state::{Confirmed, IdentityState, KnownDisk};
+use super::identity::state::{Confirmed, IdentityState};
 use super::rejection::{REJECTED_CLOCK, REJECTED_IDENTITY, RejectionBody, is_ring_rejection};
 use super::ring_call::{RingCallError, RingCaller};
 use super::send_queue::{ENVELOPE_MAX_REQUESTS, LaneRole, Queue, lock};
@@ -87,6 +87,14 @@ impl MessageKind {
     pub(super) fn of(request: &Request) -> Self {
         if request.is_read() { Self::Read } else { Self::Change }
     }
+}
+
+/// The disk status that a node last reported.
+#[derive(Debug, Default)]
+pub(super) struct KnownDisk {
+    pub(super) status: Mutex<Option<kv_api::DiskStatus>>,
+    /// Every write reads this, so it is outside the lock.
+    pub(super) is_full: AtomicBool,
 }
 
 /// One node as this process knows it, under all ring documents that give it this name and URL.

@@ -1,10 +1,8 @@
 //! The results of one node's identity checks.
 
-use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use http::HeaderValue;
-use kv_api::DiskStatus;
 
 /// Whether the node at one URL may receive requests.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -24,12 +22,4 @@ pub(crate) enum IdentityState {
 pub(crate) struct Confirmed {
     pub(crate) incarnation: u64,
     pub(crate) instead_of: Arc<str>,
-}
-
-/// The disk status that a node last reported.
-#[derive(Debug, Default)]
-pub(crate) struct KnownDisk {
-    pub(crate) status: Mutex<Option<DiskStatus>>,
-    /// Every write reads this, so it is outside the lock.
-    pub(crate) is_full: AtomicBool,
 }
