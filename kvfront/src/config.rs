@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::{Parser, ValueEnum};
 use register::paxos::proposer::Consistency;
-use service::door::DoorArgs;
+use service::origin_check::DoorArgs;
 use service::program::Program;
 use service::settings::{CommonArgs, SettingError, at_least_one, positive, switch};
 use service::traces::TraceArgs;

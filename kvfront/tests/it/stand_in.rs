@@ -122,7 +122,7 @@ impl StandIn {
 }
 
 /// The response that a behaviour forces before the request is handled.
-async fn moody(node: &StandIn) -> Option<Response> {
+async fn injected_response(node: &StandIn) -> Option<Response> {
     while node.behaviour() == Behaviour::Held {
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
@@ -147,7 +147,7 @@ async fn moody(node: &StandIn) -> Option<Response> {
 
 async fn node_itself(State(node): State<StandIn>, body: Bytes) -> Response {
     let envelope: NodeEnvelope = postcard::from_bytes(&body).unwrap();
-    if let Some(rejection) = moody(&node).await {
+    if let Some(rejection) = injected_response(&node).await {
         return rejection;
     }
     let clock = node.clock();
@@ -176,7 +176,7 @@ async fn exchange(State(node): State<StandIn>, body: Bytes) -> Response {
     let envelope: Envelope = postcard::from_bytes(&body).unwrap();
     let keys = envelope.requests.iter().map(|(key, _)| key.clone());
     node.inner.lock().unwrap().asked_about.extend(keys);
-    if let Some(rejection) = moody(&node).await {
+    if let Some(rejection) = injected_response(&node).await {
         return rejection;
     }
     let clock = node.clock();
@@ -228,7 +228,7 @@ async fn exchange(State(node): State<StandIn>, body: Bytes) -> Response {
 
 async fn page(State(node): State<StandIn>, body: Bytes) -> Response {
     let request: PageRequest = postcard::from_bytes(&body).unwrap();
-    if let Some(rejection) = moody(&node).await {
+    if let Some(rejection) = injected_response(&node).await {
         return rejection;
     }
     if node.behaviour() == Behaviour::Mute {
@@ -289,7 +289,7 @@ async fn page(State(node): State<StandIn>, body: Bytes) -> Response {
 
 async fn scan(State(node): State<StandIn>, body: Bytes) -> Response {
     let request: ScanRequest = postcard::from_bytes(&body).unwrap();
-    if let Some(rejection) = moody(&node).await {
+    if let Some(rejection) = injected_response(&node).await {
         return rejection;
     }
     if node.behaviour() == Behaviour::Mute {
