@@ -1,9 +1,11 @@
-//! Operations on a store that can only read and swap single cells, linearizably. `register` decides everything else.
+//! Runs commands by optimistic concurrency control, on a store with linearizable read and compare-and-swap. A *cell* is one key's stored
+//! state. `register` defines what each command does.
 //!
-//! An operation reads its cell, applies its command at a ballot above the state's, and swaps while the cell is unchanged.
+//! An operation reads its cell, applies its command at a ballot above the state's, and swaps if the cell is unchanged.
 //!
-//! A swap whose answer is lost may take effect at any later time, but only on the revision that it has read. So the operation reads again.
-//! If the lineage has its request, it is done. Otherwise it swaps again, and at most one of the two swaps succeeds.
+//! A swap whose response is lost may take effect at any later time, but only on the revision that it has read. So the operation reads again.
+//! If the state's lineage (the ids of its recent changes) contains the request, it is done. Otherwise it swaps again, and at most one of
+//! the two swaps succeeds.
 
 use std::time::Duration;
 
@@ -16,7 +18,7 @@ use crate::clocks::Clocks;
 use crate::model::command::{KeyCommand, retry_of};
 use crate::model::key_space::last_change;
 
-/// A store keeps a tombstone for at least this long, so that repetitions find their request in it.
+/// A store keeps a tombstone for at least this long, so that retries find their request in it.
 pub(crate) const TOMBSTONE_KEEP_MS: u64 = 60_000;
 /// The pause after a failed call.
 pub(crate) const RETRY_PAUSE: Duration = Duration::from_millis(25);
@@ -25,19 +27,19 @@ pub(crate) const RETRY_PAUSE: Duration = Duration::from_millis(25);
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Cell {
     pub(crate) state: Option<State>,
-    /// By this the store tells whether the cell has changed since.
+    /// The revision that a swap compares, to detect a concurrent change.
     pub(crate) revision: i64,
 }
 
-/// What came of a swap.
+/// The result of a compare-and-swap.
 #[derive(Debug)]
 pub(crate) enum Swap {
     Done,
-    /// The cell has changed, and is this now.
+    /// The cell has changed since it was read. This is its current content.
     Other(Cell),
 }
 
-/// Why a call to the store failed.
+/// A failed call to the store.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum CellError {
     /// It may have taken effect, or take effect later.
@@ -46,7 +48,7 @@ pub(crate) enum CellError {
     /// It has ended, with or without effect, and would fail again.
     #[error("{0}")]
     Refused(String),
-    /// The store takes no request of this size.
+    /// The request exceeds the store's size limit.
     #[error("the value is too large for the store")]
     TooLarge,
     /// The cell cannot be decoded.
@@ -54,7 +56,7 @@ pub(crate) enum CellError {
     Damaged(String),
 }
 
-/// What an engine has to provide.
+/// The storage interface that operations need.
 pub(crate) trait Cells {
     fn read(&self, key: &Key, consistency: Consistency) -> impl Future<Output = Result<Cell, CellError>> + Send;
 
@@ -62,19 +64,19 @@ pub(crate) trait Cells {
     fn swap(&self, key: &Key, read: &Cell, next: &State) -> impl Future<Output = Result<Swap, CellError>> + Send;
 }
 
-/// Why an operation has no answer.
+/// A failed operation.
 #[derive(Debug)]
 pub(crate) struct Failure {
     pub(crate) cause: CellError,
     pub(crate) may_take_effect: bool,
 }
 
-/// One command on its way.
+/// One command in progress.
 pub(crate) struct Operation<'a> {
     command: &'a KeyCommand,
     retry: Retry,
     clocks: &'a Clocks,
-    /// No change up to this ballot is this request's. `None` before the first read of a first attempt.
+    /// The request is known not to have taken effect up to this ballot. `None` before the first read of a first attempt.
     checked: Option<Ballot>,
     /// Swaps that were sent and may have taken effect.
     open_swaps: u32,
@@ -130,7 +132,7 @@ impl<'a> Operation<'a> {
                     self.trouble = reason;
                     sleep(RETRY_PAUSE).await;
                 }
-                // Unlike a refusal, this comes from a swap that was not made and has read the cell instead.
+                // Unlike a rejection, this comes from a swap that was not made and has read the cell instead.
                 Err(damaged @ CellError::Damaged(_)) => {
                     self.open_swaps -= 1;
                     return Err(damaged);
@@ -233,7 +235,7 @@ mod tests {
 
     use super::*;
 
-    /// One cell whose swaps are lost, late or refused at random.
+    /// One cell whose swaps are lost, late or rejected at random.
     struct Faulty(Mutex<(StdRng, Vec<State>, Vec<LateSwap>)>);
     type LateSwap = (i64, State);
 

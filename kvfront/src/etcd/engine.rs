@@ -70,13 +70,13 @@ impl EtcdEngine {
         self.members / 2 + 1
     }
 
-    /// Runs one command to its end. An error is a failure that a retry would meet again.
+    /// Runs one command to completion. An error is permanent: a retry would fail too.
     pub(crate) fn run(&self, command: KeyCommand) -> impl Future<Output = Result<Outcome, OpError>> {
         let retry = retry_of(command.request, &self.clocks);
         self.run_as(command, retry)
     }
 
-    /// Like [`Self::run`], with `retry` for a command that has no request.
+    /// Like [`Self::run`], with `retry` for a command that has no request id.
     pub(crate) async fn run_as(&self, command: KeyCommand, retry: Retry) -> Result<Outcome, OpError> {
         let started = Instant::now();
         self.metrics.op_started();
@@ -141,7 +141,7 @@ impl EtcdEngine {
             .await
     }
 
-    /// Repeats a read for as long as an operation may take.
+    /// Retries a read until the operation timeout.
     pub(super) async fn with_timeout<T, Read>(&self, read: impl Fn() -> Read) -> Result<T, OpError>
     where
         Read: Future<Output = Result<T, etcd::Error>>,
@@ -163,7 +163,7 @@ impl EtcdEngine {
     }
 }
 
-/// The error for a failure that has changed nothing and does not pass by itself. A 503 would invite retries.
+/// The error for a failure that has changed nothing and is not transient. A 503 would invite retries.
 fn permanent_error(failure: &Failure) -> Option<OpError> {
     match &failure.cause {
         _ if failure.may_take_effect => None,

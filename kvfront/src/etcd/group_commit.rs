@@ -1,7 +1,7 @@
-//! Calls on single cells that wait at the same moment share one transaction: etcd's cost is mostly per request, not per key.
+//! Group commit: concurrent single-key calls share one transaction, because etcd's cost is mostly per request, not per key.
 //!
-//! A call never waits for company. Groups form only while [`LANES`] transactions are under way, or from the keys of one batch. Each swap
-//! is a nested transaction with its own conditions, so it succeeds or fails alone.
+//! A call is never delayed to fill a group. Groups form only while [`LANES`] transactions are in progress, or from the keys of one batch.
+//! Each swap is a nested transaction with its own conditions, so it succeeds or fails alone.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -13,14 +13,14 @@ use futures_util::future::join_all;
 use register::hash::stable_hash;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
-/// Transactions under way at a time.
+/// Transactions in progress at a time.
 const LANES: usize = 4;
 /// Most calls in a group. etcd allows 128 operations by default, and counts those of one nested transaction too.
 const CALLS_MAX: usize = 120;
 /// Most bytes in a group of several calls: a third of etcd's default limit.
 const BYTES_MAX: usize = 512 * 1024;
 
-/// The place of a cell's change among those of one revision. It follows from the key alone, so a watcher can resume within a revision.
+/// The order of a cell's change among those of one revision. It follows from the key alone, so a watcher can resume within a revision.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Rank(pub(super) u64);
 
@@ -36,12 +36,12 @@ impl Rank {
 /// The response to one call.
 #[derive(Debug)]
 pub(super) struct Response {
-    /// That of the whole transaction.
+    /// The header of the whole transaction.
     pub(super) header: Option<Header>,
     pub(super) body: ResponseUnion,
 }
 
-/// What the calls of a queue do.
+/// The type of the calls in a queue.
 #[derive(Debug, Clone)]
 pub(super) enum Kind {
     /// Ranges. Without writes among them, etcd serves a transaction as it does a linearizable read.
@@ -95,7 +95,7 @@ async fn send_all(cluster: Arc<Cluster>, kind: Kind, mut queue: mpsc::UnboundedR
     }
 }
 
-/// Takes the calls that have waited longest, and sorts them by rank. Of calls with one rank it takes the first: etcd rejects a
+/// Takes the calls that have waited longest, and sorts them by ordinal. Of calls with one ordinal it takes the first: etcd rejects a
 /// transaction that writes a key twice.
 fn next_group(waiting: &mut VecDeque<Call>) -> Vec<Call> {
     let (mut group, mut repeated, mut bytes) = (BTreeMap::new(), Vec::new(), 0);
@@ -183,7 +183,7 @@ pub(super) async fn send_alone(cluster: &Cluster, request: &RequestOp) -> Result
 mod tests {
     use super::*;
 
-    /// The ranks in each group that these calls form. A call is its rank, its size, and whether its caller still waits.
+    /// The ordinals in each group that these calls form. A call is its ordinal, its size, and whether its caller still waits.
     fn groups(calls: impl IntoIterator<Item = (u64, usize, bool)>) -> Vec<Vec<u64>> {
         let (mut waiting, mut callers) = (VecDeque::new(), Vec::new());
         for (rank, bytes, is_awaited) in calls {

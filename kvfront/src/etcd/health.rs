@@ -45,7 +45,7 @@ impl Gauges {
 }
 
 impl EtcdEngine {
-    /// Follows the members, and keeps `/ready` and the gauges up to date. The stop also ends the watchers.
+    /// Monitors the members, and keeps `/ready` and the gauges up to date. Shutdown also ends the watchers.
     pub(super) async fn keep_checking(self: Arc<Self>, gauges: Gauges, beat: Heartbeat, stop: Shutdown) {
         let check = async {
             loop {
@@ -75,7 +75,7 @@ impl EtcdEngine {
             let node = [("node", name_of(member).to_owned())];
             self.metrics.suspected(name_of(member), !member.is_up());
             self.metrics.voting(name_of(member), member.is_up());
-            // No database is empty: 0 means that the member has not told its size.
+            // No database is empty: 0 means that the member has not reported its size.
             if member.status.db_size > 0 {
                 gauges.db_bytes.get_or_create(&node).set(member.status.db_size);
             }
@@ -125,7 +125,7 @@ impl EtcdEngine {
         Some(its_ms - self.clocks.now_unix_ms().cast_signed())
     }
 
-    /// The answer of an operation, or its error.
+    /// The response of an operation, or its error.
     pub(crate) fn response_of(&self, outcome: Outcome) -> Result<CommandResponse, OpError> {
         match outcome {
             Outcome::Unavailable { reason, .. } => Err(self.unavailable(reason)),

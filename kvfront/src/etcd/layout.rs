@@ -1,8 +1,8 @@
-//! What kvfront stores in etcd, below `/NAMESPACE/`:
+//! The layout of kvfront's keys in etcd, below `/NAMESPACE/`:
 //!
 //! | key | value | |
 //! |---|---|---|
-//! | `cell/dKEY`, `cell/lLOCK` | a format byte, then the register's state | the only truth |
+//! | `cell/dKEY`, `cell/lLOCK` | a format byte, then the register's state | the source of truth |
 //! | `due/TIME/dKEY` | | when a value expires; older kvfronts also put their tombstones here |
 //! | `old/TIME/dKEY` | | when a tombstone may go |
 //! | `reverse/…` | | the keys in reverse order: etcd sorts backwards only after reading a whole range |
@@ -24,7 +24,7 @@ const LAST: u8 = 0xFF;
 /// Digits of a time, and the slash after them.
 const TIME_BYTES: usize = 21;
 
-/// The two lists of cells by the time at which they are due.
+/// The two indexes of cells by due time.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Schedule {
     Expiries,
@@ -35,7 +35,7 @@ pub(super) enum Schedule {
 pub(super) struct Layout {
     cell: String,
     due: String,
-    /// As long as `due`, so that the entries of both are read alike.
+    /// Has the same length as `due`, so that the entries of both are parsed alike.
     old: String,
     reverse: String,
     pub(super) collected: Bytes,
@@ -101,7 +101,7 @@ impl Layout {
         })
     }
 
-    /// The entry that tells the collector when to look at a cell. A fenced tombstone has none, because its fence must stay.
+    /// The index entry that schedules a cell's expiry or removal. A fenced tombstone has none, because its fence must stay.
     pub(super) fn due(&self, key: &Key, state: &State) -> Option<Bytes> {
         let (schedule, at_ms) = match state.value {
             Some(_) => (&self.due, state.expires_at_ms?),

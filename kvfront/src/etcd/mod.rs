@@ -1,7 +1,7 @@
 //! The engine for `BACKENDS=etcd://…`. etcd replicates, and [`cells`] runs the operations.
 //!
 //! - `config`: the settings. `engine`: runs a command.
-//! - `layout`: what is stored there. `store`: reads and swaps. `group_commit`: how they share transactions.
+//! - `layout`: the keys in etcd. `store`: reads and swaps. `group_commit`: how they share transactions.
 //! - `scan`, `watch`: the calls on many keys.
 //! - `tombstone_gc`: expires values and removes tombstones. `health`: `/ready`, `/cluster` and metrics.
 

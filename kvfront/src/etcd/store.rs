@@ -1,4 +1,5 @@
-//! Cells in etcd: each read is one `Range`, each swap one `Txn`. Those that wait at the same moment are [sent together](super::group_commit).
+//! Reads and compare-and-swaps on etcd: each read is one `Range`, each swap one `Txn`. Concurrent ones are [sent
+//! together](super::group_commit).
 
 use std::sync::Arc;
 
@@ -23,7 +24,7 @@ pub(super) struct Store {
     swaps: Groups,
     /// `BACKENDS_GROUP_WRITES`
     group_writes: Option<bool>,
-    /// Whether swaps are grouped. The first one decides, unless the operator has asked for it.
+    /// Whether swaps are grouped. Decided at the first swap, or earlier if the operator has enabled it.
     are_swaps_grouped: OnceCell<bool>,
 }
 
@@ -42,7 +43,7 @@ impl Store {
         }
     }
 
-    /// Marks the namespace if the operator has asked for groups, so that it remembers even if this kvfront never writes.
+    /// Marks the namespace if the operator has enabled grouping, so that the setting persists even if this kvfront never writes.
     pub(super) async fn mark_if_requested(&self) {
         if self.group_writes == Some(true)
             && let Err(error) = self.is_grouping().await

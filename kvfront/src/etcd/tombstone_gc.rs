@@ -23,18 +23,18 @@ use crate::model::command::KeyCommand;
 
 /// Entries listed at a time. etcd goes through all that are due for each page.
 const PAGE: usize = 480;
-/// Entries under way at a time. Each removal takes three operations, and etcd allows 128 in a transaction by default.
+/// Entries in progress at a time. Each removal takes three operations, and etcd allows 128 in a transaction by default.
 const GROUP: usize = 40;
 /// Each removal of tombstones forces concurrent key creations to retry their swap. The pause lets them finish.
 const REMOVAL_PAUSE: Duration = Duration::from_millis(20);
 /// An expiry is recent for this long, in milliseconds. That outlasts an election in etcd.
 const RECENT_MS: u64 = 3_000;
-/// While this kvfront has watchers, it looks for recent expiries this often.
+/// While this kvfront has watchers, it polls for recent expiries this often.
 const RECENT_EVERY: Duration = Duration::from_millis(200);
 /// The same for older ones.
 const BACKLOG_EVERY: Duration = Duration::from_secs(1);
 
-/// A part of what is due.
+/// A class of due entries, processed by its own loop.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Sweep {
     /// Values that expired within [`RECENT_MS`].
@@ -44,7 +44,7 @@ enum Sweep {
     Tombstones,
 }
 
-/// What to delete for an entry that is due, and under which condition.
+/// The condition and the deletes that remove a due entry.
 type Removal = (Option<Compare>, Vec<RequestOp>);
 
 impl EtcdEngine {
@@ -56,7 +56,7 @@ impl EtcdEngine {
     }
 
     async fn keep_sweeping(&self, sweep: Sweep, every: Duration, beat: &Heartbeat) {
-        // It passes entries that failed, so that they do not hold up the others.
+        // The cursor skips entries that failed, so that they do not block the others.
         let mut cursor = None;
         loop {
             self.pause(sweep, every).await;
@@ -99,7 +99,7 @@ impl EtcdEngine {
         self.store.layout.due_in(schedule, times_ms)
     }
 
-    /// Handles the page behind the cursor. Moves the cursor behind it, or to `None` after the last page.
+    /// Processes the page after the cursor. Advances the cursor, or resets it to `None` after the last page.
     async fn sweep_page(&self, sweep: Sweep, cursor: &mut Option<Bytes>) -> Result<(), CellError> {
         self.check_clock().map_err(CellError::Refused)?;
         let mut range = self.due_in(sweep);
@@ -143,7 +143,7 @@ impl EtcdEngine {
         Ok(())
     }
 
-    /// Expires the value of an entry, or says how to remove its tombstone.
+    /// Expires the value of an entry, or returns the operations that remove its tombstone.
     async fn removal(&self, entry: Bytes) -> Result<Removal, CellError> {
         let layout = &self.store.layout;
         let only_entry = (None, vec![RequestOp::delete(entry.clone())]);

@@ -43,7 +43,7 @@ impl EtcdEngine {
         if !subscriber.position.leads_to(now) {
             subscriber.send_gap(Loss::Restored, now, &self.metrics).await;
         }
-        // After the stop this drops the client, which ends its response.
+        // After shutdown this drops the client, which ends its response.
         let _ = self.fan_out(space).send((subscriber, now));
         Ok(())
     }
@@ -87,7 +87,7 @@ impl EtcdEngine {
         }
     }
 
-    /// etcd's current position. Callers share any read that began after they came, so a mass reconnect costs etcd few.
+    /// etcd's current position. Callers share any read that began after their call, so a mass reconnect causes few reads.
     async fn position(&self) -> Result<Position, OpError> {
         let called = Instant::now();
         let mut reads = self.watches.last_read.subscribe();

@@ -1,9 +1,9 @@
-//! Which requests have changed a lock, as far as the subscription has shown it.
+//! Deduplication for long lock waits: tracks which requests have changed a lock, from the subscription to lock changes.
 //!
-//! A request takes effect once because each attempt looks for its id in the lock's [`Lineage`], which reaches back three seconds. A waiter's
-//! attempt may come a minute after its arrival, and meanwhile its client may have got the lock through another kvfront. But the lineages
-//! of successive states overlap. While they do, every change has been seen here, and the attempt needs the lock's lineage only for the time
-//! after the last one.
+//! A request takes effect once because each attempt looks for its id in the lock's [`Lineage`], the ids of its changes in the last three
+//! seconds. A waiter's attempt may come a minute after its arrival, and meanwhile its client may have got the lock through another kvfront.
+//! But the lineages of successive states overlap. While they do, every change has been seen here, and the attempt needs the lock's lineage
+//! only for the time after the last one.
 
 use std::collections::HashMap;
 
@@ -21,7 +21,7 @@ pub(super) struct History {
 }
 
 impl History {
-    /// Looks out for a request until [`Self::forget`]. The receiver turns true when the request has changed the lock.
+    /// Tracks a request until [`Self::forget`]. The receiver turns true when the request has changed the lock.
     pub(super) fn track(&mut self, request: RequestId) -> watch::Receiver<bool> {
         self.requests.entry(request).or_default().subscribe()
     }
@@ -37,7 +37,7 @@ impl History {
         }
     }
 
-    /// Takes in the lineage of the lock's next state.
+    /// Records the lineage of the lock's next state.
     pub(super) fn add(&mut self, lineage: &Lineage) {
         if lineage.since.time > self.seen_until {
             (self.complete_after, self.seen_until) = (lineage.since.time, lineage.since.time);

@@ -1,4 +1,4 @@
-//! The waiters of one lock in this kvfront. Only the one whose turn it is asks the store, so a release causes one attempt per kvfront.
+//! The FIFO queue of one lock's waiters in this kvfront. Only its head contacts the store, so a release causes one attempt per kvfront.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -10,12 +10,12 @@ use tokio::time::{Instant, sleep_until};
 
 use super::history::History;
 
-/// A lock of which nothing was heard for this long is read, in case the subscription hangs.
+/// A lock without updates for this long is read, in case the subscription hangs.
 const CHECK_EVERY: Duration = Duration::from_secs(2);
-/// A later expiry is treated as this one, which keeps the timer in range. The checks move it on.
+/// Later expiries are capped to this, which keeps the timer in range. Each periodic check extends it.
 const FARTHEST_EXPIRY: Duration = Duration::from_secs(3_600);
 
-/// What a waiter asks of the store.
+/// A waiter's request to the store.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum LockRequest {
     Acquire,
@@ -23,7 +23,7 @@ pub(super) enum LockRequest {
     Inspect,
 }
 
-/// Counts what the subscription has told of a lock.
+/// The number of updates that the subscription has delivered for a lock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct UpdateCount(u64);
 
@@ -52,7 +52,7 @@ pub(super) struct WaitQueue {
 }
 
 impl WaitQueue {
-    /// Of a lock that may be free.
+    /// An empty queue. It assumes that the lock may be free.
     pub(super) fn new() -> Self {
         let now = Instant::now();
         let schedule = Schedule {
@@ -67,12 +67,12 @@ impl WaitQueue {
         }
     }
 
-    /// Waits until those who came earlier have left.
+    /// Waits until all earlier waiters have left.
     pub(super) async fn turn(&self) -> OwnedMutexGuard<()> {
         Arc::clone(&self.turn).lock_owned().await
     }
 
-    /// Waits until there is a reason to ask the store.
+    /// Waits until the lock may be free, or a periodic check is due.
     pub(super) async fn next_request(&self) -> LockRequest {
         let mut schedule = self.schedule.subscribe();
         loop {
@@ -90,13 +90,13 @@ impl WaitQueue {
         }
     }
 
-    /// Take it before a step, for [`Self::answered`].
+    /// The current update count. Read it before a request, for [`Self::answered`].
     pub(super) fn updates(&self) -> UpdateCount {
         self.schedule.borrow().updates
     }
 
-    /// The store has answered that the lock is held for `left_ms`, or free. News that came meanwhile prevails: the answer may be older, and
-    /// if it is newer, more news will follow.
+    /// Records a response: the lock is held for `left_ms`, or free. An update that arrived meanwhile takes precedence: the response may be
+    /// older, and if it is newer, another update will follow.
     pub(super) fn answered(&self, before: UpdateCount, left_ms: u64) {
         self.schedule.send_if_modified(|schedule| {
             let is_current = schedule.updates == before;
@@ -107,7 +107,7 @@ impl WaitQueue {
         });
     }
 
-    /// The subscription shows the lock's next state.
+    /// Records the lock's next state from the subscription.
     pub(super) fn changed(&self, state: &State, now_unix_ms: u64) {
         self.history().add(&state.lineage);
         let left_ms = LockHolder::of(state).map_or(0, |holder| holder.expires_at_ms.saturating_sub(now_unix_ms));
@@ -117,7 +117,7 @@ impl WaitQueue {
         });
     }
 
-    /// The lock may have changed unnoticed.
+    /// Schedules an immediate read, because a change may have been missed.
     pub(super) fn check_now(&self) {
         self.schedule.send_modify(|schedule| {
             schedule.updates.0 += 1;

@@ -17,7 +17,7 @@ pub(super) fn inspection(key: Key) -> KeyCommand {
     }
 }
 
-/// Who holds the lock now.
+/// The lock's current holder.
 pub(crate) async fn show(engine: &Engine, name: String) -> Result<LockStatus, OpError> {
     let answer = engine.run(inspection(Key::lock(&name))).await?;
     Ok(LockStatus::of_inspection(name, answer.into_inner())?)

@@ -23,9 +23,10 @@ use crate::model::response::OpError;
 
 /// The pause after a failed step.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
-/// For this long, a client's first attempt is made as such. That is well within what a lock remembers.
+/// For this long, a client's first attempt need not be treated as a retry. A lock remembers request ids for much longer.
 const FIRST_ATTEMPT_FOR: Duration = Duration::from_secs(1);
-/// Attempts in a row whose outcome is unknown although the lock could be read before each. The lock has then forgotten the answer.
+/// Attempts in a row whose outcome is unknown although the lock could be read before each. The lock has then forgotten whether the request
+/// took effect.
 const UNKNOWN_OUTCOMES_MAX: u32 = 3;
 /// Attempts to release a lock whose token no client has got.
 const RELEASE_ATTEMPTS: u32 = 3;
@@ -43,7 +44,7 @@ pub(crate) struct Acquisition {
 }
 
 impl Acquisition {
-    /// One that arrives now.
+    /// An acquisition that arrives now.
     pub(crate) fn new(command: KeyCommand, wait: Duration, clocks: &Clocks) -> Self {
         let arrived = Instant::now();
         Self {
@@ -54,7 +55,7 @@ impl Acquisition {
         }
     }
 
-    /// Whether the client has named it, and so may send it again.
+    /// Whether the client sent a `Request-Id`, and so may retry.
     fn is_named(&self) -> bool {
         self.command.request.is_some()
     }
@@ -115,7 +116,7 @@ impl Waiter {
         let is_granted = result.as_ref().is_ok_and(|answer| answer.ok);
         let is_unknown = matches!(result, Err(OpError::Unknown(_)));
         let is_delivered = client.send(result).is_ok();
-        // The lock of a named request must stay: a retry may have got its token, and would not notice the release.
+        // With a `Request-Id`, the lock must not be released: a retry may have got its token, and would not notice the release.
         if (is_unknown || is_granted && !is_delivered) && !self.acquisition.is_named() {
             self.release().await;
         }
@@ -123,7 +124,7 @@ impl Waiter {
 
     async fn wait(&mut self, client: &mut Client) -> Result<LockAnswer, OpError> {
         let (stop, deadline) = (self.entry.waiters.stop.clone(), self.acquisition.deadline);
-        // Once the time is up, one answer of the store decides. A lock that it shows as free is still tried.
+        // Once the time is up, one response of the store decides. A lock that it shows as free is still tried.
         let mut is_free = false;
         loop {
             let step = tokio::select! {
@@ -161,7 +162,7 @@ impl Waiter {
     async fn next_request(&mut self) -> LockRequest {
         if self.has_failed {
             sleep(RETRY_PAUSE).await;
-            // A read that fails leaves no doubt, so reads find out when the store is back.
+            // A failed read cannot have taken the lock, so reads probe for the store's recovery.
             return LockRequest::Inspect;
         }
         if self.may_hold() {
@@ -181,7 +182,7 @@ impl Waiter {
         }
     }
 
-    /// Holds an operation's slot only for the step.
+    /// Sends one request. An operation slot is held only meanwhile, not during the wait.
     async fn ask(&self, step: LockRequest) -> Result<Answer, OpError> {
         let (engine, command) = (self.engine(), &self.acquisition.command);
         let _slot = engine.admit(1).await?;
@@ -192,7 +193,7 @@ impl Waiter {
         Ok(answer?.into_inner())
     }
 
-    /// What the store must know of other attempts at this request.
+    /// The retry information with which the store detects other attempts of this request.
     fn retry(&self) -> Retry {
         let (Acquisition { retry, arrived, .. }, request) = (&self.acquisition, self.acquisition.retry.request());
         let is_alone = !self.acquisition.is_named() || arrived.elapsed() < FIRST_ATTEMPT_FOR;
@@ -201,7 +202,7 @@ impl Waiter {
             Some(_) if is_alone && !self.may_hold() && !retry.may_be_repetition() => *retry,
             Some(known) => {
                 // The subscription starts moments after the first rejection. In between, as for any first attempt, no retry is expected to
-                // come and go. An attempt in doubt gets no such credit.
+                // acquire and release the lock. That is not assumed after an unresolved attempt.
                 let subscribed_at = self.entry.waiters.subscribed_at();
                 let known = if self.may_hold() {
                     known
@@ -217,7 +218,7 @@ impl Waiter {
         }
     }
 
-    /// Returns how long the lock is held, in milliseconds, and whether the answer ends the wait.
+    /// Returns how long the lock is held, in milliseconds, and whether the response ends the wait.
     fn take_in(&mut self, answer: &Answer) -> Result<(u64, bool), OpError> {
         match *answer {
             Answer::Locked { expires_in_ms, .. } => Ok((expires_in_ms, true)),
@@ -236,7 +237,7 @@ impl Waiter {
         }
     }
 
-    /// Notes a failed step. Returns an error if it ends the wait.
+    /// Records a failed step. Returns an error if it ends the wait.
     fn go_on_after(&mut self, error: OpError, step: LockRequest) -> Result<(), OpError> {
         let may_pass = match error {
             OpError::Unknown(_) if step == LockRequest::Acquire => {

@@ -1,4 +1,4 @@
-//! All acquisitions that wait in this kvfront: their limit, their lines, and the subscription that wakes them.
+//! All acquisitions that wait in this kvfront: their limit, their queues, and the subscription that wakes them.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -37,17 +37,17 @@ pub(crate) struct Waiters {
 
 #[derive(Debug)]
 struct WaitQueues {
-    /// Each line with the number of its waiters.
+    /// Each queue with the number of its waiters.
     by_lock: HashMap<Key, (Arc<WaitQueue>, usize)>,
     waiters: usize,
     last_left: Instant,
     /// The subscription's task runs.
     is_subscribed: bool,
-    /// From when on it reports changes.
+    /// The time from which the subscription reports changes.
     subscribed_at: HlcTime,
 }
 
-/// A waiter's place in its line, until it is dropped.
+/// A waiter's entry in its lock's queue. Dropping it leaves the queue.
 pub(super) struct QueueEntry {
     pub(super) waiters: Arc<Waiters>,
     pub(super) queue: Arc<WaitQueue>,
@@ -81,7 +81,7 @@ impl Waiters {
         })
     }
 
-    /// A lock that is free needs no place.
+    /// Makes a single attempt when too many are waiting, because a free lock needs no queue entry.
     pub(super) async fn without_waiting(&self, command: KeyCommand) -> Result<LockAnswer, OpError> {
         let _slot = self.ops.engine.admit(1).await?;
         let answer = self.ops.engine.run(command).await?.for_lock()?;

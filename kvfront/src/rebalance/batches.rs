@@ -1,4 +1,4 @@
-//! Works through keys in small, evenly spaced batches, so that a client's request never waits behind much.
+//! Processes keys in small, evenly spaced batches, so that rebalancing adds little latency to client requests.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -10,25 +10,25 @@ use service::Heartbeat;
 
 use crate::background::throttle::Throttle;
 
-/// A batch holds the keys of this much time. It costs each of its nodes one sync of the disk.
+/// A batch holds as many keys as the rate limit allows in this time. It costs each of its nodes one fsync.
 const BATCH_SPAN: Duration = Duration::from_millis(10);
 /// Keys of a batch, at most.
 const BATCH_MAX_KEYS: usize = 64;
-/// Bytes of values that a batch aims at. Sizes are not listed, so they are judged by the batch before.
+/// Target size of a batch's values. Listings have no sizes, so they are estimated from the previous batch.
 const BATCH_BYTES: usize = 256 * 1024;
-/// The keys under way, or waiting for their turn, are at most those of this much time. So slow disks do not lower the rate.
+/// The window of keys in flight or waiting for tokens, as time at the rate limit. Overlapping batches keep the rate up on slow disks.
 const WINDOW_SPAN: Duration = Duration::from_millis(250);
-/// And at most this many full batches, in keys and in bytes.
+/// The window's upper limit in full batches, by keys and by bytes.
 const WINDOW_BATCHES: usize = 4;
 
-/// What came of some keys.
+/// The results of processing some keys.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Tally {
-    /// Keys that were dealt with.
+    /// Keys that succeeded.
     pub(super) done: u64,
-    /// Keys that were not.
+    /// Keys that failed.
     pub(super) failed: u64,
-    /// One of these, and why.
+    /// The reason for one of the failures.
     failure: Option<String>,
     /// Bytes of the largest value among them.
     pub(super) largest_bytes: usize,
@@ -40,7 +40,7 @@ impl Tally {
             Ok(()) => self.done += 1,
             Err(why) => {
                 self.failed += 1;
-                // The status is shown to callers who may not read keys.
+                // The key is only logged, because the status is visible to callers who may not read keys.
                 tracing::debug!(?key, why, "a key is left for the next pass");
                 self.failure = Some(why);
             }
@@ -54,7 +54,7 @@ impl Tally {
         self.largest_bytes = self.largest_bytes.max(other.largest_bytes);
     }
 
-    /// Says how many keys could not be `verb`, if any.
+    /// A message that says how many keys could not be `verb`, if any failed.
     pub(super) fn trouble(&self, verb: &str) -> Option<String> {
         let why = self.failure.as_ref()?;
         Some(format!("{} key(s) could not be {verb}: {why}", self.failed))
@@ -66,9 +66,9 @@ impl Tally {
 pub(super) struct Batches {
     throttle: Arc<Throttle>,
     beat: Heartbeat,
-    /// Keys for each turn of the throttle.
+    /// Keys per token of the throttle.
     keys_per_token: u32,
-    /// Keys that may be under way. It begins at one and doubles, as nothing is known of the values at first.
+    /// Maximum keys in flight. It starts at one and doubles, because the sizes of values are unknown at first.
     window: AtomicUsize,
     /// Keys of the next batch.
     size: AtomicUsize,
@@ -85,7 +85,7 @@ impl Batches {
         }
     }
 
-    /// Gives all items to `work`, throttled. `None` if `gives_up` says so after a batch.
+    /// Passes all items to `work`, throttled. `None` if `gives_up` returns true after a batch.
     pub(super) async fn run<T, F: Future<Output = Tally>>(
         &self,
         items: Vec<T>,

@@ -1,9 +1,10 @@
-//! After a change, completed or abandoned: leaves each key on its homes and nowhere else.
+//! Cleanup after a completed or abandoned ring change: leaves each key on its home nodes and nowhere else.
 //!
-//! A node sweeps by itself the partitions that it has lost. What is left for a kvfront:
-//! - A home that has become a spare keeps its records without the mark of a hint. They are handed over, as they may be one of two copies.
-//! - A spare that has become a home keeps the marks of its hints. Settling clears them.
-//! - A home that was away lacks keys. Settling writes them to all homes.
+//! A node deletes its lost partitions by itself. kvfront handles the remaining cases:
+//! - A home that has become a spare has records that are not marked as hints. They are handed off, as each may be one of two copies.
+//! - A spare that has become a home has records that are still marked as hints. Settling a key (committing its state again) clears the
+//!   mark.
+//! - A home that was down lacks keys. Settling writes them to all homes.
 //!
 //! A key that a full home lacks stays on its spare. Anti-entropy hands it over once there is space.
 
@@ -25,18 +26,18 @@ use crate::background::maintenance::{self, into_result};
 use crate::coordinator::Coordinator;
 use crate::ring::Preference;
 
-/// Keys for each turn of the throttle. Dropping a record moves no value, and so costs less than a copy.
+/// Keys per token of the throttle. Dropping a record moves no value, and so costs less than a copy.
 const KEYS_PER_TOKEN: u32 = 2;
-/// After this many whole passes without a failure, what still differs is the work of clients, and left to the hint flush.
+/// After this many complete passes without a failure, remaining differences come from client writes and are left to hinted handoff.
 const CLEAN_PASSES: u32 = 2;
-/// The pause after a pass that could not do everything, unless a node comes or goes.
+/// The pause after an incomplete pass. It ends early if a node's availability changes.
 const RECHECK_AFTER: Duration = Duration::from_secs(2);
 /// Hints listed at a time.
 const PAGE_RECORDS: u32 = 256;
-/// Hand-overs of one record. The first may end with settling the key.
+/// Handoff attempts per record. The first may only settle the key.
 const HAND_OVER_TRIES: usize = 2;
 
-/// Returns when all is tidy.
+/// Runs the cleanup to completion.
 pub(super) async fn drive(context: &Context) {
     let (coordinator, board) = (&*context.coordinator, &context.board);
     let batches = Batches::new(Arc::clone(&context.throttle), context.beat.clone(), KEYS_PER_TOKEN);
@@ -68,7 +69,7 @@ pub(super) async fn drive(context: &Context) {
         match absent.or_else(|| tally.as_ref()?.trouble("tidied")) {
             Some(why) => {
                 context.wait(why).await;
-                // A node may be away for days.
+                // A node may be down for days.
                 let _ = timeout(RECHECK_AFTER, present.changed(coordinator)).await;
             }
             None => clean_passes += u32::from(is_whole && tally.is_some()),
@@ -84,7 +85,8 @@ pub(super) async fn drive(context: &Context) {
     }
 }
 
-/// Whether the homes show the same and the spares nothing, which is the default. Nothing can be done while a node of the list is absent.
+/// Whether the homes agree and the spares are empty (`T::default()`). Also true while a node of the list is unavailable, as nothing can be
+/// done then.
 fn is_clean<T: PartialEq + Default>(list: &Preference, shown: Shown<'_, T>) -> bool {
     let Some(by_rank) = list.nodes.iter().map(|node| shown(*node)).collect::<Option<Vec<T>>>() else {
         return true;
@@ -118,7 +120,7 @@ async fn clean_up_key(coordinator: &Coordinator, (key, listed): &Row) -> Result<
         bytes = bytes.max(empty_spare(coordinator, key, list, rank).await?);
     }
     if homes.iter().any(|home| listed[*home] != listed[homes[0]]) {
-        // The pages were read at different times, and a hand-over may have filled the homes since.
+        // The pages were read at different times, and a handoff may have filled the homes since.
         let held = join_all(homes.iter().map(|home| read(coordinator, *home, key))).await;
         let held = held.into_iter().collect::<Result<Vec<Held>, _>>()?;
         let sizes = held.iter().filter_map(|held| Some(held.state.as_ref()?.size_bytes()));
@@ -130,7 +132,7 @@ async fn clean_up_key(coordinator: &Coordinator, (key, listed): &Row) -> Result<
     Ok(bytes)
 }
 
-/// Hands over what the spare of this rank holds, and returns its size.
+/// Hands off the record of the spare at this rank, and returns its size.
 async fn empty_spare(coordinator: &Coordinator, key: &Key, list: &Preference, rank: usize) -> Result<usize, String> {
     let held = read(coordinator, list.nodes[rank], key).await?;
     let Some(state) = held.state else { return Ok(0) };

@@ -1,4 +1,4 @@
-//! What the driver of any phase works with.
+//! The state and helpers shared by all phases of a ring change.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +16,7 @@ use super::progress::SharedProgress;
 use crate::background::throttle::Throttle;
 use crate::coordinator::{Coordinator, CoordinatorHandle};
 
-/// The pause before something that has failed is tried again.
+/// The pause before a retry.
 pub(super) const RETRY_AFTER: Duration = Duration::from_millis(250);
 
 /// See the [module](self).
@@ -26,7 +26,7 @@ pub(super) struct Context {
     pub(super) board: SharedProgress,
     pub(super) throttle: Arc<Throttle>,
     pub(super) beat: Heartbeat,
-    /// When this kvfront took the document.
+    /// When this kvfront adopted the ring document.
     pub(super) since: Instant,
 }
 
@@ -35,13 +35,13 @@ impl Context {
         self.coordinator.ring.document()
     }
 
-    /// What a node last said of its place, under this document.
+    /// A node's last ring report, if it was made under this document.
     pub(super) fn reply_of(&self, node: usize) -> Option<Arc<RingReply>> {
         let reply = self.coordinator.transport.ring_report(node)?.reply;
         (reply.status.epoch == Some(self.document().epoch)).then_some(reply)
     }
 
-    /// Which of these nodes are still dropping partitions that were taken from them, if any are.
+    /// Describes those of these nodes that are still deleting lost partitions, if any.
     pub(super) fn sweeping(&self, nodes: impl Iterator<Item = usize>) -> Option<String> {
         let describe = |node: usize| {
             let name = &self.coordinator.ring.backends()[node].name;
@@ -55,13 +55,13 @@ impl Context {
         (!sweeping.is_empty()).then(|| sweeping.join("; "))
     }
 
-    /// Shows why nothing advances, and pauses.
+    /// Reports why the change is blocked, and pauses.
     pub(super) async fn wait(&self, why: String) {
         self.board.wait_for(Some(why));
         sleep(RETRY_AFTER).await;
     }
 
-    /// Proposes the next document. Whichever is chosen ends all work under this one, so this returns only to have it tried again.
+    /// Proposes the next ring document. Any chosen successor cancels all work under this one, so if this returns, the caller retries.
     pub(super) async fn propose(&self, successor: Option<Document>) {
         let Some(successor) = successor else { return };
         match self.coordinators.propose(&successor).await {
@@ -73,8 +73,8 @@ impl Context {
         }
     }
 
-    /// Goes through the keys of these leaves, from where the last pass was interrupted. `plan` picks what is to be done of each round of
-    /// keys, and `work` does a batch of that. `None` when it is interrupted: a node has come, gone or failed.
+    /// Processes the keys of these Merkle leaves, resuming an interrupted pass. `plan` turns each page of keys into jobs, and `work` runs a
+    /// batch of them. `None` if a listing fails or a node's availability changes.
     pub(super) async fn pass<T, F: Future<Output = Tally>>(
         &self,
         (leaves, present): (&[Leaf], &AvailableNodes),
@@ -106,7 +106,7 @@ impl Context {
             };
             let (listed, jobs) = (rows.len(), plan(rows));
             if jobs.len() < listed / 2 {
-                // The throttle does not hold back a pass that mostly compares. Leave the nodes half of the time.
+                // The throttle does not hold back a pass that mostly compares. Leave the nodes idle half of the time.
                 sleep(asked.elapsed()).await;
             }
             total.add(

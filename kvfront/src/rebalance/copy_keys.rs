@@ -1,4 +1,4 @@
-//! Brings a batch of keys to their future homes.
+//! Copies a batch of keys to their home nodes in the next ring.
 
 use std::sync::Arc;
 
@@ -16,16 +16,17 @@ use crate::background::maintenance;
 use crate::coordinator::Coordinator;
 use crate::model::command::KeyCommand;
 
-/// How one key gets there.
+/// The method for copying one key.
 #[derive(Debug)]
 pub(super) enum Job {
     /// A quorum has listed the same ballot, so that state is chosen.
     Bulk(Bulk),
-    /// No quorum holds the same, and a node of the list is absent. A get writes the key back to the old spare and sends it along.
+    /// No quorum agrees, and a node of the list is unavailable. A get writes the key back to the old spare and forwards it to the future
+    /// homes.
     Get(Key),
-    /// The pages differ, perhaps only because they were read at different times.
+    /// The listings differ, perhaps only because they were read at different times, so the key is read again.
     Ask(Key),
-    /// A node holds something newer than what is chosen, or a damaged record, which no copy replaces.
+    /// A node holds something newer than the chosen state, or a damaged record. No copy replaces those, so the key is committed again.
     Settle(Key),
 }
 
@@ -39,7 +40,7 @@ pub(super) struct Bulk {
 }
 
 impl Job {
-    /// What a listed key needs, if anything.
+    /// The job for a listed key, if it needs one.
     pub(super) fn of(coordinator: &Coordinator, present: &AvailableNodes, (key, listed): Row) -> Option<Self> {
         let preference = coordinator.ring.preference(&key);
         let nodes = &preference.nodes;
@@ -63,7 +64,7 @@ impl Job {
     }
 }
 
-/// Does these jobs side by side.
+/// Runs these jobs concurrently.
 pub(super) async fn copy_keys(coordinator: &Coordinator, jobs: Vec<Job>) -> Tally {
     let (mut bulk, mut gets, mut singles) = (Vec::new(), Vec::new(), Vec::new());
     for job in jobs {
@@ -92,7 +93,7 @@ async fn copy_bulk(coordinator: &Coordinator, jobs: Vec<Bulk>) -> Tally {
     let (mut tally, mut copies, mut sent) = (Tally::default(), Vec::new(), Vec::new());
     for (job, reply) in jobs.into_iter().zip(replies) {
         match reply {
-            // A key that was written since it was listed has been sent along by its writer.
+            // A key that was written since it was listed has been forwarded by its writer.
             Ok(Reply::Holds(held)) => {
                 if let Some(state) = held.state.filter(|_| held.accepted == job.ballot) {
                     tally.largest_bytes = tally.largest_bytes.max(state.size_bytes());
@@ -134,7 +135,7 @@ async fn get_all(coordinator: &Coordinator, keys: Vec<Key>) -> Tally {
     tally
 }
 
-/// Settling sends the key along, and the next comparison of the trees shows whether it arrived.
+/// Settling forwards the key to its future homes, and the next Merkle comparison shows whether it arrived.
 async fn copy_one(coordinator: &Coordinator, key: Key, asks_first: bool) -> (Key, Result<(), String>) {
     let preference = Arc::clone(coordinator.ring.preference(&key));
     let ended = if asks_first {

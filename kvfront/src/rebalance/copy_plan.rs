@@ -1,23 +1,23 @@
-//! What a key needs while the ring is copying, judged by what its nodes show. The same rule judges roots, leaves and ballots.
+//! Decides which nodes need a copy during a ring change, from what the replicas report. One rule serves Merkle roots, leaves and ballots.
 
 use register::Lists;
 
 use super::merkle_diff::Shown;
 use crate::ring::Preference;
 
-/// What is to be done.
+/// The action for one key, leaf or partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum CopyPlan {
     /// Every node that should hold it does.
     Nothing,
-    /// A quorum of the old list shows the same, and other nodes should too. All are ranks.
+    /// A quorum of the old preference list agrees, and other nodes need its state. Nodes are given by their rank in the list.
     Copy { holders: Vec<usize>, lacking: Vec<usize> },
-    /// No quorum of the old list shows the same.
+    /// No quorum of the old preference list agrees.
     Quorum,
 }
 
-/// Judges what the nodes show. One that shows `None` is done without. A node that `is_bypassed` gets a copy only if the next ring
-/// has no quorum otherwise.
+/// Evaluates the nodes' reports, skipping nodes that report `None`. A node that `is_bypassed` gets a copy only if the next ring has no
+/// quorum otherwise.
 pub(super) fn need<T: PartialEq>(
     preference: &Preference,
     shown: Shown<'_, T>,
@@ -52,7 +52,7 @@ pub(super) fn need<T: PartialEq>(
 }
 
 /// The present ranks that should hold the key: the homes of both lists, and as many future spares as stand in for absent or `bypassed`
-/// future homes. Without these, each key of such a node would have to be carried over while joint.
+/// future homes. Without these, each key of such a node would have to be transferred while joint.
 fn targets(lists: &Lists, mut ranks: Vec<usize>, bypassed: impl Iterator<Item = usize>) -> Vec<usize> {
     let spares = (0..lists.nodes()).rev().filter(|rank| !lists.is_any_home(*rank));
     for optional in bypassed.chain(spares) {
@@ -69,7 +69,7 @@ mod tests {
 
     use super::*;
 
-    /// What is needed when nodes 0 to 4 show this, the old list is 0, 1, 2, and each list has two homes. Ranks are given as nodes.
+    /// The plan when nodes 0 to 4 report this, the old list is 0, 1, 2, and each list has two homes. Ranks are given as nodes.
     fn judged(new: [usize; 3], shown: [Option<u8>; 5]) -> CopyPlan {
         judged_bypassing(&[], new, shown)
     }

@@ -1,4 +1,4 @@
-//! The copying phase: passes over the keys that differ, until so few are left that the joint phase can carry them over.
+//! The copying phase of a ring change: repeated passes copy the keys that differ, until few enough are left for the joint phase.
 //!
 //! Each kvfront also sends its writes to the future homes, so a second pass finds little.
 
@@ -21,16 +21,16 @@ use crate::coordinator::Coordinator;
 
 /// The joint phase begins when fewer keys than this differ.
 const FEW_KEYS: u64 = 1_000;
-/// Or fewer than this, when writes that are not sent along keep [`STALLED_PASSES`] passes from getting any closer.
+/// The higher threshold that applies once unforwarded writes have kept [`STALLED_PASSES`] passes from making progress.
 const FEW_KEYS_WHEN_STALLED: u64 = 5_000;
 /// See [`FEW_KEYS_WHEN_STALLED`].
 const STALLED_PASSES: u32 = 3;
-/// After a joint phase has failed, the nodes have to stay as they are for this long. It doubles with each further failure.
+/// After a joint phase has failed, node health must be stable for this long. It doubles with each further failure.
 const FIRST_CALM: Duration = Duration::from_secs(2);
 /// The longest such time.
 const MAX_CALM: Duration = Duration::from_secs(60);
 
-/// Drives the phase. It ends only with its document.
+/// Runs the phase until a newer ring document cancels it.
 pub(super) async fn drive(context: &Context) {
     let (coordinator, board) = (&*context.coordinator, &context.board);
     let batches = Batches::new(context.throttle.clone(), context.beat.clone(), 1);
@@ -93,7 +93,7 @@ pub(super) async fn drive(context: &Context) {
     }
 }
 
-/// Why no key can be copied now, or should be.
+/// The reason why copying must wait, if any.
 fn obstacle(context: &Context, present: &AvailableNodes, absences: &Absences) -> Option<String> {
     let (coordinator, ring) = (&*context.coordinator, &context.coordinator.ring);
     if !present.has_quorums(ring) {
@@ -123,7 +123,7 @@ fn obstacle(context: &Context, present: &AvailableNodes, absences: &Absences) ->
     context.sweeping(nodes.filter(|node| present.has(*node) && role(ring, *node) != NodeRole::Leaving))
 }
 
-/// What the operator must do, if waiting for the absent nodes cannot help.
+/// Advice for the operator, if waiting for the unavailable nodes cannot help.
 fn advice(coordinator: &Coordinator) -> Option<&'static str> {
     let (ring, transport) = (&coordinator.ring, &coordinator.transport);
     let mut joining = (0..transport.len()).filter(|node| role(ring, *node) == NodeRole::Joining);
@@ -196,7 +196,7 @@ async fn pass(context: &Context, leaves: &[Leaf], present: &AvailableNodes, batc
     context.pass((leaves, present), batches, plan, work).await
 }
 
-/// How long the nodes have to stay as they are before the joint phase, in the copying document at this place of its change (1, 3, 5 …).
+/// The required time of stable node health before the joint phase. `place` is the copying document's index in its change (1, 3, 5 …).
 fn calm_needed(place: u64) -> Duration {
     match (place / 2).checked_sub(1) {
         None => Duration::ZERO,
@@ -204,7 +204,7 @@ fn calm_needed(place: u64) -> Duration {
     }
 }
 
-/// The whole passes in a row in which no key has failed.
+/// Statistics of consecutive complete passes without a failed key.
 #[derive(Debug, Default)]
 struct Passes {
     /// The keys that differed in the last one.
@@ -219,7 +219,7 @@ impl Passes {
         self.found = Some(found);
     }
 
-    /// Whether few keys differ, when this many leaves do now. Leaves alone do not tell: each may hold many keys.
+    /// Whether few enough keys differ, given the number of differing leaves. That number alone is not enough: a leaf may hold many keys.
     fn are_enough(&self, leaves: u64) -> bool {
         let few = if self.stalled >= STALLED_PASSES {
             FEW_KEYS_WHEN_STALLED

@@ -1,4 +1,4 @@
-//! Estimates of keys and of time. Hash trees say which leaves differ, but not how many keys these hold.
+//! Estimates of a ring change's remaining keys and time. Merkle trees show which leaves differ, but not how many keys these hold.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use crate::ring::Ring;
 
-/// The speed is judged over this much time.
+/// The window over which the speed is measured.
 const SPEED_WINDOW: Duration = Duration::from_secs(10);
 /// Before so much time has passed, the speed is taken to be the throttle's rate.
 const SPEED_MIN_SPAN: Duration = Duration::from_secs(1);
@@ -41,12 +41,12 @@ impl Density {
     }
 }
 
-/// How fast the keys that are left become fewer.
+/// The measured rate of progress.
 #[derive(Debug, Default)]
 pub(super) struct Speed(VecDeque<(Instant, u64)>);
 
 impl Speed {
-    /// Takes note of the keys that are left now, and says how many seconds they will take.
+    /// Records the number of remaining keys, and estimates the seconds that they will take.
     pub(super) fn seconds_left(&mut self, left: u64, pace_per_sec: usize) -> u64 {
         let now = Instant::now();
         self.0
@@ -63,7 +63,7 @@ impl Speed {
         whole((left as f64 / per_sec).ceil())
     }
 
-    /// Forgets the past, when the work has paused.
+    /// Discards the samples after a pause.
     pub(super) fn reset(&mut self) {
         self.0.clear();
     }

@@ -1,6 +1,6 @@
-//! The joint phase: the final comparison that lets the old ring go, and the way back to copying.
+//! The joint phase of a ring change: verifies that every key is on a quorum of both rings, or falls back to copying.
 //!
-//! Clients need a quorum of both rings meanwhile, so nothing here is paced, and nothing waits for a silent node.
+//! Clients need a quorum of both rings meanwhile, so nothing here is throttled, and nothing waits for an unresponsive node.
 
 use std::time::Duration;
 
@@ -24,24 +24,24 @@ use crate::transport::SUSPECT_AFTER;
 const MAX_WITHOUT_QUORUM: Duration = Duration::from_millis(750);
 /// The phase may last this long.
 const MAX_JOINT: Duration = Duration::from_secs(30);
-/// Keys that one comparison carries over, at most. With more, a node has failed, and the throttled copying deals with that.
+/// Maximum keys that one comparison transfers. More indicate a failed node, which the throttled copying phase handles.
 const MAX_CARRIED_KEYS: usize = 10_000;
-/// Keys under way at a time.
+/// Keys in progress at a time.
 const PARALLEL_KEYS: usize = 64;
 /// In the first moments a node may not have the document yet, and then all its keys seem to differ.
 const WARM_UP: Duration = Duration::from_secs(1);
-/// So few leaves are compared without waiting for such a node.
+/// Up to this many leaves are compared without waiting for such a node.
 const FEW_LEAVES: usize = 256;
 
-/// Why a comparison has not passed.
+/// The reason why a comparison failed.
 enum ComparisonFailure {
-    /// The next comparison may.
+    /// The next comparison may pass.
     ForNow(String),
-    /// There is too much to carry over.
+    /// Too many keys would have to be transferred.
     TooManyKeys,
 }
 
-/// Drives the phase. It ends only with its document.
+/// Runs the phase until a newer ring document cancels it.
 pub(super) async fn drive(context: &Context) {
     let copied = copied_by_earlier_documents(context, 0);
     context.board.update(|progress| {
@@ -60,7 +60,7 @@ pub(super) async fn drive(context: &Context) {
     }
 }
 
-/// Goes back to copying when the next ring is not well. Every kvfront watches, because clients fail until one of them acts.
+/// Falls back to copying when the next ring is unhealthy. Every kvfront runs this, because client requests fail until one of them acts.
 pub(super) async fn guard(context: &Context) {
     let coordinator = &*context.coordinator;
     let mut had_quorums = Instant::now();
@@ -89,7 +89,7 @@ async fn go_back(context: &Context, why: &str) {
     context.propose(context.document().copy_again()).await;
 }
 
-/// A comparison that every changing list has passed.
+/// Verifies every preference list that changes.
 async fn compare(context: &Context) -> Result<Verification, ComparisonFailure> {
     let coordinator = &*context.coordinator;
     let mut survey = TreeComparison::new(coordinator, AvailableNodes::now(coordinator), Some(SUSPECT_AFTER));
@@ -127,7 +127,7 @@ async fn compare(context: &Context) -> Result<Verification, ComparisonFailure> {
     Ok(comparison)
 }
 
-/// Whether the nodes that still answer include a majority of both lists, of each list that changes.
+/// Checks that the responding nodes include a majority of the old and of the new list, for each partition that moves.
 fn check_cover(
     coordinator: &Coordinator,
     comparison: &Verification,
@@ -153,7 +153,7 @@ async fn one_falls_silent(coordinator: &Coordinator, responding: &AvailableNodes
     }
 }
 
-/// Brings each key of these leaves that is not alike on both quorums to them.
+/// Transfers each key of these leaves on which the two quorums disagree.
 async fn carry_over(
     coordinator: &Coordinator,
     comparison: &Verification,

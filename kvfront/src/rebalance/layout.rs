@@ -1,4 +1,5 @@
-//! From the body of `PUT /ring` to the next ring: names, URLs and seats. Nothing here asks a node.
+//! Validates the body of `PUT /ring` and builds the next ring, without I/O: names, URLs and seats. A node's *seat* is the name from which
+//! its ring positions are hashed.
 
 use std::sync::Arc;
 
@@ -10,7 +11,7 @@ use crate::ring::{Backend, RingError};
 /// Longest text that is read as a name or a URL, in bytes.
 const TEXT_MAX_BYTES: usize = 400;
 
-/// Why a body describes no ring.
+/// An invalid request body.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{field}: {problem}")]
 pub(crate) struct LayoutError {
@@ -19,7 +20,7 @@ pub(crate) struct LayoutError {
     problem: Problem,
 }
 
-/// What is wrong with `nodes`, or with one of its entries.
+/// An error in `nodes`, or in one of its entries.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 enum Problem {
     #[error("it is missing, and so is rf; expected either or both")]
@@ -146,7 +147,7 @@ fn wanted(document: &Document, entry: &NodeEntry, parse: Parse<'_>) -> Result<Wa
                     }
                     match name.as_deref().map(|name| (name, present(name))) {
                         None => (own_name, url),
-                        // A node without a name is called by its first URL, which a new node may not be.
+                        // An unnamed member has its first URL as its name. A new node may not be named after another URL.
                         Some((_, Some(node))) => (Arc::clone(&node.name), url),
                         Some((name, None)) if *name == *url => (own_name, url),
                         Some((name, None)) if name.contains([':', '=']) => {
@@ -190,7 +191,7 @@ fn stays(wanted: &[Wanted], name: &str) -> bool {
     wanted.iter().any(|node| *node.name == *name)
 }
 
-/// A leaving node is asked until the change ends, so its URL is not free either.
+/// A leaving node receives requests until the change ends, so its URL is not free either.
 fn check_distinct(ring: &Layout, wanted: &[Wanted], index: usize) -> Result<(), Problem> {
     let (node, earlier) = (&wanted[index], &wanted[..index]);
     let (name, url) = (Arc::clone(&node.name), Arc::clone(&node.url));
@@ -228,8 +229,8 @@ fn check_replacement(ring: &Layout, wanted: &[Wanted], index: usize) -> Result<(
     }
 }
 
-/// A present node keeps its seat, and one that replaces another takes that one's. Any other sits under its own name, unless a node that
-/// once replaced a node of this name still does.
+/// A member keeps its seat, and a replacement inherits that of the node it replaces. Any other node's seat is its name, with a suffix if an
+/// earlier replacement still holds that seat.
 fn seated(ring: &Layout, wanted: Vec<Wanted>) -> Vec<Member> {
     let inherited = |node: &Wanted| {
         let holder = ring.member(node.replaces.as_deref().unwrap_or(&node.name));

@@ -1,4 +1,4 @@
-//! Which kvfront drives, and how the others learn its progress: a lock and a value among the ring's own keys.
+//! The lease that elects one kvfront to drive a ring change, and the progress that it publishes. Both are internal keys of the KV.
 //!
 //! The lock only saves work. Two drivers at a time are safe.
 
@@ -40,7 +40,7 @@ impl Lease {
     pub(super) async fn take(&self) -> Result<bool, String> {
         // A read does not write to the nodes' disks, and does not get in the way of the holder's renewals.
         if let Answer::Value { value, .. } = self.run(&self.lock_key, Command::Get).await? {
-            // An earlier attempt may have succeeded without an answer.
+            // An earlier attempt may have succeeded without a response.
             return if value.contains(&*self.token) {
                 self.renew().await
             } else {
@@ -78,13 +78,13 @@ impl Lease {
         self.run(&self.progress_key, put).await.map(drop)
     }
 
-    /// What a driver has last published under this document.
+    /// The progress last published under this document.
     pub(super) async fn published(&self) -> Result<Option<Progress>, String> {
         let Answer::Value { value, .. } = self.run(&self.progress_key, Command::Get).await? else {
             return Ok(None);
         };
         let progress = serde_json::from_str(&value);
-        // The next driver overwrites it, so it must not keep this kvfront from becoming that.
+        // The next driver overwrites unreadable progress, so it must not stop this kvfront from taking the lease.
         Ok(progress
             .inspect_err(|error| tracing::warn!(%error, "the progress of the ring change is unreadable"))
             .ok())

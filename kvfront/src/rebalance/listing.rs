@@ -1,7 +1,7 @@
-//! Lays the nodes' pages of some leaves side by side, key by key.
+//! Lists the keys of some Merkle leaves on all nodes, and merges the pages into one row per key.
 //!
-//! A node finds the keys of a leaf only by walking all its keys. So all leaves are listed in one walk, in key order, and no page is asked
-//! for twice. Pages hold ballots and no values, and cover locks as well as data.
+//! A node finds the keys of a leaf only by walking all its keys. So all leaves are listed in one walk, in key order, and no page is
+//! requested twice. Pages hold ballots and no values, and cover locks as well as data.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -23,10 +23,10 @@ const MAX_PAGE_RECORDS: u32 = 1_024;
 /// Pages grow while a full one takes less than this.
 const QUICK_PAGE: Duration = Duration::from_millis(250);
 
-/// A key, and by node the ballot that it has accepted: zero for nothing, and for a node that was not asked.
+/// A key and each node's accepted ballot: zero if the node has no record or was not queried.
 pub(super) type Row = (Key, Vec<Ballot>);
 
-/// Stands in a [`Row`] for a damaged record. Like the node's hash of it, it equals no other copy. It is never absent or older.
+/// The placeholder for a damaged record in a [`Row`]. Like the node's hash of it, it equals no other copy. It is never absent or older.
 pub(super) const fn unreadable(node: usize) -> Ballot {
     Ballot {
         time: HlcTime::MAX,
@@ -34,7 +34,7 @@ pub(super) const fn unreadable(node: usize) -> Ballot {
     }
 }
 
-/// What is listed of one node.
+/// The state of one node's listing.
 #[derive(Debug)]
 struct Source {
     leaves: Vec<u32>,
@@ -77,7 +77,7 @@ impl<'a> Listing<'a> {
     /// The next keys, in order; none at the end. Cancel-safe.
     ///
     /// # Errors
-    /// A node did not answer, or does not vote.
+    /// A node did not respond, or does not vote.
     pub(super) async fn next(&mut self) -> Result<Vec<Row>, CallError> {
         let coordinator = self.coordinator;
         let mut pages = Vec::new();
@@ -125,7 +125,7 @@ impl Source {
     }
 }
 
-/// Takes the keys about which every node has spoken. A page says nothing about the keys after its last record.
+/// Removes and returns the keys that every node's listing has passed. A page says nothing about the keys after its last record.
 fn take_rows(sources: &mut [Source]) -> Vec<Row> {
     let open = sources.iter().filter(|source| !source.has_ended);
     let bound = open.filter_map(|source| Some(&source.waiting.back()?.0)).min().cloned();

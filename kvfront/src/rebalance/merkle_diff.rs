@@ -1,4 +1,4 @@
-//! Compares the nodes' hash trees: roots first, then the leaves of the partitions that differ.
+//! Compares the nodes' Merkle trees: roots first, then the leaves of the partitions that differ.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -13,22 +13,22 @@ use super::nodes::AvailableNodes;
 use crate::coordinator::Coordinator;
 use crate::ring::Preference;
 
-/// Partitions whose leaves are asked for at a time.
+/// Partitions whose leaves are requested at a time.
 const PARTITIONS_PER_CALL: usize = 512;
 /// The pause before leaves that differ are compared again: longer than a write takes.
 const COMPARE_AGAIN_AFTER: Duration = Duration::from_millis(25);
-/// Further comparisons are made only for so few leaves. More are not explained by writes under way.
+/// Further comparisons are made only for up to this many leaves. More are not explained by writes in progress.
 const COMPARE_AGAIN_MAX_LEAVES: usize = 4_096;
 /// Comparisons of one leaf, at most.
 const COMPARISONS: usize = 3;
 
-/// What each node shows of the same keys; `None` for a node that is not asked or does not answer.
+/// Each node's hash or ballot for the same keys; `None` for a node that is not queried or does not respond.
 pub(super) type Shown<'a, T> = &'a (dyn Fn(usize) -> Option<T> + Sync);
 
-/// Says whether what the nodes show of a list's keys is as it should be.
+/// A predicate: whether the hashes of a preference list's nodes need no action.
 pub(super) type IsFine<'a> = &'a (dyn Fn(&Preference, Shown<'_, u64>) -> bool + Sync);
 
-/// A leaf that is not as it should be.
+/// A leaf that differs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Leaf {
     pub(super) number: u32,
@@ -45,9 +45,9 @@ impl Leaf {
 /// One comparison of the trees.
 pub(super) struct TreeComparison<'a> {
     coordinator: &'a Coordinator,
-    /// The nodes that have answered every call so far. The others are not asked again.
+    /// The nodes that have responded to every call so far. The others are not queried again.
     pub(super) responding: AvailableNodes,
-    /// How long the other nodes are waited for once every list has a quorum of answers; `None` waits for the calls' timeout.
+    /// How long the other nodes are waited for once every list has a quorum of responses; `None` waits for the calls' timeout.
     grace: Option<Duration>,
 }
 
@@ -60,7 +60,7 @@ impl<'a> TreeComparison<'a> {
         }
     }
 
-    /// The leaves that were not fine in any comparison, ascending. A leaf that is only being written is soon fine once.
+    /// The leaves that differed in every comparison, ascending. Repeating it filters out differences caused by writes in flight.
     pub(super) async fn differing_leaves(&mut self, is_fine: IsFine<'_>) -> Vec<Leaf> {
         let roots = self.hashes(None).await;
         let differs = |(partition, list): &(usize, &Preference)| {
@@ -125,7 +125,7 @@ impl<'a> TreeComparison<'a> {
         self.query_all(ask).await
     }
 
-    /// Asks the answering nodes at the same time. Those that give no answer are no longer [answering](Self::responding).
+    /// Queries the nodes concurrently. Those that fail are removed from [`Self::responding`].
     pub(super) async fn query_all<T, F: Future<Output = Option<T>>>(
         &mut self,
         ask: impl Fn(usize) -> F,

@@ -12,10 +12,10 @@
 //! | [`copying`] | fills the future homes, then proposes the joint document |
 //! | [`joint`] | verifies every list that changes, then proposes the next ring; goes back to copying if that ring is unhealthy |
 //! | [`cleanup`] | leaves each key on its homes and nowhere else |
-//! | [`progress`] | what every kvfront shows of it |
+//! | [`progress`] | the status that every kvfront reports |
 //!
 //! All three phases find their work alike: [`merkle_diff`] says which leaves differ, and [`listing`] which keys. So the next driver does
-//! only what is left. Everything here lies under one document, and ends with it.
+//! only what is left. Everything here runs under one ring document, and is cancelled by the next.
 
 mod batches;
 mod cleanup;

@@ -1,4 +1,4 @@
-//! Which nodes a change can work with, and which it waits for.
+//! Node availability during a ring change, and how long the change waits for an unavailable node.
 
 use std::time::Duration;
 
@@ -11,16 +11,16 @@ use tokio::time::{Instant, sleep};
 use crate::coordinator::Coordinator;
 use crate::ring::{Preference, Ring};
 
-/// How often the nodes' health is looked at while something waits for it. This sends nothing.
+/// The interval for polling the cached node health. This sends no request.
 pub(super) const CHECK_EVERY: Duration = Duration::from_millis(50);
-/// A leaving node that is silent for this long is copied around.
+/// Copying bypasses a leaving node that is unavailable for this long.
 const LEAVING_TIMEOUT: Duration = Duration::from_secs(1);
-/// A member that stays is waited for as long as copying around it would take, but at least this long.
+/// A member that stays is waited for as long as bypassing it would take, but at least this long.
 const MIN_ABSENCE_TIMEOUT: Duration = Duration::from_secs(3);
-/// And at most this long: more than a restart takes.
+/// The upper limit of that wait: longer than a restart takes.
 const MAX_ABSENCE_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// What the document means for a node.
+/// A node's role in the ring change.
 pub(crate) fn role(ring: &Ring, node: usize) -> NodeRole {
     if !ring.is_in_settled(node) {
         NodeRole::Joining
@@ -31,8 +31,8 @@ pub(crate) fn role(ring: &Ring, node: usize) -> NodeRole {
     }
 }
 
-/// Whether copying does without this node wherever the next ring has a quorum anyway. A full newcomer holds up the change instead, while
-/// that can still be abandoned.
+/// Whether copying skips this node wherever the next ring has a quorum anyway. A full newcomer holds up the change instead, while that can
+/// still be abandoned.
 pub(super) fn is_bypassed(coordinator: &Coordinator, node: usize) -> bool {
     match role(&coordinator.ring, node) {
         NodeRole::Joining => false,
@@ -46,7 +46,7 @@ pub(super) fn partitions(ring: &Ring) -> impl Iterator<Item = (usize, &Preferenc
     (0..PARTITIONS).filter_map(|partition| Some((partition, &**ring.preference_of_partition(partition)?)))
 }
 
-/// By node, whether it answers and votes.
+/// For each node, whether it responds and votes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct AvailableNodes(pub(super) Vec<bool>);
 
@@ -92,7 +92,7 @@ impl AvailableNodes {
             })
     }
 
-    /// Waits until other nodes are present than these.
+    /// Waits until the set of available nodes differs from this one.
     pub(super) async fn changed(&self, coordinator: &Coordinator) {
         while Self::now(coordinator) == *self {
             sleep(CHECK_EVERY).await;
@@ -105,7 +105,7 @@ impl AvailableNodes {
     }
 }
 
-/// Since when each node has been absent, as the driver has seen it.
+/// The time since which the driver has seen each node unavailable.
 #[derive(Debug)]
 pub(super) struct Absences(Vec<Option<Instant>>);
 
@@ -120,7 +120,7 @@ impl Absences {
         }
     }
 
-    /// Whether copying waits for this node. `detour` is the time that copying around a member would take.
+    /// Whether copying waits for this node. `detour` is the time that bypassing a member would take.
     pub(super) fn is_awaited(&self, node: usize, role: NodeRole, detour: Duration) -> bool {
         self.0[node].is_some_and(|since| match role {
             NodeRole::Joining => true,

@@ -1,4 +1,4 @@
-//! Asks the nodes of both rings who they are, before a change is proposed.
+//! Checks the identity and state of the nodes of both rings, before a change is proposed.
 
 use std::sync::Arc;
 
@@ -12,21 +12,21 @@ use crate::coordinator::Coordinator;
 use crate::ring::Backend;
 use crate::transport::RingCallError;
 
-/// What the nodes of the settled ring said.
+/// The responses of the current ring's nodes.
 #[derive(Debug)]
 pub(super) struct Members(Vec<(Backend, Result<RingReply, RingCallError>)>);
 
 /// The nodes of both rings, after all of them passed their checks.
 #[derive(Debug)]
 pub(super) struct Probed {
-    /// As [`Document::begin_change`] takes them.
+    /// The input for [`Document::begin_change`].
     pub(super) seen: Vec<ObservedNode>,
-    /// A newcomer that holds records, and how many. One that is in use, or is a member, has a better reason to be rejected.
+    /// A newcomer that holds records, and how many. Reported last, because being in use or a member is a more specific error.
     pub(super) not_empty: Option<(Backend, u64)>,
 }
 
 impl Members {
-    /// Tells each member this front's document. A member that has a newer one makes the front outdated.
+    /// Sends each member this coordinator's ring document. A member that has a newer one makes the coordinator outdated.
     pub(super) async fn ask(coordinator: &Coordinator) -> Self {
         let (ring, transport) = (&coordinator.ring, &coordinator.transport);
         let ask = |node: usize| async move { (ring.backends()[node].clone(), transport.push_ring(node).await) };
@@ -39,7 +39,7 @@ impl Members {
         answered.filter_map(|(node, reply)| Some((&node.name, &reply.as_ref().ok()?.status)))
     }
 
-    /// The incarnation of a member: as it says, or else as the others remember it.
+    /// A member's incarnation (the random id of its database): as it reports it, or else as its peers have recorded it.
     fn incarnation_of(&self, name: &str) -> Option<u64> {
         let own = self.statuses().find(|(own, _)| ***own == *name);
         let remembered = self.statuses().flat_map(|(_, status)| &status.peers);
@@ -49,7 +49,7 @@ impl Members {
             .or(remembered.map(|peer| peer.incarnation))
     }
 
-    /// Asks the URLs of `next` that the settled ring does not have.
+    /// Probes the URLs of `next` that the settled ring does not have.
     pub(super) async fn probe(&self, coordinator: &Coordinator, next: &Layout) -> Result<Probed, Rejection> {
         let document = coordinator.ring.document();
         let mut seen = Vec::new();
@@ -82,7 +82,7 @@ impl Members {
                 name: Arc::clone(&node.name),
                 status: Some(reply.status),
             });
-            // A node that has left may still be dropping its records, which count as nothing.
+            // A node that has left may still be dropping its records, which are ignored.
             if document.ring.member(&node.name).is_none() && reply.records > 0 && reply.stale_partitions == 0 {
                 not_empty.get_or_insert((node, reply.records));
             }
@@ -135,13 +135,13 @@ impl Members {
     }
 }
 
-/// Whether the other cluster whose document a node holds has let it go. Unlike for `IdentityReport::has_left`, being unused is not enough: while the
-/// document lists the node, that cluster may still count on it.
+/// Whether the other cluster whose document a node holds has removed it. Unlike for `IdentityReport::has_left`, being unused is not enough:
+/// while the document lists the node, that cluster may still count on it.
 fn is_released_by(document: &Document, status: &NodeStatus) -> bool {
     status.peers.is_empty() && document.peers.iter().all(|peer| peer.incarnation != status.incarnation)
 }
 
-/// Whether the node answered under this document. Document 1 is never sent, so a blank node has no epoch under it.
+/// Whether the node responded under this document. Document 1 is never sent, so a blank node has no epoch under it.
 fn is_under(document: &Document, reply: &RingReply) -> bool {
     let is_ours = reply
         .status
@@ -160,7 +160,7 @@ async fn ask_first(coordinator: &Coordinator, node: &Backend) -> Result<RingRepl
     }
 }
 
-/// With `tell_as`, the node receives this front's document under that name.
+/// Probes a node. With `tell_as`, it also receives this coordinator's ring document under that name.
 async fn ask(coordinator: &Coordinator, node: &Backend, tell_as: Option<&str>) -> Result<RingReply, Rejection> {
     let adoption = tell_as.and_then(|name| coordinator.ring.adoption_for(name));
     let reply = coordinator.transport.probe(node, adoption).await;

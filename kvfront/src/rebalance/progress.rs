@@ -1,4 +1,4 @@
-//! How far a change has come: written by the kvfront that drives it, and shown by all.
+//! The progress of a ring change: written by the kvfront that drives it, and reported by all.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -20,18 +20,19 @@ pub(crate) struct Progress {
     pub(crate) seconds_left: Option<u64>,
     pub(crate) waiting_for: Option<String>,
     pub(crate) tidying: bool,
-    /// The text form of the key after which the present pass goes on, also with another driver.
+    /// The key after which the current pass resumes, also under another driver.
     pub(super) after: Option<String>,
-    /// Each kvfront has its own.
+    /// Local to each kvfront.
     #[serde(skip)]
     pub(crate) phases: Vec<PhaseSeen>,
-    /// Tells changes apart.
+    /// Identifies the change.
     #[serde(skip)]
     began_unix_ms: u64,
 }
 
 impl Progress {
-    /// What is known when a document is taken. `before` is the progress under this kvfront's last document, if it has served under one.
+    /// The initial progress under a newly adopted document. `before` is the progress under this kvfront's last document, if it has served
+    /// under one.
     fn under(document: &Document, before: Option<Self>, now_unix_ms: u64) -> Self {
         let is_witnessed = before.is_some();
         let before = before.filter(|before| before.began_unix_ms == document.began_unix_ms);
@@ -69,7 +70,7 @@ impl SharedProgress {
         Self(Arc::new(Mutex::new(Progress::under(document, None, 0))))
     }
 
-    /// For a later document, which is taken now.
+    /// The progress carried over to a newly adopted document.
     pub(crate) fn carried(&self, document: &Document, now_unix_ms: u64) -> Self {
         Self(Arc::new(Mutex::new(Progress::under(
             document,
@@ -90,12 +91,12 @@ impl SharedProgress {
         change(&mut self.lock());
     }
 
-    /// Says why nothing advances, or that it does again.
+    /// Sets or clears the reason why the change is blocked.
     pub(super) fn wait_for(&self, why: Option<String>) {
         self.update(|progress| progress.waiting_for = why);
     }
 
-    /// Takes what the driver has published.
+    /// Adopts the progress that the driver has published.
     pub(super) fn follow(&self, published: Progress) {
         self.update(|own| {
             *own = Progress {

@@ -1,4 +1,4 @@
-//! The worker of a change. In every kvfront it shows the progress; in the one that holds the lease it also does the work.
+//! The background worker for ring changes. Every kvfront reports the progress; the lease holder (the *driver*) also does the work.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,7 +18,7 @@ use crate::coordinator::{Coordinator, CoordinatorHandle};
 
 /// How often the driver renews its lease and publishes its progress, and how often the others read both.
 const TICK: Duration = Duration::from_millis(400);
-/// With nothing to do, the worker reports this often that it is well.
+/// The heartbeat interval of an idle worker.
 const IDLE: Duration = Duration::from_secs(10);
 
 /// See the [module](self).
@@ -94,7 +94,7 @@ impl Rebalancer {
         Ok(self.has_work() && self.lease.take().await?)
     }
 
-    /// Drives until the lease is lost, or all is tidy.
+    /// Drives the change until the lease is lost or cleanup has finished.
     async fn drive(&self) {
         let context = &self.context;
         let number = context.document().number;
@@ -127,7 +127,7 @@ impl Rebalancer {
         loop {
             sleep(TICK).await;
             self.report();
-            // Without an answer nobody else has become the driver either, or the next renewal tells.
+            // Continue after an error: either nobody else could take the lease, or the next renewal reveals it.
             if self.lease.renew().await == Ok(false) {
                 return;
             }

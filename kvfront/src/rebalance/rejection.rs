@@ -1,4 +1,4 @@
-//! Why a request does not change the ring.
+//! The errors of requests to change the ring.
 
 use std::sync::Arc;
 
@@ -31,12 +31,12 @@ pub(crate) enum Rejection {
     Completed,
     #[error("the ring keeps changing; try again")]
     KeepsChanging,
-    /// The register of the next document gave no answer.
+    /// Consensus on the next ring document failed or timed out.
     #[error(transparent)]
     Undecided(#[from] OpError),
 }
 
-/// What is wrong with a node. Anything may answer at a given URL, so no text here quotes its response.
+/// The reason why a node is unusable. Any server may be listening at a given URL, so no text here quotes its response.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum NodeProblem {
     #[error("does not answer ({0}); expected a running kvstore, without TLS like this kvfront")]

@@ -16,12 +16,12 @@ use crate::ring::{PARTITIONS, Ring};
 /// How often a request starts over because the ring has a newer document.
 const ATTEMPTS_MAX: usize = 8;
 
-/// Begins the change that `body` asks for, unless it is under way already.
+/// Begins the change that `body` asks for, unless it is in progress already.
 pub(crate) async fn begin(coordinators: &CoordinatorHandle, body: &RingBody) -> Result<(), Rejection> {
     let (coordinator, members) = newest(coordinators).await?;
     let document = coordinator.ring.document();
     let next = next_ring(document, body, &|entry| coordinators.parse_backend(entry));
-    // A repetition still names the number at which its change began.
+    // A retry still names the number at which its change began.
     let is_repeated = document.next_ring().is_some_and(|ring| next.as_ref() == Ok(ring));
     let oldest = if is_repeated {
         document.settled_at
@@ -39,7 +39,7 @@ pub(crate) async fn begin(coordinators: &CoordinatorHandle, body: &RingBody) -> 
     if is_repeated {
         return Ok(());
     }
-    // With no node seen, only these obstacles are true. They need no call to a new URL.
+    // These obstacles do not depend on the nodes' state, so check them before contacting any new URL.
     let now_unix_ms = coordinator.clocks.now_unix_ms();
     if let Err(obstacle @ (Obstacle::ChangeUnderWay | Obstacle::NothingToChange | Obstacle::TooFewNodes { .. })) =
         document.begin_change(next.clone(), &[], now_unix_ms)
@@ -72,7 +72,7 @@ pub(crate) async fn begin(coordinators: &CoordinatorHandle, body: &RingBody) -> 
     }
 }
 
-/// Abandons the change that is under way. The driver may win the next document, so this goes on until the change has ended.
+/// Abandons the change that is in progress. The driver may win the next document, so this retries until the change has ended.
 pub(crate) async fn abandon(coordinators: &CoordinatorHandle) -> Result<(), Rejection> {
     let first = newest(coordinators).await?.0.ring.document().clone();
     let mut proposal = first.abandon().ok_or(Rejection::NoChange)?;
@@ -87,7 +87,7 @@ pub(crate) async fn abandon(coordinators: &CoordinatorHandle) -> Result<(), Reje
     Err(Rejection::KeepsChanging)
 }
 
-/// The front of the newest document that any member has. Another kvfront may have changed the ring a moment ago.
+/// The coordinator for the newest document that any member has. Another kvfront may have changed the ring a moment ago.
 async fn newest(coordinators: &CoordinatorHandle) -> Result<(Arc<Coordinator>, Members), Rejection> {
     for _ in 0..ATTEMPTS_MAX {
         let coordinator = coordinators.current();
@@ -99,7 +99,7 @@ async fn newest(coordinators: &CoordinatorHandle) -> Result<(Arc<Coordinator>, M
     Err(Rejection::KeepsChanging)
 }
 
-/// Rejects a change that could only wait for nodes that stay in the ring and do not answer.
+/// Rejects a change that could only wait for nodes that stay in the ring and do not respond.
 fn check_absent(proposal: &Document, seen: &[ObservedNode]) -> Result<(), Rejection> {
     let stays = |name: &str| proposal.next_ring().is_some_and(|next| next.member(name).is_some());
     let absent = seen.iter().filter(|seen| seen.status.is_none() && stays(&seen.name));

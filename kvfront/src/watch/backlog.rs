@@ -1,6 +1,6 @@
-//! Requests to one node for watchers that its tail cannot serve.
+//! Catch-up reads from one node, for watchers that are behind the cached tail of its change feed.
 //!
-//! Thousands need them at once after a kvfront or a node has restarted. So they take turns, and share the pages of the feed.
+//! Thousands need them at once after a kvfront or a node has restarted. So requests are queued, and their pages are cached.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
@@ -22,12 +22,12 @@ use crate::transport::changes::{ChangesClient, FeedRange};
 const MAX_PAGES: usize = 64;
 /// Concurrent requests that list records.
 const MAX_LISTINGS: usize = 4;
-/// Records asked for at once when a hole is filled.
+/// Page size when a node's records are listed to make up for a hole in its feed.
 const PAGE_RECORDS: u32 = 512;
-/// A failed request keeps its turn this long, so that the rate of retries does not grow with the watchers.
+/// A failed request keeps its permit this long, so that the rate of retries does not grow with the watchers.
 const RETRY_PAUSE: Duration = Duration::from_millis(300);
 
-/// What a node's feed has after a cursor.
+/// The result of reading a node's feed after a cursor.
 #[derive(Debug)]
 pub(super) enum Fetched {
     Changes(Batch),
@@ -87,12 +87,12 @@ impl Backlog {
         Some(page.read(prefix, cursor))
     }
 
-    /// The next changes of a prefix. `None` if the node is away or does not vote.
+    /// The next changes of a prefix. `None` if the node is unreachable or does not vote.
     pub(super) async fn fetch(&self, coordinator: &Coordinator, prefix: &Key, cursor: Cursor) -> Option<Fetched> {
         let _turn = self.fetches.acquire().await;
         match self.cached(prefix, cursor) {
             Some(fetched) => Some(fetched),
-            // Boxed, so that those who wait for their turn stay small.
+            // Boxed, so that the futures waiting for the permit stay small.
             None => Box::pin(self.request_changes(coordinator, prefix, cursor)).await,
         }
     }

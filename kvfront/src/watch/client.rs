@@ -33,7 +33,7 @@ const MAX_WOKEN: usize = 64;
 const PIECE_BYTES: usize = 4 << 10;
 /// A client is stalled if it has left a chunk in its queue for this long.
 const STALLED_AFTER: Duration = Duration::from_millis(500);
-/// How often those who wait for memory look again, and for stalled clients.
+/// The interval at which producers that wait for memory retry and check for stalled clients.
 pub(super) const SHED_EVERY: Duration = Duration::from_millis(50);
 
 /// All watching clients of this kvfront.
@@ -65,7 +65,7 @@ impl Clients {
         })
     }
 
-    /// Whether another chunk may be built. If not, it begins to free memory, and the caller asks again after [`SHED_EVERY`].
+    /// Whether another chunk may be built. If not, it begins to free memory, and the caller retries after [`SHED_EVERY`].
     pub(super) fn make_room(&self) -> bool {
         if self.memory.queued.is_used_up() || self.memory.held.is_used_up() {
             self.shed();
@@ -80,12 +80,12 @@ impl Clients {
         }
     }
 
-    /// A turn to catch up on large changes, if one is free.
+    /// A permit to catch up on large changes, if one is free.
     pub(super) fn try_catch_up(&self) -> Option<OwnedSemaphorePermit> {
         Arc::clone(&self.catch_ups).try_acquire_owned().ok()
     }
 
-    /// Waits for such a turn, in the order of arrival.
+    /// Waits for such a permit, in the order of arrival.
     pub(super) async fn catch_up(&self) -> OwnedSemaphorePermit {
         let mut turn = std::pin::pin!(Arc::clone(&self.catch_ups).acquire_owned());
         loop {

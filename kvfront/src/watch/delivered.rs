@@ -20,7 +20,7 @@ pub(super) struct LastDelivery {
 pub(super) struct Delivered {
     young: HashMap<Key, LastDelivery>,
     old: HashMap<Key, LastDelivery>,
-    /// Of keys that are not remembered, nothing newer than this was delivered.
+    /// An upper bound of the delivered versions of forgotten keys.
     forgotten_up_to: HlcTime,
     /// Deliveries up to this may precede a gap, in which other watchers delivered newer versions.
     gap_after: HlcTime,

@@ -1,4 +1,4 @@
-//! Events as they go out: Server-Sent Events (WHATWG HTML, §9.2).
+//! The wire format of watch events: Server-Sent Events (WHATWG HTML, §9.2).
 
 use std::fmt::{Display, Write};
 
@@ -53,7 +53,7 @@ pub(crate) fn gap(out: &mut String, reason: &str, position: &impl Display) {
     event(out, "gap", &body, position);
 }
 
-/// Adds a sign of life that says where the watcher stands.
+/// Adds a heartbeat with the watcher's position.
 pub(crate) fn position(out: &mut String, position: &impl Display) {
     event(out, "position", &serde_json::Map::new(), position);
 }

@@ -1,4 +1,4 @@
-//! The nodes' feeds as all watchers of this kvfront share them.
+//! The change feeds of all nodes of one ring version, shared by all watchers of this kvfront.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -15,18 +15,18 @@ use super::ring_view::RingView;
 use super::tail::{MAX_BYTES, Tail};
 use crate::coordinator::Coordinator;
 
-/// How long a new watcher waits to hear of all nodes.
+/// The time that a new watcher waits for a first response from every node.
 const FIRST_RESPONSE_TIMEOUT: Duration = Duration::from_millis(500);
-/// Keys that all watchers together settle at a time.
+/// Maximum concurrent resolving reads of all watchers together.
 const MAX_SETTLES: usize = 128;
-/// A key counts as one more of them for each so many bytes, because settling reads all its replicas.
+/// A key takes one more permit per this many bytes, because resolving it reads all its replicas.
 const SETTLE_BYTES: usize = 32 << 10;
 
-/// The nodes that a new watcher waits to hear of.
+/// The nodes whose first response a new watcher waits for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Awaited {
     All,
-    /// It starts sooner, but may be shown a few changes from before its start.
+    /// Only those not suspected to be down. The watcher starts sooner, but may get a few changes from before its start.
     Unsuspected,
 }
 
@@ -52,7 +52,7 @@ pub(super) struct Feeds {
 /// While it exists, `wake` is notified of the changes of a prefix, and of the next feeds.
 pub(super) struct Subscription {
     pub(super) feeds: Arc<Feeds>,
-    /// What the watched keys begin with, their space included.
+    /// The prefix of the watched keys, including their key space.
     pub(super) prefix: Key,
     pub(super) wake: Arc<Notify>,
 }
@@ -85,7 +85,7 @@ impl Feeds {
         }
     }
 
-    /// Creates the feeds under a later document, with the same clock and stop, and sends the watchers there.
+    /// Creates the feeds under a later document, with the same clock and shutdown signal, and wakes the watchers to move there.
     pub(super) fn hand_over(&self, coordinator: Arc<Coordinator>) -> Arc<Self> {
         let next = self.next.get_or_init(|| {
             Arc::new(Self {
@@ -109,7 +109,7 @@ impl Feeds {
         }
     }
 
-    /// Follows all nodes until the stop. The tails begin where the `previous` ones end, so that watchers need no request to move on.
+    /// Follows all nodes until shutdown. The tails begin where the `previous` ones end, so that watchers need no request to move on.
     pub(super) async fn follow(&self, previous: Option<Arc<Self>>, stop: &Shutdown) {
         let start_of = move |node: usize| {
             let previous = previous.as_ref()?;
@@ -121,13 +121,13 @@ impl Feeds {
         futures_util::future::join_all(follow).await;
     }
 
-    /// Waits for a turn to settle a key of this size.
+    /// Waits for the permits to resolve a key of this size.
     pub(super) async fn settle_turn(&self, bytes: usize) -> Option<SemaphorePermit<'_>> {
         let weight = u32::try_from((1 + bytes / SETTLE_BYTES).min(MAX_SETTLES)).ok()?;
         self.settles.acquire_many(weight).await.ok()
     }
 
-    /// Where the nodes are now.
+    /// The current end of all feeds.
     pub(super) async fn current_position(&self, awaited: Awaited) -> Position {
         let newest = self.coordinator.clocks.tick();
         let mut moved = self.moved.subscribe();
@@ -141,7 +141,7 @@ impl Feeds {
                 }
             }
         };
-        // For a node that is away, start at its last known position.
+        // For a node that is unreachable, start at its last known position.
         let _ = timeout(FIRST_RESPONSE_TIMEOUT, all_known).await;
         let cursors_of = |is_member: bool| {
             let nodes = self.ring.nodes.iter().enumerate();
@@ -163,7 +163,7 @@ impl Feeds {
         }
     }
 
-    /// The last that is known of a node's feed.
+    /// The last known end of a node's feed.
     pub(super) fn end(&self, node: usize) -> Option<Cursor> {
         self.tails[node].end().or_else(|| {
             let status = self.coordinator.transport.status(node).0;

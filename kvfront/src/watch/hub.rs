@@ -19,7 +19,7 @@ use super::watcher::Watcher;
 use super::{Client, Clients, Listener, Position, WatcherLimit, locked};
 use crate::coordinator::{CoordinatorHandle, NotStarted};
 
-/// Topics that take a turn before other tasks run again.
+/// Topics that may take a step before other tasks run again.
 const MAX_TURNS: usize = 32;
 /// How long the tails are kept after the last watcher has gone.
 const LINGER: Duration = Duration::from_secs(30);
@@ -52,7 +52,7 @@ pub(crate) struct Hub {
 }
 
 impl Hub {
-    /// Follows the nodes while there are watchers, until the stop of `tasks`.
+    /// Follows the nodes while there are watchers, until `tasks` shuts down.
     pub(crate) fn start(coordinators: Arc<CoordinatorHandle>, limit: WatcherLimit, tasks: &Tasks) -> Arc<Self> {
         let clients = Clients::new(
             limit,
@@ -163,7 +163,7 @@ impl Hub {
         Arc::clone(&self.feeds.borrow())
     }
 
-    /// Where the nodes of the newest ring document are now.
+    /// The current end of the feeds of the newest ring document.
     async fn current_position(&self, awaited: Awaited) -> Position {
         let mut newest = self.feeds.subscribe();
         loop {
@@ -175,7 +175,7 @@ impl Hub {
         }
     }
 
-    /// Gives each ring document its feeds. Those of the one before keep their tails, for watchers that have not taken all.
+    /// Creates the feeds of each ring document. The previous ones keep their tails, for watchers that have not finished reading them.
     async fn run(&self, beat: &Heartbeat, stop: &Shutdown) {
         loop {
             let (coordinator, mut feeds) = (self.coordinators.current(), self.feeds());
@@ -191,7 +191,7 @@ impl Hub {
         }
     }
 
-    /// Follows the nodes while somebody watches, until the stop.
+    /// Follows the nodes while somebody watches, until shutdown.
     async fn follow(&self, feeds: &Feeds, mut previous: Option<Arc<Feeds>>, beat: &Heartbeat, stop: &Shutdown) {
         let mut wanted = self.wanted.subscribe();
         loop {

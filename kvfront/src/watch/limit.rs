@@ -1,4 +1,4 @@
-//! How many clients may watch at once: `MAX_WATCHERS`, or fewer if the process may not open that many files.
+//! The limit on concurrent watchers: `MAX_WATCHERS`, or fewer if the process may not open that many files.
 
 /// Open files that watchers leave to other requests and to the connections to the nodes; at most half of all.
 const RESERVED_FILES: usize = 2_048;

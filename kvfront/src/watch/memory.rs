@@ -1,10 +1,10 @@
-//! The shares of the memory limit that watching may use.
+//! The memory budgets of watches, as shares of the process's limit.
 //!
 //! | what | when its share is used up |
 //! | --- | --- |
 //! | events in clients' queues | no more are built, and stalled clients are disconnected |
 //! | changes that watchers hold for clients with full queues | stalled clients are disconnected |
-//! | large changes that watchers fetch to catch up | they wait for a turn, and stalled clients are disconnected |
+//! | large changes that watchers fetch to catch up | they wait for a permit, and stalled clients are disconnected |
 //! | the caches of the nodes' feeds | the oldest changes are dropped |
 
 use std::sync::Arc;
@@ -17,7 +17,7 @@ const QUEUED: usize = 8;
 const HELD: usize = 16;
 const TAILS: usize = 8;
 const BACKLOGS: usize = 16;
-/// One more may catch up at a time for each so many bytes of the limit. It holds up to a quarter of them.
+/// One concurrent catch-up is allowed per this many bytes of the limit. It uses up to a quarter of them.
 const LIMIT_PER_CATCH_UP_BYTES: usize = 64 << 20;
 
 /// See the [module](self).
@@ -27,7 +27,7 @@ pub(crate) struct WatchMemory {
     pub(super) held: Arc<Account>,
     pub(super) tails_bytes: usize,
     pub(super) backlogs_bytes: usize,
-    /// How many may catch up at a time.
+    /// Maximum concurrent catch-ups.
     pub(crate) catch_ups: usize,
 }
 

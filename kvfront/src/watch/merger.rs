@@ -1,20 +1,21 @@
-//! Derives what a quorum chose from what single nodes accepted, in order per key and with nothing missed. It uses no sockets or clocks.
+//! The Paxos learner of a watch: merges the nodes' feeds of accepted states into the chosen ones, in order per key and with nothing missed.
+//! It uses no sockets or clocks.
 //!
-//! Nodes *show* which states they accepted: in their feeds, or when they are asked.
+//! Nodes report the states that they accepted: in their change feeds, or in response to a direct read.
 //!
-//! - A version is *proven* when a quorum of its key's list has shown it at one ballot.
-//! - An unproven version has taken effect if a proven one descends from it ([`Lineage`](register::Lineage)). It is dead if a later proven
+//! - A version is *proven* when a quorum of its key's list has reported it at one ballot.
+//! - An unproven version has taken effect if a proven one descends from it ([`Lineage`](register::Lineage)). It is *dead* if a later proven
 //!   one certainly does not descend from it, or if too few nodes can have accepted it in time.
-//! - So a proven version is delivered once all older ones that were shown are judged. One that cannot be judged is waited for a moment
+//! - So a proven version is delivered once all older ones that were reported are decided. One that cannot be decided is waited for a moment
 //!   ([`HOLD_MS`]), then left out; the next delivery says so (`conflated`).
-//! - A key with a version that stays neither proven nor judged for a while is *settled*: it is read, which brings the newest version to a
-//!   quorum, and the nodes are asked what they hold. That judges all older versions that were shown before; newer ones were not chosen.
-//! - As long as the feeds of fewer nodes than a quorum are lost, nothing is missed: what was chosen was shown by another node, and is
-//!   settled.
+//! - A key with a version that stays undecided for a while is *resolved*: a linearizable read brings the newest version to a quorum, and
+//!   then each node's record is read. That decides all older versions reported before. Newer ones are not chosen so far, and become *idle*.
+//! - A feed has a *hole* where its node no longer has the changes. While fewer feeds than a quorum have one, nothing is missed: another
+//!   node has reported each chosen version, and its key is resolved.
 //! - A position points to just before the oldest acceptance that is still needed. It lists at least a few of the newest deliveries beyond
 //!   that point; the others may be delivered again after a resume. A version older than an earlier delivery is never delivered: among the
-//!   versions from before the resume, only the newest is delivered, and only after settling.
-//! - [`ring_transition`] says what becomes of all this when the ring changes, and [`combining`] when two mergers become one.
+//!   versions from before the resume, only the newest is delivered, and only after resolving.
+//! - [`ring_transition`] covers ring changes, and [`combining`] the merging of two mergers.
 
 mod combining;
 mod delivery_order;
@@ -40,11 +41,11 @@ use super::position::{Cursor, Position};
 use super::ring_view::RingView;
 use crate::ring::Preference;
 
-/// How long a proven version waits for an older one that cannot be judged yet, in milliseconds.
+/// How long a proven version waits for an older one that cannot be decided yet, in milliseconds.
 pub(super) const HOLD_MS: u64 = 1_000;
-/// A key is settled when a version of it is not proven this long after it was shown, in milliseconds.
+/// A key is resolved when a version of it is not proven this long after it was reported, in milliseconds.
 pub(super) const SETTLE_AFTER_MS: u64 = 250;
-/// Pause before a key is settled again that could not be, in milliseconds.
+/// The pause before a failed resolution is retried, in milliseconds.
 pub(super) const SETTLE_AGAIN_MS: u64 = 500;
 /// How long a hole in a node's feed still counts after it was filled by listing the node's records, in milliseconds. This is a minimum.
 pub(super) const HOLE_REST_MS: u64 = 5_000;
@@ -52,11 +53,11 @@ pub(super) const HOLE_REST_MS: u64 = 5_000;
 const MAX_OPEN: usize = 32_768;
 /// Most bytes of states not delivered yet.
 const MAX_OPEN_BYTES: usize = 16 << 20;
-/// About the memory of a remembered key or version, without its state.
+/// Approximate memory of a remembered key or version, without its state.
 const ENTRY_BYTES: usize = 128;
 /// Most deliveries named in a position.
 const MAX_NAMED: usize = 16;
-/// Most versions remembered that were shown and not chosen so far.
+/// Most versions remembered that were reported and not chosen so far.
 const MAX_IDLE: usize = 1_024;
 
 /// A change to deliver.
@@ -74,7 +75,7 @@ struct RecentDelivery {
     /// Hash of the key.
     key: u64,
     version: Ballot,
-    /// Nodes and commits at which feeds showed it; none when that is not known.
+    /// Nodes and commits at which feeds reported it; none when that is not known.
     acceptances: Vec<(usize, u64)>,
 }
 
@@ -112,11 +113,11 @@ pub(super) struct Merger {
     unsure_all: HlcTime,
     /// The last deliveries.
     recent: VecDeque<RecentDelivery>,
-    /// Keys to look at.
+    /// Keys to evaluate.
     ready: VecDeque<Key>,
-    /// Keys whose proven version waits for an older one to be judged.
+    /// Keys whose proven version waits for an older one to be decided.
     held: HashSet<Key>,
-    /// When to look at keys again.
+    /// Timers for evaluating keys again.
     wakes: BTreeSet<(u64, Key)>,
 }
 
@@ -163,12 +164,12 @@ impl Merger {
         }
     }
 
-    /// Up to where a node's feed was taken in.
+    /// The cursor up to which a node's feed was consumed.
     pub(super) fn cursor(&self, node: usize) -> Option<Cursor> {
         self.feeds[node].cursor
     }
 
-    /// A node's feed shows that it accepted a state.
+    /// Records an acceptance from a node's feed.
     pub(super) fn show(
         &mut self,
         now_ms: u64,
@@ -185,7 +186,7 @@ impl Merger {
         self.take(now_ms, acceptance, change, preference);
     }
 
-    /// Records the state that a node returned when asked. Unlike its feed, this says nothing about the node's earlier states.
+    /// Records the state that a node returned to a direct read. Unlike its feed, this says nothing about the node's earlier states.
     pub(super) fn holds(
         &mut self,
         now_ms: u64,
@@ -211,7 +212,7 @@ impl Merger {
         preference: &Arc<Preference>,
     ) {
         let (key, version) = (&change.key, version_of(&change.key, &change.state));
-        // A node outside the key's list proves nothing, but it may be the only one to show what an earlier list chose.
+        // A node outside the key's list proves nothing, but it may be the only one to report what an earlier list chose.
         if key.is_ring() || self.last(key).is_some_and(|last| version <= last.version) {
             return;
         }
@@ -237,7 +238,7 @@ impl Merger {
         }
     }
 
-    /// A node's feed was taken in up to this cursor; with `as_of_ms`, that is everything the node committed before this time.
+    /// Advances a node's cursor. With `as_of_ms`, everything that the node committed before that time has been consumed.
     pub(super) fn reached(&mut self, node: usize, cursor: Cursor, as_of_ms: Option<u64>) {
         let feed = &mut self.feeds[node];
         feed.cursor = Some(cursor);
@@ -251,8 +252,8 @@ impl Merger {
         self.ready.extend(self.held.iter().cloned());
     }
 
-    /// A node's feed has a hole: it goes on at `cursor`, and what is missing before will not come. None of that was accepted at a ballot
-    /// later than `until`. A learner's hole hides nothing, and is passed over.
+    /// Records a hole in a node's feed, which continues at `cursor`. No missing change has a ballot later than `until`. The hole of a node
+    /// that does not vote yet hides nothing, and is ignored.
     pub(super) fn lost(&mut self, node: usize, cursor: Cursor, until: HlcTime) {
         let feed = &mut self.feeds[node];
         if let Some(transition) = &mut self.transition {
@@ -280,7 +281,7 @@ impl Merger {
         (0..self.feeds.len()).filter(is_hiding).count() >= self.ring.quorum
     }
 
-    /// The hole in a node's feed is filled: what the node still holds of it was given to [`Self::holds`].
+    /// Marks a hole as filled: the node's remaining records from it were passed to [`Self::holds`].
     pub(super) fn hole_filled(&mut self, node: usize, now_ms: u64) {
         self.feeds[node].filled_ms = Some(now_ms);
     }
@@ -296,13 +297,14 @@ impl Merger {
         }
     }
 
-    /// The cursor before a node's hole, if it tells which records are news. All the copies that a newcomer got lie after its joining.
+    /// The cursor before a node's hole, if it separates new records from old ones. A newcomer's initial cursor does not: all its copies
+    /// follow it.
     pub(super) fn before_hole(&self, node: usize) -> Option<Cursor> {
         let feed = &self.feeds[node];
         feed.before_hole?.filter(|cursor| Some(*cursor) != feed.joined_at)
     }
 
-    /// Continuity is given up: what is open is forgotten, and the feeds go on at these cursors.
+    /// Gives up continuity: drops all undelivered versions, and continues the feeds at these cursors.
     pub(super) fn break_off(&mut self, cursors: &[Option<Cursor>]) {
         for (feed, cursor) in self.feeds.iter_mut().zip(cursors) {
             feed.cursor = *cursor;
@@ -340,7 +342,7 @@ impl Merger {
         versions.map(|seen| seen.change.state.size_bytes()).max().unwrap_or(0)
     }
 
-    /// About the memory that it keeps in use.
+    /// Its approximate memory use.
     pub(super) fn size_bytes(&self) -> usize {
         self.open_bytes + (self.open_versions + self.delivered.keys()) * ENTRY_BYTES
     }
@@ -365,7 +367,7 @@ impl Merger {
         self.wakes.first().map(|(at_ms, _)| *at_ms)
     }
 
-    /// At most `max` keys to settle now. The caller reads each key, then asks the nodes what they hold.
+    /// At most `max` keys to resolve now. The caller reads each key, then each node's record of it.
     pub(super) fn due(&mut self, now_ms: u64, max: usize) -> Vec<(Key, Arc<Preference>)> {
         let mut keys = Vec::new();
         while keys.len() < max
@@ -385,7 +387,7 @@ impl Merger {
         keys
     }
 
-    /// Records the result of a settle that began at `begun_ms`. `answers` is what the nodes hold, or `None` if the read failed.
+    /// Records the result of a resolution that began at `begun_ms`. `answers` has the nodes' records, or is `None` if the read failed.
     pub(super) fn settled(&mut self, now_ms: u64, begun_ms: u64, key: &Key, answers: Option<&[(usize, Held)]>) {
         let Some(open_key) = self.open.get(key) else { return };
         let preference = Arc::clone(&open_key.preference);
@@ -409,8 +411,8 @@ impl Merger {
                 seen.proven.get_or_insert((now_ms, ballot));
             }
             open_key.agreed = open_key.agreed.max(Some(agreed));
-            // A version shown before the read began, and newer than the read's result, is not chosen so far. If it is chosen later, a node
-            // will show it.
+            // A version reported before the read began, and newer than the read's result, is not chosen so far. If it is chosen later, a node
+            // will report it.
             let is_idle = |(version, seen): (&Ballot, &SeenVersion)| {
                 let waits = seen.proven.is_none() && !seen.idle;
                 (waits && *version > agreed && seen.last_ms < begun_ms).then_some(*version)
@@ -422,7 +424,7 @@ impl Merger {
         }
         let Some(open_key) = self.open.get_mut(key) else { return };
         if open_key.versions.values().all(|seen| seen.idle) {
-            // The next acceptance that a node shows schedules another settle.
+            // The next acceptance that a node reports schedules another resolution.
             open_key.settle = Settle::Idle;
             return;
         }
@@ -477,7 +479,7 @@ impl Merger {
         (Vec::new(), self.unsure_all.max(newest))
     }
 
-    /// A version of the key up to this may have been chosen without having been shown since.
+    /// A version of the key up to this may have been chosen without having been reported since.
     fn unsure_of(&self, key: &Key) -> HlcTime {
         if self.unsure.is_empty() {
             return self.unsure_all;
@@ -567,7 +569,7 @@ impl Merger {
     }
 }
 
-/// The newest version that a quorum of the answers holds under one ballot, and that ballot; zero when a quorum holds nothing.
+/// The newest version that a quorum of the responses holds under one ballot, and that ballot; zero when a quorum holds nothing.
 fn agreed(key: &Key, answers: &[(usize, Held)], preference: &Preference) -> Option<(Ballot, Ballot)> {
     let holds = |node: usize, ballot: Ballot| answers.iter().any(|(of, held)| *of == node && held.accepted == ballot);
     let is_agreed = |held: &&Held| preference.is_quorum(|node| holds(node, held.accepted));

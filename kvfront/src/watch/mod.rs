@@ -1,17 +1,17 @@
-//! Watching: every change of a quorum state, per key in order, as a stream that can be resumed.
+//! Watches: a resumable stream of every chosen change, in order per key.
 //!
-//! - `hub`: takes new clients, and follows the nodes while there are any.
-//! - `feeds`, of a `tail` for each node: what the nodes committed last, asked for once for all watchers, and only while there are any.
-//! - `merger`: from what single nodes accepted to what was chosen; argues why nothing is missed and nothing goes backwards. `open_key`:
-//!   what is not decided yet of a key; `delivered`: what was delivered last.
-//! - `watcher`: one sequence of events. It takes from the tails, or from a node's `backlog`, at the pace of its clients; those that are
-//!   slower than the nodes remember get a gap instead of growing memory. `position`: where it stands. `sink`: where its events go.
+//! - `hub`: accepts clients, and polls the nodes while there are any.
+//! - `feeds`, with a `tail` for each node: a cache of the nodes' latest commits, fetched once for all watchers.
+//! - `merger`: derives chosen states from the nodes' acceptances, and argues why nothing is missed or goes backwards. `open_key`: a key's
+//!   undecided versions; `delivered`: its last delivery.
+//! - `watcher`: one sequence of events. It reads the tails, or a node's `backlog`, at the pace of its clients. Those that fall behind the
+//!   nodes' retention get a gap event, so memory stays bounded. `position`: its resume token. `sink`: its output.
 //! - `topic`: how the clients of one prefix share watchers.
 //! - Also used on etcd: `event`, the format; `client`, a response's queue; `limit`; `memory`; and `prefix_map`.
 //!
 //! Each ring document has feeds of its own, and a `ring_view`. A watcher moves on to the next ones without breaking its stream.
 //!
-//! kvfront keeps nothing: a position names what the nodes have to show again.
+//! kvfront stores nothing: a position tells the nodes where to resume their feeds.
 
 mod backlog;
 mod client;

@@ -1,4 +1,5 @@
-//! What a watcher knows of one key beyond what it has delivered: which versions the nodes have shown, and what became of them.
+//! The undelivered versions of one watched key, and the nodes that accepted each. A version is *proven* once a quorum has reported it at
+//! one ballot. If the feeds leave it undecided, a linearizable read *resolves* the key.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,75 +10,75 @@ use register::state::Descent;
 
 use crate::ring::Preference;
 
-/// A node has shown that it accepted a version.
+/// A node has reported that it accepted a version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Acceptance {
     /// The ballot it was accepted at.
     pub(super) ballot: Ballot,
     /// The node.
     pub(super) node: usize,
-    /// Its commit in the node's feed; none when the node was asked.
+    /// Its commit in the node's feed; none for a direct read.
     pub(super) commit: Option<u64>,
-    /// The node's feed showed it. The feed has then also shown the node's earlier acceptances of the key, except those in a hole.
+    /// The node's feed reported it. The feed has then also reported the node's earlier acceptances of the key, except those in a hole.
     pub(super) by_feed: bool,
 }
 
-/// A version that was shown, and the nodes that showed it.
+/// A version that was reported, and the nodes that reported it.
 #[derive(Debug, Clone)]
 pub(super) struct SeenVersion {
     pub(super) change: Arc<AcceptedChange>,
     pub(super) acceptances: Vec<Acceptance>,
-    /// When it was last shown, in milliseconds.
+    /// When it was last reported, in milliseconds.
     pub(super) last_ms: u64,
-    /// When it was proven, in milliseconds, and the ballot of it that a quorum had shown then.
+    /// When it was proven, in milliseconds, and the ballot of it that a quorum had reported then.
     pub(super) proven: Option<(u64, Ballot)>,
-    /// Settled, and not chosen so far: no longer waited for, but it may still be chosen, until something newer is.
+    /// A resolution found it not chosen so far. It is no longer waited for, but may still be chosen until something newer is.
     pub(super) idle: bool,
 }
 
-/// How far the settling of a key has come.
+/// The state of a key's resolution.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Settle {
-    /// To be begun at this time, in milliseconds.
+    /// Scheduled for this time, in milliseconds.
     Due(u64),
-    /// Begun.
+    /// In progress.
     Running,
-    /// Done, until something more is shown.
+    /// Done, until another acceptance is reported.
     Idle,
 }
 
-/// A key of which something is not delivered yet.
+/// A key with undelivered versions.
 #[derive(Debug, Clone)]
 pub(super) struct OpenKey {
     pub(super) preference: Arc<Preference>,
-    /// Up to this ballot, another list may have been the key's.
+    /// Up to this ballot, the key may have had another preference list.
     pub(super) bar: Ballot,
-    /// When its first undelivered version was shown, in milliseconds.
+    /// When its first undelivered version was reported, in milliseconds.
     pub(super) opened_ms: u64,
     /// All newer than what was delivered.
     pub(super) versions: BTreeMap<Ballot, SeenVersion>,
     /// Something that may have been chosen was left out since the last delivery.
     pub(super) skipped: bool,
     pub(super) settle: Settle,
-    /// When last settled, a quorum held this version.
+    /// When last resolved, a quorum held this version.
     pub(super) agreed: Option<Ballot>,
 }
 
-/// What became of a version that was not proven itself.
+/// The outcome of a version that was not proven itself.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Fate {
-    /// It is part of something chosen.
+    /// A chosen version descends from it.
     TookEffect,
     /// No read can have seen it, and none will.
     Dead,
-    /// Not known yet, or never.
+    /// Undecided, possibly for ever.
     Open,
-    /// It is from an earlier ring, and no feed will tell.
+    /// It is from an earlier ring, so no feed can decide it.
     Untraceable,
 }
 
 impl OpenKey {
-    /// Opened now, and to be settled at `due_ms`.
+    /// Opened now, and to be resolved at `due_ms`.
     pub(super) fn new(preference: Arc<Preference>, bar: Ballot, now_ms: u64, due_ms: u64) -> Self {
         Self {
             preference,
@@ -102,8 +103,8 @@ impl OpenKey {
         newest_first.find_map(|(version, seen)| seen.proven.map(|_| *version))
     }
 
-    /// What became of `version`, which is older than something proven at ballot `bar`. `is_whole` says that a node's feed has no hole that
-    /// could hide it, `is_past` that such a feed has also passed the time of the proof.
+    /// The outcome of `version`, which is older than something proven at ballot `proven_ballot`. `is_whole` says that a node's feed has no
+    /// hole that could hide it, `is_past` that such a feed has also passed the time of the proof.
     pub(super) fn fate(
         &self,
         version: Ballot,
@@ -119,7 +120,7 @@ impl OpenKey {
             match proven.change.state.lineage.descent(version) {
                 Descent::Part => return Fate::TookEffect,
                 // If it had been chosen, every later change that ran a prepare would descend from it. (A blind write has no known ancestor,
-                // so its lineage answers `Unknown`.)
+                // so its lineage returns `Unknown`.)
                 Descent::NotPart => return Fate::Dead,
                 Descent::Unknown => {}
             }
@@ -155,7 +156,7 @@ impl OpenKey {
             return false;
         }
         // A version that was visible before this one, or before a newer proven one, was accepted earlier by a node of that one's quorum,
-        // and shown earlier by that node's feed.
+        // and reported earlier by that node's feed.
         if self
             .versions
             .range(version..)
@@ -186,7 +187,7 @@ impl SeenVersion {
     pub(super) fn add(&mut self, acceptance: Acceptance, preference: &Preference, bar: Ballot, now_ms: u64) -> bool {
         let same = |known: &&mut Acceptance| known.node == acceptance.node && known.ballot == acceptance.ballot;
         match self.acceptances.iter_mut().find(same) {
-            // The feed has caught up with what the node answered directly.
+            // The feed has caught up with a direct read of the node.
             Some(known) if acceptance.by_feed && !known.by_feed => *known = acceptance,
             Some(_) => return false,
             None => self.acceptances.push(acceptance),

@@ -1,4 +1,4 @@
-//! Where a watcher stands, as the text that `id:` carries and `after=` takes back.
+//! A watcher's resume token: the text of an event's `id:`, which clients pass back as `after=`.
 
 use std::fmt;
 use std::fmt::Write;
@@ -15,23 +15,23 @@ pub(crate) const MAX_TEXT_BYTES: usize = 32 << 10;
 /// A position in one node's feed: every change up to it was reported.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(crate) struct Cursor {
-    /// The incarnation that `commit` counts in.
+    /// The id of the node's database. Commit numbers are comparable only within one.
     pub(crate) incarnation: u64,
-    /// Number of the last commit told.
+    /// The number of the last reported commit.
     pub(crate) commit: u64,
 }
 
-/// Where a watcher stands: everything that was chosen and shown by the nodes up to these cursors has been delivered, or is older than
+/// A watcher's position: everything that was chosen and reported by the nodes up to these cursors has been delivered, or is older than
 /// something that has.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(crate) struct Position {
     /// Nothing newer than this has been delivered.
     pub(crate) newest: HlcTime,
-    /// By the hash of the node's name.
+    /// Each node's cursor, by the hash of its name.
     pub(crate) cursors: Vec<(u64, Cursor)>,
-    /// What was delivered although nodes show it only after the cursors, by the hash of the key. Not all of it: the rest may come again.
+    /// Versions that were delivered although they lie after the cursors, by key hash. The list is bounded: others may be delivered again.
     pub(crate) delivered: Vec<(u64, Ballot)>,
-    /// By the hash of the key: a version up to this was shown and is undecided, so it may have been chosen without being shown again.
+    /// By the hash of the key: a version up to this was reported and is undecided, so it may have been chosen without being reported again.
     pub(crate) unsure: Vec<(u64, HlcTime)>,
     /// Like `unsure`, but one bound for all keys.
     pub(crate) unsure_all: HlcTime,
@@ -40,18 +40,18 @@ pub(crate) struct Position {
     pub(crate) ring: Option<RingMark>,
 }
 
-/// The ring in whose feeds a position stands.
+/// The ring that a position's cursors refer to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(crate) struct RingMark {
     /// The number of a document of that ring.
     pub(crate) number: u64,
-    /// So many of the first cursors are those of its members.
+    /// The number of leading cursors that belong to its members.
     pub(crate) members: usize,
-    /// So many members share a node with every quorum.
+    /// Any set of this many members intersects every quorum.
     pub(crate) cover: usize,
 }
 
-/// A text that is no position.
+/// The error for an invalid position.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("invalid position: the `id` of an event of this watch is expected")]
 pub(crate) struct ParsePositionError;

@@ -1,4 +1,4 @@
-//! What a watcher needs of a ring document.
+//! The parts of a ring document (one version of the ring's configuration) that watchers need.
 
 use register::Ballot;
 use register::hash::stable_hash;
@@ -12,7 +12,7 @@ pub(super) struct NodeView {
     pub(super) name_hash: u64,
     /// It is in the settled ring.
     pub(super) is_member: bool,
-    /// Where its feed stood when the last change began.
+    /// Its feed's cursor when the last ring change began.
     pub(super) at_change: Option<Cursor>,
 }
 
@@ -21,7 +21,7 @@ pub(super) struct NodeView {
 pub(super) struct RingView {
     /// By node number.
     pub(super) nodes: Vec<NodeView>,
-    /// A majority of a list of the settled ring. Whatever is chosen under this document is on so many of its members.
+    /// A majority of a list of the settled ring. Whatever is chosen under this document is on this many of its members.
     pub(super) quorum: usize,
     pub(super) number: u64,
     pub(super) stage: Stage,
@@ -29,7 +29,7 @@ pub(super) struct RingView {
     pub(super) formed_from: u64,
     /// See [`Document::formed_at`].
     pub(super) formed_at: u64,
-    /// Whatever only an earlier ring has chosen lies at or below this.
+    /// An upper bound of the ballots that only an earlier ring has chosen.
     pub(super) bar: Ballot,
 }
 
@@ -68,17 +68,17 @@ impl RingView {
         members.map(|node| node.name_hash).collect()
     }
 
-    /// So many members share a node with every quorum.
+    /// The number of members that is certain to intersect every quorum.
     pub(super) fn cover(&self) -> usize {
         self.nodes.iter().filter(|node| node.is_member).count() + 1 - self.quorum
     }
 
-    /// Whether nothing counts on the node, and so nothing on its feed.
+    /// Whether the node is joining and counts in no quorum yet, so that its feed is not needed.
     pub(super) fn is_learner(&self, node: usize) -> bool {
         self.stage == Stage::Copying && !self.nodes[node].is_member
     }
 
-    /// Where to begin with a node that a watcher under document `known_at` had no cursor of: at its joining, if that is on record.
+    /// The initial cursor for a node that a watcher under document `known_at` did not know: where it joined, if that is recorded.
     pub(super) fn joined_at(&self, node: usize, known_at: u64) -> Option<Cursor> {
         let is_just_formed = known_at < self.formed_at && self.formed_at == self.number;
         let node = &self.nodes[node];

@@ -1,4 +1,4 @@
-//! Where a watcher's events go: to clients that are at the same position, or to a listener inside this kvfront.
+//! The outputs of a watcher: clients that are at the same position, or a listener inside this kvfront.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use crate::metrics::CoordinatorMetrics;
 /// Bytes of events after which a chunk is sent; one event may be longer.
 const CHUNK_BYTES: usize = 64 << 10;
 
-/// Takes changes inside this kvfront. It occupies no watcher's slot, and must not block.
+/// Receives changes inside this kvfront. It occupies no watcher's slot, and must not block.
 pub(crate) trait Listener: Send + Sync {
     /// Changes are reported from now on.
     fn started(&self);
@@ -24,7 +24,7 @@ pub(crate) trait Listener: Send + Sync {
     fn missed(&self);
 }
 
-/// Takes a watcher's events, each with the position after it.
+/// Receives a watcher's events, each with the position after it.
 pub(super) trait Sink {
     fn change(&mut self, key: &Key, state: &State, conflated: bool, position: &Position);
     /// Continuity is lost. `cause` is for the metrics, `reason` for the client.
@@ -57,7 +57,7 @@ pub(super) struct Broadcast {
     metrics: Arc<CoordinatorMetrics>,
 }
 
-/// Which clients of a [`Broadcast`] have a full queue.
+/// The clients of a [`Broadcast`] that have a full queue.
 pub(super) enum Slow {
     None,
     /// These, which were removed from it.

@@ -1,4 +1,4 @@
-//! One node's feed as all watchers of this kvfront share it: the last changes, in memory.
+//! The tail of one node's change feed: its latest changes, long-polled once and cached for all watchers of this kvfront.
 //!
 //! They are indexed by watched prefix, so a watcher is neither woken by the changes of other keys nor has to read past them.
 
@@ -22,21 +22,21 @@ use crate::transport::changes::{ChangesClient, FeedRange};
 const MAX_CHANGES: usize = 16_384;
 /// Most bytes of states kept per node, however much memory there is.
 pub(super) const MAX_BYTES: usize = 16 << 20;
-/// How long a change is kept. Watchers take it within milliseconds, and one that comes later asks the node, which keeps more.
+/// How long a change is kept. Watchers read it within milliseconds, and one that comes later queries the node, which keeps more.
 pub(super) const KEPT_FOR: Duration = Duration::from_secs(5);
-/// Most changes asked for at once.
+/// Most changes per request.
 pub(super) const RANGE_LIMIT: u32 = 1_024;
 /// Most changes that a watcher takes at once. It holds them for as long as its clients do not read.
 const MAX_BATCH: usize = 256;
-/// An answer with fewer bytes of states was not ended early for its size.
+/// A response with fewer bytes of states was not truncated for its size.
 const WHOLE_MAX_BYTES: usize = 1 << 20;
-/// How long a node waits for a change before it answers with none. It is short, so that watchers soon learn that nothing was committed.
+/// The long poll's timeout. It is short, so that watchers soon learn that nothing was committed.
 const POLL_WAIT: Duration = Duration::from_millis(300);
 /// The first pause after a failure; it doubles. A node gets a new ring document moments later, and the joint phase is short.
 const FIRST_PAUSE: Duration = Duration::from_millis(10);
-/// The longest pause after a node did not answer, or answered that it does not vote.
+/// The longest pause after a node did not respond, or reported that it does not vote.
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_millis(200);
-/// Pause after an empty answer that came too soon: the node is stopping.
+/// Pause after an empty response that came too soon: the node is stopping.
 const PAUSE_AFTER_NOTHING: Duration = Duration::from_millis(50);
 
 /// The next changes of a prefix in one node's feed, maybe none.
@@ -74,15 +74,15 @@ impl Batch {
     }
 }
 
-/// What a tail has after a watcher's cursor.
+/// The result of reading a tail after a watcher's cursor.
 #[derive(Debug)]
 pub(super) enum TailRead {
     Changes(Batch),
-    /// Not kept here: the node itself has to be asked.
+    /// Not cached: the changes must be fetched from the node.
     NotKept,
     /// The node has another incarnation, so its commit numbers cannot be compared with the cursor.
     OtherIncarnation(Cursor),
-    /// The node has not been heard of yet.
+    /// The node has not responded yet.
     Unknown,
 }
 
@@ -131,7 +131,7 @@ struct Log {
     /// Every change after this commit, up to `commit`, is in `changes`.
     after: u64,
     commit: u64,
-    /// Everything the node committed before this time is told.
+    /// Everything the node committed before this time has been received.
     as_of: Option<Instant>,
     changes: VecDeque<Kept>,
     bytes: usize,
@@ -224,7 +224,7 @@ impl Tail {
         TailRead::Changes(Batch::of(changes, prefix, end, log.as_of))
     }
 
-    /// The end of what is known.
+    /// The cursor after the last received commit.
     pub(super) fn end(&self) -> Option<Cursor> {
         locked(&self.state).log.as_ref().map(|log| Cursor {
             incarnation: log.incarnation,
@@ -232,7 +232,7 @@ impl Tail {
         })
     }
 
-    /// Follows the node's feed from `start`, or from now on, until the stop. Then it forgets the feed.
+    /// Follows the node's feed from `start`, or from now on, until shutdown. Then it forgets the feed.
     pub(super) async fn run(
         &self,
         coordinator: &Coordinator,
@@ -278,7 +278,7 @@ impl Tail {
 
     fn next_range(&self, coordinator: &Coordinator, node: usize, start: Option<Cursor>) -> FeedRange {
         let status = coordinator.transport.status(node).0;
-        // If the node's position is unknown, ask with an impossible commit number. The node then answers with its position.
+        // If the node's position is unknown, send an impossible commit number. The node then responds with its position.
         let Cursor { incarnation, commit } = self.end().or(start).unwrap_or(Cursor {
             incarnation: status.incarnation.unwrap_or_default(),
             commit: status.commit.unwrap_or(u64::MAX),
@@ -299,7 +299,7 @@ impl Tail {
         let State { log, watched } = &mut *locked(&self.state);
         log.take_if(|_| reply.lost);
         let log = log.get_or_insert_with(|| {
-            // Without a start, the first answer's changes are from before this tail began. A watcher that needs them asks the node.
+            // Without a start, the first response's changes are from before this tail began. A watcher that needs them queries the node.
             let after = start.filter(|_| !reply.lost).map_or(reply.commit, |start| start.commit);
             for (_, watched) in watched.iter_mut() {
                 (watched.after, watched.changes) = (after, VecDeque::new());
@@ -321,7 +321,7 @@ impl Tail {
         for change in reply.changes.into_iter().filter(|change| change.commit > log.commit) {
             let change = Arc::new(change);
             watched.for_each_match(change.key.as_text(), |_, watched| {
-                // Once for each answer.
+                // Once for each response.
                 if watched.changes.back().is_none_or(|last| last.commit <= log.commit) {
                     watched.wake();
                 }
@@ -335,7 +335,7 @@ impl Tail {
     }
 }
 
-/// Whether an answer certainly contains all changes. Nodes cut an answer off at the requested limit, or after a few mebibytes.
+/// Whether a response certainly contains all changes. Nodes cut a response off at the requested limit, or after a few mebibytes.
 pub(super) fn is_whole(reply: &ChangesReply) -> bool {
     let bytes: usize = reply.changes.iter().map(|change| change.state.size_bytes()).sum();
     reply.changes.len() < usize::try_from(RANGE_LIMIT).unwrap_or_default() && bytes < WHOLE_MAX_BYTES

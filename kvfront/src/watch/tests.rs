@@ -1,7 +1,7 @@
 //! The merger against a model: real acceptors, random schedules, and the sequence of states that a quorum read could have seen.
 //!
-//! A watcher takes from the nodes' feeds when it likes, is cut off and resumes at any `id` it got, and nodes forget their feeds. Whatever
-//! was visible must be delivered, in order; where something is left out, the next delivery has to say so.
+//! A watcher reads the nodes' feeds at random times, is cut off and resumes at any `id` it got, and nodes forget their feeds. Whatever was
+//! visible must be delivered, in order; where something is left out, the next delivery has to say so.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -60,10 +60,10 @@ struct Message {
     request: Request,
 }
 
-/// What really happened to a key.
+/// The true history of a key.
 #[derive(Debug, Default)]
 struct Truth {
-    /// Who ever accepted what.
+    /// All acceptances, by ballot.
     accepted: BTreeMap<Ballot, (BTreeSet<usize>, State)>,
     /// Versions a quorum read could have seen, in order; a deletion after a deletion is no change.
     visible: Vec<(Ballot, bool)>,
@@ -166,7 +166,7 @@ impl World {
         nodes
     }
 
-    /// The newest state of a quorum that promised, or nothing when somebody refused.
+    /// The newest state of a quorum that promised, or nothing when a node rejected the ballot.
     fn prepare(&mut self, key: &Key, ballot: Ballot) -> Option<(Ballot, Option<State>)> {
         let mut newest: (Ballot, Option<State>) = (Ballot::ZERO, None);
         for node in self.some_nodes(2) {
@@ -448,7 +448,7 @@ impl Watch {
     }
 }
 
-/// What a run is to show.
+/// The parameters of a run.
 #[derive(Debug, Clone, Copy)]
 struct Plan {
     /// Chance per step of taking from a node's feed.
@@ -487,7 +487,7 @@ fn step(world: &mut World, watch: &mut Watch, plan: Plan) {
     }
 }
 
-/// Everything arrives, and everything is settled.
+/// Everything arrives, and everything is resolved.
 fn finish(world: &mut World, watches: &mut [Watch]) {
     world.messages.clear();
     for _ in 0..60 {

@@ -31,7 +31,7 @@ const COMBINE_EVERY: Duration = Duration::from_millis(300);
 /// A group is compared with this many others at most, which keeps an attempt linear.
 const MAX_COMPARED: usize = 8;
 
-/// Where a client begins.
+/// A client's starting position.
 #[derive(Debug)]
 pub(super) enum Start {
     /// With a group that is up to date, or else at this current position.
@@ -169,7 +169,7 @@ impl Topic {
         self.groups.retain_mut(|group| group.clients.has_clients());
     }
 
-    /// Waits until another turn may have something to do.
+    /// Waits until another step may have something to do.
     pub(super) async fn wait(&mut self) {
         if self.is_empty() || self.groups.iter().any(|group| group.progress == Progress::Busy) {
             return;
@@ -179,7 +179,7 @@ impl Topic {
             let mut waiting = self
                 .groups
                 .iter_mut()
-                // Also without memory, so that pages which must wait for a turn are dropped.
+                // Also without memory, so that pages which must wait for a permit are dropped.
                 .filter(|group| matches!(group.progress, Progress::Waiting | Progress::OutOfMemory));
             if waiting.any(|group| group.watcher.poll_job(cx).is_ready()) {
                 Poll::Ready(())
@@ -196,7 +196,7 @@ impl Topic {
 
     fn next_deadline(&self) -> Instant {
         let any = |progress| self.groups.iter().any(|group| group.progress == progress);
-        // A blocked group needs turns too, which disconnect its clients if memory is short.
+        // A blocked group needs steps too, which disconnect its clients if memory is short.
         let pause = if any(Progress::OutOfMemory) {
             SHED_EVERY
         } else if self.groups.len() > 1 || any(Progress::Blocked) {

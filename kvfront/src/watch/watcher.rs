@@ -1,4 +1,5 @@
-//! One sequence of events: takes from the tails and merges, one step at a time, so that its owner sets the pace.
+//! One stream of watch events: reads the nodes' change feeds into a [`Merger`], and runs the requests that it needs. It advances one step
+//! at a time, so that its owner sets the pace.
 
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -22,26 +23,27 @@ use crate::coordinator::Coordinator;
 use crate::model::command::KeyCommand;
 use crate::transport::KeyPage;
 
-/// Keys that one watcher settles at a time.
+/// Keys that one watcher resolves at a time.
 const MAX_SETTLES: usize = 8;
 /// How often the tails are read while a delivery waits for them to advance. Only changes of watched keys wake a watcher.
 const HOLDING_POLL: Duration = Duration::from_millis(50);
 /// The same while a feed has a hole, or an earlier ring is left to read. All watchers are in that state at once.
 const RECOVERY_POLL: Duration = Duration::from_secs(1);
-/// A write is taken to have reached a feed this long after it got its version, in milliseconds.
+/// A write is assumed to have reached a feed this long after it got its version, in milliseconds.
 const WRITE_MS: u64 = 2_000;
-/// The pause before a node is asked again after a request brought nothing new.
+/// The pause before a retry, after a request returned nothing new.
 const RETRY_AFTER: Duration = Duration::from_millis(300);
-/// How long a watcher waits to hear of the nodes that have the last changes of an earlier ring.
+/// How long a watcher waits for the nodes that have the last changes of an earlier ring.
 const OLD_FEEDS_TIMEOUT: Duration = Duration::from_secs(5);
-/// Undelivered bytes up to which a watcher fetches without a turn. Unlike the tails, fetched changes may be held by no other watcher.
+/// Undelivered bytes up to which a watcher fetches without a catch-up permit. Unlike the tails, fetched changes may be held by no other
+/// watcher.
 const WITHOUT_TURN_BYTES: usize = 256 << 10;
-/// After this long, a watcher gives up its turn as soon as it has nothing to deliver.
+/// After this long, a watcher releases its catch-up permit as soon as it has nothing to deliver.
 const TURN_TIME: Duration = Duration::from_secs(5);
 /// The assumed size of a job's result.
 const JOB_BYTES: usize = 4 << 20;
 
-/// A watcher's right to catch up on large changes.
+/// A watcher's permit to catch up on large changes.
 enum Turn {
     None,
     /// It takes no input meanwhile, so that no feed runs ahead of the others.
@@ -52,7 +54,7 @@ enum Turn {
     },
 }
 
-/// Why continuity is lost.
+/// The cause of a gap in the stream.
 #[derive(Debug, Clone, Copy)]
 enum Gap {
     Forgotten,
@@ -70,7 +72,7 @@ impl Gap {
         }
     }
 
-    /// For the reader.
+    /// For the client.
     fn reason(self) -> &'static str {
         match self {
             Self::Forgotten => "too many nodes no longer have the changes after this position",
@@ -82,23 +84,23 @@ impl Gap {
     }
 }
 
-/// What a job beside the stream came back with.
+/// The result of a background request.
 enum JobResult {
     Turn(OwnedSemaphorePermit),
-    /// A stretch of a node's feed from before what its tail keeps.
+    /// A part of a node's feed that is older than its cached tail.
     Fetched {
         node: usize,
         hole: u64,
         fetched: Option<Fetched>,
     },
-    /// A page of what a node holds.
+    /// A page of a node's records.
     Listed {
         node: usize,
-        /// Which hole it is for.
+        /// The number of the hole that it fills.
         hole: u64,
         page: KeyPage,
     },
-    /// A key was read, and these nodes said what they hold of it.
+    /// A key was read, and these nodes returned their records of it.
     Settled {
         key: Key,
         begun_ms: u64,
@@ -106,36 +108,36 @@ enum JobResult {
     },
 }
 
-/// One node as a watcher takes from it.
+/// A watcher's request state for one node.
 #[derive(Debug, Default)]
 struct Source {
-    /// The node itself is being asked for its feed.
+    /// A request for the node's feed is in flight.
     fetching: bool,
-    /// Not asked before this time.
+    /// The earliest time for the next request.
     not_before: Option<Instant>,
-    /// Counts holes: answers for an earlier one are of no use.
+    /// Counts the holes in the feed, so that responses for an earlier one are ignored.
     hole: u64,
     /// The key after which the current page of a listing begins.
     listed_to: Option<String>,
-    /// That page was dropped, and is requested again with the next turn.
+    /// That page was dropped, and is requested again with the next catch-up permit.
     must_relist: bool,
 }
 
 /// See the [module](self).
 pub(super) struct Watcher {
     subscription: Subscription,
-    /// When it began to take from these feeds.
+    /// When it began to read these feeds.
     entered: Instant,
     merger: Merger,
     sources: Vec<Source>,
-    /// Tasks of their own, because they hold turns that other watchers wait for, even while this one's clients do not read.
+    /// Tasks of their own, because they hold permits that other watchers wait for, even while this one's clients do not read.
     jobs: JoinSet<JobResult>,
     settling: usize,
     /// When a node with a new incarnation is listed to fill a hole, records accepted before this time are ignored.
     since: HlcTime,
     /// Reported before the next delivery.
     gap: Option<(Gap, Box<Position>)>,
-    /// The last step filled its sink. Nothing more is taken in until the rest is delivered.
+    /// The last step filled its sink. Nothing more is consumed until the rest is delivered.
     is_draining: bool,
     turn: Turn,
 }
@@ -190,7 +192,7 @@ impl Watcher {
         self.merger.is_continuous() && !self.awaits_turn() && self.sources.iter().all(|source| !source.fetching)
     }
 
-    /// About the memory that it keeps in use while it takes no steps.
+    /// Its approximate memory use between steps.
     pub(super) fn size_bytes(&self) -> usize {
         self.merger.size_bytes() + self.jobs.len() * JOB_BYTES
     }
@@ -199,7 +201,7 @@ impl Watcher {
         matches!(self.turn, Turn::Awaited)
     }
 
-    /// Whether it may keep so many fetched bytes. If not, it waits for a turn, and then fetches them again.
+    /// Whether it may keep this many fetched bytes. If not, it waits for a permit, and then fetches them again.
     fn may_keep(&mut self, bytes: usize) -> bool {
         if bytes == 0 || self.merger.open_bytes() + bytes <= WITHOUT_TURN_BYTES {
             return true;
@@ -257,7 +259,7 @@ impl Watcher {
         if let Some((gap, position)) = self.gap.take() {
             sink.gap(gap.cause(), gap.reason(), &position);
         }
-        // Deliver first. A step that comes late would otherwise settle keys that the feeds have just proven, and add to the overload.
+        // Deliver first. A step that comes late would otherwise resolve keys that the feeds have just proven, and add to the overload.
         self.deliver(sink);
         if !sink.is_full() {
             self.begin_settling();
@@ -283,7 +285,7 @@ impl Watcher {
         }
     }
 
-    /// Takes in the result of a job once one ends.
+    /// Applies the result of a job once one ends.
     pub(super) fn poll_job(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         let Poll::Ready(Some(result)) = self.jobs.poll_join_next(cx) else {
             return Poll::Pending;
@@ -310,7 +312,7 @@ impl Watcher {
         retries.chain(due).fold(Instant::now() + pause, Instant::min)
     }
 
-    /// Takes in what jobs and tails have; true when there is more.
+    /// Consumes job results and new changes; true if there is more.
     fn take_input(&mut self) -> bool {
         for _ in 0..self.jobs.len() {
             let Some(result) = self.jobs.try_join_next() else { break };
@@ -360,7 +362,7 @@ impl Watcher {
         }
     }
 
-    /// Takes in what a node's tail has; true when there is more.
+    /// Consumes new changes from a node's tail; true if there are more.
     fn take_from(&mut self, node: usize) -> bool {
         if self.sources[node].fetching || self.awaits_turn() {
             return false;
@@ -395,7 +397,7 @@ impl Watcher {
             .reached(node, batch.cursor, batch.as_of.map(|as_of| feeds.ms_of(as_of)));
     }
 
-    /// Gets from the node what its tail does not keep; true if that was cached, so that there may be more at once.
+    /// Fetches changes older than the node's tail; true if they were cached, so that there may be more at once.
     fn fetch(&mut self, node: usize) -> bool {
         let Some(cursor) = self.merger.cursor(node) else {
             return false;
@@ -419,7 +421,7 @@ impl Watcher {
             Ok(JobResult::Turn(permit)) => self.begin_turn(permit),
             Ok(JobResult::Fetched { node, hole, fetched }) => {
                 self.sources[node].fetching = false;
-                // A node that failed is asked again. Later it either serves its feed or reports that changes are lost.
+                // A failed request is retried. Later the node either serves its feed or reports that changes are lost.
                 if let Some(fetched) = fetched.filter(|_| hole == self.sources[node].hole) {
                     self.fetched(node, fetched);
                 }
@@ -454,7 +456,7 @@ impl Watcher {
     /// Handles a node that no longer has the changes after our cursor. Every chosen change is on a quorum, so other nodes still have it,
     /// unless too many have lost it.
     fn lost(&mut self, node: usize, cursor: Cursor) {
-        // Our clock has merged the clock in the node's answer, and none of the node's ballots is ahead of that. So this bounds the hole.
+        // Our clock has merged the clock in the node's response, and none of the node's ballots is ahead of that. So this bounds the hole.
         let until = self.feeds().coordinator.clocks.tick();
         self.merger.lost(node, cursor, until);
         self.sources[node].hole += 1;
@@ -484,7 +486,7 @@ impl Watcher {
         let now_ms = self.now_ms();
         let before_hole = self.merger.before_hole(node);
         let mut changes = Vec::new();
-        // A damaged key is committed again when it is restored, and the feeds show it then.
+        // A damaged key is committed again when it is restored, and the feeds report it then.
         for record in &page.readable.records {
             let Some(state) = &record.held.state else { continue };
             let in_hole = match before_hole {
@@ -532,7 +534,7 @@ impl Watcher {
         }
     }
 
-    /// Tells that continuity is lost, and goes on from now.
+    /// Reports a gap, and continues from the current position.
     fn gap(&mut self, gap: Gap) {
         self.since = self.feeds().coordinator.clocks.tick();
         let cursors: Vec<Option<Cursor>> = (0..self.sources.len()).map(|node| self.feeds().end(node)).collect();
@@ -552,7 +554,7 @@ impl Watcher {
     }
 }
 
-/// Reads a key, which brings its newest state to a quorum, and asks the nodes of its list what they hold. None when it cannot be read.
+/// Reads a key, which brings its newest state to a quorum, and returns each node's record of it. `None` if the read fails.
 async fn settle(coordinator: &Coordinator, key: &Key) -> Option<Vec<(usize, Held)>> {
     match coordinator.run(KeyCommand::get(key.clone())).await {
         Outcome::Answered { .. } => {}

@@ -25,7 +25,7 @@ pub(super) struct Change {
     pub(super) state: Option<State>,
 }
 
-/// Why etcd cannot continue at a position.
+/// The reason why etcd cannot resume at a position.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Loss {
     Restored,
@@ -49,7 +49,7 @@ impl Loss {
 }
 
 pub(super) enum Update {
-    /// The next changes, maybe none, and the place after them.
+    /// The next changes, maybe none, and the index after them.
     Changes(Vec<Change>, ChangeIndex),
     /// The watch continues at this current position.
     Lost(Loss, Position),

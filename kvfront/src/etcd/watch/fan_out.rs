@@ -29,7 +29,7 @@ const SWEEP_EVERY: Duration = Duration::from_millis(500);
 /// Most new clients added between two updates.
 const MAX_ARRIVALS: usize = 1_024;
 
-/// A new client, and etcd's position when it came.
+/// A new client, and etcd's position at its arrival.
 pub(super) type Arrival = (Subscriber, Position);
 
 /// See the [module](self).

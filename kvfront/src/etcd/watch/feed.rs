@@ -62,9 +62,9 @@ impl Subscriber {
 #[derive(Default)]
 struct Chunk {
     text: String,
-    /// The place of each event, and its offset in the text.
+    /// The index of each event, and its offset in the text.
     events: Vec<(ChangeIndex, usize)>,
-    /// The places of those that are gaps.
+    /// The indexes of the gap events.
     gaps: Vec<ChangeIndex>,
 }
 

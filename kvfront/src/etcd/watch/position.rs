@@ -1,4 +1,4 @@
-//! A revision changes its cells in the order of their [`Rank`], so a watcher remembers a revision and a rank.
+//! Watch positions on etcd. A revision changes its keys in the order of their [`Rank`], so a position is a revision and an ordinal.
 
 use std::fmt;
 use std::str::FromStr;
@@ -8,17 +8,17 @@ use etcd::messages::Header;
 use super::super::group_commit::Rank;
 use crate::watch::ParsePositionError;
 
-/// Hexadecimal digits of a rank in a position. The width is fixed, so that a truncated position is rejected.
+/// Hexadecimal digits of an ordinal in a position. The width is fixed, so that a truncated position is rejected.
 const RANK_DIGITS: usize = 16;
 
-/// A watch cursor: all changes of this cluster up to this place were delivered.
+/// A watch cursor: all changes of this cluster up to this index were delivered.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Position {
     pub(super) cluster: u64,
     pub(super) place: ChangeIndex,
 }
 
-/// A place in the order of a cluster's changes.
+/// An index into the total order of a cluster's changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct ChangeIndex {
     pub(super) revision: i64,
@@ -33,7 +33,7 @@ impl ChangeIndex {
         }
     }
 
-    /// The first revision that may have changes after this place.
+    /// The first revision that may have changes after this index.
     pub(super) fn next_revision(self) -> i64 {
         self.revision + i64::from(self.rank == Rank::END)
     }

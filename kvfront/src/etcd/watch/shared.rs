@@ -1,4 +1,4 @@
-//! What the watchers of one engine share.
+//! The state shared by all watchers of one etcd engine.
 
 use std::sync::OnceLock;
 
@@ -10,7 +10,7 @@ use super::position::Position;
 
 /// See the [module](self).
 pub(in crate::etcd) struct Watches {
-    /// The inbox of each space's `FanOut`, which starts with its first client. `MAX_WATCHERS` limits those who wait in it.
+    /// The inbox of each space's `FanOut`, which starts with its first client. `MAX_WATCHERS` limits its length.
     pub(super) keys: OnceLock<mpsc::UnboundedSender<Arrival>>,
     pub(super) locks: OnceLock<mpsc::UnboundedSender<Arrival>>,
     /// The last position read from etcd, and when that read began.

@@ -1,13 +1,14 @@
-//! When one merger can continue for the clients of another.
+//! Combines two mergers that have reached the same position, so that one serves the clients of both.
 //!
-//! Two mergers owe their clients the same if they are at the same cursors, have nothing left to deliver, and have delivered nothing from
-//! beyond those cursors. A merger gets ahead of its cursors in two ways:
+//! Two mergers owe their clients the same events if they are at the same cursors, have nothing left to deliver, and have delivered nothing
+//! from beyond those cursors. A merger gets ahead of its cursors in two ways:
 //!
-//! - A node answers it directly. So that node's feed must have been read past the time of the answer.
+//! - It reads a node directly. So that node's feed must have been read past the time of the response.
 //! - Its clients received a version before they resumed. A quorum had that version when the merger started, so enough feeds must have been
-//!   read past that time to meet every quorum. If a version was set aside, any one node may have completed its quorum, so all must.
+//!   read past that time to intersect every quorum. If a version is idle (reported, but not chosen so far), any one node may have completed
+//!   its quorum, so all must.
 //!
-//! The combined merger remembers the deliveries of both, so that a node that shows a version late causes no repetition.
+//! The combined merger remembers the deliveries of both, so that a node that reports a version late causes no repetition.
 
 use register::HlcTime;
 
@@ -17,7 +18,7 @@ use super::feed::FeedProgress;
 
 impl Merger {
     /// Continues for the clients of `other` too, if that is safe. Both must have the same prefix and ring, and have started by
-    /// `started_ms`. No write with a version up to `finished` may still be under way, or it could be conflated.
+    /// `started_ms`. No write with a version up to `finished` may still be in progress, or it could be conflated.
     pub(in crate::watch) fn absorb(&mut self, other: &Self, started_ms: u64, finished: HlcTime) -> bool {
         let can_combine = self.delivered.can_absorb(&other.delivered, finished)
             && self.is_at_rest(started_ms)

@@ -1,4 +1,4 @@
-//! Which version of a key is delivered next, and whether it certainly follows the last one.
+//! Selects the next version of a key to deliver, and decides whether it directly follows the last one or is marked `conflated`.
 
 use std::sync::Arc;
 
@@ -51,7 +51,7 @@ impl Merger {
             let may_wait = now_ms < proven_ms + HOLD_MS;
             if first == oldest {
                 let follows = open_key.follows(oldest, last, is_whole);
-                // Direct answers of nodes are ahead of their feeds. Wait for the feeds, which will soon show whether a version is missing.
+                // Direct reads of nodes are ahead of their feeds. Wait for the feeds, which will soon reveal whether a version is missing.
                 if !follows && !open_key.skipped && may_wait {
                     return self.hold(key, proven_ms + HOLD_MS);
                 }
@@ -59,7 +59,7 @@ impl Merger {
             }
             let is_past = |node| is_whole(node) && feeds[node].as_of_ms > Some(proven_ms);
             let fate = open_key.fate(first, bar, is_whole, is_past);
-            // A version from before the resume may already have been delivered, followed by newer ones. Or its other acceptances were shown
+            // A version from before the resume may already have been delivered, followed by newer ones. Or its other acceptances were reported
             // before the resume.
             let is_old = last.is_none() && self.delivered.may_be_old(first);
             match fate {
@@ -78,7 +78,7 @@ impl Merger {
         }
     }
 
-    /// Looks at the key again when a feed has gone on, and at this time at the latest.
+    /// Defers the key until a feed advances, or until this time.
     fn hold(&mut self, key: &Key, until_ms: u64) -> Option<(Ballot, bool)> {
         self.held.insert(key.clone());
         self.wakes.insert((until_ms, key.clone()));
@@ -92,7 +92,7 @@ impl Merger {
         let open_key = self.open.get_mut(key)?;
         let newest = open_key.newest_proven()?;
         if open_key.agreed.is_none_or(|agreed| newest < agreed) {
-            // The first settle starts at once, without the usual delay.
+            // The first resolution starts at once, without the usual delay.
             let is_first =
                 matches!(open_key.settle, Settle::Due(at_ms) if at_ms == open_key.opened_ms + SETTLE_AFTER_MS);
             if is_first && now_ms < open_key.opened_ms + SETTLE_AFTER_MS {

@@ -1,4 +1,5 @@
-//! How far a node's feed was taken in, what it hides, and what of it is still needed.
+//! A merger's progress in one node's change feed: its cursor, its holes (changes that the node no longer has), and the commits still
+//! needed.
 
 use std::collections::BTreeMap;
 
@@ -10,28 +11,28 @@ use super::super::position::Cursor;
 #[derive(Debug, Clone, Default)]
 pub(super) struct FeedProgress {
     pub(super) name_hash: u64,
-    /// Everything up to it was taken in.
+    /// Everything up to it was consumed.
     pub(super) cursor: Option<Cursor>,
-    /// Everything the node committed before this time was taken in, in milliseconds.
+    /// Everything the node committed before this time was consumed, in milliseconds.
     pub(super) as_of_ms: Option<u64>,
-    /// When the node last answered directly, which may be ahead of its feed, in milliseconds.
+    /// The time of the node's last direct read, which may be ahead of its feed, in milliseconds.
     pub(super) responded_ms: Option<u64>,
     /// While the feed has a hole: the cursor before the hole.
     pub(super) before_hole: Option<Option<Cursor>>,
-    /// When the hole was filled, in milliseconds. It ends once all that came of it is decided.
+    /// When the hole was filled, in milliseconds. It ends once all versions found in it are decided.
     pub(super) filled_ms: Option<u64>,
     /// No version in its holes is newer than this.
     pub(super) hole_until: HlcTime,
     /// Commits with acceptances that are still needed, and how many each.
     pub(super) needed: BTreeMap<u64, u32>,
-    /// The number of the last ring document under which it was taken in to its end, without a hole.
+    /// The number of the last ring document under which it was consumed to its end, without a hole.
     pub(super) read_under: u64,
-    /// Where the feed stood when the node joined, if the watcher began there.
+    /// The feed's cursor when the node joined, if the watcher began there.
     pub(super) joined_at: Option<Cursor>,
 }
 
 impl FeedProgress {
-    /// Of a node that the watcher has no cursor of.
+    /// The state for a node for which the watcher has no cursor.
     pub(super) fn joining(name_hash: u64, joined_at: Option<Cursor>) -> Self {
         Self {
             name_hash,
@@ -50,7 +51,7 @@ impl FeedProgress {
         !self.has_open_hole() && last.unwrap_or_default().time >= self.hole_until
     }
 
-    /// From where on a watcher that resumes has to be shown this feed again.
+    /// The cursor from which a resuming watcher must read this feed again.
     pub(super) fn resume_at(&self) -> Option<Cursor> {
         let cursor = self.before_hole.unwrap_or(self.cursor)?;
         let before_needed = self

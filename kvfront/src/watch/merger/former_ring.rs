@@ -1,25 +1,27 @@
-//! Which feeds of a replaced ring a merger still has to read. [`super::ring_transition`] says why.
+//! Tracks the feeds of a replaced ring that a merger must still read, because they may hold changes that the new ring only has as copies.
+//! See [`super::ring_transition`].
 
 use std::collections::HashSet;
 
 use super::super::position::{Cursor, RingMark};
 use super::super::ring_view::RingView;
 
-/// What is left to do about a ring that another has replaced. Nodes are the hashes of their names.
+/// The progress in reading a replaced ring's feeds. Nodes are identified by the hashes of their names.
 #[derive(Debug, Clone)]
 pub(super) struct RingTransition {
     /// The last document of that ring that the watcher knew.
     pub(super) number: u64,
     /// Its members, except those with a hole in their feed. Listing cannot fill that: they drop what is no longer theirs.
     pub(super) members: Vec<u64>,
-    /// So many of them share a node with every quorum.
+    /// Any set of this many members intersects every quorum.
     pub(super) cover: usize,
-    /// Those whose feeds have shown all that they accepted before the joint phase.
+    /// Those whose feeds have reported all that they accepted before the joint phase.
     pub(super) read: HashSet<u64>,
 }
 
 impl RingTransition {
-    /// Of a position, if the ring has changed since. One without a mark is from the first ring, and does not say how many feeds suffice.
+    /// The transition for a resumed position, if the ring has changed since. One without a mark is from the first ring, and does not say
+    /// how many feeds suffice.
     pub(super) fn resumed(ring: &RingView, mark: Option<RingMark>, cursors: &[(u64, Cursor)]) -> Option<Self> {
         let mark = mark.unwrap_or(RingMark {
             number: 1,

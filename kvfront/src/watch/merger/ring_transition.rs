@@ -1,11 +1,12 @@
-//! How a merger goes on under the next ring document.
+//! Moves a merger to the next ring document without missing a change.
 //!
 //! Until a change completes, whatever is chosen is on a majority of the old list, so the merger only has to renumber its nodes. Afterwards
-//! the new list may have only copies of it, and feeds do not show copies. All such versions lie at or below the document's bar:
+//! the new list may have only copies of it, and feeds do not report copies. All such versions lie at or below the document's *bar*, an upper
+//! bound of the old ring's ballots:
 //!
-//! - Feeds neither prove nor refute them, because the list that chose them is unknown. Their keys are settled.
-//! - One of them may still be unread in an old node's feed. So nothing is said to follow the last delivery until enough of those feeds
-//!   were read to an end that they reached in the joint phase or later. If too few of them can be read, continuity is lost.
+//! - Feeds neither prove nor refute them, because the list that chose them is unknown. Their keys are resolved.
+//! - One of them may still be unread in an old node's feed. So no version counts as the direct successor of the last delivery until enough
+//!   of those feeds were read to an end that they reached in the joint phase or later. If too few of them can be read, continuity is lost.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -21,7 +22,7 @@ use super::former_ring::RingTransition;
 use crate::ring::Preference;
 
 impl Merger {
-    /// Goes on under a later document. Settles that were running are due again.
+    /// Switches to a later document. Resolutions that were running are due again.
     pub(in crate::watch) fn move_to(
         &mut self,
         now_ms: u64,
@@ -74,7 +75,7 @@ impl Merger {
         }
     }
 
-    /// Whether changes of an earlier ring may never be shown, if only the nodes for which `is_readable` holds show their feeds.
+    /// Whether changes of an earlier ring may be lost, if only the feeds for which `is_readable` holds can be read.
     pub(in crate::watch) fn is_cut_off(&self, is_readable: impl Fn(usize) -> bool) -> bool {
         self.transition.as_ref().is_some_and(|transition| {
             let counts =
@@ -85,7 +86,7 @@ impl Merger {
         })
     }
 
-    /// A version up to this may have been chosen without any feed having shown it yet.
+    /// A version up to this may have been chosen without any feed having reported it yet.
     pub(super) fn hidden_up_to(&self) -> Ballot {
         match &self.transition {
             Some(transition) if !transition.is_read() => self.ring.bar,
@@ -93,7 +94,7 @@ impl Merger {
         }
     }
 
-    /// Ends the crossing once all that it brought is decided: only then may a position leave the earlier ring out.
+    /// Ends the transition once all versions of the earlier ring are decided: only then may a position leave that ring out.
     pub(super) fn end_transition(&mut self) {
         let is_decided = |open_key: &OpenKey| open_key.versions.range(..=self.ring.bar).all(|(_, seen)| seen.idle);
         if self.transition.as_ref().is_some_and(RingTransition::is_read) && self.open.values().all(is_decided) {
