@@ -58,11 +58,11 @@ fn accept(blind: bool, reserve: bool, changes: usize, ms: u64) -> Request {
     }
 }
 
-fn is_told(decision: &Decision) -> bool {
+fn is_reported(decision: &Decision) -> bool {
     matches!(decision.reply, Reply::Holds(_))
 }
 
-fn is_refused(decision: &Decision) -> bool {
+fn is_rejected(decision: &Decision) -> bool {
     matches!(decision.reply, Reply::Refused { .. })
 }
 
@@ -86,9 +86,9 @@ fn cases(held: &Record, changes: usize) -> [Case<'_>; 6] {
         expected,
     };
     [
-        on_held("read", Request::Read, is_told),
+        on_held("read", Request::Read, is_reported),
         on_held("prepare", Request::Prepare { ballot: ballot(200) }, is_taken),
-        on_held("prepare, refused", Request::Prepare { ballot: ballot(50) }, is_refused),
+        on_held("prepare, refused", Request::Prepare { ballot: ballot(50) }, is_rejected),
         on_held("accept, blind", accept(true, false, 1, 200), is_taken),
         on_held("accept with a reservation", accept(false, true, changes, 200), is_taken),
         Case {

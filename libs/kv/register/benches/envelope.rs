@@ -52,7 +52,7 @@ fn envelope(requests: u64) -> Envelope {
 }
 
 /// Responses to reads.
-fn answers(replies: u64) -> EnvelopeReply {
+fn envelope_reply(replies: u64) -> EnvelopeReply {
     let holds = |number| {
         Reply::Holds(Held {
             accepted: ballot(number),
@@ -93,6 +93,6 @@ fn measure<T: Serialize + DeserializeOwned>(criterion: &mut Criterion, name: &st
 fn main() {
     let mut criterion = Criterion::default().configure_from_args();
     measure(&mut criterion, "envelope of changes", envelope);
-    measure(&mut criterion, "answers to reads", answers);
+    measure(&mut criterion, "answers to reads", envelope_reply);
     criterion.final_summary();
 }

@@ -101,7 +101,7 @@ impl Cluster {
                     // Nodes respond at once, so no timer is needed.
                     Action::Wake { .. } => {}
                     Action::Send { round, rank, request } => {
-                        let reply = ask(&mut records[rank], &request);
+                        let reply = serve(&mut records[rank], &request);
                         let event = Event::Reply { round, rank, reply };
                         next.extend(operation.handle(&mut self.coordinator, now_ms, event));
                     }
@@ -113,7 +113,7 @@ impl Cluster {
     }
 }
 
-fn ask(record: &mut Option<Record>, request: &Request) -> register::Reply {
+fn serve(record: &mut Option<Record>, request: &Request) -> register::Reply {
     let decision = decide(record.as_ref(), Ballot::ZERO, request);
     match decision.change {
         Change::Nothing => {}

@@ -21,10 +21,12 @@ mod tests;
 
 pub use self::answer::{Answer, Applied, RESULT_FORGOTTEN};
 pub(crate) use self::apply::read;
-pub use self::apply::{apply, repeated, timeless_refusal};
+pub use self::apply::{apply, repeated, timeless_rejection};
 pub use self::cas::json_equal;
 pub use self::exact::ExactJson;
 pub use self::holder::LockHolder;
 pub use self::lww::blind_state;
 pub use self::precondition::{Precondition, VersionSet};
 pub use self::request::{Command, Expect};
+#[doc(hidden)]
+pub use crate::compat::renamed::timeless_refusal;

@@ -2,7 +2,7 @@
 
 #[doc(hidden)]
 pub use crate::{
-    command as change,
+    command as change, display as words,
     paxos::{acceptor, ballot, proposer, quorum as lists},
     repair::{maintenance, refill},
 };
@@ -40,8 +40,76 @@ pub mod ring {
 #[doc(hidden)]
 pub mod teeth {
     pub use crate::mutants::Mutant as Tooth;
-    #[cfg(feature = "teeth")]
+    #[cfg(feature = "mutants")]
     pub use crate::mutants::inject as bite_with;
+}
+
+/// Re-exported by the modules that had these names.
+pub(crate) mod renamed {
+    use crate::command::{Answer, Command};
+    use crate::paxos::proposer::Operation;
+    use crate::paxos::proposer::key_queue::{KeyQueues, TurnStart};
+    use crate::{HlcTime, Key, Lists, RequestId, membership::NodeStatus, reconfiguration::Verification};
+    pub use crate::{
+        command::timeless_rejection as timeless_refusal, identity::IdentityReport as Card,
+        membership::ObservedNode as Seen, paxos::proposer::YIELD_BACKOFF_FACTOR as DEFERENCE,
+        reconfiguration::NodeRingState as Place,
+    };
+
+    #[doc(hidden)]
+    pub mod turns {
+        pub use crate::paxos::proposer::key_queue::{
+            Change, Hold, KeyQueues as Turns, MAX_REJECTED_PER_TURN as REFUSED_AT_ONCE,
+            MAX_WRITES_PER_TURN as TOGETHER_MAX, TurnStart as Began, can_share_turn as goes_together,
+        };
+    }
+
+    #[doc(hidden)]
+    impl Answer {
+        pub fn tells_of_a_change(&self) -> bool {
+            self.reports_change()
+        }
+    }
+
+    #[doc(hidden)]
+    impl Operation {
+        pub fn among_others(self) -> Self {
+            self.concurrent()
+        }
+        pub fn refutes(&self, change: &Command, request: RequestId) -> Option<Answer> {
+            self.rejection_for(change, request)
+        }
+    }
+
+    #[doc(hidden)]
+    impl TurnStart {
+        pub const fn is_among_others(self) -> bool {
+            self.is_shared()
+        }
+    }
+
+    #[doc(hidden)]
+    impl<W> KeyQueues<W> {
+        pub fn refuted(
+            &mut self,
+            key: &Key,
+            start: TurnStart,
+            ended: &Operation,
+            is_gone: impl Fn(&W) -> bool,
+        ) -> Vec<(W, Answer)> {
+            self.take_rejected(key, start, ended, is_gone)
+        }
+    }
+
+    #[doc(hidden)]
+    impl Verification {
+        pub fn hear(&mut self, node: usize, clock: HlcTime, status: &NodeStatus) {
+            self.observe(node, clock, status);
+        }
+        pub fn is_alike<T: PartialEq>(&self, lists: &Lists, nodes: &[usize], of: impl Fn(usize) -> Option<T>) -> bool {
+            self.quorums_agree(lists, nodes, of)
+        }
+    }
 }
 
 #[cfg(test)]
@@ -79,4 +147,5 @@ mod tests {
         Member as _, Obstacle as _, Phase as _, Place as _, RingRules as _, Stage as _, adopt as _,
     };
     use crate::teeth::Tooth as _;
+    use crate::{identity::Card as _, membership::Seen as _, words::ballot as _};
 }

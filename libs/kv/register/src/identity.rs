@@ -9,16 +9,18 @@
 //! Identities travel in HTTP headers, which older releases ignore. A new field in a postcard message would break them.
 
 mod assignment;
-mod card;
 mod id;
+mod report;
 mod survey;
 #[cfg(test)]
 mod tests;
 
 pub use self::assignment::Assignment;
-pub use self::card::{Card, ProcessId};
 pub use self::id::{ClusterId, Identity, ParseError};
+pub use self::report::{IdentityReport, ProcessId};
 pub use self::survey::{Mismatch, Reached, Survey, Verdict, identify};
+#[doc(hidden)]
+pub use crate::compat::renamed::Card;
 use crate::mutants::IdentityMutant;
 
 /// In a request: the [`Identity`] that it is meant for. In the response to a ring call: the node's own.

@@ -100,6 +100,7 @@
 pub mod command;
 mod compat;
 pub mod damage;
+pub mod display;
 pub mod expiry;
 pub mod hash;
 pub mod identity;
@@ -112,7 +113,6 @@ pub mod reconfiguration;
 pub mod repair;
 pub mod scan;
 pub mod state;
-pub mod words;
 
 #[doc(hidden)]
 pub use compat::*;

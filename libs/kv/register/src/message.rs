@@ -173,7 +173,7 @@ pub struct RingReply {
     pub document: Option<Document>,
     /// The number of stored records, including those that it is about to drop.
     pub records: u64,
-    /// The number of [stale](crate::reconfiguration::Place::stale) partitions.
+    /// The number of [stale](crate::reconfiguration::NodeRingState::stale) partitions.
     pub stale_partitions: u32,
     /// It has accepted a proposal for the next document. That may be chosen, though its proposer has not announced it.
     pub has_proposal: bool,

@@ -165,7 +165,7 @@ impl Mutant {
     /// Whether this bug is injected on this thread.
     #[inline]
     pub(crate) fn is_active(self) -> bool {
-        cfg!(feature = "teeth") && INJECTED.get() == Some(self)
+        cfg!(feature = "mutants") && INJECTED.get() == Some(self)
     }
 }
 
@@ -206,7 +206,7 @@ impl IdentityMutant {
 
     /// Whether this bug is injected on this thread.
     pub(crate) fn is_active(self) -> bool {
-        cfg!(feature = "teeth") && INJECTED_IDENTITY.get() == Some(self)
+        cfg!(feature = "mutants") && INJECTED_IDENTITY.get() == Some(self)
     }
 }
 
@@ -216,13 +216,13 @@ thread_local! {
 }
 
 /// Injects one bug (or none) into everything that this thread does from now on.
-#[cfg(feature = "teeth")]
+#[cfg(feature = "mutants")]
 pub fn inject(mutant: Option<Mutant>) {
     INJECTED.set(mutant);
 }
 
 /// Like [`inject`], for the rules of identity.
-#[cfg(feature = "teeth")]
+#[cfg(feature = "mutants")]
 pub fn inject_identity(mutant: Option<IdentityMutant>) {
     INJECTED_IDENTITY.set(mutant);
 }

@@ -7,7 +7,7 @@
 //! | settled | a majority of the list | |
 //! | copying | the same | future replicas are [filled](CopyKey), and do not vote |
 //! | joint | a majority of the old list and one of the new | each list that changes is [verified](Verification) |
-//! | settled | a majority of the new list | nodes [drop](Place::stale) what is no longer theirs |
+//! | settled | a majority of the new list | nodes [drop](NodeRingState::stale) what is no longer theirs |
 //!
 //! Why it is safe:
 //! 1. The quorums of neighbouring phases share a node.
@@ -19,18 +19,20 @@
 //!    Until the bar is in force, each accept under two lists follows a prepare, and so lies above the promises of the old list.
 //! 5. Nodes drop no record while the ring changes ([`RingRules`]), and no old copy comes back with a node that returns ([`adopt`]).
 
+mod adoption;
 mod copy;
 mod document;
-mod place;
 mod proposal;
 mod rules;
 #[cfg(test)]
 mod tests;
 mod verification;
 
+#[doc(hidden)]
+pub use crate::compat::renamed::Place;
+pub use adoption::{Adopted, Adoption, AdoptionError, NodeRingState, adopt};
 pub use copy::CopyKey;
 pub use document::{Document, Layout, Member, Phase};
-pub use place::{Adopted, Adoption, AdoptionError, Place, adopt};
 pub use proposal::Obstacle;
 pub use rules::{RingRules, Stage};
 pub use verification::Verification;

@@ -468,7 +468,7 @@ mod tests {
         }
 
         #[test]
-        fn bytes_of_no_lineage_are_refused_or_read_without_a_panic(bytes in proptest::collection::vec(any::<u8>(), 0..80)) {
+        fn bytes_of_no_lineage_are_rejected_or_read_without_a_panic(bytes in proptest::collection::vec(any::<u8>(), 0..80)) {
             if let Some(lineage) = Lineage::from_bytes(&bytes) {
                 prop_assert_eq!(Lineage::from_bytes(&lineage.to_bytes()), Some(lineage));
             }

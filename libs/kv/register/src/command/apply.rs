@@ -25,7 +25,7 @@ pub fn apply(command: &Command, current: Option<&State>, ballot: Ballot, request
     let mut applied = context.apply(command);
     if applied.next.is_none() && expired.is_some() {
         // The lineage must not record the id of a command that changed nothing itself.
-        let request = if applied.answer.tells_of_a_change() {
+        let request = if applied.answer.reports_change() {
             request
         } else {
             RequestId::NOBODY
@@ -73,14 +73,14 @@ pub(crate) fn read(command: &Command, live: Option<&State>, now_ms: u64) -> Answ
 /// The rejection that `command` gets on this state at any time. None if the command is not rejected, if the command or the state depends on
 /// time, or if this request is already in the state's lineage.
 #[must_use]
-pub fn timeless_refusal(command: &Command, state: &State, request: RequestId) -> Option<Answer> {
+pub fn timeless_rejection(command: &Command, state: &State, request: RequestId) -> Option<Answer> {
     let timeless = command.is_timeless_change() && state.expires_at_ms.is_none();
     if !timeless || state.lineage.made_by(request).is_some() {
         return None;
     }
     // A rejection does not depend on the ballot.
     let Applied { next, answer } = apply(command, Some(state), state.version, request);
-    (next.is_none() && !answer.tells_of_a_change()).then_some(answer)
+    (next.is_none() && !answer.reports_change()).then_some(answer)
 }
 
 /// The response to a client whose change is part of `current` already: an earlier attempt made it at `made`. Nothing changes, except that

@@ -109,7 +109,7 @@ fn a_precondition_needs_both_of_its_parts() {
         (Some(&this), Some(&this), false, false),
     ] {
         let command = write_if(one_of, none_of, None);
-        let writes = |state, ms| run(&command, state, ms).answer.tells_of_a_change();
+        let writes = |state, ms| run(&command, state, ms).answer.reports_change();
         assert_eq!(writes(Some(&state), 20), if_present, "{command:?}");
         assert_eq!(writes(None, 20), if_absent, "{command:?}");
         assert_eq!(writes(Some(&state), 110), if_absent, "expired: {command:?}");
@@ -286,9 +286,9 @@ proptest! {
             if let Some(next) = applied.next {
                 prop_assert!(next.fence >= state.as_ref().map_or(0, |state| state.fence));
                 prop_assert!(next.lineage.changes.len() <= LINEAGE_MAX);
-                let by = if applied.answer.tells_of_a_change() { RequestId(now) } else { RequestId::NOBODY };
+                let by = if applied.answer.reports_change() { RequestId(now) } else { RequestId::NOBODY };
                 prop_assert_eq!(next.lineage.changes.last(), Some(&(at(now), by)));
-                if applied.answer.tells_of_a_change() {
+                if applied.answer.reports_change() {
                     prop_assert_eq!(next.lineage.made_by(RequestId(now)), Some(at(now)));
                 }
                 prop_assert_eq!(next.lineage.made_by(RequestId::NOBODY), None);

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use super::{Assignment, Card, ClusterId, Identity};
+use super::{Assignment, ClusterId, Identity, IdentityReport};
 use crate::hash::stable_hash;
 use crate::mutants::IdentityMutant;
 use crate::reconfiguration::Document;
@@ -16,7 +16,7 @@ pub enum Reached<'a> {
     /// A node of a release that does not understand the request.
     OldRelease,
     /// A node.
-    Node(&'a Card),
+    Node(&'a IdentityReport),
 }
 
 /// The reason why an address cannot be used. Messages show the text after the node's configured name and URL.
@@ -92,16 +92,16 @@ pub struct Survey {
     /// By address.
     pub verdicts: Vec<Verdict>,
     /// The used nodes of the coordinator's cluster: the next call's `known`.
-    pub known: Vec<Card>,
+    pub known: Vec<IdentityReport>,
 }
 
 /// Evaluates the responses from the addresses of [`Document::members`]. `known` is empty at a coordinator's start. From then on it keeps
 /// the coordinator with one cluster, whatever happens to the addresses.
 #[must_use]
-pub fn identify(ring: &Document, reached: &[Reached<'_>], known: &[Card]) -> Survey {
+pub fn identify(ring: &Document, reached: &[Reached<'_>], known: &[IdentityReport]) -> Survey {
     let names = ring.members().into_iter().map(|member| &member.name);
     let found = names.clone().zip(reached).filter_map(|(name, reached)| match reached {
-        Reached::Node(card) => Some((name, *card)),
+        Reached::Node(report) => Some((name, *report)),
         Reached::Nobody | Reached::OldRelease => None,
     });
     let addresses = Addresses {
@@ -117,10 +117,10 @@ pub fn identify(ring: &Document, reached: &[Reached<'_>], known: &[Card]) -> Sur
     let verdict = |(name, reached): (&Arc<str>, &Reached<'_>)| match (reached, &cluster) {
         (Reached::Nobody, _) => Verdict::Silent,
         (Reached::OldRelease, _) => Verdict::Use(None),
-        (Reached::Node(card), Ok(cluster)) => cluster.verdict(name, card),
-        (Reached::Node(card), Err(_)) if card.has_left() => Verdict::Reject(Mismatch::Removed),
-        (Reached::Node(card), Err(why)) => {
-            Verdict::Reject(addresses.doubled(name, card).unwrap_or_else(|| why.clone()))
+        (Reached::Node(report), Ok(cluster)) => cluster.verdict(name, report),
+        (Reached::Node(report), Err(_)) if report.has_left() => Verdict::Reject(Mismatch::Removed),
+        (Reached::Node(report), Err(why)) => {
+            Verdict::Reject(addresses.doubled(name, report).unwrap_or_else(|| why.clone()))
         }
     };
     Survey {
@@ -137,55 +137,56 @@ pub fn identify(ring: &Document, reached: &[Reached<'_>], known: &[Card]) -> Sur
 struct Addresses<'a> {
     ring: &'a Document,
     /// Each address's name in the ring, and the report that came from it.
-    found: Vec<(&'a Arc<str>, &'a Card)>,
+    found: Vec<(&'a Arc<str>, &'a IdentityReport)>,
     silent: usize,
 }
 
 impl<'a> Addresses<'a> {
     /// Each node once, however many addresses lead to it.
-    fn nodes(&self) -> impl Iterator<Item = &'a Card> {
-        let is_first = |place: usize, card| !self.found[..place].iter().any(|(_, other)| other.is_same_node(card));
-        let cards = self.found.iter().enumerate();
-        cards.filter_map(move |(place, (_, card))| is_first(place, card).then_some(*card))
+    fn nodes(&self) -> impl Iterator<Item = &'a IdentityReport> {
+        let is_first = |index: usize, report| !self.found[..index].iter().any(|(_, other)| other.is_same_node(report));
+        let reports = self.found.iter().enumerate();
+        reports.filter_map(move |(index, (_, report))| is_first(index, report).then_some(*report))
     }
 
-    fn doubled(&self, name: &str, card: &Card) -> Option<Mismatch> {
+    fn doubled(&self, name: &str, report: &IdentityReport) -> Option<Mismatch> {
         let mut others = self.found.iter().filter(|(other, _)| ***other != *name);
         let (other, _) =
-            others.find(|(_, other)| other.is_same_node(card) && !IdentityMutant::DoubledNodeNamed.is_active())?;
+            others.find(|(_, other)| other.is_same_node(report) && !IdentityMutant::DoubledNodeNamed.is_active())?;
         Some(Mismatch::Doubled(Arc::clone(other)))
     }
 
     /// The used nodes that are related to `roots`, also through each other. Unused ones link nothing, because they may change clusters.
-    fn relatives_of(&self, roots: &[Card]) -> Vec<&'a Card> {
-        let mut rest: Vec<_> = self.nodes().filter(|card| !card.status.is_unused()).collect();
-        let mut relatives: Vec<&Card> = Vec::new();
-        while let Some(place) = rest.iter().position(|card| {
+    fn relatives_of(&self, roots: &[IdentityReport]) -> Vec<&'a IdentityReport> {
+        let mut rest: Vec<_> = self.nodes().filter(|report| !report.status.is_unused()).collect();
+        let mut relatives: Vec<&IdentityReport> = Vec::new();
+        while let Some(index) = rest.iter().position(|report| {
             let mut linked = roots.iter().chain(relatives.iter().copied());
-            linked.any(|other| other.is_related_to(card))
+            linked.any(|other| other.is_related_to(report))
         }) {
-            relatives.push(rest.remove(place));
+            relatives.push(rest.remove(index));
         }
         relatives
     }
 
     /// The used nodes of the cluster that outnumbers all other used nodes plus the silent ones. Empty at a cluster's first start.
-    fn elect(&self) -> Result<Vec<&'a Card>, Mismatch> {
-        let (unused, used): (Vec<_>, Vec<_>) = self.nodes().partition(|card| card.status.is_unused());
-        let is_doubtful = |(name, card): &(&Arc<str>, &Card)| card.has_left() || self.doubled(name, card).is_some();
-        if used.is_empty() && unused.len() > self.silent && !self.found.iter().any(is_doubtful) {
+    fn elect(&self) -> Result<Vec<&'a IdentityReport>, Mismatch> {
+        let (unused, used): (Vec<_>, Vec<_>) = self.nodes().partition(|report| report.status.is_unused());
+        let is_suspect =
+            |(name, report): &(&Arc<str>, &IdentityReport)| report.has_left() || self.doubled(name, report).is_some();
+        if used.is_empty() && unused.len() > self.silent && !self.found.iter().any(is_suspect) {
             return Ok(Vec::new());
         }
-        for (name, card) in self.found.iter().filter(|(_, card)| !card.status.is_unused()) {
-            let members = self.relatives_of(std::slice::from_ref(card));
-            let is_joining = |card: &Card| members.iter().any(|member| member.is_related_to(card));
-            let joining = unused.iter().filter(|card| is_joining(card)).count();
+        for (name, report) in self.found.iter().filter(|(_, report)| !report.status.is_unused()) {
+            let members = self.relatives_of(std::slice::from_ref(report));
+            let is_joining = |report: &IdentityReport| members.iter().any(|member| member.is_related_to(report));
+            let joining = unused.iter().filter(|report| is_joining(report)).count();
             let (size, empty) = (members.len() + joining, unused.len() - joining);
             if size <= used.len() - members.len() + self.silent && !IdentityMutant::MinorityElected.is_active() {
                 continue;
             }
             // So many lost disks cannot be refilled, unless each key has only one copy. More likely, the URL is wrong.
-            if empty > size && self.ring.ring.list_len() > 1 && card.status.epoch.is_some() {
+            if empty > size && self.ring.ring.list_len() > 1 && report.status.epoch.is_some() {
                 return Err(Mismatch::MostAreEmpty(Arc::clone(name)));
             }
             return Ok(members);
@@ -193,7 +194,7 @@ impl<'a> Addresses<'a> {
         if self.silent > 0 || used.is_empty() {
             return Err(Mismatch::Undecided);
         }
-        let id = |card: &&Card| card.cluster().map_or_else(|| "no id".to_owned(), |id| id.to_string());
+        let id = |report: &&IdentityReport| report.cluster().map_or_else(|| "no id".to_owned(), |id| id.to_string());
         Err(Mismatch::Split(used.iter().map(id).collect::<Vec<_>>().join(", ")))
     }
 
@@ -201,7 +202,7 @@ impl<'a> Addresses<'a> {
     fn new_id(&self) -> ClusterId {
         let sum = self
             .nodes()
-            .map(|card| card.status.incarnation)
+            .map(|report| report.status.incarnation)
             .fold(0, u64::wrapping_add);
         ClusterId::Founded(stable_hash(&sum.to_le_bytes()))
     }
@@ -211,22 +212,22 @@ impl<'a> Addresses<'a> {
 struct Cluster<'a> {
     addresses: &'a Addresses<'a>,
     /// Its used nodes that responded, or else those that did last.
-    members: Vec<&'a Card>,
+    members: Vec<&'a IdentityReport>,
     id: ClusterId,
 }
 
 impl<'a> Cluster<'a> {
     /// Concurrent first coordinators that see different nodes may choose two ids. That is safe, because the nodes are related all the
     /// same. They converge on the id of a majority, or else on the lowest.
-    fn new(addresses: &'a Addresses<'a>, mut members: Vec<&'a Card>, known: &'a [Card]) -> Self {
+    fn new(addresses: &'a Addresses<'a>, mut members: Vec<&'a IdentityReport>, known: &'a [IdentityReport]) -> Self {
         if members.is_empty() {
             members.extend(known);
         }
-        let ids = members.iter().filter_map(|card| card.cluster());
+        let ids = members.iter().filter_map(|report| report.cluster());
         let nodes = addresses.found.len() + addresses.silent;
         let has_majority = |id: &ClusterId| 2 * ids.clone().filter(|other| other == id).count() > nodes;
         let id = ids.clone().find(has_majority).or_else(|| ids.clone().min());
-        let id = id.or_else(|| known.iter().find_map(Card::cluster));
+        let id = id.or_else(|| known.iter().find_map(IdentityReport::cluster));
         Self {
             id: id.unwrap_or_else(|| addresses.new_id()),
             addresses,
@@ -234,7 +235,7 @@ impl<'a> Cluster<'a> {
         }
     }
 
-    fn verdict(&self, name: &Arc<str>, card: &Card) -> Verdict {
+    fn verdict(&self, name: &Arc<str>, report: &IdentityReport) -> Verdict {
         if self.would_lose_keys() {
             return Verdict::Reject(Mismatch::AdoptionLosesKeys);
         }
@@ -242,22 +243,22 @@ impl<'a> Cluster<'a> {
             cluster: self.id,
             name: Some(Arc::clone(name)),
         };
-        if card.identity.as_ref() == Some(&identity) {
+        if report.identity.as_ref() == Some(&identity) {
             return Verdict::Use(Some(identity));
         }
-        let mismatch = if card.status.is_unused() {
-            self.check_unused(name, card)
+        let mismatch = if report.status.is_unused() {
+            self.check_unused(name, report)
         } else {
-            self.check_used(name, card)
+            self.check_used(name, report)
         };
         match mismatch {
             Err(mismatch) => Verdict::Reject(mismatch),
-            Ok(()) if card.process.is_none() => Verdict::Use(None),
+            Ok(()) if report.process.is_none() => Verdict::Use(None),
             Ok(()) => Verdict::Assign(Assignment {
                 identity,
-                replaces: card.identity.clone(),
-                incarnation: card.status.incarnation,
-                was_unused: card.status.is_unused(),
+                replaces: report.identity.clone(),
+                incarnation: report.status.incarnation,
+                was_unused: report.status.is_unused(),
             }),
         }
     }
@@ -265,51 +266,56 @@ impl<'a> Cluster<'a> {
     /// Whether nodes with data are about to adopt a ring with new names, in which a quorum may have no copy of a key.
     fn would_lose_keys(&self) -> bool {
         let (layout, members) = (&self.addresses.ring.ring, || self.members.iter());
-        let is_adopting = members().all(|card| card.status.epoch.is_none())
-            && members().any(|card| card.status.commit > 0 && card.status.generation > 0);
-        let knows = |card: &Card, name: &Arc<str>| {
-            card.name() == Some(name) || card.status.peers.iter().any(|peer| peer.name == *name)
+        let is_adopting = members().all(|report| report.status.epoch.is_none())
+            && members().any(|report| report.status.commit > 0 && report.status.generation > 0);
+        let knows = |report: &IdentityReport, name: &Arc<str>| {
+            report.name() == Some(name) || report.status.peers.iter().any(|peer| peer.name == *name)
         };
         let has_new_names = || {
             layout
                 .nodes
                 .iter()
-                .any(|node| !members().any(|card| knows(card, &node.name)))
+                .any(|node| !members().any(|report| knows(report, &node.name)))
         };
-        let empty = || self.addresses.nodes().filter(|card| card.status.is_unused()).count();
+        let empty = || {
+            self.addresses
+                .nodes()
+                .filter(|report| report.status.is_unused())
+                .count()
+        };
         is_adopting && has_new_names() && (layout.list_len() < layout.nodes.len() || empty() > 1)
     }
 
     /// A used node has the name that it stores, or else the one under which the others remember it.
-    fn check_used(&self, name: &Arc<str>, card: &Card) -> Result<(), Mismatch> {
+    fn check_used(&self, name: &Arc<str>, report: &IdentityReport) -> Result<(), Mismatch> {
         let ring = self.addresses.ring;
-        if !self.has(card) {
-            return Err(Mismatch::OtherCluster(card.identity.clone()));
+        if !self.has(report) {
+            return Err(Mismatch::OtherCluster(report.identity.clone()));
         }
-        let is_remembered = self.remembered_names(card).any(|own| own == name);
+        let is_remembered = self.remembered_names(report).any(|own| own == name);
         // `ADOPT_RING` has made it forget its ring.
-        let is_adopting = card.status.epoch.is_none();
-        let has_our_ring = is_adopting || ring.number > 1 || card.status.epoch == Some(ring.epoch);
-        match card.name() {
+        let is_adopting = report.status.epoch.is_none();
+        let has_our_ring = is_adopting || ring.number > 1 || report.status.epoch == Some(ring.epoch);
+        match report.name() {
             Some(own) if own == name => Ok(()),
             Some(own) if ring.has_member(own) => Err(Mismatch::OtherNode(Arc::clone(own))),
-            Some(_) if is_adopting => self.check_name_is_free(name, card),
+            Some(_) if is_adopting => self.check_name_is_free(name, report),
             // A coordinator of an older release has renamed it.
             Some(_) if is_remembered && has_our_ring => Ok(()),
             Some(own) => Err(Mismatch::UnlistedName(Arc::clone(own))),
             None if is_remembered || IdentityMutant::NamedByAddress.is_active() => Ok(()),
             None if !has_our_ring => Err(Mismatch::OtherRing),
-            None => self.check_name_is_free(name, card),
+            None => self.check_name_is_free(name, report),
         }
     }
 
     /// An unused node has nothing to lose, so it takes any name that no other node has.
-    fn check_unused(&self, name: &Arc<str>, card: &Card) -> Result<(), Mismatch> {
+    fn check_unused(&self, name: &Arc<str>, report: &IdentityReport) -> Result<(), Mismatch> {
         let ring = self.addresses.ring;
-        if self.remembered_names(card).any(|own| own == name) {
+        if self.remembered_names(report).any(|own| own == name) {
             return Ok(());
         }
-        if card.has_left() && (ring.number == 1 || !self.has(card)) {
+        if report.has_left() && (ring.number == 1 || !self.has(report)) {
             return Err(Mismatch::Removed);
         }
         // The name may have left the ring since.
@@ -317,39 +323,39 @@ impl<'a> Cluster<'a> {
         if documents.any(|document| document.number > ring.number) {
             return Err(Mismatch::Unnamed);
         }
-        let is_named_by_us = !card.has_left() && (self.members.is_empty() || card.cluster() == Some(self.id));
-        match card.name() {
+        let is_named_by_us = !report.has_left() && (self.members.is_empty() || report.cluster() == Some(self.id));
+        match report.name() {
             Some(own) if is_named_by_us && own != name && ring.has_member(own) => {
                 Err(Mismatch::OtherNode(Arc::clone(own)))
             }
-            _ => self.check_name_is_free(name, card),
+            _ => self.check_name_is_free(name, report),
         }
     }
 
-    fn check_name_is_free(&self, name: &Arc<str>, card: &Card) -> Result<(), Mismatch> {
+    fn check_name_is_free(&self, name: &Arc<str>, report: &IdentityReport) -> Result<(), Mismatch> {
         let is_other = |own: &&Arc<str>| *own != name && self.addresses.ring.has_member(own);
-        if let Some(own) = self.remembered_names(card).find(is_other) {
+        if let Some(own) = self.remembered_names(report).find(is_other) {
             return Err(Mismatch::OtherNode(Arc::clone(own)));
         }
-        let bears_it = |other: &Card| match other.name() {
+        let has_name = |other: &IdentityReport| match other.name() {
             Some(own) => own == name,
             None => self.remembered_names(other).any(|own| own == name),
         };
-        let mut others = self.addresses.nodes().filter(|other| !other.is_same_node(card));
-        let is_taken = others.any(|other| !other.status.is_unused() && self.has(other) && bears_it(other));
+        let mut others = self.addresses.nodes().filter(|other| !other.is_same_node(report));
+        let is_taken = others.any(|other| !other.status.is_unused() && self.has(other) && has_name(other));
         // No node is among its own peers.
-        if is_taken || card.status.peers.iter().any(|peer| peer.name == *name) {
+        if is_taken || report.status.peers.iter().any(|peer| peer.name == *name) {
             return Err(Mismatch::NameTaken);
         }
-        self.addresses.doubled(name, card).map_or(Ok(()), Err)
+        self.addresses.doubled(name, report).map_or(Ok(()), Err)
     }
 
-    fn has(&self, card: &Card) -> bool {
-        self.members.iter().any(|member| member.is_related_to(card))
+    fn has(&self, report: &IdentityReport) -> bool {
+        self.members.iter().any(|member| member.is_related_to(report))
     }
 
-    fn remembered_names(&self, card: &Card) -> impl Iterator<Item = &Arc<str>> {
-        let incarnation = card.status.incarnation;
+    fn remembered_names(&self, report: &IdentityReport) -> impl Iterator<Item = &Arc<str>> {
+        let incarnation = report.status.incarnation;
         let peers = self.members.iter().flat_map(|member| &member.status.peers);
         let peers = peers.chain(&self.addresses.ring.peers);
         peers

@@ -9,32 +9,36 @@ use crate::reconfiguration::{Document, Layout, Member};
 const NAMES: [&str; 3] = ["a", "b", "c"];
 const EPOCH: Epoch = Epoch(1);
 
-fn empty(incarnation: u64) -> Card {
-    let mut card = Card::default();
-    (card.process, card.status.incarnation) = (Some(ProcessId(incarnation)), incarnation);
-    card
+fn empty(incarnation: u64) -> IdentityReport {
+    let mut report = IdentityReport::default();
+    (report.process, report.status.incarnation) = (Some(ProcessId(incarnation)), incarnation);
+    report
 }
 
 /// Nodes that remember each other, with incarnations from `first` on.
-fn cluster(first: u64, id: Option<ClusterId>) -> [Card; 3] {
+fn cluster(first: u64, id: Option<ClusterId>) -> [IdentityReport; 3] {
     let peers: Vec<_> = NAMES
         .iter()
         .zip(first..)
         .map(|(name, n)| Peer::of((*name).into(), &empty(n).status))
         .collect();
     [0, 1, 2].map(|node| {
-        let (own, mut card) = (&peers[node], empty(peers[node].incarnation));
-        (card.status.generation, card.status.standing, card.status.epoch) = (1, Standing::Voting, Some(EPOCH));
-        card.status.peers = peers.iter().filter(|peer| *peer != own).cloned().collect();
-        card.identity = id.map(|cluster| Identity {
+        let (own, mut report) = (&peers[node], empty(peers[node].incarnation));
+        (report.status.generation, report.status.standing, report.status.epoch) = (1, Standing::Voting, Some(EPOCH));
+        report.status.peers = peers.iter().filter(|peer| *peer != own).cloned().collect();
+        report.identity = id.map(|cluster| Identity {
             cluster,
             name: Some(Arc::clone(&own.name)),
         });
-        card
+        report
     })
 }
 
-fn judge_as<const N: usize>(names: [&str; N], cards: [&Card; N], known: &[Card]) -> Vec<Result<(), Mismatch>> {
+fn judge_as<const N: usize>(
+    names: [&str; N],
+    reports: [&IdentityReport; N],
+    known: &[IdentityReport],
+) -> Vec<Result<(), Mismatch>> {
     let nodes = names.map(|name| Member {
         name: name.into(),
         url: name.into(),
@@ -51,15 +55,15 @@ fn judge_as<const N: usize>(names: [&str; N], cards: [&Card; N], known: &[Card])
         Verdict::Reject(mismatch) => Err(mismatch),
         _ => Ok(()),
     };
-    identify(&ring, &cards.map(Reached::Node), known)
+    identify(&ring, &reports.map(Reached::Node), known)
         .verdicts
         .into_iter()
         .map(result)
         .collect()
 }
 
-fn judge(cards: [&Card; 3]) -> Vec<Result<(), Mismatch>> {
-    judge_as(NAMES, cards, &[])
+fn evaluate(reports: [&IdentityReport; 3]) -> Vec<Result<(), Mismatch>> {
+    judge_as(NAMES, reports, &[])
 }
 
 fn is(name: &str) -> Result<(), Mismatch> {
@@ -70,15 +74,18 @@ fn is(name: &str) -> Result<(), Mismatch> {
 fn wrong_addresses_are_named_with_and_without_stored_identities() {
     for id in [None, Some(ClusterId::Founded(1))] {
         let ([a, b, c], [_, stranger, _]) = (cluster(10, id), cluster(20, None));
-        assert_eq!(judge([&b, &a, &c]), [is("b"), is("a"), Ok(())]);
-        assert_eq!(judge([&b, &c, &a]), [is("b"), is("c"), is("a")]);
-        assert_eq!(judge([&a, &a, &c]), [Ok(()), is("a"), Ok(())]);
+        assert_eq!(evaluate([&b, &a, &c]), [is("b"), is("a"), Ok(())]);
+        assert_eq!(evaluate([&b, &c, &a]), [is("b"), is("c"), is("a")]);
+        assert_eq!(evaluate([&a, &a, &c]), [Ok(()), is("a"), Ok(())]);
         assert_eq!(
-            judge([&a, &stranger, &c]),
+            evaluate([&a, &stranger, &c]),
             [Ok(()), Err(Mismatch::OtherCluster(None)), Ok(())]
         );
-        assert_eq!(judge([&empty(1), &b, &c]), [Ok(()), Ok(()), Ok(())]);
-        assert_eq!(judge([&b, &empty(1), &c]), [is("b"), Err(Mismatch::NameTaken), Ok(())]);
+        assert_eq!(evaluate([&empty(1), &b, &c]), [Ok(()), Ok(()), Ok(())]);
+        assert_eq!(
+            evaluate([&b, &empty(1), &c]),
+            [is("b"), Err(Mismatch::NameTaken), Ok(())]
+        );
     }
 }
 
@@ -86,12 +93,12 @@ fn wrong_addresses_are_named_with_and_without_stored_identities() {
 fn a_new_cluster_with_one_wrong_url_changes_nothing() {
     let [.., c] = cluster(10, None);
     assert_eq!(
-        judge([&empty(1), &empty(2), &c]),
+        evaluate([&empty(1), &empty(2), &c]),
         vec![Err(Mismatch::MostAreEmpty("c".into())); 3]
     );
     let doubled = |name: &str| Err(Mismatch::Doubled(name.into()));
     assert_eq!(
-        judge([&empty(1), &empty(1), &empty(2)]),
+        evaluate([&empty(1), &empty(1), &empty(2)]),
         [doubled("b"), doubled("a"), Err(Mismatch::Undecided)]
     );
 }
@@ -106,7 +113,7 @@ fn a_coordinator_stays_with_its_cluster() {
 #[test]
 fn only_adopting_nodes_are_renamed() {
     let mut nodes = cluster(10, Some(ClusterId::Founded(1)));
-    let rename = |nodes: &[Card; 3]| judge_as(["x", "y", "z"], nodes.each_ref(), &[]);
+    let rename = |nodes: &[IdentityReport; 3]| judge_as(["x", "y", "z"], nodes.each_ref(), &[]);
     assert_eq!(
         rename(&nodes),
         NAMES.map(|name| Err(Mismatch::UnlistedName(name.into())))
@@ -115,18 +122,18 @@ fn only_adopting_nodes_are_renamed() {
         node.status.epoch = None;
     }
     assert_eq!(rename(&nodes), [Ok(()), Ok(()), Ok(())]);
-    assert_eq!(judge([&nodes[1], &nodes[0], &nodes[2]]), [is("b"), is("a"), Ok(())]);
+    assert_eq!(evaluate([&nodes[1], &nodes[0], &nodes[2]]), [is("b"), is("a"), Ok(())]);
 }
 
 #[test]
 fn adopting_nodes_with_data_take_no_larger_ring() {
-    let [a, b, c] = cluster(10, None).map(|mut card| {
-        (card.status.epoch, card.status.commit) = (None, 1);
-        card
+    let [a, b, c] = cluster(10, None).map(|mut report| {
+        (report.status.epoch, report.status.commit) = (None, 1);
+        report
     });
     let grown = judge_as(["a", "b", "c", "d"], [&a, &b, &c, &empty(1)], &[]);
     assert_eq!(grown, vec![Err(Mismatch::AdoptionLosesKeys); 4]);
-    assert_eq!(judge([&a, &b, &c]), [Ok(()), Ok(()), Ok(())]);
+    assert_eq!(evaluate([&a, &b, &c]), [Ok(()), Ok(()), Ok(())]);
 }
 
 #[test]

@@ -39,8 +39,8 @@ impl Cluster {
         }
     }
 
-    fn seen(&self) -> Vec<Seen> {
-        let seen = |(place, node): (usize, &NodeStatus)| Seen {
+    fn seen(&self) -> Vec<ObservedNode> {
+        let seen = |(place, node): (usize, &NodeStatus)| ObservedNode {
             name: format!("n{place}").into(),
             status: self.up[place].then(|| node.clone()),
         };
@@ -146,19 +146,23 @@ fn a_new_node_is_admitted_once_as_many_remember_it_as_may_be_lost() {
     let mut cluster = Cluster::new(5);
     (cluster.up[3], cluster.up[4]) = (false, false);
     let plan = |cluster: &Cluster| plan(&cluster.seen(), 2, above());
-    let of_first = |said: &(usize, NodeRequest)| match &said.1 {
-        NodeRequest::Admit { .. } => said.0 == 0,
+    let of_first = |requests: &(usize, NodeRequest)| match &requests.1 {
+        NodeRequest::Admit { .. } => requests.0 == 0,
         NodeRequest::Remember { peers } => &*peers[0].name == "n0",
         _ => false,
     };
     for witness in 1..=2 {
-        let said: Vec<_> = plan(&cluster).into_iter().filter(of_first).collect();
-        assert_eq!(said.len(), 3 - witness, "whoever does not know of it is told: {said:?}");
-        assert!(said.iter().all(|(place, _)| *place >= witness));
-        assert!(cluster.say(said[0].0, &said[0].1));
+        let requests: Vec<_> = plan(&cluster).into_iter().filter(of_first).collect();
+        assert_eq!(
+            requests.len(),
+            3 - witness,
+            "whoever does not know of it is told: {requests:?}"
+        );
+        assert!(requests.iter().all(|(place, _)| *place >= witness));
+        assert!(cluster.say(requests[0].0, &requests[0].1));
     }
-    let said: Vec<_> = plan(&cluster).into_iter().filter(of_first).collect();
-    assert!(matches!(said[..], [(0, NodeRequest::Admit { .. })]), "{said:?}");
+    let requests: Vec<_> = plan(&cluster).into_iter().filter(of_first).collect();
+    assert!(matches!(requests[..], [(0, NodeRequest::Admit { .. })]), "{requests:?}");
 }
 
 #[test]

@@ -20,6 +20,7 @@ mod accept;
 mod begin;
 mod evidence;
 mod fast_path;
+pub mod key_queue;
 mod learn;
 pub mod memory;
 mod operation;
@@ -35,7 +36,6 @@ mod round;
 mod send;
 #[cfg(test)]
 mod tests;
-pub mod turns;
 
 use std::sync::Arc;
 
@@ -47,11 +47,13 @@ use crate::paxos::quorum::Lists;
 use memory::{Memory, MemoryLimits};
 use random::SplitMix64;
 
+#[doc(hidden)]
+pub use crate::compat::renamed::{DEFERENCE, turns};
 pub use operation::Operation;
 pub use retry::Retry;
 
 /// The factor by which a coordinator's backoff grows when its competitor is preferred for the key.
-pub const DEFERENCE: u64 = 4;
+pub const YIELD_BACKOFF_FACTOR: u64 = 4;
 
 /// The maximum number of times that the backoff is doubled.
 const MAX_DOUBLINGS: u32 = 3;
@@ -67,7 +69,7 @@ pub struct Limits {
     pub spare_after_ms: u64,
     /// The maximum backoff before the first retry of a round. It doubles with each retry, but only up to 8 times this, because other
     /// changes may be queued behind this one. Each backoff is random, so that duelling proposers stop colliding. A coordinator that is not
-    /// preferred for the key waits up to [`DEFERENCE`] times as long. 0: no backoff, and no random numbers are used.
+    /// preferred for the key waits up to [`YIELD_BACKOFF_FACTOR`] times as long. 0: no backoff, and no random numbers are used.
     pub backoff_ms: u64,
 }
 
@@ -125,10 +127,10 @@ impl Coordinator {
     }
 
     /// A random backoff in milliseconds (`tries` is 0 for the first retry), longer when yielding to a preferred coordinator.
-    fn pause_ms(&mut self, tries: u32, give_way: bool) -> u64 {
+    fn pause_ms(&mut self, tries: u32, yields: bool) -> u64 {
         let longest = self.limits.backoff_ms << tries.min(MAX_DOUBLINGS);
-        let longest = if give_way {
-            longest.saturating_mul(DEFERENCE)
+        let longest = if yields {
+            longest.saturating_mul(YIELD_BACKOFF_FACTOR)
         } else {
             longest
         };

@@ -22,7 +22,7 @@ impl<N: Copy + PartialEq> List<'_, N> {
     }
 
     /// Whether both lists have the same homes and the same spares, in whatever order.
-    fn is_like(&self, other: &Self) -> bool {
+    fn has_same_roles(&self, other: &Self) -> bool {
         let same = |a: &[N], b: &[N]| a.len() == b.len() && a.iter().all(|node| b.contains(node));
         same(self.nodes, other.nodes) && same(self.home_nodes(), other.home_nodes())
     }
@@ -81,7 +81,7 @@ impl Lists {
         new: List<'_, N>,
         is_joint: bool,
     ) -> (Self, Vec<N>) {
-        if old.is_like(&new) {
+        if old.has_same_roles(&new) {
             return (self, nodes);
         }
         let ranks = |wanted: &dyn Fn(&N) -> bool| (0..nodes.len()).filter(|rank| wanted(&nodes[*rank])).collect();
@@ -238,11 +238,11 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_joint_quorum_is_exactly_a_quorum_of_each_list(old in any_list(), new in any_list(), asked in any_list()) {
-            let alone = |nodes: &[u8]| is_quorum(&Lists::copying(list(nodes), list(nodes)), &asked);
+        fn a_joint_quorum_is_exactly_a_quorum_of_each_list(old in any_list(), new in any_list(), contacted in any_list()) {
+            let alone = |nodes: &[u8]| is_quorum(&Lists::copying(list(nodes), list(nodes)), &contacted);
             let joint = Lists::joint(list(&old), list(&new));
-            prop_assert_eq!(is_quorum(&joint, &asked), alone(&old) && alone(&new));
-            prop_assert!(!is_quorum(&joint, &asked) || asked.len() >= joint.0.fewest_for_quorum());
+            prop_assert_eq!(is_quorum(&joint, &contacted), alone(&old) && alone(&new));
+            prop_assert!(!is_quorum(&joint, &contacted) || contacted.len() >= joint.0.fewest_for_quorum());
         }
     }
 }

@@ -13,7 +13,7 @@ use crate::repair::maintenance::{Action, Ended, Exchange, Maintenance, end};
 enum Step {
     New,
     Reading,
-    Giving,
+    Installing,
 }
 
 /// The copy of one key while the ring changes.
@@ -41,14 +41,14 @@ impl CopyKey {
     }
 
     fn held(&self) -> impl Iterator<Item = (usize, &Held)> + Clone {
-        let answers = self.exchange.answers.iter().enumerate();
-        answers.filter_map(|(rank, answer)| match answer {
+        let replies = self.exchange.replies.iter().enumerate();
+        replies.filter_map(|(rank, reply)| match reply {
             Some(Reply::Holds(held)) => Some((rank, held)),
             _ => None,
         })
     }
 
-    fn judge(&mut self) -> Vec<Action> {
+    fn evaluate(&mut self) -> Vec<Action> {
         if !self.lists.is_quorum(self.held().map(|(rank, _)| rank)) {
             return end(Ended::Done(false));
         }
@@ -70,7 +70,7 @@ impl CopyKey {
         if lagging.is_empty() {
             return end(Ended::Done(self.lacking.is_empty()));
         }
-        self.step = Step::Giving;
+        self.step = Step::Installing;
         self.exchange.send(lagging, &Request::Copy { ballot, state })
     }
 }
@@ -84,12 +84,12 @@ impl Maintenance for CopyKey {
             Step::New => {
                 self.step = Step::Reading;
                 let lists = &self.lists;
-                let asked = (0..lists.nodes()).filter(|rank| *rank < lists.voters() || lists.is_any_home(*rank));
-                self.exchange.send(asked, &Request::Read)
+                let ranks = (0..lists.nodes()).filter(|rank| *rank < lists.voters() || lists.is_any_home(*rank));
+                self.exchange.send(ranks, &Request::Read)
             }
-            Step::Reading => self.judge(),
-            Step::Giving => {
-                let has_it = |rank: &usize| self.exchange.answers[*rank] == Some(Reply::Installed);
+            Step::Reading => self.evaluate(),
+            Step::Installing => {
+                let has_it = |rank: &usize| self.exchange.replies[*rank] == Some(Reply::Installed);
                 end(Ended::Done(self.lacking.iter().all(has_it)))
             }
         }

@@ -8,7 +8,7 @@ use super::rules::{RingRules, Stage};
 use super::verification::Verification;
 use crate::command::{Command, Expect};
 use crate::hash::stable_hash;
-use crate::membership::{Epoch, NodeStatus, Peer, Seen};
+use crate::membership::{Epoch, NodeStatus, ObservedNode, Peer};
 use crate::paxos::ballot::Ballot;
 use crate::paxos::quorum::Lists;
 use crate::state::Key;
@@ -163,7 +163,7 @@ impl Document {
     /// Whether a changed ring consists of one node, and that is empty. It must not be admitted: it may have left under a later document and
     /// been wiped, and no other member could tell. It would then serve the same keys as the present ring.
     #[must_use]
-    pub fn has_lost_its_only_node(&self, members: &[Seen]) -> bool {
+    pub fn has_lost_its_only_node(&self, members: &[ObservedNode]) -> bool {
         self.number > 1 && matches!(members, [only] if only.status.as_ref().is_some_and(NodeStatus::is_unused))
     }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::document::{Document, Layout, Phase};
-use crate::membership::{NodeStatus, Peer, Seen, Standing, remember};
+use crate::membership::{NodeStatus, ObservedNode, Peer, Standing, remember};
 
 /// The reason why a change cannot begin.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -49,7 +49,7 @@ impl Document {
     ///
     /// # Errors
     /// The precondition that does not hold.
-    pub fn begin_change(&self, mut next: Layout, seen: &[Seen], now_unix_ms: u64) -> Result<Self, Obstacle> {
+    pub fn begin_change(&self, mut next: Layout, seen: &[ObservedNode], now_unix_ms: u64) -> Result<Self, Obstacle> {
         next.nodes.sort();
         if self.phase != Phase::Settled {
             return Err(Obstacle::ChangeUnderWay);
@@ -87,7 +87,7 @@ impl Document {
     ///
     /// A node that misses both this document and the end of the change has to be refilled (see [`adopt`](super::adopt)). So no more may be
     /// down than the others can refill, in this ring and in the next, which may have fewer copies.
-    fn present_peers(&self, seen: &[Seen], next: &Layout) -> Result<Vec<Peer>, Obstacle> {
+    fn present_peers(&self, seen: &[ObservedNode], next: &Layout) -> Result<Vec<Peer>, Obstacle> {
         let (mut peers, mut away) = (Vec::new(), Vec::new());
         for node in &self.ring.nodes {
             let name = Arc::clone(&node.name);
@@ -111,6 +111,6 @@ impl Document {
     }
 }
 
-fn status_of<'a>(seen: &'a [Seen], name: &str) -> Option<&'a NodeStatus> {
+fn status_of<'a>(seen: &'a [ObservedNode], name: &str) -> Option<&'a NodeStatus> {
     seen.iter().find(|seen| &*seen.name == name)?.status.as_ref()
 }

@@ -8,7 +8,7 @@ mod rules;
 mod verification;
 
 use super::{Document, Layout, Member, RingRules, Stage, Verification};
-use crate::membership::{Epoch, NodeStatus, Seen, Standing};
+use crate::membership::{Epoch, NodeStatus, ObservedNode, Standing};
 use crate::paxos::acceptor::Change;
 use crate::paxos::ballot::{Ballot, HlcTime};
 use crate::paxos::message::{Held, Reply, Request};
@@ -93,15 +93,15 @@ fn voting(name: char) -> NodeStatus {
     }
 }
 
-fn seen(name: char, status: NodeStatus) -> Seen {
-    Seen {
+fn seen(name: char, status: NodeStatus) -> ObservedNode {
+    ObservedNode {
         name: name.to_string().into(),
         status: Some(status),
     }
 }
 
 /// The nodes `a` to `f`: those of the document's ring vote, and the others are new.
-fn all_well(document: &Document) -> Vec<Seen> {
+fn all_well(document: &Document) -> Vec<ObservedNode> {
     let status = |name: char| match document.ring.member(&name.to_string()) {
         Some(_) => voting(name),
         None => blank(name),
@@ -125,7 +125,7 @@ fn verification_at(clock: u64, floor: u64) -> Verification {
         ..voting('a')
     };
     let mut verification = Verification::default();
-    verification.hear(0, HlcTime::from_bits(clock), &status);
+    verification.observe(0, HlcTime::from_bits(clock), &status);
     verification
 }
 
@@ -159,7 +159,7 @@ impl Node {
         }
     }
 
-    fn ask(&mut self, request: &Request) -> Reply {
+    fn serve(&mut self, request: &Request) -> Reply {
         let decision = self
             .rules
             .decide(self.standing, self.record.as_ref(), self.floor, request);
@@ -172,7 +172,7 @@ impl Node {
     }
 
     fn held(&mut self, request: &Request) -> Held {
-        match self.ask(request) {
+        match self.serve(request) {
             Reply::Holds(held) | Reply::Promised(held) => held,
             other => panic!("{other:?}"),
         }

@@ -1,7 +1,7 @@
 //! Verification during joint consensus: the proof that the new ring has every chosen state, so that the old ring may go.
 //!
 //! A changing preference list passes when the verification [covers](Verification::covers) it, and for each key either both [quorums
-//! agree](Verification::is_alike) or an operation has [carried it over](Verification::is_carried_by). Keys are compared in bulk: equal
+//! agree](Verification::quorums_agree) or an operation has [carried it over](Verification::is_carried_by). Keys are compared in bulk: equal
 //! Merkle roots or leaves stand for all keys below them. All requests must be sent under one joint document, and only the responses of
 //! voting nodes count.
 
@@ -17,16 +17,16 @@ use crate::paxos::quorum::Lists;
 /// The clocks and floors that the nodes have reported under one joint document.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub struct Verification {
-    heard: BTreeSet<usize>,
+    reported: BTreeSet<usize>,
     clock: HlcTime,
     floor: Ballot,
 }
 
 impl Verification {
     /// Records a node's status, and the clock of the same response. `node` is the caller's number for it.
-    pub fn hear(&mut self, node: usize, clock: HlcTime, status: &NodeStatus) {
+    pub fn observe(&mut self, node: usize, clock: HlcTime, status: &NodeStatus) {
         if status.standing == Standing::Voting {
-            self.heard.insert(node);
+            self.reported.insert(node);
             self.clock = self.clock.max(clock);
             self.floor = self.floor.max(status.floor);
         }
@@ -35,17 +35,22 @@ impl Verification {
     /// Whether a majority of both lists has responded. `nodes` are their numbers by rank.
     #[must_use]
     pub fn covers(&self, lists: &Lists, nodes: &[usize]) -> bool {
-        lists.is_quorum((0..nodes.len()).filter(|rank| self.heard.contains(&nodes[*rank])))
+        lists.is_quorum((0..nodes.len()).filter(|rank| self.reported.contains(&nodes[*rank])))
     }
 
     /// Rule: a majority of both lists must report the same data, because copying may have missed a write. `shown` returns a node's root,
     /// leaf or accepted ballot (zero for nothing), or `None` if the node did not respond.
     #[must_use]
-    pub fn is_alike<T: PartialEq>(&self, lists: &Lists, nodes: &[usize], shown: impl Fn(usize) -> Option<T>) -> bool {
+    pub fn quorums_agree<T: PartialEq>(
+        &self,
+        lists: &Lists,
+        nodes: &[usize],
+        shown: impl Fn(usize) -> Option<T>,
+    ) -> bool {
         if Mutant::SettledWithoutLook.is_active() {
             return self.covers(lists, nodes);
         }
-        let shown = |node: &usize| self.heard.contains(node).then(|| shown(*node)).flatten();
+        let shown = |node: &usize| self.reported.contains(node).then(|| shown(*node)).flatten();
         let by_rank: Vec<Option<T>> = nodes.iter().map(shown).collect();
         let has_quorum =
             |one: &T| lists.is_quorum((0..nodes.len()).filter(|rank| by_rank[*rank].as_ref() == Some(one)));

@@ -21,7 +21,7 @@ use crate::repair::maintenance::{Action, Ended, Exchange, Maintenance, end};
 use crate::state::State;
 
 /// The homes are read twice: before and after they are sent the record.
-const MAX_ASKS: u32 = 2;
+const MAX_CHECKS: u32 = 2;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Phase {
@@ -44,7 +44,7 @@ pub struct Handoff {
     spare: usize,
     quorum: usize,
     phase: Phase,
-    asks: u32,
+    checks: u32,
     exchange: Exchange,
 }
 
@@ -60,22 +60,22 @@ impl Handoff {
             spare,
             quorum: nodes / 2 + 1,
             phase: Phase::New,
-            asks: 0,
+            checks: 0,
             exchange: Exchange::new(nodes),
         }
     }
 
-    fn ask_homes(&mut self) -> Vec<Action> {
-        self.asks += 1;
+    fn read_homes(&mut self) -> Vec<Action> {
+        self.checks += 1;
         self.phase = Phase::Reading;
         self.exchange.send(0..self.homes, &Request::Read)
     }
 
-    fn judge_homes(&mut self) -> Vec<Action> {
+    fn evaluate_reads(&mut self) -> Vec<Action> {
         let (mut lagging, mut exact) = (Vec::new(), 1); // the spare itself holds it
         let (mut fence_known, mut fence_missing) = (false, false);
-        for (rank, answer) in self.exchange.answers.iter().take(self.homes).enumerate() {
-            let Some(Reply::Holds(held)) = answer else {
+        for (rank, reply) in self.exchange.replies.iter().take(self.homes).enumerate() {
+            let Some(Reply::Holds(held)) = reply else {
                 return end(Ended::Done(false));
             };
             if held.accepted < self.ballot {
@@ -98,7 +98,7 @@ impl Handoff {
                 .exchange
                 .send([self.spare], &Request::Forget { ballot: self.ballot });
         }
-        if self.asks >= MAX_ASKS {
+        if self.checks >= MAX_CHECKS {
             // A home was sent the record but did not store it: other keys have raised its floor above the record's ballot. Settling commits
             // the key at a new ballot, above that floor.
             return end(Ended::Settle);
@@ -119,13 +119,13 @@ impl Handoff {
         self.exchange.send(lagging, &request)
     }
 
-    fn judge_writes(&mut self) -> Vec<Action> {
-        let is_refusal = |answer: &Option<Reply>| matches!(answer, Some(Reply::Refused { .. } | Reply::Fenced { .. }));
-        if self.exchange.answers.iter().any(is_refusal) {
+    fn evaluate_writes(&mut self) -> Vec<Action> {
+        let is_rejection = |reply: &Option<Reply>| matches!(reply, Some(Reply::Refused { .. } | Reply::Fenced { .. }));
+        if self.exchange.replies.iter().any(is_rejection) {
             return end(Ended::Settle);
         }
         // A node also replies `Installed` when it ignores a record below its floor. So read again to check that the record was stored.
-        self.ask_homes()
+        self.read_homes()
     }
 }
 
@@ -135,10 +135,10 @@ impl Maintenance for Handoff {
             return Vec::new();
         }
         match self.phase {
-            Phase::New => self.ask_homes(),
-            Phase::Reading => self.judge_homes(),
-            Phase::Writing => self.judge_writes(),
-            Phase::Forgetting => end(Ended::Done(self.exchange.answers[self.spare] == Some(Reply::Forgotten))),
+            Phase::New => self.read_homes(),
+            Phase::Reading => self.evaluate_reads(),
+            Phase::Writing => self.evaluate_writes(),
+            Phase::Forgetting => end(Ended::Done(self.exchange.replies[self.spare] == Some(Reply::Forgotten))),
         }
     }
 }
@@ -172,7 +172,7 @@ mod tests {
 
     type Node = (Option<Record>, Ballot);
 
-    fn ask(node: &mut Node, request: &Request) -> Reply {
+    fn serve(node: &mut Node, request: &Request) -> Reply {
         let decision = decide(node.0.as_ref(), node.1, request);
         match decision.change {
             Change::Nothing => {}
@@ -197,16 +197,16 @@ mod tests {
         let held = nodes[2].0.clone().unwrap();
         let machine = Handoff::new(held.accepted, held.state.unwrap(), 2, 2, 3);
         maintenance::run(machine, |rank, request| {
-            (Some(rank) != dead).then(|| ask(&mut nodes[rank], request))
+            (Some(rank) != dead).then(|| serve(&mut nodes[rank], request))
         })
     }
 
     #[test]
     fn a_chosen_record_passes_a_promise_and_leaves_the_spare() {
         let mut nodes: [Node; 3] = Default::default();
-        ask(&mut nodes[0], &accept(5));
-        ask(&mut nodes[1], &Request::Prepare { ballot: ballot(9) });
-        ask(&mut nodes[2], &accept(5));
+        serve(&mut nodes[0], &accept(5));
+        serve(&mut nodes[1], &Request::Prepare { ballot: ballot(9) });
+        serve(&mut nodes[2], &accept(5));
         assert_eq!(run(&mut nodes, None), Ended::Done(true));
         assert_eq!(nodes[1].0.as_ref().unwrap().accepted, ballot(5));
         assert_eq!(nodes[2], (None, ballot(5)));
@@ -215,8 +215,8 @@ mod tests {
     #[test]
     fn nothing_is_forgotten_while_a_home_is_away() {
         let mut nodes: [Node; 3] = Default::default();
-        ask(&mut nodes[0], &accept(5));
-        ask(&mut nodes[2], &accept(5));
+        serve(&mut nodes[0], &accept(5));
+        serve(&mut nodes[2], &accept(5));
         assert_eq!(run(&mut nodes, Some(1)), Ended::Done(false));
         assert!(nodes[2].0.is_some());
     }
@@ -224,8 +224,8 @@ mod tests {
     #[test]
     fn a_promise_before_an_unchosen_record_asks_to_settle() {
         let mut nodes: [Node; 3] = Default::default();
-        ask(&mut nodes[0], &Request::Prepare { ballot: ballot(9) });
-        ask(&mut nodes[2], &accept(5));
+        serve(&mut nodes[0], &Request::Prepare { ballot: ballot(9) });
+        serve(&mut nodes[2], &accept(5));
         assert_eq!(run(&mut nodes, None), Ended::Settle);
         assert!(nodes[2].0.is_some());
     }
@@ -233,8 +233,8 @@ mod tests {
     #[test]
     fn a_home_whose_floor_is_above_the_record_asks_to_settle() {
         let mut nodes: [Node; 3] = Default::default();
-        ask(&mut nodes[0], &accept(5));
-        ask(&mut nodes[2], &accept(5));
+        serve(&mut nodes[0], &accept(5));
+        serve(&mut nodes[2], &accept(5));
         // Node 1 missed the write. Its floor has risen since, because it handed off other keys that it held as a spare.
         nodes[1].1 = ballot(6);
         assert_eq!(run(&mut nodes, None), Ended::Settle);
@@ -253,10 +253,10 @@ mod tests {
             reserve: None,
             hint_for: None,
         };
-        ask(&mut nodes[0], &accept_fenced);
-        ask(&mut nodes[2], &accept_fenced);
+        serve(&mut nodes[0], &accept_fenced);
+        serve(&mut nodes[2], &accept_fenced);
         // Node 1 missed the fenced change, and accepted a blind write that the others reject.
-        ask(&mut nodes[1], &accept(7));
+        serve(&mut nodes[1], &accept(7));
         assert_eq!(run(&mut nodes, None), Ended::Settle);
         assert!(nodes[2].0.is_some());
         nodes[0] = nodes[1].clone();
@@ -271,9 +271,9 @@ mod tests {
     fn newer_homes_are_never_overwritten() {
         let mut nodes: [Node; 3] = Default::default();
         for home in [0, 1] {
-            ask(&mut nodes[home], &accept(7));
+            serve(&mut nodes[home], &accept(7));
         }
-        ask(&mut nodes[2], &accept(5));
+        serve(&mut nodes[2], &accept(5));
         assert_eq!(run(&mut nodes, None), Ended::Done(true));
         assert_eq!(nodes[0].0.as_ref().unwrap().accepted, ballot(7));
     }

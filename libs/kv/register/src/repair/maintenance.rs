@@ -52,7 +52,7 @@ impl<M: Maintenance> Maintenance for &mut M {
 #[derive(Debug, Clone)]
 pub(crate) struct Exchange {
     /// Per rank, its response in this round.
-    pub(crate) answers: Vec<Option<Reply>>,
+    pub(crate) replies: Vec<Option<Reply>>,
     round: u32,
     outstanding: usize,
 }
@@ -61,7 +61,7 @@ impl Exchange {
     /// An exchange with `nodes` nodes, before its first round.
     pub(crate) fn new(nodes: usize) -> Self {
         Self {
-            answers: vec![None; nodes],
+            replies: vec![None; nodes],
             round: 0,
             outstanding: 0,
         }
@@ -70,7 +70,7 @@ impl Exchange {
     /// Begins a round: sends the request to these ranks.
     pub(crate) fn send(&mut self, ranks: impl IntoIterator<Item = usize>, request: &Request) -> Vec<Action> {
         self.round += 1;
-        self.answers.fill(None);
+        self.replies.fill(None);
         let send = |rank| Action::Send {
             round: self.round,
             rank,
@@ -90,7 +90,7 @@ impl Exchange {
             Event::Wake { .. } => return false,
         };
         let is_awaited = round == self.round && self.outstanding > 0;
-        let Some(slot) = self.answers.get_mut(rank).filter(|_| is_awaited) else {
+        let Some(slot) = self.replies.get_mut(rank).filter(|_| is_awaited) else {
             return false;
         };
         *slot = reply;
@@ -103,9 +103,9 @@ pub(crate) fn end(ended: Ended) -> Vec<Action> {
     vec![Action::End(ended)]
 }
 
-/// Runs a job to its end. `ask` delivers a request, and returns `None` if the node does not respond.
+/// Runs a job to its end. `serve` delivers a request, and returns `None` if the node does not respond.
 #[cfg(test)]
-pub(crate) fn run(mut job: impl Maintenance, mut ask: impl FnMut(usize, &Request) -> Option<Reply>) -> Ended {
+pub(crate) fn run(mut job: impl Maintenance, mut serve: impl FnMut(usize, &Request) -> Option<Reply>) -> Ended {
     let mut events = vec![Event::Start];
     while !events.is_empty() {
         let mut next = Vec::new();
@@ -115,7 +115,7 @@ pub(crate) fn run(mut job: impl Maintenance, mut ask: impl FnMut(usize, &Request
                     Action::Send { round, rank, request } => (round, rank, request),
                     Action::End(ended) => return ended,
                 };
-                next.push(match ask(rank, &request) {
+                next.push(match serve(rank, &request) {
                     Some(reply) => Event::Reply { round, rank, reply },
                     None => Event::Failed {
                         round,

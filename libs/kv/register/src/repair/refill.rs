@@ -20,7 +20,7 @@ use crate::state::State;
 enum Phase {
     New,
     Reading,
-    Giving,
+    Installing,
     Checking,
 }
 
@@ -45,7 +45,7 @@ pub struct Refill {
     /// Rank of the node that is being refilled.
     target: usize,
     phase: Phase,
-    given: Ballot,
+    installed: Ballot,
     exchange: Exchange,
 }
 
@@ -64,7 +64,7 @@ impl Refill {
             above,
             target,
             phase: Phase::New,
-            given: Ballot::ZERO,
+            installed: Ballot::ZERO,
             exchange: Exchange::new(lists.nodes().max(target + 1)),
             lists,
         }
@@ -87,7 +87,7 @@ impl Refill {
     /// Whether the job has failed because damaged records leave the other nodes without a quorum, even if all silent ones return.
     #[must_use]
     pub fn is_blocked_by_damage(&self) -> bool {
-        let replied = |rank: usize, is: fn(&Reply) -> bool| self.exchange.answers[rank].as_ref().is_some_and(is);
+        let replied = |rank: usize, is: fn(&Reply) -> bool| self.exchange.replies[rank].as_ref().is_some_and(is);
         let others = (0..self.lists.voters()).filter(|rank| *rank != self.target);
         others.clone().any(|rank| replied(rank, Reply::is_abstention))
             && !self
@@ -97,13 +97,13 @@ impl Refill {
 
     /// The accepted ballot that a node reported; none if it failed to respond.
     fn accepted(&self, rank: usize) -> Option<Ballot> {
-        match &self.exchange.answers[rank] {
+        match &self.exchange.replies[rank] {
             Some(Reply::Holds(held)) => Some(held.accepted),
             _ => None,
         }
     }
 
-    fn judge(&mut self) -> Vec<Action> {
+    fn evaluate(&mut self) -> Vec<Action> {
         let is_damage = self.loss == Loss::Record;
         if self
             .accepted(self.target)
@@ -112,8 +112,8 @@ impl Refill {
             return end(Ended::Done(true));
         }
         let others = || (0..self.lists.voters()).filter(|rank| *rank != self.target);
-        let answered = others().filter(|rank| self.accepted(*rank).is_some());
-        if !self.lists.is_quorum(answered.clone()) && (is_damage || answered.count() < others().count()) {
+        let responded = others().filter(|rank| self.accepted(*rank).is_some());
+        if !self.lists.is_quorum(responded.clone()) && (is_damage || responded.count() < others().count()) {
             return end(Ended::Done(false));
         }
         let newest = others()
@@ -136,17 +136,17 @@ impl Refill {
         let Some(state) = others().find_map(|rank| self.state_at(rank, newest)) else {
             return end(Ended::Done(false));
         };
-        self.phase = Phase::Giving;
-        self.given = newest;
+        self.phase = Phase::Installing;
+        self.installed = newest;
         let install = Request::Install { ballot: newest, state };
         self.exchange.send([self.target], &install)
     }
 
-    fn judge_gift(&mut self) -> Vec<Action> {
+    fn evaluate_install(&mut self) -> Vec<Action> {
         let filled = self
             .accepted(self.target)
-            .is_some_and(|accepted| accepted >= self.given);
-        let ended = match &self.exchange.answers[self.target] {
+            .is_some_and(|accepted| accepted >= self.installed);
+        let ended = match &self.exchange.replies[self.target] {
             Some(_) if filled => Ended::Done(true),
             None => Ended::Done(false),
             // The node's floor has risen meanwhile, because keys that were already refilled have been dropped again. Settling commits the
@@ -157,7 +157,7 @@ impl Refill {
     }
 
     fn state_at(&self, rank: usize, ballot: Ballot) -> Option<State> {
-        match &self.exchange.answers[rank] {
+        match &self.exchange.replies[rank] {
             Some(Reply::Holds(held)) if held.accepted == ballot => held.state.clone(),
             _ => None,
         }
@@ -173,21 +173,21 @@ impl Maintenance for Refill {
             Phase::New => {
                 self.phase = Phase::Reading;
                 let (voters, target) = (self.lists.voters(), self.target);
-                let asked = (0..self.exchange.answers.len()).filter(|rank| *rank < voters || *rank == target);
-                self.exchange.send(asked, &Request::Read)
+                let ranks = (0..self.exchange.replies.len()).filter(|rank| *rank < voters || *rank == target);
+                self.exchange.send(ranks, &Request::Read)
             }
-            Phase::Reading => self.judge(),
-            Phase::Giving if self.loss == Loss::Record => end(match &self.exchange.answers[self.target] {
+            Phase::Reading => self.evaluate(),
+            Phase::Installing if self.loss == Loss::Record => end(match &self.exchange.replies[self.target] {
                 // Its floor has risen above the state.
                 Some(reply) if reply.is_abstention() => Ended::Settle,
                 reply => Ended::Done(*reply == Some(Reply::Installed)),
             }),
-            Phase::Giving => {
+            Phase::Installing => {
                 // A node also replies `Installed` when it ignores a state below its floor. So read to check that it was stored.
                 self.phase = Phase::Checking;
                 self.exchange.send([self.target], &Request::Read)
             }
-            Phase::Checking => self.judge_gift(),
+            Phase::Checking => self.evaluate_install(),
         }
     }
 }
@@ -234,7 +234,7 @@ mod tests {
     }
 
     impl Node {
-        fn ask(&mut self, request: &Request) -> Reply {
+        fn serve(&mut self, request: &Request) -> Reply {
             let decision = match self.damaged_above {
                 Some(above) => RingRules::default().decide_damaged(self.standing, above, self.floor, request),
                 None => decide_as(self.standing, self.record.as_ref(), self.floor, request),
@@ -266,23 +266,23 @@ mod tests {
     fn run(nodes: &mut [Node], target: usize, dead: Option<usize>) -> Ended {
         let machine = Refill::new(ballot(10), 2, 3, target);
         maintenance::run(machine, |rank, request| {
-            (dead != Some(rank)).then(|| nodes[rank].ask(request))
+            (dead != Some(rank)).then(|| nodes[rank].serve(request))
         })
     }
 
     #[test]
     fn a_home_is_given_what_the_others_chose_without_it() {
         let mut nodes = nodes(0);
-        assert!(matches!(nodes[0].ask(&Request::Read), Reply::Failed { .. }));
-        assert!(matches!(nodes[0].ask(&accept(10)), Reply::Failed { .. }));
+        assert!(matches!(nodes[0].serve(&Request::Read), Reply::Failed { .. }));
+        assert!(matches!(nodes[0].serve(&accept(10)), Reply::Failed { .. }));
         for other in [1, 2] {
-            nodes[other].ask(&accept(11));
+            nodes[other].serve(&accept(11));
         }
         assert_eq!(run(&mut nodes, 0, None), Ended::Done(true));
         let record = nodes[0].record.as_ref().unwrap();
         assert_eq!((record.accepted, record.floor), (ballot(11), ballot(10)));
         assert_eq!(
-            nodes[0].ask(&accept(12)),
+            nodes[0].serve(&accept(12)),
             Reply::Accepted { reserved: false },
             "it counts for this key now"
         );
@@ -297,12 +297,12 @@ mod tests {
             *blind = true;
         }
         for request in [unprepared, accept(10), Request::Prepare { ballot: ballot(12) }] {
-            assert!(matches!(nodes[0].ask(&request), Reply::Failed { .. }), "{request:?}");
+            assert!(matches!(nodes[0].serve(&request), Reply::Failed { .. }), "{request:?}");
         }
         for home in [0, 1] {
-            assert_eq!(nodes[home].ask(&accept(12)), Reply::Accepted { reserved: false });
+            assert_eq!(nodes[home].serve(&accept(12)), Reply::Accepted { reserved: false });
         }
-        assert_eq!(nodes[0].ask(&accept(11)), Reply::Refused { higher: ballot(12) });
+        assert_eq!(nodes[0].serve(&accept(11)), Reply::Refused { higher: ballot(12) });
         assert_eq!(run(&mut nodes, 0, None), Ended::Done(true), "the spare holds nothing");
     }
 
@@ -310,13 +310,13 @@ mod tests {
     fn what_is_not_chosen_above_the_floor_is_settled_first() {
         let mut nodes = nodes(0);
         nodes[1].floor = Ballot::ZERO;
-        nodes[1].ask(&accept(9));
+        nodes[1].serve(&accept(9));
         assert_eq!(
             run(&mut nodes, 0, None),
             Ended::Settle,
             "chosen with the lost disk, perhaps"
         );
-        nodes[1].ask(&accept(11));
+        nodes[1].serve(&accept(11));
         assert_eq!(run(&mut nodes, 0, None), Ended::Settle, "only one holds it");
         assert_eq!(nodes[0].record, None);
     }
@@ -325,13 +325,13 @@ mod tests {
     fn a_floor_that_was_raised_while_filling_is_passed_by_settling_once_more() {
         let mut nodes = nodes(0);
         for other in [1, 2] {
-            nodes[other].ask(&accept(11));
+            nodes[other].serve(&accept(11));
         }
         // Another key was given, deleted, and collected.
         nodes[0].floor = ballot(12);
         assert_eq!(run(&mut nodes, 0, None), Ended::Settle);
         for other in [1, 2] {
-            nodes[other].ask(&accept(13));
+            nodes[other].serve(&accept(13));
         }
         assert_eq!(run(&mut nodes, 0, None), Ended::Done(true));
     }
@@ -340,7 +340,7 @@ mod tests {
     fn both_others_are_needed() {
         let mut nodes = nodes(0);
         for other in [1, 2] {
-            nodes[other].ask(&accept(11));
+            nodes[other].serve(&accept(11));
         }
         assert_eq!(run(&mut nodes, 0, Some(2)), Ended::Done(false));
         assert_eq!(
@@ -363,7 +363,7 @@ mod tests {
 
     fn restore(nodes: &mut [Node], lists: Lists, target: usize) -> Ended {
         let job = Refill::of_damaged(ballot(20), lists, target);
-        maintenance::run(job, |rank, request| Some(nodes[rank].ask(request)))
+        maintenance::run(job, |rank, request| Some(nodes[rank].serve(request)))
     }
 
     #[test]
@@ -382,7 +382,7 @@ mod tests {
             ] {
                 nodes[target].floor = ballot(floor);
                 for (rank, node) in nodes.iter_mut().enumerate() {
-                    assert_eq!(node.ask(&accept(time)).is_abstention(), rank == target);
+                    assert_eq!(node.serve(&accept(time)).is_abstention(), rank == target);
                 }
                 assert_eq!(
                     restore(&mut nodes, Lists::one(2, 3), target),
@@ -398,9 +398,9 @@ mod tests {
     fn a_list_of_one_or_two_restores_nothing() {
         for len in [1, 2] {
             let mut nodes = damaged(0);
-            nodes[1].ask(&accept(21));
+            nodes[1].serve(&accept(21));
             assert_eq!(restore(&mut nodes, Lists::one(len, len), 0), Ended::Done(false));
-            assert!(nodes[0].ask(&Request::Read).is_abstention());
+            assert!(nodes[0].serve(&Request::Read).is_abstention());
         }
     }
 
@@ -410,8 +410,8 @@ mod tests {
             let mut nodes = nodes(2);
             nodes[0].damaged_above = Some(ballot(5));
             let mut job = Refill::new(ballot(10), 2, 3, 2);
-            let ask = |rank: usize, request: &Request| (rank > 0 || !is_silent).then(|| nodes[rank].ask(request));
-            assert_eq!(maintenance::run(&mut job, ask), Ended::Done(false));
+            let serve = |rank: usize, request: &Request| (rank > 0 || !is_silent).then(|| nodes[rank].serve(request));
+            assert_eq!(maintenance::run(&mut job, serve), Ended::Done(false));
             assert_eq!(job.is_blocked_by_damage(), !is_silent);
         }
     }
@@ -420,7 +420,7 @@ mod tests {
     fn a_spare_needs_nothing() {
         let mut nodes = nodes(2);
         for other in [0, 1] {
-            nodes[other].ask(&accept(11));
+            nodes[other].serve(&accept(11));
         }
         assert_eq!(run(&mut nodes, 2, None), Ended::Done(true));
         assert_eq!(nodes[2].record, None);
@@ -433,7 +433,7 @@ mod tests {
         (old.promised, old.accepted) = (ballot(8), ballot(7));
         nodes[0].record = Some(old);
         for other in [1, 2] {
-            nodes[other].ask(&accept(11));
+            nodes[other].serve(&accept(11));
         }
         assert_eq!(run(&mut nodes, 0, None), Ended::Done(true));
         let record = nodes[0].record.as_ref().unwrap();

@@ -15,7 +15,7 @@ use crate::repair::maintenance::{Action, Ended, Exchange, Maintenance, end};
 use crate::state::{Key, State};
 
 /// `Retire` is sent twice: before and after the lagging nodes are sent the tombstone.
-const MAX_ASKS: u32 = 2;
+const MAX_CHECKS: u32 = 2;
 
 /// Whether a state accepted at `accepted` may be collected: a tombstone whose fence need not be remembered.
 ///
@@ -46,7 +46,7 @@ pub struct CollectTombstone {
     state: State,
     nodes: usize,
     phase: Phase,
-    asks: u32,
+    checks: u32,
     exchange: Exchange,
 }
 
@@ -59,28 +59,28 @@ impl CollectTombstone {
             state,
             nodes,
             phase: Phase::New,
-            asks: 0,
+            checks: 0,
             exchange: Exchange::new(nodes),
         }
     }
 
     fn retire(&mut self) -> Vec<Action> {
-        self.asks += 1;
+        self.checks += 1;
         self.phase = Phase::Retiring;
         self.exchange
             .send(0..self.nodes, &Request::Retire { ballot: self.ballot })
     }
 
-    fn judge(&mut self) -> Vec<Action> {
-        let stands = |wanted: Retired| {
-            let answers = self.exchange.answers.iter().enumerate();
-            let ranks = answers.filter(move |(_, answer)| **answer == Some(Reply::Retired(wanted)));
+    fn evaluate(&mut self) -> Vec<Action> {
+        let ranks_with = |wanted: Retired| {
+            let replies = self.exchange.replies.iter().enumerate();
+            let ranks = replies.filter(move |(_, reply)| **reply == Some(Reply::Retired(wanted)));
             ranks.map(|(rank, _)| rank).collect::<Vec<_>>()
         };
-        let (holds, refuses, older) = (
-            stands(Retired::Holds).len(),
-            stands(Retired::Refuses).len(),
-            stands(Retired::Older),
+        let (holds, rejects, older) = (
+            ranks_with(Retired::Holds).len(),
+            ranks_with(Retired::Refuses).len(),
+            ranks_with(Retired::Older),
         );
         let quorum = self.nodes / 2 + 1;
         let enough = if Mutant::CollectedEarly.is_active() {
@@ -88,7 +88,7 @@ impl CollectTombstone {
         } else {
             self.nodes
         };
-        if holds + refuses + older.len() < enough || !stands(Retired::Newer).is_empty() {
+        if holds + rejects + older.len() < enough || !ranks_with(Retired::Newer).is_empty() {
             // A node is down, or holds something newer.
             return end(Ended::Done(false));
         }
@@ -100,7 +100,7 @@ impl CollectTombstone {
             let collect = Request::Collect { ballot: self.ballot };
             return self.exchange.send(0..self.nodes, &collect);
         }
-        if self.asks >= MAX_ASKS {
+        if self.checks >= MAX_CHECKS {
             // A node was sent the tombstone but did not store it, because its floor is above the tombstone's ballot.
             return end(Ended::Settle);
         }
@@ -120,10 +120,10 @@ impl Maintenance for CollectTombstone {
         }
         match self.phase {
             Phase::New | Phase::Writing => self.retire(),
-            Phase::Retiring => self.judge(),
+            Phase::Retiring => self.evaluate(),
             Phase::Collecting => {
-                let is_gone = |answer: &Option<Reply>| *answer == Some(Reply::Forgotten);
-                end(Ended::Done(self.exchange.answers.iter().all(is_gone)))
+                let is_gone = |reply: &Option<Reply>| *reply == Some(Reply::Forgotten);
+                end(Ended::Done(self.exchange.replies.iter().all(is_gone)))
             }
         }
     }
@@ -166,7 +166,7 @@ mod tests {
 
     type Node = (Option<Record>, Ballot);
 
-    fn ask(node: &mut Node, request: &Request) -> Reply {
+    fn serve(node: &mut Node, request: &Request) -> Reply {
         let decision = decide(node.0.as_ref(), node.1, request);
         match decision.change {
             Change::Nothing => {}
@@ -180,15 +180,15 @@ mod tests {
     fn run(nodes: &mut [Node; 3], lost: impl Fn(usize, &Request) -> bool) -> Ended {
         let machine = CollectTombstone::new(ballot(5), state(5, None), 3);
         maintenance::run(machine, |rank, request| {
-            (!lost(rank, request)).then(|| ask(&mut nodes[rank], request))
+            (!lost(rank, request)).then(|| serve(&mut nodes[rank], request))
         })
     }
 
     fn deleted() -> [Node; 3] {
         let mut nodes: [Node; 3] = Default::default();
         for home in [0, 1] {
-            ask(&mut nodes[home], &accept(3, Some("1")));
-            ask(&mut nodes[home], &accept(5, None));
+            serve(&mut nodes[home], &accept(3, Some("1")));
+            serve(&mut nodes[home], &accept(5, None));
         }
         nodes
     }
@@ -199,8 +199,8 @@ mod tests {
         assert_eq!(run(&mut nodes, |_, _| false), Ended::Done(true));
         for node in &mut nodes {
             assert_eq!(*node, (None, ballot(5)));
-            assert_eq!(ask(node, &accept(4, Some("2"))), Reply::Refused { higher: ballot(5) });
-            ask(
+            assert_eq!(serve(node, &accept(4, Some("2"))), Reply::Refused { higher: ballot(5) });
+            serve(
                 node,
                 &Request::Install {
                     ballot: ballot(5),
@@ -214,9 +214,9 @@ mod tests {
     #[test]
     fn one_that_lags_is_given_the_tombstone_first() {
         let mut nodes = deleted();
-        ask(&mut nodes[2], &accept(5, None));
+        serve(&mut nodes[2], &accept(5, None));
         nodes[1] = Default::default();
-        ask(&mut nodes[1], &accept(3, Some("1")));
+        serve(&mut nodes[1], &accept(3, Some("1")));
         assert_eq!(run(&mut nodes, |_, _| false), Ended::Done(true));
         assert_eq!(nodes[1], (None, ballot(5)));
     }
@@ -226,7 +226,7 @@ mod tests {
         let mut nodes = deleted();
         assert_eq!(run(&mut nodes, |rank, _| rank == 2), Ended::Done(false));
         assert!(nodes[0].0.is_some());
-        ask(&mut nodes[1], &accept(7, Some("2")));
+        serve(&mut nodes[1], &accept(7, Some("2")));
         assert_eq!(run(&mut nodes, |_, _| false), Ended::Done(false));
         assert!(nodes[0].0.is_some());
     }
@@ -234,13 +234,13 @@ mod tests {
     #[test]
     fn a_promise_does_not_let_an_install_pass_the_tombstone() {
         let mut nodes = deleted();
-        ask(&mut nodes[2], &Request::Prepare { ballot: ballot(9) });
+        serve(&mut nodes[2], &Request::Prepare { ballot: ballot(9) });
         assert_eq!(run(&mut nodes, |_, _| false), Ended::Done(true));
         let late = Request::Install {
             ballot: ballot(3),
             state: state(3, Some("1")),
         };
-        ask(&mut nodes[2], &late);
+        serve(&mut nodes[2], &late);
         let record = nodes[2].0.clone().unwrap();
         assert_eq!(
             (record.accepted, record.promised, record.floor),
@@ -261,10 +261,10 @@ mod tests {
     #[test]
     fn mere_promises_are_dropped_alone() {
         let mut node: Node = Default::default();
-        ask(&mut node, &Request::Prepare { ballot: ballot(4) });
-        ask(&mut node, &Request::Collect { ballot: ballot(3) });
+        serve(&mut node, &Request::Prepare { ballot: ballot(4) });
+        serve(&mut node, &Request::Collect { ballot: ballot(3) });
         assert!(node.0.is_some());
-        ask(&mut node, &Request::Collect { ballot: ballot(4) });
+        serve(&mut node, &Request::Collect { ballot: ballot(4) });
         assert_eq!(node, (None, ballot(4)));
     }
 

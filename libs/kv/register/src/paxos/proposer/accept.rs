@@ -3,7 +3,7 @@
 //! A [blind write](crate::command::lww) starts here. If only some nodes accept, the operation must [learn](super::learn) the outcome.
 
 use super::Consistency;
-use super::operation::{Basis, Context, LostChange, Next, Operation, Phase, Purpose, Settled};
+use super::operation::{Basis, ChosenState, Context, LostChange, Next, Operation, Phase, Purpose};
 use crate::command::{self, Answer};
 use crate::mutants::Mutant;
 use crate::paxos::ballot::Ballot;
@@ -12,10 +12,10 @@ use crate::state::State;
 
 impl Operation {
     pub(super) fn begin_blind(&mut self, cx: &mut Context<'_>) {
-        let Some(ballot) = self.draw(cx) else { return };
+        let Some(ballot) = self.next_ballot(cx) else { return };
         // Only blind commands come here, and each of them yields a state without needing the previous one.
         let Some(state) = command::blind_state(&self.command, ballot, self.request()) else {
-            return self.begin_change(cx);
+            return self.begin_prepare(cx);
         };
         let purpose = Purpose::Change {
             answer: Answer::Written { version: ballot },
@@ -34,12 +34,12 @@ impl Operation {
         // A fallback node (spare) that has promised in place of a primary replica (home) also gets the accept. No other spare does.
         let spares = if basis == Basis::Promises {
             let lists = &self.members.lists;
-            let homes_heard = self.round.heard().filter(|rank| *rank < lists.homes());
+            let homes_reported = self.round.reported().filter(|rank| *rank < lists.homes());
             if lists.is_joint() {
                 // Some of the homes of two lists may be a quorum already, and the others only late.
-                !lists.is_quorum(homes_heard)
+                !lists.is_quorum(homes_reported)
             } else {
-                homes_heard.count() < lists.homes()
+                homes_reported.count() < lists.homes()
             }
         } else {
             self.spares_at_once
@@ -54,7 +54,7 @@ impl Operation {
         self.start_round(cx, Phase::Accept { ballot, purpose, basis }, request, spares);
     }
 
-    pub(super) fn judge_accept(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn on_accept_reply(&mut self, cx: &mut Context<'_>) {
         let Phase::Accept { ballot, purpose, basis } = &self.phase else {
             return;
         };
@@ -68,23 +68,23 @@ impl Operation {
         if self.is_enough(needed, self.round.acked()) {
             let is_chosen = self.members.lists.is_quorum(self.round.acked());
             if is_chosen {
-                self.send_along(cx);
+                self.copy_to_future_homes(cx);
             }
             // A state is chosen only with a quorum. After an `Abort` the operation starts over, so its response does not rest on that
             // state.
             if is_chosen && !matches!(purpose, Purpose::Abort { .. }) {
-                self.settled = Settled::Accepted;
+                self.chosen = ChosenState::Accepted;
             }
             return match purpose {
                 Purpose::Change { answer } if self.asks_again() => self.ask_again(cx, answer, basis),
                 Purpose::Change { answer } => {
-                    self.remember(cx);
-                    self.answered(cx, answer, acks);
+                    self.cache_reservation(cx);
+                    self.respond(cx, answer, acks);
                 }
-                Purpose::Confirm { answer } => self.answered(cx, answer, acks),
+                Purpose::Confirm { answer } => self.respond(cx, answer, acks),
                 Purpose::Adopt { lost } => {
-                    self.remember(cx);
-                    self.answered(cx, lost.answer, acks);
+                    self.cache_reservation(cx);
+                    self.respond(cx, lost.answer, acks);
                 }
                 Purpose::Abort { .. } => {
                     self.seen = self.seen.max(ballot);
@@ -94,35 +94,35 @@ impl Operation {
         }
         // Keep waiting only while the acks can still suffice, or while all nodes may yet reject the change: then it certainly had no
         // effect, and there is nothing to learn.
-        let hopeless = !self.is_enough(needed, self.round.acked_or_waiting());
-        let all_may_refuse = matches!(purpose, Purpose::Change { .. }) && self.round.may_be_as_if_never_sent();
+        let quorum_impossible = !self.is_enough(needed, self.round.acked_or_waiting());
+        let all_may_reject = matches!(purpose, Purpose::Change { .. }) && self.round.may_have_no_effect();
         // Do not wait for a slow node once another has rejected: the next round does without it.
-        let in_vain = self.round.late && self.round.refusals() > 0;
-        if self.round.waiting() > 0 && (!hopeless || all_may_refuse) && !in_vain {
+        let is_preempted = self.round.late && self.round.rejections() > 0;
+        if self.round.waiting() > 0 && (!quorum_impossible || all_may_reject) && !is_preempted {
             return;
         }
-        if self.round.refusals() == 0 && self.has_unasked_spares() {
-            return self.ask_spares(cx);
+        if self.round.rejections() == 0 && self.has_unused_spares() {
+            return self.send_to_spares(cx);
         }
 
         self.seen = self.seen.max(self.round.higher);
         if basis == Basis::Nothing && self.round.fenced {
             // A fence rejected the blind write. Retry with a prepare, which reads the fence and keeps it.
             self.consistency = Consistency::Quorum;
-            self.by_change = true;
+            self.needs_prepare = true;
         }
         match purpose {
             // The cached state was stale. Start over without backoff: no other coordinator is in the middle of a change.
-            Purpose::Change { .. } if basis == Basis::Memory && self.round.as_if_never_sent() => {
+            Purpose::Change { .. } if basis == Basis::Memory && self.round.had_no_effect() => {
                 self.begin(cx, Next::Begin);
             }
-            _ if self.round.as_if_never_sent() && !matches!(purpose, Purpose::Adopt { .. } | Purpose::Abort { .. }) => {
-                self.pause(cx, Next::Begin);
+            _ if self.round.had_no_effect() && !matches!(purpose, Purpose::Adopt { .. } | Purpose::Abort { .. }) => {
+                self.back_off(cx, Next::Begin);
             }
-            Purpose::Confirm { .. } => self.pause(cx, Next::Change),
-            Purpose::Change { .. } if Mutant::SilentRetry.is_active() => self.pause(cx, Next::Begin),
-            Purpose::Change { answer } => self.pause(cx, Next::Learn(LostChange::new(ballot, basis, answer))),
-            Purpose::Adopt { lost } | Purpose::Abort { lost } => self.pause(cx, Next::Learn(lost)),
+            Purpose::Confirm { .. } => self.back_off(cx, Next::Prepare),
+            Purpose::Change { .. } if Mutant::SilentRetry.is_active() => self.back_off(cx, Next::Begin),
+            Purpose::Change { answer } => self.back_off(cx, Next::Learn(LostChange::new(ballot, basis, answer))),
+            Purpose::Adopt { lost } | Purpose::Abort { lost } => self.back_off(cx, Next::Learn(lost)),
         }
     }
 

@@ -1,47 +1,47 @@
 //! The start of an attempt: choosing its first phase, its ballot and its backoff.
 
 use super::operation::{Context, Next, Operation, Phase, Timer};
-use super::preference::goes_before;
+use super::preference::is_preferred;
 use crate::paxos::ballot::{Ballot, SkewError};
 use crate::paxos::message::Request;
 
 impl Operation {
     pub(super) fn begin(&mut self, cx: &mut Context<'_>, next: Next) {
         match next {
-            Next::Begin if self.command.is_read() && !self.by_change => {
+            Next::Begin if self.command.is_read() && !self.needs_prepare => {
                 self.start_round(cx, Phase::Read, Request::Read, self.spares_at_once);
             }
-            Next::Begin if self.must_prepare() => self.begin_change(cx),
+            Next::Begin if self.must_prepare() => self.begin_prepare(cx),
             Next::Begin => {
-                if self.among_others || !self.propose_remembered(cx) {
-                    self.begin_unremembered(cx);
+                if self.concurrent || !self.try_fast_path(cx) {
+                    self.begin_uncached(cx);
                 }
             }
-            Next::Change => self.begin_change(cx),
+            Next::Prepare => self.begin_prepare(cx),
             Next::Learn(lost) => self.begin_learn(cx, lost),
         }
     }
 
-    fn begin_unremembered(&mut self, cx: &mut Context<'_>) {
+    fn begin_uncached(&mut self, cx: &mut Context<'_>) {
         // A client's request may have been made by another attempt, which a blind write would not see.
-        if self.command.is_blind() && !self.by_change && !self.retry.is_clients() {
+        if self.command.is_blind() && !self.needs_prepare && !self.retry.has_client_id() {
             self.begin_blind(cx);
         } else {
-            self.begin_change(cx);
+            self.begin_prepare(cx);
         }
     }
 
     /// Generates a ballot above `seen`. That makes any reservation for this key useless, so it is dropped.
-    pub(super) fn draw_above(&mut self, cx: &mut Context<'_>, seen: Ballot) -> Result<Ballot, SkewError> {
+    pub(super) fn next_ballot_above(&mut self, cx: &mut Context<'_>, seen: Ballot) -> Result<Ballot, SkewError> {
         cx.coordinator.memory.take(&self.key);
         let ballot = cx.coordinator.clock.ballot_above(seen, cx.now_unix_ms)?;
-        self.uses(ballot);
+        self.record_ballot(ballot);
         Ok(ballot)
     }
 
     /// Generates a ballot above all that were seen. Ends the operation if one of those exceeds the clock skew limit.
-    pub(super) fn draw(&mut self, cx: &mut Context<'_>) -> Option<Ballot> {
-        match self.draw_above(cx, self.seen) {
+    pub(super) fn next_ballot(&mut self, cx: &mut Context<'_>) -> Option<Ballot> {
+        match self.next_ballot_above(cx, self.seen) {
             Ok(ballot) => Some(ballot),
             Err(error) => {
                 self.end(cx, self.unavailable(error.to_string()));
@@ -52,22 +52,22 @@ impl Operation {
 
     /// Records the use of a ballot. From the second one on, the operation must check for other attempts at its request: the client may have
     /// retried since the first.
-    pub(super) fn uses(&mut self, ballot: Ballot) {
-        if self.retry.is_clients() {
+    pub(super) fn record_ballot(&mut self, ballot: Ballot) {
+        if self.retry.has_client_id() {
             self.other_attempts_from = self.other_attempts_from.or(self.first_ballot);
             self.first_ballot = self.first_ballot.or(Some(ballot.time));
         }
     }
 
     /// Begins `next` after a random backoff, which is longer if the competing coordinator is preferred for this key.
-    pub(super) fn pause(&mut self, cx: &mut Context<'_>, next: Next) {
+    pub(super) fn back_off(&mut self, cx: &mut Context<'_>, next: Next) {
         self.seen = self.seen.max(self.round.higher);
         let (other, own) = (self.round.higher.incarnation, cx.coordinator.clock.incarnation());
-        let after_ms = cx.coordinator.pause_ms(self.tries, goes_before(&self.key, other, own));
+        let after_ms = cx.coordinator.pause_ms(self.tries, is_preferred(&self.key, other, own));
         self.tries += 1;
         // A new round number, so that replies and timers of the previous round are ignored.
         self.round.number += 1;
         self.phase = Phase::Paused(next);
-        cx.wake(Timer::Pause.number(self.round.number), after_ms);
+        cx.wake(Timer::Backoff.number(self.round.number), after_ms);
     }
 }

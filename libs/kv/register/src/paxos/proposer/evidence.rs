@@ -12,7 +12,7 @@ use crate::state::State;
 ///
 /// Suppose a fallback node (spare) hands a record off to both primary replicas (homes) and drops it. A home that was read *before* the
 /// handoff and the spare read *after* it both report nothing. That proves nothing until the homes are read again.
-pub(super) type Doubt = BTreeMap<usize, Ballot>;
+pub(super) type UnresolvedFloors = BTreeMap<usize, Ballot>;
 
 /// A summary of one round's replies.
 #[derive(Debug)]
@@ -26,7 +26,7 @@ pub(super) struct Evidence {
     /// Ranks that responded and hold something older (or nothing).
     pub(super) behind: Vec<usize>,
     /// Empty if no node can have dropped a newer state.
-    pub(super) doubt: Doubt,
+    pub(super) unresolved: UnresolvedFloors,
     /// The highest reported floor.
     pub(super) floor: Ballot,
     /// The highest fencing token in any of the states. A blind write carries none, so if it reached a node that had missed a fenced change,
@@ -39,27 +39,27 @@ impl Evidence {
     ///
     /// # Errors
     /// The ballot under which two nodes hold different states.
-    pub(super) fn weigh<'a>(
-        answers: impl Iterator<Item = (usize, &'a Held)> + Clone,
+    pub(super) fn evaluate<'a>(
+        replies: impl Iterator<Item = (usize, &'a Held)> + Clone,
         homes: usize,
     ) -> Result<Self, Ballot> {
-        let newest = lww::winner(answers.clone().map(|(_, held)| held.accepted));
+        let newest = lww::winner(replies.clone().map(|(_, held)| held.accepted));
         let mut evidence = Self {
             newest,
             state: None,
             holders: Vec::new(),
             behind: Vec::new(),
-            doubt: Doubt::new(),
+            unresolved: UnresolvedFloors::new(),
             floor: Ballot::ZERO,
             fence: 0,
         };
-        let mut homes_heard = 0;
-        for (rank, held) in answers {
-            homes_heard += usize::from(rank < homes);
+        let mut homes_reported = 0;
+        for (rank, held) in replies {
+            homes_reported += usize::from(rank < homes);
             evidence.floor = evidence.floor.max(held.floor);
             evidence.fence = evidence.fence.max(held.state.as_ref().map_or(0, |state| state.fence));
             if held.floor > newest {
-                evidence.doubt.insert(rank, held.floor);
+                evidence.unresolved.insert(rank, held.floor);
             }
             if held.accepted < newest {
                 evidence.behind.push(rank);
@@ -73,14 +73,14 @@ impl Evidence {
             }
         }
         // If all homes report nothing, the key is absent: any state chosen before they were read is on at least one of them.
-        if newest.is_zero() && homes_heard == homes {
-            evidence.doubt.clear();
+        if newest.is_zero() && homes_reported == homes {
+            evidence.unresolved.clear();
         }
         Ok(evidence)
     }
 
     /// Whether the newest state lacks the fence of an older one. It must not be replicated unchanged then.
-    pub(super) fn forgets_a_fence(&self) -> bool {
+    pub(super) fn lacks_fence(&self) -> bool {
         self.state.as_ref().is_some_and(|state| state.fence < self.fence)
     }
 

@@ -2,8 +2,8 @@
 //! is safe.
 
 use super::Consistency;
-use super::memory::Remembered;
-use super::operation::{Basis, Context, Next, Operation, Phase, Purpose, Settled};
+use super::memory::Reservation;
+use super::operation::{Basis, ChosenState, Context, Next, Operation, Phase, Purpose};
 use crate::command::{self, Applied};
 use crate::mutants::Mutant;
 use crate::paxos::ballot::Ballot;
@@ -13,32 +13,32 @@ use crate::state::State;
 impl Operation {
     /// Applies the command to the cached state, and proposes the result at the reserved ballot. Returns false if the command needs the
     /// normal path.
-    pub(super) fn propose_remembered(&mut self, cx: &mut Context<'_>) -> bool {
-        let Some(remembered) = cx.coordinator.memory.take(&self.key) else {
+    pub(super) fn try_fast_path(&mut self, cx: &mut Context<'_>) -> bool {
+        let Some(cached) = cx.coordinator.memory.take(&self.key) else {
             return false;
         };
-        let (state, reserved) = (&remembered.state, remembered.reserved);
+        let (state, reserved) = (&cached.state, cached.reserved);
         // A change happens at the time of its ballot, and the reserved one is in the past. So nothing may depend on time.
         let timeless = self.command.is_timeless_change() && state.expires_at_ms.is_none();
-        let fresh = remembered.is_fresh(cx.now_unix_ms);
+        let fresh = cached.is_fresh(cx.now_unix_ms);
         let made_before = self.other_attempts_from.is_some() || state.lineage.made_by(self.request()).is_some();
         if !timeless || !fresh || made_before || self.consistency == Consistency::One {
             return false;
         }
         let Applied { next, answer } = command::apply(&self.command, Some(state), reserved, self.request());
         match next {
-            Some(next) if answer.tells_of_a_change() => {
-                self.uses(reserved);
+            Some(next) if answer.reports_change() => {
+                self.record_ballot(reserved);
                 self.start_accept(cx, reserved, next, Purpose::Change { answer }, Basis::Memory);
                 true
             }
             _ if Mutant::RefusalFromMemory.is_active() => {
-                self.answered(cx, answer, self.members.lists.fewest_for_quorum());
+                self.respond(cx, answer, self.members.lists.fewest_for_quorum());
                 true
             }
             // A read is enough to reject it. A prepare would void the reservation for the next change.
             _ if !self.retry.may_be_repetition() => {
-                self.start_round(cx, Phase::Revalidate { remembered }, Request::Read, self.spares_at_once);
+                self.start_round(cx, Phase::Revalidate { cached }, Request::Read, self.spares_at_once);
                 true
             }
             _ => false,
@@ -50,7 +50,7 @@ impl Operation {
         let asks_again = Mutant::ReservationByRepetition.is_active() && matches!(purpose, Purpose::Adopt { .. });
         let useful = (asks_again || matches!(purpose, Purpose::Change { .. }))
             && self.consistency == Consistency::Quorum
-            && !self.among_others
+            && !self.concurrent
             && self.command.is_timeless_change()
             && state.expires_at_ms.is_none()
             && !cx.coordinator.memory.is_off();
@@ -58,7 +58,7 @@ impl Operation {
     }
 
     /// Caches the state that was just chosen, if its reservation was granted.
-    pub(super) fn remember(&self, cx: &mut Context<'_>) {
+    pub(super) fn cache_reservation(&self, cx: &mut Context<'_>) {
         if let Request::Accept {
             state,
             reserve: Some(reserved),
@@ -66,38 +66,38 @@ impl Operation {
         } = &self.round.request
             && (self.members.lists.is_quorum(self.round.reserved()) || Mutant::ReservationNotGranted.is_active())
         {
-            let remembered = Remembered {
+            let cached = Reservation {
                 state: state.clone(),
                 reserved: *reserved,
             };
-            cx.coordinator.memory.keep(&self.key, remembered);
+            cx.coordinator.memory.keep(&self.key, cached);
         }
     }
 
     /// Rejects the command if it fails on the state that a quorum holds. Otherwise, or if that state is uncertain, starts a prepare.
-    pub(super) fn judge_revalidation(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn on_revalidation_reply(&mut self, cx: &mut Context<'_>) {
         let Some(evidence) = self.evidence(cx, Consistency::Quorum) else {
             if matches!(self.phase, Phase::Revalidate { .. }) && self.round.waiting() == 0 {
-                self.pause(cx, Next::Change);
+                self.back_off(cx, Next::Prepare);
             }
             return;
         };
         let copies = evidence.holders.len();
-        let certain = evidence.doubt.is_empty() && self.is_chosen(&evidence) && !evidence.forgets_a_fence();
+        let certain = evidence.unresolved.is_empty() && self.is_chosen(&evidence) && !evidence.lacks_fence();
         let found = evidence.state.filter(|_| certain).and_then(|state| {
-            let refusal = command::timeless_refusal(&self.command, &state, self.request())?;
-            Some((state, refusal))
+            let rejection = command::timeless_rejection(&self.command, &state, self.request())?;
+            Some((state, rejection))
         });
-        let Some((state, refusal)) = found else {
-            return self.begin_change(cx);
+        let Some((state, rejection)) = found else {
+            return self.begin_prepare(cx);
         };
-        if let Phase::Revalidate { remembered } = &self.phase
-            && remembered.state == state
+        if let Phase::Revalidate { cached } = &self.phase
+            && cached.state == state
         {
             // The reservation is unused, and no higher ballot is known: it still serves the next change.
-            cx.coordinator.memory.keep(&self.key, remembered.clone());
+            cx.coordinator.memory.keep(&self.key, cached.clone());
         }
-        self.settled = Settled::Found(state);
-        self.answered(cx, refusal, copies);
+        self.chosen = ChosenState::Found(state);
+        self.respond(cx, rejection, copies);
     }
 }

@@ -4,7 +4,7 @@
 //! that descends from the change, the change is *adopted*. If not, it is *aborted*, and the operation starts over.
 
 use super::operation::{Basis, Context, LostChange, Next, Operation, Phase, Purpose};
-use super::prepare::{known, nothing};
+use super::prepare::{already_seen, initial_tombstone};
 use super::{Consistency, Outcome};
 use crate::mutants::Mutant;
 use crate::paxos::ballot::Ballot;
@@ -13,7 +13,7 @@ use crate::state::{Descent, Lineage};
 
 impl Operation {
     pub(super) fn begin_learn(&mut self, cx: &mut Context<'_>, lost: LostChange) {
-        match self.draw_above(cx, self.seen.max(lost.ballot)) {
+        match self.next_ballot_above(cx, self.seen.max(lost.ballot)) {
             Ok(ballot) => {
                 let phase = Phase::Learn { lost, ballot };
                 self.start_round(cx, phase, Request::Prepare { ballot }, self.spares_at_once);
@@ -28,19 +28,19 @@ impl Operation {
     }
 
     /// Determines the outcome of the change at `lost.ballot` from the promises for the higher `ballot`.
-    pub(super) fn judge_learn(&mut self, cx: &mut Context<'_>, lost: &LostChange, ballot: Ballot) {
-        if self.round.refusals() > 0 {
-            return self.pause(cx, Next::Learn(lost.clone()));
+    pub(super) fn on_learn_reply(&mut self, cx: &mut Context<'_>, lost: &LostChange, ballot: Ballot) {
+        if self.round.rejections() > 0 {
+            return self.back_off(cx, Next::Learn(lost.clone()));
         }
         let Some(evidence) = self.evidence(cx, Consistency::Quorum) else {
             if matches!(self.phase, Phase::Learn { .. }) && self.round.waiting() == 0 {
-                self.pause(cx, Next::Learn(lost.clone()));
+                self.back_off(cx, Next::Learn(lost.clone()));
             }
             return;
         };
-        if !evidence.doubt.is_empty() && !known(&evidence.doubt, &self.doubt) {
+        if !evidence.unresolved.is_empty() && !already_seen(&evidence.unresolved, &self.unresolved) {
             // A node may have handed off and dropped a newer state. Prepare again: the primary replicas have it by now.
-            self.doubt = evidence.doubt;
+            self.unresolved = evidence.unresolved;
             self.seen = self.seen.max(ballot);
             return self.begin_learn(cx, lost.clone());
         }
@@ -51,7 +51,9 @@ impl Operation {
             return self.unknown(cx, "the key is gone, and a replica may have held the change before");
         }
         let newest = evidence.newest;
-        let state = evidence.with_fence().unwrap_or_else(|| nothing(ballot, evidence.floor));
+        let state = evidence
+            .with_fence()
+            .unwrap_or_else(|| initial_tombstone(ballot, evidence.floor));
         let descent = match state.lineage.descent(lost.ballot) {
             // A state at a lower ballot cannot descend from our change.
             Descent::Unknown if newest < lost.ballot => Descent::NotPart,
@@ -67,7 +69,7 @@ impl Operation {
             Descent::Unknown if self.is_overwritten(&lost, &state.lineage) => {
                 if self.is_chosen(&evidence) {
                     // Chosen already.
-                    self.answered(cx, lost.answer, evidence.holders.len());
+                    self.respond(cx, lost.answer, evidence.holders.len());
                 } else {
                     self.start_accept(cx, ballot, state, Purpose::Adopt { lost }, Basis::Promises);
                 }
@@ -93,7 +95,7 @@ impl Operation {
     fn is_overwritten(&self, lost: &LostChange, lineage: &Lineage) -> bool {
         let root = lineage
             .blind_root()
-            .filter(|_| self.command.is_blind() && lost.is_drawn);
+            .filter(|_| self.command.is_blind() && lost.is_own_ballot);
         root.is_some_and(|root| root > lost.ballot && root.incarnation == lost.ballot.incarnation)
     }
 }

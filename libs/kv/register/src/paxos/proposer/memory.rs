@@ -44,14 +44,14 @@ pub const ENTRY_BYTES: usize = 2 * size_of::<Key>() + size_of::<Ballot>() + 2 * 
 
 /// A key's last chosen state, and the ballot that a quorum reserved for the next change.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub(super) struct Remembered {
+pub(super) struct Reservation {
     /// The chosen state.
     pub(super) state: State,
     /// The ballot that a quorum promised together with accepting it.
     pub(super) reserved: Ballot,
 }
 
-impl Remembered {
+impl Reservation {
     /// Whether the reservation may still be used.
     pub(super) fn is_fresh(&self, now_unix_ms: u64) -> bool {
         self.reserved.time.unix_ms().saturating_add(FRESH_MS) >= now_unix_ms
@@ -62,7 +62,7 @@ impl Remembered {
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct Memory {
     limits: MemoryLimits,
-    entries: BTreeMap<Key, (u64, Remembered)>,
+    entries: BTreeMap<Key, (u64, Reservation)>,
     /// The keys by sequence number, oldest first.
     order: BTreeMap<u64, Key>,
     bytes: usize,
@@ -91,9 +91,9 @@ impl Memory {
     }
 
     /// Keeps this for the next change of the key, in place of anything reserved before.
-    pub(super) fn keep(&mut self, key: &Key, remembered: Remembered) {
-        let newer = |(_, held): &(u64, Remembered)| held.reserved > remembered.reserved;
-        let bytes = size_of_entry(key, &remembered);
+    pub(super) fn keep(&mut self, key: &Key, cached: Reservation) {
+        let newer = |(_, held): &(u64, Reservation)| held.reserved > cached.reserved;
+        let bytes = size_of_entry(key, &cached);
         if bytes > self.limits.bytes || self.is_off() || self.entries.get(key).is_some_and(newer) {
             return;
         }
@@ -101,7 +101,7 @@ impl Memory {
         // Numbering continues from the last entry, not from a counter, so that caches with the same entries compare equal more often.
         let number = self.order.last_key_value().map_or(0, |(last, _)| last + 1);
         self.order.insert(number, key.clone());
-        self.entries.insert(key.clone(), (number, remembered));
+        self.entries.insert(key.clone(), (number, cached));
         self.bytes += bytes;
         while self.entries.len() > self.limits.entries || self.bytes > self.limits.bytes {
             let Some((_, oldest)) = self.order.first_key_value() else {
@@ -125,14 +125,14 @@ impl Memory {
     }
 
     /// Removes and returns the key's entry.
-    pub(super) fn take(&mut self, key: &Key) -> Option<Remembered> {
-        let (number, remembered) = self.entries.remove(key)?;
+    pub(super) fn take(&mut self, key: &Key) -> Option<Reservation> {
+        let (number, cached) = self.entries.remove(key)?;
         self.order.remove(&number);
-        self.bytes -= size_of_entry(key, &remembered);
-        Some(remembered)
+        self.bytes -= size_of_entry(key, &cached);
+        Some(cached)
     }
 }
 
-fn size_of_entry(key: &Key, remembered: &Remembered) -> usize {
-    ENTRY_BYTES + key.as_text().len() + remembered.state.size_bytes()
+fn size_of_entry(key: &Key, cached: &Reservation) -> usize {
+    ENTRY_BYTES + key.as_text().len() + cached.state.size_bytes()
 }

@@ -1,7 +1,7 @@
 //! The proposer's state machine for one operation: its state and its event handling. Each phase has a file beside this one.
 
-use super::evidence::{Doubt, Evidence};
-use super::memory::Remembered;
+use super::evidence::{Evidence, UnresolvedFloors};
+use super::memory::Reservation;
 use super::retry::Retry;
 use super::round::Round;
 use super::{Action, Consistency, Coordinator, Event, Members, Outcome};
@@ -11,10 +11,10 @@ use crate::paxos::message::Request;
 use crate::state::{Key, RequestId, State};
 
 /// Larger values are not used to reject waiting changes, because comparing them with many changes would be slow.
-const REFUTES_MAX_BYTES: usize = 2_048;
+const EARLY_REJECTION_MAX_BYTES: usize = 2_048;
 
 /// The round number of fire-and-forget requests.
-pub(super) const UNWATCHED: u32 = 0;
+pub(super) const FIRE_AND_FORGET: u32 = 0;
 
 /// An operation's timers. A timer id encodes the kind and the round.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -25,7 +25,7 @@ pub(super) enum Timer {
     /// Stop waiting for this round.
     Phase,
     /// The backoff before a retry is over.
-    Pause,
+    Backoff,
 }
 
 impl Timer {
@@ -40,7 +40,7 @@ impl Timer {
             0 => Self::Deadline,
             1 => Self::Spare,
             2 => Self::Phase,
-            _ => Self::Pause,
+            _ => Self::Backoff,
         };
         (kind, number / Self::KINDS)
     }
@@ -52,7 +52,7 @@ pub(super) struct LostChange {
     /// The ballot it was sent at.
     pub(super) ballot: Ballot,
     /// This operation generated the ballot; it was not an earlier one's reservation.
-    pub(super) is_drawn: bool,
+    pub(super) is_own_ballot: bool,
     /// The response, if the change turns out to have taken effect.
     pub(super) answer: Answer,
 }
@@ -61,7 +61,7 @@ impl LostChange {
     pub(super) fn new(ballot: Ballot, basis: Basis, answer: Answer) -> Self {
         Self {
             ballot,
-            is_drawn: basis != Basis::Memory,
+            is_own_ballot: basis != Basis::Memory,
             answer,
         }
     }
@@ -98,7 +98,7 @@ pub(super) enum Phase {
     Read,
     /// The command fails on the cached state: a read checks whether that state is still current.
     Revalidate {
-        remembered: Remembered,
+        cached: Reservation,
     },
     /// The newest state goes to the nodes that lack it.
     WriteBack {
@@ -124,7 +124,7 @@ pub(super) enum Phase {
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) enum Next {
     Begin,
-    Change,
+    Prepare,
     Learn(LostChange),
 }
 
@@ -144,26 +144,26 @@ pub struct Operation {
     /// Commit the newest state at a new ballot even if all nodes agree on it.
     pub(super) settle: bool,
     /// Read the state before changing it, even for a blind command.
-    pub(super) by_change: bool,
-    /// See [`Self::among_others`].
-    pub(super) among_others: bool,
+    pub(super) needs_prepare: bool,
+    /// See [`Self::concurrent`].
+    pub(super) concurrent: bool,
     pub(super) phase: Phase,
     pub(super) round: Round,
     /// The highest ballot seen in a rejection.
     pub(super) seen: Ballot,
     /// The unresolved floors of the previous prepare.
-    pub(super) doubt: Doubt,
+    pub(super) unresolved: UnresolvedFloors,
     /// A home has failed to respond, so each further round also goes to the spares.
     pub(super) spares_at_once: bool,
     pub(super) tries: u32,
     /// The deadline, by the coordinator's clock.
     pub(super) deadline_unix_ms: u64,
-    pub(super) settled: Settled,
+    pub(super) chosen: ChosenState,
 }
 
 /// The state that the response is based on. A quorum held it at some moment during the operation.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Settled {
+pub(super) enum ChosenState {
     /// None, or it is not known.
     Nothing,
     /// The state of the last accept round.
@@ -175,7 +175,7 @@ pub(super) enum Settled {
 /// Whether the state is small enough to be compared with many waiting changes.
 fn is_quick_to_compare(state: &State) -> bool {
     let length = state.value.as_ref().map_or(0, |value| value.len());
-    length <= REFUTES_MAX_BYTES
+    length <= EARLY_REJECTION_MAX_BYTES
 }
 
 pub(super) struct Context<'a> {
@@ -199,7 +199,7 @@ impl Operation {
             Command::Get => true,
             // With a single ack, a retry cannot determine whether the change was made. So a put that must take effect only once uses a
             // quorum.
-            Command::Put { fence: None, .. } => !retry.is_clients(),
+            Command::Put { fence: None, .. } => !retry.has_client_id(),
             _ => false,
         };
         let nodes = members.lists.voters();
@@ -214,16 +214,16 @@ impl Operation {
             members,
             read_repair,
             settle: false,
-            by_change: false,
-            among_others: false,
+            needs_prepare: false,
+            concurrent: false,
             phase: Phase::Paused(Next::Begin),
-            round: Round::new(UNWATCHED, Request::Read, nodes),
+            round: Round::new(FIRE_AND_FORGET, Request::Read, nodes),
             seen: Ballot::ZERO,
-            doubt: Doubt::new(),
+            unresolved: UnresolvedFloors::new(),
             spares_at_once: suspected,
             tries: 0,
             deadline_unix_ms: u64::MAX,
-            settled: Settled::Nothing,
+            chosen: ChosenState::Nothing,
         }
     }
 
@@ -234,7 +234,7 @@ impl Operation {
         let retry = Retry::Never(request);
         Self {
             settle: true,
-            by_change: true,
+            needs_prepare: true,
             ..Self::new(key, Command::Get, retry, Consistency::Quorum, members, true)
         }
     }
@@ -242,9 +242,9 @@ impl Operation {
     /// Marks the operation as concurrent with others on the same key and coordinator. Their ballots may overtake any reservation, so it
     /// neither reads nor fills the fast path's cache.
     #[must_use]
-    pub fn among_others(self) -> Self {
+    pub fn concurrent(self) -> Self {
         Self {
-            among_others: true,
+            concurrent: true,
             ..self
         }
     }
@@ -259,19 +259,19 @@ impl Operation {
     /// A quorum held that state at some moment during this operation. So the rejection is valid only for a change that was requested before
     /// this operation started, and is still waiting.
     #[must_use]
-    pub fn refutes(&self, change: &Command, request: RequestId) -> Option<Answer> {
-        let state = match &self.settled {
-            Settled::Found(state) => Some(state),
+    pub fn rejection_for(&self, change: &Command, request: RequestId) -> Option<Answer> {
+        let state = match &self.chosen {
+            ChosenState::Found(state) => Some(state),
             _ => self.wrote(),
         };
-        command::timeless_refusal(change, state.filter(|state| is_quick_to_compare(state))?, request)
+        command::timeless_rejection(change, state.filter(|state| is_quick_to_compare(state))?, request)
     }
 
-    /// The state that the last round wrote to a quorum, if it is small enough for [`Self::refutes`].
+    /// The state that the last round wrote to a quorum, if it is small enough for [`Self::rejection_for`].
     #[must_use]
     pub fn wrote(&self) -> Option<&State> {
-        match (&self.settled, &self.round.request) {
-            (Settled::Accepted, Request::Accept { state, .. }) => {
+        match (&self.chosen, &self.round.request) {
+            (ChosenState::Accepted, Request::Accept { state, .. }) => {
                 Some(state).filter(|state| is_quick_to_compare(state))
             }
             _ => None,
@@ -305,16 +305,18 @@ impl Operation {
                 cx.wake(Timer::Deadline.number(0), cx.coordinator.limits.deadline_ms);
                 self.begin(&mut cx, Next::Begin);
             }
-            Event::Reply { round, rank, reply } if self.watches(round) => match self.round.answer(rank, reply) {
-                Ok(()) => self.advance(&mut cx),
-                Err(ballot) => self.end(&mut cx, Outcome::Corrupt { ballot }),
-            },
+            Event::Reply { round, rank, reply } if self.is_current_round(round) => {
+                match self.round.record_reply(rank, reply) {
+                    Ok(()) => self.advance(&mut cx),
+                    Err(ballot) => self.end(&mut cx, Outcome::Corrupt { ballot }),
+                }
+            }
             Event::Failed {
                 round,
                 rank,
                 delivered,
                 reason,
-            } if self.watches(round) => {
+            } if self.is_current_round(round) => {
                 self.round.fail(rank, delivered, reason);
                 self.advance(&mut cx);
             }
@@ -336,20 +338,20 @@ impl Operation {
         // A home has failed, so there is no need to wait for the timer.
         if self.round.home_failed(self.members.lists.homes()) {
             self.spares_at_once = true;
-            self.ask_spares(cx);
+            self.send_to_spares(cx);
         }
         match &self.phase {
-            Phase::Read => self.judge_read(cx),
-            Phase::Revalidate { .. } => self.judge_revalidation(cx),
-            Phase::WriteBack { .. } => self.judge_write_back(cx),
+            Phase::Read => self.on_read_reply(cx),
+            Phase::Revalidate { .. } => self.on_revalidation_reply(cx),
+            Phase::WriteBack { .. } => self.on_write_back_reply(cx),
             Phase::Prepare { ballot } => {
                 let ballot = *ballot;
-                self.judge_prepare(cx, ballot);
+                self.on_prepare_reply(cx, ballot);
             }
-            Phase::Accept { .. } => self.judge_accept(cx),
+            Phase::Accept { .. } => self.on_accept_reply(cx),
             Phase::Learn { lost, ballot } => {
                 let (lost, ballot) = (lost.clone(), *ballot);
-                self.judge_learn(cx, &lost, ballot);
+                self.on_learn_reply(cx, &lost, ballot);
             }
             Phase::Paused(_) | Phase::Ended => {}
         }
@@ -357,10 +359,10 @@ impl Operation {
 
     /// Evaluates the round's replies. `None` if there are too few, or if they show corruption, which ends the operation.
     pub(super) fn evidence(&mut self, cx: &mut Context<'_>, consistency: Consistency) -> Option<Evidence> {
-        if !self.is_enough(consistency, self.round.heard()) {
+        if !self.is_enough(consistency, self.round.reported()) {
             return None;
         }
-        match Evidence::weigh(self.round.held(), self.members.lists.homes()) {
+        match Evidence::evaluate(self.round.held(), self.members.lists.homes()) {
             Ok(evidence) => Some(evidence),
             Err(ballot) => {
                 self.end(cx, Outcome::Corrupt { ballot });
@@ -369,7 +371,7 @@ impl Operation {
         }
     }
 
-    fn watches(&self, round: u32) -> bool {
+    fn is_current_round(&self, round: u32) -> bool {
         round == self.round.number && !matches!(self.phase, Phase::Paused(_))
     }
 
@@ -377,7 +379,7 @@ impl Operation {
         match Timer::of(timer) {
             (Timer::Deadline, _) => self.give_up(cx, "the deadline has passed"),
             (_, round) if round != self.round.number => {}
-            (Timer::Pause, _) => {
+            (Timer::Backoff, _) => {
                 if let Phase::Paused(next) = &self.phase {
                     let next = next.clone();
                     self.begin(cx, next);
@@ -388,14 +390,14 @@ impl Operation {
                     // A node that is slow now will probably be slow in the next round too.
                     self.round.late = true;
                     self.spares_at_once = true;
-                    if self.round.refusals() == 0 {
-                        self.ask_spares(cx);
+                    if self.round.rejections() == 0 {
+                        self.send_to_spares(cx);
                     }
                     self.advance(cx);
                 }
             }
             (Timer::Phase, _) if !matches!(self.phase, Phase::Paused(_)) => {
-                self.round.give_up_waiting();
+                self.round.time_out();
                 self.spares_at_once = true;
                 self.advance(cx);
             }

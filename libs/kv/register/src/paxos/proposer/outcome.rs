@@ -27,11 +27,11 @@ impl Operation {
         }
     }
 
-    pub(super) fn has_unasked_spares(&self) -> bool {
-        (self.members.lists.homes()..self.members.lists.voters()).any(|rank| self.round.is_unasked(rank))
+    pub(super) fn has_unused_spares(&self) -> bool {
+        (self.members.lists.homes()..self.members.lists.voters()).any(|rank| self.round.is_unsent(rank))
     }
 
-    pub(super) fn answered(&mut self, cx: &mut Context<'_>, answer: Answer, copies: usize) {
+    pub(super) fn respond(&mut self, cx: &mut Context<'_>, answer: Answer, copies: usize) {
         self.end(cx, Outcome::Answered { answer, copies });
     }
 
@@ -47,10 +47,10 @@ impl Operation {
     /// This attempt changed nothing; an earlier one may have.
     pub(super) fn unavailable(&self, reason: String) -> Outcome {
         if self.retry.may_be_repetition() && !self.command.is_read() {
-            return self.not_settled(&format!("an earlier attempt may have taken effect; {reason}"));
+            return self.unknown_outcome(&format!("an earlier attempt may have taken effect; {reason}"));
         }
         Outcome::Unavailable {
-            answered: self.round.answered(),
+            answered: self.round.responded(),
             needed: self.needed(),
             of: self.members.lists.voters(),
             silent: self.round.silent(),
@@ -58,16 +58,16 @@ impl Operation {
         }
     }
 
-    fn not_settled(&self, reason: &str) -> Outcome {
-        let (answered, of, needed) = (self.round.answered(), self.members.lists.voters(), self.needed());
+    fn unknown_outcome(&self, reason: &str) -> Outcome {
+        let (answered, of, needed) = (self.round.responded(), self.members.lists.voters(), self.needed());
         let reason = format!("{answered} of {of} replicas answered, {needed} are needed: {reason}");
         Outcome::Unknown { reason }
     }
 
     /// Fails the operation. The outcome is unknown if the change may have taken effect, and unavailable otherwise.
     pub(super) fn give_up(&mut self, cx: &mut Context<'_>, why: &str) {
-        let reason = match &self.round.trouble {
-            Some(trouble) => format!("{why}; last error: {trouble}"),
+        let reason = match &self.round.last_error {
+            Some(last_error) => format!("{why}; last error: {last_error}"),
             None => why.to_owned(),
         };
         let maybe_done = match &self.phase {
@@ -75,18 +75,18 @@ impl Operation {
             Phase::Accept {
                 purpose: Purpose::Confirm { answer },
                 ..
-            } => answer.tells_of_a_change(),
+            } => answer.reports_change(),
             Phase::Accept {
                 purpose: Purpose::Change { .. },
                 ..
-            } => !self.round.as_if_never_sent(),
+            } => !self.round.had_no_effect(),
             // Resolving a lost change.
             Phase::Accept { .. } => true,
             Phase::Learn { .. } | Phase::Paused(Next::Learn(_)) => true,
             _ => false,
         };
         let outcome = if maybe_done {
-            self.not_settled(&reason)
+            self.unknown_outcome(&reason)
         } else {
             self.unavailable(reason)
         };

@@ -1,7 +1,7 @@
 //! A tie-break between duelling proposers. It helps liveness, and safety does not depend on it.
 //!
 //! Two coordinators that change one key at the same time preempt each other, and do so again if both retry at once. So the one that is not
-//! preferred [backs off longer](super::DEFERENCE). Preference is a rendezvous hash (Thaler & Ravishankar 1998) of the key and the
+//! preferred [backs off longer](super::YIELD_BACKOFF_FACTOR). Preference is a rendezvous hash (Thaler & Ravishankar 1998) of the key and the
 //! coordinator's id (incarnation): all compute the same order without communication, and keys are spread evenly over them.
 
 use crate::hash::stable_hash;
@@ -9,7 +9,7 @@ use crate::state::Key;
 
 /// Whether the coordinator `other` is preferred to `own`. No coordinator has incarnation 0: such a ballot is a node's floor, and no reason
 /// to yield.
-pub(super) fn goes_before(key: &Key, other: u64, own: u64) -> bool {
+pub(super) fn is_preferred(key: &Key, other: u64, own: u64) -> bool {
     other != 0 && other != own && (rank(key, other), other) > (rank(key, own), own)
 }
 
@@ -30,8 +30,8 @@ mod tests {
         let keys = (0..1_000).map(|i| Key::data(&i.to_string()));
         let first = keys
             .map(|key| {
-                let first = goes_before(&key, 7, 9);
-                assert_ne!(first, goes_before(&key, 9, 7), "both see the same order");
+                let first = is_preferred(&key, 7, 9);
+                assert_ne!(first, is_preferred(&key, 9, 7), "both see the same order");
                 first
             })
             .filter(|first| *first)
@@ -42,6 +42,6 @@ mod tests {
     #[test]
     fn nobody_gives_way_to_itself_or_to_a_floor() {
         let key = Key::data("a");
-        assert!(!goes_before(&key, 7, 7) && !goes_before(&key, 0, 7));
+        assert!(!is_preferred(&key, 7, 7) && !is_preferred(&key, 0, 7));
     }
 }

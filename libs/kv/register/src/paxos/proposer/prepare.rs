@@ -3,8 +3,8 @@
 //! The command is applied to the newest of them, and the result goes on to [phase 2](super::accept).
 
 use super::Consistency;
-use super::evidence::Doubt;
-use super::operation::{Basis, Context, Next, Operation, Phase, Purpose, Settled};
+use super::evidence::UnresolvedFloors;
+use super::operation::{Basis, ChosenState, Context, Next, Operation, Phase, Purpose};
 use crate::command::{self, Answer, Applied};
 use crate::mutants::Mutant;
 use crate::paxos::ballot::Ballot;
@@ -18,12 +18,12 @@ enum EarlierAttempt {
     /// An attempt took effect at this ballot.
     Made(Ballot),
     /// The lineage does not reach back far enough.
-    CannotTell,
+    Unknown,
 }
 
 impl Operation {
-    pub(super) fn begin_change(&mut self, cx: &mut Context<'_>) {
-        let Some(ballot) = self.draw(cx) else { return };
+    pub(super) fn begin_prepare(&mut self, cx: &mut Context<'_>) {
+        let Some(ballot) = self.next_ballot(cx) else { return };
         self.start_round(
             cx,
             Phase::Prepare { ballot },
@@ -32,30 +32,30 @@ impl Operation {
         );
     }
 
-    pub(super) fn judge_prepare(&mut self, cx: &mut Context<'_>, ballot: Ballot) {
-        if self.round.refusals() > 0 {
+    pub(super) fn on_prepare_reply(&mut self, cx: &mut Context<'_>, ballot: Ballot) {
+        if self.round.rejections() > 0 {
             // Another coordinator used a higher ballot: back off, then exceed it.
-            return self.pause(cx, Next::Change);
+            return self.back_off(cx, Next::Prepare);
         }
         let Some(evidence) = self.evidence(cx, Consistency::Quorum) else {
             if matches!(self.phase, Phase::Prepare { .. }) && self.round.waiting() == 0 {
-                self.pause(cx, Next::Change);
+                self.back_off(cx, Next::Prepare);
             }
             return;
         };
-        let doubtful = !evidence.doubt.is_empty() && !Mutant::ForgottenWitnessInPrepare.is_active();
-        if doubtful && !known(&evidence.doubt, &self.doubt) {
+        let is_unresolved = !evidence.unresolved.is_empty() && !Mutant::ForgottenWitnessInPrepare.is_active();
+        if is_unresolved && !already_seen(&evidence.unresolved, &self.unresolved) {
             // A node dropped something before it responded. Ask once more: what it dropped is on the homes by now, or was never chosen.
-            self.doubt = evidence.doubt;
+            self.unresolved = evidence.unresolved;
             self.seen = self.seen.max(ballot);
-            return self.begin_change(cx);
+            return self.begin_prepare(cx);
         }
         let copies = evidence.holders.len();
-        let agreed = !doubtful && self.is_chosen(&evidence) && !evidence.forgets_a_fence();
+        let agreed = !is_unresolved && self.is_chosen(&evidence) && !evidence.lacks_fence();
         let state = evidence.with_fence();
         let earlier = self.earlier_attempt(state.as_ref(), evidence.floor);
         let Applied { next, answer } = match (&earlier, &state) {
-            (EarlierAttempt::CannotTell, _) => {
+            (EarlierAttempt::Unknown, _) => {
                 return self.unknown(
                     cx,
                     "an earlier attempt may have taken effect: what the key remembers does not reach back to it",
@@ -67,13 +67,13 @@ impl Operation {
         if answer == Answer::ResultForgotten {
             return self.unknown(cx, command::RESULT_FORGOTTEN);
         }
-        let is_new = matches!(earlier, EarlierAttempt::NotMade) && answer.tells_of_a_change();
+        let is_new = matches!(earlier, EarlierAttempt::NotMade) && answer.reports_change();
         // A minority may have accepted an earlier attempt, which could still be chosen. Do not respond until that is ruled out.
-        let may_come_through =
+        let may_still_be_chosen =
             self.retry.may_be_repetition() && !self.command.is_read() && !matches!(earlier, EarlierAttempt::Made(_));
         let next = next.map(|mut next| {
             if state.is_none() {
-                // There is no previous state. As in `nothing`, changes up to the floor may have been dropped and are unknown.
+                // There is no previous state. As in `initial_tombstone`, changes up to the floor may have been dropped and are unknown.
                 next.lineage.since = next.lineage.since.max(evidence.floor);
             }
             next
@@ -82,12 +82,12 @@ impl Operation {
             Some(next) if is_new => self.start_accept(cx, ballot, next, Purpose::Change { answer }, Basis::Promises),
             // A tombstone for an expired value. Committing it is idempotent.
             Some(next) => self.start_accept(cx, ballot, next, Purpose::Confirm { answer }, Basis::Promises),
-            None if agreed && !self.settle && !may_come_through => {
-                self.settled = state.map_or(Settled::Nothing, Settled::Found);
-                self.answered(cx, answer, copies);
+            None if agreed && !self.settle && !may_still_be_chosen => {
+                self.chosen = state.map_or(ChosenState::Nothing, ChosenState::Found);
+                self.respond(cx, answer, copies);
             }
             None => {
-                let state = state.unwrap_or_else(|| nothing(ballot, evidence.floor));
+                let state = state.unwrap_or_else(|| initial_tombstone(ballot, evidence.floor));
                 self.start_accept(cx, ballot, state, Purpose::Confirm { answer }, Basis::Promises);
             }
         }
@@ -107,20 +107,20 @@ impl Operation {
         }
         let since = state.map_or(floor, |state| state.lineage.since);
         match self.other_attempts_from {
-            Some(from) if since.time >= from => EarlierAttempt::CannotTell,
+            Some(from) if since.time >= from => EarlierAttempt::Unknown,
             _ => EarlierAttempt::NotMade,
         }
     }
 }
 
 /// Whether the previous prepare saw the same floors. Whatever those nodes dropped was then handed off before this round began.
-pub(super) fn known(doubt: &Doubt, before: &Doubt) -> bool {
-    doubt.iter().all(|(rank, floor)| before.get(rank) == Some(floor))
+pub(super) fn already_seen(unresolved: &UnresolvedFloors, before: &UnresolvedFloors) -> bool {
+    unresolved.iter().all(|(rank, floor)| before.get(rank) == Some(floor))
 }
 
 /// The tombstone to commit when no node reported a state. Changes up to `floor` may have been dropped, so its lineage leaves them unknown.
 /// No later change is part of it.
-pub(super) fn nothing(ballot: Ballot, floor: Ballot) -> State {
+pub(super) fn initial_tombstone(ballot: Ballot, floor: Ballot) -> State {
     let lineage = Lineage {
         since: floor,
         changes: Vec::new(),

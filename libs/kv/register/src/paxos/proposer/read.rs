@@ -13,17 +13,17 @@ use crate::paxos::message::Request;
 const READS_IN_FULL: u64 = 64;
 
 impl Operation {
-    pub(super) fn judge_read(&mut self, cx: &mut Context<'_>) {
-        let unexplained = self.round.explain_digests(self.tellers());
-        if !unexplained.is_empty() {
-            for rank in unexplained {
+    pub(super) fn on_read_reply(&mut self, cx: &mut Context<'_>) {
+        let unmatched = self.round.resolve_digests(self.full_reads());
+        if !unmatched.is_empty() {
+            for rank in unmatched {
                 self.send(cx, rank, Request::Read);
             }
             return;
         }
         let Some(evidence) = self.evidence(cx, self.consistency) else {
             if matches!(self.phase, Phase::Read) && self.round.waiting() == 0 {
-                self.pause(cx, Next::Begin);
+                self.back_off(cx, Next::Begin);
             }
             return;
         };
@@ -45,26 +45,26 @@ impl Operation {
             if evidence.newest.is_zero() && !home_heard && self.round.waiting() > 0 {
                 return;
             }
-            return self.answered(cx, answer, copies);
+            return self.respond(cx, answer, copies);
         }
         // A read cannot resolve an expired value, a possibly dropped record or a missing fence. These need a prepare.
         let ended = expired && !Mutant::ExpiryByOwnClock.is_active();
-        let doubtful = !evidence.doubt.is_empty() && !Mutant::ForgottenWitnessInRead.is_active();
-        if ended || doubtful || evidence.forgets_a_fence() {
-            return self.begin_change(cx);
+        let is_unresolved = !evidence.unresolved.is_empty() && !Mutant::ForgottenWitnessInRead.is_active();
+        if ended || is_unresolved || evidence.lacks_fence() {
+            return self.begin_prepare(cx);
         }
         if evidence.newest.is_zero() {
-            return self.answered(cx, answer, copies);
+            return self.respond(cx, answer, copies);
         }
-        self.repair_and_answer(cx, evidence, answer);
+        self.repair_and_respond(cx, evidence, answer);
     }
 
     /// The number of homes that are read in full. The others send a digest, for which they need not load the state. Every quorum of homes
     /// includes a full read, so a read never depends on one particular node.
-    pub(super) fn tellers(&self) -> usize {
+    pub(super) fn full_reads(&self) -> usize {
         let homes = self.members.lists.homes();
-        let all_tell = self.request().0.is_multiple_of(READS_IN_FULL) || self.members.lists.is_joint();
-        if all_tell || self.spares_at_once || self.consistency == Consistency::One {
+        let all_in_full = self.request().0.is_multiple_of(READS_IN_FULL) || self.members.lists.is_joint();
+        if all_in_full || self.spares_at_once || self.consistency == Consistency::One {
             homes
         } else {
             (homes + 1)

@@ -13,7 +13,7 @@
 
 use super::Action;
 use super::evidence::Evidence;
-use super::operation::{Context, Operation, Phase, Timer, UNWATCHED};
+use super::operation::{Context, FIRE_AND_FORGET, Operation, Phase, Timer};
 use super::round::Round;
 use crate::command::{Answer, Command};
 use crate::mutants::Mutant;
@@ -23,20 +23,20 @@ use crate::state::State;
 
 impl Operation {
     /// Ends a read that has found a state, and repairs the replicas that lack it.
-    pub(super) fn repair_and_answer(&mut self, cx: &mut Context<'_>, evidence: Evidence, answer: Answer) {
+    pub(super) fn repair_and_respond(&mut self, cx: &mut Context<'_>, evidence: Evidence, answer: Answer) {
         let is_chosen = self.is_chosen(&evidence);
         let Some(state) = evidence.state else {
-            return self.begin_change(cx);
+            return self.begin_prepare(cx);
         };
         let hasty = Mutant::InspectionWithoutWriteBack.is_active() && self.command == Command::Inspect;
         if is_chosen || hasty || Mutant::NoWriteBack.is_active() {
             if self.read_repair {
                 self.install_on_stale_homes(cx, &evidence.behind, evidence.newest, state);
             }
-            return self.answered(cx, answer, evidence.holders.len());
+            return self.respond(cx, answer, evidence.holders.len());
         }
         if self.must_prepare() {
-            return self.begin_change(cx);
+            return self.begin_prepare(cx);
         }
         self.write_back(cx, &evidence.holders, evidence.newest, state, answer);
     }
@@ -46,7 +46,7 @@ impl Operation {
         let request = Request::Install { ballot, state };
         for &rank in stale.iter().filter(|rank| **rank < self.members.lists.homes()) {
             cx.actions.push(Action::Send {
-                round: UNWATCHED,
+                round: FIRE_AND_FORGET,
                 rank,
                 request: request.clone(),
             });
@@ -71,8 +71,8 @@ impl Operation {
         }
         self.phase = Phase::WriteBack { answer };
         for rank in 0..self.members.lists.voters() {
-            if self.round.is_unasked(rank) && (rank < self.members.lists.homes() || spares) {
-                self.ask(cx, rank);
+            if self.round.is_unsent(rank) && (rank < self.members.lists.homes() || spares) {
+                self.send_to(cx, rank);
             }
         }
         cx.wake(
@@ -82,18 +82,18 @@ impl Operation {
         cx.wake(Timer::Phase.number(self.round.number), cx.coordinator.limits.phase_ms);
     }
 
-    pub(super) fn judge_write_back(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn on_write_back_reply(&mut self, cx: &mut Context<'_>) {
         let Phase::WriteBack { answer } = &self.phase else {
             return;
         };
         if self.members.lists.is_quorum(self.round.acked()) {
             let (answer, copies) = (answer.clone(), self.round.acked().count());
-            self.send_along(cx);
-            self.answered(cx, answer, copies);
-        } else if self.round.waiting() == 0 || self.round.late && self.round.refusals() > 0 {
+            self.copy_to_future_homes(cx);
+            self.respond(cx, answer, copies);
+        } else if self.round.waiting() == 0 || self.round.late && self.round.rejections() > 0 {
             // A node has promised a higher ballot, or does not respond: commit the state at a new ballot.
             self.seen = self.seen.max(self.round.higher);
-            self.begin_change(cx);
+            self.begin_prepare(cx);
         }
     }
 }

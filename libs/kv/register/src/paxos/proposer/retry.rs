@@ -51,7 +51,7 @@ impl Retry {
     }
 
     /// True when a client chose the id, and so may use it again.
-    pub(super) const fn is_clients(&self) -> bool {
+    pub(super) const fn has_client_id(&self) -> bool {
         !matches!(self, Self::Never(_))
     }
 

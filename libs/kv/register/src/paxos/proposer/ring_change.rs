@@ -1,7 +1,7 @@
 //! The proposer during a reconfiguration: switching to a newer ring document, and forwarding writes to a key's future replicas.
 
-use super::evidence::Doubt;
-use super::operation::{Context, LostChange, Next, Operation, Phase, Purpose, UNWATCHED};
+use super::evidence::UnresolvedFloors;
+use super::operation::{Context, FIRE_AND_FORGET, LostChange, Next, Operation, Phase, Purpose};
 use super::round::Round;
 use super::{Action, Coordinator, Members};
 use crate::mutants::Mutant;
@@ -14,7 +14,7 @@ impl Operation {
     /// The current round is abandoned, because replies under two documents form no quorum. If a node may have accepted the change, the
     /// operation first learns its outcome. So the caller should first report the rejections that it has, as undelivered failures.
     pub fn move_to(&mut self, coordinator: &mut Coordinator, now_unix_ms: u64, members: Members) -> Vec<Action> {
-        let Some(next) = self.after_the_round() else {
+        let Some(next) = self.step_after_round() else {
             return Vec::new();
         };
         let mut cx = Context {
@@ -23,7 +23,7 @@ impl Operation {
             actions: Vec::new(),
         };
         self.seen = self.seen.max(self.round.higher);
-        self.doubt = Doubt::new();
+        self.unresolved = UnresolvedFloors::new();
         self.spares_at_once = members.suspected_home().is_some();
         self.round = Round::new(self.round.number, Request::Read, members.lists.voters());
         self.members = members;
@@ -38,19 +38,19 @@ impl Operation {
     }
 
     /// The step that follows when the current round is abandoned. `None` if the operation has ended.
-    fn after_the_round(&self) -> Option<Next> {
+    fn step_after_round(&self) -> Option<Next> {
         Some(match &self.phase {
             Phase::Ended => return None,
             Phase::Paused(next) => next.clone(),
             Phase::Read | Phase::Revalidate { .. } | Phase::WriteBack { .. } => Next::Begin,
-            Phase::Prepare { .. } => Next::Change,
+            Phase::Prepare { .. } => Next::Prepare,
             Phase::Learn { lost, .. } => Next::Learn(lost.clone()),
             Phase::Accept { ballot, purpose, basis } => match purpose {
-                Purpose::Change { .. } if self.round.as_if_never_sent() || Mutant::MovedWithoutLearning.is_active() => {
+                Purpose::Change { .. } if self.round.had_no_effect() || Mutant::MovedWithoutLearning.is_active() => {
                     Next::Begin
                 }
                 Purpose::Change { answer } => Next::Learn(LostChange::new(*ballot, *basis, answer.clone())),
-                Purpose::Confirm { .. } => Next::Change,
+                Purpose::Confirm { .. } => Next::Prepare,
                 Purpose::Adopt { lost } | Purpose::Abort { lost } => Next::Learn(lost.clone()),
             },
         })
@@ -65,17 +65,17 @@ impl Operation {
     }
 
     /// Sends the state that this round has chosen to the future homes that lack it. Otherwise copying would never catch up with the writes.
-    pub(super) fn send_along(&self, cx: &mut Context<'_>) {
+    pub(super) fn copy_to_future_homes(&self, cx: &mut Context<'_>) {
         let lists = &self.members.lists;
         let Request::Accept { ballot, state, .. } = &self.round.request else {
             return;
         };
         // While joint, the future homes got the accept itself.
         for &rank in lists.future_homes().iter().filter(|rank| **rank >= lists.homes()) {
-            let is_away = self.members.suspected.get(rank) == Some(&true);
-            if !is_away && !self.round.acked().any(|acked| acked == rank) {
+            let is_down = self.members.suspected.get(rank) == Some(&true);
+            if !is_down && !self.round.acked().any(|acked| acked == rank) {
                 cx.actions.push(Action::Send {
-                    round: UNWATCHED,
+                    round: FIRE_AND_FORGET,
                     rank,
                     request: Request::Copy {
                         ballot: *ballot,

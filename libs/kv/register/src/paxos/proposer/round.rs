@@ -10,7 +10,7 @@ use crate::state::digest_of;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Slot {
     /// No request was sent.
-    Unasked,
+    Unsent,
     /// The reply is outstanding.
     Waiting,
     /// It reported its copy, to a read or a prepare.
@@ -20,7 +20,7 @@ pub(super) enum Slot {
     /// It accepted. With `reserved`, it also promised the next ballot.
     Acked { reserved: bool },
     /// It rejected the request, and changed nothing.
-    Refused,
+    Rejected,
     /// No response will come. `delivered` false: the request certainly never arrived.
     Failed { delivered: bool },
 }
@@ -36,7 +36,7 @@ pub(super) struct Round {
     /// A node rejected it for having seen a higher fence.
     pub(super) fenced: bool,
     /// The last failure, for the error message.
-    pub(super) trouble: Option<String>,
+    pub(super) last_error: Option<String>,
     /// A reply is overdue.
     pub(super) late: bool,
     /// The ranks that cannot read their record.
@@ -48,16 +48,16 @@ impl Round {
         Self {
             number,
             request,
-            slots: vec![Slot::Unasked; nodes],
+            slots: vec![Slot::Unsent; nodes],
             higher: Ballot::ZERO,
             fenced: false,
-            trouble: None,
+            last_error: None,
             late: false,
             abstaining: Vec::new(),
         }
     }
 
-    pub(super) fn ask(&mut self, rank: usize) {
+    pub(super) fn mark_sent(&mut self, rank: usize) {
         self.slots[rank] = Slot::Waiting;
     }
 
@@ -66,12 +66,12 @@ impl Round {
         self.slots[rank] = Slot::Acked { reserved: false };
     }
 
-    pub(super) fn is_unasked(&self, rank: usize) -> bool {
-        self.slots[rank] == Slot::Unasked
+    pub(super) fn is_unsent(&self, rank: usize) -> bool {
+        self.slots[rank] == Slot::Unsent
     }
 
     /// Records a response. For [`Reply::Corrupt`] it returns the ballot as an error. A second response to one request is ignored.
-    pub(super) fn answer(&mut self, rank: usize, reply: Reply) -> Result<(), Ballot> {
+    pub(super) fn record_reply(&mut self, rank: usize, reply: Reply) -> Result<(), Ballot> {
         if self.slots.get(rank) != Some(&Slot::Waiting) {
             return Ok(());
         }
@@ -85,14 +85,14 @@ impl Round {
             Reply::Installed | Reply::Forgotten | Reply::Retired(_) => Slot::Acked { reserved: false },
             Reply::Refused { higher } => {
                 self.higher = self.higher.max(higher);
-                Slot::Refused
+                Slot::Rejected
             }
             Reply::Fenced { .. } => {
                 self.fenced = true;
-                Slot::Refused
+                Slot::Rejected
             }
             Reply::Failed { reason } => {
-                self.trouble = Some(reason);
+                self.last_error = Some(reason);
                 // It says that nothing was changed; still, its transaction may have reached the disk, so it counts as delivered.
                 Slot::Failed { delivered: true }
             }
@@ -104,30 +104,30 @@ impl Round {
     pub(super) fn fail(&mut self, rank: usize, delivered: bool, reason: String) {
         if self.slots.get(rank) == Some(&Slot::Waiting) {
             self.slots[rank] = Slot::Failed { delivered };
-            self.trouble = Some(reason);
+            self.last_error = Some(reason);
         }
     }
 
     /// Replaces each digest by another node's matching state. Returns the nodes without a match, which must be read in full, but none while
-    /// one of the first `tellers` nodes may still send a match.
-    pub(super) fn explain_digests(&mut self, tellers: usize) -> Vec<usize> {
-        let tells_later = !self.late && self.slots[..tellers].contains(&Slot::Waiting);
-        let mut unexplained = Vec::new();
+    /// one of the first `full_reads` nodes may still send a match.
+    pub(super) fn resolve_digests(&mut self, full_reads: usize) -> Vec<usize> {
+        let may_match_later = !self.late && self.slots[..full_reads].contains(&Slot::Waiting);
+        let mut unmatched = Vec::new();
         for rank in 0..self.slots.len() {
             let Slot::Digest(digest) = self.slots[rank] else {
                 continue;
             };
-            match self.slots.iter().find(|slot| slot.tells(digest)).cloned() {
+            match self.slots.iter().find(|slot| slot.matches_digest(digest)).cloned() {
                 Some(held) => self.slots[rank] = held,
-                None if tells_later => {}
-                None => unexplained.push(rank),
+                None if may_match_later => {}
+                None => unmatched.push(rank),
             }
         }
-        unexplained
+        unmatched
     }
 
     /// Marks all outstanding requests as timed out.
-    pub(super) fn give_up_waiting(&mut self) {
+    pub(super) fn time_out(&mut self) {
         for slot in &mut self.slots {
             if *slot == Slot::Waiting {
                 *slot = Slot::Failed { delivered: true };
@@ -151,7 +151,7 @@ impl Round {
     }
 
     /// Nodes that reported their copies.
-    pub(super) fn heard(&self) -> impl Iterator<Item = usize> + Clone {
+    pub(super) fn reported(&self) -> impl Iterator<Item = usize> + Clone {
         self.ranks(|slot| matches!(slot, Slot::Held(_)))
     }
 
@@ -170,8 +170,8 @@ impl Round {
         self.ranks(|slot| *slot == Slot::Acked { reserved: true })
     }
 
-    pub(super) fn refusals(&self) -> usize {
-        self.count(|slot| *slot == Slot::Refused)
+    pub(super) fn rejections(&self) -> usize {
+        self.count(|slot| *slot == Slot::Rejected)
     }
 
     pub(super) fn waiting(&self) -> usize {
@@ -179,11 +179,11 @@ impl Round {
     }
 
     /// The number of nodes that responded.
-    pub(super) fn answered(&self) -> usize {
+    pub(super) fn responded(&self) -> usize {
         self.count(|slot| {
             matches!(
                 slot,
-                Slot::Held(_) | Slot::Digest(_) | Slot::Acked { .. } | Slot::Refused
+                Slot::Held(_) | Slot::Digest(_) | Slot::Acked { .. } | Slot::Rejected
             )
         })
     }
@@ -215,20 +215,20 @@ impl Round {
     }
 
     /// Whether the round certainly had no effect: each node rejected the request or never received it.
-    pub(super) fn as_if_never_sent(&self) -> bool {
-        self.slots.iter().all(Slot::is_harmless)
+    pub(super) fn had_no_effect(&self) -> bool {
+        self.slots.iter().all(Slot::had_no_effect)
     }
 
-    /// Whether [`Self::as_if_never_sent`] may still become true once the outstanding replies arrive.
-    pub(super) fn may_be_as_if_never_sent(&self) -> bool {
-        let harmless = |slot: &Slot| slot.is_harmless() || *slot == Slot::Waiting;
-        self.slots.iter().all(harmless)
+    /// Whether [`Self::had_no_effect`] may still become true once the outstanding replies arrive.
+    pub(super) fn may_have_no_effect(&self) -> bool {
+        let may_have_no_effect = |slot: &Slot| slot.had_no_effect() || *slot == Slot::Waiting;
+        self.slots.iter().all(may_have_no_effect)
     }
 }
 
 impl Slot {
     /// Rule: a digest stands in only for a state with that digest. Otherwise a stale replica would count towards the newest state's quorum.
-    fn tells(&self, digest: u64) -> bool {
+    fn matches_digest(&self, digest: u64) -> bool {
         match self {
             Self::Held(Held {
                 accepted,
@@ -240,9 +240,9 @@ impl Slot {
     }
 
     /// Rule: only a rejected or undelivered request certainly had no effect. After a timeout, the node may have stored it, or still may.
-    fn is_harmless(&self) -> bool {
+    fn had_no_effect(&self) -> bool {
         match self {
-            Self::Unasked | Self::Refused => true,
+            Self::Unsent | Self::Rejected => true,
             Self::Failed { delivered } => !delivered || Mutant::SilenceIsNever.is_active(),
             Self::Waiting | Self::Held(_) | Self::Digest(_) | Self::Acked { .. } => false,
         }

@@ -11,10 +11,10 @@ impl Operation {
         self.round = Round::new(self.round.number + 1, request, self.members.lists.voters());
         self.phase = phase;
         for rank in 0..self.members.lists.homes() {
-            self.ask(cx, rank);
+            self.send_to(cx, rank);
         }
         if spares {
-            self.ask_spares(cx);
+            self.send_to_spares(cx);
         }
         cx.wake(
             Timer::Spare.number(self.round.number),
@@ -23,17 +23,17 @@ impl Operation {
         cx.wake(Timer::Phase.number(self.round.number), cx.coordinator.limits.phase_ms);
     }
 
-    pub(super) fn ask_spares(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn send_to_spares(&mut self, cx: &mut Context<'_>) {
         for rank in self.members.lists.homes()..self.members.lists.voters() {
-            if self.round.is_unasked(rank) {
-                self.ask(cx, rank);
+            if self.round.is_unsent(rank) {
+                self.send_to(cx, rank);
             }
         }
     }
 
-    pub(super) fn ask(&mut self, cx: &mut Context<'_>, rank: usize) {
+    pub(super) fn send_to(&mut self, cx: &mut Context<'_>, rank: usize) {
         let mut request = self.round.request.clone();
-        if matches!(self.phase, Phase::Read) && (self.tellers()..self.members.lists.homes()).contains(&rank) {
+        if matches!(self.phase, Phase::Read) && (self.full_reads()..self.members.lists.homes()).contains(&rank) {
             request = Request::ReadDigest;
         }
         if let Request::Accept { hint_for, .. } = &mut request
@@ -46,7 +46,7 @@ impl Operation {
     }
 
     pub(super) fn send(&mut self, cx: &mut Context<'_>, rank: usize, request: Request) {
-        self.round.ask(rank);
+        self.round.mark_sent(rank);
         cx.actions.push(Action::Send {
             round: self.round.number,
             rank,

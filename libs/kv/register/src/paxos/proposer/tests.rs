@@ -1,16 +1,18 @@
 //! Operations against three acceptors, two of them homes: what each costs in rounds, and what the nodes hold afterwards.
 
+mod key_queue;
 mod memory;
 mod reads;
 mod retry;
 mod ring_change;
-mod turns;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use super::preference::goes_before;
-use super::{Action, Consistency, Coordinator, DEFERENCE, Event, Limits, Members, Operation, Outcome, Retry};
+use super::preference::is_preferred;
+use super::{
+    Action, Consistency, Coordinator, Event, Limits, Members, Operation, Outcome, Retry, YIELD_BACKOFF_FACTOR,
+};
 use crate::command::{Answer, Command, Expect};
 use crate::paxos::acceptor::{Change, decide};
 use crate::paxos::ballot::{Ballot, HlcTime};
@@ -150,7 +152,7 @@ impl Cluster {
                 reason: "the disk is full".into(),
             });
         }
-        let reply = self.ask(rank, request);
+        let reply = self.serve(rank, request);
         let granted = matches!(reply, Reply::Accepted { reserved: true });
         if granted && fate == Fate::Ungranted {
             return Some(Reply::Accepted { reserved: false });
@@ -158,7 +160,7 @@ impl Cluster {
         Some(reply)
     }
 
-    fn ask(&mut self, rank: usize, request: &Request) -> Reply {
+    fn serve(&mut self, rank: usize, request: &Request) -> Reply {
         let (record, floor) = &mut self.nodes[rank];
         let decision = decide(record.as_ref(), *floor, request);
         match decision.change {
@@ -196,12 +198,12 @@ fn pause_ms(own: u64, other: u64, seed: u64, limits: Limits) -> u64 {
         time: HlcTime::from_unix_ms(now_ms + 100),
         incarnation: other,
     };
-    let refused = Event::Reply {
+    let rejected = Event::Reply {
         round: 1,
         rank: 0,
         reply: Reply::Refused { higher },
     };
-    match operation.handle(&mut coordinator, now_ms, refused).as_slice() {
+    match operation.handle(&mut coordinator, now_ms, rejected).as_slice() {
         [Action::Wake { after_ms, .. }] => *after_ms,
         actions => panic!("{actions:?}"),
     }
@@ -214,9 +216,9 @@ fn who_is_not_preferred_for_a_key_pauses_longer() {
         ..Limits::default()
     };
     let longest = |own, other| (0..200).map(|seed| pause_ms(own, other, seed, limits)).max().unwrap();
-    let (first, second) = if goes_before(&key(), 7, 9) { (7, 9) } else { (9, 7) };
+    let (first, second) = if is_preferred(&key(), 7, 9) { (7, 9) } else { (9, 7) };
     assert_eq!(longest(first, second), 10);
-    assert_eq!(longest(second, first), 10 * DEFERENCE);
+    assert_eq!(longest(second, first), 10 * YIELD_BACKOFF_FACTOR);
     assert_eq!(longest(second, second), 10, "nobody gives way to itself");
 }
 

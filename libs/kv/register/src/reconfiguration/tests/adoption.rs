@@ -28,18 +28,18 @@ fn adoption(document: &Document, name: char) -> Adoption {
 }
 
 /// Sends a node its first document.
-fn tell_first(status: &NodeStatus, document: &Document, name: char) -> Result<Option<Adopted>, AdoptionError> {
+fn send_first(status: &NodeStatus, document: &Document, name: char) -> Result<Option<Adopted>, AdoptionError> {
     adopt(status, None, &adoption(document, name), FRESH)
 }
 
-fn tell(node: &Adopted, document: &Document, name: char) -> Result<Option<Adopted>, AdoptionError> {
+fn send(node: &Adopted, document: &Document, name: char) -> Result<Option<Adopted>, AdoptionError> {
     adopt(&node.status, Some(&node.place), &adoption(document, name), FRESH)
 }
 
 /// The voting node of this name, after it has taken these documents.
 fn after(name: char, documents: &[&Document]) -> Adopted {
-    let node = tell_first(&voting(name), documents[0], name).unwrap().unwrap();
-    let take = |node: Adopted, document: &&Document| tell(&node, document, name).unwrap().unwrap();
+    let node = send_first(&voting(name), documents[0], name).unwrap().unwrap();
+    let take = |node: Adopted, document: &&Document| send(&node, document, name).unwrap().unwrap();
     documents[1..].iter().fold(node, take)
 }
 
@@ -69,8 +69,8 @@ fn during_a_change_a_node_learns_of_the_others_and_drops_nothing() {
 fn a_node_never_goes_back() {
     let [copying, joint, _] = change(&first(), "bcd");
     let node = after('b', &[&joint]);
-    assert_eq!(tell(&node, &joint, 'b'), Ok(None));
-    assert_eq!(tell(&node, &copying, 'b'), Ok(None));
+    assert_eq!(send(&node, &joint, 'b'), Ok(None));
+    assert_eq!(send(&node, &copying, 'b'), Ok(None));
 }
 
 #[test]
@@ -90,7 +90,7 @@ fn a_new_ring_raises_the_floor_and_takes_away_partitions_and_peers() {
         ..voting('b')
     };
     assert_eq!(
-        tell_first(&high, &settled, 'b').unwrap().unwrap().status.floor,
+        send_first(&high, &settled, 'b').unwrap().unwrap().status.floor,
         ballot(40)
     );
 }
@@ -107,7 +107,7 @@ fn partitions_become_stale_once_per_settled_ring_and_stay_so_until_they_are_swep
     let mut node = after('b', &[&settled, &next]);
     assert_eq!(stale(&node), PARTITIONS - 1);
     node.place.stale = Partitions::default();
-    let node = tell(&node, &next.join().unwrap(), 'b').unwrap().unwrap();
+    let node = send(&node, &next.join().unwrap(), 'b').unwrap().unwrap();
     assert_eq!(stale(&node), 0, "what was copied since is kept");
 }
 
@@ -131,7 +131,7 @@ fn a_node_that_leaves_becomes_a_new_one_once_and_may_join_again() {
         .unwrap();
     assert_eq!(still_out.status.incarnation, FRESH);
 
-    let back = tell(&left, &begun(&settled, "bcdf"), 'f').unwrap().unwrap();
+    let back = send(&left, &begun(&settled, "bcdf"), 'f').unwrap().unwrap();
     assert_eq!((&*back.place.name, back.place.is_member()), ("f", true));
     assert_eq!(stale(&back), PARTITIONS, "its old records still count as nothing");
 }
@@ -168,7 +168,7 @@ fn a_member_whose_disk_is_new_takes_the_document_and_stays_blank() {
     let [.., settled] = change(&first(), "bcd");
     for epoch in [None, Some(settled.epoch)] {
         let wiped = NodeStatus { epoch, ..blank('x') };
-        let node = tell_first(&wiped, &settled, 'b').unwrap().unwrap();
+        let node = send_first(&wiped, &settled, 'b').unwrap().unwrap();
         assert_eq!((node.status.standing, &*peers(&node)), (Standing::Blank, "cd"));
     }
 }
@@ -177,14 +177,14 @@ fn a_member_whose_disk_is_new_takes_the_document_and_stays_blank() {
 fn a_node_of_another_cluster_rejects_the_document() {
     let ([own, ..], [.., foreign]) = (change(&first(), "abcd"), change(&first(), "abce"));
     assert_eq!(
-        tell(&after('a', &[&own]), &foreign, 'a'),
+        send(&after('a', &[&own]), &foreign, 'a'),
         Err(AdoptionError::OtherCluster)
     );
     let other_settings = NodeStatus {
         epoch: Some(Epoch(8)),
         ..voting('a')
     };
-    assert_eq!(tell_first(&other_settings, &own, 'a'), Err(AdoptionError::OtherCluster));
+    assert_eq!(send_first(&other_settings, &own, 'a'), Err(AdoptionError::OtherCluster));
 }
 
 #[test]
@@ -192,9 +192,9 @@ fn a_node_that_has_left_joins_another_cluster_only_if_that_has_met_it() {
     let [_, joint, settled] = change(&first(), "bcd");
     let mut left = after('a', &[&joint, &settled]);
     let other = begun(&first(), "abce");
-    assert_eq!(tell(&left, &other, 'e'), Err(AdoptionError::OtherCluster));
+    assert_eq!(send(&left, &other, 'e'), Err(AdoptionError::OtherCluster));
     left.status.incarnation = blank('e').incarnation;
-    let joined = tell(&left, &other, 'e').unwrap().unwrap();
+    let joined = send(&left, &other, 'e').unwrap().unwrap();
     assert_eq!(joined.place.document, other, "though its number is lower");
 }
 
@@ -205,10 +205,10 @@ fn a_node_that_is_taken_for_another_one_says_so() {
         own: "b".into(),
         addressed: "a".into(),
     });
-    assert_eq!(tell_first(&voting('b'), &copying, 'a'), error, "by its incarnation");
+    assert_eq!(send_first(&voting('b'), &copying, 'a'), error, "by its incarnation");
     let node = after('b', &[&joint]);
     assert_eq!(
-        tell(&node, &copying, 'a'),
+        send(&node, &copying, 'a'),
         error,
         "by its stored name, even for an old document"
     );
@@ -217,13 +217,13 @@ fn a_node_that_is_taken_for_another_one_says_so() {
 #[test]
 fn only_the_node_that_left_is_emptied() {
     let [.., settled] = change(&first(), "bcd");
-    assert_eq!(tell_first(&voting('x'), &settled, 'a'), Err(AdoptionError::Stranger));
+    assert_eq!(send_first(&voting('x'), &settled, 'a'), Err(AdoptionError::Stranger));
     assert_eq!(stale(&after('a', &[&settled])), PARTITIONS);
 }
 
 #[test]
 fn the_first_document_and_a_short_set_of_partitions_are_malformed() {
-    assert_eq!(tell_first(&voting('a'), &first(), 'a'), Err(AdoptionError::Malformed));
+    assert_eq!(send_first(&voting('a'), &first(), 'a'), Err(AdoptionError::Malformed));
     let short = Adoption {
         keeps: serde_json::from_str("[255]").unwrap(),
         ..adoption(&begun(&first(), "abcd"), 'a')

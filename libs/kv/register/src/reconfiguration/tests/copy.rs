@@ -19,7 +19,7 @@ fn holding(times: [u64; 5]) -> [Node; 5] {
     times.map(|time| {
         let mut node = Node::new(Stage::Copying);
         if time > 0 {
-            node.ask(&accept(time));
+            node.serve(&accept(time));
         }
         node
     })
@@ -29,7 +29,7 @@ fn holding(times: [u64; 5]) -> [Node; 5] {
 fn run(job: impl Maintenance, mut nodes: [Node; 5], is_lost: impl Fn(usize, &Request) -> bool) -> (Ended, [u64; 5]) {
     let ended = maintenance::run(job, |rank, request| {
         assert_ne!(rank, 4, "a future spare has nothing to do with a copy");
-        (!is_lost(rank, request)).then(|| nodes[rank].ask(request))
+        (!is_lost(rank, request)).then(|| nodes[rank].serve(request))
     });
     (ended, nodes.map(|node| node.accepted()))
 }
@@ -80,7 +80,7 @@ fn refilled(lists: Lists, target: usize, times: [u64; 5], dead: &[usize]) -> (En
     let mut nodes = holding(times);
     nodes[target].standing = Standing::Filling { above: ballot(10) };
     let ended = maintenance::run(Refill::in_lists(ballot(10), lists, target), |rank, request| {
-        (!dead.contains(&rank)).then(|| nodes[rank].ask(request))
+        (!dead.contains(&rank)).then(|| nodes[rank].serve(request))
     });
     (ended, nodes[target].accepted())
 }

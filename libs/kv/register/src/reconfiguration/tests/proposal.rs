@@ -65,7 +65,7 @@ fn the_copies_have_to_fit_the_nodes() {
 }
 
 #[test]
-fn a_newcomer_has_to_answer() {
+fn a_newcomer_has_to_respond() {
     assert_eq!(begin_with(&[('e', None)]), Err(Obstacle::NewcomerSilent("e".into())));
     let only_members = ['a', 'b', 'c'].map(|name| seen(name, voting(name)));
     let unasked = first().begin_change(layout("abcd"), &only_members, 0);

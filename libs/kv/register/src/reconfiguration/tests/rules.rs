@@ -9,7 +9,7 @@ use crate::state::State;
 
 const ACCEPTED: Reply = Reply::Accepted { reserved: false };
 
-fn refused(time: u64) -> Reply {
+fn rejected(time: u64) -> Reply {
     Reply::Refused { higher: ballot(time) }
 }
 
@@ -35,38 +35,38 @@ fn no_prepare_and_no_accept_passes_at_or_below_the_bar() {
     for holds in [false, true] {
         let mut node = Node::new(Stage::Joint);
         if holds {
-            node.ask(&accept(10));
+            node.serve(&accept(10));
         }
         settle(&mut node);
         let before = node.clone();
         for request in [prepare(5), prepare(40), prepare(50), accept(5), accept(40), accept(50)] {
-            assert_eq!(node.ask(&request), refused(50), "{request:?}");
+            assert_eq!(node.serve(&request), rejected(50), "{request:?}");
         }
         assert_eq!(node, before);
-        assert_eq!(node.clone().ask(&accept(51)), ACCEPTED);
+        assert_eq!(node.clone().serve(&accept(51)), ACCEPTED);
         assert_eq!(node.held(&prepare(60)).promised, ballot(60));
-        assert_eq!(node.ask(&prepare(40)), refused(60), "the higher of both is told");
+        assert_eq!(node.serve(&prepare(40)), rejected(60), "the higher of both is told");
     }
 }
 
 #[test]
 fn a_repeated_accept_and_a_chosen_state_pass_the_bar() {
     let mut node = Node::new(Stage::Joint);
-    node.ask(&accept(10));
+    node.serve(&accept(10));
     settle(&mut node);
-    assert_eq!(node.ask(&accept(10)), ACCEPTED);
-    assert_eq!((node.ask(&install(40)), node.accepted()), (Reply::Installed, 40));
+    assert_eq!(node.serve(&accept(10)), ACCEPTED);
+    assert_eq!((node.serve(&install(40)), node.accepted()), (Reply::Installed, 40));
 }
 
 #[test]
-fn a_promise_made_while_joint_tells_the_floor_of_the_document_afterwards() {
+fn a_promise_made_while_joint_reports_the_floor_of_the_document_afterwards() {
     let mut node = Node::new(Stage::Joint);
     assert_eq!(node.held(&prepare(40)).floor, Ballot::ZERO);
     settle(&mut node);
     for request in [Request::Read, Request::ReadDigest, prepare(60)] {
         assert_eq!(node.held(&request).floor, ballot(30), "{request:?}");
     }
-    node.ask(&accept(60));
+    node.serve(&accept(60));
     assert_eq!(
         node.held(&Request::Read).floor,
         Ballot::ZERO,
@@ -96,10 +96,10 @@ fn records_are_dropped_only_while_the_ring_is_settled() {
         for stage in [Stage::Settled, Stage::Copying, Stage::Joint] {
             let mut node = Node::new(stage);
             if let Some(write) = write {
-                node.ask(write);
+                node.serve(write);
             }
             let before = node.clone();
-            let reply = node.ask(&request);
+            let reply = node.serve(&request);
             if stage == Stage::Settled {
                 assert_eq!((node.record, node.floor), (None, ballot), "{request:?}");
             } else {
@@ -114,7 +114,7 @@ fn records_are_dropped_only_while_the_ring_is_settled() {
 fn copies_are_taken_only_while_the_ring_changes() {
     for (stage, accepted) in [(Stage::Settled, 0), (Stage::Copying, 10), (Stage::Joint, 10)] {
         let mut node = Node::new(stage);
-        let has_failed = matches!(node.ask(&copy(10)), Reply::Failed { .. });
+        let has_failed = matches!(node.serve(&copy(10)), Reply::Failed { .. });
         assert_eq!((node.accepted(), has_failed), (accepted, accepted == 0), "{stage:?}");
     }
 }
@@ -122,14 +122,14 @@ fn copies_are_taken_only_while_the_ring_changes() {
 #[test]
 fn a_copy_passes_the_floor_and_keeps_the_promise_that_it_stands_for() {
     let mut node = Node::new(Stage::Settled);
-    node.ask(&accept(5));
-    node.ask(&prepare(20));
-    node.ask(&Request::Forget { ballot: ballot(5) });
+    node.serve(&accept(5));
+    node.serve(&prepare(20));
+    node.serve(&Request::Forget { ballot: ballot(5) });
     node.rules.stage = Stage::Copying;
-    assert_eq!((node.ask(&install(10)), node.accepted()), (Reply::Installed, 0));
-    assert_eq!((node.ask(&copy(10)), node.accepted()), (Reply::Installed, 10));
-    assert_eq!(node.ask(&accept(15)), refused(20));
-    assert_eq!(node.ask(&prepare(20)), refused(20));
+    assert_eq!((node.serve(&install(10)), node.accepted()), (Reply::Installed, 0));
+    assert_eq!((node.serve(&copy(10)), node.accepted()), (Reply::Installed, 10));
+    assert_eq!(node.serve(&accept(15)), rejected(20));
+    assert_eq!(node.serve(&prepare(20)), rejected(20));
 }
 
 #[test]
@@ -137,28 +137,28 @@ fn a_copy_passes_a_promise_and_the_bar_and_leaves_both_standing() {
     let mut node = Node::new(Stage::Joint);
     settle(&mut node);
     node.rules.stage = Stage::Copying;
-    node.ask(&prepare(60));
-    assert_eq!((node.ask(&copy(10)), node.accepted()), (Reply::Installed, 10));
-    assert_eq!(node.ask(&accept(55)), refused(60));
+    node.serve(&prepare(60));
+    assert_eq!((node.serve(&copy(10)), node.accepted()), (Reply::Installed, 10));
+    assert_eq!(node.serve(&accept(55)), rejected(60));
 }
 
 #[test]
 fn a_copy_replaces_only_what_is_older_and_is_no_hint() {
     let mut node = Node::new(Stage::Copying);
-    node.ask(&accept(10));
+    node.serve(&accept(10));
     node.record.as_mut().unwrap().hint_for = Some("a".into());
     let before = node.clone();
     assert_eq!(
-        [node.ask(&copy(9)), node.ask(&copy(10))],
+        [node.serve(&copy(9)), node.serve(&copy(10))],
         [Reply::Installed, Reply::Installed]
     );
     let other_state = Request::Copy {
         ballot: ballot(10),
         state: state(11),
     };
-    assert_eq!(node.ask(&other_state), Reply::Corrupt { ballot: ballot(10) });
+    assert_eq!(node.serve(&other_state), Reply::Corrupt { ballot: ballot(10) });
     assert_eq!(node, before);
-    node.ask(&copy(11));
+    node.serve(&copy(11));
     let record = node.record.unwrap();
     assert_eq!((record.state, record.hint_for), (Some(state(11)), None));
 }
@@ -175,8 +175,8 @@ fn a_node_that_does_not_vote_takes_only_a_copy_from_after_its_refill_began() {
         let mut node = Node::new(Stage::Copying);
         node.standing = standing;
         node.rules.bar = ballot(5);
-        assert!(matches!(node.ask(&prepare(1)), Reply::Failed { .. }), "not a refusal");
-        node.ask(&copy(time));
+        assert!(matches!(node.serve(&prepare(1)), Reply::Failed { .. }), "not a refusal");
+        node.serve(&copy(time));
         assert_eq!(node.accepted(), accepted, "{standing:?}, copy at {time}");
     }
 }

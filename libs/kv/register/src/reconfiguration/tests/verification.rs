@@ -12,10 +12,10 @@ fn joint() -> (Lists, Vec<usize>) {
     Lists::joint(list(&[0, 1, 2]), list(&[3, 4, 2]))
 }
 
-fn hearing(nodes: &[usize]) -> Verification {
+fn observing(nodes: &[usize]) -> Verification {
     let mut verification = Verification::default();
     for node in nodes {
-        verification.hear(*node, HlcTime::ZERO, &voting('a'));
+        verification.observe(*node, HlcTime::ZERO, &voting('a'));
     }
     verification
 }
@@ -23,46 +23,49 @@ fn hearing(nodes: &[usize]) -> Verification {
 #[test]
 fn a_list_is_covered_by_a_majority_of_the_old_nodes_and_one_of_the_new() {
     let (lists, nodes) = joint();
-    let covers = |heard: &[usize]| hearing(heard).covers(&lists, &nodes);
+    let covers = |reported: &[usize]| observing(reported).covers(&lists, &nodes);
     assert!(covers(&[0, 1, 3, 4]) && covers(&[0, 2, 4]));
     assert!(!covers(&[0, 1, 2]) && !covers(&[2, 3, 4]) && !covers(&[0, 0, 3, 3, 7]));
 }
 
 #[test]
-fn a_key_is_alike_if_both_majorities_were_heard_and_show_the_same() {
+fn a_key_is_alike_if_both_majorities_were_observed_and_show_the_same() {
     let (lists, nodes) = joint();
     // One character per node; a dash did not respond.
-    let is_alike = |heard: &[usize], shown: &str| {
+    let quorums_agree = |reported: &[usize], shown: &str| {
         let shown = |node| shown.chars().nth(node).filter(|shown| *shown != '-');
-        hearing(heard).is_alike(&lists, &nodes, shown)
+        observing(reported).quorums_agree(&lists, &nodes, shown)
     };
     let all = [0, 1, 2, 3, 4];
-    assert!(is_alike(&all, "aa0aa") && is_alike(&all, "aba-a") && is_alike(&all, "00b00"));
-    assert!(!is_alike(&all, "aa0a0"), "only one new node has it");
-    assert!(!is_alike(&all, "aa0bb"), "each list agrees with itself only");
-    assert!(!is_alike(&all, "-----"), "silence is not sameness");
-    assert!(!is_alike(&[0, 1, 2, 3], "aa0aa"), "the clock of node 4 is not known");
+    assert!(quorums_agree(&all, "aa0aa") && quorums_agree(&all, "aba-a") && quorums_agree(&all, "00b00"));
+    assert!(!quorums_agree(&all, "aa0a0"), "only one new node has it");
+    assert!(!quorums_agree(&all, "aa0bb"), "each list agrees with itself only");
+    assert!(!quorums_agree(&all, "-----"), "silence is not sameness");
+    assert!(
+        !quorums_agree(&[0, 1, 2, 3], "aa0aa"),
+        "the clock of node 4 is not known"
+    );
 }
 
 #[test]
 fn bar_and_floor_are_the_highest_that_voting_nodes_have_shown() {
     let mut verification = Verification::default();
-    let mut hear = |node, clock, floor, standing| {
+    let mut observe = |node, clock, floor, standing| {
         let status = NodeStatus {
             floor: ballot(floor),
             standing,
             ..voting('a')
         };
-        verification.hear(node, HlcTime::from_bits(clock), &status);
+        verification.observe(node, HlcTime::from_bits(clock), &status);
     };
-    hear(0, 50, 10, Standing::Voting);
-    hear(2, 40, 30, Standing::Voting);
+    observe(0, 50, 10, Standing::Voting);
+    observe(2, 40, 30, Standing::Voting);
     for standing in [
         Standing::Blank,
         Standing::Returned,
         Standing::Filling { above: ballot(1) },
     ] {
-        hear(3, 99, 99, standing);
+        observe(3, 99, 99, standing);
     }
     let (lists, nodes) = joint();
     assert!(!verification.covers(&lists, &nodes));

@@ -1,6 +1,6 @@
 use serde_json::json;
 
-use super::super::memory::{ENTRY_BYTES, FRESH_MS, Memory, MemoryLimits, Remembered};
+use super::super::memory::{ENTRY_BYTES, FRESH_MS, Memory, MemoryLimits, Reservation};
 use super::*;
 use crate::state::Lineage;
 
@@ -73,7 +73,7 @@ fn a_reservation_that_no_quorum_granted_is_not_used() {
 }
 
 #[test]
-fn what_is_remembered_never_refuses() {
+fn what_is_remembered_never_rejects() {
     let (mut cluster, mut one, mut other) = (Cluster::new(), coordinator(1), coordinator(2));
     cluster.run(&mut one, put("1"), never(1));
     cluster.run(&mut other, put("2"), never(2));
@@ -83,24 +83,24 @@ fn what_is_remembered_never_refuses() {
 }
 
 #[test]
-fn a_refusal_costs_a_look_and_no_reservation() {
+fn a_rejection_costs_a_read_and_no_reservation() {
     let (mut cluster, mut one) = (Cluster::new(), coordinator(1));
     cluster.run(&mut one, put("1"), never(1));
     let (version, promised) = (cluster.record(0).accepted, cluster.record(0).promised);
     let outcome = cluster.run(&mut one, cas(json!(7), "8"), never(2));
     let current = Some(Arc::from("1"));
-    let refusal = Answer::NotSwapped {
+    let rejection = Answer::NotSwapped {
         current,
         version: Some(version),
     };
-    assert_eq!((answer(outcome), cluster.rounds), (refusal, 1));
+    assert_eq!((answer(outcome), cluster.rounds), (rejection, 1));
     assert_eq!(cluster.record(0).promised, promised, "nothing was written");
     cluster.run(&mut one, cas(json!(1), "2"), never(3));
     assert_eq!((cluster.rounds, cluster.value(1)), (1, Some("2")));
 }
 
 #[test]
-fn a_look_that_nodes_do_not_agree_on_refuses_nothing() {
+fn a_read_that_nodes_do_not_agree_on_rejects_nothing() {
     let (mut cluster, mut one, mut other) = (Cluster::new(), coordinator(1), coordinator(2));
     cluster.run(&mut one, put("1"), never(1));
     // Only one home takes it: whether 7 will be read ever again is not known.
@@ -121,7 +121,7 @@ fn a_look_that_nodes_do_not_agree_on_refuses_nothing() {
 }
 
 #[test]
-fn refused_by_all_it_starts_over() {
+fn rejected_by_all_it_starts_over() {
     let (mut cluster, mut one, mut other) = (Cluster::new(), coordinator(1), coordinator(2));
     cluster.run(&mut one, put("1"), never(1));
     cluster.run(&mut other, cas(json!(1), "2"), never(2));
@@ -149,7 +149,7 @@ fn taken_by_some_it_learns_what_became_of_it() {
         time: reserved.time.next(),
         incarnation: 2,
     };
-    cluster.ask(1, &Request::Prepare { ballot: above });
+    cluster.serve(1, &Request::Prepare { ballot: above });
     let outcome = cluster.run(&mut one, cas(json!(1), "2"), never(2));
     assert_eq!(answer(outcome), Answer::Swapped { version: reserved });
     assert_eq!(cluster.value(1), Some("2"));
@@ -255,7 +255,7 @@ fn ballots_drawn_after_a_reservation_lie_above_it() {
     }
 }
 
-fn remembered(time: u64, value: &str) -> Remembered {
+fn remembered(time: u64, value: &str) -> Reservation {
     let ballot = |time| Ballot {
         time: HlcTime::from_bits(time),
         incarnation: 1,
@@ -267,7 +267,7 @@ fn remembered(time: u64, value: &str) -> Remembered {
         expires_at_ms: None,
         lineage: Lineage::default(),
     };
-    Remembered {
+    Reservation {
         state,
         reserved: ballot(time + 1),
     }

@@ -29,14 +29,14 @@ fn read(cluster: &mut Cluster, coordinator: &mut Coordinator) -> Option<Arc<str>
 }
 
 #[test]
-fn a_state_is_told_once() {
+fn a_state_is_reported_once() {
     let (mut cluster, asked, mut coordinator) = cluster();
     assert_eq!(read(&mut cluster, &mut coordinator).as_deref(), Some("1"));
     assert_eq!(*asked.lock().unwrap(), [(0, Request::Read), (1, Request::ReadDigest)]);
 }
 
 #[test]
-fn whose_digest_differs_tells_what_it_holds_and_the_newest_is_written_back() {
+fn whose_digest_differs_reports_what_it_holds_and_the_newest_is_written_back() {
     for newer in [0, 1] {
         let (mut cluster, asked, mut coordinator) = cluster();
         let ballot = coordinator.clock.ballot(cluster.now_ms + 1);
@@ -49,7 +49,7 @@ fn whose_digest_differs_tells_what_it_holds_and_the_newest_is_written_back() {
             reserve: None,
             hint_for: None,
         };
-        assert!(matches!(cluster.ask(newer, &accept), Reply::Accepted { .. }));
+        assert!(matches!(cluster.serve(newer, &accept), Reply::Accepted { .. }));
         assert_eq!(read(&mut cluster, &mut coordinator).as_deref(), Some("2"));
         let asked = asked.lock().unwrap();
         let reads: Vec<_> = asked.iter().filter(|(_, request)| request.is_read()).collect();
@@ -60,7 +60,7 @@ fn whose_digest_differs_tells_what_it_holds_and_the_newest_is_written_back() {
 }
 
 #[test]
-fn whoever_told_a_digest_tells_all_when_the_other_home_is_silent_or_fails() {
+fn whoever_reported_a_digest_reports_all_when_the_other_home_is_silent_or_fails() {
     for is_silent in [true, false] {
         let (mut cluster, asked, mut coordinator) = cluster();
         let noted = Arc::clone(&asked);

@@ -53,7 +53,7 @@ fn release(token: &str) -> Command {
     }
 }
 
-fn assert_cannot_tell(outcome: &Outcome) {
+fn assert_unknown(outcome: &Outcome) {
     assert!(
         matches!(outcome, Outcome::Unknown { reason } if reason.contains("earlier attempt")),
         "{outcome:?}"
@@ -120,8 +120,8 @@ fn what_is_not_in_the_lineage_is_made() {
     let outcome = cluster.run(&mut one, cas(json!(1), "2"), again(2));
     assert!(matches!(answer(outcome), Answer::Swapped { .. }));
     assert_eq!(cluster.value(0), Some("2"));
-    let refused = cluster.run(&mut one, cas(json!(1), "3"), again(3));
-    assert!(matches!(answer(refused), Answer::NotSwapped { .. }));
+    let rejected = cluster.run(&mut one, cas(json!(1), "3"), again(3));
+    assert!(matches!(answer(rejected), Answer::NotSwapped { .. }));
 }
 
 #[test]
@@ -130,7 +130,7 @@ fn a_blind_write_since_the_first_attempt_hides_what_became_of_it() {
     let first_ms = cluster.now_ms;
     cluster.run(&mut one, put("2"), never(2));
     let outcome = cluster.run(&mut one, put("1"), repeated_from(1, first_ms));
-    assert_cannot_tell(&outcome);
+    assert_unknown(&outcome);
     assert_eq!(cluster.value(0), Some("2"), "nothing was done");
     let later = cluster.run(&mut one, put("1"), repeated_from(1, first_ms + 100));
     assert!(
@@ -148,7 +148,7 @@ fn where_nothing_is_held_the_floors_say_how_much_is_known() {
         incarnation: 9,
     };
     let outcome = cluster.run(&mut one, put("1"), repeated_from(1, first_ms));
-    assert_cannot_tell(&outcome);
+    assert_unknown(&outcome);
     assert!(
         cluster
             .nodes
@@ -160,7 +160,7 @@ fn where_nothing_is_held_the_floors_say_how_much_is_known() {
 }
 
 #[test]
-fn what_only_one_node_took_is_committed_before_it_is_told() {
+fn what_only_one_node_took_is_committed_before_it_is_reported() {
     let (mut cluster, mut one, mut other) = (Cluster::new(), coordinator(1), coordinator(2));
     cluster.run(&mut one, put("0"), never(9));
     cluster.now_ms += 10;
@@ -180,11 +180,11 @@ fn what_only_one_node_took_is_committed_before_it_is_told() {
 }
 
 #[test]
-fn a_refused_repetition_kills_the_attempt_that_one_node_took() {
+fn a_rejected_repetition_kills_the_attempt_that_one_node_took() {
     let (mut cluster, mut one, mut other) = (Cluster::new(), coordinator(1), coordinator(2));
     cluster.run(&mut one, put("0"), never(8));
     let (ballot, state) = (cluster.record(0).accepted, cluster.state(0).clone());
-    cluster.ask(2, &Request::Install { ballot, state });
+    cluster.serve(2, &Request::Install { ballot, state });
     let only = |allowed: [bool; NODES]| -> Fates {
         Box::new(move |rank, _| if allowed[rank] { Fate::Arrives } else { Fate::Lost })
     };
@@ -202,8 +202,8 @@ fn a_refused_repetition_kills_the_attempt_that_one_node_took() {
     assert_eq!(cluster.value(0), Some("1"));
     // The retry meets the others, who all agree on what was before.
     cluster.fate = only([false, true, true]);
-    let refused = answer(cluster.run(&mut coordinator(3), cas(json!(5), "1"), again_after_all()));
-    assert!(matches!(refused, Answer::NotSwapped { .. }), "{refused:?}");
+    let rejected = answer(cluster.run(&mut coordinator(3), cas(json!(5), "1"), again_after_all()));
+    assert!(matches!(rejected, Answer::NotSwapped { .. }), "{rejected:?}");
     cluster.fate = only([true, true, false]);
     let read = answer(cluster.run(&mut one, Command::Get, never(10)));
     assert!(
@@ -243,7 +243,7 @@ fn a_first_attempt_that_starts_over_sees_that_another_was_made() {
     cluster.now_ms += 10;
     cluster.run(&mut coordinator(3), put("0"), never(4));
     let outcome = cluster.carry_on(&mut one, &mut first, prepares);
-    assert_cannot_tell(&outcome);
+    assert_unknown(&outcome);
     assert_eq!(cluster.value(0), Some("0"));
 }
 
@@ -251,7 +251,7 @@ fn a_first_attempt_that_starts_over_sees_that_another_was_made() {
 fn without_a_quorum_a_repetition_is_unknown_and_a_first_attempt_is_not() {
     let (mut cluster, mut one) = (Cluster::new(), coordinator(1));
     cluster.fate = Box::new(|_, _| Fate::Lost);
-    assert_cannot_tell(&cluster.run(&mut one, put("1"), again(1)));
+    assert_unknown(&cluster.run(&mut one, put("1"), again(1)));
     let first = cluster.run(&mut one, put("1"), Retry::First(RequestId(2)));
     assert!(matches!(first, Outcome::Unavailable { answered: 0, .. }), "{first:?}");
 }
@@ -332,7 +332,7 @@ fn releases_and_renewals_are_repeated() {
 }
 
 #[test]
-fn a_repetition_does_not_tell_of_an_end_without_a_tombstone() {
+fn a_repetition_does_not_report_of_an_end_without_a_tombstone() {
     let (mut cluster, mut one) = (Cluster::new(), coordinator(1));
     cluster.run(&mut one, acquire("t"), never(1));
     cluster.run(&mut one, renew("t"), Retry::First(RequestId(2)));
@@ -351,8 +351,8 @@ fn the_end_of_a_value_is_nobodys_change() {
     };
     cluster.run(&mut one, ending, never(1));
     cluster.now_ms += 200;
-    let refused = answer(cluster.run(&mut one, cas(json!(1), "2"), Retry::First(RequestId(2))));
-    assert!(matches!(refused, Answer::NotSwapped { current: None, .. }));
+    let rejected = answer(cluster.run(&mut one, cas(json!(1), "2"), Retry::First(RequestId(2))));
+    assert!(matches!(rejected, Answer::NotSwapped { current: None, .. }));
     assert!(cluster.state(0).is_tombstone(), "the tombstone was committed for it");
     let repeated = answer(cluster.run(&mut one, cas(json!(1), "2"), repeated_from(2, cluster.now_ms)));
     assert!(
@@ -387,7 +387,7 @@ fn a_repeated_increment_returns_the_value_that_it_made() {
 fn an_increment_whose_result_is_not_remembered_has_an_unknown_outcome() {
     let (mut cluster, mut one) = (Cluster::new(), coordinator(1));
     cluster.run(&mut one, put("5"), Retry::First(RequestId(1)));
-    assert_cannot_tell(&cluster.run(&mut one, INCREMENT, again(1)));
+    assert_unknown(&cluster.run(&mut one, INCREMENT, again(1)));
     assert_eq!(cluster.value(0), Some("5"));
 }
 

@@ -109,7 +109,7 @@ impl Run {
     fn deliver(&mut self, count: usize) {
         for _ in 0..count {
             let (round, rank, node, request) = self.sent.pop_front().expect("a request is in flight");
-            let reply = self.cluster.ask(node, &request);
+            let reply = self.cluster.serve(node, &request);
             self.handle(Event::Reply { round, rank, reply });
         }
     }
@@ -147,7 +147,7 @@ impl Run {
     }
 
     /// The nodes that the requests in flight go to, all of which must be `expected`.
-    fn asks(&self, expected: impl Fn(&Request) -> bool) -> Vec<usize> {
+    fn receivers(&self, expected: impl Fn(&Request) -> bool) -> Vec<usize> {
         assert!(
             self.sent.iter().all(|(.., request)| expected(request)),
             "{:?}",
@@ -186,14 +186,14 @@ fn half_written() -> Cluster {
 }
 
 #[test]
-fn a_read_begins_anew_and_ignores_the_answers_to_the_old_document() {
+fn a_read_begins_anew_and_ignores_the_responses_to_the_old_document() {
     let mut cluster = holding();
     cluster.nodes.swap(0, 3);
     cluster.nodes.swap(1, 4);
     let mut run = Run::start(cluster, Command::Get, copying());
     let late = run.sent.clone();
     run.move_to(settled(NEW));
-    assert_eq!(run.asks(Request::is_read), [3, 4]);
+    assert_eq!(run.receivers(Request::is_read), [3, 4]);
     run.sent = late.into_iter().chain(run.sent.drain(..)).collect();
     run.deliver(2);
     assert_eq!(run.outcome, None, "two empty answers at the ranks of the new homes");
@@ -204,10 +204,10 @@ fn a_read_begins_anew_and_ignores_the_answers_to_the_old_document() {
 fn a_write_back_begins_anew_with_a_read() {
     let mut run = Run::start(half_written(), Command::Get, settled(OLD));
     run.deliver(2);
-    assert_eq!(run.asks(is_accept), [1]);
+    assert_eq!(run.receivers(is_accept), [1]);
     run.move_to(joint());
     assert_eq!(
-        run.asks(|request| *request == Request::Read),
+        run.receivers(|request| *request == Request::Read),
         [0, 1, 3, 4],
         "no digests while joint"
     );
@@ -222,9 +222,9 @@ fn promises_under_two_documents_make_no_quorum() {
     let promised = run.cluster.record(0).promised;
     run.move_to(joint());
     let is_higher = |request: &Request| matches!(request, Request::Prepare { ballot } if *ballot > promised);
-    assert_eq!(run.asks(is_higher), [0, 1, 3, 4]);
+    assert_eq!(run.receivers(is_higher), [0, 1, 3, 4]);
     run.deliver(3);
-    assert_eq!(run.asks(is_prepare), [4], "the new list has no majority yet");
+    assert_eq!(run.receivers(is_prepare), [4], "the new list has no majority yet");
     assert!(matches!(run.finish(), Answer::Swapped { .. }));
     assert_eq!((run.changes_on(0..2, "2"), run.changes_on(3..5, "2")), (1, 1));
 }
@@ -234,7 +234,7 @@ fn a_change_that_every_node_rejected_begins_anew() {
     let mut run = Run::start(holding(), put("2"), settled(OLD));
     run.reject(3);
     run.move_to(settled(NEW));
-    assert_eq!(run.asks(is_accept), [3, 4], "there is nothing to learn");
+    assert_eq!(run.receivers(is_accept), [3, 4], "there is nothing to learn");
     assert!(matches!(run.finish(), Answer::Written { .. }));
 }
 
@@ -252,9 +252,9 @@ fn a_change_that_a_node_may_have_taken_is_learnt_and_made_once() {
             for (count, ring) in deliveries.iter().zip([copying(), joint()]) {
                 run.deliver(*count);
                 run.move_to(ring);
-                assert!(!run.asks(is_prepare).is_empty());
+                assert!(!run.receivers(is_prepare).is_empty());
             }
-            assert!(run.finish().tells_of_a_change());
+            assert!(run.finish().reports_change());
             assert_eq!(run.changes_on(0..2, "2"), 1, "{deliveries:?}");
             let is_the_first_attempt = run.cluster.state(0).version == sent_at;
             assert_eq!(is_the_first_attempt, deliveries[0] == 1, "{deliveries:?}");
@@ -263,29 +263,29 @@ fn a_change_that_a_node_may_have_taken_is_learnt_and_made_once() {
 }
 
 #[test]
-fn a_refusal_that_is_being_confirmed_is_judged_again() {
+fn a_rejection_that_is_being_confirmed_is_judged_again() {
     let mut run = Run::start(half_written(), cas(7.into(), "2"), settled(OLD));
     run.deliver(2);
-    assert_eq!(run.asks(is_accept), [0, 1]);
+    assert_eq!(run.receivers(is_accept), [0, 1]);
     run.move_to(joint());
-    assert_eq!(run.asks(is_prepare), [0, 1, 3, 4]);
+    assert_eq!(run.receivers(is_prepare), [0, 1, 3, 4]);
     assert!(matches!(run.finish(), Answer::NotSwapped { .. }));
     assert_eq!(run.changes_on(3..5, "1"), 0);
 }
 
 #[test]
-fn a_look_at_a_remembered_state_becomes_an_ordinary_change() {
+fn a_read_at_a_remembered_state_becomes_an_ordinary_change() {
     let mut run = Run::unstarted(holding(), cas(7.into(), "2"), settled(OLD), &[]);
     run.cluster.run(&mut run.coordinator, put("3"), never(2));
     run.handle(Event::Start);
-    assert_eq!(run.asks(Request::is_read), [0, 1]);
+    assert_eq!(run.receivers(Request::is_read), [0, 1]);
     run.move_to(copying());
-    assert_eq!(run.asks(is_prepare), [0, 1]);
+    assert_eq!(run.receivers(is_prepare), [0, 1]);
     assert!(matches!(run.finish(), Answer::NotSwapped { .. }));
 }
 
 #[test]
-fn a_pause_ends_at_once_and_the_refusal_is_not_forgotten() {
+fn a_pause_ends_at_once_and_the_rejection_is_not_forgotten() {
     let mut run = Run::start(holding(), swap(), settled(OLD));
     let higher = Ballot {
         time: HlcTime::from_unix_ms(run.cluster.now_ms + 100),
@@ -300,7 +300,7 @@ fn a_pause_ends_at_once_and_the_refusal_is_not_forgotten() {
     run.move_to(copying());
     run.handle(Event::Wake { timer });
     let is_higher = |request: &Request| matches!(request, Request::Prepare { ballot } if *ballot > higher);
-    assert_eq!(run.asks(is_higher), [0, 1], "the old timer begins no second round");
+    assert_eq!(run.receivers(is_higher), [0, 1], "the old timer begins no second round");
 }
 
 #[test]
@@ -309,7 +309,7 @@ fn an_operation_that_has_not_begun_or_has_ended_sends_nothing() {
     run.move_to(settled(NEW));
     assert!(run.sent.is_empty());
     run.handle(Event::Start);
-    assert_eq!(run.asks(is_accept), [3, 4]);
+    assert_eq!(run.receivers(is_accept), [3, 4]);
     run.finish();
     run.move_to(settled(OLD));
     assert!(run.sent.is_empty() && run.outcome.is_none());
@@ -335,24 +335,27 @@ fn the_deadline_stays() {
 fn a_suspected_home_of_the_new_list_brings_in_the_spare() {
     let mut run = Run::unstarted(holding(), Command::Get, settled(OLD), &[4]);
     run.handle(Event::Start);
-    assert_eq!(run.asks(Request::is_read), [0, 1]);
+    assert_eq!(run.receivers(Request::is_read), [0, 1]);
     run.move_to(settled(NEW));
-    assert_eq!(run.asks(Request::is_read), [3, 4, 2]);
+    assert_eq!(run.receivers(Request::is_read), [3, 4, 2]);
 }
 
 #[test]
 fn while_joint_every_accept_follows_a_prepare() {
-    assert_eq!(Run::start(holding(), put("2"), joint()).asks(is_prepare), [0, 1, 3, 4]);
+    assert_eq!(
+        Run::start(holding(), put("2"), joint()).receivers(is_prepare),
+        [0, 1, 3, 4]
+    );
 
     let mut reserved = Run::unstarted(holding(), swap(), joint(), &[]);
     reserved.cluster.run(&mut reserved.coordinator, put("1"), never(2));
     assert_eq!(reserved.coordinator.remembered().0, 1);
     reserved.handle(Event::Start);
-    assert_eq!(reserved.asks(is_prepare), [0, 1, 3, 4]);
+    assert_eq!(reserved.receivers(is_prepare), [0, 1, 3, 4]);
 
     let mut read = Run::start(holding(), Command::Get, joint());
     read.deliver(4);
-    assert_eq!(read.asks(is_prepare), [0, 1, 3, 4], "in place of a write-back");
+    assert_eq!(read.receivers(is_prepare), [0, 1, 3, 4], "in place of a write-back");
 }
 
 #[test]
@@ -364,10 +367,10 @@ fn a_state_is_sent_along_only_once_it_is_chosen() {
     ] {
         let mut run = Run::start(cluster, command, copying());
         while run.outcome.is_none() {
-            assert!(run.asks(|request| !is_copy(request)).iter().all(|node| *node < 2));
+            assert!(run.receivers(|request| !is_copy(request)).iter().all(|node| *node < 2));
             run.deliver(1);
         }
-        assert_eq!(run.asks(is_copy), [3, 4]);
+        assert_eq!(run.receivers(is_copy), [3, 4]);
         run.deliver(2);
         for node in [3, 4] {
             assert_eq!(run.cluster.record(node).digest(), run.cluster.record(0).digest());
@@ -382,7 +385,7 @@ fn nothing_is_sent_along_to_a_node_that_is_away_or_has_the_state() {
         run.handle(Event::Start);
         run.sent.retain(|(_, _, node, _)| !suspected.contains(node));
         run.finish();
-        (run.asks(is_copy), run.cluster)
+        (run.receivers(is_copy), run.cluster)
     };
     assert_eq!(copies(copying(), &[3]).0, [4]);
     assert!(copies(joint(), &[]).0.is_empty() && copies(settled(OLD), &[]).0.is_empty());

@@ -13,7 +13,7 @@ pub struct ProcessId(pub u64);
 
 /// A node's response to an identity query.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Card {
+pub struct IdentityReport {
     /// None until a coordinator has assigned one.
     pub identity: Option<Identity>,
     /// None if its release knows no identities.
@@ -24,7 +24,7 @@ pub struct Card {
     pub document: Option<Document>,
 }
 
-impl Card {
+impl IdentityReport {
     /// The id that it stores.
     #[must_use]
     pub fn cluster(&self) -> Option<ClusterId> {
@@ -68,7 +68,7 @@ impl Card {
     /// same one have met. That recognises nodes without an id, and nodes that concurrent coordinators gave different ones.
     #[must_use]
     pub fn is_related_to(&self, other: &Self) -> bool {
-        let ring = |card: &Self| card.document.as_ref()?.cluster;
+        let ring = |report: &Self| report.document.as_ref()?.cluster;
         let share_id = self.cluster().is_some() && self.cluster() == other.cluster();
         let share_ring = ring(self).is_some() && ring(self) == ring(other);
         let have_met = || {

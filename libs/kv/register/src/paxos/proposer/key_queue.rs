@@ -3,17 +3,17 @@
 //!
 //! *Early rejection*: of many clients that send a CAS for the same value, only one can succeed, and a round trip for each of the others
 //! would waste the key's time. So a change's final state is used to reject the changes that were already queued when it began
-//! ([`Operation::refutes`]). That is linearizable, because a quorum held the state while they waited. A turn rejects at most
-//! [`REFUSED_AT_ONCE`]: rejected clients retry at once, and all but one of them fail again.
+//! ([`Operation::rejection_for`]). That is linearizable, because a quorum held the state while they waited. A turn rejects at most
+//! [`MAX_REJECTED_PER_TURN`]: rejected clients retry at once, and all but one of them fail again.
 //!
 //! *Order*: first in, first out, except that a change that can succeed on the last known state overtakes those that would fail on it.
 //!
 //! *Holding*: if all queued changes would fail on the state just written, another turn would only confirm that. The rejected clients are
-//! about to retry with the new value, so the turn may be [held](Turns::hold) briefly for one of them.
+//! about to retry with the new value, so the turn may be [held](KeyQueues::hold) briefly for one of them.
 //!
-//! *Blind writes* (put, delete) do not read the key, so they share a turn ([`goes_together`]) and are pipelined at increasing ballots.
+//! *Blind writes* (put, delete) do not read the key, so they share a turn ([`can_share_turn`]) and are pipelined at increasing ballots.
 //! Otherwise a hot key would get one write per disk round trip. They queue behind any other change that can succeed, so they cannot starve
-//! it. A lone blind write gets an exclusive turn and uses the fast path. Those of a batch [share from the start](Turns::begin_shared): a
+//! it. A lone blind write gets an exclusive turn and uses the fast path. Those of a batch [share from the start](KeyQueues::begin_shared): a
 //! batch waits for its slowest key, and one of many keys is nearly always being written.
 
 use std::collections::hash_map::Entry;
@@ -25,25 +25,25 @@ use crate::state::{Key, RequestId, State};
 
 /// The maximum number of changes that one turn rejects. The rejected clients retry, and compete for the next turn with the client that had
 /// this one. A small number is fair to both sides, and each further rejection only adds a request that fails.
-pub const REFUSED_AT_ONCE: usize = 3;
+pub const MAX_REJECTED_PER_TURN: usize = 3;
 
 /// The number of changes at the head of the queue that are examined when a turn ends.
 const SCAN_MAX: usize = 64;
 
 /// The maximum number of blind writes that share a turn.
-pub const TOGETHER_MAX: usize = 256;
+pub const MAX_WRITES_PER_TURN: usize = 256;
 
 /// Whether a change is sent as a blind write, and so may share a turn with others.
 #[must_use]
-pub fn goes_together(command: &Command, retry: Retry) -> bool {
-    command.is_blind() && !retry.is_clients()
+pub fn can_share_turn(command: &Command, retry: Retry) -> bool {
+    command.is_blind() && !retry.has_client_id()
 }
 
 /// A queued change, with enough detail to check whether it would fail on a state.
 #[derive(Debug, Clone)]
 pub struct Change {
     command: Command,
-    goes_together: bool,
+    can_share_turn: bool,
     /// `None` for a retry, which needs its own turn to learn the outcome of the earlier attempt.
     request: Option<RequestId>,
 }
@@ -53,7 +53,7 @@ impl Change {
     #[must_use]
     pub fn alone(command: Command, retry: Retry) -> Self {
         Self {
-            goes_together: false,
+            can_share_turn: false,
             ..Self::new(command, retry)
         }
     }
@@ -62,44 +62,44 @@ impl Change {
     #[must_use]
     pub fn new(command: Command, retry: Retry) -> Self {
         Self {
-            goes_together: goes_together(&command, retry),
+            can_share_turn: can_share_turn(&command, retry),
             command,
             request: (!retry.may_be_repetition()).then(|| retry.request()),
         }
     }
 
-    fn refuted_by(&self, ended: &Operation) -> Option<Answer> {
-        ended.refutes(&self.command, self.request?)
+    fn rejection_after(&self, ended: &Operation) -> Option<Answer> {
+        ended.rejection_for(&self.command, self.request?)
     }
 
-    fn is_refuted_by(&self, state: &State) -> bool {
+    fn fails_on(&self, state: &State) -> bool {
         self.request
-            .is_some_and(|request| command::timeless_refusal(&self.command, state, request).is_some())
+            .is_some_and(|request| command::timeless_rejection(&self.command, state, request).is_some())
     }
 }
 
 /// The start of a turn, as the number of changes that had joined the queue by then.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Began {
+pub struct TurnStart {
     joined: u64,
-    among_others: bool,
+    shared: bool,
 }
 
-impl Began {
-    /// Whether other changes share the turn: see [`Operation::among_others`].
+impl TurnStart {
+    /// Whether other changes share the turn: see [`Operation::concurrent`].
     #[must_use]
-    pub const fn is_among_others(self) -> bool {
-        self.among_others
+    pub const fn is_shared(self) -> bool {
+        self.shared
     }
 }
 
-/// A turn that is held: see [`Turns::hold`].
+/// A turn that is held: see [`KeyQueues::hold`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Hold(u64);
 
 /// The queues of all keys with a running change. `W` is the address to which a queued change's turn or rejection is sent.
 #[derive(Debug)]
-pub struct Turns<W> {
+pub struct KeyQueues<W> {
     queues: HashMap<Key, Queue<W>>,
 }
 
@@ -111,7 +111,7 @@ struct Queue<W> {
     /// The number of running changes.
     active: usize,
     /// The active changes are blind writes that share the turn, and others may join them.
-    together: bool,
+    shared: bool,
     /// The number of holds so far.
     holds: u64,
     /// While the turn is held: it goes to a change that can succeed on this state.
@@ -124,7 +124,7 @@ impl<W> Default for Queue<W> {
             joined: 0,
             waiting: VecDeque::new(),
             active: 0,
-            together: false,
+            shared: false,
             holds: 0,
             held_for: None,
         }
@@ -138,7 +138,7 @@ struct Waiting<W> {
     address: W,
 }
 
-impl<W> Default for Turns<W> {
+impl<W> Default for KeyQueues<W> {
     fn default() -> Self {
         Self { queues: HashMap::new() }
     }
@@ -146,55 +146,55 @@ impl<W> Default for Turns<W> {
 
 impl<W> Queue<W> {
     /// Starts a change's turn.
-    fn give(&mut self, goes_together: bool) -> Began {
+    fn start_turn(&mut self, can_share_turn: bool) -> TurnStart {
         if self.active == 0 {
-            self.together = goes_together && self.next_goes_together();
+            self.shared = can_share_turn && self.next_can_share();
         }
         self.active += 1;
         self.held_for = None;
-        Began {
+        TurnStart {
             joined: self.joined,
-            among_others: self.together,
+            shared: self.shared,
         }
     }
 
     /// Whether one more change may join the turn.
     const fn has_room(&self) -> bool {
-        self.together && self.active > 0 && self.active < TOGETHER_MAX
+        self.shared && self.active > 0 && self.active < MAX_WRITES_PER_TURN
     }
 
-    fn next_goes_together(&self) -> bool {
-        self.waiting.front().is_some_and(|next| next.change.goes_together)
+    fn next_can_share(&self) -> bool {
+        self.waiting.front().is_some_and(|next| next.change.can_share_turn)
     }
 }
 
-impl<W> Turns<W> {
-    /// Starts a turn if the key is idle, or if this change can [share](goes_together) the running one. `None` if it has to
+impl<W> KeyQueues<W> {
+    /// Starts a turn if the key is idle, or if this change can [share](can_share_turn) the running one. `None` if it has to
     /// [queue](Self::join).
-    pub fn begin(&mut self, key: &Key, together: bool) -> Option<Began> {
+    pub fn begin(&mut self, key: &Key, shared: bool) -> Option<TurnStart> {
         match self.queues.entry(key.clone()) {
-            Entry::Occupied(mut place) => {
-                let queue = place.get_mut();
-                let goes_along = together && queue.waiting.is_empty() && queue.has_room();
-                goes_along.then(|| queue.give(together))
+            Entry::Occupied(mut entry) => {
+                let queue = entry.get_mut();
+                let joins_turn = shared && queue.waiting.is_empty() && queue.has_room();
+                joins_turn.then(|| queue.start_turn(shared))
             }
-            Entry::Vacant(place) => Some(place.insert(Queue::default()).give(together)),
+            Entry::Vacant(entry) => Some(entry.insert(Queue::default()).start_turn(shared)),
         }
     }
 
     /// Like [`Self::begin`] for a blind write, but later ones may join it even if it is the first.
-    pub fn begin_shared(&mut self, key: &Key) -> Option<Began> {
-        let Entry::Vacant(place) = self.queues.entry(key.clone()) else {
+    pub fn begin_shared(&mut self, key: &Key) -> Option<TurnStart> {
+        let Entry::Vacant(entry) = self.queues.entry(key.clone()) else {
             return self.begin(key, true);
         };
-        place.insert(Queue {
+        entry.insert(Queue {
             active: 1,
-            together: true,
+            shared: true,
             ..Queue::default()
         });
-        Some(Began {
+        Some(TurnStart {
             joined: 0,
-            among_others: true,
+            shared: true,
         })
     }
 
@@ -207,7 +207,7 @@ impl<W> Turns<W> {
         };
         queue.active = queue.active.saturating_sub(1);
         if queue.active > 0 {
-            return queue.has_room() && queue.next_goes_together();
+            return queue.has_room() && queue.next_can_share();
         }
         let any_waits = !queue.waiting.is_empty();
         if !any_waits {
@@ -217,18 +217,19 @@ impl<W> Turns<W> {
     }
 
     /// Joins a key's queue. Starts a turn at once if [`Self::begin`] would, or if the turn is held for such a change.
-    pub fn join(&mut self, key: &Key, change: impl FnOnce() -> Change, address: impl FnOnce() -> W) -> Option<Began> {
+    pub fn join(
+        &mut self,
+        key: &Key,
+        change: impl FnOnce() -> Change,
+        address: impl FnOnce() -> W,
+    ) -> Option<TurnStart> {
         let change = change();
-        if let Some(began) = self.begin(key, change.goes_together) {
-            return Some(began);
+        if let Some(start) = self.begin(key, change.can_share_turn) {
+            return Some(start);
         }
         let queue = self.queues.get_mut(key)?;
-        if queue
-            .held_for
-            .as_ref()
-            .is_some_and(|state| !change.is_refuted_by(state))
-        {
-            return Some(queue.give(change.goes_together));
+        if queue.held_for.as_ref().is_some_and(|state| !change.fails_on(state)) {
+            return Some(queue.start_turn(change.can_share_turn));
         }
         queue.waiting.push_back(Waiting {
             number: queue.joined,
@@ -242,48 +243,48 @@ impl<W> Turns<W> {
     /// Removes the first few changes that were queued before `ended` began and that fail on its final state, and returns their rejections.
     /// Also drops changes whose clients have disconnected (`is_gone`).
     #[must_use]
-    pub fn refuted(
+    pub fn take_rejected(
         &mut self,
         key: &Key,
-        began: Began,
+        start: TurnStart,
         ended: &Operation,
         is_gone: impl Fn(&W) -> bool,
     ) -> Vec<(W, Answer)> {
         let Some(queue) = self.queues.get_mut(key) else {
             return Vec::new();
         };
-        let (mut refuted, mut place) = (Vec::new(), 0);
-        while refuted.len() < REFUSED_AT_ONCE && place < SCAN_MAX {
-            let Some(next) = queue.waiting.get(place).filter(|next| next.number < began.joined) else {
+        let (mut rejected, mut index) = (Vec::new(), 0);
+        while rejected.len() < MAX_REJECTED_PER_TURN && index < SCAN_MAX {
+            let Some(next) = queue.waiting.get(index).filter(|next| next.number < start.joined) else {
                 break;
             };
             if is_gone(&next.address) {
-                queue.waiting.remove(place);
+                queue.waiting.remove(index);
                 continue;
             }
-            match next.change.refuted_by(ended) {
-                Some(answer) => refuted.extend(queue.waiting.remove(place).map(|waiting| (waiting.address, answer))),
-                None => place += 1,
+            match next.change.rejection_after(ended) {
+                Some(answer) => rejected.extend(queue.waiting.remove(index).map(|waiting| (waiting.address, answer))),
+                None => index += 1,
             }
         }
-        refuted
+        rejected
     }
 
     /// Dequeues the first change that can succeed on the final state of `ended`, or else the oldest. Call it until it returns `None`,
     /// because several may share the turn. An idle, empty queue is removed.
     #[must_use]
-    pub fn next(&mut self, key: &Key, ended: Option<&Operation>) -> Option<(W, Began)> {
+    pub fn next(&mut self, key: &Key, ended: Option<&Operation>) -> Option<(W, TurnStart)> {
         let queue = self.queues.get_mut(key)?;
         if queue.active > 0 {
-            let goes_along = queue.has_room() && queue.next_goes_together();
-            let next = goes_along.then(|| queue.waiting.pop_front()).flatten()?;
-            return Some((next.address, queue.give(true)));
+            let joins_turn = queue.has_room() && queue.next_can_share();
+            let next = joins_turn.then(|| queue.waiting.pop_front()).flatten()?;
+            return Some((next.address, queue.start_turn(true)));
         }
-        let refuted = |change: &Change| ended.is_some_and(|ended| change.refuted_by(ended).is_some());
-        let mut front = queue.waiting.iter().take(SCAN_MAX);
-        let place = front.position(|waiting| !refuted(&waiting.change));
-        match queue.waiting.remove(place.unwrap_or(0)) {
-            Some(next) => Some((next.address, queue.give(next.change.goes_together))),
+        let rejected = |change: &Change| ended.is_some_and(|ended| change.rejection_after(ended).is_some());
+        let mut head = queue.waiting.iter().take(SCAN_MAX);
+        let index = head.position(|waiting| !rejected(&waiting.change));
+        match queue.waiting.remove(index.unwrap_or(0)) {
+            Some(next) => Some((next.address, queue.start_turn(next.change.can_share_turn))),
             None => {
                 self.queues.remove(key);
                 None
@@ -300,8 +301,8 @@ impl<W> Turns<W> {
             self.queues.get_mut(key).filter(|queue| queue.active == 0)?,
             ended.wrote()?,
         );
-        let mut front = queue.waiting.iter().take(SCAN_MAX);
-        if queue.waiting.is_empty() || !front.all(|waiting| waiting.change.is_refuted_by(state)) {
+        let mut head = queue.waiting.iter().take(SCAN_MAX);
+        if queue.waiting.is_empty() || !head.all(|waiting| waiting.change.fails_on(state)) {
             return None;
         }
         queue.held_for = Some(state.clone());

@@ -59,12 +59,12 @@ mod tests {
             expires_at_ms: None,
             lineage: crate::state::Lineage::default(),
         };
-        let asked = Request::Install {
+        let ranks = Request::Install {
             ballot: at(3, 1),
             state,
         };
         let value = |state: &State| state.value.as_deref().unwrap_or("∅").to_owned();
-        assert_eq!(request(&asked, 1_000, value), "install 3.1/7 = 5");
+        assert_eq!(request(&ranks, 1_000, value), "install 3.1/7 = 5");
         let first = Request::Prepare {
             ballot: Ballot::default(),
         };

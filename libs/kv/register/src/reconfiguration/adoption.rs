@@ -24,7 +24,7 @@ pub struct Adoption {
 
 /// A node's durable ring state, from the first ring change on.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Place {
+pub struct NodeRingState {
     /// The newest document that it has adopted.
     pub document: Document,
     /// Its own name.
@@ -34,7 +34,7 @@ pub struct Place {
     pub stale: Partitions,
 }
 
-impl Place {
+impl NodeRingState {
     /// Whether this key is in a stale partition. The ring's own keys belong to no partition.
     #[must_use]
     pub fn is_stale(&self, key: &Key) -> bool {
@@ -55,7 +55,7 @@ pub struct Adopted {
     /// Its new status. The commit number is unchanged.
     pub status: NodeStatus,
     /// Its new ring state.
-    pub place: Place,
+    pub place: NodeRingState,
 }
 
 /// The reason why a node rejects a document. Adopting it could drop the node's records, so a wrong address must not go unnoticed.
@@ -87,7 +87,7 @@ pub enum AdoptionError {
 /// The document is not meant for this node.
 pub fn adopt(
     node: &NodeStatus,
-    place: Option<&Place>,
+    place: Option<&NodeRingState>,
     adoption: &Adoption,
     fresh_incarnation: u64,
 ) -> Result<Option<Adopted>, AdoptionError> {
@@ -131,13 +131,13 @@ pub fn adopt(
         if has_missed_a_ring && !Mutant::SleeperVotes.is_active() {
             status.standing = Standing::Blank;
         }
-    } else if place.is_none_or(Place::is_member) {
+    } else if place.is_none_or(NodeRingState::is_member) {
         // From now on it is a new node, which may join again.
         (status.standing, status.generation) = (Standing::Blank, 0);
         status.incarnation = fresh_incarnation;
         status.peers = Vec::new();
     }
-    let place = Place {
+    let place = NodeRingState {
         document: document.clone(),
         name: Arc::clone(name),
         stale,
@@ -145,10 +145,10 @@ pub fn adopt(
     Ok(Some(Adopted { status, place }))
 }
 
-fn check_identity(node: &NodeStatus, place: Option<&Place>, adoption: &Adoption) -> Result<(), AdoptionError> {
+fn check_identity(node: &NodeStatus, place: Option<&NodeRingState>, adoption: &Adoption) -> Result<(), AdoptionError> {
     let Adoption { document, name, .. } = adoption;
     let listed_as = document.peers.iter().find(|peer| peer.incarnation == node.incarnation);
-    let is_same_cluster = |own: &Place| own.document.cluster == document.cluster;
+    let is_same_cluster = |own: &NodeRingState| own.document.cluster == document.cluster;
     let fits = |epoch: Epoch| epoch == document.origin || epoch == document.epoch;
     let is_foreign = match place {
         // A node that has left a cluster may join another one.
