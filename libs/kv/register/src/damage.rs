@@ -16,6 +16,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::membership::{Epoch, Standing};
+use crate::mutants::Mutant;
 use crate::paxos::ballot::{Ballot, HlcTime};
 use crate::paxos::message::Reply;
 use crate::state::Key;
@@ -109,4 +110,17 @@ pub struct DamageStatus {
     pub salvaged: bool,
     /// The folders in which it keeps damaged files for a rescue.
     pub kept_folders: Vec<String>,
+}
+
+/// Rule: a node never reports a damaged record as absent. It may be a quorum's only witness of the newest write.
+pub(crate) fn must_abstain() -> bool {
+    !Mutant::DamagedIsAbsent.is_active()
+}
+
+/// Rule: a damaged record is replaced only by a state above every ballot that it may have held, so that its lost promise is kept.
+pub(crate) fn restore_above(highest_possible: Ballot) -> Ballot {
+    if Mutant::RestoredBelowPromise.is_active() {
+        return Ballot::ZERO;
+    }
+    highest_possible
 }

@@ -34,11 +34,21 @@ pub const PROCESS_HEADER: &str = "kv-process";
 /// The way in which the node's identity differs.
 pub fn check_addressee(own: Option<&Identity>, addressee: &Identity) -> Result<(), Mismatch> {
     let own = own.ok_or(Mismatch::Unnamed)?;
-    if own.cluster != addressee.cluster && !IdentityMutant::AnyClusterServed.is_active() {
+    if is_for_other_cluster(own, addressee) {
         return Err(Mismatch::OtherCluster(Some(own.clone())));
     }
-    if own.name != addressee.name && !IdentityMutant::AnyNameServed.is_active() {
+    if is_for_other_node(own, addressee) {
         return Err(own.name.clone().map_or(Mismatch::Unnamed, Mismatch::OtherNode));
     }
     Ok(())
+}
+
+/// Rule: a node serves only its own cluster. Otherwise a wrong address would mix the data of two.
+fn is_for_other_cluster(own: &Identity, addressee: &Identity) -> bool {
+    own.cluster != addressee.cluster && !IdentityMutant::AnyClusterServed.is_active()
+}
+
+/// Rule: a node serves only its own name. Otherwise it could count twice in a quorum.
+fn is_for_other_node(own: &Identity, addressee: &Identity) -> bool {
+    own.name != addressee.name && !IdentityMutant::AnyNameServed.is_active()
 }

@@ -113,8 +113,8 @@ impl NodeStatus {
     #[must_use]
     pub fn after_restart(self) -> Self {
         match self.standing {
-            Standing::Voting if !Mutant::OldDiskVotes.is_active() => Self {
-                standing: Standing::Returned,
+            Standing::Voting => Self {
+                standing: standing_after_restart(),
                 ..self
             },
             // It keeps its generation, which distinguishes it from a new node.
@@ -252,33 +252,21 @@ pub fn decide(node: &NodeStatus, request: &NodeRequest, fresh_incarnation: u64, 
             if node.incarnation != *incarnation || node.generation >= *generation || !behind {
                 return rejected;
             }
+            let (standing, floor) = start_refill(node.floor, *above);
             changed(NodeStatus {
                 generation: *generation,
                 incarnation: fresh_incarnation,
-                standing: if Mutant::LostDiskVotes.is_active() {
-                    Standing::Voting
-                } else {
-                    Standing::Filling { above: *above }
-                },
+                standing,
                 epoch: Some(epoch),
-                floor: if Mutant::LostDiskVotes.is_active() {
-                    node.floor
-                } else {
-                    node.floor.max(*above)
-                },
+                floor,
                 ..node.clone()
             })
         }
         NodeRequest::Raise { floor } => {
-            if Mutant::RefillWithoutFloor.is_active() {
-                return changed(node.clone());
-            }
+            let (floor, drop) = raise_floor(node.floor, *floor);
             NodeDecision {
-                drop: DropRecords::Promises { up_to: *floor },
-                ..changed(NodeStatus {
-                    floor: node.floor.max(*floor),
-                    ..node.clone()
-                })
+                drop,
+                ..changed(NodeStatus { floor, ..node.clone() })
             }
         }
         NodeRequest::Vote { incarnation, above } => match node.standing {
@@ -420,4 +408,29 @@ fn is_certainly_new(nodes: &[ObservedNode], index: usize, may_be_missing: usize)
         standing.is_none_or(|standing| standing == Standing::Blank)
     };
     all_responded || silent <= may_be_missing && nodes.iter().all(blank)
+}
+
+/// Rule: a restarted node does not vote until its commit number is checked. Its disk may be an old copy that lacks promises.
+fn standing_after_restart() -> Standing {
+    if Mutant::OldDiskVotes.is_active() {
+        return Standing::Voting;
+    }
+    Standing::Returned
+}
+
+/// Rule: a node that lost its disk stops voting, and gets a floor above its lost promises. Otherwise it would deny writes that it had
+/// acknowledged.
+fn start_refill(floor: Ballot, above: Ballot) -> (Standing, Ballot) {
+    if Mutant::LostDiskVotes.is_active() {
+        return (Standing::Voting, floor);
+    }
+    (Standing::Filling { above }, floor.max(above))
+}
+
+/// Rule: the other nodes raise their floors for a refill, so that a delayed accept cannot form a quorum with a vote of the lost disk.
+fn raise_floor(floor: Ballot, up_to: Ballot) -> (Ballot, DropRecords) {
+    if Mutant::RefillWithoutFloor.is_active() {
+        return (floor, DropRecords::None);
+    }
+    (floor.max(up_to), DropRecords::Promises { up_to })
 }

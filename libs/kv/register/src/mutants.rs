@@ -210,6 +210,31 @@ impl IdentityMutant {
     }
 }
 
+/// Conditions that some mutants need in order to show, beside the rule that they disable.
+pub(crate) mod setup {
+    use super::Mutant;
+
+    /// Always true in the servers, though the protocol allows a node to decline.
+    pub(crate) fn grants_reservations() -> bool {
+        !Mutant::ReservationNotGranted.is_active() && !resends_accepts()
+    }
+
+    /// Whether a coordinator sends a chosen accept again, to get its reservation.
+    pub(crate) fn resends_accepts() -> bool {
+        Mutant::ReservationByRepetition.is_active()
+    }
+
+    /// Request ids would make a silent retry harmless.
+    pub(crate) fn ignores_request_ids() -> bool {
+        Mutant::SilentRetry.is_active()
+    }
+
+    /// Whether a handoff sends even an unchosen state as an install.
+    pub(crate) fn installs_every_hint() -> bool {
+        Mutant::HintOverNewer.is_active()
+    }
+}
+
 thread_local! {
     static INJECTED: Cell<Option<Mutant>> = const { Cell::new(None) };
     static INJECTED_IDENTITY: Cell<Option<IdentityMutant>> = const { Cell::new(None) };

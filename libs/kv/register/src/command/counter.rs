@@ -41,13 +41,17 @@ impl Context<'_> {
 
 /// The response that the increment at `made`, which is part of `current`, was given.
 pub(super) fn repeated(current: &State, made: Ballot) -> Answer {
-    let result = if Mutant::RetryReturnsCurrentCount.is_active() {
-        current.value.as_ref().and_then(|text| text.parse().ok())
-    } else {
-        current.lineage.result_of(made)
-    };
-    result.map_or(Answer::ResultForgotten, |value| Answer::Incremented {
+    original_result(current, made).map_or(Answer::ResultForgotten, |value| Answer::Incremented {
         value,
         version: made,
     })
+}
+
+/// Rule: a retried increment returns the value that it produced. The current value may be another client's, and two would get the same
+/// number.
+fn original_result(current: &State, made: Ballot) -> Option<i64> {
+    if Mutant::RetryReturnsCurrentCount.is_active() {
+        return current.value.as_ref()?.parse().ok();
+    }
+    current.lineage.result_of(made)
 }

@@ -13,9 +13,7 @@ impl Context<'_> {
     pub(super) fn fenced(&self, fence: Option<u64>, change: impl FnOnce() -> Applied) -> Applied {
         let seen = self.current.map_or(0, |state| state.fence);
         match fence {
-            Some(fence) if fence < seen && !Mutant::LowFencePasses.is_active() => {
-                self.unchanged(Answer::FenceTooLow { seen })
-            }
+            Some(fence) if is_fenced_off(fence, seen) => self.unchanged(Answer::FenceTooLow { seen }),
             _ => {
                 let mut applied = change();
                 if let (Some(next), Some(fence)) = (&mut applied.next, fence) {
@@ -25,4 +23,9 @@ impl Context<'_> {
             }
         }
     }
+}
+
+/// Rule: a write with a lower fence than the key has seen is rejected, because its sender has lost the lock.
+fn is_fenced_off(fence: u64, seen: u64) -> bool {
+    fence < seen && !Mutant::LowFencePasses.is_active()
 }

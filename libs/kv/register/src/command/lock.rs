@@ -20,11 +20,7 @@ impl Context<'_> {
             return self.unchanged(rejected(self.live, self.now_ms, false));
         }
         let expires_at_ms = self.now_ms.saturating_add(ttl_ms);
-        let mut fence = self.current.map_or(0, |state| state.fence);
-        if !Mutant::FenceStandsStill.is_active() {
-            // Above the last one, and not below the clock, so that fences grow even past a collected tombstone.
-            fence = fence.saturating_add(1).max(self.now_ms);
-        }
+        let fence = next_fence(self.current.map_or(0, |state| state.fence), self.now_ms);
         let holder = StoredHolder {
             token: Arc::clone(token),
             owner: owner.cloned(),
@@ -106,4 +102,13 @@ pub(super) fn rejected(live: Option<&State>, now_ms: u64, was_granted: bool) -> 
         expires_at_ms,
         expires_in_ms: expires_at_ms.saturating_sub(now_ms),
     }
+}
+
+/// Rule: each acquisition gets a higher fence, so that data can reject earlier holders. It is at least the time, so fences keep growing
+/// after the lock's tombstone is collected.
+fn next_fence(last: u64, now_ms: u64) -> u64 {
+    if Mutant::FenceStandsStill.is_active() {
+        return last;
+    }
+    last.saturating_add(1).max(now_ms)
 }

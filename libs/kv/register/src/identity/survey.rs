@@ -149,6 +149,7 @@ impl<'a> Addresses<'a> {
         reports.filter_map(move |(index, (_, report))| is_first(index, report).then_some(*report))
     }
 
+    /// Rule: a node that two addresses lead to gets no name, because either could be the wrong one.
     fn doubled(&self, name: &str, report: &IdentityReport) -> Option<Mismatch> {
         let mut others = self.found.iter().filter(|(other, _)| ***other != *name);
         let (other, _) =
@@ -182,7 +183,7 @@ impl<'a> Addresses<'a> {
             let is_joining = |report: &IdentityReport| members.iter().any(|member| member.is_related_to(report));
             let joining = unused.iter().filter(|report| is_joining(report)).count();
             let (size, empty) = (members.len() + joining, unused.len() - joining);
-            if size <= used.len() - members.len() + self.silent && !IdentityMutant::MinorityElected.is_active() {
+            if !outnumbers(size, used.len() - members.len() + self.silent) {
                 continue;
             }
             // So many lost disks cannot be refilled, unless each key has only one copy. More likely, the URL is wrong.
@@ -303,7 +304,7 @@ impl<'a> Cluster<'a> {
             // A coordinator of an older release has renamed it.
             Some(_) if is_remembered && has_our_ring => Ok(()),
             Some(own) => Err(Mismatch::UnlistedName(Arc::clone(own))),
-            None if is_remembered || IdentityMutant::NamedByAddress.is_active() => Ok(()),
+            None if may_take_name_unchecked(is_remembered) => Ok(()),
             None if !has_our_ring => Err(Mismatch::OtherRing),
             None => self.check_name_is_free(name, report),
         }
@@ -362,4 +363,14 @@ impl<'a> Cluster<'a> {
             .filter(move |peer| peer.incarnation == incarnation)
             .map(|peer| &peer.name)
     }
+}
+
+/// Rule: a coordinator serves a cluster only if it outnumbers all nodes that may belong to another, so one wrong address cannot decide.
+fn outnumbers(members: usize, possible_others: usize) -> bool {
+    members > possible_others || IdentityMutant::MinorityElected.is_active()
+}
+
+/// Rule: an upgraded node gets the name of its address at once only if its peers know it by that name. The address may be wrong.
+fn may_take_name_unchecked(is_remembered: bool) -> bool {
+    is_remembered || IdentityMutant::NamedByAddress.is_active()
 }

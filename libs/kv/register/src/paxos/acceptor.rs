@@ -10,13 +10,14 @@
 //!   chosen bypasses a promise, and only while the [ring](crate::reconfiguration) changes does it bypass the floor.
 //! - A ballot identifies one state: a second, different one is [`Reply::Corrupt`].
 
+mod rules;
 #[cfg(test)]
 mod tests;
 
 use crate::command::lww;
 use crate::damage::NOT_REFILLED;
 use crate::membership::Standing;
-use crate::mutants::Mutant;
+use crate::mutants::setup;
 use crate::paxos::ballot::Ballot;
 use crate::paxos::message::{Held, Reply, Request, Retired};
 use crate::state::{Record, State};
@@ -124,8 +125,7 @@ pub fn held(record: Option<&Record>, floor: Ballot) -> Held {
             floor,
         };
     };
-    // A record without an accepted state reports the floor from when it was created. That floor bounds what was dropped before.
-    let floor = if record.accepted.is_zero() && !Mutant::FloorClearedByPromise.is_active() {
+    let floor = if rules::reports_floor(record) {
         record.floor
     } else {
         Ballot::ZERO
@@ -146,11 +146,11 @@ struct Proposal<'a> {
     reserve: Option<Ballot>,
 }
 
+/// Phase 1: promises to reject lower ballots, and returns the accepted state.
 fn prepare(record: Option<&Record>, floor: Ballot, ballot: Ballot) -> Decision {
-    let bar = record.map_or(floor, |record| record.promised.max(record.accepted));
-    // Equal is rejected too: one ballot promised twice lets two changes through under it.
-    if ballot < bar || ballot == bar && !Mutant::EqualBallotPromised.is_active() {
-        return Decision::only(Reply::Refused { higher: bar });
+    let highest = record.map_or(floor, |record| record.promised.max(record.accepted));
+    if !rules::may_promise(ballot, highest) {
+        return Decision::rejected(highest);
     }
     let mut promised = record.cloned().unwrap_or_else(|| Record::empty(floor));
     promised.promised = ballot;
@@ -160,28 +160,24 @@ fn prepare(record: Option<&Record>, floor: Ballot, ballot: Ballot) -> Decision {
     }
 }
 
+/// Phase 2: stores the proposal, unless a higher ballot was promised or accepted.
 fn accept(record: Option<&Record>, floor: Ballot, proposal: &Proposal<'_>) -> Decision {
     let ballot = proposal.ballot;
     let Some(record) = record else {
         if ballot <= floor {
-            return Decision::only(Reply::Refused { higher: floor });
+            return Decision::rejected(floor);
         }
         return store(Record::empty(floor), proposal);
     };
     if record.accepted == ballot && !ballot.is_zero() {
         return accept_duplicate(record, proposal);
     }
-    if ballot < record.promised && !Mutant::PromiseIgnored.is_active() || !lww::wins(ballot, record.accepted) {
-        return Decision::only(Reply::Refused {
-            higher: record.promised.max(record.accepted),
-        });
+    if !rules::keeps_promise(ballot, record.promised) || !lww::wins(ballot, record.accepted) {
+        return Decision::rejected(record.promised.max(record.accepted));
     }
-    if proposal.blind
-        && let Some(seen) = record.state.as_ref().map(|state| state.fence)
-        && seen > proposal.state.fence
-        && !Mutant::BlindOverFence.is_active()
-    {
-        return Decision::only(Reply::Fenced { fence: seen });
+    let fence = record.state.as_ref().map_or(0, |state| state.fence);
+    if proposal.blind && !rules::keeps_fence(proposal.state.fence, fence) {
+        return Decision::only(Reply::Fenced { fence });
     }
     store(record.clone(), proposal)
 }
@@ -189,9 +185,8 @@ fn accept(record: Option<&Record>, floor: Ballot, proposal: &Proposal<'_>) -> De
 fn store(mut record: Record, proposal: &Proposal<'_>) -> Decision {
     record.accepted = proposal.ballot;
     record.state = Some(proposal.state.clone());
-    // The protocol lets a node decline the reservation of a first accept. Two mutants need nodes that do so.
-    let grants = !Mutant::ReservationNotGranted.is_active() && !Mutant::ReservationByRepetition.is_active();
-    let reserve = proposal.reserve.filter(|_| grants);
+    // A reservation is the next change's prepare, sent along with this accept.
+    let reserve = proposal.reserve.filter(|_| setup::grants_reservations());
     record.promised = record.promised.max(proposal.ballot).max(reserve.unwrap_or_default());
     Decision {
         reply: Reply::Accepted {
@@ -208,25 +203,21 @@ fn accept_duplicate(record: &Record, proposal: &Proposal<'_>) -> Decision {
             ballot: proposal.ballot,
         });
     }
-    match proposal.reserve {
-        Some(_) if Mutant::ReservationByRepetition.is_active() => Decision::only(Reply::Accepted { reserved: true }),
-        Some(reserve) if reserve > record.promised => {
-            let reserved = Record {
-                promised: reserve,
-                ..record.clone()
-            };
-            Decision {
-                reply: Reply::Accepted { reserved: true },
-                change: Change::Put(reserved),
-            }
-        }
-        Some(reserve) => Decision::only(Reply::Accepted {
-            reserved: reserve == record.promised,
-        }),
-        None => Decision::only(Reply::Accepted { reserved: false }),
+    let Some(reserve) = proposal.reserve else {
+        return Decision::only(Reply::Accepted { reserved: false });
+    };
+    let (reserved, promised) = rules::reserve_again(reserve, record.promised);
+    let mut decision = Decision::only(Reply::Accepted { reserved });
+    if promised != record.promised {
+        decision.change = Change::Put(Record {
+            promised,
+            ..record.clone()
+        });
     }
+    decision
 }
 
+/// Repair: stores a state that is already chosen, so no promise applies to it.
 fn install(record: Option<&Record>, floor: Ballot, ballot: Ballot, state: &State) -> Decision {
     let (accepted, own_floor) = record.map_or((Ballot::ZERO, floor), |record| (record.accepted, record.floor));
     if accepted == ballot
@@ -236,8 +227,7 @@ fn install(record: Option<&Record>, floor: Ballot, ballot: Ballot, state: &State
     {
         return Decision::only(Reply::Corrupt { ballot });
     }
-    let rejected = ballot <= own_floor && !Mutant::InstallBelowFloor.is_active();
-    if !lww::wins(ballot, accepted) && !Mutant::HintOverNewer.is_active() || rejected {
+    if !rules::repair_is_newer(ballot, accepted) || !rules::repair_is_above_floor(ballot, own_floor) {
         return Decision::only(Reply::Installed);
     }
     let mut installed = record.cloned().unwrap_or_else(|| Record::empty(floor));
@@ -249,6 +239,7 @@ fn install(record: Option<&Record>, floor: Ballot, ballot: Ballot, state: &State
     }
 }
 
+/// Like [`install`] during a ring change, where the floor does not apply either.
 fn copy(record: Option<&Record>, floor: Ballot, ballot: Ballot, state: &State) -> Decision {
     let record = record.cloned().unwrap_or_else(|| Record::empty(floor));
     if !lww::wins(ballot, record.accepted) {
@@ -272,11 +263,12 @@ fn copy(record: Option<&Record>, floor: Ballot, ballot: Ballot, state: &State) -
     }
 }
 
+/// Drops a hinted record after its handoff.
 fn forget(record: Option<&Record>, floor: Ballot, ballot: Ballot) -> Decision {
     let Some(record) = record.filter(|record| !record.accepted.is_zero() && record.accepted <= ballot) else {
         return Decision::only(Reply::Forgotten);
     };
-    remove(record, floor, Mutant::ForgetWithoutFloor.is_active())
+    remove(rules::floor_after_handoff(record, floor))
 }
 
 /// Step 1 of tombstone collection: reports how the record compares with the tombstone at `ballot`. A node without an accepted state rejects
@@ -300,21 +292,18 @@ fn retire(record: Option<&Record>, floor: Ballot, ballot: Ballot) -> Decision {
         _ => Retired::Newer,
     };
     let mut decision = Decision::only(Reply::Retired(comparison));
-    let promise_will_do = Mutant::CollectedOnPromise.is_active();
-    if comparison == Retired::Refuses && (record.promised < ballot || record.floor < ballot && !promise_will_do) {
+    let (promised, floor) = (record.promised.max(ballot), rules::floor_after_retire(record, ballot));
+    if comparison == Retired::Refuses && (promised, floor) != (record.promised, record.floor) {
         decision.change = Change::Put(Record {
-            promised: record.promised.max(ballot),
-            floor: if promise_will_do {
-                record.floor
-            } else {
-                record.floor.max(ballot)
-            },
+            promised,
+            floor,
             ..record.clone()
         });
     }
     decision
 }
 
+/// Step 2 of tombstone collection: drops the tombstone, or a record that is only a promise.
 fn collect(record: Option<&Record>, floor: Ballot, ballot: Ballot) -> Decision {
     let dropped = record.filter(|record| match &record.state {
         Some(state) => record.accepted == ballot && state.is_tombstone(),
@@ -322,23 +311,23 @@ fn collect(record: Option<&Record>, floor: Ballot, ballot: Ballot) -> Decision {
         None => record.promised <= ballot,
     });
     match dropped {
-        Some(record) => remove(record, floor, Mutant::CollectedWithoutFloor.is_active()),
+        Some(record) => remove(rules::floor_after_collection(record, floor)),
         None => Decision::only(Reply::Forgotten),
     }
 }
 
-/// Drops a record. What is dropped, its promise included, may never be taken again.
-fn remove(record: &Record, floor: Ballot, keep_floor: bool) -> Decision {
-    let raised = floor.max(record.accepted).max(record.promised).max(record.floor);
+fn remove(floor: Ballot) -> Decision {
     Decision {
         reply: Reply::Forgotten,
-        change: Change::Remove {
-            floor: if keep_floor { floor } else { raised },
-        },
+        change: Change::Remove { floor },
     }
 }
 
 impl Decision {
+    fn rejected(higher: Ballot) -> Self {
+        Self::only(Reply::Refused { higher })
+    }
+
     pub(crate) fn failed(reason: &str) -> Self {
         Self::only(Reply::Failed {
             reason: reason.to_owned(),

@@ -142,10 +142,7 @@ impl Lists {
     #[must_use]
     pub fn is_quorum(&self, ranks: impl Iterator<Item = usize> + Clone) -> bool {
         match &self.change {
-            Some(change) if change.is_joint => {
-                has_majority(&change.old, ranks.clone())
-                    && (has_majority(&change.new, ranks) || Mutant::OldQuorumWhileJoint.is_active())
-            }
+            Some(change) if change.is_joint => is_joint_quorum(change, ranks),
             _ => ranks.filter(|rank| *rank < self.voters).count() >= majority(self.voters),
         }
     }
@@ -169,8 +166,18 @@ impl Lists {
     }
 }
 
+/// Rule: while two lists vote, a quorum needs a majority of each. It then overlaps the quorums both before and after the change.
+fn is_joint_quorum(change: &ListChange, ranks: impl Iterator<Item = usize> + Clone) -> bool {
+    has_majority(&change.old, ranks.clone())
+        && (has_majority(&change.new, ranks) || Mutant::OldQuorumWhileJoint.is_active())
+}
+
+/// Rule: a quorum is more than half of the nodes. Any two then share a node, so no operation can miss a completed write.
 fn majority(nodes: usize) -> usize {
-    nodes / 2 + usize::from(!Mutant::SmallQuorum.is_active())
+    if Mutant::SmallQuorum.is_active() {
+        return nodes / 2;
+    }
+    nodes / 2 + 1
 }
 
 fn has_majority(list: &[usize], ranks: impl Iterator<Item = usize>) -> bool {

@@ -111,24 +111,20 @@ pub fn adopt(
     };
     let mut stale = place.map(|own| own.stale.clone()).unwrap_or_default();
     if own_number < document.settled_at {
-        if !Mutant::OldPartitionsKept.is_active() {
-            stale.insert_all_but(keeps);
-        }
+        mark_moved_partitions_stale(&mut stale, keeps);
         // A name that has left may be given to another node.
         status.peers.retain(|peer| document.ring.member(&peer.name).is_some());
     }
     let has_missed_a_ring = own_number < document.formed_from;
-    if has_missed_a_ring && !Mutant::SleeperRemembers.is_active() {
-        // A name may have left and come back meanwhile. The memory of its former node would make the present one look like a lost disk.
+    if must_forget_peers(has_missed_a_ring) {
         status.peers.clear();
     }
     if document.has_member(name) {
         let others = document.peers.iter();
         let others = others.filter(|peer| peer.name != *name && document.has_member(&peer.name));
         status.peers = remember(&status.peers, &others.cloned().collect::<Vec<_>>());
-        // It has missed a whole ring, and so cannot determine which of its records it should have dropped. A blank node that once voted is
-        // refilled.
-        if has_missed_a_ring && !Mutant::SleeperVotes.is_active() {
+        if must_be_refilled(has_missed_a_ring) {
+            // A blank node that once voted is refilled.
             status.standing = Standing::Blank;
         }
     } else if place.is_none_or(NodeRingState::is_member) {
@@ -170,4 +166,21 @@ fn check_identity(node: &NodeStatus, place: Option<&NodeRingState>, adoption: &A
         None if place.is_none() && !document.has_member(name) => Err(AdoptionError::Stranger),
         _ => Ok(()),
     }
+}
+
+/// Rule: a node discards the partitions that moved away. If one moved back later, its old records would revive deleted keys.
+fn mark_moved_partitions_stale(stale: &mut Partitions, keeps: &Partitions) {
+    if !Mutant::OldPartitionsKept.is_active() {
+        stale.insert_all_but(keeps);
+    }
+}
+
+/// Rule: a node that missed a whole ring forgets its peers. A name may have been reused, and its new node would look like a lost disk.
+fn must_forget_peers(has_missed_a_ring: bool) -> bool {
+    has_missed_a_ring && !Mutant::SleeperRemembers.is_active()
+}
+
+/// Rule: a node that missed a whole ring is refilled, because it cannot know which of its records it should have dropped.
+fn must_be_refilled(has_missed_a_ring: bool) -> bool {
+    has_missed_a_ring && !Mutant::SleeperVotes.is_active()
 }

@@ -1,7 +1,7 @@
 //! The rules that a ring change or a damaged record adds to the [acceptor](crate::paxos::acceptor)'s. A node's *floor* is an upper bound on
 //! the ballots that it has dropped, and a ring's *bar* one on the promises of earlier rings.
 
-use crate::damage::ABSTAINS;
+use crate::damage::{self, ABSTAINS};
 use crate::membership::Standing;
 use crate::mutants::Mutant;
 use crate::paxos::acceptor::{Decision, decide_as};
@@ -58,23 +58,19 @@ impl RingRules {
     pub fn decide_damaged(&self, standing: Standing, above: Ballot, floor: Ballot, request: &Request) -> Decision {
         // A copy does not bypass the floor here: the damage may be older than a refill, and then only the floor bounds what the node has
         // lost.
-        let lost_up_to = if Mutant::RestoredBelowPromise.is_active() {
-            floor
-        } else {
-            floor.max(above)
-        };
+        let lost_up_to = floor.max(damage::restore_above(above));
         match request {
             // The lost record would have yielded to this state, and its promise lies below it. So the result is that of an intact node.
             Request::Install { ballot, .. } | Request::Copy { ballot, .. } if *ballot > lost_up_to => {
                 self.decide(standing, None, lost_up_to, request)
             }
-            _ if Mutant::DamagedIsAbsent.is_active() => self.decide(standing, None, lost_up_to, request),
-            _ => Decision::failed(ABSTAINS),
+            _ if damage::must_abstain() => Decision::failed(ABSTAINS),
+            _ => self.decide(standing, None, lost_up_to, request),
         }
     }
 
-    /// A copy passes the floor, and so would bring back a record that was dropped while the copy was under way. So copies are taken only
-    /// while the ring changes, and records are dropped only while it does not.
+    /// Rule: copies are accepted only while the ring changes, and records are dropped only while it does not. A copy bypasses the floor,
+    /// so it would bring back a record that was dropped while it was in flight.
     fn forbids(&self, request: &Request) -> Option<&'static str> {
         let may_drop = match (request, self.stage) {
             (Request::Copy { .. }, Stage::Settled) => return Some("copies are taken only while the ring changes"),

@@ -83,6 +83,8 @@ impl Verification {
         }
     }
 
+    /// Rule: the new ring inherits the highest ballot that the old one dropped. Otherwise a collected change would look as if it had
+    /// never been made, and be retried.
     pub(super) fn floor(&self) -> Ballot {
         if Mutant::FloorLeftBehind.is_active() {
             return Ballot::ZERO;

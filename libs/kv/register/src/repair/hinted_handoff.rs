@@ -13,7 +13,7 @@
 //!
 //! Every step may be lost, repeated or interrupted: the next flush starts over.
 
-use crate::mutants::Mutant;
+use crate::mutants::{Mutant, setup};
 use crate::paxos::ballot::Ballot;
 use crate::paxos::message::{Reply, Request};
 use crate::paxos::proposer::Event;
@@ -92,7 +92,7 @@ impl Handoff {
         if fence_known && fence_missing {
             return end(Ended::Settle);
         }
-        if lagging.len() <= usize::from(Mutant::ForgetBeforeHome.is_active()) {
+        if may_drop_hint(lagging.len()) {
             self.phase = Phase::Forgetting;
             return self
                 .exchange
@@ -105,7 +105,7 @@ impl Handoff {
         }
         self.phase = Phase::Writing;
         let (ballot, state) = (self.ballot, self.state.clone());
-        let request = if exact >= self.quorum || Mutant::HintOverNewer.is_active() {
+        let request = if exact >= self.quorum || setup::installs_every_hint() {
             Request::Install { ballot, state }
         } else {
             Request::Accept {
@@ -141,6 +141,11 @@ impl Maintenance for Handoff {
             Phase::Forgetting => end(Ended::Done(self.exchange.replies[self.spare] == Some(Reply::Forgotten))),
         }
     }
+}
+
+/// Rule: a spare drops its copy only when every home has it, or a newer one. Until then, the write's quorum may depend on that copy.
+fn may_drop_hint(lagging_homes: usize) -> bool {
+    lagging_homes == 0 || lagging_homes == 1 && Mutant::ForgetBeforeHome.is_active()
 }
 
 #[cfg(test)]

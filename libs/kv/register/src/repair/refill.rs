@@ -8,6 +8,7 @@
 //!
 //! While a ring is copying, this covers the keys of the node's future lists too: the lost disk may have voted for them while joint.
 
+use crate::damage;
 use crate::mutants::Mutant;
 use crate::paxos::ballot::Ballot;
 use crate::paxos::message::{Reply, Request};
@@ -73,11 +74,7 @@ impl Refill {
     /// Restores a damaged record, in any phase of the ring. A node outside the lists has the rank after their last.
     #[must_use]
     pub fn of_damaged(above: Ballot, lists: Lists, target: usize) -> Self {
-        let above = if Mutant::RestoredBelowPromise.is_active() {
-            Ballot::ZERO
-        } else {
-            above
-        };
+        let above = damage::restore_above(above);
         Self {
             loss: Loss::Record,
             ..Self::in_lists(above, lists, target)
@@ -125,8 +122,7 @@ impl Refill {
             // The others have dropped the key since it was listed. Anything that this node may have held of it is below every node's floor.
             return end(Ended::Done(true));
         }
-        let is_chosen = self.lists.is_quorum(exact) || is_damage && Mutant::RestoredWithoutQuorum.is_active();
-        if newest <= self.above || !is_chosen {
+        if newest <= self.above || !self.may_restore_from(exact) {
             return end(Ended::Settle);
         }
         if !self.lists.is_any_home(self.target) && !is_damage {
@@ -140,6 +136,11 @@ impl Refill {
         self.installed = newest;
         let install = Request::Install { ballot: newest, state };
         self.exchange.send([self.target], &install)
+    }
+
+    /// Rule: only a state that a quorum holds is restored. An install bypasses promises, which is safe only for a chosen state.
+    fn may_restore_from(&self, holders: impl Iterator<Item = usize> + Clone) -> bool {
+        self.lists.is_quorum(holders) || self.loss == Loss::Record && Mutant::RestoredWithoutQuorum.is_active()
     }
 
     fn evaluate_install(&mut self) -> Vec<Action> {

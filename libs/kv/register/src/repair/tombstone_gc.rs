@@ -82,20 +82,14 @@ impl CollectTombstone {
             ranks_with(Retired::Refuses).len(),
             ranks_with(Retired::Older),
         );
-        let quorum = self.nodes / 2 + 1;
-        let enough = if Mutant::CollectedEarly.is_active() {
-            quorum
-        } else {
-            self.nodes
-        };
-        if holds + rejects + older.len() < enough || !ranks_with(Retired::Newer).is_empty() {
+        if !all_nodes_agree(holds + rejects + older.len(), self.nodes) || !ranks_with(Retired::Newer).is_empty() {
             // A node is down, or holds something newer.
             return end(Ended::Done(false));
         }
-        if holds < quorum && !Mutant::CollectedUnchosen.is_active() {
+        if !is_tombstone_chosen(holds, self.nodes) {
             return end(Ended::Settle);
         }
-        if older.is_empty() || Mutant::CollectedEarly.is_active() {
+        if all_nodes_agree(holds + rejects, self.nodes) {
             self.phase = Phase::Collecting;
             let collect = Request::Collect { ballot: self.ballot };
             return self.exchange.send(0..self.nodes, &collect);
@@ -127,6 +121,16 @@ impl Maintenance for CollectTombstone {
             }
         }
     }
+}
+
+/// Rule: collection needs every node, not just a quorum. A node that missed the delete would bring the old value back.
+fn all_nodes_agree(agreeing: usize, nodes: usize) -> bool {
+    agreeing == nodes || agreeing > nodes / 2 && Mutant::CollectedEarly.is_active()
+}
+
+/// Rule: only a tombstone that a quorum holds is collected. Collection installs it regardless of promises, so it must be chosen.
+fn is_tombstone_chosen(holders: usize, nodes: usize) -> bool {
+    holders > nodes / 2 || Mutant::CollectedUnchosen.is_active()
 }
 
 #[cfg(test)]

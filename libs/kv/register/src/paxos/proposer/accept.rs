@@ -5,7 +5,7 @@
 use super::Consistency;
 use super::operation::{Basis, ChosenState, Context, LostChange, Next, Operation, Phase, Purpose};
 use crate::command::{self, Answer};
-use crate::mutants::Mutant;
+use crate::mutants::{Mutant, setup};
 use crate::paxos::ballot::Ballot;
 use crate::paxos::message::Request;
 use crate::state::State;
@@ -23,6 +23,7 @@ impl Operation {
         self.start_accept(cx, ballot, state, purpose, Basis::Nothing);
     }
 
+    /// Proposes `state` at `ballot`.
     pub(super) fn start_accept(
         &mut self,
         cx: &mut Context<'_>,
@@ -59,38 +60,13 @@ impl Operation {
             return;
         };
         let (ballot, purpose, basis) = (*ballot, purpose.clone(), *basis);
-        let acks = self.round.acked().count();
         let needed = match purpose {
             // The lost change is ruled out only once a majority has accepted a higher ballot.
             Purpose::Abort { .. } => Consistency::Quorum,
             _ => self.consistency,
         };
         if self.is_enough(needed, self.round.acked()) {
-            let is_chosen = self.members.lists.is_quorum(self.round.acked());
-            if is_chosen {
-                self.copy_to_future_homes(cx);
-            }
-            // A state is chosen only with a quorum. After an `Abort` the operation starts over, so its response does not rest on that
-            // state.
-            if is_chosen && !matches!(purpose, Purpose::Abort { .. }) {
-                self.chosen = ChosenState::Accepted;
-            }
-            return match purpose {
-                Purpose::Change { answer } if self.asks_again() => self.ask_again(cx, answer, basis),
-                Purpose::Change { answer } => {
-                    self.cache_reservation(cx);
-                    self.respond(cx, answer, acks);
-                }
-                Purpose::Confirm { answer } => self.respond(cx, answer, acks),
-                Purpose::Adopt { lost } => {
-                    self.cache_reservation(cx);
-                    self.respond(cx, lost.answer, acks);
-                }
-                Purpose::Abort { .. } => {
-                    self.seen = self.seen.max(ballot);
-                    self.begin(cx, Next::Begin);
-                }
-            };
+            return self.on_accepted(cx, ballot, purpose, basis);
         }
         // Keep waiting only while the acks can still suffice, or while all nodes may yet reject the change: then it certainly had no
         // effect, and there is nothing to learn.
@@ -105,6 +81,38 @@ impl Operation {
             return self.send_to_spares(cx);
         }
 
+        self.on_accept_failed(cx, ballot, purpose, basis);
+    }
+
+    /// Enough nodes have accepted: responds to the client, or starts over after an abort.
+    fn on_accepted(&mut self, cx: &mut Context<'_>, ballot: Ballot, purpose: Purpose, basis: Basis) {
+        let acks = self.round.acked().count();
+        // With `Consistency::One`, enough acks need not be a quorum.
+        if self.members.lists.is_quorum(self.round.acked()) {
+            self.copy_to_future_homes(cx);
+            if !matches!(purpose, Purpose::Abort { .. }) {
+                self.chosen = ChosenState::Accepted;
+            }
+        }
+        match purpose {
+            Purpose::Change { answer } if setup::resends_accepts() => self.resend_accept(cx, answer, basis),
+            Purpose::Change { answer }
+            | Purpose::Adopt {
+                lost: LostChange { answer, .. },
+            } => {
+                self.cache_reservation(cx);
+                self.respond(cx, answer, acks);
+            }
+            Purpose::Confirm { answer } => self.respond(cx, answer, acks),
+            Purpose::Abort { .. } => {
+                self.seen = self.seen.max(ballot);
+                self.begin(cx, Next::Begin);
+            }
+        }
+    }
+
+    /// Too few nodes have accepted: retries if the round certainly had no effect, and otherwise learns its outcome.
+    fn on_accept_failed(&mut self, cx: &mut Context<'_>, ballot: Ballot, purpose: Purpose, basis: Basis) {
         self.seen = self.seen.max(self.round.higher);
         if basis == Basis::Nothing && self.round.fenced {
             // A fence rejected the blind write. Retry with a prepare, which reads the fence and keeps it.
@@ -120,24 +128,29 @@ impl Operation {
                 self.back_off(cx, Next::Begin);
             }
             Purpose::Confirm { .. } => self.back_off(cx, Next::Prepare),
-            Purpose::Change { .. } if Mutant::SilentRetry.is_active() => self.back_off(cx, Next::Begin),
-            Purpose::Change { answer } => self.back_off(cx, Next::Learn(LostChange::new(ballot, basis, answer))),
+            Purpose::Change { answer } => self.back_off(cx, learn_before_retry(LostChange::new(ballot, basis, answer))),
             Purpose::Adopt { lost } | Purpose::Abort { lost } => self.back_off(cx, Next::Learn(lost)),
         }
     }
 
-    /// Only for a mutant: whether a reservation is still to be asked for.
-    fn asks_again(&self) -> bool {
-        let asked = matches!(self.round.request, Request::Accept { reserve: Some(_), .. });
-        asked && Mutant::ReservationByRepetition.is_active()
-    }
-
-    /// Only for a mutant: sends once more what was just chosen, for a reservation. If the nodes reject it now, it is handled like a lost
-    /// change.
-    fn ask_again(&mut self, cx: &mut Context<'_>, answer: Answer, basis: Basis) {
-        if let Request::Accept { ballot, state, .. } = self.round.request.clone() {
-            let lost = LostChange::new(ballot, basis, answer);
-            self.start_accept(cx, ballot, state, Purpose::Adopt { lost }, basis);
+    /// Only for a mutant: sends the chosen accept again if it requested a reservation. If that fails, it counts as a lost change.
+    fn resend_accept(&mut self, cx: &mut Context<'_>, answer: Answer, basis: Basis) {
+        match self.round.request.clone() {
+            Request::Accept {
+                ballot, state, reserve, ..
+            } if reserve.is_some() => {
+                let lost = LostChange::new(ballot, basis, answer);
+                self.start_accept(cx, ballot, state, Purpose::Adopt { lost }, basis);
+            }
+            _ => self.respond(cx, answer, self.round.acked().count()),
         }
     }
+}
+
+/// Rule: a change that some node may have accepted is not simply retried. Another proposer may complete it, so it would apply twice.
+fn learn_before_retry(lost: LostChange) -> Next {
+    if Mutant::SilentRetry.is_active() {
+        return Next::Begin;
+    }
+    Next::Learn(lost)
 }

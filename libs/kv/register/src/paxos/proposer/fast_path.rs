@@ -5,7 +5,7 @@ use super::Consistency;
 use super::memory::Reservation;
 use super::operation::{Basis, ChosenState, Context, Next, Operation, Phase, Purpose};
 use crate::command::{self, Applied};
-use crate::mutants::Mutant;
+use crate::mutants::{Mutant, setup};
 use crate::paxos::ballot::Ballot;
 use crate::paxos::message::Request;
 use crate::state::State;
@@ -32,7 +32,7 @@ impl Operation {
                 self.start_accept(cx, reserved, next, Purpose::Change { answer }, Basis::Memory);
                 true
             }
-            _ if Mutant::RefusalFromMemory.is_active() => {
+            _ if !rejection_needs_quorum() => {
                 self.respond(cx, answer, self.members.lists.fewest_for_quorum());
                 true
             }
@@ -47,14 +47,19 @@ impl Operation {
 
     /// The next ballot, to be reserved along with an accept if the next change could use it.
     pub(super) fn reservation(&self, cx: &mut Context<'_>, state: &State, purpose: &Purpose) -> Option<Ballot> {
-        let asks_again = Mutant::ReservationByRepetition.is_active() && matches!(purpose, Purpose::Adopt { .. });
-        let useful = (asks_again || matches!(purpose, Purpose::Change { .. }))
+        let is_resent = setup::resends_accepts() && matches!(purpose, Purpose::Adopt { .. });
+        let useful = (is_resent || matches!(purpose, Purpose::Change { .. }))
             && self.consistency == Consistency::Quorum
             && !self.concurrent
             && self.command.is_timeless_change()
             && state.expires_at_ms.is_none()
             && !cx.coordinator.memory.is_off();
         useful.then(|| cx.coordinator.clock.ballot(cx.now_unix_ms))
+    }
+
+    /// Rule: a reservation replaces a prepare, so it too needs the promises of a quorum.
+    fn is_reservation_granted(&self) -> bool {
+        self.members.lists.is_quorum(self.round.reserved()) || Mutant::ReservationNotGranted.is_active()
     }
 
     /// Caches the state that was just chosen, if its reservation was granted.
@@ -64,7 +69,7 @@ impl Operation {
             reserve: Some(reserved),
             ..
         } = &self.round.request
-            && (self.members.lists.is_quorum(self.round.reserved()) || Mutant::ReservationNotGranted.is_active())
+            && self.is_reservation_granted()
         {
             let cached = Reservation {
                 state: state.clone(),
@@ -100,4 +105,9 @@ impl Operation {
         self.chosen = ChosenState::Found(state);
         self.respond(cx, rejection, copies);
     }
+}
+
+/// Rule: a command is never rejected on the cached state alone, because another coordinator may have changed the key since.
+fn rejection_needs_quorum() -> bool {
+    !Mutant::RefusalFromMemory.is_active()
 }

@@ -3,6 +3,7 @@
 //! Another proposer may have completed it, so a plain retry could apply it twice. A prepare at a higher ballot finds the newest state. If
 //! that descends from the change, the change is *adopted*. If not, it is *aborted*, and the operation starts over.
 
+use super::evidence::Evidence;
 use super::operation::{Basis, Context, LostChange, Next, Operation, Phase, Purpose};
 use super::prepare::{already_seen, initial_tombstone};
 use super::{Consistency, Outcome};
@@ -44,10 +45,7 @@ impl Operation {
             self.seen = self.seen.max(ballot);
             return self.begin_learn(cx, lost.clone());
         }
-        // The change may have been chosen and then collected everywhere. If a state exists, its lineage tells. If none does, the floors are
-        // the only evidence.
-        let dropped = evidence.floor >= lost.ballot && !Mutant::LearnIgnoresDropped.is_active();
-        if evidence.newest.is_zero() && dropped {
+        if may_have_been_collected(&evidence, lost) {
             return self.unknown(cx, "the key is gone, and a replica may have held the change before");
         }
         let newest = evidence.newest;
@@ -98,4 +96,10 @@ impl Operation {
             .filter(|_| self.command.is_blind() && lost.is_own_ballot);
         root.is_some_and(|root| root > lost.ballot && root.incarnation == lost.ballot.incarnation)
     }
+}
+
+/// Rule: finding no state does not prove that the change failed. If a node has dropped records up to its ballot (the node's *floor*), it
+/// may have been chosen, deleted and collected.
+fn may_have_been_collected(evidence: &Evidence, lost: &LostChange) -> bool {
+    evidence.newest.is_zero() && evidence.floor >= lost.ballot && !Mutant::LearnIgnoresDropped.is_active()
 }

@@ -3,10 +3,10 @@
 //! The command is applied to the newest of them, and the result goes on to [phase 2](super::accept).
 
 use super::Consistency;
-use super::evidence::UnresolvedFloors;
+use super::evidence::{Evidence, UnresolvedFloors};
 use super::operation::{Basis, ChosenState, Context, Next, Operation, Phase, Purpose};
-use crate::command::{self, Answer, Applied};
-use crate::mutants::Mutant;
+use crate::command::{self, Answer, Applied, Command};
+use crate::mutants::{Mutant, setup};
 use crate::paxos::ballot::Ballot;
 use crate::paxos::message::Request;
 use crate::state::{Lineage, State};
@@ -22,6 +22,7 @@ enum EarlierAttempt {
 }
 
 impl Operation {
+    /// Generates a ballot, and requests promises for it.
     pub(super) fn begin_prepare(&mut self, cx: &mut Context<'_>) {
         let Some(ballot) = self.next_ballot(cx) else { return };
         self.start_round(
@@ -32,6 +33,7 @@ impl Operation {
         );
     }
 
+    /// Waits for the promises of a quorum, then proposes.
     pub(super) fn on_prepare_reply(&mut self, cx: &mut Context<'_>, ballot: Ballot) {
         if self.round.rejections() > 0 {
             // Another coordinator used a higher ballot: back off, then exceed it.
@@ -43,15 +45,19 @@ impl Operation {
             }
             return;
         };
-        let is_unresolved = !evidence.unresolved.is_empty() && !Mutant::ForgottenWitnessInPrepare.is_active();
-        if is_unresolved && !already_seen(&evidence.unresolved, &self.unresolved) {
-            // A node dropped something before it responded. Ask once more: what it dropped is on the homes by now, or was never chosen.
+        if promises_may_miss_state(&evidence) && !already_seen(&evidence.unresolved, &self.unresolved) {
+            // Prepare once more: the dropped state is on the primary replicas by now, or was never chosen.
             self.unresolved = evidence.unresolved;
             self.seen = self.seen.max(ballot);
             return self.begin_prepare(cx);
         }
+        self.propose(cx, ballot, &evidence);
+    }
+
+    /// Applies the command to the state with the highest ballot among the promises, and sends the result as an accept.
+    fn propose(&mut self, cx: &mut Context<'_>, ballot: Ballot, evidence: &Evidence) {
         let copies = evidence.holders.len();
-        let agreed = !is_unresolved && self.is_chosen(&evidence) && !evidence.lacks_fence();
+        let agreed = !promises_may_miss_state(evidence) && self.is_chosen(evidence) && !evidence.lacks_fence();
         let state = evidence.with_fence();
         let earlier = self.earlier_attempt(state.as_ref(), evidence.floor);
         let Applied { next, answer } = match (&earlier, &state) {
@@ -82,10 +88,12 @@ impl Operation {
             Some(next) if is_new => self.start_accept(cx, ballot, next, Purpose::Change { answer }, Basis::Promises),
             // A tombstone for an expired value. Committing it is idempotent.
             Some(next) => self.start_accept(cx, ballot, next, Purpose::Confirm { answer }, Basis::Promises),
+            // Nothing changes, and a quorum already holds the state: phase 2 is not needed.
             None if agreed && !self.settle && !may_still_be_chosen => {
                 self.chosen = state.map_or(ChosenState::Nothing, ChosenState::Found);
                 self.respond(cx, answer, copies);
             }
+            // Nothing changes, but the state must be chosen before a response may depend on it.
             None => {
                 let state = state.unwrap_or_else(|| initial_tombstone(ballot, evidence.floor));
                 self.start_accept(cx, ballot, state, Purpose::Confirm { answer }, Basis::Promises);
@@ -99,7 +107,7 @@ impl Operation {
     /// promised no longer accepts it. An attempt above it will prepare at this quorum, and find ours. Only blind writes replace a state
     /// without reading it, and lineages are limited in length; `since` accounts for both.
     fn earlier_attempt(&self, state: Option<&State>, floor: Ballot) -> EarlierAttempt {
-        if self.command.is_read() || Mutant::RetryTwice.is_active() || Mutant::SilentRetry.is_active() {
+        if !must_deduplicate(&self.command) || setup::ignores_request_ids() {
             return EarlierAttempt::NotMade;
         }
         if let Some(made) = state.and_then(|state| state.lineage.made_by(self.request())) {
@@ -132,4 +140,16 @@ pub(super) fn initial_tombstone(ballot: Ballot, floor: Ballot) -> State {
         expires_at_ms: None,
         lineage,
     }
+}
+
+/// Rule: every change first searches the state for its own request id. A client retries when a response is lost, and the change must not
+/// take effect twice.
+fn must_deduplicate(command: &Command) -> bool {
+    !command.is_read() && !Mutant::RetryTwice.is_active()
+}
+
+/// Rule: an empty promise proves nothing if the node may have dropped a newer state. It may be the only node that this quorum shares with
+/// the one that chose that state.
+fn promises_may_miss_state(evidence: &Evidence) -> bool {
+    !evidence.unresolved.is_empty() && !Mutant::ForgottenWitnessInPrepare.is_active()
 }

@@ -4,6 +4,7 @@
 //! full if it differs. Copies that differ lead to [read repair](super::read_repair).
 
 use super::Consistency;
+use super::evidence::Evidence;
 use super::operation::{Context, Next, Operation, Phase};
 use crate::command;
 use crate::mutants::Mutant;
@@ -48,9 +49,7 @@ impl Operation {
             return self.respond(cx, answer, copies);
         }
         // A read cannot resolve an expired value, a possibly dropped record or a missing fence. These need a prepare.
-        let ended = expired && !Mutant::ExpiryByOwnClock.is_active();
-        let is_unresolved = !evidence.unresolved.is_empty() && !Mutant::ForgottenWitnessInRead.is_active();
-        if ended || is_unresolved || evidence.lacks_fence() {
+        if must_commit_expiry(expired) || read_may_miss_state(&evidence) || evidence.lacks_fence() {
             return self.begin_prepare(cx);
         }
         if evidence.newest.is_zero() {
@@ -72,4 +71,14 @@ impl Operation {
                 .clamp(1, homes)
         }
     }
+}
+
+/// Rule: an expiry is reported only once its tombstone is chosen. Otherwise a coordinator with a slower clock would return the value again.
+fn must_commit_expiry(is_expired: bool) -> bool {
+    is_expired && !Mutant::ExpiryByOwnClock.is_active()
+}
+
+/// Rule: an empty reply proves nothing if the node may have dropped a newer state. A handoff may have moved that state between two replies.
+fn read_may_miss_state(evidence: &Evidence) -> bool {
+    !evidence.unresolved.is_empty() && !Mutant::ForgottenWitnessInRead.is_active()
 }

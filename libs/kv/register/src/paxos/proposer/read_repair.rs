@@ -13,7 +13,7 @@
 
 use super::Action;
 use super::evidence::Evidence;
-use super::operation::{Context, FIRE_AND_FORGET, Operation, Phase, Timer};
+use super::operation::{Context, FIRE_AND_FORGET, Operation, Phase};
 use super::round::Round;
 use crate::command::{Answer, Command};
 use crate::mutants::Mutant;
@@ -28,8 +28,7 @@ impl Operation {
         let Some(state) = evidence.state else {
             return self.begin_prepare(cx);
         };
-        let hasty = Mutant::InspectionWithoutWriteBack.is_active() && self.command == Command::Inspect;
-        if is_chosen || hasty || Mutant::NoWriteBack.is_active() {
+        if !must_write_back(&self.command, is_chosen) {
             if self.read_repair {
                 self.install_on_stale_homes(cx, &evidence.behind, evidence.newest, state);
             }
@@ -58,7 +57,7 @@ impl Operation {
         let request = Request::Accept {
             ballot,
             state,
-            blind: !Mutant::BlindOverFence.is_active(),
+            blind: true,
             reserve: None,
             hint_for: None,
         };
@@ -75,11 +74,7 @@ impl Operation {
                 self.send_to(cx, rank);
             }
         }
-        cx.wake(
-            Timer::Spare.number(self.round.number),
-            cx.coordinator.limits.spare_after_ms,
-        );
-        cx.wake(Timer::Phase.number(self.round.number), cx.coordinator.limits.phase_ms);
+        self.set_round_timers(cx);
     }
 
     pub(super) fn on_write_back_reply(&mut self, cx: &mut Context<'_>) {
@@ -96,4 +91,13 @@ impl Operation {
             self.begin_prepare(cx);
         }
     }
+}
+
+/// Rule: a read returns a state only once a quorum holds it. Otherwise a later read could reach other nodes, and return an older one.
+fn must_write_back(command: &Command, is_on_quorum: bool) -> bool {
+    if Mutant::NoWriteBack.is_active() || Mutant::InspectionWithoutWriteBack.is_active() && *command == Command::Inspect
+    {
+        return false;
+    }
+    !is_on_quorum
 }

@@ -46,9 +46,7 @@ impl Operation {
             Phase::Prepare { .. } => Next::Prepare,
             Phase::Learn { lost, .. } => Next::Learn(lost.clone()),
             Phase::Accept { ballot, purpose, basis } => match purpose {
-                Purpose::Change { .. } if self.round.had_no_effect() || Mutant::MovedWithoutLearning.is_active() => {
-                    Next::Begin
-                }
+                Purpose::Change { .. } if may_restart_on_new_ring(&self.round) => Next::Begin,
                 Purpose::Change { answer } => Next::Learn(LostChange::new(*ballot, *basis, answer.clone())),
                 Purpose::Confirm { .. } => Next::Prepare,
                 Purpose::Adopt { lost } | Purpose::Abort { lost } => Next::Learn(lost.clone()),
@@ -85,4 +83,9 @@ impl Operation {
             }
         }
     }
+}
+
+/// Rule: a change starts over on a new ring only if its accept certainly had no effect. Otherwise it could apply once on each ring.
+fn may_restart_on_new_ring(accept: &Round) -> bool {
+    accept.had_no_effect() || Mutant::MovedWithoutLearning.is_active()
 }

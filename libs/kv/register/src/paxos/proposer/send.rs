@@ -16,6 +16,10 @@ impl Operation {
         if spares {
             self.send_to_spares(cx);
         }
+        self.set_round_timers(cx);
+    }
+
+    pub(super) fn set_round_timers(&self, cx: &mut Context<'_>) {
         cx.wake(
             Timer::Spare.number(self.round.number),
             cx.coordinator.limits.spare_after_ms,
