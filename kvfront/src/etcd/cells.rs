@@ -36,7 +36,7 @@ pub(crate) struct Cell {
 pub(crate) enum Swap {
     Done,
     /// The cell has changed since it was read. This is its current content.
-    Other(Cell),
+    Conflict(Cell),
 }
 
 /// A failed call to the store.
@@ -47,7 +47,7 @@ pub(crate) enum CellError {
     Lost(String),
     /// It has ended, with or without effect, and would fail again.
     #[error("{0}")]
-    Refused(String),
+    Rejected(String),
     /// The request exceeds the store's size limit.
     #[error("the value is too large for the store")]
     TooLarge,
@@ -79,9 +79,9 @@ pub(crate) struct Operation<'a> {
     /// The request is known not to have taken effect up to this ballot. `None` before the first read of a first attempt.
     checked: Option<Ballot>,
     /// Swaps that were sent and may have taken effect.
-    open_swaps: u32,
+    unresolved_swaps: u32,
     /// The last failure.
-    trouble: String,
+    last_error: String,
 }
 
 impl<'a> Operation<'a> {
@@ -91,53 +91,53 @@ impl<'a> Operation<'a> {
             retry,
             clocks,
             checked: checked_at_first(retry),
-            open_swaps: 0,
-            trouble: "no answer in time".to_owned(),
+            unresolved_swaps: 0,
+            last_error: "no answer in time".to_owned(),
         }
     }
 
     pub(crate) async fn run(mut self, cells: &impl Cells, deadline: Instant) -> Result<Answer, Failure> {
         let ended = timeout_at(deadline, self.swap_until_done(cells)).await;
         let may_take_effect =
-            !self.command.command.is_read() && (self.open_swaps > 0 || self.retry.may_be_repetition());
+            !self.command.command.is_read() && (self.unresolved_swaps > 0 || self.retry.may_be_repetition());
         ended
-            .unwrap_or(Err(CellError::Lost(self.trouble)))
+            .unwrap_or(Err(CellError::Lost(self.last_error)))
             .map_err(|cause| Failure { cause, may_take_effect })
     }
 
     async fn swap_until_done(&mut self, cells: &impl Cells) -> Result<Answer, CellError> {
-        let (mut cell, mut refusal) = (self.read(cells).await?, None);
+        let (mut cell, mut rejection) = (self.read(cells).await?, None);
         if self.command.request.is_some() {
             self.retry = retry_of(self.command.request, self.clocks);
             self.checked = checked_at_first(self.retry);
         }
         loop {
-            let Applied { next, answer } = self.apply(&cell).map_err(CellError::Refused)?;
+            let Applied { next, answer } = self.apply(&cell).map_err(CellError::Rejected)?;
             let Some(next) = next.filter(|_| self.consistency() == Consistency::Quorum) else {
                 return Ok(answer);
             };
-            if let Some(cause) = refusal {
-                self.open_swaps -= u32::from(self.made_in(&cell).is_none());
+            if let Some(cause) = rejection {
+                self.unresolved_swaps -= u32::from(self.applied_at(&cell).is_none());
                 return Err(cause);
             }
-            self.open_swaps += 1;
+            self.unresolved_swaps += 1;
             match cells.swap(&self.command.key, &cell, &next).await {
                 Ok(Swap::Done) => return Ok(answer),
-                Ok(Swap::Other(other)) => {
-                    self.open_swaps -= 1;
+                Ok(Swap::Conflict(other)) => {
+                    self.unresolved_swaps -= 1;
                     cell = other;
                     continue;
                 }
                 Err(CellError::Lost(reason)) => {
-                    self.trouble = reason;
+                    self.last_error = reason;
                     sleep(RETRY_PAUSE).await;
                 }
                 // Unlike a rejection, this comes from a swap that was not made and has read the cell instead.
                 Err(damaged @ CellError::Damaged(_)) => {
-                    self.open_swaps -= 1;
+                    self.unresolved_swaps -= 1;
                     return Err(damaged);
                 }
-                Err(cause) => refusal = Some(cause),
+                Err(cause) => rejection = Some(cause),
             }
             cell = self.read(cells).await?;
         }
@@ -147,7 +147,7 @@ impl<'a> Operation<'a> {
         loop {
             match cells.read(&self.command.key, self.consistency()).await {
                 Ok(cell) => return Ok(cell),
-                Err(CellError::Lost(reason)) => self.trouble = reason,
+                Err(CellError::Lost(reason)) => self.last_error = reason,
                 Err(cause) => return Err(cause),
             }
             sleep(RETRY_PAUSE).await;
@@ -163,7 +163,7 @@ impl<'a> Operation<'a> {
         }
     }
 
-    fn made_in(&self, cell: &Cell) -> Option<Ballot> {
+    fn applied_at(&self, cell: &Cell) -> Option<Ballot> {
         cell.state.as_ref()?.lineage.made_by(self.retry.request())
     }
 
@@ -178,10 +178,10 @@ impl<'a> Operation<'a> {
             time: self.clocks.tick(),
             incarnation: self.clocks.incarnation(),
         };
-        if let Some((state, made)) = state.zip(self.made_in(cell)) {
+        if let Some((state, made)) = state.zip(self.applied_at(cell)) {
             let repeated = command::repeated(command, state, made, ballot);
             if repeated.answer == Answer::ResultForgotten {
-                self.open_swaps += 1;
+                self.unresolved_swaps += 1;
                 return Err(command::RESULT_FORGOTTEN.to_owned());
             }
             return Ok(repeated);
@@ -191,9 +191,10 @@ impl<'a> Operation<'a> {
         let ago = |ms| ballot_at(ballot.time.unix_ms().saturating_sub(ms));
         let remembered_ms = TOMBSTONE_KEEP_MS.saturating_sub(self.clocks.max_skew_ms());
         let forgotten = state.map_or(ago(remembered_ms), |state| state.lineage.since);
-        let may_be_made = !command.is_read() && (self.open_swaps > 0 || !matches!(self.retry, Retry::Never(_)));
-        if may_be_made && self.checked.is_some_and(|checked| forgotten > checked) {
-            self.open_swaps += 1;
+        let may_be_applied =
+            !command.is_read() && (self.unresolved_swaps > 0 || !matches!(self.retry, Retry::Never(_)));
+        if may_be_applied && self.checked.is_some_and(|checked| forgotten > checked) {
+            self.unresolved_swaps += 1;
             return Err("the key no longer remembers whether an earlier attempt took effect".to_owned());
         }
         self.checked = self.checked.or(Some(ago(remembered_ms / 2))).max(newest);
@@ -249,10 +250,10 @@ mod tests {
     impl Cells for Faulty {
         async fn read(&self, _: &Key, _: Consistency) -> Result<Cell, CellError> {
             tokio::task::yield_now().await;
-            let (dice, history, late) = &mut *self.0.lock().unwrap();
+            let (rng, history, late) = &mut *self.0.lock().unwrap();
             let cell = cell_of(history);
             history.extend(
-                late.pop_if(|(revision, _)| *revision == cell.revision && dice.random_bool(0.5))
+                late.pop_if(|(revision, _)| *revision == cell.revision && rng.random_bool(0.5))
                     .map(|(_, state)| state),
             );
             Ok(cell)
@@ -260,17 +261,17 @@ mod tests {
 
         async fn swap(&self, _: &Key, read: &Cell, next: &State) -> Result<Swap, CellError> {
             tokio::task::yield_now().await;
-            let (dice, history, late) = &mut *self.0.lock().unwrap();
-            let (fault, cell) = (dice.random_range(0..8), cell_of(history));
+            let (rng, history, late) = &mut *self.0.lock().unwrap();
+            let (fault, cell) = (rng.random_range(0..8), cell_of(history));
             match fault {
                 0 => late.push((read.revision, next.clone())),
                 1 => {}
                 _ if cell.revision == read.revision => history.push(next.clone()),
-                _ => return Ok(Swap::Other(cell)),
+                _ => return Ok(Swap::Conflict(cell)),
             }
             match fault {
                 0 | 2 => Err(CellError::Lost(String::new())),
-                1 | 3 => Err(CellError::Refused(String::new())),
+                1 | 3 => Err(CellError::Rejected(String::new())),
                 _ => Ok(Swap::Done),
             }
         }

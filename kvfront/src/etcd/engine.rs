@@ -80,7 +80,7 @@ impl EtcdEngine {
     pub(crate) async fn run_as(&self, command: KeyCommand, retry: Retry) -> Result<Outcome, OpError> {
         let started = Instant::now();
         self.metrics.op_started();
-        let ended = self.in_turn(&command, retry, started + self.max_wait).await;
+        let ended = self.run_queued(&command, retry, started + self.max_wait).await;
         let permanent = ended.as_ref().err().and_then(permanent_error);
         let outcome = match ended {
             Ok(answer) => Outcome::Answered {
@@ -107,10 +107,10 @@ impl EtcdEngine {
     }
 
     /// Runs changes of one key one at a time. If they ran concurrently, all but one swap would fail in every round.
-    async fn in_turn(&self, command: &KeyCommand, retry: Retry, deadline: Instant) -> Result<Answer, Failure> {
+    async fn run_queued(&self, command: &KeyCommand, retry: Retry, deadline: Instant) -> Result<Answer, Failure> {
         let is_change = !command.command.is_read();
         let not_started = |reason| Failure {
-            cause: CellError::Refused(reason),
+            cause: CellError::Rejected(reason),
             may_take_effect: is_change && retry.may_be_repetition(),
         };
         // Limit each wait, so that the operation has time left for its own calls. Otherwise a whole long queue would time out.
@@ -169,7 +169,7 @@ fn permanent_error(failure: &Failure) -> Option<OpError> {
         _ if failure.may_take_effect => None,
         CellError::TooLarge => Some(OpError::TooLargeForEtcd),
         CellError::Damaged(reason) => Some(OpError::Internal(reason.clone())),
-        CellError::Lost(_) | CellError::Refused(_) => None,
+        CellError::Lost(_) | CellError::Rejected(_) => None,
     }
 }
 

@@ -1,6 +1,6 @@
 //! Group commit: concurrent single-key calls share one transaction, because etcd's cost is mostly per request, not per key.
 //!
-//! A call is never delayed to fill a group. Groups form only while [`LANES`] transactions are in progress, or from the keys of one batch.
+//! A call is never delayed to fill a group. Groups form only while [`MAX_IN_FLIGHT`] transactions are in progress, or from the keys of one batch.
 //! Each swap is a nested transaction with its own conditions, so it succeeds or fails alone.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -14,7 +14,7 @@ use register::hash::stable_hash;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
 /// Transactions in progress at a time.
-const LANES: usize = 4;
+const MAX_IN_FLIGHT: usize = 4;
 /// Most calls in a group. etcd allows 128 operations by default, and counts those of one nested transaction too.
 const CALLS_MAX: usize = 120;
 /// Most bytes in a group of several calls: a third of etcd's default limit.
@@ -22,9 +22,9 @@ const BYTES_MAX: usize = 512 * 1024;
 
 /// The order of a cell's change among those of one revision. It follows from the key alone, so a watcher can resume within a revision.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Rank(pub(super) u64);
+pub(super) struct Ordinal(pub(super) u64);
 
-impl Rank {
+impl Ordinal {
     /// After every change.
     pub(super) const END: Self = Self(u64::MAX);
 
@@ -51,7 +51,7 @@ pub(super) enum Kind {
 }
 
 struct Call {
-    rank: Rank,
+    ordinal: Ordinal,
     request: RequestOp,
     caller: oneshot::Sender<Result<Response, Error>>,
 }
@@ -70,18 +70,22 @@ impl Groups {
     /// Sends a call on this cell once. If the future is dropped before its group leaves, nothing is sent.
     pub(super) async fn call(&self, cell: &[u8], request: RequestOp) -> Result<Response, Error> {
         let (caller, response) = oneshot::channel();
-        let rank = Rank::of(cell);
+        let ordinal = Ordinal::of(cell);
         // A failure drops `caller`, which the next line reports.
-        drop(self.0.send(Call { rank, request, caller }));
+        drop(self.0.send(Call {
+            ordinal,
+            request,
+            caller,
+        }));
         let stopped = |_| Err(Error::Lost("kvfront is stopping".to_owned()));
         response.await.unwrap_or_else(stopped)
     }
 }
 
 async fn send_all(cluster: Arc<Cluster>, kind: Kind, mut queue: mpsc::UnboundedReceiver<Call>) {
-    let lanes = Arc::new(Semaphore::new(LANES));
+    let permits = Arc::new(Semaphore::new(MAX_IN_FLIGHT));
     let mut waiting = VecDeque::new();
-    while let Ok(lane) = Arc::clone(&lanes).acquire_owned().await {
+    while let Ok(permit) = Arc::clone(&permits).acquire_owned().await {
         if waiting.is_empty() {
             let Some(call) = queue.recv().await else { return };
             waiting.push_back(call);
@@ -90,7 +94,7 @@ async fn send_all(cluster: Arc<Cluster>, kind: Kind, mut queue: mpsc::UnboundedR
         let (cluster, kind, group) = (Arc::clone(&cluster), kind.clone(), next_group(&mut waiting));
         tokio::spawn(async move {
             send(&cluster, &kind, group).await;
-            drop(lane);
+            drop(permit);
         });
     }
 }
@@ -105,7 +109,7 @@ fn next_group(waiting: &mut VecDeque<Call>) -> Vec<Call> {
         if call.caller.is_closed() {
             continue;
         }
-        if group.contains_key(&call.rank) {
+        if group.contains_key(&call.ordinal) {
             repeated.push(call);
             continue;
         }
@@ -114,7 +118,7 @@ fn next_group(waiting: &mut VecDeque<Call>) -> Vec<Call> {
             waiting.push_front(call);
             break;
         }
-        group.insert(call.rank, call);
+        group.insert(call.ordinal, call);
     }
     repeated.into_iter().rev().for_each(|call| waiting.push_front(call));
     group.into_values().collect()
@@ -186,18 +190,18 @@ mod tests {
     /// The ordinals in each group that these calls form. A call is its ordinal, its size, and whether its caller still waits.
     fn groups(calls: impl IntoIterator<Item = (u64, usize, bool)>) -> Vec<Vec<u64>> {
         let (mut waiting, mut callers) = (VecDeque::new(), Vec::new());
-        for (rank, bytes, is_awaited) in calls {
+        for (ordinal, bytes, is_awaited) in calls {
             let (caller, response) = oneshot::channel();
             callers.extend(is_awaited.then_some(response));
             waiting.push_back(Call {
-                rank: Rank(rank),
+                ordinal: Ordinal(ordinal),
                 request: RequestOp::put(Bytes::new(), vec![0; bytes].into()),
                 caller,
             });
         }
         let next = || (!waiting.is_empty()).then(|| next_group(&mut waiting));
-        let ranks = |group: Vec<Call>| group.iter().map(|call| call.rank.0).collect();
-        std::iter::from_fn(next).map(ranks).collect()
+        let ordinals = |group: Vec<Call>| group.iter().map(|call| call.ordinal.0).collect();
+        std::iter::from_fn(next).map(ordinals).collect()
     }
 
     #[test]
@@ -208,7 +212,7 @@ mod tests {
 
     #[test]
     fn a_group_is_limited_in_calls_and_bytes() {
-        let lengths: Vec<_> = groups((0..130).map(|rank| (rank, 1, true)))
+        let lengths: Vec<_> = groups((0..130).map(|ordinal| (ordinal, 1, true)))
             .iter()
             .map(Vec::len)
             .collect();

@@ -173,7 +173,7 @@ impl Cells for Store {
         };
         match body {
             ResponseUnion::Txn(swap) if swap.succeeded => Ok(Swap::Done),
-            ResponseUnion::Txn(swap) => self.cell(swap.found(), header.as_ref()).map(Swap::Other),
+            ResponseUnion::Txn(swap) => self.cell(swap.found(), header.as_ref()).map(Swap::Conflict),
             _ => Err(other_response()),
         }
     }
@@ -186,14 +186,14 @@ fn other_response() -> CellError {
 impl From<etcd::Error> for CellError {
     fn from(error: etcd::Error) -> Self {
         if error.is_no_space() {
-            Self::Refused(
+            Self::Rejected(
                 "etcd's quota is used up (NOSPACE): compact and defragment it, or raise --quota-backend-bytes; then run `etcdctl alarm disarm`"
                     .to_owned(),
             )
         } else if error.is_request_too_large() {
             Self::TooLarge
         } else if error.is_lasting() {
-            Self::Refused(error.to_string())
+            Self::Rejected(error.to_string())
         } else {
             Self::Lost(error.to_string())
         }

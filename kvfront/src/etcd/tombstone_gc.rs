@@ -101,7 +101,7 @@ impl EtcdEngine {
 
     /// Processes the page after the cursor. Advances the cursor, or resets it to `None` after the last page.
     async fn sweep_page(&self, sweep: Sweep, cursor: &mut Option<Bytes>) -> Result<(), CellError> {
-        self.check_clock().map_err(CellError::Refused)?;
+        self.check_clock().map_err(CellError::Rejected)?;
         let mut range = self.due_in(sweep);
         range.key = range.key.max(cursor.clone().unwrap_or_default());
         let page = self.store.first(PAGE, range).await?;
@@ -152,7 +152,7 @@ impl EtcdEngine {
         };
         let cell = match self.store.read(&key, Consistency::Quorum).await {
             // A cell that cannot be read stays. Its entry must not hold up the others.
-            Err(CellError::Refused(_) | CellError::Damaged(_)) => return Ok(only_entry),
+            Err(CellError::Rejected(_) | CellError::Damaged(_)) => return Ok(only_entry),
             cell => cell?,
         };
         let Some(state) = cell.state.filter(|state| layout.is_due_entry(&entry, &key, state)) else {

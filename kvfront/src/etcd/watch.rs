@@ -96,7 +96,7 @@ impl EtcdEngine {
             *read.await.ok()?
         };
         let own = self.with_timeout(|| async {
-            let _turn = self.watches.reading.acquire().await;
+            let _permit = self.watches.reading.acquire().await;
             let began = Instant::now();
             let position = Position::from(Box::pin(self.store.header()).await?);
             self.watches.last_read.send_replace(Some((began, position)));

@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_that_took_effect_is_told_in_all_its_attempts() {
+    fn all_attempts_learn_that_their_request_took_effect() {
         let (mut history, mut lineage) = (History::default(), Lineage::default());
         let (first, second) = (history.track(WAITER), history.track(WAITER));
         history.forget(WAITER);

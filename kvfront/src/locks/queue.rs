@@ -90,14 +90,14 @@ impl WaitQueue {
         }
     }
 
-    /// The current update count. Read it before a request, for [`Self::answered`].
+    /// The current update count. Read it before a request, for [`Self::record_response`].
     pub(super) fn updates(&self) -> UpdateCount {
         self.schedule.borrow().updates
     }
 
     /// Records a response: the lock is held for `left_ms`, or free. An update that arrived meanwhile takes precedence: the response may be
     /// older, and if it is newer, another update will follow.
-    pub(super) fn answered(&self, before: UpdateCount, left_ms: u64) {
+    pub(super) fn record_response(&self, before: UpdateCount, left_ms: u64) {
         self.schedule.send_if_modified(|schedule| {
             let is_current = schedule.updates == before;
             if is_current {
@@ -156,9 +156,9 @@ mod tests {
     async fn a_held_lock_is_tried_at_its_expiry_and_checked_until_then() {
         let queue = WaitQueue::new();
         assert_eq!(timed_step(&queue).await, (LockRequest::Acquire, Duration::ZERO));
-        queue.answered(queue.updates(), u64::MAX);
+        queue.record_response(queue.updates(), u64::MAX);
         assert_eq!(timed_step(&queue).await, (LockRequest::Inspect, CHECK_EVERY));
-        queue.answered(queue.updates(), 300);
+        queue.record_response(queue.updates(), 300);
         assert_eq!(
             timed_step(&queue).await,
             (LockRequest::Acquire, Duration::from_millis(300))
@@ -170,17 +170,17 @@ mod tests {
         let queue = WaitQueue::new();
         let before = queue.updates();
         queue.changed(&released(), 0);
-        queue.answered(before, 30_000);
+        queue.record_response(before, 30_000);
         assert_eq!(timed_step(&queue).await, (LockRequest::Acquire, Duration::ZERO));
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_rejection_from_before_the_subscription_is_checked() {
         let queue = WaitQueue::new();
-        queue.answered(queue.updates(), 30_000);
+        queue.record_response(queue.updates(), 30_000);
         let before = queue.updates();
         queue.check_now();
-        queue.answered(before, 30_000);
+        queue.record_response(before, 30_000);
         assert_eq!(timed_step(&queue).await, (LockRequest::Inspect, Duration::ZERO));
     }
 }

@@ -56,7 +56,7 @@ impl Acquisition {
     }
 
     /// Whether the client sent a `Request-Id`, and so may retry.
-    fn is_named(&self) -> bool {
+    fn has_request_id(&self) -> bool {
         self.command.request.is_some()
     }
 }
@@ -117,7 +117,7 @@ impl Waiter {
         let is_unknown = matches!(result, Err(OpError::Unknown(_)));
         let is_delivered = client.send(result).is_ok();
         // With a `Request-Id`, the lock must not be released: a retry may have got its token, and would not notice the release.
-        if (is_unknown || is_granted && !is_delivered) && !self.acquisition.is_named() {
+        if (is_unknown || is_granted && !is_delivered) && !self.acquisition.has_request_id() {
             self.release().await;
         }
     }
@@ -135,16 +135,16 @@ impl Waiter {
                 step = self.next_request() => step,
             };
             let (began, updates) = (Instant::now(), self.entry.queue.updates());
-            let answer = match self.ask(step).await {
+            let answer = match self.send(step).await {
                 Ok(answer) => answer,
                 Err(error) => {
-                    self.go_on_after(error, step)?;
+                    self.record_failure(error, step)?;
                     continue;
                 }
             };
             self.has_failed = false;
-            let (left_ms, is_final) = self.take_in(&answer)?;
-            self.entry.queue.answered(updates, left_ms);
+            let (left_ms, is_final) = self.apply_answer(&answer)?;
+            self.entry.queue.record_response(updates, left_ms);
             is_free = matches!(answer, Answer::Inspected { holder: None, .. });
             let is_resolved = step == LockRequest::Acquire || !is_free && !self.may_hold();
             if is_final || is_resolved && Instant::now() >= deadline {
@@ -183,7 +183,7 @@ impl Waiter {
     }
 
     /// Sends one request. An operation slot is held only meanwhile, not during the wait.
-    async fn ask(&self, step: LockRequest) -> Result<Answer, OpError> {
+    async fn send(&self, step: LockRequest) -> Result<Answer, OpError> {
         let (engine, command) = (self.engine(), &self.acquisition.command);
         let _slot = engine.admit(1).await?;
         let answer = match step {
@@ -196,7 +196,7 @@ impl Waiter {
     /// The retry information with which the store detects other attempts of this request.
     fn retry(&self) -> Retry {
         let (Acquisition { retry, arrived, .. }, request) = (&self.acquisition, self.acquisition.retry.request());
-        let is_alone = !self.acquisition.is_named() || arrived.elapsed() < FIRST_ATTEMPT_FOR;
+        let is_alone = !self.acquisition.has_request_id() || arrived.elapsed() < FIRST_ATTEMPT_FOR;
         match self.without_effect_until {
             None => *retry,
             Some(_) if is_alone && !self.may_hold() && !retry.may_be_repetition() => *retry,
@@ -219,7 +219,7 @@ impl Waiter {
     }
 
     /// Returns how long the lock is held, in milliseconds, and whether the response ends the wait.
-    fn take_in(&mut self, answer: &Answer) -> Result<(u64, bool), OpError> {
+    fn apply_answer(&mut self, answer: &Answer) -> Result<(u64, bool), OpError> {
         match *answer {
             Answer::Locked { expires_in_ms, .. } => Ok((expires_in_ms, true)),
             Answer::LockHeld {
@@ -238,8 +238,8 @@ impl Waiter {
     }
 
     /// Records a failed step. Returns an error if it ends the wait.
-    fn go_on_after(&mut self, error: OpError, step: LockRequest) -> Result<(), OpError> {
-        let may_pass = match error {
+    fn record_failure(&mut self, error: OpError, step: LockRequest) -> Result<(), OpError> {
+        let is_transient = match error {
             OpError::Unknown(_) if step == LockRequest::Acquire => {
                 (self.is_unresolved, self.unknown_outcomes) = (true, self.unknown_outcomes + 1);
                 self.unknown_outcomes < UNKNOWN_OUTCOMES_MAX
@@ -249,7 +249,7 @@ impl Waiter {
         };
         self.has_failed = true;
         match error {
-            _ if may_pass && Instant::now() + RETRY_PAUSE < self.acquisition.deadline => Ok(()),
+            _ if is_transient && Instant::now() + RETRY_PAUSE < self.acquisition.deadline => Ok(()),
             OpError::Unavailable { .. } | OpError::NotStarted(_) if self.may_hold() => Err(OpError::Unknown(
                 "cannot check whether an earlier attempt took the lock".to_owned(),
             )),

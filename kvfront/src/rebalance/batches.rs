@@ -55,7 +55,7 @@ impl Tally {
     }
 
     /// A message that says how many keys could not be `verb`, if any failed.
-    pub(super) fn trouble(&self, verb: &str) -> Option<String> {
+    pub(super) fn failure_message(&self, verb: &str) -> Option<String> {
         let why = self.failure.as_ref()?;
         Some(format!("{} key(s) could not be {verb}: {why}", self.failed))
     }
@@ -85,12 +85,12 @@ impl Batches {
         }
     }
 
-    /// Passes all items to `work`, throttled. `None` if `gives_up` returns true after a batch.
+    /// Passes all items to `work`, throttled. `None` if `should_abort` returns true after a batch.
     pub(super) async fn run<T, F: Future<Output = Tally>>(
         &self,
         items: Vec<T>,
         work: impl Fn(Vec<T>) -> F,
-        gives_up: impl Fn() -> bool,
+        should_abort: impl Fn() -> bool,
     ) -> Option<Tally> {
         let (mut items, mut running, mut total) = (items.into_iter(), FuturesUnordered::new(), Tally::default());
         loop {
@@ -98,10 +98,10 @@ impl Batches {
             while running.len() * size < window && items.len() > 0 {
                 let batch: Vec<T> = items.by_ref().take(size).collect();
                 let keys = u32::try_from(batch.len()).unwrap_or(u32::MAX);
-                let turn = self.throttle.acquire_many(keys, self.keys_per_token, &self.beat);
+                let tokens = self.throttle.acquire_many(keys, self.keys_per_token, &self.beat);
                 let batch = work(batch);
                 running.push(async move {
-                    turn.await;
+                    tokens.await;
                     batch.await
                 });
             }
@@ -110,7 +110,7 @@ impl Batches {
             };
             self.resize(tally.largest_bytes);
             total.add(tally);
-            if gives_up() {
+            if should_abort() {
                 return None;
             }
         }

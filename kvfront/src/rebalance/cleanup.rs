@@ -19,7 +19,7 @@ use tokio::time::timeout;
 use super::batches::{Batches, Tally};
 use super::context::Context;
 use super::listing::{Row, unreadable};
-use super::merkle_diff::{Shown, TreeComparison};
+use super::merkle_diff::{Reported, TreeComparison};
 use super::nodes::AvailableNodes;
 use crate::background::hinted_handoff::hand_over_record;
 use crate::background::maintenance::{self, into_result};
@@ -39,25 +39,25 @@ const HAND_OVER_TRIES: usize = 2;
 
 /// Runs the cleanup to completion.
 pub(super) async fn drive(context: &Context) {
-    let (coordinator, board) = (&*context.coordinator, &context.board);
+    let (coordinator, shared_progress) = (&*context.coordinator, &context.shared_progress);
     let batches = Batches::new(Arc::clone(&context.throttle), context.beat.clone(), KEYS_PER_TOKEN);
     let mut clean_passes = 0;
     while clean_passes < CLEAN_PASSES {
-        let mut survey = TreeComparison::new(coordinator, AvailableNodes::now(coordinator), None);
-        let leaves = survey.differing_leaves(&|list, shown| is_clean(list, shown)).await;
-        let present = survey.responding;
-        let absent = (!present.is_everybody()).then(|| present.describe_absent(coordinator));
+        let mut trees = TreeComparison::new(coordinator, AvailableNodes::now(coordinator), None);
+        let leaves = trees.differing_leaves(&|list, reported| is_clean(list, reported)).await;
+        let present = trees.responding;
+        let absent = (!present.has_all()).then(|| present.describe_absent(coordinator));
         if leaves.is_empty() && absent.is_none() {
             break;
         }
-        board.wait_for(absent.clone());
-        let is_whole = board.snapshot().after.is_none();
+        shared_progress.wait_for(absent.clone());
+        let is_complete = shared_progress.snapshot().after.is_none();
         let plan = |mut rows: Vec<Row>| {
             rows.retain(|(key, listed)| {
                 // A damaged key is left to its restoration, and then to anti-entropy.
-                let shown = |node| (present.has(node) && listed[node] != unreadable(node)).then_some(listed[node]);
+                let reported = |node| (present.has(node) && listed[node] != unreadable(node)).then_some(listed[node]);
                 let list = coordinator.ring.preference(key);
-                !is_clean(list, &shown) && !waits_for_space(coordinator, list, listed)
+                !is_clean(list, &reported) && !waits_for_space(coordinator, list, listed)
             });
             rows
         };
@@ -66,17 +66,17 @@ pub(super) async fn drive(context: &Context) {
                 clean_up_keys(coordinator, rows)
             })
             .await;
-        match absent.or_else(|| tally.as_ref()?.trouble("tidied")) {
+        match absent.or_else(|| tally.as_ref()?.failure_message("tidied")) {
             Some(why) => {
                 context.wait(why).await;
                 // A node may be down for days.
                 let _ = timeout(RECHECK_AFTER, present.changed(coordinator)).await;
             }
-            None => clean_passes += u32::from(is_whole && tally.is_some()),
+            None => clean_passes += u32::from(is_complete && tally.is_some()),
         }
     }
     for node in 0..coordinator.transport.len() {
-        while let Err(why) = clear_marks(coordinator, node, &batches).await {
+        while let Err(why) = clear_hint_marks(coordinator, node, &batches).await {
             context.wait(why).await;
         }
     }
@@ -87,8 +87,13 @@ pub(super) async fn drive(context: &Context) {
 
 /// Whether the homes agree and the spares are empty (`T::default()`). Also true while a node of the list is unavailable, as nothing can be
 /// done then.
-fn is_clean<T: PartialEq + Default>(list: &Preference, shown: Shown<'_, T>) -> bool {
-    let Some(by_rank) = list.nodes.iter().map(|node| shown(*node)).collect::<Option<Vec<T>>>() else {
+fn is_clean<T: PartialEq + Default>(list: &Preference, reported: Reported<'_, T>) -> bool {
+    let Some(by_rank) = list
+        .nodes
+        .iter()
+        .map(|node| reported(*node))
+        .collect::<Option<Vec<T>>>()
+    else {
         return true;
     };
     let (homes, spares) = by_rank.split_at(list.lists.homes());
@@ -156,7 +161,7 @@ async fn read(coordinator: &Coordinator, node: usize, key: &Key) -> Result<Held,
 }
 
 /// Settles the keys of which this node holds a hint although it is their home.
-async fn clear_marks(coordinator: &Coordinator, node: usize, batches: &Batches) -> Result<(), String> {
+async fn clear_hint_marks(coordinator: &Coordinator, node: usize, batches: &Batches) -> Result<(), String> {
     let name = &coordinator.ring.backends()[node].name;
     let mut after_commit = 0;
     loop {
@@ -172,7 +177,7 @@ async fn clear_marks(coordinator: &Coordinator, node: usize, batches: &Batches) 
             list.rank_of(node).is_some_and(|rank| rank < list.lists.homes())
         });
         let tally = batches.run(keys, |keys| settle_keys(coordinator, keys), || false).await;
-        if let Some(why) = tally.and_then(|tally| tally.trouble("settled")) {
+        if let Some(why) = tally.and_then(|tally| tally.failure_message("settled")) {
             return Err(why);
         }
         if page.end {

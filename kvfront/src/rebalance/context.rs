@@ -23,7 +23,7 @@ pub(super) const RETRY_AFTER: Duration = Duration::from_millis(250);
 pub(super) struct Context {
     pub(super) coordinator: Arc<Coordinator>,
     pub(super) coordinators: Arc<CoordinatorHandle>,
-    pub(super) board: SharedProgress,
+    pub(super) shared_progress: SharedProgress,
     pub(super) throttle: Arc<Throttle>,
     pub(super) beat: Heartbeat,
     /// When this kvfront adopted the ring document.
@@ -57,7 +57,7 @@ impl Context {
 
     /// Reports why the change is blocked, and pauses.
     pub(super) async fn wait(&self, why: String) {
-        self.board.wait_for(Some(why));
+        self.shared_progress.wait_for(Some(why));
         sleep(RETRY_AFTER).await;
     }
 
@@ -83,10 +83,15 @@ impl Context {
         work: impl Fn(Vec<T>) -> F,
     ) -> Option<Tally> {
         let coordinator = &*self.coordinator;
-        let mut listing = Listing::new(coordinator, leaves, present, self.board.snapshot().after.as_deref());
+        let mut listing = Listing::new(
+            coordinator,
+            leaves,
+            present,
+            self.shared_progress.snapshot().after.as_deref(),
+        );
         let mut total = Tally::default();
         loop {
-            let asked = Instant::now();
+            let started = Instant::now();
             let rows = tokio::select! {
                 rows = listing.next() => rows,
                 () = present.changed(coordinator) => return None,
@@ -101,20 +106,20 @@ impl Context {
                 }
             };
             let Some(last) = rows.last().map(|(key, _)| key.as_text().to_owned()) else {
-                self.board.update(|progress| progress.after = None);
+                self.shared_progress.update(|progress| progress.after = None);
                 return Some(total);
             };
             let (listed, jobs) = (rows.len(), plan(rows));
             if jobs.len() < listed / 2 {
                 // The throttle does not hold back a pass that mostly compares. Leave the nodes idle half of the time.
-                sleep(asked.elapsed()).await;
+                sleep(started.elapsed()).await;
             }
             total.add(
                 batches
                     .run(jobs, &work, || AvailableNodes::now(coordinator) != *present)
                     .await?,
             );
-            self.board.update(|progress| progress.after = Some(last));
+            self.shared_progress.update(|progress| progress.after = Some(last));
         }
     }
 }

@@ -25,7 +25,7 @@ pub(super) enum Job {
     /// homes.
     Get(Key),
     /// The listings differ, perhaps only because they were read at different times, so the key is read again.
-    Ask(Key),
+    Reread(Key),
     /// A node holds something newer than the chosen state, or a damaged record. No copy replaces those, so the key is committed again.
     Settle(Key),
 }
@@ -47,18 +47,18 @@ impl Job {
         if nodes.iter().any(|node| listed[*node] == unreadable(*node)) {
             return Some(Self::Settle(key));
         }
-        let is_whole = nodes.iter().all(|node| present.has(*node));
-        let shown = |node| present.has(node).then_some(listed[node]);
-        let (from, to) = match plan_copy(preference, &shown, |node| is_bypassed(coordinator, node)) {
+        let is_complete = nodes.iter().all(|node| present.has(*node));
+        let reported = |node| present.has(node).then_some(listed[node]);
+        let (from, to) = match plan_copy(preference, &reported, |node| is_bypassed(coordinator, node)) {
             CopyPlan::Nothing => return None,
-            CopyPlan::Quorum if is_whole => return Some(Self::Ask(key)),
-            CopyPlan::Quorum => return Some(Self::Get(key)),
+            CopyPlan::NoQuorum if is_complete => return Some(Self::Reread(key)),
+            CopyPlan::NoQuorum => return Some(Self::Get(key)),
             CopyPlan::Copy { holders, lacking } => (nodes[holders[0]], lacking.into_iter().map(|rank| nodes[rank])),
         };
         let (ballot, to): (Ballot, Vec<usize>) = (listed[from], to.collect());
         Some(match to.iter().any(|node| listed[*node] > ballot) {
             false => Self::Bulk(Bulk { key, ballot, from, to }),
-            true if is_whole => Self::Ask(key),
+            true if is_complete => Self::Reread(key),
             true => Self::Settle(key),
         })
     }
@@ -71,7 +71,7 @@ pub(super) async fn copy_keys(coordinator: &Coordinator, jobs: Vec<Job>) -> Tall
         match job {
             Job::Bulk(job) => bulk.push(job),
             Job::Get(key) => gets.push(key),
-            Job::Ask(key) => singles.push(copy_one(coordinator, key, true)),
+            Job::Reread(key) => singles.push(copy_one(coordinator, key, true)),
             Job::Settle(key) => singles.push(copy_one(coordinator, key, false)),
         }
     }
@@ -136,9 +136,9 @@ async fn get_all(coordinator: &Coordinator, keys: Vec<Key>) -> Tally {
 }
 
 /// Settling forwards the key to its future homes, and the next Merkle comparison shows whether it arrived.
-async fn copy_one(coordinator: &Coordinator, key: Key, asks_first: bool) -> (Key, Result<(), String>) {
+async fn copy_one(coordinator: &Coordinator, key: Key, rereads_first: bool) -> (Key, Result<(), String>) {
     let preference = Arc::clone(coordinator.ring.preference(&key));
-    let ended = if asks_first {
+    let ended = if rereads_first {
         maintenance::run(coordinator, &key, &preference, CopyKey::new(preference.lists.clone())).await
     } else {
         Ended::Settle

@@ -2,7 +2,7 @@
 
 use register::Lists;
 
-use super::merkle_diff::Shown;
+use super::merkle_diff::Reported;
 use crate::ring::Preference;
 
 /// The action for one key, leaf or partition.
@@ -13,28 +13,28 @@ pub(super) enum CopyPlan {
     /// A quorum of the old preference list agrees, and other nodes need its state. Nodes are given by their rank in the list.
     Copy { holders: Vec<usize>, lacking: Vec<usize> },
     /// No quorum of the old preference list agrees.
-    Quorum,
+    NoQuorum,
 }
 
 /// Evaluates the nodes' reports, skipping nodes that report `None`. A node that `is_bypassed` gets a copy only if the next ring has no
 /// quorum otherwise.
-pub(super) fn need<T: PartialEq>(
+pub(super) fn plan_copy<T: PartialEq>(
     preference: &Preference,
-    shown: Shown<'_, T>,
+    reported: Reported<'_, T>,
     is_bypassed: impl Fn(usize) -> bool,
 ) -> CopyPlan {
     let lists = &preference.lists;
     if !lists.is_changing() {
         return CopyPlan::Nothing;
     }
-    let by_rank: Vec<Option<T>> = preference.nodes.iter().map(|node| shown(*node)).collect();
+    let by_rank: Vec<Option<T>> = preference.nodes.iter().map(|node| reported(*node)).collect();
     let holders_of = |one: &T| -> Vec<usize> {
         let voters = 0..lists.voters();
         voters.filter(|rank| by_rank[*rank].as_ref() == Some(one)).collect()
     };
     let mut candidates = by_rank[..lists.voters()].iter().flatten().map(holders_of);
     let Some(holders) = candidates.find(|holders| lists.is_quorum(holders.iter().copied())) else {
-        return CopyPlan::Quorum;
+        return CopyPlan::NoQuorum;
     };
     let lacks = |rank: &usize| by_rank[*rank] != by_rank[holders[0]];
     let present = (0..lists.nodes()).filter(|rank| by_rank[*rank].is_some());
@@ -70,11 +70,11 @@ mod tests {
     use super::*;
 
     /// The plan when nodes 0 to 4 report this, the old list is 0, 1, 2, and each list has two homes. Ranks are given as nodes.
-    fn judged(new: [usize; 3], shown: [Option<u8>; 5]) -> CopyPlan {
-        judged_bypassing(&[], new, shown)
+    fn planned(new: [usize; 3], reported: [Option<u8>; 5]) -> CopyPlan {
+        planned_bypassing(&[], new, reported)
     }
 
-    fn judged_bypassing(bypassed: &[usize], new: [usize; 3], shown: [Option<u8>; 5]) -> CopyPlan {
+    fn planned_bypassing(bypassed: &[usize], new: [usize; 3], reported: [Option<u8>; 5]) -> CopyPlan {
         let list = |nodes| List { nodes, homes: 2 };
         let (lists, nodes) = Lists::copying(list(&[0, 1, 2]), list(&new));
         let preference = Preference {
@@ -83,7 +83,7 @@ mod tests {
             lists,
         };
         let as_nodes = |ranks: Vec<usize>| ranks.into_iter().map(|rank| nodes[rank]).collect();
-        match plan_copy(&preference, &|node| shown[node], |node| bypassed.contains(&node)) {
+        match plan_copy(&preference, &|node| reported[node], |node| bypassed.contains(&node)) {
             CopyPlan::Copy { holders, lacking } => copy(as_nodes(holders), as_nodes(lacking)),
             other => other,
         }
@@ -99,12 +99,12 @@ mod tests {
     #[test]
     fn what_a_quorum_shows_goes_to_the_future_homes_only() {
         assert_eq!(
-            judged([0, 3, 4], [NEW, NEW, EMPTY, EMPTY, EMPTY]),
+            planned([0, 3, 4], [NEW, NEW, EMPTY, EMPTY, EMPTY]),
             copy(vec![0, 1], vec![3])
         );
-        assert_eq!(judged([0, 3, 4], [NEW, NEW, EMPTY, NEW, EMPTY]), CopyPlan::Nothing);
+        assert_eq!(planned([0, 3, 4], [NEW, NEW, EMPTY, NEW, EMPTY]), CopyPlan::Nothing);
         assert_eq!(
-            judged([1, 0, 2], [NEW, EMPTY, EMPTY, EMPTY, EMPTY]),
+            planned([1, 0, 2], [NEW, EMPTY, EMPTY, EMPTY, EMPTY]),
             CopyPlan::Nothing,
             "no change"
         );
@@ -118,21 +118,21 @@ mod tests {
             ("a full holder still counts", &[0, 1, 2], [0, 3, 1], vec![3]),
             ("no way around", &[0, 3], [0, 1, 3], vec![0]),
         ] {
-            let need = judged_bypassing(bypassed, new, [EMPTY, NEW, NEW, EMPTY, EMPTY]);
-            assert_eq!(need, copy(vec![1, 2], lacking), "{what}");
+            let plan = planned_bypassing(bypassed, new, [EMPTY, NEW, NEW, EMPTY, EMPTY]);
+            assert_eq!(plan, copy(vec![1, 2], lacking), "{what}");
         }
     }
 
     #[test]
     fn a_future_home_is_no_witness() {
-        assert_eq!(judged([0, 3, 4], [NEW, Some(5), EMPTY, NEW, NEW]), CopyPlan::Quorum);
+        assert_eq!(planned([0, 3, 4], [NEW, Some(5), EMPTY, NEW, NEW]), CopyPlan::NoQuorum);
     }
 
     #[test]
     fn the_keys_of_an_absent_home_need_the_old_spare_first() {
-        assert_eq!(judged([1, 3, 2], [None, NEW, EMPTY, EMPTY, EMPTY]), CopyPlan::Quorum);
+        assert_eq!(planned([1, 3, 2], [None, NEW, EMPTY, EMPTY, EMPTY]), CopyPlan::NoQuorum);
         assert_eq!(
-            judged([1, 3, 2], [None, NEW, NEW, EMPTY, EMPTY]),
+            planned([1, 3, 2], [None, NEW, NEW, EMPTY, EMPTY]),
             copy(vec![1, 2], vec![3])
         );
     }
@@ -140,7 +140,7 @@ mod tests {
     #[test]
     fn a_future_spare_stands_in_for_an_absent_future_home() {
         assert_eq!(
-            judged([0, 3, 4], [None, NEW, NEW, NEW, EMPTY]),
+            planned([0, 3, 4], [None, NEW, NEW, NEW, EMPTY]),
             copy(vec![1, 2], vec![4])
         );
     }

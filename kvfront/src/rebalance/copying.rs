@@ -26,20 +26,20 @@ const FEW_KEYS_WHEN_STALLED: u64 = 5_000;
 /// See [`FEW_KEYS_WHEN_STALLED`].
 const STALLED_PASSES: u32 = 3;
 /// After a joint phase has failed, node health must be stable for this long. It doubles with each further failure.
-const FIRST_CALM: Duration = Duration::from_secs(2);
+const MIN_STABLE_TIME: Duration = Duration::from_secs(2);
 /// The longest such time.
-const MAX_CALM: Duration = Duration::from_secs(60);
+const MAX_STABLE_TIME: Duration = Duration::from_secs(60);
 
 /// Runs the phase until a newer ring document cancels it.
 pub(super) async fn drive(context: &Context) {
-    let (coordinator, board) = (&*context.coordinator, &context.board);
+    let (coordinator, shared_progress) = (&*context.coordinator, &context.shared_progress);
     let batches = Batches::new(context.throttle.clone(), context.beat.clone(), 1);
     let mut absences = Absences::new(coordinator.transport.len());
     let mut passes = Passes::default();
     let mut steady = (AvailableNodes::now(coordinator), Instant::now());
     loop {
         let present = AvailableNodes::now(coordinator);
-        absences.note(&present);
+        absences.record(&present);
         if present != steady.0 {
             (steady, passes) = ((present.clone(), Instant::now()), Passes::default());
         }
@@ -47,33 +47,33 @@ pub(super) async fn drive(context: &Context) {
             context.wait(why).await;
             continue;
         }
-        let mut survey = TreeComparison::new(coordinator, present.clone(), None);
-        let leaves = survey
-            .differing_leaves(&|list, shown| {
-                plan_copy(list, shown, |node| is_bypassed(coordinator, node)) == CopyPlan::Nothing
+        let mut trees = TreeComparison::new(coordinator, present.clone(), None);
+        let leaves = trees
+            .differing_leaves(&|list, reported| {
+                plan_copy(list, reported, |node| is_bypassed(coordinator, node)) == CopyPlan::Nothing
             })
             .await;
-        if survey.responding != present {
-            let silent = survey.responding.describe_absent(coordinator);
+        if trees.responding != present {
+            let silent = trees.responding.describe_absent(coordinator);
             context.wait(format!("no hash tree from {silent}")).await;
             continue;
         }
         count(context, &leaves);
         if passes.are_enough(leaves.len() as u64) {
-            let calm = calm_needed(context.document().number - context.document().settled_at);
-            if steady.1.elapsed() < calm {
-                let seconds = calm.as_secs();
+            let stable_time = required_stable_time(context.document().number - context.document().settled_at);
+            if steady.1.elapsed() < stable_time {
+                let seconds = stable_time.as_secs();
                 let why =
                     format!("the joint phase has failed; retrying once node health has been stable for {seconds} s");
                 context.wait(why).await;
             } else {
-                board.wait_for(None);
+                shared_progress.wait_for(None);
                 context.propose(context.document().join()).await;
             }
             continue;
         }
-        board.wait_for(None);
-        let is_whole = board.snapshot().after.is_none();
+        shared_progress.wait_for(None);
+        let is_complete = shared_progress.snapshot().after.is_none();
         let Some(tally) = pass(context, &leaves, &present, &batches).await else {
             continue;
         };
@@ -82,12 +82,12 @@ pub(super) async fn drive(context: &Context) {
             failed = tally.failed,
             "ring change: a pass over the keys has ended"
         );
-        match tally.trouble("copied") {
+        match tally.failure_message("copied") {
             Some(why) => {
                 passes = Passes::default();
                 context.wait(why).await;
             }
-            None if is_whole => passes.note(tally.done),
+            None if is_complete => passes.record(tally.done),
             None => {}
         }
     }
@@ -140,7 +140,7 @@ fn advice(coordinator: &Coordinator) -> Option<&'static str> {
 fn count(context: &Context, leaves: &[Leaf]) {
     let left = density(context).keys_of_leaves(leaves.len());
     let copied_before = copied_by_earlier_documents(context, left);
-    context.board.update(|progress| {
+    context.shared_progress.update(|progress| {
         if progress.after.is_none() || leaves.is_empty() {
             progress.keys_left = Some(left);
         }
@@ -167,9 +167,9 @@ pub(super) fn copied_by_earlier_documents(context: &Context, left: u64) -> u64 {
 }
 
 async fn pass(context: &Context, leaves: &[Leaf], present: &AvailableNodes, batches: &Batches) -> Option<Tally> {
-    let (coordinator, board) = (&*context.coordinator, &context.board);
+    let (coordinator, shared_progress) = (&*context.coordinator, &context.shared_progress);
     let advance = |visited: usize, copied: u64| {
-        board.update(|progress| {
+        shared_progress.update(|progress| {
             // The estimate may be too low, and the pass has not ended.
             progress.keys_left = progress
                 .keys_left
@@ -190,17 +190,21 @@ async fn pass(context: &Context, leaves: &[Leaf], present: &AvailableNodes, batc
         let keys = jobs.len();
         let tally = copy_keys(coordinator, jobs).await;
         advance(keys, tally.done);
-        board.wait_for(tally.trouble("copied"));
+        shared_progress.wait_for(tally.failure_message("copied"));
         tally
     };
     context.pass((leaves, present), batches, plan, work).await
 }
 
-/// The required time of stable node health before the joint phase. `place` is the copying document's index in its change (1, 3, 5 …).
-fn calm_needed(place: u64) -> Duration {
-    match (place / 2).checked_sub(1) {
+/// The required time of stable node health before the joint phase. `index` is the copying document's index in its change (1, 3, 5 …).
+fn required_stable_time(index: u64) -> Duration {
+    match (index / 2).checked_sub(1) {
         None => Duration::ZERO,
-        Some(doublings) => backoff::delay(FIRST_CALM, MAX_CALM, u32::try_from(doublings).unwrap_or(u32::MAX)),
+        Some(doublings) => backoff::delay(
+            MIN_STABLE_TIME,
+            MAX_STABLE_TIME,
+            u32::try_from(doublings).unwrap_or(u32::MAX),
+        ),
     }
 }
 
@@ -214,7 +218,7 @@ struct Passes {
 }
 
 impl Passes {
-    fn note(&mut self, found: u64) {
+    fn record(&mut self, found: u64) {
         self.stalled += u32::from(self.found.is_some_and(|before| found > before / 2));
         self.found = Some(found);
     }
@@ -238,22 +242,22 @@ mod tests {
     fn copying_ends_when_few_keys_differ_or_when_it_gets_no_closer() {
         let mut passes = Passes::default();
         assert!(passes.are_enough(0) && !passes.are_enough(1));
-        passes.note(700_000);
+        passes.record(700_000);
         assert!(!passes.are_enough(5));
         for _ in 0..STALLED_PASSES {
-            passes.note(2_000);
+            passes.record(2_000);
             assert!(!passes.are_enough(2_000));
         }
-        passes.note(2_000);
+        passes.record(2_000);
         assert!(passes.are_enough(2_000) && !passes.are_enough(20_000));
         let mut passes = Passes::default();
-        passes.note(999);
+        passes.record(999);
         assert!(passes.are_enough(999) && !passes.are_enough(1_000));
     }
 
     #[test]
     fn each_failed_joint_phase_doubles_the_wait_for_the_next() {
-        let seconds = [1, 3, 5, 7, 1_001].map(|place| calm_needed(place).as_secs());
+        let seconds = [1, 3, 5, 7, 1_001].map(|index| required_stable_time(index).as_secs());
         assert_eq!(seconds, [0, 2, 4, 8, 60]);
     }
 }

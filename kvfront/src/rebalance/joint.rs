@@ -25,7 +25,7 @@ const MAX_WITHOUT_QUORUM: Duration = Duration::from_millis(750);
 /// The phase may last this long.
 const MAX_JOINT: Duration = Duration::from_secs(30);
 /// Maximum keys that one comparison transfers. More indicate a failed node, which the throttled copying phase handles.
-const MAX_CARRIED_KEYS: usize = 10_000;
+const MAX_TRANSFERRED_KEYS: usize = 10_000;
 /// Keys in progress at a time.
 const PARALLEL_KEYS: usize = 64;
 /// In the first moments a node may not have the document yet, and then all its keys seem to differ.
@@ -36,7 +36,7 @@ const FEW_LEAVES: usize = 256;
 /// The reason why a comparison failed.
 enum ComparisonFailure {
     /// The next comparison may pass.
-    ForNow(String),
+    Transient(String),
     /// Too many keys would have to be transferred.
     TooManyKeys,
 }
@@ -44,16 +44,16 @@ enum ComparisonFailure {
 /// Runs the phase until a newer ring document cancels it.
 pub(super) async fn drive(context: &Context) {
     let copied = copied_by_earlier_documents(context, 0);
-    context.board.update(|progress| {
+    context.shared_progress.update(|progress| {
         progress.keys_copied.get_or_insert(copied);
         progress.keys_left = Some(0);
     });
     loop {
         match compare(context).await {
             Ok(comparison) => context.propose(context.document().complete(&comparison)).await,
-            Err(ComparisonFailure::TooManyKeys) => go_back(context, "too many keys differ").await,
-            Err(ComparisonFailure::ForNow(why)) => {
-                context.board.wait_for(Some(why));
+            Err(ComparisonFailure::TooManyKeys) => return_to_copying(context, "too many keys differ").await,
+            Err(ComparisonFailure::Transient(why)) => {
+                context.shared_progress.wait_for(Some(why));
                 sleep(CHECK_EVERY).await;
             }
         }
@@ -71,16 +71,16 @@ pub(super) async fn guard(context: &Context) {
         }
         if had_quorums.elapsed() >= MAX_WITHOUT_QUORUM {
             let absent = present.describe_absent(coordinator);
-            go_back(context, &format!("the next ring has no quorum without {absent}")).await;
+            return_to_copying(context, &format!("the next ring has no quorum without {absent}")).await;
         } else if context.since.elapsed() >= MAX_JOINT {
-            let waiting_for = context.board.snapshot().waiting_for.unwrap_or_default();
-            go_back(context, &format!("the joint phase has lasted too long; {waiting_for}")).await;
+            let waiting_for = context.shared_progress.snapshot().waiting_for.unwrap_or_default();
+            return_to_copying(context, &format!("the joint phase has lasted too long; {waiting_for}")).await;
         }
         sleep(CHECK_EVERY).await;
     }
 }
 
-async fn go_back(context: &Context, why: &str) {
+async fn return_to_copying(context: &Context, why: &str) {
     tracing::warn!(
         number = context.document().number,
         why,
@@ -92,37 +92,37 @@ async fn go_back(context: &Context, why: &str) {
 /// Verifies every preference list that changes.
 async fn compare(context: &Context) -> Result<Verification, ComparisonFailure> {
     let coordinator = &*context.coordinator;
-    let mut survey = TreeComparison::new(coordinator, AvailableNodes::now(coordinator), Some(SUSPECT_AFTER));
+    let mut trees = TreeComparison::new(coordinator, AvailableNodes::now(coordinator), Some(SUSPECT_AFTER));
     let status = |node| async move {
-        let answer = coordinator.transport.call_node(node, NodeRequest::Status).await.ok();
-        answer.filter(|answer| answer.status.standing == Standing::Voting)
+        let response = coordinator.transport.call_node(node, NodeRequest::Status).await.ok();
+        response.filter(|response| response.status.standing == Standing::Voting)
     };
     let mut comparison = Verification::default();
-    for (node, answer) in survey.query_all(status).await.into_iter().enumerate() {
-        if let Some(answer) = answer {
-            comparison.observe(node, answer.clock, &answer.status);
+    for (node, response) in trees.query_all(status).await.into_iter().enumerate() {
+        if let Some(response) = response {
+            comparison.observe(node, response.clock, &response.status);
         }
     }
     // The hashes are a second round on purpose. It shows that a majority had the joint document before any of them lost its disk, so the
     // old ring can prepare nothing that a refilling node would accept.
-    check_cover(coordinator, &comparison, &survey.responding)?;
-    let leaves = survey
-        .differing_leaves(&|list, shown| {
-            !list.lists.is_changing() || comparison.quorums_agree(&list.lists, &list.nodes, shown)
+    check_cover(coordinator, &comparison, &trees.responding)?;
+    let leaves = trees
+        .differing_leaves(&|list, reported| {
+            !list.lists.is_changing() || comparison.quorums_agree(&list.lists, &list.nodes, reported)
         })
         .await;
-    let responding = survey.responding;
+    let responding = trees.responding;
     // This also passes the keys of those leaves that no node lists.
     check_cover(coordinator, &comparison, &responding)?;
-    if leaves.len() > FEW_LEAVES && !responding.is_everybody() && context.since.elapsed() < WARM_UP {
-        return Err(ComparisonFailure::ForNow(responding.describe_absent(coordinator)));
+    if leaves.len() > FEW_LEAVES && !responding.has_all() && context.since.elapsed() < WARM_UP {
+        return Err(ComparisonFailure::Transient(responding.describe_absent(coordinator)));
     }
-    if leaves.len() > MAX_CARRIED_KEYS {
+    if leaves.len() > MAX_TRANSFERRED_KEYS {
         return Err(ComparisonFailure::TooManyKeys);
     }
     tokio::select! {
-        carried = carry_over(coordinator, &comparison, &leaves, &responding) => carried?,
-        () = one_falls_silent(coordinator, &responding) => return Err(ComparisonFailure::ForNow("a node has stopped answering".to_owned())),
+        carried = transfer_differing(coordinator, &comparison, &leaves, &responding) => carried?,
+        () = until_any_suspected(coordinator, &responding) => return Err(ComparisonFailure::Transient("a node has stopped answering".to_owned())),
     }
     Ok(comparison)
 }
@@ -141,12 +141,12 @@ fn check_cover(
         return Ok(());
     }
     let absent = responding.describe_absent(coordinator);
-    Err(ComparisonFailure::ForNow(format!(
+    Err(ComparisonFailure::Transient(format!(
         "some keys have no quorum of both rings without {absent}"
     )))
 }
 
-async fn one_falls_silent(coordinator: &Coordinator, responding: &AvailableNodes) {
+async fn until_any_suspected(coordinator: &Coordinator, responding: &AvailableNodes) {
     while !(0..coordinator.transport.len()).any(|node| responding.has(node) && coordinator.transport.is_suspected(node))
     {
         sleep(CHECK_EVERY).await;
@@ -154,7 +154,7 @@ async fn one_falls_silent(coordinator: &Coordinator, responding: &AvailableNodes
 }
 
 /// Transfers each key of these leaves on which the two quorums disagree.
-async fn carry_over(
+async fn transfer_differing(
     coordinator: &Coordinator,
     comparison: &Verification,
     leaves: &[Leaf],
@@ -164,7 +164,7 @@ async fn carry_over(
     loop {
         let mut rows = listing.next().await.map_err(|error| {
             let name = &coordinator.ring.backends()[error.node].name;
-            ComparisonFailure::ForNow(format!("cannot list the keys of {name}: {}", error.reason))
+            ComparisonFailure::Transient(format!("cannot list the keys of {name}: {}", error.reason))
         })?;
         if rows.is_empty() {
             tracing::info!(
@@ -181,18 +181,19 @@ async fn carry_over(
             })
         });
         carried += rows.len();
-        if carried > MAX_CARRIED_KEYS {
+        if carried > MAX_TRANSFERRED_KEYS {
             return Err(ComparisonFailure::TooManyKeys);
         }
         let keys: Vec<Key> = rows.into_iter().map(|(key, _)| key).collect();
         for keys in keys.chunks(PARALLEL_KEYS) {
-            let failed = |why| ComparisonFailure::ForNow(format!("a key could not be brought to both quorums: {why}"));
-            carry(coordinator, keys).await.map_err(failed)?;
+            let failed =
+                |why| ComparisonFailure::Transient(format!("a key could not be brought to both quorums: {why}"));
+            transfer(coordinator, keys).await.map_err(failed)?;
         }
     }
 }
 
-async fn carry(coordinator: &Coordinator, keys: &[Key]) -> Result<(), String> {
+async fn transfer(coordinator: &Coordinator, keys: &[Key]) -> Result<(), String> {
     let gets = keys.iter().cloned().map(KeyCommand::get).collect();
     let outcomes = coordinator.run_all(gets, keys.len()).await;
     let left = keys

@@ -279,12 +279,12 @@ mod tests {
 
     fn next(body: Value) -> Result<Vec<String>, String> {
         let layout = next_ring(&document(), &serde_json::from_value(body).unwrap(), &Backend::parse);
-        let shown = |node: &Member| format!("{} {} {}", node.name, node.url, node.seat);
+        let describe = |node: &Member| format!("{} {} {}", node.name, node.url, node.seat);
         Ok(layout
             .map_err(|error| error.to_string())?
             .nodes
             .iter()
-            .map(shown)
+            .map(describe)
             .collect())
     }
 

@@ -97,14 +97,14 @@ impl Source {
             leaves: self.leaves.clone(),
             after: self.after.clone(),
         };
-        let asked = Instant::now();
+        let started = Instant::now();
         let page = coordinator.transport.key_page(node, list, self.page_records).await?;
         let after = page.continues_after().map(|key| key.as_text().to_owned());
         let KeyPage {
             readable: page,
             damaged,
         } = page;
-        if page.records.len() >= self.page_records as usize && asked.elapsed() < QUICK_PAGE {
+        if page.records.len() >= self.page_records as usize && started.elapsed() < QUICK_PAGE {
             self.page_records = (2 * self.page_records).min(MAX_PAGE_RECORDS);
         }
         if let Some(why) = why_not_voting(page.standing) {

@@ -23,10 +23,10 @@ const COMPARE_AGAIN_MAX_LEAVES: usize = 4_096;
 const COMPARISONS: usize = 3;
 
 /// Each node's hash or ballot for the same keys; `None` for a node that is not queried or does not respond.
-pub(super) type Shown<'a, T> = &'a (dyn Fn(usize) -> Option<T> + Sync);
+pub(super) type Reported<'a, T> = &'a (dyn Fn(usize) -> Option<T> + Sync);
 
 /// A predicate: whether the hashes of a preference list's nodes need no action.
-pub(super) type IsFine<'a> = &'a (dyn Fn(&Preference, Shown<'_, u64>) -> bool + Sync);
+pub(super) type IsInSync<'a> = &'a (dyn Fn(&Preference, Reported<'_, u64>) -> bool + Sync);
 
 /// A leaf that differs.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -61,14 +61,14 @@ impl<'a> TreeComparison<'a> {
     }
 
     /// The leaves that differed in every comparison, ascending. Repeating it filters out differences caused by writes in flight.
-    pub(super) async fn differing_leaves(&mut self, is_fine: IsFine<'_>) -> Vec<Leaf> {
+    pub(super) async fn differing_leaves(&mut self, is_in_sync: IsInSync<'_>) -> Vec<Leaf> {
         let roots = self.hashes(None).await;
         let differs = |(partition, list): &(usize, &Preference)| {
-            !is_fine(list, &|node| roots[node].as_ref().map(|roots| roots[*partition]))
+            !is_in_sync(list, &|node| roots[node].as_ref().map(|roots| roots[*partition]))
         };
         let partitions = super::nodes::partitions(&self.coordinator.ring).filter(differs);
         let partitions: Vec<usize> = partitions.map(|(partition, _)| partition).collect();
-        let mut leaves = self.leaves_of(&partitions, is_fine).await;
+        let mut leaves = self.leaves_of(&partitions, is_in_sync).await;
         for _ in 1..COMPARISONS {
             if leaves.is_empty() || leaves.len() > COMPARE_AGAIN_MAX_LEAVES {
                 break;
@@ -77,27 +77,27 @@ impl<'a> TreeComparison<'a> {
             let before: BTreeSet<u32> = leaves.iter().map(|leaf| leaf.number).collect();
             let mut partitions: Vec<usize> = leaves.iter().map(Leaf::partition).collect();
             partitions.dedup();
-            leaves = self.leaves_of(&partitions, is_fine).await;
+            leaves = self.leaves_of(&partitions, is_in_sync).await;
             leaves.retain(|leaf| before.contains(&leaf.number));
         }
         leaves
     }
 
-    async fn leaves_of(&mut self, partitions: &[usize], is_fine: IsFine<'_>) -> Vec<Leaf> {
+    async fn leaves_of(&mut self, partitions: &[usize], is_in_sync: IsInSync<'_>) -> Vec<Leaf> {
         let mut differing = Vec::new();
         for chunk in partitions.chunks(PARTITIONS_PER_CALL) {
             let trees = self.hashes(Some(chunk)).await;
-            for (place, &partition) in chunk.iter().enumerate() {
+            for (index, &partition) in chunk.iter().enumerate() {
                 let Some(list) = self.coordinator.ring.preference_of_partition(partition) else {
                     continue;
                 };
                 for leaf in 0..LEAVES_PER_PARTITION {
-                    let at = place * LEAVES_PER_PARTITION + leaf;
-                    let shown = |node: usize| trees[node].as_ref().map(|tree| tree[at]);
-                    if is_fine(list, &shown) {
+                    let at = index * LEAVES_PER_PARTITION + leaf;
+                    let reported = |node: usize| trees[node].as_ref().map(|tree| tree[at]);
+                    if is_in_sync(list, &reported) {
                         continue;
                     }
-                    let holds = |node: &usize| shown(*node).is_some_and(|hash| hash != 0);
+                    let holds = |node: &usize| reported(*node).is_some_and(|hash| hash != 0);
                     let number = u32::try_from(partition * LEAVES_PER_PARTITION + leaf);
                     differing.push(Leaf {
                         number: number.expect("a leaf's number has 16 bits"),
@@ -114,7 +114,7 @@ impl<'a> TreeComparison<'a> {
         let expected = partitions.map_or(PARTITIONS, |partitions| partitions.len() * LEAVES_PER_PARTITION);
         let numbers = |partitions: &[usize]| partitions.iter().filter_map(|p| u16::try_from(*p).ok()).collect();
         let (coordinator, partitions) = (self.coordinator, &partitions.map(numbers));
-        let ask = |node| async move {
+        let query = |node| async move {
             let reply = coordinator
                 .transport
                 .hashes(node, Option::clone(partitions))
@@ -122,37 +122,37 @@ impl<'a> TreeComparison<'a> {
                 .ok()?;
             (reply.standing == Standing::Voting && reply.hashes.len() == expected).then_some(reply.hashes)
         };
-        self.query_all(ask).await
+        self.query_all(query).await
     }
 
     /// Queries the nodes concurrently. Those that fail are removed from [`Self::responding`].
     pub(super) async fn query_all<T, F: Future<Output = Option<T>>>(
         &mut self,
-        ask: impl Fn(usize) -> F,
+        query: impl Fn(usize) -> F,
     ) -> Vec<Option<T>> {
         let nodes = self.responding.0.len();
         let mut calls = FuturesUnordered::new();
         for node in (0..nodes).filter(|node| self.responding.has(*node)) {
-            let call = ask(node);
+            let call = query(node);
             calls.push(async move { (node, call.await) });
         }
-        let mut answers: Vec<Option<T>> = std::iter::repeat_with(|| None).take(nodes).collect();
-        let (mut answered, mut deadline) = (AvailableNodes(vec![false; nodes]), None);
+        let mut responses: Vec<Option<T>> = std::iter::repeat_with(|| None).take(nodes).collect();
+        let (mut responded, mut deadline) = (AvailableNodes(vec![false; nodes]), None);
         loop {
             let next = match deadline {
                 Some(deadline) => timeout_at(deadline, calls.next()).await.unwrap_or(None),
                 None => calls.next().await,
             };
-            let Some((node, answer)) = next else { break };
-            answered.0[node] = answer.is_some();
-            answers[node] = answer;
+            let Some((node, response)) = next else { break };
+            responded.0[node] = response.is_some();
+            responses[node] = response;
             if let (None, Some(grace)) = (deadline, self.grace)
-                && answered.has_quorums(&self.coordinator.ring)
+                && responded.has_quorums(&self.coordinator.ring)
             {
                 deadline = Some(Instant::now() + grace);
             }
         }
-        self.responding = answered;
-        answers
+        self.responding = responded;
+        responses
     }
 }

@@ -63,7 +63,7 @@ impl AvailableNodes {
         self.0[node]
     }
 
-    pub(super) fn is_everybody(&self) -> bool {
+    pub(super) fn has_all(&self) -> bool {
         self.0.iter().all(|is_there| *is_there)
     }
 
@@ -84,7 +84,7 @@ impl AvailableNodes {
 
     fn everywhere(&self, ring: &Ring, holds: impl Fn(&Lists, &[usize]) -> bool) -> bool {
         let mut before = None;
-        self.is_everybody()
+        self.has_all()
             || partitions(ring).all(|(_, list)| {
                 // Neighbouring partitions mostly share their list.
                 let is_repeated = before.replace(list).is_some_and(|before| std::ptr::eq(before, list));
@@ -114,7 +114,7 @@ impl Absences {
         Self(vec![None; nodes])
     }
 
-    pub(super) fn note(&mut self, present: &AvailableNodes) {
+    pub(super) fn record(&mut self, present: &AvailableNodes) {
         for (node, since) in self.0.iter_mut().enumerate() {
             *since = (!present.has(node)).then(|| since.unwrap_or_else(Instant::now));
         }
@@ -144,11 +144,11 @@ mod tests {
             roles.map(|role| absences.is_awaited(0, role, Duration::from_secs(3_600)))
         };
         for expected in [[true, true, true], [true, true, false], [true, false, false]] {
-            absences.note(&AvailableNodes(vec![false]));
+            absences.record(&AvailableNodes(vec![false]));
             assert_eq!(awaited(&absences), expected);
             advance(MAX_ABSENCE_TIMEOUT / 2).await;
         }
-        absences.note(&AvailableNodes(vec![true]));
+        absences.record(&AvailableNodes(vec![true]));
         assert_eq!(awaited(&absences), [false; 3]);
     }
 }

@@ -27,16 +27,16 @@ pub(super) struct Probed {
 
 impl Members {
     /// Sends each member this coordinator's ring document. A member that has a newer one makes the coordinator outdated.
-    pub(super) async fn ask(coordinator: &Coordinator) -> Self {
+    pub(super) async fn query(coordinator: &Coordinator) -> Self {
         let (ring, transport) = (&coordinator.ring, &coordinator.transport);
-        let ask = |node: usize| async move { (ring.backends()[node].clone(), transport.push_ring(node).await) };
+        let query = |node: usize| async move { (ring.backends()[node].clone(), transport.push_ring(node).await) };
         let members = (0..ring.backends().len()).filter(|&node| ring.is_in_settled(node));
-        Self(join_all(members.map(ask)).await)
+        Self(join_all(members.map(query)).await)
     }
 
     fn statuses(&self) -> impl Iterator<Item = (&Arc<str>, &NodeStatus)> {
-        let answered = self.0.iter();
-        answered.filter_map(|(node, reply)| Some((&node.name, &reply.as_ref().ok()?.status)))
+        let responded = self.0.iter();
+        responded.filter_map(|(node, reply)| Some((&node.name, &reply.as_ref().ok()?.status)))
     }
 
     /// A member's incarnation (the random id of its database): as it reports it, or else as its peers have recorded it.
@@ -55,7 +55,7 @@ impl Members {
         let mut seen = Vec::new();
         for (node, reply) in &self.0 {
             if matches!(reply, Err(RingCallError::Unsupported)) {
-                return Err(unfit(node, NodeProblem::OlderRelease));
+                return Err(reject_node(node, NodeProblem::OlderRelease));
             }
             let reply = reply.as_ref().ok().filter(|reply| is_under(document, reply));
             seen.push(ObservedNode {
@@ -64,19 +64,19 @@ impl Members {
             });
         }
         let is_new = |node: &&Member| document.ring.member(&node.name).is_none_or(|old| old.url != node.url);
-        let ask = |node: &Member| {
+        let query = |node: &Member| {
             let node = Backend::of(node);
             async move {
                 let reply = match document.ring.member(&node.name) {
-                    Some(_) => self.ask_moved(coordinator, &node).await,
-                    None => self.ask_newcomer(coordinator, &node).await,
+                    Some(_) => self.probe_moved(coordinator, &node).await,
+                    None => self.probe_newcomer(coordinator, &node).await,
                 };
                 reply.map(|reply| (node, reply))
             }
         };
         let mut not_empty = None;
-        for answer in join_all(next.nodes.iter().filter(is_new).map(ask)).await {
-            let (node, reply) = answer?;
+        for response in join_all(next.nodes.iter().filter(is_new).map(query)).await {
+            let (node, reply) = response?;
             seen.retain(|seen| seen.name != node.name);
             seen.push(ObservedNode {
                 name: Arc::clone(&node.name),
@@ -91,24 +91,24 @@ impl Members {
     }
 
     /// A member at its new URL. It receives the document only once it is known to be that member.
-    async fn ask_moved(&self, coordinator: &Coordinator, node: &Backend) -> Result<RingReply, Rejection> {
-        let mut reply = ask_first(coordinator, node).await?;
+    async fn probe_moved(&self, coordinator: &Coordinator, node: &Backend) -> Result<RingReply, Rejection> {
+        let mut reply = probe_new_url(coordinator, node).await?;
         if self.incarnation_of(&node.name) != Some(reply.status.incarnation) {
-            return Err(unfit(node, NodeProblem::OtherNode));
+            return Err(reject_node(node, NodeProblem::OtherNode));
         }
         if !is_under(coordinator.ring.document(), &reply) {
-            reply = ask(coordinator, node, Some(&node.name)).await?;
+            reply = query(coordinator, node, Some(&node.name)).await?;
         }
         if !is_under(coordinator.ring.document(), &reply) {
-            return Err(unfit(node, NodeProblem::OtherCluster));
+            return Err(reject_node(node, NodeProblem::OtherCluster));
         }
         Ok(reply)
     }
 
     /// A node that once was in this cluster may have missed that it left. It receives the document now, under the name that it had.
-    async fn ask_newcomer(&self, coordinator: &Coordinator, node: &Backend) -> Result<RingReply, Rejection> {
+    async fn probe_newcomer(&self, coordinator: &Coordinator, node: &Backend) -> Result<RingReply, Rejection> {
         let document = coordinator.ring.document();
-        let reply = ask_first(coordinator, node).await?;
+        let reply = probe_new_url(coordinator, node).await?;
         let incarnation = reply.status.incarnation;
         let is_it = |member: &&Member| self.incarnation_of(&member.name) == Some(incarnation);
         if let Some(member) = document.ring.nodes.iter().find(is_it) {
@@ -120,15 +120,15 @@ impl Members {
             (None, None) => false,
             (None, Some(epoch)) if epoch == document.epoch => false,
             (None, Some(epoch)) if epoch == document.origin => true,
-            _ => return Err(unfit(node, NodeProblem::OtherCluster)),
+            _ => return Err(reject_node(node, NodeProblem::OtherCluster)),
         };
         if !is_behind {
             return Ok(reply);
         }
-        let reply = ask(coordinator, node, Some(&node.name)).await?;
+        let reply = query(coordinator, node, Some(&node.name)).await?;
         match &reply.rejected {
             Some(AdoptionError::OtherName { own, .. }) if !document.has_member(own) => {
-                ask(coordinator, node, Some(own)).await
+                query(coordinator, node, Some(own)).await
             }
             _ => Ok(reply),
         }
@@ -151,20 +151,20 @@ fn is_under(document: &Document, reply: &RingReply) -> bool {
 }
 
 /// The first call to a new URL. An open node accepts any key, and would then serve its part of a closed cluster's data to anyone.
-async fn ask_first(coordinator: &Coordinator, node: &Backend) -> Result<RingReply, Rejection> {
-    let reply = ask(coordinator, node, None).await?;
+async fn probe_new_url(coordinator: &Coordinator, node: &Backend) -> Result<RingReply, Rejection> {
+    let reply = query(coordinator, node, None).await?;
     match coordinator.transport.lacks_protection(node).await {
         Ok(false) => Ok(reply),
-        Ok(true) => Err(unfit(node, NodeProblem::Open)),
-        Err(error) => Err(unfit(node, problem(coordinator, error))),
+        Ok(true) => Err(reject_node(node, NodeProblem::Open)),
+        Err(error) => Err(reject_node(node, problem(coordinator, error))),
     }
 }
 
-/// Probes a node. With `tell_as`, it also receives this coordinator's ring document under that name.
-async fn ask(coordinator: &Coordinator, node: &Backend, tell_as: Option<&str>) -> Result<RingReply, Rejection> {
-    let adoption = tell_as.and_then(|name| coordinator.ring.adoption_for(name));
+/// Probes a node. With `adopt_as`, it also receives this coordinator's ring document under that name.
+async fn query(coordinator: &Coordinator, node: &Backend, adopt_as: Option<&str>) -> Result<RingReply, Rejection> {
+    let adoption = adopt_as.and_then(|name| coordinator.ring.adoption_for(name));
     let reply = coordinator.transport.probe(node, adoption).await;
-    reply.map_err(|error| unfit(node, problem(coordinator, error)))
+    reply.map_err(|error| reject_node(node, problem(coordinator, error)))
 }
 
 fn problem(coordinator: &Coordinator, error: RingCallError) -> NodeProblem {
@@ -176,7 +176,7 @@ fn problem(coordinator: &Coordinator, error: RingCallError) -> NodeProblem {
     }
 }
 
-fn unfit(node: &Backend, problem: NodeProblem) -> Rejection {
+fn reject_node(node: &Backend, problem: NodeProblem) -> Rejection {
     Rejection::Node {
         node: node.clone(),
         problem,

@@ -31,7 +31,7 @@ impl Rebalancer {
     pub(crate) fn new(
         coordinator: Arc<Coordinator>,
         coordinators: Arc<CoordinatorHandle>,
-        board: SharedProgress,
+        shared_progress: SharedProgress,
         throttle: Arc<Throttle>,
         beat: Heartbeat,
     ) -> Self {
@@ -41,7 +41,7 @@ impl Rebalancer {
             context: Context {
                 coordinator,
                 coordinators,
-                board,
+                shared_progress,
                 throttle,
                 beat,
                 since: Instant::now(),
@@ -53,29 +53,29 @@ impl Rebalancer {
     fn report(&self) {
         let Context {
             coordinator,
-            board,
+            shared_progress,
             beat,
             ..
         } = &self.context;
-        let progress = board.snapshot();
+        let progress = shared_progress.snapshot();
         let (copied, left) = (progress.keys_copied.unwrap_or(0), progress.keys_left.unwrap_or(0));
         coordinator.metrics.ring.progress(copied, left, progress.tidying);
         beat.ok();
     }
 
     fn has_work(&self) -> bool {
-        self.context.document().stage() != Stage::Settled || self.context.board.is_cleaning_up()
+        self.context.document().stage() != Stage::Settled || self.context.shared_progress.is_cleaning_up()
     }
 
     /// Follows or drives, for as long as there is work.
-    async fn take_part(&self) {
+    async fn follow_or_drive(&self) {
         while self.has_work() {
             self.report();
             match self.follow().await {
                 Ok(true) => self.drive().await,
                 Ok(false) => sleep(TICK).await,
                 Err(error) => {
-                    self.context.board.update(|progress| {
+                    self.context.shared_progress.update(|progress| {
                         progress.waiting_for = Some(format!("a majority of the settled ring's nodes: {error}"));
                         progress.seconds_left = None;
                     });
@@ -88,8 +88,8 @@ impl Rebalancer {
     /// Reads the driver's progress. True when there is no driver, and this kvfront has become it.
     async fn follow(&self) -> Result<bool, String> {
         match self.lease.published().await? {
-            Some(published) => self.context.board.follow(published),
-            None => self.context.board.wait_for(None),
+            Some(published) => self.context.shared_progress.follow(published),
+            None => self.context.shared_progress.wait_for(None),
         }
         Ok(self.has_work() && self.lease.take().await?)
     }
@@ -110,19 +110,23 @@ impl Rebalancer {
             () = self.keep_lease() => return tracing::info!(number, "ring change: this kvfront has lost the lease"),
             () = work => {}
         }
-        let mut tidy = context.board.snapshot();
-        (tidy.tidying, tidy.waiting_for) = (false, None);
-        if self.lease.publish(&tidy).await.is_ok() {
+        let mut finished = context.shared_progress.snapshot();
+        (finished.tidying, finished.waiting_for) = (false, None);
+        if self.lease.publish(&finished).await.is_ok() {
             tracing::info!(
                 number,
                 "ring change: cleanup finished; each key is on its home nodes only, unless one of them is full"
             );
-            context.board.follow(tidy);
+            context.shared_progress.follow(finished);
         }
     }
 
     async fn keep_lease(&self) {
-        let Context { board, throttle, .. } = &self.context;
+        let Context {
+            shared_progress,
+            throttle,
+            ..
+        } = &self.context;
         let (mut speed, mut published) = (Speed::default(), None);
         loop {
             sleep(TICK).await;
@@ -131,7 +135,7 @@ impl Rebalancer {
             if self.lease.renew().await == Ok(false) {
                 return;
             }
-            board.update(|progress| {
+            shared_progress.update(|progress| {
                 let left = progress.keys_left.filter(|_| progress.waiting_for.is_none());
                 progress.seconds_left =
                     left.map(|left| speed.seconds_left(left, throttle.tokens_in(Duration::from_secs(1))));
@@ -139,7 +143,7 @@ impl Rebalancer {
                     speed.reset();
                 }
             });
-            let progress = Some(board.snapshot());
+            let progress = Some(shared_progress.snapshot());
             if let Some(changed) = progress.as_ref().filter(|_| progress != published)
                 && self.lease.publish(changed).await.is_ok()
             {
@@ -154,9 +158,9 @@ impl Worker for Rebalancer {
 
     async fn work(&mut self) -> WorkerState {
         if self.context.document().stage() == Stage::Joint {
-            tokio::join!(Box::pin(self.take_part()), Box::pin(joint::guard(&self.context)));
+            tokio::join!(Box::pin(self.follow_or_drive()), Box::pin(joint::guard(&self.context)));
         } else {
-            Box::pin(self.take_part()).await;
+            Box::pin(self.follow_or_drive()).await;
         }
         self.report();
         WorkerState::Idle(IDLE)

@@ -91,7 +91,7 @@ pub(crate) async fn abandon(coordinators: &CoordinatorHandle) -> Result<(), Reje
 async fn newest(coordinators: &CoordinatorHandle) -> Result<(Arc<Coordinator>, Members), Rejection> {
     for _ in 0..ATTEMPTS_MAX {
         let coordinator = coordinators.current();
-        let members = Members::ask(&coordinator).await;
+        let members = Members::query(&coordinator).await;
         if !coordinator.is_outdated() {
             return Ok((coordinator, members));
         }

@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep};
 
 use super::locked;
 use super::position::Cursor;
-use super::tail::{Batch, KEPT_FOR, RANGE_LIMIT, is_whole};
+use super::tail::{Batch, KEPT_FOR, RANGE_LIMIT, is_complete};
 use crate::coordinator::Coordinator;
 use crate::transport::KeyPage;
 use crate::transport::changes::{ChangesClient, FeedRange};
@@ -89,7 +89,7 @@ impl Backlog {
 
     /// The next changes of a prefix. `None` if the node is unreachable or does not vote.
     pub(super) async fn fetch(&self, coordinator: &Coordinator, prefix: &Key, cursor: Cursor) -> Option<Fetched> {
-        let _turn = self.fetches.acquire().await;
+        let _permit = self.fetches.acquire().await;
         match self.cached(prefix, cursor) {
             Some(fetched) => Some(fetched),
             // Boxed, so that the futures waiting for the permit stay small.
@@ -104,7 +104,7 @@ impl Backlog {
             limit: RANGE_LIMIT,
             wait: Duration::ZERO,
         };
-        let asked = Instant::now();
+        let requested_at = Instant::now();
         let mut client = std::mem::take(&mut *locked(&self.client));
         let reply = client.poll(&coordinator.transport, self.node, range).await;
         *locked(&self.client) = client;
@@ -122,7 +122,7 @@ impl Backlog {
         let page = Arc::new(Page {
             after: cursor.commit,
             end,
-            as_of: is_whole(&reply).then_some(asked),
+            as_of: is_complete(&reply).then_some(requested_at),
             bytes: reply.changes.iter().map(|change| change.state.size_bytes()).sum(),
             changes: reply.changes.into_iter().map(Arc::new).collect(),
             received: Instant::now(),
@@ -151,7 +151,7 @@ impl Backlog {
     /// A page of the node's records with a prefix. It retries until the node responds and votes, or the future is dropped.
     pub(super) async fn list(&self, coordinator: &Coordinator, prefix: &Key, after: Option<String>) -> KeyPage {
         loop {
-            let _turn = self.listings.acquire().await;
+            let _permit = self.listings.acquire().await;
             let list = List::Keys {
                 prefix: prefix.as_text().to_owned(),
                 after: after.clone(),

@@ -87,10 +87,10 @@ impl Clients {
 
     /// Waits for such a permit, in the order of arrival.
     pub(super) async fn catch_up(&self) -> OwnedSemaphorePermit {
-        let mut turn = std::pin::pin!(Arc::clone(&self.catch_ups).acquire_owned());
+        let mut permit = std::pin::pin!(Arc::clone(&self.catch_ups).acquire_owned());
         loop {
             tokio::select! {
-                turn = &mut turn => return turn.expect("the semaphore is never closed"),
+                permit = &mut permit => return permit.expect("the semaphore is never closed"),
                 () = sleep(STALLED_AFTER) => self.shed(),
             }
         }

@@ -49,7 +49,7 @@ impl Delivered {
     }
 
     /// Records a gap. Nothing newer than `newest` was delivered before it.
-    pub(super) fn note_gap(&mut self, newest: HlcTime) {
+    pub(super) fn record_gap(&mut self, newest: HlcTime) {
         self.gap_after = newest;
     }
 
@@ -69,7 +69,7 @@ impl Delivered {
         for (key, theirs) in other.old.iter().chain(&other.young) {
             if theirs.version.time > other.gap_after && self.last(key).is_none_or(|ours| ours.version < theirs.version)
             {
-                self.note(key, *theirs);
+                self.record(key, *theirs);
             }
         }
     }
@@ -79,7 +79,7 @@ impl Delivered {
         bound(self).max(bound(other))
     }
 
-    pub(super) fn note(&mut self, key: &Key, last: LastDelivery) {
+    pub(super) fn record(&mut self, key: &Key, last: LastDelivery) {
         if self.young.len() >= MAX_KEYS {
             let forgotten = std::mem::replace(&mut self.old, std::mem::take(&mut self.young));
             let newest = forgotten.values().map(|last| last.version.time).max();

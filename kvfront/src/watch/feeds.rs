@@ -18,9 +18,9 @@ use crate::coordinator::Coordinator;
 /// The time that a new watcher waits for a first response from every node.
 const FIRST_RESPONSE_TIMEOUT: Duration = Duration::from_millis(500);
 /// Maximum concurrent resolving reads of all watchers together.
-const MAX_SETTLES: usize = 128;
+const MAX_RESOLUTIONS: usize = 128;
 /// A key takes one more permit per this many bytes, because resolving it reads all its replicas.
-const SETTLE_BYTES: usize = 32 << 10;
+const RESOLUTION_BYTES: usize = 32 << 10;
 
 /// The nodes whose first response a new watcher waits for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -38,7 +38,7 @@ pub(super) struct Feeds {
     pub(super) tails: Vec<Tail>,
     pub(super) backlogs: Vec<Backlog>,
     pub(super) clients: Arc<Clients>,
-    settles: Semaphore,
+    resolutions: Semaphore,
     /// The feeds under the next document. A watcher passes through each, because only their tails have the last changes of leaving nodes.
     pub(super) next: OnceLock<Arc<Self>>,
     /// Changes whenever a tail has grown.
@@ -75,7 +75,7 @@ impl Feeds {
                 .map(|node| Backlog::new(node, per_node(memory.backlogs_bytes)))
                 .collect(),
             clients,
-            settles: Semaphore::new(MAX_SETTLES),
+            resolutions: Semaphore::new(MAX_RESOLUTIONS),
             next: OnceLock::new(),
             ring: RingView::of(coordinator.ring.document()),
             coordinator,
@@ -122,9 +122,9 @@ impl Feeds {
     }
 
     /// Waits for the permits to resolve a key of this size.
-    pub(super) async fn settle_turn(&self, bytes: usize) -> Option<SemaphorePermit<'_>> {
-        let weight = u32::try_from((1 + bytes / SETTLE_BYTES).min(MAX_SETTLES)).ok()?;
-        self.settles.acquire_many(weight).await.ok()
+    pub(super) async fn resolution_permit(&self, bytes: usize) -> Option<SemaphorePermit<'_>> {
+        let weight = u32::try_from((1 + bytes / RESOLUTION_BYTES).min(MAX_RESOLUTIONS)).ok()?;
+        self.resolutions.acquire_many(weight).await.ok()
     }
 
     /// The current end of all feeds.

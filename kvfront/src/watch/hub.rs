@@ -20,7 +20,7 @@ use super::{Client, Clients, Listener, Position, WatcherLimit, locked};
 use crate::coordinator::{CoordinatorHandle, NotStarted};
 
 /// Topics that may take a step before other tasks run again.
-const MAX_TURNS: usize = 32;
+const MAX_STEPS: usize = 32;
 /// How long the tails are kept after the last watcher has gone.
 const LINGER: Duration = Duration::from_secs(30);
 /// The interval between two checks for watchers.
@@ -44,7 +44,7 @@ pub(crate) struct Hub {
     pub(crate) clients: Arc<Clients>,
     /// By prefix. Each entry has a task, which removes it when it ends.
     topics: Mutex<HashMap<Key, Inbox>>,
-    turns: Semaphore,
+    step_permits: Semaphore,
     /// Each listener holds a clone.
     listeners: Arc<()>,
     /// Changes when somebody begins to watch.
@@ -64,7 +64,7 @@ impl Hub {
             clients,
             coordinators,
             topics: Mutex::default(),
-            turns: Semaphore::new(MAX_TURNS),
+            step_permits: Semaphore::new(MAX_STEPS),
             listeners: Arc::default(),
             wanted: watch::Sender::new(()),
         });
@@ -120,7 +120,7 @@ impl Hub {
         let stop = self.feeds().stop.clone();
         let mut topic = Topic::new(prefix.clone(), wake);
         while let Some(arrivals) = self.take_arrivals(&prefix, &topic) {
-            topic.turn(self.feeds(), arrivals).await;
+            topic.step(self.feeds(), arrivals).await;
             tokio::select! {
                 () = topic.wait() => {}
                 () = stop.stopped() => {
@@ -129,7 +129,7 @@ impl Hub {
                 }
             }
             // A burst keeps one topic busy, and a ring change wakes thousands. Clients' requests must get through in between.
-            let _turn = self.turns.acquire().await;
+            let _permit = self.step_permits.acquire().await;
             yield_now().await;
         }
     }

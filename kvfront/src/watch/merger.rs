@@ -36,7 +36,7 @@ use self::feed::FeedProgress;
 use self::former_ring::RingTransition;
 use super::delivered::{Delivered, LastDelivery};
 use super::event::version_of;
-use super::open_key::{Acceptance, OpenKey, SeenVersion, Settle};
+use super::open_key::{Acceptance, OpenKey, Resolution, SeenVersion};
 use super::position::{Cursor, Position};
 use super::ring_view::RingView;
 use crate::ring::Preference;
@@ -44,11 +44,11 @@ use crate::ring::Preference;
 /// How long a proven version waits for an older one that cannot be decided yet, in milliseconds.
 pub(super) const HOLD_MS: u64 = 1_000;
 /// A key is resolved when a version of it is not proven this long after it was reported, in milliseconds.
-pub(super) const SETTLE_AFTER_MS: u64 = 250;
+pub(super) const RESOLVE_AFTER_MS: u64 = 250;
 /// The pause before a failed resolution is retried, in milliseconds.
-pub(super) const SETTLE_AGAIN_MS: u64 = 500;
+pub(super) const RESOLVE_RETRY_MS: u64 = 500;
 /// How long a hole in a node's feed still counts after it was filled by listing the node's records, in milliseconds. This is a minimum.
-pub(super) const HOLE_REST_MS: u64 = 5_000;
+pub(super) const HOLE_LINGER_MS: u64 = 5_000;
 /// Most versions not delivered yet.
 const MAX_OPEN: usize = 32_768;
 /// Most bytes of states not delivered yet.
@@ -170,7 +170,7 @@ impl Merger {
     }
 
     /// Records an acceptance from a node's feed.
-    pub(super) fn show(
+    pub(super) fn record_from_feed(
         &mut self,
         now_ms: u64,
         node: usize,
@@ -187,7 +187,7 @@ impl Merger {
     }
 
     /// Records the state that a node returned to a direct read. Unlike its feed, this says nothing about the node's earlier states.
-    pub(super) fn holds(
+    pub(super) fn record_from_read(
         &mut self,
         now_ms: u64,
         node: usize,
@@ -216,7 +216,7 @@ impl Merger {
         if key.is_ring() || self.last(key).is_some_and(|last| version <= last.version) {
             return;
         }
-        let due = now_ms + SETTLE_AFTER_MS;
+        let due = now_ms + RESOLVE_AFTER_MS;
         let open_key = self.open.entry(key.clone()).or_insert_with(|| {
             self.wakes.insert((due, key.clone()));
             OpenKey::new(Arc::clone(preference), self.ring.bar, now_ms, due)
@@ -227,8 +227,8 @@ impl Merger {
             SeenVersion::new(Arc::clone(change), now_ms)
         });
         if seen.add(acceptance, preference, self.ring.bar, now_ms) {
-            if open_key.settle == Settle::Idle {
-                open_key.settle = Settle::Due(due);
+            if open_key.resolution == Resolution::Idle {
+                open_key.resolution = Resolution::Due(due);
                 self.wakes.insert((due, key.clone()));
             }
             if let Some(commit) = acceptance.commit {
@@ -246,7 +246,7 @@ impl Merger {
         if as_of_ms.is_some() && feed.before_hole.is_none() {
             feed.read_under = self.ring.number;
             if let Some(transition) = &mut self.transition {
-                transition.note_read(feed.name_hash);
+                transition.record_read(feed.name_hash);
             }
         }
         self.ready.extend(self.held.iter().cloned());
@@ -257,7 +257,7 @@ impl Merger {
     pub(super) fn lost(&mut self, node: usize, cursor: Cursor, until: HlcTime) {
         let feed = &mut self.feeds[node];
         if let Some(transition) = &mut self.transition {
-            transition.note_hole(feed.name_hash);
+            transition.record_hole(feed.name_hash);
         }
         if self.ring.is_learner(node) && feed.before_hole.is_none() {
             feed.cursor = Some(cursor);
@@ -281,7 +281,7 @@ impl Merger {
         (0..self.feeds.len()).filter(is_hiding).count() >= self.ring.quorum
     }
 
-    /// Marks a hole as filled: the node's remaining records from it were passed to [`Self::holds`].
+    /// Marks a hole as filled: the node's remaining records from it were passed to [`Self::record_from_read`].
     pub(super) fn hole_filled(&mut self, node: usize, now_ms: u64) {
         self.feeds[node].filled_ms = Some(now_ms);
     }
@@ -290,8 +290,9 @@ impl Merger {
     fn end_holes(&mut self, now_ms: u64) {
         for feed in &mut self.feeds {
             let Some(filled_ms) = feed.filled_ms else { continue };
-            let is_settled = |open_key: &OpenKey| open_key.settle == Settle::Idle || open_key.opened_ms > filled_ms;
-            if now_ms > filled_ms + HOLE_REST_MS && self.open.values().all(is_settled) {
+            let is_resolved =
+                |open_key: &OpenKey| open_key.resolution == Resolution::Idle || open_key.opened_ms > filled_ms;
+            if now_ms > filled_ms + HOLE_LINGER_MS && self.open.values().all(is_resolved) {
                 (feed.before_hole, feed.filled_ms, feed.hole_until) = (None, None, HlcTime::ZERO);
             }
         }
@@ -305,7 +306,7 @@ impl Merger {
     }
 
     /// Gives up continuity: drops all undelivered versions, and continues the feeds at these cursors.
-    pub(super) fn break_off(&mut self, cursors: &[Option<Cursor>]) {
+    pub(super) fn reset_after_gap(&mut self, cursors: &[Option<Cursor>]) {
         for (feed, cursor) in self.feeds.iter_mut().zip(cursors) {
             feed.cursor = *cursor;
             feed.as_of_ms = None;
@@ -314,7 +315,7 @@ impl Merger {
             feed.needed.clear();
         }
         self.transition = None;
-        self.delivered.note_gap(self.newest);
+        self.delivered.record_gap(self.newest);
         self.idle.clear();
         self.idle_of.clear();
         self.unsure.clear();
@@ -378,8 +379,8 @@ impl Merger {
             let Some(open_key) = self.open.get_mut(&key) else {
                 continue;
             };
-            if matches!(open_key.settle, Settle::Due(at_ms) if at_ms <= now_ms) {
-                open_key.settle = Settle::Running;
+            if matches!(open_key.resolution, Resolution::Due(at_ms) if at_ms <= now_ms) {
+                open_key.resolution = Resolution::Running;
                 keys.push((key.clone(), Arc::clone(&open_key.preference)));
             }
             self.ready.push_back(key);
@@ -387,12 +388,18 @@ impl Merger {
         keys
     }
 
-    /// Records the result of a resolution that began at `begun_ms`. `answers` has the nodes' records, or is `None` if the read failed.
-    pub(super) fn settled(&mut self, now_ms: u64, begun_ms: u64, key: &Key, answers: Option<&[(usize, Held)]>) {
+    /// Records the result of a resolution that began at `begun_ms`. `responses` has the nodes' records, or is `None` if the read failed.
+    pub(super) fn record_resolution(
+        &mut self,
+        now_ms: u64,
+        begun_ms: u64,
+        key: &Key,
+        responses: Option<&[(usize, Held)]>,
+    ) {
         let Some(open_key) = self.open.get(key) else { return };
         let preference = Arc::clone(&open_key.preference);
-        let answers = answers.unwrap_or_default();
-        for (node, held) in answers {
+        let responses = responses.unwrap_or_default();
+        for (node, held) in responses {
             if let Some(state) = &held.state {
                 let change = Arc::new(AcceptedChange {
                     commit: 0,
@@ -400,10 +407,10 @@ impl Merger {
                     accepted: held.accepted,
                     state: state.clone(),
                 });
-                self.holds(now_ms, *node, &change, &preference);
+                self.record_from_read(now_ms, *node, &change, &preference);
             }
         }
-        let agreed = agreed(key, answers, &preference);
+        let agreed = agreed(key, responses, &preference);
         let Some(open_key) = self.open.get_mut(key) else { return };
         if let Some((agreed, ballot)) = agreed {
             if let Some(seen) = open_key.versions.get_mut(&agreed) {
@@ -419,22 +426,22 @@ impl Merger {
             };
             let idle: Vec<Ballot> = open_key.versions.iter().filter_map(is_idle).collect();
             for version in idle {
-                self.set_aside(key, version);
+                self.mark_idle(key, version);
             }
         }
         let Some(open_key) = self.open.get_mut(key) else { return };
         if open_key.versions.values().all(|seen| seen.idle) {
             // The next acceptance that a node reports schedules another resolution.
-            open_key.settle = Settle::Idle;
+            open_key.resolution = Resolution::Idle;
             return;
         }
         let due = now_ms
             + if agreed.is_some() {
-                SETTLE_AFTER_MS
+                RESOLVE_AFTER_MS
             } else {
-                SETTLE_AGAIN_MS
+                RESOLVE_RETRY_MS
             };
-        open_key.settle = Settle::Due(due);
+        open_key.resolution = Resolution::Due(due);
         self.wakes.insert((due, key.clone()));
         self.ready.push_back(key.clone());
     }
@@ -507,7 +514,7 @@ impl Merger {
     }
 
     /// Marks a version as not chosen so far. Deliveries do not wait for it, but it is remembered while there is room.
-    fn set_aside(&mut self, key: &Key, version: Ballot) {
+    fn mark_idle(&mut self, key: &Key, version: Ballot) {
         let Some(seen) = self
             .open
             .get_mut(key)
@@ -570,11 +577,15 @@ impl Merger {
 }
 
 /// The newest version that a quorum of the responses holds under one ballot, and that ballot; zero when a quorum holds nothing.
-fn agreed(key: &Key, answers: &[(usize, Held)], preference: &Preference) -> Option<(Ballot, Ballot)> {
-    let holds = |node: usize, ballot: Ballot| answers.iter().any(|(of, held)| *of == node && held.accepted == ballot);
+fn agreed(key: &Key, responses: &[(usize, Held)], preference: &Preference) -> Option<(Ballot, Ballot)> {
+    let holds = |node: usize, ballot: Ballot| {
+        responses
+            .iter()
+            .any(|(of, held)| *of == node && held.accepted == ballot)
+    };
     let is_agreed = |held: &&Held| preference.is_quorum(|node| holds(node, held.accepted));
     let version = |held: &Held| held.state.as_ref().map_or(Ballot::ZERO, |state| version_of(key, state));
-    let agreed = answers.iter().map(|(_, held)| held).filter(is_agreed);
+    let agreed = responses.iter().map(|(_, held)| held).filter(is_agreed);
     agreed.map(|held| (version(held), held.accepted)).max()
 }
 

@@ -38,7 +38,7 @@ pub(super) struct SeenVersion {
 
 /// The state of a key's resolution.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Settle {
+pub(super) enum Resolution {
     /// Scheduled for this time, in milliseconds.
     Due(u64),
     /// In progress.
@@ -59,7 +59,7 @@ pub(super) struct OpenKey {
     pub(super) versions: BTreeMap<Ballot, SeenVersion>,
     /// Something that may have been chosen was left out since the last delivery.
     pub(super) skipped: bool,
-    pub(super) settle: Settle,
+    pub(super) resolution: Resolution,
     /// When last resolved, a quorum held this version.
     pub(super) agreed: Option<Ballot>,
 }
@@ -72,7 +72,7 @@ pub(super) enum Fate {
     /// No read can have seen it, and none will.
     Dead,
     /// Undecided, possibly for ever.
-    Open,
+    Undecided,
     /// It is from an earlier ring, so no feed can decide it.
     Untraceable,
 }
@@ -86,7 +86,7 @@ impl OpenKey {
             opened_ms: now_ms,
             versions: BTreeMap::new(),
             skipped: false,
-            settle: Settle::Due(due_ms),
+            resolution: Resolution::Due(due_ms),
             agreed: None,
         }
     }
@@ -103,13 +103,13 @@ impl OpenKey {
         newest_first.find_map(|(version, seen)| seen.proven.map(|_| *version))
     }
 
-    /// The outcome of `version`, which is older than something proven at ballot `proven_ballot`. `is_whole` says that a node's feed has no
+    /// The outcome of `version`, which is older than something proven at ballot `proven_ballot`. `is_complete` says that a node's feed has no
     /// hole that could hide it, `is_past` that such a feed has also passed the time of the proof.
     pub(super) fn fate(
         &self,
         version: Ballot,
-        bar: Ballot,
-        is_whole: impl Fn(usize) -> bool,
+        proven_ballot: Ballot,
+        is_complete: impl Fn(usize) -> bool,
         is_past: impl Fn(usize) -> bool,
     ) -> Fate {
         let Some(seen) = self.versions.get(&version) else {
@@ -130,25 +130,26 @@ impl OpenKey {
         }
         // It may have been chosen by the old list alone, before the joint phase.
         if self.preference.lists.is_joint() {
-            return Fate::Open;
+            return Fate::Undecided;
         }
         // A node that has accepted the proven ballot, or more, accepts nothing older any more.
-        let passed =
-            |acceptance: &Acceptance| acceptance.by_feed && acceptance.ballot >= bar && is_whole(acceptance.node);
+        let passed = |acceptance: &Acceptance| {
+            acceptance.by_feed && acceptance.ballot >= proven_ballot && is_complete(acceptance.node)
+        };
         let acceptances = || self.versions.values().flat_map(|seen| &seen.acceptances);
         let is_out = |node: &usize| {
             is_past(*node) || acceptances().any(|acceptance| acceptance.node == *node && passed(acceptance))
         };
         let has_it = |node: &usize| seen.acceptances.iter().any(|acceptance| acceptance.node == *node);
         if self.preference.is_quorum(|node| has_it(&node) || !is_out(&node)) {
-            Fate::Open
+            Fate::Undecided
         } else {
             Fate::Dead
         }
     }
 
     /// True when it is certain that nothing was chosen between `last` and `version` without being delivered.
-    pub(super) fn follows(&self, version: Ballot, last: Option<Ballot>, is_whole: impl Fn(usize) -> bool) -> bool {
+    pub(super) fn follows(&self, version: Ballot, last: Option<Ballot>, is_complete: impl Fn(usize) -> bool) -> bool {
         let Some(seen) = self.versions.get(&version) else {
             return false;
         };
@@ -160,7 +161,7 @@ impl OpenKey {
         if self
             .versions
             .range(version..)
-            .any(|(_, seen)| seen.is_whole(&self.preference, &is_whole))
+            .any(|(_, seen)| seen.is_complete(&self.preference, &is_complete))
         {
             return true;
         }
@@ -201,10 +202,10 @@ impl SeenVersion {
     }
 
     /// True when it is proven by feeds without holes.
-    fn is_whole(&self, preference: &Preference, is_whole: impl Fn(usize) -> bool) -> bool {
+    fn is_complete(&self, preference: &Preference, is_complete: impl Fn(usize) -> bool) -> bool {
         self.acceptances.iter().any(|acceptance| {
             self.is_on_quorum(preference, |other| {
-                other.ballot == acceptance.ballot && other.by_feed && is_whole(other.node)
+                other.ballot == acceptance.ballot && other.by_feed && is_complete(other.node)
             })
         })
     }

@@ -101,7 +101,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_position_survives_its_text_and_nonsense_is_refused() {
+    fn a_position_round_trips_and_invalid_text_is_rejected() {
         let ballot = Ballot {
             time: HlcTime::from_unix_ms(1_795_243_575_552),
             incarnation: u64::MAX,

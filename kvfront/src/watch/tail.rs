@@ -29,7 +29,7 @@ pub(super) const RANGE_LIMIT: u32 = 1_024;
 /// Most changes that a watcher takes at once. It holds them for as long as its clients do not read.
 const MAX_BATCH: usize = 256;
 /// A response with fewer bytes of states was not truncated for its size.
-const WHOLE_MAX_BYTES: usize = 1 << 20;
+const UNTRUNCATED_MAX_BYTES: usize = 1 << 20;
 /// The long poll's timeout. It is short, so that watchers soon learn that nothing was committed.
 const POLL_WAIT: Duration = Duration::from_millis(300);
 /// The first pause after a failure; it doubles. A node gets a new ring document moments later, and the joint phase is short.
@@ -245,13 +245,14 @@ impl Tail {
         let work = async {
             let mut backoff = Backoff::new(FIRST_PAUSE, PAUSE_AFTER_FAILURE);
             loop {
-                let asked = Instant::now();
+                let requested_at = Instant::now();
                 let range = self.next_range(coordinator, node, start);
                 let pause = match client.poll(&coordinator.transport, node, range).await {
                     Ok(reply) if reply.standing != Standing::Voting => PAUSE_AFTER_FAILURE,
                     Ok(reply) => {
-                        let came_early = reply.changes.is_empty() && !reply.lost && asked.elapsed() < range.wait / 2;
-                        self.append(reply, start, asked);
+                        let came_early =
+                            reply.changes.is_empty() && !reply.lost && requested_at.elapsed() < range.wait / 2;
+                        self.append(reply, start, requested_at);
                         moved.send_replace(());
                         if came_early {
                             PAUSE_AFTER_NOTHING
@@ -295,7 +296,7 @@ impl Tail {
         }
     }
 
-    fn append(&self, reply: ChangesReply, start: Option<Cursor>, asked: Instant) {
+    fn append(&self, reply: ChangesReply, start: Option<Cursor>, requested_at: Instant) {
         let State { log, watched } = &mut *locked(&self.state);
         log.take_if(|_| reply.lost);
         let log = log.get_or_insert_with(|| {
@@ -314,8 +315,8 @@ impl Tail {
                 bytes: 0,
             }
         });
-        if is_whole(&reply) {
-            log.as_of = Some(asked);
+        if is_complete(&reply) {
+            log.as_of = Some(requested_at);
         }
         let now = Instant::now();
         for change in reply.changes.into_iter().filter(|change| change.commit > log.commit) {
@@ -336,9 +337,9 @@ impl Tail {
 }
 
 /// Whether a response certainly contains all changes. Nodes cut a response off at the requested limit, or after a few mebibytes.
-pub(super) fn is_whole(reply: &ChangesReply) -> bool {
+pub(super) fn is_complete(reply: &ChangesReply) -> bool {
     let bytes: usize = reply.changes.iter().map(|change| change.state.size_bytes()).sum();
-    reply.changes.len() < usize::try_from(RANGE_LIMIT).unwrap_or_default() && bytes < WHOLE_MAX_BYTES
+    reply.changes.len() < usize::try_from(RANGE_LIMIT).unwrap_or_default() && bytes < UNTRUNCATED_MAX_BYTES
 }
 
 #[cfg(test)]

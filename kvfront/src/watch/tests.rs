@@ -15,7 +15,7 @@ use register::paxos::acceptor::{Change, decide, held};
 use register::paxos::ballot::Clock;
 use register::{Ballot, HlcTime, Key, Record, Reply, RequestId, State};
 
-use super::merger::{HOLE_REST_MS, Merger};
+use super::merger::{HOLE_LINGER_MS, Merger};
 use super::position::{Cursor, Position};
 use super::ring_view::{NodeView, RingView};
 use crate::ring::Preference;
@@ -94,7 +94,7 @@ impl Truth {
 }
 
 struct World {
-    dice: StdRng,
+    rng: StdRng,
     now_ms: u64,
     clocks: Vec<Clock>,
     nodes: Vec<Node>,
@@ -107,7 +107,7 @@ impl World {
     fn new(seed: u64) -> Self {
         let clock = |incarnation| Clock::new(incarnation, 10_000_000, HlcTime::ZERO);
         Self {
-            dice: StdRng::seed_from_u64(seed),
+            rng: StdRng::seed_from_u64(seed),
             now_ms: 1_000_000,
             clocks: vec![clock(1), clock(2)],
             nodes: (0..NODES).map(|_| Node::default()).collect(),
@@ -118,14 +118,10 @@ impl World {
     }
 
     fn ballot(&mut self) -> Ballot {
-        let clock = self.dice.random_range(0..self.clocks.len());
+        let clock = self.rng.random_range(0..self.clocks.len());
         let seen = self.clocks.iter().map(Clock::last).max().unwrap();
         // Sometimes behind what the other has drawn, as clocks are.
-        let seen = if self.dice.random_bool(0.7) {
-            seen
-        } else {
-            HlcTime::ZERO
-        };
+        let seen = if self.rng.random_bool(0.7) { seen } else { HlcTime::ZERO };
         let now_ms = self.now_ms;
         let seen = Ballot {
             time: seen,
@@ -134,7 +130,7 @@ impl World {
         self.clocks[clock].ballot_above(seen, now_ms).unwrap()
     }
 
-    fn ask(&mut self, to: usize, key: &Key, request: &Request) -> Reply {
+    fn call(&mut self, to: usize, key: &Key, request: &Request) -> Reply {
         let node = &mut self.nodes[to];
         let decision = decide(node.records.get(key), Ballot::ZERO, request);
         if let Change::Put(record) = decision.change {
@@ -161,8 +157,8 @@ impl World {
 
     fn some_nodes(&mut self, at_least: usize) -> Vec<usize> {
         let mut nodes: Vec<usize> = (0..NODES).collect();
-        nodes.shuffle(&mut self.dice);
-        nodes.truncate(self.dice.random_range(at_least..=NODES));
+        nodes.shuffle(&mut self.rng);
+        nodes.truncate(self.rng.random_range(at_least..=NODES));
         nodes
     }
 
@@ -170,7 +166,7 @@ impl World {
     fn prepare(&mut self, key: &Key, ballot: Ballot) -> Option<(Ballot, Option<State>)> {
         let mut newest: (Ballot, Option<State>) = (Ballot::ZERO, None);
         for node in self.some_nodes(2) {
-            match self.ask(node, key, &Request::Prepare { ballot }) {
+            match self.call(node, key, &Request::Prepare { ballot }) {
                 Reply::Promised(held) if held.accepted >= newest.0 => newest = (held.accepted, held.state),
                 Reply::Promised(_) => {}
                 _ => return None,
@@ -198,11 +194,11 @@ impl World {
 
     /// A client does something.
     fn operate(&mut self) {
-        let key = Key::data(KEYS.choose(&mut self.dice).unwrap());
+        let key = Key::data(KEYS.choose(&mut self.rng).unwrap());
         let ballot = self.ballot();
         self.requests += 1;
         let request = RequestId(self.requests);
-        let command = if self.dice.random_bool(0.2) {
+        let command = if self.rng.random_bool(0.2) {
             Command::Delete {
                 version: None,
                 fence: None,
@@ -214,7 +210,7 @@ impl World {
                 fence: None,
             }
         };
-        match self.dice.random_range(0..10) {
+        match self.rng.random_range(0..10) {
             0..4 => {
                 let state = command::blind_state(&command, ballot, request).unwrap();
                 self.send(&key, ballot, &state, true);
@@ -251,19 +247,19 @@ impl World {
         if self.messages.is_empty() {
             return;
         }
-        let at = self.dice.random_range(0..self.messages.len());
-        let message = if self.dice.random_bool(0.05) {
+        let at = self.rng.random_range(0..self.messages.len());
+        let message = if self.rng.random_bool(0.05) {
             self.messages[at].clone()
         } else {
             self.messages.swap_remove(at)
         };
-        if !self.dice.random_bool(0.1) {
-            self.ask(message.to, &message.key, &message.request);
+        if !self.rng.random_bool(0.1) {
+            self.call(message.to, &message.key, &message.request);
         }
     }
 
     /// A linearizable read, all at once, and what the nodes hold then.
-    fn settle(&mut self, key: &Key) -> Vec<(usize, Held)> {
+    fn resolve(&mut self, key: &Key) -> Vec<(usize, Held)> {
         loop {
             let ballot = self.ballot();
             if let Some((_, state)) = self.prepare(key, ballot) {
@@ -276,7 +272,7 @@ impl World {
                             reserve: None,
                             hint_for: None,
                         };
-                        self.ask(to, key, &request);
+                        self.call(to, key, &request);
                     }
                 }
                 break;
@@ -341,7 +337,7 @@ impl Watch {
         }
     }
 
-    fn take_from(&mut self, world: &World, node: usize, most: usize) {
+    fn read_feed(&mut self, world: &World, node: usize, most: usize) {
         let of = &world.nodes[node];
         let cursor = self.merger.cursor(node).unwrap();
         let end = Cursor {
@@ -365,7 +361,7 @@ impl Watch {
             .collect();
         for change in &after {
             self.merger
-                .show(world.now_ms, node, &Arc::new((*change).clone()), &self.place);
+                .record_from_feed(world.now_ms, node, &Arc::new((*change).clone()), &self.place);
         }
         let (commit, as_of_ms) = match after.last() {
             Some(last) if after.len() == most => (last.commit, None),
@@ -375,7 +371,7 @@ impl Watch {
     }
 
     /// No node has forgotten anything that the watcher has not taken, or made up for.
-    fn is_whole(&self, world: &World) -> bool {
+    fn is_complete(&self, world: &World) -> bool {
         let has_all = |node: usize| self.merger.cursor(node).unwrap().commit >= world.nodes[node].begins_after;
         self.holes.is_empty() && (0..NODES).all(has_all)
     }
@@ -386,7 +382,7 @@ impl Watch {
             commit: node.commit,
         };
         let cursors: Vec<_> = world.nodes.iter().map(|node| Some(cursor(node))).collect();
-        self.merger.break_off(&cursors);
+        self.merger.reset_after_gap(&cursors);
         self.holes.clear();
         self.gaps += 1;
         self.start = self.merger.position();
@@ -409,18 +405,20 @@ impl Watch {
                     accepted: record.accepted,
                     state: state.clone(),
                 };
-                self.merger.holds(world.now_ms, node, &Arc::new(change), &self.place);
+                self.merger
+                    .record_from_read(world.now_ms, node, &Arc::new(change), &self.place);
             }
         }
         self.merger.hole_filled(node, world.now_ms);
     }
 
-    fn go_on(&mut self, world: &mut World) {
+    fn advance(&mut self, world: &mut World) {
         for (key, _) in self.merger.due(world.now_ms, 8) {
             let begun_ms = world.now_ms;
-            let answers = world.settle(&key);
+            let responses = world.resolve(&key);
             world.now_ms += 1;
-            self.merger.settled(world.now_ms, begun_ms, &key, Some(&answers));
+            self.merger
+                .record_resolution(world.now_ms, begun_ms, &key, Some(&responses));
         }
         while let Some(delivery) = self.merger.next(world.now_ms) {
             self.got.push(Got {
@@ -436,7 +434,7 @@ impl Watch {
 
     /// Simulates a disconnect: the client drops the last few events unread and resumes with the id of the one before.
     fn resume(&mut self, world: &mut World) {
-        let unread = world.dice.random_range(0..4).min(self.got.len() - self.first_id);
+        let unread = world.rng.random_range(0..4).min(self.got.len() - self.first_id);
         self.got.truncate(self.got.len() - unread);
         let position = match self.got.last() {
             Some(last) if self.got.len() > self.first_id => last.id.parse().unwrap(),
@@ -460,8 +458,8 @@ struct Plan {
 }
 
 fn tick(world: &mut World) {
-    world.now_ms += world.dice.random_range(0..20);
-    match world.dice.random_range(0..3) {
+    world.now_ms += world.rng.random_range(0..20);
+    match world.rng.random_range(0..3) {
         0 => world.operate(),
         _ => world.deliver_one(),
     }
@@ -469,20 +467,20 @@ fn tick(world: &mut World) {
 
 fn step(world: &mut World, watch: &mut Watch, plan: Plan) {
     for node in 0..NODES {
-        if world.dice.random_bool(plan.taking) {
-            let most = world.dice.random_range(1..8);
-            watch.take_from(world, node, most);
+        if world.rng.random_bool(plan.taking) {
+            let most = world.rng.random_range(1..8);
+            watch.read_feed(world, node, most);
         }
     }
-    if world.dice.random_bool(plan.losing) && (!plan.one_at_a_time || watch.is_whole(world)) {
-        let node = world.dice.random_range(0..NODES);
+    if world.rng.random_bool(plan.losing) && (!plan.one_at_a_time || watch.is_complete(world)) {
+        let node = world.rng.random_range(0..NODES);
         world.nodes[node].begins_after = world.nodes[node].commit;
     }
-    if let Some(node) = watch.holes.first().copied().filter(|_| world.dice.random_bool(0.2)) {
+    if let Some(node) = watch.holes.first().copied().filter(|_| world.rng.random_bool(0.2)) {
         watch.fill(world, node);
     }
-    watch.go_on(world);
-    if world.dice.random_bool(plan.resuming) {
+    watch.advance(world);
+    if world.rng.random_bool(plan.resuming) {
         watch.resume(world);
     }
 }
@@ -491,13 +489,13 @@ fn step(world: &mut World, watch: &mut Watch, plan: Plan) {
 fn finish(world: &mut World, watches: &mut [Watch]) {
     world.messages.clear();
     for _ in 0..60 {
-        world.now_ms += HOLE_REST_MS / 20;
+        world.now_ms += HOLE_LINGER_MS / 20;
         for watch in &mut *watches {
             for node in 0..NODES {
-                watch.take_from(world, node, usize::MAX);
+                watch.read_feed(world, node, usize::MAX);
                 watch.fill(world, node);
             }
-            watch.go_on(world);
+            watch.advance(world);
         }
     }
 }
@@ -536,7 +534,7 @@ fn history(truth: &Truth, got: &[&Got]) -> String {
     lines.join("\n")
 }
 
-fn judge(seed: u64, world: &World, watch: &Watch, may_repeat: bool) {
+fn check(seed: u64, world: &World, watch: &Watch, may_repeat: bool) {
     for (key, truth) in &world.truth {
         let got: Vec<&Got> = watch.got.iter().filter(|got| got.key == *key).collect();
         for pair in got.windows(2) {
@@ -557,9 +555,9 @@ fn judge(seed: u64, world: &World, watch: &Watch, may_repeat: bool) {
             let exactly = next.is_some_and(|next| next.version == *version || next.conflated);
             // Gone already.
             let before = got.iter().rev().find(|got| got.version < *version);
-            let told = exactly || *deleted && before.is_some_and(|before| before.deleted);
+            let is_reported = exactly || *deleted && before.is_some_and(|before| before.deleted);
             assert!(
-                told,
+                is_reported,
                 "seed {seed}: {key:?}: {version} was visible; next {next:?}\n{}",
                 history(truth, &got)
             );
@@ -588,7 +586,7 @@ fn every_visible_state_is_delivered_in_order() {
     let (mut delivered, mut conflated) = (0, 0);
     for seed in 0..600 {
         let (world, watch) = run(seed, plan);
-        judge(seed, &world, &watch, false);
+        check(seed, &world, &watch, false);
         assert_eq!(watch.gaps, 0);
         delivered += watch.got.len();
         conflated += watch.got.iter().filter(|got| got.conflated).count();
@@ -610,7 +608,7 @@ fn feeds_that_lag_may_conflate_and_say_so() {
     };
     for seed in 0..600 {
         let (world, watch) = run(seed, plan);
-        judge(seed, &world, &watch, false);
+        check(seed, &world, &watch, false);
     }
 }
 
@@ -624,7 +622,7 @@ fn resuming_from_any_id_misses_nothing_and_never_goes_backwards() {
             one_at_a_time: false,
         };
         let (world, watch) = run(seed, plan);
-        judge(seed, &world, &watch, true);
+        check(seed, &world, &watch, true);
         assert_eq!(watch.gaps, 0);
     }
 }
@@ -639,7 +637,7 @@ fn nodes_that_forget_their_feeds_one_at_a_time_cost_nothing() {
     };
     for seed in 0..600 {
         let (world, watch) = run(seed, plan);
-        judge(seed, &world, &watch, false);
+        check(seed, &world, &watch, false);
         assert_eq!(watch.gaps, 0, "seed {seed}");
     }
 }
@@ -655,7 +653,7 @@ fn what_cannot_be_made_up_for_is_a_gap_and_nothing_goes_backwards() {
             one_at_a_time: false,
         };
         let (world, watch) = run(seed, plan);
-        judge(seed, &world, &watch, true);
+        check(seed, &world, &watch, true);
         gaps += watch.gaps;
     }
     assert!(gaps > 0, "the schedules are too tame");
@@ -690,7 +688,7 @@ fn a_merger_that_absorbs_another_serves_the_clients_of_both() {
         }
         finish(&mut world, &mut watches);
         for watch in &watches {
-            judge(seed, &world, watch, plan.resuming > 0.0 || plan.losing > 0.0);
+            check(seed, &world, watch, plan.resuming > 0.0 || plan.losing > 0.0);
         }
     }
     assert!(absorbed > 3_000, "{absorbed}");

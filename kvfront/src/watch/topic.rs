@@ -147,7 +147,7 @@ impl Topic {
     }
 
     /// Sends each group its next events, and adds the clients that have arrived. `feeds` are the newest.
-    pub(super) async fn turn(&mut self, feeds: Arc<Feeds>, arrivals: Vec<(Start, Client)>) {
+    pub(super) async fn step(&mut self, feeds: Arc<Feeds>, arrivals: Vec<(Start, Client)>) {
         // All groups read before any sends, so that they tend to stop at the same cursors and can be combined.
         let slow: Vec<_> = self
             .groups
@@ -245,7 +245,7 @@ impl Topic {
             {
                 Some(group) => group
                     .clients
-                    .append(&mut greet(feeds, new, group.watcher.position()).await),
+                    .append(&mut send_first_event(feeds, new, group.watcher.position()).await),
                 None => self.start_group(feeds, Start::Now(now), new).await,
             }
         }
@@ -273,7 +273,7 @@ impl Topic {
 
     async fn start_group(&mut self, feeds: &Arc<Feeds>, start: Start, clients: Vec<Client>) {
         let (Start::Now(position) | Start::After(position)) = &start;
-        let clients = greet(feeds, clients, position.clone()).await;
+        let clients = send_first_event(feeds, clients, position.clone()).await;
         let watcher = Watcher::new(feeds.subscribe(&self.prefix, &self.wake), position);
         self.groups
             .push(Group::new(watcher, clients, matches!(start, Start::After(_))));
@@ -281,7 +281,7 @@ impl Topic {
 }
 
 /// Sends new clients their first event.
-async fn greet(feeds: &Feeds, clients: Vec<Client>, position: Position) -> Broadcast {
+async fn send_first_event(feeds: &Feeds, clients: Vec<Client>, position: Position) -> Broadcast {
     let mut clients = Broadcast::new(clients, Arc::clone(&feeds.coordinator.metrics));
     clients.position(&position);
     let chunk = clients.take_chunk(&feeds.clients.memory);

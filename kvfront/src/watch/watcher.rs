@@ -24,7 +24,7 @@ use crate::model::command::KeyCommand;
 use crate::transport::KeyPage;
 
 /// Keys that one watcher resolves at a time.
-const MAX_SETTLES: usize = 8;
+const MAX_RESOLUTIONS: usize = 8;
 /// How often the tails are read while a delivery waits for them to advance. Only changes of watched keys wake a watcher.
 const HOLDING_POLL: Duration = Duration::from_millis(50);
 /// The same while a feed has a hole, or an earlier ring is left to read. All watchers are in that state at once.
@@ -37,14 +37,14 @@ const RETRY_AFTER: Duration = Duration::from_millis(300);
 const OLD_FEEDS_TIMEOUT: Duration = Duration::from_secs(5);
 /// Undelivered bytes up to which a watcher fetches without a catch-up permit. Unlike the tails, fetched changes may be held by no other
 /// watcher.
-const WITHOUT_TURN_BYTES: usize = 256 << 10;
+const WITHOUT_PERMIT_BYTES: usize = 256 << 10;
 /// After this long, a watcher releases its catch-up permit as soon as it has nothing to deliver.
-const TURN_TIME: Duration = Duration::from_secs(5);
+const CATCH_UP_TIME: Duration = Duration::from_secs(5);
 /// The assumed size of a job's result.
 const JOB_BYTES: usize = 4 << 20;
 
 /// A watcher's permit to catch up on large changes.
-enum Turn {
+enum CatchUp {
     None,
     /// It takes no input meanwhile, so that no feed runs ahead of the others.
     Awaited,
@@ -86,7 +86,7 @@ impl Gap {
 
 /// The result of a background request.
 enum JobResult {
-    Turn(OwnedSemaphorePermit),
+    CatchUp(OwnedSemaphorePermit),
     /// A part of a node's feed that is older than its cached tail.
     Fetched {
         node: usize,
@@ -101,10 +101,10 @@ enum JobResult {
         page: KeyPage,
     },
     /// A key was read, and these nodes returned their records of it.
-    Settled {
+    Resolved {
         key: Key,
         begun_ms: u64,
-        answers: Option<Vec<(usize, Held)>>,
+        responses: Option<Vec<(usize, Held)>>,
     },
 }
 
@@ -132,14 +132,14 @@ pub(super) struct Watcher {
     sources: Vec<Source>,
     /// Tasks of their own, because they hold permits that other watchers wait for, even while this one's clients do not read.
     jobs: JoinSet<JobResult>,
-    settling: usize,
+    resolving: usize,
     /// When a node with a new incarnation is listed to fill a hole, records accepted before this time are ignored.
     since: HlcTime,
     /// Reported before the next delivery.
     gap: Option<(Gap, Box<Position>)>,
     /// The last step filled its sink. Nothing more is consumed until the rest is delivered.
     is_draining: bool,
-    turn: Turn,
+    catch_up: CatchUp,
 }
 
 impl Watcher {
@@ -155,11 +155,11 @@ impl Watcher {
             entered: Instant::now(),
             merger,
             jobs: JoinSet::new(),
-            settling: 0,
+            resolving: 0,
             since,
             gap: None,
             is_draining: false,
-            turn: Turn::None,
+            catch_up: CatchUp::None,
         }
     }
 
@@ -189,7 +189,7 @@ impl Watcher {
 
     /// After a step that left nothing to do: whether the tails alone serve this watcher.
     pub(super) fn is_up_to_date(&self) -> bool {
-        self.merger.is_continuous() && !self.awaits_turn() && self.sources.iter().all(|source| !source.fetching)
+        self.merger.is_continuous() && !self.awaits_permit() && self.sources.iter().all(|source| !source.fetching)
     }
 
     /// Its approximate memory use between steps.
@@ -197,30 +197,30 @@ impl Watcher {
         self.merger.size_bytes() + self.jobs.len() * JOB_BYTES
     }
 
-    fn awaits_turn(&self) -> bool {
-        matches!(self.turn, Turn::Awaited)
+    fn awaits_permit(&self) -> bool {
+        matches!(self.catch_up, CatchUp::Awaited)
     }
 
     /// Whether it may keep this many fetched bytes. If not, it waits for a permit, and then fetches them again.
     fn may_keep(&mut self, bytes: usize) -> bool {
-        if bytes == 0 || self.merger.open_bytes() + bytes <= WITHOUT_TURN_BYTES {
+        if bytes == 0 || self.merger.open_bytes() + bytes <= WITHOUT_PERMIT_BYTES {
             return true;
         }
-        if matches!(self.turn, Turn::None) {
+        if matches!(self.catch_up, CatchUp::None) {
             let clients = Arc::clone(&self.feeds().clients);
             if let Some(permit) = clients.try_catch_up() {
-                self.begin_turn(permit);
+                self.begin_catch_up(permit);
             } else {
-                self.turn = Turn::Awaited;
+                self.catch_up = CatchUp::Awaited;
                 self.jobs
-                    .spawn(async move { JobResult::Turn(clients.catch_up().await) });
+                    .spawn(async move { JobResult::CatchUp(clients.catch_up().await) });
             }
         }
-        !self.awaits_turn()
+        !self.awaits_permit()
     }
 
-    fn begin_turn(&mut self, permit: OwnedSemaphorePermit) {
-        self.turn = Turn::Held {
+    fn begin_catch_up(&mut self, permit: OwnedSemaphorePermit) {
+        self.catch_up = CatchUp::Held {
             since: Instant::now(),
             _permit: permit,
         };
@@ -262,16 +262,16 @@ impl Watcher {
         // Deliver first. A step that comes late would otherwise resolve keys that the feeds have just proven, and add to the overload.
         self.deliver(sink);
         if !sink.is_full() {
-            self.begin_settling();
+            self.begin_resolving();
             self.deliver(sink);
         }
         self.merger.shrink();
         self.is_draining = sink.is_full();
         let is_busy = has_more || self.is_draining;
         if !is_busy
-            && matches!(self.turn, Turn::Held { since, .. } if self.jobs.is_empty() || since.elapsed() > TURN_TIME)
+            && matches!(self.catch_up, CatchUp::Held { since, .. } if self.jobs.is_empty() || since.elapsed() > CATCH_UP_TIME)
         {
-            self.turn = Turn::None;
+            self.catch_up = CatchUp::None;
         }
         is_busy
     }
@@ -290,7 +290,7 @@ impl Watcher {
         let Poll::Ready(Some(result)) = self.jobs.poll_join_next(cx) else {
             return Poll::Pending;
         };
-        self.done(result);
+        self.apply_job_result(result);
         Poll::Ready(())
     }
 
@@ -302,13 +302,13 @@ impl Watcher {
         } else {
             RECOVERY_POLL
         };
-        let due = self.merger.next_wake_ms().filter(|_| self.settling < MAX_SETTLES);
+        let due = self.merger.next_wake_ms().filter(|_| self.resolving < MAX_RESOLUTIONS);
         let due = due.map(|at_ms| self.feeds().started + Duration::from_millis(at_ms));
         let retries = self
             .sources
             .iter()
             .filter_map(|source| source.not_before)
-            .filter(|_| !self.awaits_turn());
+            .filter(|_| !self.awaits_permit());
         retries.chain(due).fold(Instant::now() + pause, Instant::min)
     }
 
@@ -316,15 +316,15 @@ impl Watcher {
     fn take_input(&mut self) -> bool {
         for _ in 0..self.jobs.len() {
             let Some(result) = self.jobs.try_join_next() else { break };
-            self.done(result);
+            self.apply_job_result(result);
         }
         // Read first: once there are next feeds, these tails no longer grow.
         let next = self.feeds().next.get().cloned();
         let mut more = false;
         for node in 0..self.sources.len() {
-            more |= self.take_from(node);
+            more |= self.read_feed(node);
         }
-        if self.awaits_turn() {
+        if self.awaits_permit() {
             return false;
         }
         // Only after the old tails are empty: those of leaving nodes are all that is left of their feeds.
@@ -347,7 +347,7 @@ impl Watcher {
 
     /// Begins all jobs again, under the ring document of the current feeds. The nodes reject those of an older one.
     fn restart_jobs(&mut self) {
-        (self.jobs, self.settling, self.turn) = (JoinSet::new(), 0, Turn::None);
+        (self.jobs, self.resolving, self.catch_up) = (JoinSet::new(), 0, CatchUp::None);
         self.sources = self.feeds().tails.iter().map(|_| Source::default()).collect();
         let (now_ms, ring) = (self.now_ms(), &self.subscription.feeds.coordinator.ring);
         let preference_of = |key: &Key| Arc::clone(ring.preference(key));
@@ -363,8 +363,8 @@ impl Watcher {
     }
 
     /// Consumes new changes from a node's tail; true if there are more.
-    fn take_from(&mut self, node: usize) -> bool {
-        if self.sources[node].fetching || self.awaits_turn() {
+    fn read_feed(&mut self, node: usize) -> bool {
+        if self.sources[node].fetching || self.awaits_permit() {
             return false;
         }
         if let Some(at) = self.sources[node].not_before {
@@ -375,7 +375,7 @@ impl Watcher {
         }
         match self.feeds().tails[node].after(&self.subscription.prefix, self.merger.cursor(node)) {
             TailRead::Changes(batch) => {
-                self.take_in(node, &batch);
+                self.apply_batch(node, &batch);
                 batch.has_more
             }
             TailRead::NotKept => self.fetch(node),
@@ -387,11 +387,11 @@ impl Watcher {
         }
     }
 
-    fn take_in(&mut self, node: usize, batch: &Batch) {
+    fn apply_batch(&mut self, node: usize, batch: &Batch) {
         let (now_ms, feeds) = (self.now_ms(), &self.subscription.feeds);
         for change in &batch.changes {
             self.merger
-                .show(now_ms, node, change, feeds.coordinator.ring.preference(&change.key));
+                .record_from_feed(now_ms, node, change, feeds.coordinator.ring.preference(&change.key));
         }
         self.merger
             .reached(node, batch.cursor, batch.as_of.map(|as_of| feeds.ms_of(as_of)));
@@ -416,9 +416,9 @@ impl Watcher {
         false
     }
 
-    fn done(&mut self, result: Result<JobResult, JoinError>) {
+    fn apply_job_result(&mut self, result: Result<JobResult, JoinError>) {
         match result {
-            Ok(JobResult::Turn(permit)) => self.begin_turn(permit),
+            Ok(JobResult::CatchUp(permit)) => self.begin_catch_up(permit),
             Ok(JobResult::Fetched { node, hole, fetched }) => {
                 self.sources[node].fetching = false;
                 // A failed request is retried. Later the node either serves its feed or reports that changes are lost.
@@ -428,9 +428,14 @@ impl Watcher {
             }
             Ok(JobResult::Listed { node, hole, page }) if hole == self.sources[node].hole => self.listed(node, &page),
             Ok(JobResult::Listed { .. }) => {}
-            Ok(JobResult::Settled { key, begun_ms, answers }) => {
-                self.settling -= 1;
-                self.merger.settled(self.now_ms(), begun_ms, &key, answers.as_deref());
+            Ok(JobResult::Resolved {
+                key,
+                begun_ms,
+                responses,
+            }) => {
+                self.resolving -= 1;
+                self.merger
+                    .record_resolution(self.now_ms(), begun_ms, &key, responses.as_deref());
             }
             // It is not known which job was lost.
             Err(_) => self.restart_jobs(),
@@ -448,7 +453,7 @@ impl Watcher {
                     // This watcher is ahead of the tail. Wait for the tail to catch up.
                     self.sources[node].not_before = Some(Instant::now() + RETRY_AFTER);
                 }
-                self.take_in(node, &batch);
+                self.apply_batch(node, &batch);
             }
         }
     }
@@ -508,7 +513,8 @@ impl Watcher {
         }
         for change in changes {
             let preference = self.subscription.feeds.coordinator.ring.preference(&change.key);
-            self.merger.holds(now_ms, node, &Arc::new(change), preference);
+            self.merger
+                .record_from_read(now_ms, node, &Arc::new(change), preference);
         }
         match page.continues_after() {
             Some(last) => self.list(node, Some(last.as_text().to_owned())),
@@ -516,19 +522,19 @@ impl Watcher {
         }
     }
 
-    fn begin_settling(&mut self) {
+    fn begin_resolving(&mut self) {
         let now_ms = self.now_ms();
-        let room = MAX_SETTLES - self.settling;
+        let room = MAX_RESOLUTIONS - self.resolving;
         for (key, _) in self.merger.due(now_ms, room) {
-            self.settling += 1;
+            self.resolving += 1;
             let (feeds, bytes) = (Arc::clone(self.feeds()), self.merger.state_bytes(&key));
             self.jobs.spawn(async move {
-                let _turn = feeds.settle_turn(bytes).await;
-                let answers = Box::pin(settle(&feeds.coordinator, &key)).await;
-                JobResult::Settled {
+                let _permit = feeds.resolution_permit(bytes).await;
+                let responses = Box::pin(resolve(&feeds.coordinator, &key)).await;
+                JobResult::Resolved {
                     key,
                     begun_ms: now_ms,
-                    answers,
+                    responses,
                 }
             });
         }
@@ -541,7 +547,7 @@ impl Watcher {
         for source in &mut self.sources {
             source.hole += 1;
         }
-        self.merger.break_off(&cursors);
+        self.merger.reset_after_gap(&cursors);
         self.gap = Some((gap, Box::new(self.merger.position())));
     }
 
@@ -555,7 +561,7 @@ impl Watcher {
 }
 
 /// Reads a key, which brings its newest state to a quorum, and returns each node's record of it. `None` if the read fails.
-async fn settle(coordinator: &Coordinator, key: &Key) -> Option<Vec<(usize, Held)>> {
+async fn resolve(coordinator: &Coordinator, key: &Key) -> Option<Vec<(usize, Held)>> {
     match coordinator.run(KeyCommand::get(key.clone())).await {
         Outcome::Answered { .. } => {}
         _ => return None,

@@ -7,7 +7,7 @@ use etcd::messages::{NO_DELETES, WatchCreateRequest, WatchResponse};
 use register::{Key, State};
 use tokio::time::sleep;
 
-use super::super::group_commit::Rank;
+use super::super::group_commit::Ordinal;
 use super::super::store::Store;
 use super::position::{ChangeIndex, Position};
 use crate::model::key_space::KeySpace;
@@ -17,8 +17,8 @@ use crate::scan::ScanRange;
 pub(super) const REOPEN_PAUSES: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(2));
 
 pub(super) struct Change {
-    pub(super) place: ChangeIndex,
-    /// Like `place`, but the end of the revision for its last change.
+    pub(super) index: ChangeIndex,
+    /// Like `index`, but the end of the revision for its last change.
     pub(super) resume_at: ChangeIndex,
     pub(super) key: Key,
     /// `None` if another program wrote the key.
@@ -40,10 +40,10 @@ impl Loss {
         }
     }
 
-    pub(super) fn affects(self, place: ChangeIndex) -> bool {
+    pub(super) fn affects(self, index: ChangeIndex) -> bool {
         match self {
             Self::Restored => true,
-            Self::Compacted { first_revision } => place.next_revision() < first_revision,
+            Self::Compacted { first_revision } => index.next_revision() < first_revision,
         }
     }
 }
@@ -112,7 +112,7 @@ impl<'a> Changes<'a> {
         }
         self.watch = Some(watch);
         self.backoff.reset();
-        Ok(Update::Changes(self.read(response), self.position.place))
+        Ok(Update::Changes(self.read(response), self.position.index))
     }
 
     fn request(&self) -> WatchCreateRequest {
@@ -126,7 +126,7 @@ impl<'a> Changes<'a> {
         WatchCreateRequest {
             key: cells.key,
             range_end: cells.range_end,
-            start_revision: self.position.place.next_revision(),
+            start_revision: self.position.index.next_revision(),
             progress_notify: true,
             filters: vec![NO_DELETES],
             fragment: true,
@@ -138,17 +138,17 @@ impl<'a> Changes<'a> {
             .header
             .filter(|_| response.events.is_empty() && !response.created)
         {
-            self.position.place = self.position.place.max(ChangeIndex::end_of(progress.revision));
+            self.position.index = self.position.index.max(ChangeIndex::end_of(progress.revision));
         }
         let (layout, mut changes) = (&self.store.layout, Vec::new());
         let mut cells = response.events.into_iter().filter_map(|event| event.kv).peekable();
         while let Some(found) = cells.next() {
-            let (revision, rank) = (found.mod_revision, Rank::of(&found.key));
+            let (revision, ordinal) = (found.mod_revision, Ordinal::of(&found.key));
             // A member that was behind when the watch began may report older changes.
-            if (ChangeIndex { revision, rank }) <= self.position.place {
+            if (ChangeIndex { revision, ordinal }) <= self.position.index {
                 continue;
             }
-            self.position.place = ChangeIndex { revision, rank };
+            self.position.index = ChangeIndex { revision, ordinal };
             let (key, state) = match layout.read_cell(&found) {
                 Ok((key, state)) => (Some(key), Some(state)),
                 Err(_) => (layout.key_of_cell(String::from_utf8_lossy(&found.key).as_bytes()), None),
@@ -157,11 +157,11 @@ impl<'a> Changes<'a> {
                 .peek()
                 .map_or(response.fragment, |next| next.mod_revision == revision)
             {
-                self.position.place = ChangeIndex::end_of(revision);
+                self.position.index = ChangeIndex::end_of(revision);
             }
             changes.push(Change {
-                place: ChangeIndex { revision, rank },
-                resume_at: self.position.place,
+                index: ChangeIndex { revision, ordinal },
+                resume_at: self.position.index,
                 key: key.unwrap_or_else(|| self.space.key("")),
                 state,
             });

@@ -132,12 +132,12 @@ impl<'a> FanOut<'a> {
     }
 
     async fn apply(&mut self, index: usize, updates: Vec<Update>) {
-        let (mut changes, mut end, mut lost) = (Vec::new(), self.feeds[index].position.place, None);
+        let (mut changes, mut end, mut lost) = (Vec::new(), self.feeds[index].position.index, None);
         for update in updates {
             match update {
-                Update::Changes(more, place) => {
+                Update::Changes(more, after) => {
                     changes.extend(more);
-                    end = place;
+                    end = after;
                 }
                 Update::Lost(loss, now) => {
                     lost = Some((loss, now));
@@ -148,7 +148,7 @@ impl<'a> FanOut<'a> {
         let slow = self.feeds[index].send(&changes, end, self.clients).await;
         self.slow.extend(slow);
         if let Some((loss, now)) = lost {
-            self.dissolve(index, loss, now).await;
+            self.close_lost_feed(index, loss, now).await;
         } else if index > 0 && self.feeds[index - 1].position.leads_to(self.feeds[index].position) {
             let feed = self.feeds.remove(index);
             self.feeds[index - 1].absorb(feed);
@@ -156,14 +156,14 @@ impl<'a> FanOut<'a> {
     }
 
     /// Ends a feed that etcd cannot continue. Clients that were far enough ahead of it have lost nothing.
-    async fn dissolve(&mut self, index: usize, loss: Loss, now: Position) {
+    async fn close_lost_feed(&mut self, index: usize, loss: Loss, now: Position) {
         let subscribers = self.feeds.remove(index).into_subscribers();
         if index == 0 {
             self.feeds
                 .insert(0, Feed::new(self.store, self.metrics, self.space, now, Instant::now()));
         }
         for mut subscriber in subscribers {
-            if loss.affects(subscriber.position.place) {
+            if loss.affects(subscriber.position.index) {
                 subscriber.send_gap(loss, now, self.metrics).await;
             }
             self.assign(subscriber);

@@ -53,8 +53,8 @@ impl Subscriber {
         self.client.push(chunk).await;
     }
 
-    fn advance_to(&mut self, place: ChangeIndex) {
-        self.position.place = self.position.place.max(place);
+    fn advance_to(&mut self, index: ChangeIndex) {
+        self.position.index = self.position.index.max(index);
     }
 }
 
@@ -72,14 +72,14 @@ impl Chunk {
     fn add(&mut self, change: &Change, cluster: u64) {
         let position = Position {
             cluster,
-            place: change.resume_at,
+            index: change.resume_at,
         };
-        self.events.push((change.place, self.text.len()));
+        self.events.push((change.index, self.text.len()));
         if let Some(state) = &change.state {
             event::change(&mut self.text, &change.key, state, false, &position);
         } else {
             event::gap(&mut self.text, "a key was written by another program", &position);
-            self.gaps.push(change.place);
+            self.gaps.push(change.index);
         }
     }
 
@@ -87,10 +87,10 @@ impl Chunk {
     async fn send(self, subscribers: &mut [Subscriber], all: &Clients, metrics: &CoordinatorMetrics) {
         let text = all.memory.chunk(self.text);
         for subscriber in subscribers {
-            let after = subscriber.position.place;
-            let events = &self.events[self.events.partition_point(|(place, _)| *place <= after)..];
+            let after = subscriber.position.index;
+            let events = &self.events[self.events.partition_point(|(index, _)| *index <= after)..];
             let Some(&(_, offset)) = events.first() else { continue };
-            let gaps = self.gaps.iter().filter(|place| **place > after).count();
+            let gaps = self.gaps.iter().filter(|index| **index > after).count();
             if gaps > 0 {
                 metrics.watch_gaps(GAP_CAUSE, gaps);
             }
@@ -179,7 +179,7 @@ impl<'a> Feed<'a> {
     pub(super) fn into_subscribers(self) -> Vec<Subscriber> {
         let mut subscribers: Vec<_> = self.subscribers.into_values().flatten().collect();
         for subscriber in &mut subscribers {
-            subscriber.advance_to(self.position.place);
+            subscriber.advance_to(self.position.index);
         }
         subscribers
     }
@@ -209,9 +209,9 @@ impl<'a> Feed<'a> {
             }
         }
         for subscriber in &mut slow {
-            subscriber.advance_to(self.position.place);
+            subscriber.advance_to(self.position.index);
         }
-        self.position.place = end;
+        self.position.index = end;
         slow
     }
 
@@ -225,7 +225,7 @@ impl<'a> Feed<'a> {
             }
             for subscriber in subscribers {
                 if now >= subscriber.last_sent + silence && !subscriber.client.is_full() {
-                    subscriber.advance_to(self.position.place);
+                    subscriber.advance_to(self.position.index);
                     subscriber.send_position(self.metrics).await;
                 }
             }

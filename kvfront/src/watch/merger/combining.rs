@@ -21,9 +21,9 @@ impl Merger {
     /// `started_ms`. No write with a version up to `finished` may still be in progress, or it could be conflated.
     pub(in crate::watch) fn absorb(&mut self, other: &Self, started_ms: u64, finished: HlcTime) -> bool {
         let can_combine = self.delivered.can_absorb(&other.delivered, finished)
-            && self.is_at_rest(started_ms)
-            && other.is_at_rest(started_ms)
-            && self.is_level_with(other);
+            && self.is_quiescent(started_ms)
+            && other.is_quiescent(started_ms)
+            && self.has_same_position(other);
         if can_combine {
             self.delivered.absorb(&other.delivered);
             self.newest = self.newest.max(other.newest);
@@ -39,23 +39,23 @@ impl Merger {
         self.transition.is_none() && self.feeds.iter().all(|feed| feed.before_hole.is_none())
     }
 
-    fn is_at_rest(&self, started_ms: u64) -> bool {
+    fn is_quiescent(&self, started_ms: u64) -> bool {
         let members = self
             .feeds
             .iter()
             .zip(&self.ring.nodes)
             .filter(|(_, node)| node.is_member);
         let unread = members.filter(|(feed, _)| feed.as_of_ms <= Some(started_ms)).count();
-        let has_set_aside = !self.open.is_empty() || !self.unsure.is_empty() || self.unsure_all > HlcTime::ZERO;
+        let has_idle = !self.open.is_empty() || !self.unsure.is_empty() || self.unsure_all > HlcTime::ZERO;
         let is_past_responses = |feed: &FeedProgress| feed.responded_ms.is_none() || feed.as_of_ms > feed.responded_ms;
         let is_idle = |open_key: &OpenKey| !open_key.skipped && open_key.versions.values().all(|seen| seen.idle);
         self.is_continuous()
-            && (unread == 0 || (unread < self.ring.quorum && !has_set_aside))
+            && (unread == 0 || (unread < self.ring.quorum && !has_idle))
             && self.feeds.iter().all(is_past_responses)
             && self.open.values().all(is_idle)
     }
 
-    fn is_level_with(&self, other: &Self) -> bool {
+    fn has_same_position(&self, other: &Self) -> bool {
         self.feeds
             .iter()
             .zip(&other.feeds)

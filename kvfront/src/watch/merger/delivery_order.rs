@@ -5,8 +5,8 @@ use std::sync::Arc;
 use register::{Ballot, HlcTime, Key};
 
 use super::super::delivered::LastDelivery;
-use super::super::open_key::{Acceptance, Fate, Settle};
-use super::{Delivery, HOLD_MS, MAX_NAMED, Merger, RecentDelivery, SETTLE_AFTER_MS, hash};
+use super::super::open_key::{Acceptance, Fate, Resolution};
+use super::{Delivery, HOLD_MS, MAX_NAMED, Merger, RESOLVE_AFTER_MS, RecentDelivery, hash};
 
 impl Merger {
     /// The next change to deliver. Once it is given out, [`Self::position`] is the one after it.
@@ -40,37 +40,38 @@ impl Merger {
         loop {
             let last = self.last(key);
             let open_key = self.open.get_mut(key)?;
-            let (oldest, proven_ms, bar) = open_key.oldest_proven()?;
+            let (oldest, proven_ms, proven_ballot) = open_key.oldest_proven()?;
             if last.is_none() && self.delivered.may_be_old(oldest) {
                 return self.choose_newest(now_ms, key);
             }
             let (&first, _) = open_key.versions.first_key_value()?;
             let last = last.map(|last| last.version);
             let feeds = &self.feeds;
-            let is_whole = |node: usize| feeds[node].is_whole_after(last) && last.unwrap_or_default() >= hidden_up_to;
+            let is_complete =
+                |node: usize| feeds[node].is_complete_after(last) && last.unwrap_or_default() >= hidden_up_to;
             let may_wait = now_ms < proven_ms + HOLD_MS;
             if first == oldest {
-                let follows = open_key.follows(oldest, last, is_whole);
+                let follows = open_key.follows(oldest, last, is_complete);
                 // Direct reads of nodes are ahead of their feeds. Wait for the feeds, which will soon reveal whether a version is missing.
                 if !follows && !open_key.skipped && may_wait {
                     return self.hold(key, proven_ms + HOLD_MS);
                 }
                 return Some((oldest, follows));
             }
-            let is_past = |node| is_whole(node) && feeds[node].as_of_ms > Some(proven_ms);
-            let fate = open_key.fate(first, bar, is_whole, is_past);
+            let is_past = |node| is_complete(node) && feeds[node].as_of_ms > Some(proven_ms);
+            let fate = open_key.fate(first, proven_ballot, is_complete, is_past);
             // A version from before the resume may already have been delivered, followed by newer ones. Or its other acceptances were reported
             // before the resume.
             let is_old = last.is_none() && self.delivered.may_be_old(first);
             match fate {
                 Fate::TookEffect if !is_old => {
-                    let follows = open_key.follows(first, last, is_whole);
+                    let follows = open_key.follows(first, last, is_complete);
                     if !follows && !open_key.skipped && may_wait {
                         return self.hold(key, proven_ms + HOLD_MS);
                     }
                     return Some((first, follows));
                 }
-                Fate::Open if may_wait => return self.hold(key, proven_ms + HOLD_MS),
+                Fate::Undecided if may_wait => return self.hold(key, proven_ms + HOLD_MS),
                 Fate::Dead if first.time > unsure => {}
                 _ => open_key.skipped = true,
             }
@@ -94,9 +95,9 @@ impl Merger {
         if open_key.agreed.is_none_or(|agreed| newest < agreed) {
             // The first resolution starts at once, without the usual delay.
             let is_first =
-                matches!(open_key.settle, Settle::Due(at_ms) if at_ms == open_key.opened_ms + SETTLE_AFTER_MS);
-            if is_first && now_ms < open_key.opened_ms + SETTLE_AFTER_MS {
-                open_key.settle = Settle::Due(now_ms);
+                matches!(open_key.resolution, Resolution::Due(at_ms) if at_ms == open_key.opened_ms + RESOLVE_AFTER_MS);
+            if is_first && now_ms < open_key.opened_ms + RESOLVE_AFTER_MS {
+                open_key.resolution = Resolution::Due(now_ms);
                 self.wakes.insert((now_ms, key.clone()));
             }
             return None;
@@ -105,7 +106,7 @@ impl Merger {
         let is_only = oldest == newest && open_key.versions.keys().all(|version| *version >= newest);
         let feeds = &self.feeds;
         let follows =
-            is_only && hides_nothing && open_key.follows(newest, None, |node| feeds[node].is_whole_after(None));
+            is_only && hides_nothing && open_key.follows(newest, None, |node| feeds[node].is_complete_after(None));
         if is_only && !follows && now_ms < proven_ms + HOLD_MS {
             return self.hold(key, proven_ms + HOLD_MS);
         }
@@ -136,7 +137,7 @@ impl Merger {
             }
         }
         let deleted = change.state.is_tombstone();
-        self.delivered.note(key, LastDelivery { version, deleted });
+        self.delivered.record(key, LastDelivery { version, deleted });
         self.newest = self.newest.max(version.time);
         self.recent.push_back(RecentDelivery {
             key: hash(key),

@@ -47,7 +47,7 @@ impl FeedProgress {
     }
 
     /// True when no hole hides a version newer than this.
-    pub(super) fn is_whole_after(&self, last: Option<Ballot>) -> bool {
+    pub(super) fn is_complete_after(&self, last: Option<Ballot>) -> bool {
         !self.has_open_hole() && last.unwrap_or_default().time >= self.hole_until
     }
 

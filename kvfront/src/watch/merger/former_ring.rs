@@ -36,13 +36,13 @@ impl RingTransition {
         })
     }
 
-    pub(super) fn note_read(&mut self, name_hash: u64) {
+    pub(super) fn record_read(&mut self, name_hash: u64) {
         if self.members.contains(&name_hash) {
             self.read.insert(name_hash);
         }
     }
 
-    pub(super) fn note_hole(&mut self, name_hash: u64) {
+    pub(super) fn record_hole(&mut self, name_hash: u64) {
         if !self.read.contains(&name_hash) {
             self.members.retain(|member| *member != name_hash);
         }

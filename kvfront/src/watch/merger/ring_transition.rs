@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use register::{Ballot, Key};
 
-use super::super::open_key::{OpenKey, Settle};
+use super::super::open_key::{OpenKey, Resolution};
 use super::super::position::{Cursor, RingMark};
 use super::super::ring_view::RingView;
 use super::Merger;
@@ -41,9 +41,9 @@ impl Merger {
             for feed in &self.feeds {
                 // The document before the one that completes a change is joint.
                 if feed.read_under + 1 >= ring.formed_at {
-                    transition.note_read(feed.name_hash);
+                    transition.record_read(feed.name_hash);
                 } else if feed.before_hole.is_some() || feed.cursor.is_none() {
-                    transition.note_hole(feed.name_hash);
+                    transition.record_hole(feed.name_hash);
                 }
             }
             self.transition = Some(transition);
@@ -67,8 +67,8 @@ impl Merger {
             for seen in open_key.versions.values_mut() {
                 seen.acceptances.retain_mut(|acceptance| renumber(&mut acceptance.node));
             }
-            if open_key.settle == Settle::Running {
-                open_key.settle = Settle::Due(now_ms);
+            if open_key.resolution == Resolution::Running {
+                open_key.resolution = Resolution::Due(now_ms);
                 self.wakes.insert((now_ms, key.clone()));
             }
             self.ready.push_back(key.clone());

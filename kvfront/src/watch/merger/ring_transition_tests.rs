@@ -11,7 +11,7 @@ use register::{Ballot, HlcTime, Key, Lists, RequestId};
 
 use super::super::position::{Cursor, Position};
 use super::super::ring_view::{NodeView, RingView};
-use super::{HOLD_MS, Merger, SETTLE_AFTER_MS};
+use super::{HOLD_MS, Merger, RESOLVE_AFTER_MS};
 use crate::ring::Preference;
 
 const START: Cursor = Cursor {
@@ -100,37 +100,37 @@ fn deliveries(merger: &mut Merger, now_ms: u64) -> Vec<(u64, bool)> {
 fn while_joint_one_list_proves_nothing() {
     let mut merger = joint(&[]);
     for node in [0, 1, 3] {
-        merger.show(0, node, &put(10), &joint_list());
+        merger.record_from_feed(0, node, &put(10), &joint_list());
     }
     assert_eq!(deliveries(&mut merger, 0), []);
-    merger.show(0, 4, &put(10), &joint_list());
+    merger.record_from_feed(0, 4, &put(10), &joint_list());
     assert_eq!(deliveries(&mut merger, 0), [(10, false)]);
 }
 
 #[test]
-fn a_version_that_only_a_leaving_node_showed_is_settled_in_the_new_ring() {
+fn a_version_that_only_a_leaving_node_reported_is_resolved_in_the_new_ring() {
     let mut merger = joint(&[0, 1]);
-    merger.show(0, 0, &put(10), &joint_list());
+    merger.record_from_feed(0, 0, &put(10), &joint_list());
     complete(&mut merger);
     assert!(!merger.is_cut_off(|_| false));
     assert_eq!(deliveries(&mut merger, 0), []);
     let resumed = Merger::new(view(4, Stage::Settled, 2..5, 2..5), &merger.position());
     assert!(resumed.is_cut_off(|_| true), "nobody can show that version again");
 
-    let (key, _) = merger.due(SETTLE_AFTER_MS, 1).remove(0);
+    let (key, _) = merger.due(RESOLVE_AFTER_MS, 1).remove(0);
     let held = Held {
         accepted: ballot(10),
         state: Some(put(10).state.clone()),
         promised: ballot(10),
         floor: Ballot::ZERO,
     };
-    merger.settled(
-        SETTLE_AFTER_MS,
-        SETTLE_AFTER_MS,
+    merger.record_resolution(
+        RESOLVE_AFTER_MS,
+        RESOLVE_AFTER_MS,
         &key,
         Some(&[(1, held.clone()), (2, held)]),
     );
-    assert_eq!(deliveries(&mut merger, SETTLE_AFTER_MS + HOLD_MS), [(10, true)]);
+    assert_eq!(deliveries(&mut merger, RESOLVE_AFTER_MS + HOLD_MS), [(10, true)]);
     assert_eq!(merger.position().ring.unwrap().number, 4);
 }
 
@@ -140,11 +140,11 @@ fn nothing_follows_for_certain_until_the_old_feeds_are_read() {
         let mut merger = joint(&[0]);
         complete(&mut merger);
         for node in [1, 2] {
-            merger.show(0, node, &put(BAR + 1), &new_list());
+            merger.record_from_feed(0, node, &put(BAR + 1), &new_list());
         }
         assert_eq!(deliveries(&mut merger, 0), []);
         if has_unread_change {
-            merger.show(0, 0, &put(10), &new_list());
+            merger.record_from_feed(0, 0, &put(10), &new_list());
         }
         merger.reached(0, START, Some(0));
         assert_eq!(deliveries(&mut merger, 0), [(BAR + 1, has_unread_change)]);
@@ -156,7 +156,7 @@ fn new_feeds_do_not_prove_a_version_of_the_old_ring() {
     let mut merger = joint(&[0, 1]);
     complete(&mut merger);
     for node in [0, 1] {
-        merger.show(0, node, &put(10), &new_list());
+        merger.record_from_feed(0, node, &put(10), &new_list());
     }
     assert_eq!(deliveries(&mut merger, HOLD_MS), []);
 }
