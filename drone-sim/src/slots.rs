@@ -60,12 +60,12 @@ pub struct Board {
     pub changes: u64,
     /// The drones, sorted by turn.
     #[serde(default)]
-    pub standing: Vec<Standing>,
+    pub standing: Vec<BoardEntry>,
 }
 
 /// A drone on a [`Board`].
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct Standing {
+pub struct BoardEntry {
     /// Which drone.
     pub drone: String,
     /// Its time of arrival in its record, Unix seconds.
@@ -78,7 +78,11 @@ pub struct Standing {
     pub slot: bool,
 }
 
-impl Standing {
+// Its name in earlier releases.
+#[doc(hidden)]
+pub use BoardEntry as Standing;
+
+impl BoardEntry {
     /// Whether this is the stay of `drone` that began at `since`.
     fn is(&self, drone: &str, since: f64) -> bool {
         self.drone == drone && self.since.total_cmp(&since).is_eq()
@@ -251,7 +255,7 @@ impl Slots {
         for key in keys {
             let (version, board) = boards.get(&key).unwrap_or(&none);
             let standing = self.brought_up_to_date(&key, board, gone);
-            let is_unsure = |standing: &Standing| {
+            let is_unsure = |standing: &BoardEntry| {
                 standing.slot && self.part.holds(&standing.drone) && !self.is_held(&standing.drone, standing.since)
             };
             if standing == board.standing && !standing.iter().any(is_unsure) {
@@ -296,7 +300,7 @@ impl Slots {
     }
 
     /// The new content of the board `key`: the drones by turn, and the slots of own drones.
-    fn brought_up_to_date(&self, key: &str, board: &Board, gone: &[(String, f64)]) -> Vec<Standing> {
+    fn brought_up_to_date(&self, key: &str, board: &Board, gone: &[(String, f64)]) -> Vec<BoardEntry> {
         let mut standing = board.standing.clone();
         standing.retain(|standing| {
             if self.part.holds(&standing.drone) {
@@ -314,7 +318,7 @@ impl Slots {
             let Some(since) = local.since else { continue };
             match standing.iter_mut().find(|standing| standing.drone == *drone) {
                 Some(standing) => standing.can_wait = local.can_wait,
-                None => standing.push(Standing {
+                None => standing.push(BoardEntry {
                     drone: drone.clone(),
                     since,
                     can_wait: local.can_wait,
@@ -323,7 +327,7 @@ impl Slots {
             }
         }
         standing.sort_by(|a, b| a.turn().compare(&b.turn()));
-        let ours = |standing: &Standing| self.local(key, &standing.drone);
+        let ours = |standing: &BoardEntry| self.local(key, &standing.drone);
         // Only own drones change below, so a board without any needs no number.
         let local = self.locals.values().find(|local| local.board == key);
         let slots = local.map_or(0, |local| local.slots);

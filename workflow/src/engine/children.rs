@@ -13,7 +13,7 @@ use super::context::{Engine, item_document_key};
 use super::unstarted::new_state;
 use super::{definitions, trees};
 use crate::model::children::messages::{
-    Action, ChildCommand, ChildEvent, Order, ParentLink, Report, Standing, StartedChild,
+    Action, ChildCommand, ChildEvent, ChildState, Order, ParentLink, Report, StartedChild,
 };
 use crate::model::children::scope::Scope;
 use crate::model::key_prefix::KeyPrefix;
@@ -248,7 +248,7 @@ impl Family<'_> {
         let (state, vault) = (&self.row.state, &self.engine.vault);
         let parent = state.parent.as_ref();
         let parent = parent.ok_or_else(|| Error::internal("a workflow without a parent has a report"))?;
-        if !matches!(report.standing, Standing::Open { .. }) {
+        if !matches!(report.standing, ChildState::Open { .. }) {
             children::put_outcome(tx, vault, &state.id, result, &state.reason)?;
         }
         let (id, workflow) = (format!("{}.report", state.id), parent.workflow.clone());

@@ -3,7 +3,7 @@
 use text::shorten;
 use workflow_api::workflows::LogEvent;
 
-use super::children::messages::{Action, ChildEvent, Standing};
+use super::children::messages::{Action, ChildEvent, ChildState};
 use super::event::{CallResult, Event, Purpose};
 
 /// Longest details of a line, in characters.
@@ -82,9 +82,9 @@ impl Line {
             ChildEvent::OrderAbandoned(_, reason) => Self::new(LogEvent::GivenUp, None, Some(reason)),
             ChildEvent::Reported(report) => {
                 let (event, reason) = match &report.standing {
-                    Standing::Open { .. } | Standing::Completed { .. } => return None,
-                    Standing::Failed(reason) => (LogEvent::NotDone, reason),
-                    Standing::Cancelled(reason) => (LogEvent::Undone, reason),
+                    ChildState::Open { .. } | ChildState::Completed { .. } => return None,
+                    ChildState::Failed(reason) => (LogEvent::NotDone, reason),
+                    ChildState::Cancelled(reason) => (LogEvent::Undone, reason),
                 };
                 let details = format!("workflow {}: {reason}", report.child);
                 Self::new(event, Some(report.step), Some(&details))

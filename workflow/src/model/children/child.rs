@@ -6,7 +6,7 @@ use expr::Json;
 use workflow_api::{StepStatus, WorkflowStatus};
 use workflow_document::size::check_size;
 
-use super::messages::{Action, ChildCommand, ChildEvent, Order, Report, Standing};
+use super::messages::{Action, ChildCommand, ChildEvent, ChildState, Order, Report};
 use crate::model::evaluate::StepError;
 use crate::model::event::{Command, Event};
 use crate::model::machine::{Machine, RESULTS_MAX};
@@ -140,33 +140,33 @@ impl Machine<'_> {
     }
 
     /// What the parent believes of this workflow before an event. `None` if it waits for a report, or there is no parent.
-    pub(in crate::model) fn known_standing(&self, event: &Event) -> Option<Standing> {
+    pub(in crate::model) fn known_standing(&self, event: &Event) -> Option<ChildState> {
         let Event::Children(ChildEvent::Ordered(order) | ChildEvent::OrderAbandoned(order, _)) = event else {
             return self.standing();
         };
-        matches!(order.action, Action::Run | Action::Undo).then_some(Standing::Open {
+        matches!(order.action, Action::Run | Action::Undo).then_some(ChildState::Open {
             failure: None,
             needs: None,
         })
     }
 
     /// `None` if there is no parent.
-    fn standing(&self) -> Option<Standing> {
+    fn standing(&self) -> Option<ChildState> {
         self.state.parent.as_ref()?;
         let reason = self.state.reason.clone();
         Some(match self.state.status {
-            WorkflowStatus::Completed => Standing::Completed {
+            WorkflowStatus::Completed => ChildState::Completed {
                 can_undo: (0..self.state.steps.len()).any(|step| self.can_undo(step)),
                 result_bytes: self.state.output.to_string().len(),
             },
-            WorkflowStatus::Failed => Standing::Failed(reason.unwrap_or_default()),
-            WorkflowStatus::Cancelled => Standing::Cancelled(reason.unwrap_or_default()),
+            WorkflowStatus::Failed => ChildState::Failed(reason.unwrap_or_default()),
+            WorkflowStatus::Cancelled => ChildState::Cancelled(reason.unwrap_or_default()),
             WorkflowStatus::Pending | WorkflowStatus::Running | WorkflowStatus::Compensating => {
                 let needs = self.summary().deciding.first().map(|step| {
                     let needs = self.state.steps[step].needs.as_deref().unwrap_or_default();
                     format!("step {:?}: {needs}", self.definition.steps[step].id)
                 });
-                Standing::Open { failure: reason, needs }
+                ChildState::Open { failure: reason, needs }
             }
         })
     }
@@ -180,7 +180,7 @@ impl Machine<'_> {
     }
 
     /// Tells the parent what it does not know yet.
-    pub(in crate::model) fn report(&mut self, known: Option<&Standing>) {
+    pub(in crate::model) fn report(&mut self, known: Option<&ChildState>) {
         let (Some(parent), Some(standing)) = (&self.state.parent, self.standing()) else {
             return;
         };
@@ -189,7 +189,7 @@ impl Machine<'_> {
             .commands
             .iter()
             .any(|command| matches!(command, Command::Warn { .. }));
-        if known == Some(&standing) && !(has_warned && matches!(standing, Standing::Open { .. })) {
+        if known == Some(&standing) && !(has_warned && matches!(standing, ChildState::Open { .. })) {
             return;
         }
         let report = Report {

@@ -70,7 +70,7 @@ pub(crate) struct Report {
     /// 0 for a child workflow.
     pub(crate) index: usize,
     pub(crate) turn: u32,
-    pub(crate) standing: Standing,
+    pub(crate) standing: ChildState,
     /// It fails because the tree has reached a limit.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub(crate) is_over_limit: bool,
@@ -81,7 +81,7 @@ pub(crate) struct Report {
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Standing {
+pub(crate) enum ChildState {
     Open {
         /// Why it will not complete, if that is certain.
         failure: Option<String>,

@@ -8,7 +8,7 @@ use workflow_document::definition::{ChildWorkflow, ForEach, Kind};
 use workflow_document::size::{INPUT_MAX, check_size, memory_bytes};
 
 use super::limits::STEP_BYTES;
-use super::messages::{Action, ChildCommand, ChildEvent, Order, Report, Standing};
+use super::messages::{Action, ChildCommand, ChildEvent, ChildState, Order, Report};
 use super::roster::{Phase, Roster, Stage};
 use super::scope::Scope;
 use crate::model::evaluate::StepError;
@@ -175,17 +175,17 @@ impl Machine<'_> {
         let is_running = roster.stage == Stage::Run;
         roster.blocked.remove(&index);
         let (phase, failure) = match report.standing {
-            Standing::Open { failure, needs } => {
+            ChildState::Open { failure, needs } => {
                 let needs = needs.map(|needs| (index, format!("{name}: {}", shortened(&needs))));
                 roster.blocked.extend(needs);
                 (Phase::Open, failure)
             }
-            Standing::Completed { can_undo, result_bytes } => {
+            ChildState::Completed { can_undo, result_bytes } => {
                 roster.result_bytes += result_bytes;
                 (if can_undo { Phase::Undoable } else { Phase::Completed }, None)
             }
-            Standing::Cancelled(_) if !is_running => (Phase::Cancelled, None),
-            Standing::Failed(reason) | Standing::Cancelled(reason) => (Phase::Failed, Some(reason)),
+            ChildState::Cancelled(_) if !is_running => (Phase::Cancelled, None),
+            ChildState::Failed(reason) | ChildState::Cancelled(reason) => (Phase::Failed, Some(reason)),
         };
         roster.phases.0[index] = phase;
         self.state.steps[step].needs = roster.needs();

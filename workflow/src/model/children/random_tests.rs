@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 use workflow_api::{StepStatus, WorkflowId, WorkflowStatus};
 use workflow_document::definition::{Definition, Kind};
 
-use super::messages::{Action, ChildCommand, ChildEvent, Order, ParentLink, Report, Standing, StartedChild};
+use super::messages::{Action, ChildCommand, ChildEvent, ChildState, Order, ParentLink, Report, StartedChild};
 use super::scope::Scope;
 use crate::model::apply::apply;
 use crate::model::event::{CallResult, Command, Event, JobKey, Purpose};
@@ -249,7 +249,7 @@ impl World<'_> {
             }
             Job::Order(order) => Event::Children(ChildEvent::Ordered(order)),
             Job::Report(mut report) => {
-                let has_ended = !matches!(report.standing, Standing::Open { .. });
+                let has_ended = !matches!(report.standing, ChildState::Open { .. });
                 if self.mistake == Mistake::IgnoresTurns && has_ended {
                     let roster = self.members[member].state.steps[report.step].children.as_ref();
                     report.turn = roster.map_or(0, |roster| roster.turn);
