@@ -66,7 +66,8 @@ pub struct DamageRequest {
     pub limit: u32,
 }
 
-/// Keys that a refill cannot restore. The node durably marks those that it has not been given as damaged, so that it can vote for all others.
+/// Keys that a refill cannot restore. The node durably marks those that it has not been given as damaged, so that it can vote for all
+/// others.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Abstain {
     /// The request fails unless the node is being refilled under this incarnation.

@@ -20,7 +20,8 @@
 //! | adding and removing nodes | [`reconfiguration.rs`](reconfiguration) |
 //! | node and cluster identity | [`identity.rs`](identity) |
 //! | stored records and wire messages | [`state.rs`](state), [`message.rs`](message) |
-//! | mutation testing | [`mutants.rs`](mutants) |
+//! | invariants, checked at run time | [`invariant.rs`](invariant) |
+//! | named rules, and mutation testing | [`mutants.rs`](mutants) |
 //!
 //! # Three nodes
 //!
@@ -104,6 +105,7 @@ pub mod display;
 pub mod expiry;
 pub mod hash;
 pub mod identity;
+pub mod invariant;
 pub mod membership;
 pub mod message;
 pub mod mutants;

@@ -4,7 +4,12 @@
 //! only with the feature `mutants`, which only the package `register-with-mutants` (the same sources, for the simulator) turns on. In the
 //! servers, `Mutant::X.is_active()` is the constant `false`.
 
+#[cfg(test)]
+mod tests;
+
 use std::cell::Cell;
+
+const CAN_INJECT: bool = cfg!(any(test, feature = "mutants"));
 
 /// A rule that can be taken out, or a mistake that can be put in. Mistakes in a node's I/O code (what is durable when) are defined in the
 /// simulator.
@@ -165,7 +170,7 @@ impl Mutant {
     /// Whether this bug is injected on this thread.
     #[inline]
     pub(crate) fn is_active(self) -> bool {
-        cfg!(feature = "mutants") && INJECTED.get() == Some(self)
+        CAN_INJECT && INJECTED.get() == Some(self)
     }
 }
 
@@ -206,7 +211,7 @@ impl IdentityMutant {
 
     /// Whether this bug is injected on this thread.
     pub(crate) fn is_active(self) -> bool {
-        cfg!(feature = "mutants") && INJECTED_IDENTITY.get() == Some(self)
+        CAN_INJECT && INJECTED_IDENTITY.get() == Some(self)
     }
 }
 
@@ -236,18 +241,43 @@ pub(crate) mod setup {
 }
 
 thread_local! {
+    static CHECKS_ON: Cell<bool> = const { Cell::new(true) };
+    static VIOLATION: Cell<Option<&'static str>> = const { Cell::new(None) };
     static INJECTED: Cell<Option<Mutant>> = const { Cell::new(None) };
     static INJECTED_IDENTITY: Cell<Option<IdentityMutant>> = const { Cell::new(None) };
 }
 
-/// Injects one bug (or none) into everything that this thread does from now on.
-#[cfg(feature = "mutants")]
+/// Injects one bug (or none) into everything that this thread does from now on. The invariant checks are off under a bug, so that
+/// it can reach the clients.
+#[cfg(any(test, feature = "mutants"))]
 pub fn inject(mutant: Option<Mutant>) {
     INJECTED.set(mutant);
+    set_invariant_checks(mutant.is_none());
 }
 
 /// Like [`inject`], for the rules of identity.
-#[cfg(feature = "mutants")]
+#[cfg(any(test, feature = "mutants"))]
 pub fn inject_identity(mutant: Option<IdentityMutant>) {
     INJECTED_IDENTITY.set(mutant);
+    set_invariant_checks(mutant.is_none());
+}
+
+/// Turns this thread's [invariant checks](crate::invariant) on or off until the next [`inject`], and clears its last violation.
+#[cfg(any(test, feature = "mutants"))]
+pub fn set_invariant_checks(on: bool) {
+    CHECKS_ON.set(on);
+    VIOLATION.set(None);
+}
+
+/// Takes this thread's last violated invariant. A test must check this: the protocol tolerates the failed request, which hides the bug.
+#[cfg(any(test, feature = "mutants"))]
+pub fn take_violation() -> Option<&'static str> {
+    VIOLATION.take()
+}
+
+/// Records a violation. Returns false if the checks are off.
+#[cold]
+pub(crate) fn report_violation(invariant: &'static str) -> bool {
+    VIOLATION.set(CHECKS_ON.get().then_some(invariant));
+    CHECKS_ON.get()
 }

@@ -23,7 +23,8 @@ pub const LINEAGE_MAX: usize = 32;
 
 /// The name of a register: a user's key or a lock, in namespaces that cannot reach each other.
 ///
-/// Its text form, used on the wire and in the database, is one letter for the namespace and then the name: `d` data, `l` lock, `r` the ring's own.
+/// Its text form, used on the wire and in the database, is one letter for the namespace and then the name: `d` data, `l` lock, `r` the
+/// ring's own.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Key(Arc<str>);
 

@@ -10,6 +10,7 @@
 //!   chosen bypasses a promise, and only while the [ring](crate::reconfiguration) changes does it bypass the floor.
 //! - A ballot identifies one state: a second, different one is [`Reply::Corrupt`].
 
+mod invariants;
 mod rules;
 #[cfg(test)]
 mod tests;
@@ -64,8 +65,9 @@ pub fn decide_as(standing: Standing, record: Option<&Record>, floor: Ballot, req
     match request {
         _ if record.is_some_and(|record| record.accepted > above) => decide(record, floor, request),
         // The others chose this state after the refill began, so it is valid. The node's older record is discarded, promise included.
-        Request::Install { ballot, state } if *ballot > above => install(None, floor.max(above), *ballot, state),
-        Request::Copy { ballot, state } if *ballot > above => copy(None, floor.max(above), *ballot, state),
+        Request::Install { ballot, .. } | Request::Copy { ballot, .. } if *ballot > above => {
+            decide(None, floor.max(above), request)
+        }
         // The lost disk would have accepted this too, because its promises were all lower, and would then hold the same record. So the
         // node can take a value that its spare has no space for. A blind write depends on the fence that was lost.
         Request::Accept {
@@ -78,7 +80,7 @@ pub fn decide_as(standing: Standing, record: Option<&Record>, floor: Ballot, req
 /// Decides one request to a voting node, given its `record` of the key and its `floor`.
 #[must_use]
 pub fn decide(record: Option<&Record>, floor: Ballot, request: &Request) -> Decision {
-    match request {
+    let decision = match request {
         Request::Read => Decision::only(Reply::Holds(held(record, floor))),
         Request::ReadDigest => Decision::only(match record.and_then(Record::digest) {
             Some(digest) => Reply::Digest(digest),
@@ -111,6 +113,10 @@ pub fn decide(record: Option<&Record>, floor: Ballot, request: &Request) -> Deci
         Request::Forget { ballot } => forget(record, floor, *ballot),
         Request::Retire { ballot } => retire(record, floor, *ballot),
         Request::Collect { ballot } => collect(record, floor, *ballot),
+    };
+    match invariants::check(record, floor, request, &decision.change) {
+        Ok(()) => decision,
+        Err(violation) => Decision::failed(&violation),
     }
 }
 

@@ -20,6 +20,7 @@ mod accept;
 mod begin;
 mod evidence;
 mod fast_path;
+mod invariants;
 pub mod key_queue;
 mod learn;
 pub mod memory;

@@ -2,9 +2,10 @@
 //! the ballots that it has dropped, and a ring's *bar* one on the promises of earlier rings.
 
 use crate::damage::{self, ABSTAINS};
+use crate::invariant::ensure;
 use crate::membership::Standing;
 use crate::mutants::Mutant;
-use crate::paxos::acceptor::{Decision, decide_as};
+use crate::paxos::acceptor::{Change, Decision, decide_as};
 use crate::paxos::ballot::Ballot;
 use crate::paxos::message::{Reply, Request};
 use crate::state::Record;
@@ -36,14 +37,22 @@ impl RingRules {
     /// Decides one request as [`decide_as`] does, under these rules. The request must have been sent under the same document.
     #[must_use]
     pub fn decide(&self, standing: Standing, record: Option<&Record>, floor: Ballot, request: &Request) -> Decision {
-        if let Some(reason) = self.forbids(request) {
+        if let Some(reason) = self.forbidden_in_stage(request) {
             return Decision::failed(reason);
         }
         let mut decision = decide_as(standing, record, floor, request);
+        let fits_stage = match (&decision.change, request) {
+            (Change::Remove { .. }, _) => self.stage == Stage::Settled,
+            (Change::Put(_), Request::Copy { .. }) => self.stage != Stage::Settled,
+            _ => true,
+        };
+        if let Err(violation) = ensure(fits_stage, "records are never copied and dropped in the same phase") {
+            return Decision::failed(&violation);
+        }
         match &mut decision.reply {
             Reply::Failed { .. } => {}
             Reply::Refused { higher } => *higher = self.bar.max(*higher),
-            _ if self.bars(record, request) => return Decision::only(Reply::Refused { higher: self.bar }),
+            _ if self.is_below_bar(record, request) => return Decision::only(Reply::Refused { higher: self.bar }),
             // A record that is only a promise reports the floor at its creation, which may have been under the previous ring.
             Reply::Holds(held) | Reply::Promised(held) if held.accepted.is_zero() => {
                 held.floor = held.floor.max(self.floor);
@@ -71,7 +80,7 @@ impl RingRules {
 
     /// Rule: copies are accepted only while the ring changes, and records are dropped only while it does not. A copy bypasses the floor,
     /// so it would bring back a record that was dropped while it was in flight.
-    fn forbids(&self, request: &Request) -> Option<&'static str> {
+    fn forbidden_in_stage(&self, request: &Request) -> Option<&'static str> {
         let may_drop = match (request, self.stage) {
             (Request::Copy { .. }, Stage::Settled) => return Some("copies are taken only while the ring changes"),
             (_, Stage::Settled) => true,
@@ -85,7 +94,7 @@ impl RingRules {
         (!may_drop).then_some("no record is dropped while the ring changes")
     }
 
-    fn bars(&self, record: Option<&Record>, request: &Request) -> bool {
+    fn is_below_bar(&self, record: Option<&Record>, request: &Request) -> bool {
         let ballot = match request {
             Request::Prepare { ballot } => *ballot,
             // A duplicate accept stores nothing new.

@@ -163,6 +163,7 @@ impl Node {
         let decision = self
             .rules
             .decide(self.standing, self.record.as_ref(), self.floor, request);
+        assert_eq!(crate::mutants::take_violation(), None);
         match decision.change {
             Change::Nothing => {}
             Change::Put(record) => self.record = Some(record),

@@ -38,8 +38,8 @@ impl Verification {
         lists.is_quorum((0..nodes.len()).filter(|rank| self.reported.contains(&nodes[*rank])))
     }
 
-    /// Rule: a majority of both lists must report the same data, because copying may have missed a write. `shown` returns a node's root,
-    /// leaf or accepted ballot (zero for nothing), or `None` if the node did not respond.
+    /// Whether a majority of both lists reports the same data. `shown` returns a node's root, leaf or accepted ballot (zero for
+    /// nothing), or `None` if the node did not respond.
     #[must_use]
     pub fn quorums_agree<T: PartialEq>(
         &self,
@@ -47,7 +47,7 @@ impl Verification {
         nodes: &[usize],
         shown: impl Fn(usize) -> Option<T>,
     ) -> bool {
-        if Mutant::SettledWithoutLook.is_active() {
+        if !must_compare_keys() {
             return self.covers(lists, nodes);
         }
         let shown = |node: &usize| self.reported.contains(node).then(|| shown(*node)).flatten();
@@ -91,4 +91,9 @@ impl Verification {
         }
         self.floor
     }
+}
+
+/// Rule: the keys are compared before the old ring goes, because copying may have missed a write.
+fn must_compare_keys() -> bool {
+    !Mutant::SettledWithoutLook.is_active()
 }

@@ -179,6 +179,7 @@ mod tests {
 
     fn serve(node: &mut Node, request: &Request) -> Reply {
         let decision = decide(node.0.as_ref(), node.1, request);
+        assert_eq!(crate::mutants::take_violation(), None);
         match decision.change {
             Change::Nothing => {}
             Change::Put(record) => node.0 = Some(record),

@@ -240,6 +240,7 @@ mod tests {
                 Some(above) => RingRules::default().decide_damaged(self.standing, above, self.floor, request),
                 None => decide_as(self.standing, self.record.as_ref(), self.floor, request),
             };
+            assert_eq!(crate::mutants::take_violation(), None);
             match decision.change {
                 Change::Nothing => {}
                 Change::Put(record) => (self.record, self.damaged_above) = (Some(record), None),

@@ -5,7 +5,10 @@ use std::sync::Arc;
 use proptest::prelude::*;
 
 use super::*;
+use crate::invariant::VIOLATED;
+use crate::mutants::{Mutant, inject, set_invariant_checks, take_violation};
 use crate::paxos::ballot::HlcTime;
+use crate::reconfiguration::{RingRules, Stage};
 
 fn ballot(time: u64) -> Ballot {
     Ballot {
@@ -44,6 +47,7 @@ struct Node {
 impl Node {
     fn serve(&mut self, request: &Request) -> Reply {
         let decision = decide(self.record.as_ref(), self.floor, request);
+        assert_eq!(crate::mutants::take_violation(), None);
         match decision.change {
             Change::Nothing => {}
             Change::Put(record) => self.record = Some(record),
@@ -197,6 +201,105 @@ fn a_blind_write_does_not_pass_a_fence_it_does_not_know() {
     };
     assert_eq!(node.serve(&blind), Reply::Fenced { fence: 3 });
     assert_eq!(node.record.as_ref().unwrap().accepted, ballot(5));
+}
+
+#[test]
+fn a_broken_rule_fails_the_request_and_stores_nothing() {
+    let prepare = |time| Request::Prepare { ballot: ballot(time) };
+    let install = |time| Request::Install {
+        ballot: ballot(time),
+        state: state(4),
+    };
+    let forget = || Request::Forget { ballot: ballot(5) };
+    let cases = [
+        (Mutant::EqualBallotPromised, prepare(5), prepare(5), "earlier ballots"),
+        (Mutant::PromiseIgnored, prepare(5), accept(4), "respects the promise"),
+        (Mutant::HintOverNewer, accept(5), install(4), "never decrease"),
+        (Mutant::InstallBelowFloor, prepare(5), install(2), "and the floor"),
+        (Mutant::ForgetWithoutFloor, accept(5), forget(), "floor covers"),
+        (Mutant::ForgottenWhileJoint, accept(5), forget(), "same phase"),
+    ];
+    for (mutant, first, second, expected) in cases {
+        let mut node = Node {
+            record: None,
+            floor: ballot(2),
+        };
+        node.serve(&first);
+        let mut rules = RingRules::default();
+        if mutant == Mutant::ForgottenWhileJoint {
+            rules.stage = Stage::Joint;
+        }
+        let decide = || rules.decide(Standing::Voting, node.record.as_ref(), node.floor, &second);
+        inject(Some(mutant));
+        assert_ne!(decide().change, Change::Nothing, "{mutant:?} turns the checks off");
+        set_invariant_checks(true);
+        let (decision, invariant) = (decide(), take_violation().unwrap());
+        assert!(invariant.contains(expected), "{mutant:?}: {invariant}");
+        assert_eq!(decision, Decision::failed(&format!("{VIOLATED}: {invariant}")));
+        inject(None);
+    }
+}
+
+#[test]
+fn replacing_the_state_of_a_ballot_is_a_violation() {
+    let mut node = Node::default();
+    node.serve(&accept(5));
+    let mut replaced = node.record.clone().unwrap();
+    replaced.state = Some(state(6));
+    assert!(invariants::check(node.record.as_ref(), node.floor, &accept(5), &Change::Put(replaced)).is_err());
+    assert_eq!(take_violation(), Some("a ballot identifies one state"));
+}
+
+/// Includes records that this release would not write, such as one whose floor is above its ballots.
+#[test]
+fn no_stored_record_trips_a_check() {
+    let ballots = [Ballot::ZERO, ballot(1), ballot(2), ballot(3)];
+    let mut records = vec![None];
+    for index in 0..128 {
+        let [accepted, promised, floor] = [1, 4, 16].map(|step| ballots[index / step % 4]);
+        let value = state(1).value.filter(|_| index < 64);
+        let state = (!accepted.is_zero()).then(|| State { value, ..state(1) });
+        records.push(Some(Record {
+            accepted,
+            state,
+            promised,
+            floor,
+            hint_for: None,
+        }));
+    }
+    let requests = ballots.map(|ballot| {
+        let state = || state(1);
+        [
+            Request::Prepare { ballot },
+            Request::Accept {
+                ballot,
+                state: state(),
+                blind: false,
+                reserve: Some(ballots[3]),
+                hint_for: None,
+            },
+            Request::Install { ballot, state: state() },
+            Request::Copy { ballot, state: state() },
+            Request::Forget { ballot },
+            Request::Retire { ballot },
+            Request::Collect { ballot },
+        ]
+    });
+    for stage in [Stage::Settled, Stage::Copying, Stage::Joint] {
+        let rules = RingRules {
+            stage,
+            ..RingRules::default()
+        };
+        for (record, floor) in records.iter().flat_map(|record| ballots.map(|floor| (record, floor))) {
+            for request in requests.as_flattened() {
+                for standing in [Standing::Voting, Standing::Filling { above: ballot(1) }] {
+                    let intact = rules.decide(standing, record.as_ref(), floor, request);
+                    let damaged = rules.decide_damaged(standing, ballot(2), floor, request);
+                    assert_eq!(take_violation(), None, "{record:?} {request:?} {intact:?} {damaged:?}");
+                }
+            }
+        }
+    }
 }
 
 fn request() -> impl Strategy<Value = Request> {

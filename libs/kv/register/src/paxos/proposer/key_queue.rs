@@ -13,8 +13,8 @@
 //!
 //! *Blind writes* (put, delete) do not read the key, so they share a turn ([`can_share_turn`]) and are pipelined at increasing ballots.
 //! Otherwise a hot key would get one write per disk round trip. They queue behind any other change that can succeed, so they cannot starve
-//! it. A lone blind write gets an exclusive turn and uses the fast path. Those of a batch [share from the start](KeyQueues::begin_shared): a
-//! batch waits for its slowest key, and one of many keys is nearly always being written.
+//! it. A lone blind write gets an exclusive turn and uses the fast path. Those of a batch [share from the start](KeyQueues::begin_shared):
+//! a batch waits for its slowest key, and one of many keys is nearly always being written.
 
 use std::collections::hash_map::Entry;
 use std::collections::{HashMap, VecDeque};

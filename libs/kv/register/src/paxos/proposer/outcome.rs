@@ -32,7 +32,10 @@ impl Operation {
     }
 
     pub(super) fn respond(&mut self, cx: &mut Context<'_>, answer: Answer, copies: usize) {
-        self.end(cx, Outcome::Answered { answer, copies });
+        match self.check_response(copies) {
+            Ok(()) => self.end(cx, Outcome::Answered { answer, copies }),
+            Err(violation) => self.fail_on_violation(cx, &violation),
+        }
     }
 
     pub(super) fn unknown(&mut self, cx: &mut Context<'_>, reason: &str) {

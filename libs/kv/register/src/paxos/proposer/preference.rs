@@ -1,8 +1,8 @@
 //! A tie-break between duelling proposers. It helps liveness, and safety does not depend on it.
 //!
 //! Two coordinators that change one key at the same time preempt each other, and do so again if both retry at once. So the one that is not
-//! preferred [backs off longer](super::YIELD_BACKOFF_FACTOR). Preference is a rendezvous hash (Thaler & Ravishankar 1998) of the key and the
-//! coordinator's id (incarnation): all compute the same order without communication, and keys are spread evenly over them.
+//! preferred [backs off longer](super::YIELD_BACKOFF_FACTOR). Preference is a rendezvous hash (Thaler & Ravishankar 1998) of the key and
+//! the coordinator's id (incarnation): all compute the same order without communication, and keys are spread evenly over them.
 
 use crate::hash::stable_hash;
 use crate::state::Key;

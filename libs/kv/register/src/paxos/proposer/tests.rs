@@ -1,5 +1,6 @@
 //! Operations against three acceptors, two of them homes: what each costs in rounds, and what the nodes hold afterwards.
 
+mod invariants;
 mod key_queue;
 mod memory;
 mod reads;
@@ -68,6 +69,8 @@ enum Fate {
     Fails,
     /// It arrives, and the response says that the reservation was not granted.
     Ungranted,
+    /// It arrives, and a promise reports a state at the promised ballot, which no correct node does.
+    ImpossiblePromise,
 }
 
 type Fates = Box<dyn Fn(usize, &Request) -> Fate>;
@@ -152,7 +155,10 @@ impl Cluster {
                 reason: "the disk is full".into(),
             });
         }
-        let reply = self.serve(rank, request);
+        let mut reply = self.serve(rank, request);
+        if let (Fate::ImpossiblePromise, Reply::Promised(held)) = (fate, &mut reply) {
+            held.accepted = held.promised;
+        }
         let granted = matches!(reply, Reply::Accepted { reserved: true });
         if granted && fate == Fate::Ungranted {
             return Some(Reply::Accepted { reserved: false });
@@ -163,6 +169,7 @@ impl Cluster {
     fn serve(&mut self, rank: usize, request: &Request) -> Reply {
         let (record, floor) = &mut self.nodes[rank];
         let decision = decide(record.as_ref(), *floor, request);
+        assert!(!matches!(decision.reply, Reply::Failed { .. }), "{decision:?}");
         match decision.change {
             Change::Nothing => {}
             Change::Put(new) => *record = Some(new),
@@ -210,7 +217,7 @@ fn pause_ms(own: u64, other: u64, seed: u64, limits: Limits) -> u64 {
 }
 
 #[test]
-fn who_is_not_preferred_for_a_key_pauses_longer() {
+fn a_coordinator_that_is_not_preferred_backs_off_longer() {
     let limits = Limits {
         backoff_ms: 10,
         ..Limits::default()
@@ -223,7 +230,7 @@ fn who_is_not_preferred_for_a_key_pauses_longer() {
 }
 
 #[test]
-fn without_backoff_no_dice_are_thrown() {
+fn without_backoff_no_random_number_is_used() {
     let limits = Limits {
         backoff_ms: 0,
         ..Limits::default()

@@ -23,7 +23,7 @@ fn ended(cluster: &mut Cluster, one: &mut Coordinator, value: &str) -> Operation
 }
 
 #[test]
-fn those_who_waited_from_before_are_rejected_and_others_are_not() {
+fn only_changes_queued_before_the_turn_are_rejected() {
     let (mut cluster, mut one) = (Cluster::new(), coordinator(1));
     let mut queues = KeyQueues::default();
     let first = queues
@@ -54,7 +54,7 @@ fn those_who_waited_from_before_are_rejected_and_others_are_not() {
 }
 
 #[test]
-fn a_line_of_rejected_ones_is_held_for_one_who_is_not() {
+fn the_turn_is_held_for_a_change_that_can_succeed() {
     let (mut cluster, mut one) = (Cluster::new(), coordinator(1));
     let mut queues = KeyQueues::default();
     assert!(queues.join(&key(), || swap(0, 1), || "first").is_some());
@@ -163,7 +163,7 @@ fn blind(value: &str) -> Change {
 }
 
 #[test]
-fn blind_writes_have_their_turn_together_and_behind_whoever_waits() {
+fn blind_writes_share_a_turn_behind_queued_changes() {
     let mut queues = KeyQueues::default();
     let alone = queues
         .join(&key(), || blind("1"), || "alone")

@@ -36,7 +36,7 @@ fn a_state_is_reported_once() {
 }
 
 #[test]
-fn whose_digest_differs_reports_what_it_holds_and_the_newest_is_written_back() {
+fn a_node_with_another_digest_is_read_in_full_and_the_newest_is_written_back() {
     for newer in [0, 1] {
         let (mut cluster, asked, mut coordinator) = cluster();
         let ballot = coordinator.clock.ballot(cluster.now_ms + 1);
@@ -60,7 +60,7 @@ fn whose_digest_differs_reports_what_it_holds_and_the_newest_is_written_back() {
 }
 
 #[test]
-fn whoever_reported_a_digest_reports_all_when_the_other_home_is_silent_or_fails() {
+fn a_digest_is_followed_by_a_full_read_when_the_other_home_is_silent_or_fails() {
     for is_silent in [true, false] {
         let (mut cluster, asked, mut coordinator) = cluster();
         let noted = Arc::clone(&asked);

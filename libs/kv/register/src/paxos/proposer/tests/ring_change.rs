@@ -186,7 +186,7 @@ fn half_written() -> Cluster {
 }
 
 #[test]
-fn a_read_begins_anew_and_ignores_the_responses_to_the_old_document() {
+fn a_read_restarts_and_ignores_the_responses_to_the_old_document() {
     let mut cluster = holding();
     cluster.nodes.swap(0, 3);
     cluster.nodes.swap(1, 4);
@@ -201,7 +201,7 @@ fn a_read_begins_anew_and_ignores_the_responses_to_the_old_document() {
 }
 
 #[test]
-fn a_write_back_begins_anew_with_a_read() {
+fn a_write_back_restarts_with_a_read() {
     let mut run = Run::start(half_written(), Command::Get, settled(OLD));
     run.deliver(2);
     assert_eq!(run.receivers(is_accept), [1]);
@@ -230,7 +230,7 @@ fn promises_under_two_documents_make_no_quorum() {
 }
 
 #[test]
-fn a_change_that_every_node_rejected_begins_anew() {
+fn a_change_that_every_node_rejected_restarts() {
     let mut run = Run::start(holding(), put("2"), settled(OLD));
     run.reject(3);
     run.move_to(settled(NEW));
