@@ -1,6 +1,7 @@
 //! Shared by the tests of all crates. It depends on none of them, so each can use it.
 
 mod closed_port;
+#[cfg(feature = "idle-clock")]
 pub mod idle_clock;
 pub mod speed;
 mod wait;
