@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
+use register::invariant::VIOLATED;
 use register::membership::NodeStatus;
+use register::mutants::take_violation;
 use register::paxos::acceptor::{Change, Decision};
 use register::reconfiguration::{Document, NodeRingState, RingRules, adopt};
 use register::scan::Partitions;
@@ -47,6 +49,11 @@ pub(crate) struct Decided {
     pub(crate) broken: Option<String>,
 }
 
+/// The check in `register` that has just failed, if any. The failed request alone would look like a tolerated fault.
+pub(crate) fn violated_invariant() -> Option<String> {
+    take_violation().map(|invariant| format!("{VIOLATED}: {invariant}"))
+}
+
 impl Node {
     pub(crate) fn ask(&self, request: &Request) -> Decided {
         let Decision { reply, change } = self
@@ -70,7 +77,7 @@ impl Node {
                 || matches!(request, Request::Install { .. } | Request::Copy { .. })
                 || matches!(reply, Reply::Refused { .. } | Reply::Failed { .. }));
         Decided {
-            broken: self.broken_by(&node, &reply),
+            broken: violated_invariant().or_else(|| self.broken_by(&node, &reply)),
             node,
             reply,
             inert,

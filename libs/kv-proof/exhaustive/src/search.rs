@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use register::mutants::{Mutant, inject};
+use register::mutants::{Mutant, inject, set_invariant_checks};
 
 use crate::configuration::Configuration;
 use crate::engine::Engine;
@@ -74,6 +74,7 @@ pub fn explore_with(plan: &Configuration, mistake: Option<Mistake>, most_states:
         Some(Mistake::Tooth(mutant)) => Some(mutant),
         _ => None,
     });
+    set_invariant_checks(mistake.is_none());
     let report = Search::new(plan, mistake).run(most_states);
     inject(None);
     report

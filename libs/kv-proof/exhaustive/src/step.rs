@@ -10,6 +10,7 @@ use crate::engine::{EPOCH_MS, Engine, Input, Step, StepInput};
 use crate::history;
 use crate::message::{Body, Message};
 use crate::mistake::Mistake;
+use crate::node::violated_invariant;
 use crate::process::{ENDED, Process, ProcessEvent, ProcessOutput, Running};
 
 /// The first request id of the operations of chores. The ids of client operations start at 1.
@@ -67,7 +68,7 @@ impl Engine<'_> {
             process,
             coordinator,
             sent,
-            broken: answer.as_ref().err().cloned(),
+            broken: violated_invariant().or_else(|| answer.as_ref().err().cloned()),
             answer: answer.unwrap_or_default(),
             carried_under,
             beyond,

@@ -4,6 +4,8 @@ use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use linearizability::{Checker, Entry, NEVER, Op, Violation, one_holder};
+use register::invariant::VIOLATED;
+use register::mutants::take_violation;
 
 use crate::kind::Kind;
 use crate::mutants::Wrong;
@@ -190,7 +192,8 @@ fn run_world(spec: &Spec, arena: &mut Arena, counts: &mut Counts) -> Option<Worl
         faults: u64::from(world.faults),
         ring: world.ring_counts,
     };
-    world.error.take()
+    let violation = take_violation().map(|invariant| WorldError::Inconsistent(format!("{VIOLATED}: {invariant}")));
+    violation.or_else(|| world.error.take())
 }
 
 fn check_history(kind: &Kind, checker: &mut Checker, history: &[Entry]) -> Result<(), Failure> {

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use linearizability::Entry;
 use register::Key;
-use register::mutants::inject;
+use register::mutants::{inject, set_invariant_checks};
 
 use crate::client::state::{Call, Client, Versions};
 use crate::coordinator::state::{Machine, SimCoordinator};
@@ -38,7 +38,7 @@ const STEPS_MAX: u64 = 3_000_000;
 pub(crate) enum WorldError {
     /// Two states had the same ballot.
     Corrupt(String),
-    /// A response did not fit its request, or contradicted another one.
+    /// A response did not fit its request, or contradicted another one; or a check in `register` failed.
     Inconsistent(String),
     /// The cluster did not converge at the end.
     NotConverged(String),
@@ -164,6 +164,7 @@ impl<'a> World<'a> {
             None => (None, None),
         };
         inject(protocol);
+        set_invariant_checks(wrong.is_none());
         self.rules = Rules(shell);
         if !self.rules.keeps_tombstones_until_collected() {
             for node in 0..self.nodes.len() {
