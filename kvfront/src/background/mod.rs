@@ -51,7 +51,7 @@ use self::hinted_handoff::HintedHandoff;
 use self::membership::Membership;
 use self::quorum::QuorumWatch;
 pub(crate) use self::refill::RefillProgress;
-use self::refill::Refilling;
+use self::refill::RefillWorker;
 use self::report::Report;
 use self::ring_sync::RingSync;
 use self::throttle::Throttle;
@@ -177,7 +177,7 @@ impl Workers {
         let (reports, throttle) = (reports_of(), Arc::clone(&shared_throttle));
         worker::start(tasks, coordinators, MAX_SILENCE, move |coordinator, beat| {
             let refills = reports(&coordinator).refills.clone();
-            Refilling::new(coordinator, refills, Arc::clone(&throttle), beat)
+            RefillWorker::new(coordinator, refills, Arc::clone(&throttle), beat)
         });
         let throttle = Arc::clone(&shared_throttle);
         worker::start(tasks, coordinators, MAX_SILENCE, move |coordinator, beat| {

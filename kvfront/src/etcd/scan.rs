@@ -50,7 +50,7 @@ impl EtcdEngine {
                 .await?;
             for (key, Found { value, version }) in found.into_iter().flatten() {
                 items.add(key.name(), &value, version);
-                if items.are_enough() {
+                if items.is_full() {
                     return Ok(items.end(Some(key.name())));
                 }
             }
