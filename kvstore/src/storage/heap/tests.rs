@@ -131,7 +131,7 @@ impl Bench {
         if is_kept {
             self.connection.execute_batch("COMMIT").unwrap();
             let heap_changes = self.heap.commit();
-            self.view.visit(std::iter::empty(), |_| {}, &heap_changes);
+            self.view.publish(std::iter::empty(), |_| {}, &heap_changes);
         } else {
             self.connection.execute_batch("ROLLBACK").unwrap();
             self.heap.roll_back(true);

@@ -100,5 +100,8 @@ async fn the_stop_ends_all_waits_and_another_ring_gets_nothing() {
     assert!(matches!(rejected, Err(StoreError::Ring(_))), "{rejected:?}");
     let wait = || store.expired(EPOCH, query(0), 2 * TIMEOUT);
     let all = async { tokio::join!(wait(), wait(), async { store.end_waits() }) };
-    assert_eq!(timeout(TIMEOUT, all).await.unwrap(), (Ok(vec![]), Ok(vec![]), ()));
+    assert_eq!(
+        tokio::time::timeout(TIMEOUT, all).await.unwrap(),
+        (Ok(vec![]), Ok(vec![]), ())
+    );
 }
