@@ -78,6 +78,12 @@ impl<'a> Batch<'a> {
             Some(above) => self.placement.rules().decide_damaged(standing, above, floor, request),
             None => self.placement.rules().decide(standing, record, floor, request),
         };
+        // The other nodes may still form a quorum, so no client would see this bug.
+        if let Reply::Failed { reason } = &decision.reply
+            && reason.starts_with(register::invariant::VIOLATED)
+        {
+            tracing::error!(?key, reason, "the acceptor failed a request and stored nothing");
+        }
         match decision.change {
             acceptor::Change::Nothing => {}
             acceptor::Change::Put(new) => {
