@@ -17,10 +17,10 @@ use tokio::runtime::Handle;
 
 use super::admission::{Admission, current_ticket, is_exempt};
 use super::error::ApiError;
+use super::fast_path::{FastPath, FastPaths};
 use super::measured::{RequestMetrics, Route, died, label_of};
 use super::openapi::SERVICE_TAG;
 use super::route::{self, common::Health};
-use super::short_cut::{ShortCut, ShortCuts};
 use super::table::{Routes, Table};
 use super::traced::Traced;
 use super::warnings::Warnings;
@@ -93,22 +93,22 @@ impl Server {
             }))
     }
 
-    /// Like [`Self::router`], with short cuts in front, the busiest first. Each short cut requires the right of its route.
+    /// Like [`Self::router`], with fast paths in front, the busiest first. Each fast path requires the right of its route.
     #[must_use]
-    pub fn with_short_cuts(self, routes: Routes, short_cuts: Vec<ShortCut>) -> ShortCuts {
-        let checked = |mut short_cut: ShortCut| {
-            let right = routes.table.right_of(&short_cut.method, short_cut.route);
+    pub fn with_fast_paths(self, routes: Routes, fast_paths: Vec<FastPath>) -> FastPaths {
+        let checked = |mut fast_path: FastPath| {
+            let right = routes.table.right_of(&fast_path.method, fast_path.route);
             if let Some(guard) = &self.guard {
-                short_cut = short_cut.guarded(Arc::clone(guard), right);
+                fast_path = fast_path.guarded(Arc::clone(guard), right);
             }
-            if is_exempt(short_cut.route, right) {
-                return short_cut;
+            if is_exempt(fast_path.route, right) {
+                return fast_path;
             }
-            short_cut.admitted(Arc::clone(&self.admission))
+            fast_path.admitted(Arc::clone(&self.admission))
         };
-        let short_cuts = short_cuts.into_iter().map(checked).collect();
+        let fast_paths = fast_paths.into_iter().map(checked).collect();
         let requests = self.requests.clone();
-        ShortCuts::new(self.router(routes), short_cuts, requests)
+        FastPaths::new(self.router(routes), fast_paths, requests)
     }
 }
 

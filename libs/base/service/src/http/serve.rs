@@ -18,9 +18,9 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 
 use super::admission::Surplus;
+use super::fast_path::FastPaths;
 use super::guarded::guarded;
 use super::refusals::RefusalRewriter;
-use super::short_cut::ShortCuts;
 use super::write_timeout::WriteTimeout;
 use crate::auth::{COORDINATOR, Peer};
 use crate::files;
@@ -89,13 +89,13 @@ pub fn serve_router(
     limits: Limits,
     shutdown: Shutdown,
 ) -> BoxFuture<'static, ()> {
-    serve_short_cuts(listener, router.into(), limits, shutdown)
+    serve_fast_paths(listener, router.into(), limits, shutdown)
 }
 
-/// Like [`serve_router`], for a router with short cuts. The future is boxed, so that one server is compiled for all services.
-pub fn serve_short_cuts(
+/// Like [`serve_router`], for a router with fast paths. The future is boxed, so that one server is compiled for all services.
+pub fn serve_fast_paths(
     listener: TcpListener,
-    routes: ShortCuts,
+    routes: FastPaths,
     limits: Limits,
     shutdown: Shutdown,
 ) -> BoxFuture<'static, ()> {

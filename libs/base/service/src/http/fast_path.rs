@@ -1,4 +1,4 @@
-//! Short cuts past the router, for the few calls that are so frequent and so cheap that routing costs as much as
+//! Fast paths that bypass the router, for the few calls that are so frequent and so cheap that routing costs as much as
 //! handling them.
 //!
 //! A router matches the path, stores the match, and calls several nested boxed services for every request. A server can
@@ -23,8 +23,8 @@ use super::measured::{RequestMetrics, Route, label_of};
 use super::warnings::Warnings;
 use crate::auth::{Answer, Guard, Right};
 
-/// A short cut for requests with a method and a path.
-pub struct ShortCut {
+/// A fast path for requests with a method and a path.
+pub struct FastPath {
     /// The method.
     pub method: Method,
     /// The start of the path, or the complete path if `whole` is set.
@@ -37,16 +37,16 @@ pub struct ShortCut {
     pub handler: Box<dyn Fn(Request) -> Answer + Send + Sync>,
 }
 
-impl std::fmt::Debug for ShortCut {
+impl std::fmt::Debug for FastPath {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "ShortCut({} {})", self.method, self.path)
+        write!(f, "FastPath({} {})", self.method, self.path)
     }
 }
 
-impl ShortCut {
-    /// A short cut to a router's handler with its state, for paths that begin with `path` and bodies of at most
+impl FastPath {
+    /// A fast path to a router's handler with its state, for paths that begin with `path` and bodies of at most
     /// `body_limit_bytes`.
-    pub fn to<H, T, S>(
+    pub fn prefix<H, T, S>(
         state: &S,
         body_limit_bytes: usize,
         (method, path, route): (Method, &'static str, &'static str),
@@ -70,7 +70,7 @@ impl ShortCut {
     }
 
     /// The same for a single call: `path` is the complete path and the route.
-    pub fn to_whole<H, T, S>(
+    pub fn exact<H, T, S>(
         state: &S,
         body_limit_bytes: usize,
         (method, path): (Method, &'static str),
@@ -82,11 +82,11 @@ impl ShortCut {
     {
         Self {
             whole: true,
-            ..Self::to(state, body_limit_bytes, (method, path, path), handler)
+            ..Self::prefix(state, body_limit_bytes, (method, path, path), handler)
         }
     }
 
-    /// The same short cut behind a guard.
+    /// The same fast path behind a guard.
     pub(super) fn guarded(self, guard: Arc<dyn Guard>, right: Right) -> Self {
         let inner = Arc::new(self.handler);
         let handler = Box::new(move |request| {
@@ -96,7 +96,7 @@ impl ShortCut {
         Self { handler, ..self }
     }
 
-    /// The same short cut for the requests that fit the server's memory.
+    /// The same fast path for the requests that fit the server's memory.
     pub(super) fn admitted(self, admission: Arc<Admission>) -> Self {
         let inner = self.handler;
         let handler = Box::new(move |request| admission.admit(request, &inner));
@@ -114,50 +114,50 @@ impl ShortCut {
     }
 }
 
-/// A router with short cuts. Clones share it.
+/// A router with fast paths. Clones share it.
 #[derive(Debug, Clone)]
-pub struct ShortCuts {
+pub struct FastPaths {
     router: TowerToHyperService<Router>,
-    short_cuts: Arc<[(ShortCut, RequestMetrics)]>,
+    fast_paths: Arc<[(FastPath, RequestMetrics)]>,
 }
 
-impl ShortCuts {
-    /// Combines short cuts, the busiest first, with the router for everything else. `requests` are the metrics of the
+impl FastPaths {
+    /// Combines fast paths, the busiest first, with the router for everything else. `requests` are the metrics of the
     /// router.
     #[must_use]
-    pub fn new(router: Router, short_cuts: Vec<ShortCut>, requests: RequestMetrics) -> Self {
+    pub fn new(router: Router, fast_paths: Vec<FastPath>, requests: RequestMetrics) -> Self {
         Self {
             router: TowerToHyperService::new(router),
-            short_cuts: short_cuts.into_iter().zip(std::iter::repeat(requests)).collect(),
+            fast_paths: fast_paths.into_iter().zip(std::iter::repeat(requests)).collect(),
         }
     }
 }
 
-impl From<Router> for ShortCuts {
-    /// A router without short cuts.
+impl From<Router> for FastPaths {
+    /// A router without fast paths.
     fn from(router: Router) -> Self {
         Self {
             router: TowerToHyperService::new(router),
-            short_cuts: Arc::new([]),
+            fast_paths: Arc::new([]),
         }
     }
 }
 
-impl hyper::service::Service<hyper::Request<Incoming>> for ShortCuts {
+impl hyper::service::Service<hyper::Request<Incoming>> for FastPaths {
     type Response = Response;
     type Error = Infallible;
     type Future = Pin<Box<dyn Future<Output = Result<Response, Infallible>> + Send>>;
 
     fn call(&self, request: hyper::Request<Incoming>) -> Self::Future {
-        let Some((short_cut, requests)) = self.short_cuts.iter().find(|(short_cut, _)| short_cut.takes(&request))
+        let Some((fast_path, requests)) = self.fast_paths.iter().find(|(fast_path, _)| fast_path.takes(&request))
         else {
             return Box::pin(self.router.call(request));
         };
-        let (method, route) = (label_of(&short_cut.method), Route::Fixed(short_cut.route));
+        let (method, route) = (label_of(&fast_path.method), Route::Fixed(fast_path.route));
         let answering = requests.begin(method, &route, request.headers());
         let mut request = request.map(Body::new);
         let warnings = Warnings::begin(&mut request);
-        let answer = (short_cut.handler)(request);
+        let answer = (fast_path.handler)(request);
         let requests = requests.clone();
         Box::pin(async move {
             let response = requests.measure(method, route, answering, answer).await;
