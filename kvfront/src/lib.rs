@@ -50,7 +50,7 @@ mod watch;
 use std::sync::Arc;
 
 use access::{Access, KeySource};
-use service::http::serve_short_cuts;
+use service::http::serve_fast_paths;
 use service::metrics::Metrics;
 use service::program::Program;
 use service::{Running, Shutdown, Tasks};
@@ -101,7 +101,7 @@ async fn coordinate(config: Config, listener: TcpListener, shutdown: Shutdown) -
     // Each watcher keeps a connection, which other requests must not have to wait for.
     let mut limits = access.limits();
     limits.max_connections += watchers.get();
-    serve_short_cuts(listener, routes, limits, shutdown).await;
+    serve_fast_paths(listener, routes, limits, shutdown).await;
     tasks.stop().await;
     ops.engine.stop().await;
     Ok(())

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use service::clock::{WallClock, system_clock};
-use service::http::serve_short_cuts;
+use service::http::serve_fast_paths;
 use service::{Running, Shutdown, Tasks};
 use tokio::net::TcpListener;
 
@@ -45,7 +45,7 @@ impl Node {
             tokio::spawn(async move { store.keep_scrubbing(pause, stopping).await });
         }
         let routes = http::all_routes(Arc::new(self.clone()), tasks.clone(), self.metrics.clone());
-        serve_short_cuts(listener, routes, self.access.limits(), shutdown).await;
+        serve_fast_paths(listener, routes, self.access.limits(), shutdown).await;
         tasks.stop().await;
         self.store.close().await;
     }

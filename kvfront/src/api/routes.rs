@@ -13,7 +13,7 @@ use service::Tasks;
 use service::auth::Right;
 use service::http::openapi::SERVICE_TAG;
 use service::http::route::{self, Route, delete, get, post, put};
-use service::http::{Routes, Server, ShortCut, ShortCuts, Traced};
+use service::http::{FastPath, FastPaths, Routes, Server, Traced};
 use service::metrics::Metrics;
 use service::traces::Tracer;
 
@@ -37,17 +37,17 @@ const CONDITIONAL: &str = "`If-Match` and `If-None-Match` take a list of version
 ///
 /// A traced call has a single span here, however many nodes it contacts. Messages to a node are shared by many operations, so they cannot be
 /// attributed to one.
-pub(crate) fn routes(api: Api, tasks: Tasks, metrics: Metrics, tracer: Tracer, access: &Access) -> ShortCuts {
+pub(crate) fn routes(api: Api, tasks: Tasks, metrics: Metrics, tracer: Tracer, access: &Access) -> FastPaths {
     let body_limit = 2 * api.ops.max_value_bytes + BODY_MARGIN_BYTES;
     // The same handlers as in the table.
-    let short_cuts = vec![
-        ShortCut::to(&api, body_limit, (Method::GET, "/kv/", KEY_ROUTE), kv::get_key),
-        ShortCut::to(&api, body_limit, (Method::PUT, "/kv/", KEY_ROUTE), kv::put_key),
-        ShortCut::to_whole(&api, body_limit, (Method::POST, "/kv/cas"), kv::cas),
+    let fast_paths = vec![
+        FastPath::prefix(&api, body_limit, (Method::GET, "/kv/", KEY_ROUTE), kv::get_key),
+        FastPath::prefix(&api, body_limit, (Method::PUT, "/kv/", KEY_ROUTE), kv::put_key),
+        FastPath::exact(&api, body_limit, (Method::POST, "/kv/cas"), kv::cas),
     ];
     Server::new(tasks, metrics, body_limit, access.guard())
         .traced(Traced::Following(tracer))
-        .with_short_cuts(table(api, access), short_cuts)
+        .with_fast_paths(table(api, access), fast_paths)
 }
 
 fn table(api: Api, access: &Access) -> Routes {

@@ -15,7 +15,7 @@ use axum::extract::{DefaultBodyLimit, State};
 use axum::http::Method;
 use service::Tasks;
 use service::auth::Right;
-use service::http::{Routes, Server, ShortCut, ShortCuts, health};
+use service::http::{FastPath, FastPaths, Routes, Server, health};
 use service::metrics::Metrics;
 
 use crate::node::Node;
@@ -34,16 +34,11 @@ const BODY_SLACK_BYTES: usize = 64 * 1024;
 const EXCHANGE_ROUTE: &str = "/internal/exchange";
 
 /// All routes of a node. Its own KV API bypasses replication, so it is for administrators only.
-pub fn all_routes(node: Arc<Node>, tasks: Tasks, metrics: Metrics) -> ShortCuts {
+pub fn all_routes(node: Arc<Node>, tasks: Tasks, metrics: Metrics) -> FastPaths {
     let guard = node.access.guard();
     // The same handler as in the router below, without the router's overhead: coordinators call little else.
     let exchange = (Method::POST, EXCHANGE_ROUTE);
-    let short_cuts = vec![ShortCut::to_whole(
-        &node,
-        MAX_ENVELOPE_BYTES,
-        exchange,
-        internal::exchange,
-    )];
+    let fast_paths = vec![FastPath::exact(&node, MAX_ENVELOPE_BYTES, exchange, internal::exchange)];
     // A CAS carries two values.
     let body_limit_bytes = 2 * node.max_value_bytes() + BODY_SLACK_BYTES;
     let exchange = Routes::new()
@@ -82,7 +77,7 @@ pub fn all_routes(node: Arc<Node>, tasks: Tasks, metrics: Metrics) -> ShortCuts 
         .merge(queries)
         .merge(batch)
         .with_state(node);
-    Server::new(tasks, metrics, body_limit_bytes, guard).with_short_cuts(routes, short_cuts)
+    Server::new(tasks, metrics, body_limit_bytes, guard).with_fast_paths(routes, fast_paths)
 }
 
 fn key_routes(path: &str) -> Routes<Arc<Node>> {
