@@ -147,6 +147,10 @@ async fn a_refill_needs_more_promises_than_a_reserve_holds() {
     let Some(mut scene) = Scene::start(test, DISK_BYTES, "2").await else {
         return;
     };
+    // Whenever promises fill a reserve, the refill waits until they are collected.
+    let collect_soon = [("TOMBSTONE_KEEP_SEC", "1"), ("COLLECT_EVERY_SEC", "0.5")];
+    scene.kv.front = scene.kv.front.another_with(&collect_soon);
+    scene.kv.ready().await;
     // A promise stores its key three times, and each spare gives about 600.
     let puts: Vec<_> = (0..1_800)
         .map(|n| json!({"op": "put", "key": format!("{n:0500}"), "value": n}))

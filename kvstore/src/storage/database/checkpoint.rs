@@ -178,6 +178,12 @@ impl Checkpoints {
         }
     }
 
+    /// Returns the log's whole file to the file system, unless a reader is using it.
+    pub(crate) fn truncate(&self, writer: &Connection, space: &mut Space) {
+        let truncate = || sqlite::try_to_empty_log(writer).map(drop);
+        while !self.is_busy() && self.checkpointer.run(truncate) == Attempt::OutOfSpace && space.release() {}
+    }
+
     fn limit_file(&mut self, writer: &Connection, is_tight: bool) -> rusqlite::Result<()> {
         const LIMIT: &str = "journal_size_limit";
         if is_tight && self.usual_file_bytes.is_none() {
@@ -227,11 +233,15 @@ enum Attempt {
 impl Checkpointer {
     /// Copies as much as readers permit into the database file, without waiting for anybody.
     fn checkpoint(&self, connection: &Connection) -> Attempt {
+        self.run(|| connection.query_row("PRAGMA wal_checkpoint(PASSIVE)", [], |_| Ok(())))
+    }
+
+    fn run(&self, checkpoint: impl FnOnce() -> rusqlite::Result<()>) -> Attempt {
         if self.has_failed.load(Ordering::Acquire) {
             return Attempt::Ended;
         }
         let started = Instant::now();
-        let done = connection.query_row("PRAGMA wal_checkpoint(PASSIVE)", [], |_| Ok(()));
+        let done = checkpoint();
         self.seconds.observe(started.elapsed().as_secs_f64());
         match done {
             Ok(()) => {}

@@ -151,6 +151,11 @@ impl Space {
             .is_some_and(|usage| usage.room() < usage.target - usage.target / 4)
     }
 
+    /// Whether half of the reserve is spent, so that the [budget] rejects more than growth.
+    pub(crate) fn is_half_spent(&self) -> bool {
+        self.usage.is_some_and(|usage| usage.room() <= usage.target / 2)
+    }
+
     /// Bytes that the node can still write, the reserve included.
     pub(crate) fn room(&self) -> u64 {
         self.usage.map_or(u64::MAX, |usage| usage.room())

@@ -94,6 +94,11 @@ impl Writer {
                 if checks_space || self.shared.space.is_critical() {
                     self.reclaim();
                 }
+                // SQLite shortens its log only in a commit, and the space that the log holds may be why all commits are rejected.
+                if checks_space && self.shared.space.is_half_spent() && !self.needs_reopen() {
+                    self.checkpoints.truncate(&self.connection, &mut self.shared.space);
+                    self.shared.space.refresh();
+                }
             }
         }));
         if work.is_err() {
