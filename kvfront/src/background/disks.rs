@@ -1,4 +1,4 @@
-//! Polls the nodes for their disk space, and keeps background work from spending the reserves of full nodes.
+//! Polls the nodes for their disk space, and keeps background work from spending the reserves of full disks.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,7 +28,7 @@ const DROP_TIMEOUT: Duration = Duration::from_secs(2);
 pub(super) struct DiskWatch {
     coordinator: Arc<Coordinator>,
     beat: Heartbeat,
-    /// When full nodes next drop their promises, and up to which ballot.
+    /// When nodes with full disks next drop their promises, and up to which ballot.
     next_drop: Option<(Instant, Ballot)>,
 }
 
@@ -42,8 +42,8 @@ impl DiskWatch {
         }
     }
 
-    /// A refill leaves a promise on a full spare for each key, and its reserve cannot hold them all. Raising the floor (a promise for all
-    /// keys without a record) replaces them. That is always safe, because the floor rejects every ballot that they did.
+    /// A refill leaves a promise on a spare with a full disk for each key, and its reserve cannot hold them all. Raising the floor (a
+    /// promise for all keys without a record) replaces them. That is always safe, because the floor rejects every ballot that they did.
     async fn drop_promises(&mut self) {
         let (transport, began) = (&self.coordinator.transport, Instant::now());
         let (nodes, standing) = (0..transport.len(), |node| transport.status(node).0.standing);
@@ -86,8 +86,8 @@ impl Worker for DiskWatch {
     }
 }
 
-/// Whether a full home of the key may need more space to store this state. One that has it already must not hold up a handoff, or full
-/// nodes would wait for each other to free space.
+/// Whether a home of the key has a full disk and may need more space to store this state. One that has it already must not hold up a
+/// handoff, or full nodes would wait for each other to free space.
 pub(super) async fn would_grow_full_home(
     coordinator: &Coordinator,
     key: &Key,

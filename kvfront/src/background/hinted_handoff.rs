@@ -196,7 +196,7 @@ pub(crate) async fn hand_over_record(
     accepted: Ballot,
     state: State,
 ) -> bool {
-    // A full home would reject the value, and settling the key would then store it in that node's reserve.
+    // A home with a full disk would reject the value, and settling the key would then store it in that node's reserve.
     if would_grow_full_home(coordinator, key, accepted, &state).await {
         return false;
     }

@@ -19,7 +19,7 @@ use crate::ring::Backend;
 
 /// The interval between polls of a node's document.
 const POLL_EVERY: Duration = Duration::from_secs(1);
-/// The same until this kvfront serves: it may be waiting for a node at another URL.
+/// The poll interval until this kvfront serves: it may be waiting for a node at another URL.
 const POLL_AT_START_EVERY: Duration = Duration::from_millis(250);
 /// The longest backoff between attempts to notify a removed node. Such a node is often gone for good.
 const LEFT_PAUSE_MAX: Duration = Duration::from_secs(30);

@@ -31,7 +31,7 @@ const REMOVAL_PAUSE: Duration = Duration::from_millis(20);
 const RECENT_MS: u64 = 3_000;
 /// While this kvfront has watchers, it polls for recent expiries this often.
 const RECENT_EVERY: Duration = Duration::from_millis(200);
-/// The same for older ones.
+/// The poll interval for older expiries.
 const BACKLOG_EVERY: Duration = Duration::from_secs(1);
 
 /// A class of due entries, processed by its own loop.

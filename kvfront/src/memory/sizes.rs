@@ -34,7 +34,7 @@ pub(super) struct Sizes {
     pub(super) max_value_bytes: usize,
     /// The largest recent size of keys that were not in the table.
     unknown_bytes: AtomicUsize,
-    /// The same for keys that had grown through another kvfront. Others have then probably grown too.
+    /// The largest recent size of keys that had grown through another kvfront. Others have then probably grown too.
     grown_bytes: AtomicUsize,
 }
 

@@ -161,7 +161,7 @@ pub(crate) struct CommandResponse {
 }
 
 impl CommandResponse {
-    /// Converts an outcome to a result or an error. `name_of` names the replica of a rank.
+    /// Converts an outcome to a result or an error. `name_of` names a replica by its rank (its index in the preference list).
     pub(crate) fn named(outcome: Outcome, name_of: impl Fn(usize) -> Option<String>) -> Result<Self, OpError> {
         match outcome {
             Outcome::Answered { answer, copies } => Ok(Self { answer, copies }),

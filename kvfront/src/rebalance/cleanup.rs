@@ -1,12 +1,12 @@
-//! Cleanup after a completed or abandoned ring change: leaves each key on its home nodes and nowhere else.
+//! Cleanup after a completed or abandoned ring change: leaves each key on its primary replicas (homes) and nowhere else.
 //!
 //! A node deletes its lost partitions by itself. kvfront handles the remaining cases:
-//! - A home that has become a spare has records that are not marked as hints. They are handed off, as each may be one of two copies.
+//! - A home that has become a fallback node (spare) has records not marked as hints. They are handed off, as each may be one of two copies.
 //! - A spare that has become a home has records that are still marked as hints. Settling a key (committing its state again) clears the
 //!   mark.
 //! - A home that was down lacks keys. Settling writes them to all homes.
 //!
-//! A key that a full home lacks stays on its spare. Anti-entropy hands it over once there is space.
+//! A key stays on its spare if a home lacks it and has a full disk. Anti-entropy hands it over once there is space.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -100,7 +100,7 @@ fn is_clean<T: PartialEq + Default>(list: &Preference, reported: Reported<'_, T>
     homes.iter().all(|home| *home == homes[0]) && spares.iter().all(|spare| *spare == T::default())
 }
 
-/// Whether a full home lacks the newest of the `listed` states.
+/// Whether a home with a full disk lacks the newest of the `listed` states.
 fn waits_for_space(coordinator: &Coordinator, list: &Preference, listed: &[Ballot]) -> bool {
     let is_behind = |home: usize| list.nodes.iter().any(|node| listed[*node] > listed[home]);
     let mut homes = list.nodes[..list.lists.homes()].iter();

@@ -184,7 +184,7 @@ impl Ring {
         self.settled.list(partition)
     }
 
-    /// The same in the next ring; `None` unless a change is in progress.
+    /// The list of a partition in the next ring; `None` unless a change is in progress.
     #[must_use]
     pub fn next_list(&self, partition: usize) -> Option<List<'_, usize>> {
         self.next.as_ref().map(|next| next.list(partition))
@@ -310,7 +310,7 @@ impl Ring {
         self.settled.home_partitions(self.backends.len())
     }
 
-    /// The same in the next ring; `None` unless a change is in progress.
+    /// Like [`Self::home_partitions`], in the next ring; `None` unless a change is in progress.
     #[must_use]
     pub fn next_home_partitions(&self) -> Option<Vec<usize>> {
         self.next.as_ref().map(|next| next.home_partitions(self.backends.len()))

@@ -1,4 +1,4 @@
-//! The newest ring that this kvfront knows. It never goes back, and never to another cluster.
+//! The ring of the newest known *document* (versioned cluster configuration). It never moves to an older one or to another cluster.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
@@ -13,7 +13,7 @@ use super::{Backend, Ring, RingError};
 #[derive(Debug)]
 pub struct NewestRing {
     ring: watch::Sender<Arc<Ring>>,
-    /// The address of that ring, so that operations can check theirs without a lock. It is not reused while they hold their ring.
+    /// The memory address of `ring`, so that operations can check theirs without a lock. It is not reused while they hold their ring.
     address: AtomicUsize,
     /// Held while a ring is built, so that rings are published in order.
     settings: Mutex<Settings>,
@@ -27,9 +27,9 @@ struct Settings {
     names: Vec<Arc<str>>,
     rf: usize,
     overrides: Overrides,
-    /// The last ring that the log has compared the settings with.
+    /// The last ring that the settings were compared with, so that each mismatch is logged once.
     compared: Option<Layout>,
-    /// Whether the log says so when they differ.
+    /// Whether to log a mismatch.
     gives_advice: bool,
 }
 
@@ -43,7 +43,7 @@ pub(crate) struct EmbeddedSettings {
 }
 
 impl NewestRing {
-    /// Begins at document 1.
+    /// Begins at document 1, the initial configuration given by `BACKENDS` and `RF`.
     #[must_use]
     pub fn first(ring: Ring) -> Arc<Self> {
         Self::first_with(ring, &EmbeddedSettings::default())
@@ -115,7 +115,7 @@ impl NewestRing {
     }
 
     /// Like [`Self::offer`], for a document that a single node reports. Under document 1 it is trusted only once this kvfront serves, and
-    /// only if the node `has_voted` for it or the document lists one that has.
+    /// only if this kvfront has seen the node as a voter (`has_voted`), or the document lists one of `first_voters`.
     pub(crate) fn offer_from_node(&self, document: &Document, has_voted: bool) {
         let is_ours =
             |voters: &Vec<u64>| has_voted || document.peers.iter().any(|peer| voters.contains(&peer.incarnation));

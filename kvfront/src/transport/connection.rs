@@ -25,7 +25,7 @@ pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 const LOOKUP_TIMEOUT: Duration = Duration::from_millis(300);
 /// The timeout for opening a TCP connection.
 pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_millis(300);
-/// The same for the TLS handshake after it.
+/// The timeout for the TLS handshake after it.
 const TLS_TIMEOUT: Duration = Duration::from_millis(500);
 /// The largest reply that is read. A node whose reply would be larger is sent smaller envelopes.
 pub(super) const MAX_REPLY_BYTES: usize = 64 << 20;

@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 /// The most queued messages of one kind for one node; more fail as not delivered.
 pub(super) const QUEUE_MAX_REQUESTS: usize = 32_768;
-/// The same limit in bytes.
+/// Like [`QUEUE_MAX_REQUESTS`], in bytes.
 pub(super) const QUEUE_MAX_BYTES: usize = 64 << 20;
 /// With this many messages waiting, an extra lane sends a second envelope while one is in progress. With fewer it is not worth it: an
 /// envelope costs both sides a few system calls and task switches, however few messages it carries.

@@ -68,7 +68,7 @@ async fn read_request(stream: &mut TcpStream) -> Option<(String, Vec<u8>)> {
     }
 }
 
-/// The same for a request that is an envelope.
+/// Reads a request and decodes its envelope.
 async fn read_envelope(stream: &mut TcpStream) -> Option<Envelope> {
     let (_, body) = read_request(stream).await?;
     Some(postcard::from_bytes(&body).unwrap())

@@ -27,7 +27,7 @@ use crate::transport::KeyPage;
 const MAX_RESOLUTIONS: usize = 8;
 /// How often the tails are read while a delivery waits for them to advance. Only changes of watched keys wake a watcher.
 const HOLDING_POLL: Duration = Duration::from_millis(50);
-/// The same while a feed has a hole, or an earlier ring is left to read. All watchers are in that state at once.
+/// Replaces [`HOLDING_POLL`] while a feed has a hole, or an earlier ring is left to read. All watchers are in that state at once.
 const RECOVERY_POLL: Duration = Duration::from_secs(1);
 /// A write is assumed to have reached a feed this long after it got its version, in milliseconds.
 const WRITE_MS: u64 = 2_000;

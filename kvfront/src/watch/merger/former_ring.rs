@@ -1,4 +1,4 @@
-//! Tracks the feeds of a replaced ring that a merger must still read, because they may hold changes that the new ring only has as copies.
+//! Tracks the feeds of a replaced ring that a merger must still read, because the new ring's feeds omit changes that rebalancing copied.
 //! See [`super::ring_transition`].
 
 use std::collections::HashSet;
@@ -11,7 +11,7 @@ use super::super::ring_view::RingView;
 pub(super) struct RingTransition {
     /// The last document of that ring that the watcher knew.
     pub(super) number: u64,
-    /// Its members, except those with a hole in their feed. Listing cannot fill that: they drop what is no longer theirs.
+    /// Its members, except those with a hole (lost changes) in their feed. Listing their records cannot fill it: they delete moved keys.
     pub(super) members: Vec<u64>,
     /// Any set of this many members intersects every quorum.
     pub(super) cover: usize,

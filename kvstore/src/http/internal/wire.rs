@@ -11,7 +11,7 @@ use service::http::ApiError;
 
 use super::limits::MAX_ENVELOPE_BYTES;
 
-/// Longest text form of a key: the namespace's letter and the name.
+/// Longest serialized [`Key`]: a one-letter namespace prefix and the name.
 const MAX_KEY_TEXT_BYTES: usize = 1 + kv_api::MAX_KEY_BYTES;
 
 pub(super) type Body = Result<Bytes, BytesRejection>;

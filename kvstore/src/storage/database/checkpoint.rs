@@ -27,8 +27,8 @@ use crate::storage::space::Space;
 
 /// Length of the log, in frames (pages of 4 KiB), from which a checkpoint is worthwhile.
 const DUE_FRAMES: u32 = 1_000;
-/// The same on a quiet node. Its frames are mostly the 1,024 pages of the commit log in rotation, and a checkpoint copies each page only
-/// once. The log stays below the 16 MiB that its file keeps.
+/// Replaces [`DUE_FRAMES`] on a quiet node. Its frames are mostly the 1,024 pages of the commit log in rotation, and a checkpoint copies
+/// each page only once. The log stays below the 16 MiB that its file keeps.
 const QUIET_FRAMES: u32 = 4 * DUE_FRAMES;
 /// A node is quiet if it takes longer than this to write [`DUE_FRAMES`].
 const QUIET_AFTER: Duration = Duration::from_secs(30);

@@ -22,7 +22,7 @@ pub(crate) trait LiveRecords {
     /// Bytes of the records in the heap.
     fn live_bytes(&self) -> u64;
 
-    /// The same in one segment.
+    /// Bytes of the live records in one segment.
     fn live_bytes_in(&self, segment: u64) -> u64;
 
     /// The current index entries of keys.

@@ -1,6 +1,6 @@
-//! Identifies keys in the heap's index.
+//! Identifies keys in the in-memory index of the heap (the log-structured record store).
 //!
-//! Keys are identified by a 128-bit fingerprint, computed with random numbers of this process. Among a hundred million keys, the chance
+//! Keys are identified by a 128-bit fingerprint, a hash with a random per-process seed. Among a hundred million keys, the chance
 //! that two share one is about 10^-23, and nobody outside can search for such a pair. If it happened, the record would name its real key,
 //! and the read would fail instead of returning another key's value.
 

@@ -127,7 +127,7 @@ pub(crate) struct Index {
     /// Shared with readers of lists. It is copied if it changes while they use it.
     segments: Arc<Segments>,
     live_bytes: u64,
-    /// The same by the lower part of the segments' numbers.
+    /// Live bytes per segment, keyed by the lower part of its number.
     live_bytes_in: HashMap<u64, u64, BuildHasherDefault<IdentityHasher>>,
     /// The keys whose latest record is damaged, each with a bound on its ballots.
     pub(crate) damaged: BTreeMap<Key, Ballot>,

@@ -114,7 +114,7 @@ pub(crate) fn segments_beside(path: &Path) -> Result<Vec<(u64, PathBuf)>, HeapEr
     numbered_beside(path, SUFFIX)
 }
 
-/// The same files with their whole lengths, whatever the database says.
+/// All segment files with their whole lengths, whatever the database says.
 pub(crate) fn extents_of_files(path: &Path) -> Result<Vec<Extent>, HeapError> {
     let extent = |(number, file): (u64, PathBuf)| {
         let bytes = file.metadata().map_err(HeapError::io(&file))?.len();

@@ -116,7 +116,7 @@ impl Writer {
         self.commit_to_heap_with(node, key_changes, |_| Ok(()))
     }
 
-    /// The same, with further writes in the transaction.
+    /// Like [`Self::commit_to_heap`], with further writes in the transaction.
     pub(crate) fn commit_to_heap_with(
         &mut self,
         mut node: NodeRow,

@@ -128,7 +128,7 @@ impl Job {
 pub(crate) enum CommitError {
     /// Nothing was changed, for certain.
     Nothing(String),
-    /// The same, because the disk is full.
+    /// Nothing was changed, because the disk is full.
     NoSpace(String),
     /// The changes may still take effect after a crash.
     Unknown(String),

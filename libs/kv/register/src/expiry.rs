@@ -34,6 +34,6 @@ pub struct ExpiredRequest {
 pub struct ExpiredReply {
     /// The node's clock.
     pub clock: HlcTime,
-    /// No other coordinator gets these keys for a moment. Those that keep their expired value are reported again.
+    /// These keys are briefly withheld from other coordinators. Those that keep their expired value are reported again.
     pub keys: Vec<Key>,
 }

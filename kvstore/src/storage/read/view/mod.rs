@@ -263,7 +263,7 @@ impl View {
         Arc::clone(&self.lock().unapplied)
     }
 
-    /// The same, and the node's placement at that moment.
+    /// The records that the heap does not have yet, and the node's placement at that moment.
     pub(crate) fn unapplied_and_placement(&self) -> (Arc<Unapplied>, Arc<Placement>) {
         let inner = self.lock();
         (Arc::clone(&inner.unapplied), Arc::clone(&inner.placement))

@@ -5,7 +5,7 @@
 //!
 //! The first bits of a key's hash choose its [partition](crate::partition), the next ones its *leaf*. The tree uses sums instead of hashes
 //! of hashes, so that one change costs one addition: the root of a partition is the sum of its leaves, a leaf the sum of its records'
-//! hashes. Two homes whose roots are equal hold the same ballots of the same keys, but for a chance of about 2^-64 per comparison.
+//! hashes. Two homes whose roots are equal hold the same ballots of the same keys, except with a probability of about 2^-64 per comparison.
 
 use crate::hash::{finalise, high_bits, stable_hash};
 use crate::partition::{PARTITION_BITS, PARTITIONS};

@@ -1,11 +1,11 @@
-//! Digests of copies, with which a read compares replicas without transferring their values.
+//! Digests of records, with which a read compares replicas without transferring their values.
 
 use super::{Lineage, Record, State};
 use crate::hash::Digest;
 use crate::paxos::ballot::Ballot;
 
-/// The digest of a copy, from its parts: two nodes hold the same state at the same ballot when theirs are equal, but for a chance of about
-/// 2^-64. The digest is 0 exactly when nothing was accepted.
+/// The digest of one replica's record, from its fields: two nodes hold the same state at the same ballot when their digests are equal,
+/// except with a probability of about 2^-64. The digest is 0 exactly when nothing was accepted.
 #[must_use]
 pub fn copy_digest(
     accepted: Ballot,
@@ -31,7 +31,7 @@ pub fn copy_digest(
     digest.maybe(value.map(str::as_bytes)).finish().max(1)
 }
 
-/// The same, of an accepted ballot and its state.
+/// The [digest](copy_digest) of an accepted ballot and its state.
 #[must_use]
 pub fn digest_of(accepted: Ballot, state: &State) -> u64 {
     let value = state.value.as_deref();

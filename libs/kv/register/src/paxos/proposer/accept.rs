@@ -136,7 +136,7 @@ impl Operation {
         }
     }
 
-    /// Only for a mutant: sends the chosen accept again if it requested a reservation. If that fails, it counts as a lost change.
+    /// Only for mutation tests: sends the chosen accept again if it requested a reservation. If that fails, it counts as a lost change.
     fn resend_accept(&mut self, cx: &mut Context<'_>, answer: Answer, basis: Basis) {
         match self.round.request.clone() {
             Request::Accept {

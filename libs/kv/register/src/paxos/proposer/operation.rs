@@ -51,7 +51,7 @@ impl Timer {
 pub(super) struct LostChange {
     /// The ballot it was sent at.
     pub(super) ballot: Ballot,
-    /// This operation generated the ballot; it was not an earlier one's reservation.
+    /// This operation generated the ballot; it was not a reservation (a prepare piggybacked on an earlier operation's accept).
     pub(super) is_own_ballot: bool,
     /// The response, if the change turns out to have taken effect.
     pub(super) answer: Answer,
@@ -151,7 +151,7 @@ pub struct Operation {
     pub(super) round: Round,
     /// The highest ballot seen in a rejection.
     pub(super) seen: Ballot,
-    /// The unresolved floors of the previous prepare.
+    /// The floors (bounds on dropped records' ballots) that may have hidden a newer state from the previous prepare.
     pub(super) unresolved: UnresolvedFloors,
     /// A home has failed to respond, so each further round also goes to the spares.
     pub(super) spares_at_once: bool,
