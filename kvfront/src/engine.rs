@@ -236,7 +236,7 @@ impl Engine {
             Self::Nodes { coordinators, .. } => {
                 let coordinator = coordinators.current();
                 let names = &coordinator.ring.preference(key).names;
-                CommandResponse::named(outcome, |rank| names.get(rank).map(ToString::to_string))
+                CommandResponse::from_outcome(outcome, |rank| names.get(rank).map(ToString::to_string))
             }
             Self::Etcd(etcd) => etcd.response_of(outcome),
         }

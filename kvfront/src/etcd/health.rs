@@ -129,7 +129,7 @@ impl EtcdEngine {
     pub(crate) fn response_of(&self, outcome: Outcome) -> Result<CommandResponse, OpError> {
         match outcome {
             Outcome::Unavailable { reason, .. } => Err(self.unavailable(reason)),
-            outcome => CommandResponse::named(outcome, |_| None),
+            outcome => CommandResponse::from_outcome(outcome, |_| None),
         }
     }
 

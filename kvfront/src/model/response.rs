@@ -29,7 +29,7 @@ pub enum OpError {
     Invalid(String),
     /// The request id or attempt number of a change is invalid.
     #[error("{field}: {problem}")]
-    Named {
+    InvalidRequestId {
         /// The header or field.
         field: &'static str,
         /// The problem, and what was expected.
@@ -162,7 +162,7 @@ pub(crate) struct CommandResponse {
 
 impl CommandResponse {
     /// Converts an outcome to a result or an error. `name_of` names a replica by its rank (its index in the preference list).
-    pub(crate) fn named(outcome: Outcome, name_of: impl Fn(usize) -> Option<String>) -> Result<Self, OpError> {
+    pub(crate) fn from_outcome(outcome: Outcome, name_of: impl Fn(usize) -> Option<String>) -> Result<Self, OpError> {
         match outcome {
             Outcome::Answered { answer, copies } => Ok(Self { answer, copies }),
             Outcome::Unavailable {

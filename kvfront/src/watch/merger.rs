@@ -33,7 +33,7 @@ use register::message::{AcceptedChange, Held};
 use register::{Ballot, HlcTime, Key};
 
 use self::feed::FeedProgress;
-use self::former_ring::RingTransition;
+use self::former_ring::FormerRing;
 use super::delivered::{Delivered, LastDelivery};
 use super::event::version_of;
 use super::open_key::{Acceptance, OpenKey, Resolution, SeenVersion};
@@ -94,7 +94,7 @@ impl RecentDelivery {
 #[derive(Debug, Clone)]
 pub(super) struct Merger {
     ring: RingView,
-    transition: Option<RingTransition>,
+    transition: Option<FormerRing>,
     feeds: Vec<FeedProgress>,
     open: HashMap<Key, OpenKey>,
     open_versions: usize,
@@ -145,7 +145,7 @@ impl Merger {
         });
         Self {
             feeds: feeds.collect(),
-            transition: RingTransition::resumed(&ring, position.ring, &position.cursors),
+            transition: FormerRing::resumed(&ring, position.ring, &position.cursors),
             ring,
             open: HashMap::new(),
             open_versions: 0,

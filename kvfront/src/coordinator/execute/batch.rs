@@ -33,7 +33,7 @@ impl Coordinator {
         at_once: usize,
     ) -> Vec<Result<CommandResponse, OpError>> {
         let finished = self.execute_all(commands, at_once).await.into_iter();
-        let unnamed = || CommandResponse::named(lost(), |_| None);
+        let unnamed = || CommandResponse::from_outcome(lost(), |_| None);
         finished
             .map(|finished| finished.map_or_else(unnamed, response_of))
             .collect()

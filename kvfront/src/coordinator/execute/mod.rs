@@ -334,5 +334,5 @@ fn lost() -> Outcome {
 }
 
 fn response_of(Finished { outcome, preference }: Finished) -> Result<CommandResponse, OpError> {
-    CommandResponse::named(outcome, |rank| preference.names.get(rank).map(ToString::to_string))
+    CommandResponse::from_outcome(outcome, |rank| preference.names.get(rank).map(ToString::to_string))
 }

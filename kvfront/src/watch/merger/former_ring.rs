@@ -8,7 +8,7 @@ use super::super::ring_view::RingView;
 
 /// The progress in reading a replaced ring's feeds. Nodes are identified by the hashes of their names.
 #[derive(Debug, Clone)]
-pub(super) struct RingTransition {
+pub(super) struct FormerRing {
     /// The last document of that ring that the watcher knew.
     pub(super) number: u64,
     /// Its members, except those with a hole (lost changes) in their feed. Listing their records cannot fill it: they delete moved keys.
@@ -19,7 +19,7 @@ pub(super) struct RingTransition {
     pub(super) read: HashSet<u64>,
 }
 
-impl RingTransition {
+impl FormerRing {
     /// The transition for a resumed position, if the ring has changed since. One without a mark is from the first ring, and does not say
     /// how many feeds suffice.
     pub(super) fn resumed(ring: &RingView, mark: Option<RingMark>, cursors: &[(u64, Cursor)]) -> Option<Self> {

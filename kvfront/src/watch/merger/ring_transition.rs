@@ -18,7 +18,7 @@ use super::super::position::{Cursor, RingMark};
 use super::super::ring_view::RingView;
 use super::Merger;
 use super::feed::FeedProgress;
-use super::former_ring::RingTransition;
+use super::former_ring::FormerRing;
 use crate::ring::Preference;
 
 impl Merger {
@@ -32,7 +32,7 @@ impl Merger {
         let before = std::mem::replace(&mut self.ring, ring);
         let ring = &self.ring;
         if self.transition.is_none() && before.number < ring.formed_at {
-            let mut transition = RingTransition {
+            let mut transition = FormerRing {
                 number: before.number,
                 members: before.members(),
                 cover: before.cover(),
@@ -97,7 +97,7 @@ impl Merger {
     /// Ends the transition once all versions of the earlier ring are decided: only then may a position leave that ring out.
     pub(super) fn end_transition(&mut self) {
         let is_decided = |open_key: &OpenKey| open_key.versions.range(..=self.ring.bar).all(|(_, seen)| seen.idle);
-        if self.transition.as_ref().is_some_and(RingTransition::is_read) && self.open.values().all(is_decided) {
+        if self.transition.as_ref().is_some_and(FormerRing::is_read) && self.open.values().all(is_decided) {
             self.transition = None;
         }
     }

@@ -3,7 +3,7 @@
 //! A [blind write](crate::command::lww) starts here. If only some nodes accept, the operation must [learn](super::learn) the outcome.
 
 use super::Consistency;
-use super::operation::{Basis, ChosenState, Context, LostChange, Next, Operation, Phase, Purpose};
+use super::operation::{Basis, ChosenState, Context, Next, Operation, Phase, Purpose, UnresolvedChange};
 use crate::command::{self, Answer};
 use crate::mutants::{Mutant, setup};
 use crate::paxos::ballot::Ballot;
@@ -101,7 +101,7 @@ impl Operation {
             Purpose::Change { answer } if setup::resends_accepts() => self.resend_accept(cx, answer, basis),
             Purpose::Change { answer }
             | Purpose::Adopt {
-                lost: LostChange { answer, .. },
+                lost: UnresolvedChange { answer, .. },
             } => {
                 self.cache_reservation(cx);
                 self.respond(cx, answer, acks);
@@ -124,14 +124,16 @@ impl Operation {
         }
         match purpose {
             // The cached state was stale. Start over without backoff: no other coordinator is in the middle of a change.
-            Purpose::Change { .. } if basis == Basis::Memory && self.round.had_no_effect() => {
+            Purpose::Change { .. } if basis == Basis::Cache && self.round.had_no_effect() => {
                 self.begin(cx, Next::Begin);
             }
             _ if self.round.had_no_effect() && !matches!(purpose, Purpose::Adopt { .. } | Purpose::Abort { .. }) => {
                 self.back_off(cx, Next::Begin);
             }
             Purpose::Confirm { .. } => self.back_off(cx, Next::Prepare),
-            Purpose::Change { answer } => self.back_off(cx, learn_before_retry(LostChange::new(ballot, basis, answer))),
+            Purpose::Change { answer } => {
+                self.back_off(cx, learn_before_retry(UnresolvedChange::new(ballot, basis, answer)))
+            }
             Purpose::Adopt { lost } | Purpose::Abort { lost } => self.back_off(cx, Next::Learn(lost)),
         }
     }
@@ -142,7 +144,7 @@ impl Operation {
             Request::Accept {
                 ballot, state, reserve, ..
             } if reserve.is_some() => {
-                let lost = LostChange::new(ballot, basis, answer);
+                let lost = UnresolvedChange::new(ballot, basis, answer);
                 self.start_accept(cx, ballot, state, Purpose::Adopt { lost }, basis);
             }
             _ => self.respond(cx, answer, self.round.acked().count()),
@@ -151,7 +153,7 @@ impl Operation {
 }
 
 /// Rule: a change that some node may have accepted is not simply retried. Another proposer may complete it, so it would apply twice.
-fn learn_before_retry(lost: LostChange) -> Next {
+fn learn_before_retry(lost: UnresolvedChange) -> Next {
     if Mutant::SilentRetry.is_active() {
         return Next::Begin;
     }

@@ -29,7 +29,7 @@ impl Operation {
         match next {
             Some(next) if answer.reports_change() => {
                 self.record_ballot(reserved);
-                self.start_accept(cx, reserved, next, Purpose::Change { answer }, Basis::Memory);
+                self.start_accept(cx, reserved, next, Purpose::Change { answer }, Basis::Cache);
                 true
             }
             _ if !rejection_needs_quorum() => {

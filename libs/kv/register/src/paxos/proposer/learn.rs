@@ -4,7 +4,7 @@
 //! that descends from the change, the change is *adopted*. If not, it is *aborted*, and the operation starts over.
 
 use super::evidence::Evidence;
-use super::operation::{Basis, Context, LostChange, Next, Operation, Phase, Purpose};
+use super::operation::{Basis, Context, Next, Operation, Phase, Purpose, UnresolvedChange};
 use super::prepare::{already_seen, initial_tombstone};
 use super::{Consistency, Outcome};
 use crate::mutants::Mutant;
@@ -13,7 +13,7 @@ use crate::paxos::message::Request;
 use crate::state::{Descent, Lineage};
 
 impl Operation {
-    pub(super) fn begin_learn(&mut self, cx: &mut Context<'_>, lost: LostChange) {
+    pub(super) fn begin_learn(&mut self, cx: &mut Context<'_>, lost: UnresolvedChange) {
         match self.next_ballot_above(cx, self.seen.max(lost.ballot)) {
             Ok(ballot) => {
                 let phase = Phase::Learn { lost, ballot };
@@ -29,7 +29,7 @@ impl Operation {
     }
 
     /// Determines the outcome of the change at `lost.ballot` from the promises for the higher `ballot`.
-    pub(super) fn on_learn_reply(&mut self, cx: &mut Context<'_>, lost: &LostChange, ballot: Ballot) {
+    pub(super) fn on_learn_reply(&mut self, cx: &mut Context<'_>, lost: &UnresolvedChange, ballot: Ballot) {
         if self.round.rejections() > 0 {
             return self.back_off(cx, Next::Learn(lost.clone()));
         }
@@ -90,7 +90,7 @@ impl Operation {
     ///
     /// That does not hold for another coordinator's write, nor if the lost write used a reserved ballot: the other write may have a higher
     /// ballot and still have ended before this one was requested.
-    fn is_overwritten(&self, lost: &LostChange, lineage: &Lineage) -> bool {
+    fn is_overwritten(&self, lost: &UnresolvedChange, lineage: &Lineage) -> bool {
         let root = lineage
             .blind_root()
             .filter(|_| self.command.is_blind() && lost.is_own_ballot);
@@ -100,6 +100,6 @@ impl Operation {
 
 /// Rule: finding no state does not prove that the change failed. If a node has dropped records up to its ballot (the node's *floor*), it
 /// may have been chosen, deleted and collected.
-fn may_have_been_collected(evidence: &Evidence, lost: &LostChange) -> bool {
+fn may_have_been_collected(evidence: &Evidence, lost: &UnresolvedChange) -> bool {
     evidence.newest.is_zero() && evidence.floor >= lost.ballot && !Mutant::LearnIgnoresDropped.is_active()
 }

@@ -48,7 +48,7 @@ impl Timer {
 
 /// A change with an unknown outcome: some nodes may have accepted it, but no quorum has acknowledged it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub(super) struct LostChange {
+pub(super) struct UnresolvedChange {
     /// The ballot it was sent at.
     pub(super) ballot: Ballot,
     /// This operation generated the ballot; it was not a reservation (a prepare piggybacked on an earlier operation's accept).
@@ -57,11 +57,11 @@ pub(super) struct LostChange {
     pub(super) answer: Answer,
 }
 
-impl LostChange {
+impl UnresolvedChange {
     pub(super) fn new(ballot: Ballot, basis: Basis, answer: Answer) -> Self {
         Self {
             ballot,
-            is_own_ballot: basis != Basis::Memory,
+            is_own_ballot: basis != Basis::Cache,
             answer,
         }
     }
@@ -75,9 +75,9 @@ pub(super) enum Purpose {
     /// The command changes nothing. A rejection, a read or a retried request first commits the state that its response is based on.
     Confirm { answer: Answer },
     /// Resolves a lost change by committing a state that includes it.
-    Adopt { lost: LostChange },
+    Adopt { lost: UnresolvedChange },
     /// Resolves a lost change by committing an older state at a higher ballot, so that the change can never be chosen.
-    Abort { lost: LostChange },
+    Abort { lost: UnresolvedChange },
 }
 
 /// The source of the state from which a proposal was computed.
@@ -86,7 +86,7 @@ pub(super) enum Basis {
     /// Nothing: a blind write.
     Nothing,
     /// The fast path's cache.
-    Memory,
+    Cache,
     /// The promises of a quorum.
     Promises,
 }
@@ -114,7 +114,7 @@ pub(super) enum Phase {
     },
     /// A prepare at a higher ballot, to learn the outcome of a lost change.
     Learn {
-        lost: LostChange,
+        lost: UnresolvedChange,
         ballot: Ballot,
     },
     Ended,
@@ -125,7 +125,7 @@ pub(super) enum Phase {
 pub(super) enum Next {
     Begin,
     Prepare,
-    Learn(LostChange),
+    Learn(UnresolvedChange),
 }
 
 /// One operation on one register. See the [module](super).

@@ -1,7 +1,7 @@
 //! The proposer during a reconfiguration: switching to a newer ring document, and forwarding writes to a key's future replicas.
 
 use super::evidence::UnresolvedFloors;
-use super::operation::{Context, FIRE_AND_FORGET, LostChange, Next, Operation, Phase, Purpose};
+use super::operation::{Context, FIRE_AND_FORGET, Next, Operation, Phase, Purpose, UnresolvedChange};
 use super::round::Round;
 use super::{Action, Coordinator, Members};
 use crate::mutants::Mutant;
@@ -47,7 +47,7 @@ impl Operation {
             Phase::Learn { lost, .. } => Next::Learn(lost.clone()),
             Phase::Accept { ballot, purpose, basis } => match purpose {
                 Purpose::Change { .. } if may_restart_on_new_ring(&self.round) => Next::Begin,
-                Purpose::Change { answer } => Next::Learn(LostChange::new(*ballot, *basis, answer.clone())),
+                Purpose::Change { answer } => Next::Learn(UnresolvedChange::new(*ballot, *basis, answer.clone())),
                 Purpose::Confirm { .. } => Next::Prepare,
                 Purpose::Adopt { lost } | Purpose::Abort { lost } => Next::Learn(lost.clone()),
             },
