@@ -244,9 +244,9 @@ impl Ops {
     /// Parses a request id, from a header or from a field of a batch.
     ///
     /// # Errors
-    /// [`OpError::InvalidRequestId`]: it is not a UUID of version 7, or its time is ahead of this clock by more than the allowed skew.
+    /// [`OpError::Named`]: it is not a UUID of version 7, or its time is ahead of this clock by more than the allowed skew.
     pub fn attempt(&self, field: &'static str, name: &str, is_first: bool) -> Result<Attempt, OpError> {
-        let wrong = |problem: String| OpError::InvalidRequestId { field, problem };
+        let wrong = |problem: String| OpError::Named { field, problem };
         let name: RequestName = name
             .parse()
             .map_err(|e: kv_api::ParseRequestNameError| wrong(e.to_string()))?;

@@ -16,7 +16,7 @@ impl From<OpError> for ApiError {
             OpError::NotFound => Self::not_found(detail),
             OpError::Rule(rule) => rule_error(&rule),
             OpError::Invalid(_) => Self::invalid(detail),
-            OpError::InvalidRequestId { field, .. } => Self::invalid(detail).with("field", field),
+            OpError::Named { field, .. } => Self::invalid(detail).with("field", field),
             OpError::TooLarge { .. } | OpError::TooLargeForEtcd => Self::too_large(detail),
             OpError::PreconditionFailed(current) => kv_http::precondition_failed(current),
             OpError::NotAnInteger(_) => Self::conflict(detail).with("field", "key"),

@@ -30,7 +30,7 @@ impl<S: Sync> FromRequestParts<S> for RequestHeaders {
                 _ => {
                     let problem = format!("got {attempt:?}; a whole number from 1 is expected");
                     let field = REQUEST_ATTEMPT_HEADER;
-                    return Err(OpError::InvalidRequestId { field, problem }.into());
+                    return Err(OpError::Named { field, problem }.into());
                 }
             },
         };
@@ -66,7 +66,7 @@ impl RequestHeaders {
         if self.id.is_some() {
             let problem = "a batch is not named as a whole; give a request_id per operation".to_owned();
             let field = REQUEST_ID_HEADER;
-            return Err(OpError::InvalidRequestId { field, problem });
+            return Err(OpError::Named { field, problem });
         }
         Ok(())
     }

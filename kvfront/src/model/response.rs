@@ -29,7 +29,7 @@ pub enum OpError {
     Invalid(String),
     /// The request id or attempt number of a change is invalid.
     #[error("{field}: {problem}")]
-    InvalidRequestId {
+    Named {
         /// The header or field.
         field: &'static str,
         /// The problem, and what was expected.
