@@ -1,0 +1,101 @@
+//! The lines that the dashboard offers after a step. Each can run in that state.
+
+use register::Key;
+
+use crate::cluster::Cluster;
+use crate::history::{LEASE_MS, MAX_KEYS};
+use crate::names::{Lane, NodeId, ProposerId};
+use crate::script::{Action, ClientRequest, Job, MAX_VALUE, Verb};
+use crate::trace::Fate;
+
+/// Only the latest writes are offered for a replay. A script can name any request.
+const MAX_REPLAYS: usize = 4;
+
+pub(crate) fn choices(cluster: &Cluster) -> Vec<String> {
+    let mut actions = Vec::new();
+    for (id, _) in cluster.network.with_fate(Fate::InFlight) {
+        actions.extend([Action::Deliver(id), Action::Drop(id)]);
+    }
+    let run = (!actions.is_empty()).then(|| "run".to_owned());
+    add_faults(cluster, &mut actions);
+    for id in ProposerId::ALL {
+        if cluster.proposers[id.0].is_busy() {
+            actions.extend([Action::Timeout(id), Action::Crash(Lane::Proposer(id))]);
+        } else if id == ProposerId::REPAIR {
+            add_jobs(cluster, &mut actions);
+        } else {
+            add_requests(cluster, id, &mut actions);
+        }
+    }
+    actions.iter().map(Action::to_string).chain(run).collect()
+}
+
+fn add_faults(cluster: &Cluster, actions: &mut Vec<Action>) {
+    let writes = cluster.network.with_fate(Fate::Delivered).filter(|(_, packet)| {
+        packet.reply.is_none() && !packet.request.is_read() && !cluster.nodes[packet.node.0].is_down
+    });
+    actions.extend(writes.rev().take(MAX_REPLAYS).map(|(id, _)| Action::Replay(id)));
+    for id in NodeId::ALL {
+        let node = &cluster.nodes[id.0];
+        actions.push(if node.is_down {
+            Action::Restart(id)
+        } else {
+            Action::Crash(Lane::Node(id))
+        });
+        let intact = cluster.history.keys.iter().filter(|key| node.record(key).is_some());
+        actions.extend(intact.map(|key| Action::Damage(id, key.clone())));
+    }
+    actions.push(Action::Wait { ms: LEASE_MS });
+}
+
+fn add_jobs(cluster: &Cluster, actions: &mut Vec<Action>) {
+    for key in &cluster.history.keys {
+        for job in [Job::Handoff, Job::Collect]
+            .into_iter()
+            .chain(NodeId::ALL.map(Job::Restore))
+        {
+            if cluster.job(job, key).is_some() {
+                actions.push(Action::Repair(job, key.clone()));
+            }
+        }
+    }
+}
+
+fn add_requests(cluster: &Cluster, client: ProposerId, actions: &mut Vec<Action>) {
+    let history = &cluster.history;
+    let mut keys = history.keys.clone();
+    if keys.len() < MAX_KEYS && !keys.iter().any(Key::is_data) {
+        keys.push(Key::data("x"));
+    }
+    // An unused value shows which write a later read has found.
+    let new = history.highest_value() % MAX_VALUE + 1;
+    for key in keys {
+        let mut verbs = Vec::new();
+        if key.is_data() {
+            let expected = newest_value(cluster, &key);
+            verbs.extend([
+                Verb::Get,
+                Verb::Put(new),
+                Verb::Cas { expected, new },
+                Verb::Incr,
+                Verb::Delete,
+            ]);
+            verbs.extend(history.last_grant(client, None).map(|_| Verb::FencedPut(new)));
+        } else {
+            verbs.push(Verb::Lock);
+            verbs.extend(history.last_grant(client, Some(&key)).map(|_| Verb::Unlock));
+        }
+        for verb in verbs {
+            actions.push(Action::Request(client, ClientRequest { key: key.clone(), verb }));
+        }
+    }
+    if history.can_retry(client) {
+        actions.push(Action::Retry(client));
+    }
+}
+
+fn newest_value(cluster: &Cluster, key: &Key) -> Option<u32> {
+    let copies = cluster.nodes.iter().filter_map(|node| node.accepted(key));
+    let (_, state) = copies.max_by_key(|(ballot, _)| *ballot)?;
+    state.value?.parse().ok().filter(|value| *value <= MAX_VALUE)
+}

@@ -1,0 +1,100 @@
+//! The lessons against their transcripts. `UPDATE_GOLDEN=1 cargo test -p scenario lessons` records them again.
+
+use std::fs;
+use std::path::Path;
+
+use scenario::{Switch, Trace, VerdictKind, catalog, run};
+
+const CRATE: &str = env!("CARGO_MANIFEST_DIR");
+
+fn trace(lesson: &str, without: Option<Switch>) -> Trace {
+    let lesson = catalog().lessons.into_iter().find(|known| known.name == lesson);
+    run(lesson.unwrap().script, without).unwrap()
+}
+
+fn assert_golden(name: &str, trace: &Trace) {
+    let (file, actual) = (
+        Path::new(CRATE).join(format!("tests/golden/{name}.txt")),
+        trace.to_string(),
+    );
+    assert!(trace.stopped.is_none(), "{actual}\n{name}: {:?}", trace.stopped);
+    if std::env::var_os("UPDATE_GOLDEN").is_some() {
+        fs::write(&file, &actual).unwrap();
+    }
+    let expected = fs::read_to_string(&file).unwrap();
+    for (found, expected) in actual.lines().zip(expected.lines()) {
+        assert!(
+            found == expected,
+            "{actual}\n{name} differs from its transcript.\nexpected: {expected}\n   found: {found}"
+        );
+    }
+    assert_eq!(actual.lines().count(), expected.lines().count(), "{name}");
+}
+
+/// The exercises are graded by this test, so it reports a wrong history before a mere difference.
+#[test]
+fn with_all_rules_each_lesson_is_linearizable_and_matches_its_transcript() {
+    let traces: Vec<_> = catalog()
+        .lessons
+        .iter()
+        .map(|lesson| (lesson.name, trace(lesson.name, None)))
+        .collect();
+    for (_, trace) in &traces {
+        assert!(trace.verdict.kind == VerdictKind::Linearizable, "{trace}");
+    }
+    for (name, trace) in &traces {
+        assert_golden(name, trace);
+    }
+}
+
+#[test]
+fn without_its_rule_a_lesson_gives_a_wrong_response() {
+    for &switch in Switch::ALL {
+        let (rule, lesson) = (switch.rule().name, switch.rule().lesson.unwrap());
+        let wrong = trace(lesson, Some(switch));
+        assert_eq!(wrong.verdict.kind, VerdictKind::Violation, "{wrong}");
+        assert_golden(&format!("{lesson}.without-{rule}"), &wrong);
+        let missed = wrong.steps.iter().position(|step| step.rule_missed).unwrap();
+        assert!(Some(missed) <= wrong.operations[wrong.verdict.operation.unwrap()].returned);
+
+        // The next run on this thread has the rule again, and names it at the same step.
+        let right = trace(lesson, None);
+        assert_eq!(right.verdict.kind, VerdictKind::Linearizable);
+        assert_eq!(
+            (right.steps[missed].rule, right.steps[missed].rule_missed),
+            (Some(rule), false)
+        );
+    }
+}
+
+#[test]
+fn each_rule_names_a_function_in_its_file() {
+    for rule in catalog().rules {
+        let source = fs::read_to_string(Path::new(CRATE).join("../../..").join(rule.file)).unwrap();
+        let product = source.split("mod tests {").next().unwrap();
+        assert!(
+            product.contains(&format!("fn {}(", rule.function)),
+            "{} has no {}",
+            rule.file,
+            rule.function
+        );
+        assert_eq!(rule.lesson.is_some(), rule.name.parse::<Switch>().is_ok());
+    }
+}
+
+#[test]
+fn each_lesson_is_translated_and_names_only_listed_rules() {
+    let catalog = catalog();
+    for lesson in &catalog.lessons {
+        let count = |start: &str| lesson.script.lines().filter(|line| line.starts_with(start)).count();
+        assert_eq!(
+            count("it "),
+            count("title ") + count("about ") + count("note "),
+            "{}",
+            lesson.name
+        );
+        for name in trace(lesson.name, None).steps.iter().filter_map(|step| step.rule) {
+            assert!(catalog.rules.iter().any(|rule| rule.name == name), "{name}");
+        }
+    }
+}
