@@ -11,7 +11,11 @@ use crate::extras;
 /// How the help groups long lists of commands.
 pub const COMMAND_GROUPS: &[CommandGroup] = &[
     CommandGroup::new("dronedispatch", "Run", &["up", "receive", "simulate", "bench"]),
-    CommandGroup::new("dronedispatch", "Key-value store", &["kv", "ring", "new-cluster-id"]),
+    CommandGroup::new(
+        "dronedispatch",
+        "Key-value store",
+        &["kv", "ring", "steps", "new-cluster-id"],
+    ),
     CommandGroup::new(
         "dronedispatch",
         "Deliveries",
@@ -127,6 +131,8 @@ pub enum Command {
     Slo(Box<extras::slo::Args>),
     #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
     SloWatch(Box<extras::slo_watch::Args>),
+    #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
+    Steps(crate::steps::Args),
     #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
     Top(Box<extras::top::Args>),
     #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]

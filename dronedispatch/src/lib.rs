@@ -12,7 +12,7 @@
 //! - [`system`]: starts every service, and stops them in an order that loses nothing
 //! - [`ports`]: the listeners of all services
 //! - [`ring`]: reads and changes the ring of the process's own KV
-//! - [`new_cluster_id`]: the command of that name
+//! - [`new_cluster_id`], [`steps`]: the commands of those names
 //! - [`cli`]: the settings
 //! - `extras`: what the demo build lacks
 //! - `security`: what `--secure` adds
@@ -28,6 +28,7 @@ pub mod ports;
 pub mod ring;
 mod security;
 pub mod status;
+pub mod steps;
 pub mod system;
 
 use std::process::ExitCode;
@@ -65,6 +66,7 @@ pub fn main() -> ExitCode {
         Command::Workflow(args) => return extras::workflow::main(&args),
         Command::Slo(args) => return extras::slo::main(&args),
         Command::SloWatch(args) => return extras::slo_watch::main(&args),
+        Command::Steps(args) => return steps::main(&args),
         Command::Top(args) => return extras::top::main(&args),
         Command::Completions { shell } => {
             let written = std::io::Write::write_all(&mut std::io::stdout(), &completions(shell));

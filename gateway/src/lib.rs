@@ -18,6 +18,7 @@
 //! - `report`: the reports of real drones
 //! - `alerts`: what is wrong now, and when each drone last reported
 //! - `history`: archives and removes ended orders
+//! - `scenarios`: the KV's protocol on a simulated cluster
 //! - `dashboard`: its files, and `GET /playback`; `openapi`: the API's document, and the page `/docs`
 
 mod alerts;
@@ -37,6 +38,7 @@ mod order_index;
 mod orders;
 mod report;
 mod run;
+mod scenarios;
 mod stats;
 mod zones;
 

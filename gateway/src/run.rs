@@ -255,6 +255,7 @@ async fn serve(config: Config, listener: TcpListener, bus: Arc<dyn Bus>, shutdow
         .with_state(app)
         .merge(report::routes().with_state(Arc::new(reports)))
         .merge(cluster::routes(cluster_view, cluster_clock))
+        .merge(crate::scenarios::routes())
         .merge(access.routes());
     let server = Server::new(tasks.clone(), metrics, ORDER_MAX_BYTES, access.guard());
     let router = server.traced(Traced::Beginning(tracer)).router(routes);

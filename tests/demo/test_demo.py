@@ -11,7 +11,7 @@ import pytest
 from one_process import PROGRAM, call, find_kv_port, find_lb, wait_for
 
 DEMO = PROGRAM.parents[1] / "demo" / "debug" / "dronedispatch"
-INCLUDED = {"up", "kv", "ring", "key", "alerts", "city", "fleet", "new-cluster-id", "completions", "help"}
+INCLUDED = {"up", "kv", "ring", "steps", "key", "alerts", "city", "fleet", "new-cluster-id", "completions", "help"}
 ORDER = {"origin": {"lat": 41.89, "lon": 12.49}, "destination": {"lat": 41.91, "lon": 12.46}, "weight": 1.5}
 UP = ["--port-base", "0", "--orders", "none"]
 

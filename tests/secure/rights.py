@@ -31,6 +31,7 @@ TABLES = {
         (r"(PUT|DELETE) /zones", ""),
         (r"GET /(drones|stats|slo|playback|cluster.*|chaos)", STAFF),
         (r"GET /alerts(/x)?", STAFF),
+        (r"GET /scenarios|POST /scenarios/run", STAFF),
         (r"POST /alerts/x/acknowledge", "operator"),
         (r"POST /chaos/(x/x|kv)", "operator"),
         (r"GET /fleet/out-of-service", STAFF),

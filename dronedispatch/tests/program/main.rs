@@ -18,6 +18,7 @@ mod released_flags;
 mod ring;
 mod settings;
 mod slo;
+mod steps;
 mod targets;
 
 use std::io::{Read as _, Write as _};

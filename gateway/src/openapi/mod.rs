@@ -46,6 +46,7 @@ mod tests {
                 ("watching", "Statistics and events"),
                 ("alerts", "What is wrong now"),
                 cluster::TAG,
+                crate::scenarios::TAG,
                 access::openapi::TAG,
             ],
             errors: &LB_ERRORS,
@@ -55,6 +56,7 @@ mod tests {
             routes::routes(Pages::new(None, "", false).unwrap()).table(),
             crate::report::routes().table(),
             cluster::routes(ClusterView::new(&config, &Default::default()), system_clock()).table(),
+            crate::scenarios::routes().table(),
             Access::default().routes().table(),
         ];
         let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/openapi.json");

@@ -18,5 +18,6 @@ mod playback;
 mod reads;
 mod references;
 mod reports;
+mod scenarios;
 mod work;
 mod world;
