@@ -34,7 +34,8 @@ fn add_faults(cluster: &Cluster, actions: &mut Vec<Action>) {
     let writes = cluster.network.with_fate(Fate::Delivered).filter(|(_, packet)| {
         packet.reply.is_none() && !packet.request.is_read() && !cluster.nodes[packet.node.0].is_down
     });
-    actions.extend(writes.rev().take(MAX_REPLAYS).map(|(id, _)| Action::Replay(id)));
+    let latest = writes.rev().filter(|(id, _)| cluster.network.replayable(*id).is_ok());
+    actions.extend(latest.take(MAX_REPLAYS).map(|(id, _)| Action::Replay(id)));
     for id in NodeId::ALL {
         let node = &cluster.nodes[id.0];
         actions.push(if node.is_down {

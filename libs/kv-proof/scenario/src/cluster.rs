@@ -68,7 +68,7 @@ impl Cluster {
                 Ok(Fault::Dropped(self.network.end(id, Fate::Dropped, self.step)).sentence())
             }
             Action::Replay(id) => {
-                let packet = self.network.delivered_request(id)?;
+                let packet = self.network.replayable(id)?;
                 self.expect_up(packet.node)?;
                 // No connection waits for a second reply.
                 let (_, sentence) = self.serve(&packet);

@@ -213,7 +213,8 @@ impl History {
             ..
         } in &self.calls
         {
-            if entry.returned != NEVER || !command.is_read() {
+            let is_pending_read = command.is_read() && entry.returned == NEVER;
+            if !is_pending_read && !self.is_early_rejection(entry) {
                 entries.push(*entry);
             }
             if let (Op::Acquire { token, .. }, Some(step)) = (entry.op, lease_end) {
@@ -221,6 +222,16 @@ impl History {
             }
         }
         entries
+    }
+
+    /// Whether a write was rejected for the higher fence of an unfinished write. The store allows that, because the fence proves that
+    /// the lock has a newer holder. The checker knows only the fences of writes that took effect, so it cannot judge this response.
+    fn is_early_rejection(&self, rejected: &Entry) -> bool {
+        let entries = self.calls.iter().map(|call| &call.entry);
+        let mut causes = entries.filter(|other| other.key == rejected.key && other.fence == rejected.refused_below);
+        rejected.fence < rejected.refused_below
+            && causes.clone().any(|cause| cause.called < rejected.returned)
+            && !causes.any(|cause| cause.refused_below.is_none() && cause.returned < rejected.called)
     }
 
     fn unresolved(&self, client: ProposerId) -> Option<&Call> {

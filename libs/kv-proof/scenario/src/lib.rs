@@ -19,6 +19,8 @@
 
 mod choices;
 mod cluster;
+#[cfg(test)]
+mod exercises;
 mod history;
 mod lessons;
 mod names;

@@ -66,7 +66,7 @@ fn script(trace: &Trace) -> String {
 }
 
 /// The transcript and the script of a shrunk walk that does not pass the checker.
-fn counterexample(mut runner: TestRunner, without: Option<Switch>) -> Option<String> {
+pub(crate) fn counterexample(mut runner: TestRunner, without: Option<Switch>) -> Option<String> {
     let result = runner.run(&walks(), |walk| match walk.trace(without) {
         trace if trace.verdict.kind == VerdictKind::Linearizable => Ok(()),
         trace => Err(TestCaseError::fail(format!("The script:{}\n\n{trace}", script(&trace)))),

@@ -122,3 +122,26 @@ fn a_lock_is_held_until_it_is_released() {
         ["ok, fence 1", "failed, held by ann", "ok", "ok, fence 4", "failed"]
     );
 }
+
+/// Bob's fenced write reaches only n1.
+const HALF_FENCED: &str = "bob lock l; run; bob put x 2 fenced; run bob n1; deliver bob n2; deliver n2 bob; \
+    deliver bob n1; drop bob n2; crash bob";
+
+#[test]
+fn the_fence_of_a_write_that_never_took_effect_may_reject_a_former_holder() {
+    let supersede = "crash n1; cleo cas x none 3; run; restart n1";
+    let script =
+        format!("ann lock l; run; wait 10s; {HALF_FENCED}; {supersede}; ann put x 4 fenced; run; cleo get x; run");
+    assert_eq!(
+        responses(&script)[2..],
+        ["unknown", "ok", "rejected, seen fence 10002", "3"]
+    );
+}
+
+#[test]
+fn a_request_that_was_rejected_for_a_fence_cannot_be_replayed() {
+    let script = format!("{HALF_FENCED}; ann put x 4; deliver m16; replay m16");
+    let trace = run(&script.replace(';', "\n"), None).unwrap();
+    assert!(!trace.steps.last().unwrap().choices.contains(&"replay m16".to_owned()));
+    assert!(trace.stopped.unwrap().message.contains("rejected for a fence"));
+}

@@ -31,19 +31,12 @@ fn assert_golden(name: &str, trace: &Trace) {
     assert_eq!(actual.lines().count(), expected.lines().count(), "{name}");
 }
 
-/// The exercises are graded by this test, so it reports a wrong history before a mere difference.
 #[test]
 fn with_all_rules_each_lesson_is_linearizable_and_matches_its_transcript() {
-    let traces: Vec<_> = catalog()
-        .lessons
-        .iter()
-        .map(|lesson| (lesson.name, trace(lesson.name, None)))
-        .collect();
-    for (_, trace) in &traces {
-        assert!(trace.verdict.kind == VerdictKind::Linearizable, "{trace}");
-    }
-    for (name, trace) in &traces {
-        assert_golden(name, trace);
+    for lesson in catalog().lessons {
+        let trace = trace(lesson.name, None);
+        assert_eq!(trace.verdict.kind, VerdictKind::Linearizable, "{trace}");
+        assert_golden(lesson.name, &trace);
     }
 }
 
