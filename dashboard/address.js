@@ -2,7 +2,7 @@
 
 import "/dashboard/session.js"; // takes a log-in link out of the address first
 
-const VIEWS = ["live", "cluster", "webhooks", "workflows"];
+const VIEWS = ["live", "cluster", "steps", "webhooks", "workflows"];
 
 /** Each view keeps its parameters while another one is shown. */
 const parameters = Object.fromEntries(VIEWS.map((view) => [view, new URLSearchParams()]));

@@ -1,4 +1,4 @@
-// The elements that the Webhooks and Workflows views share.
+// The elements that the Protocol, Webhooks and Workflows views share.
 
 import { button, el, Keyed, setAttribute, setText } from "/dashboard/dom.js";
 import { addWords, t } from "/dashboard/i18n.js";

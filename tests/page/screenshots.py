@@ -41,6 +41,12 @@ def test_cluster(page: Page, system: System) -> None:
     save(page.locator(".cluster-main"), "cluster")
 
 
+def test_steps(page: Page, system: System) -> None:
+    visit(page, f"{system.lb}/dashboard#steps?lesson=write-back&without=write-back", height=1000)
+    page.get_by_role("button", name="Go to the wrong response").click()
+    save(page, "steps")
+
+
 def test_tracking(page: Page, system: System) -> None:
     order = system.call("POST", "/deliveries", TRIP)["id"]
     assert wait_for(lambda: system.call("GET", f"/deliveries/{order}").get("leg") == "to_destination", WAIT_SEC)

@@ -246,8 +246,8 @@ mod tests {
 
     /// Largest sum of the files that browsers get at the start, bytes.
     const ZIPPED_MAX: usize = 170 * 1024;
-    /// The files whose names begin so are loaded when their view is first shown. Both views need those with `view-`.
-    const LAZY_PREFIXES: [&str; 3] = ["webhooks/", "workflows/", "view-"];
+    /// The files whose names begin so are loaded when their view is first shown. These views share those with `view-`.
+    const LAZY_PREFIXES: [&str; 4] = ["steps/", "webhooks/", "workflows/", "view-"];
     /// Largest sum of the files with one of those prefixes, bytes.
     const LAZY_ZIPPED_MAX: usize = 40 * 1024;
 
