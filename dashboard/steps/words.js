@@ -55,11 +55,11 @@ addViewWords({
   "damaged": ["damaged", "danneggiato"],
   "field.accepted": ["accepted at", "accettato a"],
   "field.promised": ["promised", "promesso"],
-  "field.fence": ["fencing token", "token di fencing"],
+  "field.fence": ["fence token", "fence"],
   "field.hint_for": ["hint for", "hint per"],
   "field.floor": ["node’s floor", "soglia del nodo"],
 
-  "responses": ["What the clients saw", "Visto dai client"],
+  "responses": ["What the clients saw", "Visto dai clienti"],
   "responses.none": ["No request yet.", "Ancora nessuna richiesta."],
   "duration": ["from step {called} to step {returned}", "dal passo {called} al passo {returned}"],
   "duration.open": ["open since step {called}", "aperta dal passo {called}"],
