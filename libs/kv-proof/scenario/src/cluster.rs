@@ -13,8 +13,8 @@ use crate::network::{Network, Packet};
 use crate::node::Node;
 use crate::notation::Notation;
 use crate::proposer::{Machine, Output, Proposer, Reaction, TimerKind};
-use crate::rules::{self, Switch};
 use crate::script::{Action, Job, key_name};
+use crate::switch::{self, Switch};
 use crate::trace::{Fate, NodeState};
 
 #[derive(Debug)]
@@ -222,18 +222,18 @@ impl Cluster {
     fn serve(&mut self, packet: &Packet) -> (Reply, Sentence) {
         let Packet { key, request, .. } = packet;
         let node = &mut self.nodes[packet.node.0];
-        let decision = rules::run_without(self.without, || node.decide(key, request));
-        let decisive = rules::decisive(self.without, || node.decide(key, request));
+        let decision = switch::run_without(self.without, || node.decide(key, request));
+        let analysis = switch::analyze(self.without, || node.decide(key, request));
         let sentence = narration::of_acceptor(packet, node.record(key), &decision, &self.notation);
         node.commit(key, request, decision.change);
-        (decision.reply, sentence.decided_by(decisive, self.without))
+        (decision.reply, sentence.with_analysis(analysis))
     }
 
     /// Passes an event to a proposer, and sends its messages and its response.
     fn drive(&mut self, id: ProposerId, cause: &Cause<'_>, event: &dyn Fn(&mut Proposer, u64) -> Output) -> Sentence {
         let before = self.proposers[id.0].clone();
-        let output = rules::run_without(self.without, || event(&mut self.proposers[id.0], self.now_ms));
-        let decisive = rules::decisive(self.without, || event(&mut before.clone(), self.now_ms));
+        let output = switch::run_without(self.without, || event(&mut self.proposers[id.0], self.now_ms));
+        let analysis = switch::analyze(self.without, || event(&mut before.clone(), self.now_ms));
         for packet in &output.sent {
             self.notation.observe(&packet.request);
             let label = self.notation.request(&packet.key, &packet.request);
@@ -247,6 +247,6 @@ impl Cluster {
             }
         }
         let machine = before.machine().or(self.proposers[id.0].machine());
-        narration::of_proposer(id, machine, cause, &output, &self.notation).decided_by(decisive, self.without)
+        narration::of_proposer(id, machine, cause, &output, &self.notation).with_analysis(analysis)
     }
 }

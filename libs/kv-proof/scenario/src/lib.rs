@@ -13,7 +13,7 @@
 //! | --- | --- |
 //! | input | `script`, `parse`, `lessons` |
 //! | execution | `runner` turns lines into steps of the `cluster`, which connects each `proposer` and `node` through the `network` |
-//! | removing a rule | `rules` |
+//! | removing a rule | `rules`, `switch` |
 //! | the verdict | `history` |
 //! | output | `trace`, `narration`, `notation`, `choices`, `transcript` |
 
@@ -35,14 +35,16 @@ mod random_walks;
 mod rules;
 mod runner;
 mod script;
+mod switch;
 mod text;
 mod trace;
 mod transcript;
 
 pub use lessons::{Catalog, Lesson, Limits, catalog};
 pub use parse::MAX_SCRIPT_BYTES;
-pub use rules::{Rule, Switch};
+pub use rules::Rule;
 pub use runner::{MAX_STEPS, run};
+pub use switch::Switch;
 pub use text::Text;
 pub use trace::{
     Fate, LineError, Message, NodeState, Operation, RecordState, Role, Step, StepKind, Trace, Verdict, VerdictKind,

@@ -9,8 +9,9 @@ use crate::names::{Lane, MessageId, NodeId, ProposerId};
 use crate::network::Packet;
 use crate::notation::Notation;
 use crate::proposer::{Machine, Output, Reaction, TimerKind};
-use crate::rules::{self, Rule, Switch};
+use crate::rules::{self, Rule};
 use crate::script::{ClientRequest, Job, key_name};
+use crate::switch::Analysis;
 use crate::text::{Text, text};
 use crate::trace::Message;
 
@@ -20,7 +21,7 @@ pub(crate) struct Sentence {
     pub(crate) text: Text,
     pub(crate) lane: Option<Lane>,
     pub(crate) rule: Option<&'static Rule>,
-    pub(crate) rule_missed: bool,
+    pub(crate) analysis: Analysis,
 }
 
 impl Sentence {
@@ -29,15 +30,22 @@ impl Sentence {
             text,
             lane,
             rule,
-            rule_missed: false,
+            analysis: Analysis::default(),
         }
     }
 
     /// Names the rule that demonstrably decides this step, instead of the general rule for its kind.
-    pub(crate) fn decided_by(mut self, decisive: Option<Switch>, without: Option<Switch>) -> Self {
-        self.rule = decisive.map(Switch::rule).or(self.rule);
-        self.rule_missed = decisive.is_some() && decisive == without;
-        if self.rule_missed {
+    pub(crate) fn with_analysis(mut self, analysis: Analysis) -> Self {
+        self.rule = analysis.decisive.or(self.rule);
+        self.analysis = analysis;
+        if let Some(invariant) = analysis.violated {
+            let remark = text!(
+                "this violates the invariant “{invariant}”",
+                "ciò viola l’invariante “{invariant}”"
+            );
+            self.text = self.text.join("; ", &remark);
+        }
+        if analysis.rule_missed {
             let remark = text!(
                 "the removed rule would have prevented this",
                 "la regola rimossa lo avrebbe impedito"

@@ -7,8 +7,8 @@ use proptest::{collection, prop_assert, prop_assert_eq, proptest};
 
 use crate::lessons::catalog;
 use crate::parse::parse;
-use crate::rules::Switch;
 use crate::runner::{MAX_STEPS, Runner, run};
+use crate::switch::Switch;
 use crate::trace::{Trace, VerdictKind};
 
 /// Beginnings of choices. A walk first picks one of these, because uniform choices would be mostly faults, and few requests would
@@ -60,15 +60,19 @@ fn execute(runner: &mut Runner, choice: &str) {
     }
 }
 
+fn is_correct(trace: &Trace) -> bool {
+    trace.verdict.kind == VerdictKind::Linearizable && !trace.steps.iter().any(|step| step.violates_invariant)
+}
+
 fn script(trace: &Trace) -> String {
     let commands: Vec<_> = trace.steps.iter().map(|step| step.command.as_str()).collect();
     commands.join("\n")
 }
 
-/// The transcript and the script of a shrunk walk that does not pass the checker.
+/// The transcript and the script of a shrunk walk that is not correct.
 pub(crate) fn counterexample(mut runner: TestRunner, without: Option<Switch>) -> Option<String> {
     let result = runner.run(&walks(), |walk| match walk.trace(without) {
-        trace if trace.verdict.kind == VerdictKind::Linearizable => Ok(()),
+        trace if is_correct(&trace) => Ok(()),
         trace => Err(TestCaseError::fail(format!("The script:{}\n\n{trace}", script(&trace)))),
     });
     result

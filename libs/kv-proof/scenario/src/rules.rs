@@ -1,14 +1,8 @@
-//! The protocol's rules, and the switches that remove one for a single run.
-//!
-//! A switch injects a mutant into this crate's own copy of `register`. The servers' copy is compiled without mutants.
+//! The rules of the protocol that a step can name.
 
-use std::str::FromStr;
-
-use register::mutants::{Mutant, inject};
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use crate::parse::unexpected;
 use crate::text::Text;
 
 /// A rule of the protocol.
@@ -28,67 +22,6 @@ pub struct Rule {
     pub function: &'static str,
     /// For a rule that can be removed: the lesson that then gives a wrong history.
     pub lesson: Option<&'static str>,
-}
-
-/// A rule that can be removed. It parses from the rule's name.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Switch(&'static Rule, Mutant);
-
-impl Switch {
-    /// All switches.
-    pub const ALL: &[Self] = &[
-        Self(&WRITE_BACK, Mutant::NoWriteBack),
-        Self(&HANDOFF, Mutant::ForgetBeforeHome),
-        Self(&PROMISE, Mutant::PromiseIgnored),
-        Self(&FENCE, Mutant::LowFencePasses),
-        Self(&REQUEST_ID, Mutant::RetryTwice),
-        Self(&TOMBSTONE, Mutant::CollectedEarly),
-        Self(&ABSTAIN, Mutant::DamagedIsAbsent),
-        Self(&MAJORITY, Mutant::SmallQuorum),
-    ];
-
-    /// The rule that it removes.
-    #[must_use]
-    pub fn rule(self) -> &'static Rule {
-        self.0
-    }
-}
-
-impl FromStr for Switch {
-    type Err = String;
-
-    fn from_str(name: &str) -> Result<Self, String> {
-        Self::ALL
-            .iter()
-            .copied()
-            .find(|switch| switch.0.name == name)
-            .ok_or_else(|| {
-                let names: Vec<_> = Self::ALL.iter().map(|switch| switch.0.name).collect();
-                unexpected(&format!("one of {}", names.join(", ")), Some(name))
-            })
-    }
-}
-
-/// Runs `code` with a rule removed. Mutants are thread-local, and this one ends with the call, even on a panic.
-pub(crate) fn run_without<T>(switch: Option<Switch>, code: impl FnOnce() -> T) -> T {
-    struct Reset;
-    impl Drop for Reset {
-        fn drop(&mut self) {
-            inject(None);
-        }
-    }
-    let _reset = Reset;
-    inject(switch.map(|switch| switch.1));
-    code()
-}
-
-/// The first rule whose removal changes the result of `step`. The rule that the run has `removed` is tried first.
-pub(crate) fn decisive<T: PartialEq>(removed: Option<Switch>, step: impl Fn() -> T) -> Option<Switch> {
-    let correct = step();
-    // The size of a quorum affects nearly every step of a proposer, so it would hide the more specific rules.
-    let specific = Switch::ALL.iter().filter(|switch| switch.1 != Mutant::SmallQuorum);
-    let mut candidates = removed.iter().chain(specific).copied();
-    candidates.find(|switch| run_without(Some(*switch), &step) != correct)
 }
 
 pub(crate) static ALL: &[&Rule] = &[
@@ -171,7 +104,7 @@ pub(crate) static PROMISE: Rule = Rule {
     lesson: Some("racing-cas"),
 };
 
-static FENCE: Rule = Rule {
+pub(crate) static FENCE: Rule = Rule {
     name: "fence",
     title: Text::new("Reject a lower fence", "Rifiutare un fence più basso"),
     why: Text::new(
@@ -184,7 +117,7 @@ static FENCE: Rule = Rule {
     lesson: Some("fenced-lock"),
 };
 
-static REQUEST_ID: Rule = Rule {
+pub(crate) static REQUEST_ID: Rule = Rule {
     name: "request-id",
     title: Text::new(
         "A retry takes effect once",
@@ -216,7 +149,7 @@ pub(crate) static TOMBSTONE: Rule = Rule {
     lesson: Some("deleted-key"),
 };
 
-static ABSTAIN: Rule = Rule {
+pub(crate) static ABSTAIN: Rule = Rule {
     name: "abstain",
     title: Text::new("A damaged record does not vote", "Un record danneggiato non vota"),
     why: Text::new(

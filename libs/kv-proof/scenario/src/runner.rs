@@ -6,8 +6,8 @@ use crate::names::{Lane, ProposerId};
 use crate::narration::{self, Sentence};
 use crate::parse::parse;
 use crate::proposer::TimerKind;
-use crate::rules::Switch;
 use crate::script::{Action, Instruction, Scope};
+use crate::switch::Switch;
 use crate::text::Text;
 use crate::trace::{Fate, LineError, Step, StepKind, Trace};
 
@@ -147,7 +147,8 @@ impl Runner {
             text: sentence.text.join("", &Text::new(".", ".")),
             note: self.note.take(),
             rule: sentence.rule.map(|rule| rule.name),
-            rule_missed: sentence.rule_missed,
+            rule_missed: sentence.analysis.rule_missed,
+            violates_invariant: sentence.analysis.violated.is_some(),
             clock_ms: self.cluster.now_ms,
             nodes: self.cluster.node_states(),
             choices: if is_last { Vec::new() } else { choices(&self.cluster) },

@@ -55,6 +55,8 @@ pub struct Step {
     pub rule: Option<&'static str>,
     /// Whether the removed rule would have changed this step.
     pub rule_missed: bool,
+    /// Whether it fails an invariant check though no rule is removed, which means a bug in the protocol.
+    pub violates_invariant: bool,
     /// Simulated milliseconds since the start.
     pub clock_ms: u64,
     /// The nodes after the step.
