@@ -58,6 +58,7 @@ impl Installation {
         access.start(&tasks);
         let routes = (access.routes().get("/export", Right::Admin, async || "{}"))
             .delete("/kv", Right::Kv, async || "{}")
+            .post("/scenarios/run", Right::View, async || "{}")
             .post("/backup/snapshot", Right::Admin, async || "{}")
             .post("/backup/restore", Right::Admin, async || "{}");
         let router = Server::new(tasks.clone(), Metrics::new("test"), 4_096, access.guard()).router(routes);
@@ -383,6 +384,19 @@ async fn a_key_that_was_made_with_another_secret_says_so() {
     })
     .await;
     assert!(error.detail.contains("another SECRET"), "{}", error.detail);
+}
+
+#[tokio::test]
+async fn a_post_that_needs_only_the_right_to_view_is_not_audited() {
+    let kv = FakeKv::start().await;
+    let server = Installation::start(&kv, None).await;
+    server.admin(Method::POST, "/scenarios/run", &Value::Null).await;
+    server.admin(Method::DELETE, "/kv", &Value::Null).await;
+    let log = eventually("the later entry", async || {
+        Some(server.admin(Method::GET, "/audit", &Value::Null).await).filter(|log| log.to_string().contains("DELETE"))
+    })
+    .await;
+    assert_eq!(log["count"], 1, "{log}");
 }
 
 #[tokio::test]
