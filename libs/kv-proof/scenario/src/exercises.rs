@@ -7,6 +7,10 @@ use crate::random_walks::counterexample;
 use crate::runner::run;
 use crate::trace::VerdictKind;
 
+/// A boundary that no lesson has, and that random walks rarely reach.
+const EQUAL_FENCES: &str =
+    "title A holder writes twice\nann lock l\nrun\nann put x 1 fenced\nrun\nann put x 2 fenced\nrun";
+
 /// The lines of a transcript that show a message or a response.
 fn arrows(transcript: &str) -> impl Iterator<Item = &str> {
     transcript
@@ -21,7 +25,7 @@ fn grade() {
     let lessons = catalog().lessons;
     let traces: Vec<_> = lessons.iter().map(|lesson| run(lesson.script, None).unwrap()).collect();
     // Safety comes first, because a lesson's wrong history is the clearest counterexample.
-    for trace in &traces {
+    for trace in traces.iter().chain(&[run(EQUAL_FENCES, None).unwrap()]) {
         assert!(trace.verdict.kind == VerdictKind::Linearizable, "{trace}");
     }
     // A rule that rejects everything is safe too, so the lessons must also make their usual progress.
