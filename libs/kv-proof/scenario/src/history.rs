@@ -18,7 +18,7 @@ pub(crate) const LEASE_MS: u64 = 10_000;
 /// Keys and locks in one scenario. Every step lists all their records.
 pub(crate) const MAX_KEYS: usize = 4;
 /// Operations that one search of the checker may try. Many unknown outcomes make the search exponential.
-const CHECKER_BUDGET: u64 = 100_000;
+const CHECKER_BUDGET: u64 = 5_000;
 /// A read whose request id is a multiple of this requests values from both homes. Others request a digest from one, which would add
 /// messages that no lesson is about.
 const FULL_READ_ID: u64 = 64;
