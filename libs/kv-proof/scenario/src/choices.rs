@@ -23,7 +23,7 @@ pub(crate) fn choices(cluster: &Cluster) -> Vec<String> {
             actions.extend([Action::Timeout(id), Action::Crash(Lane::Proposer(id))]);
         } else if id == ProposerId::REPAIR {
             add_jobs(cluster, &mut actions);
-        } else {
+        } else if !cluster.history.is_full() {
             add_requests(cluster, id, &mut actions);
         }
     }

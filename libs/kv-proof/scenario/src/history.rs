@@ -18,7 +18,9 @@ pub(crate) const LEASE_MS: u64 = 10_000;
 /// Keys and locks in one scenario. Every step lists all their records.
 pub(crate) const MAX_KEYS: usize = 4;
 /// Operations that one search of the checker may try. Many unknown outcomes make the search exponential.
-const CHECKER_BUDGET: u64 = 5_000;
+const CHECKER_BUDGET: u64 = 20_000;
+/// Requests in one scenario, without retries. Each try of the checker takes longer with every unknown outcome.
+const MAX_REQUESTS: usize = 40;
 /// A read whose request id is a multiple of this requests values from both homes. Others request a digest from one, which would add
 /// messages that no lesson is about.
 const FULL_READ_ID: u64 = 64;
@@ -64,6 +66,9 @@ impl History {
         step: usize,
         now_ms: u64,
     ) -> Result<Machine, String> {
+        if self.is_full() {
+            return Err(format!("too many requests; expected at most {MAX_REQUESTS}"));
+        }
         let number = small(self.calls.len() + 1);
         let (command, op) = self.translate(client, request, number)?;
         let mut entry = Entry::new(small(client.0), self.key_number(&request.key)?, step as u64, NEVER, op);
@@ -102,6 +107,10 @@ impl History {
         let request = call.request.clone();
         self.add_attempt(client, format!("retry {request}"), step);
         Ok((request, machine))
+    }
+
+    pub(crate) fn is_full(&self) -> bool {
+        self.calls.len() == MAX_REQUESTS
     }
 
     pub(crate) fn can_retry(&self, client: ProposerId) -> bool {

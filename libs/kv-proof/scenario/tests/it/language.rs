@@ -145,3 +145,15 @@ fn a_request_that_was_rejected_for_a_fence_cannot_be_replayed() {
     assert!(!trace.steps.last().unwrap().choices.contains(&"replay m16".to_owned()));
     assert!(trace.stopped.unwrap().message.contains("rejected for a fence"));
 }
+
+#[test]
+fn requests_and_the_work_of_the_checker_are_limited() {
+    let unknown = |n| format!("ann cas x {n} {}\ncrash ann\nann put x {n}\ncrash ann\n", n + 1);
+    let stale_read =
+        "bob incr x\ncrash bob\nbob incr x\ncrash bob\nbob put x 900\nrun bob n1\ncleo get x\nrun cleo n2\n";
+    let script = (0..18).map(unknown).collect::<String>() + stale_read + "ann get x";
+    let trace = run(&script, "majority".parse().ok()).unwrap();
+    assert_eq!(trace.verdict.kind, VerdictKind::Undecided);
+    assert!(trace.stopped.unwrap().message.contains("at most 40"));
+    assert!(!trace.steps.last().unwrap().choices.contains(&"ann get x".to_owned()));
+}
