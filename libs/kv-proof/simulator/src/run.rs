@@ -4,8 +4,6 @@ use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use linearizability::{Checker, Entry, NEVER, Op, Violation, one_holder};
-use register::invariant::VIOLATED;
-use register::mutants::take_violation;
 
 use crate::kind::Kind;
 use crate::mutants::Wrong;
@@ -192,8 +190,7 @@ fn run_world(spec: &Spec, arena: &mut Arena, counts: &mut Counts) -> Option<Worl
         faults: u64::from(world.faults),
         ring: world.ring_counts,
     };
-    let violation = take_violation().map(|invariant| WorldError::Inconsistent(format!("{VIOLATED}: {invariant}")));
-    violation.or_else(|| world.error.take())
+    world.error.take()
 }
 
 fn check_history(kind: &Kind, checker: &mut Checker, history: &[Entry]) -> Result<(), Failure> {
@@ -240,4 +237,22 @@ fn without_early_rejections(history: &[Entry]) -> Result<Vec<Entry>, Failure> {
         }
     }
     Ok(strict)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_violated_invariant_fails_the_world() {
+        let wrong = Wrong::named("PromiseIgnored").unwrap();
+        let (kind, seed) = crate::pinned(wrong).unwrap();
+        let (spec, mut rng, mut arena) = (Spec::new(kind, seed, Some(wrong)), Rng::new(seed), Arena::default());
+        let plan = Plan::draw(kind, spec.nemeses, &mut rng);
+        let mut world = World::new(kind, seed, plan, rng, spec.limits, &mut arena);
+        world.inject(spec.wrong);
+        register::mutants::set_invariant_checks(true);
+        world.run();
+        assert!(matches!(&world.error, Some(WorldError::Inconsistent(what)) if what.contains("respects the promise")));
+    }
 }

@@ -11,7 +11,8 @@ use std::sync::Arc;
 
 use linearizability::Entry;
 use register::Key;
-use register::mutants::{inject, set_invariant_checks};
+use register::invariant::VIOLATED;
+use register::mutants::{inject, set_invariant_checks, take_violation};
 
 use crate::client::state::{Call, Client, Versions};
 use crate::coordinator::state::{Machine, SimCoordinator};
@@ -281,6 +282,9 @@ impl<'a> World<'a> {
             }
         }
         self.converge();
+        if let Some(invariant) = take_violation() {
+            self.error = Some(WorldError::Inconsistent(format!("{VIOLATED}: {invariant}")));
+        }
         inject(None);
     }
 
