@@ -63,6 +63,7 @@ fetch_ahead() { # STEPS: mostly waits for the network and the disk, so it runs b
       compose | packages) scripts/base-images ;;
       page | api | examples) tests/venv "tests/$step/requirements.txt" ;;
       channels) tests/venv tests/channels/requirements.txt && tests/conda tests/channels/conda.txt ;;
+      consul) tests/conda tests/consul/conda.txt ;;
       python) tests/venv clients/python/tests/requirements.txt ;;
     esac
   done

@@ -1,0 +1,167 @@
+"""Tokens, roles, TLS, metrics, limits and backups."""
+
+import secrets
+import ssl
+from collections.abc import Iterator
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+from client import Client, Response, until
+from comparison import transaction
+from one_process import PROGRAM
+from servers import Cluster, Processes
+
+APP_ROLE = "kv:consul:kv/app/"
+TOKEN = "X-Consul-Token"
+
+
+def tls_files(name: str) -> dict[str, str]:
+    return {f"TLS_{part.upper()}": f"certs/{name}/{part}.pem" for part in ("ca", "cert", "key")}
+
+
+def dronedispatch(processes: Processes, arguments: str, **settings: str) -> str:
+    return processes.start([PROGRAM.resolve(), *arguments.split()], settings).finish()
+
+
+@pytest.fixture(scope="module")
+def secure(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+    """A cluster with SECURE=1 and mutual TLS. `first.native` has an administrator's key."""
+    with Processes(tmp_path_factory.mktemp("secure")) as processes:
+        folder = processes.folder
+        (folder / "secret").write_text(secrets.token_hex(32))
+        dronedispatch(processes, "certs certs")
+        tls = ssl.create_default_context(cafile=folder / "certs/ca.pem")
+        tls.load_cert_chain(folder / "certs/client/cert.pem", folder / "certs/client/key.pem")
+        cluster = Cluster(processes, tls, SECURE="1", SECRET_FILE="secret", **tls_files("{name}"))
+        create = f"key create root --role admin --url http://{cluster.first.native.address}"
+        output = dronedispatch(processes, create, SECRET_FILE="secret", **tls_files("client"))
+        [key] = (line for line in output.splitlines() if line and " " not in line)
+        cluster.first.native.headers["Authorization"] = f"Bearer {key}"
+        yield cluster
+
+
+def with_new_token(cluster: Cluster, role: str) -> Client:
+    token = cluster.first.native.call("POST /keys", {"name": "test", "roles": [role]}).json()["key"]
+    return replace(cluster.first.consul, headers={TOKEN: token})
+
+
+def test_a_token_is_an_api_key(secure: Cluster) -> None:
+    anonymous, app = secure.first.consul, with_new_token(secure, APP_ROLE)
+    token = app.headers[TOKEN]
+    assert app.put("app/token", b"header")
+    assert replace(anonymous, headers={"Authorization": f"Bearer {token}"}).put("app/token", b"bearer")
+    assert anonymous.put(f"app/token?token={token}", b"parameter")
+    lines = [f"{method} /v1/kv/app/token" for method in ("GET", "PUT", "DELETE")]
+    strangers = anonymous, replace(app, headers={TOKEN: "wrong"}), with_new_token(secure, "kv:app/")
+    for client in strangers:
+        for line in (*lines, "PUT /v1/session/create", "GET /v1/session/list"):
+            response = client.call(line)
+            assert (response.status, response.body[:17]) == (403, b"Permission denied"), line
+    assert app.value("app/token") == b"parameter"
+    assert token not in secure.first.process.output()
+
+
+def test_a_role_confines_a_token_to_its_prefix(secure: Cluster) -> None:
+    app, everything = with_new_token(secure, APP_ROLE), with_new_token(secure, "kv:consul:")
+    assert everything.put("apple", b"kept")
+    assert app.put("app/own")
+    assert "app/own" in app.call("GET /v1/kv/app/?keys").json()
+    for line in (
+        "GET /v1/kv/apple",
+        "GET /v1/kv/apple?index=1",
+        "GET /v1/kv/app?recurse",
+        "GET /v1/kv/?keys",
+        "PUT /v1/kv/apple",
+        f"PUT /v1/kv/apple?acquire={app.create_session()}",
+        "DELETE /v1/kv/apple",
+        "DELETE /v1/kv/app?recurse",
+    ):
+        assert app.call(line).status == 403, line
+    for verb in ("get", "get-tree", "set", "delete", "check-not-exists"):
+        assert app.call("PUT /v1/txn", transaction(verb, "apple").body).status == 403, verb
+    assert everything.value("apple") == b"kept"
+
+
+def test_a_session_belongs_to_its_api_key(secure: Cluster) -> None:
+    owner, other = with_new_token(secure, APP_ROLE), with_new_token(secure, APP_ROLE)
+    session = owner.create_session()
+    assert owner.put(f"app/lock?acquire={session}")
+    for path in ("session/renew/", "session/destroy/", "kv/app/lock?release=", "kv/app/other?acquire="):
+        assert other.call(f"PUT /v1/{path}{session}").status == 403, path
+    for verb in ("lock", "unlock"):
+        assert other.call("PUT /v1/txn", transaction(verb, "app/lock", Session=session).body).status == 403, verb
+    assert other.call("GET /v1/session/list").json() == []
+    assert [own["ID"] for own in owner.call("GET /v1/session/list").json()] == [session]
+    assert owner.pair("app/lock")["Session"] == session
+
+    assert with_new_token(secure, "admin").call(f"PUT /v1/session/destroy/{session}").json()
+    assert "Session" not in owner.pair("app/lock")
+
+
+def test_a_query_whose_token_was_revoked_gets_no_value(secure: Cluster) -> None:
+    reader, writer = with_new_token(secure, APP_ROLE), with_new_token(secure, APP_ROLE)
+    line = "GET /v1/kv/app/revoked"
+    blocked = reader.send(f"{line}?index={reader.call(line).index}")
+    secure.first.wait_for_blocked(1)
+    assert secure.first.native.call(f"DELETE /keys/{reader.headers[TOKEN].split('_')[1]}").status == 200
+    until("the token is rejected", lambda: reader.call(line).status == 403)
+    assert writer.put("app/revoked", b"new")
+    assert Response.read(blocked).status == 403
+
+
+def test_the_port_requires_mutual_tls(secure: Cluster, consul_program: Path) -> None:
+    app = with_new_token(secure, APP_ROLE)
+    settings = {
+        "CONSUL_HTTP_ADDR": f"https://{app.address}",
+        "CONSUL_HTTP_TOKEN": app.headers[TOKEN],
+        "CONSUL_CACERT": "certs/ca.pem",
+    }
+    certificate = {"CONSUL_CLIENT_CERT": "certs/client/cert.pem", "CONSUL_CLIENT_KEY": "certs/client/key.pem"}
+    put: list[str | Path] = [consul_program, "kv", "put", "app/tls"]
+    secure.processes.start([*put, "mutual"], settings | certificate).finish()
+    secure.processes.start([*put, "no certificate"], settings).finish(1)
+    secure.processes.start([*put, "plain"], settings | {"CONSUL_HTTP_ADDR": f"http://{app.address}"}).finish(1)
+    assert app.value("app/tls") == b"mutual"
+
+
+def test_metrics_count_requests_by_route(secure: Cluster) -> None:
+    app, series = with_new_token(secure, APP_ROLE), r'http_requests_total\{.*/v1/kv/.*"404".*\}'
+    before = secure.first.metric(series)
+    assert app.value("app/never-written") is None
+    assert secure.first.metric(series) == before + 1
+    assert secure.first.metric(".*never-written.*") == 0
+
+
+def test_blocking_queries_are_limited(processes: Processes) -> None:
+    kvfront = Cluster(processes, MAX_WATCHERS="2").first
+    line = f"GET /v1/kv/key?raw&index={kvfront.consul.call('GET /v1/kv/key').index}"
+    kept, abandoned = kvfront.consul.send(line), kvfront.consul.send(line)
+    kvfront.wait_for_blocked(2)
+    rejected = kvfront.consul.call(line)
+    assert (rejected.status, b"MAX_WATCHERS" in rejected.body) == (503, True)
+    abandoned.close()
+    kvfront.wait_for_blocked(1)
+    assert kvfront.consul.put("key", b"new")
+    assert Response.read(kept).body == b"new"
+
+
+def test_a_restore_keeps_keys_and_ends_sessions(cluster: Cluster, processes: Processes) -> None:
+    old = cluster.first.consul
+    assert old.put(f"plain?flags={2**64 - 1}", bytes(range(256)))
+    sessions = {
+        "released": old.create_session(LockDelay="0s"),
+        "deleted": old.create_session(Behavior="delete", TTL="1h"),
+    }
+    assert all(old.put(f"{key}?acquire={session}", b"held") for key, session in sessions.items())
+    dronedispatch(processes, f"backup all.jsonl --parts kv --url http://{cluster.first.native.address}")
+    target = Cluster(processes)
+    dronedispatch(processes, f"restore all.jsonl --parts kv --url http://{target.first.native.address}")
+
+    new = target.second.consul
+    assert new.pair("plain") == old.pair("plain")
+    assert new.call("GET /v1/session/list").json() == []
+    assert [new.call(f"PUT /v1/session/renew/{session}").status for session in sessions.values()] == [404, 404]
+    assert (new.value("released"), new.value("deleted")) == (b"held", None)
+    assert new.pair("released")["ModifyIndex"] > old.pair("released")["ModifyIndex"]
+    assert new.put(f"released?acquire={new.create_session()}")
