@@ -200,6 +200,9 @@ services:
       MAX_VALUE_BYTES:
       MAX_CONCURRENT_OPS:
       MAX_WATCHERS:
+      CONSUL_LISTEN: # 0.0.0.0:8500 serves other containers; see docs/kv/consul.md
+      CONSUL_DATACENTER:
+      CONSUL_SESSION_TTL_MIN_SEC:
     depends_on:
       kvstore_a: { condition: service_healthy }
       kvstore_b: { condition: service_healthy }

@@ -136,6 +136,25 @@ pub struct Config {
         help_heading = "Limits")]
     pub max_watchers: usize,
 
+    /// Also serve Consul's KV and session API on this address, such as 127.0.0.1:8500
+    #[arg(long, env = "CONSUL_LISTEN", value_name = "ADDRESS:PORT", help_heading = "Consul")]
+    pub consul_listen: Option<SocketAddr>,
+
+    /// Name of the data centre. Requests for another one are rejected
+    #[arg(
+        long,
+        env = "CONSUL_DATACENTER",
+        default_value = "dc1",
+        value_name = "NAME",
+        help_heading = "Consul"
+    )]
+    pub consul_datacenter: String,
+
+    /// Minimum TTL of a session in seconds (1 to 86400)
+    #[arg(long, env = "CONSUL_SESSION_TTL_MIN_SEC", default_value = "10", value_name = "SECONDS",
+        value_parser = clap::value_parser!(u64).range(1..=86_400), help_heading = "Consul")]
+    pub consul_session_ttl_min_sec: u64,
+
     /// Names and URLs of nodes that are not in the first ring, but may have joined since. For a program that starts the nodes itself.
     #[arg(skip)]
     pub later_nodes: Vec<(String, String)>,
@@ -228,6 +247,15 @@ impl Program for Config {
 
     fn validate(&self) -> Result<(), SettingError> {
         self.traces.validate()?;
+        if let Some(addr) = self.consul_listen.filter(|_| !cfg!(feature = "consul")) {
+            let reason = "this demo build has no Consul API";
+            return Err(SettingError::refused(
+                "CONSUL_LISTEN",
+                &addr.to_string(),
+                &reason,
+                "the full build: cargo run --release",
+            ));
+        }
         if self.hint_flush_sec > HINT_FLUSH_SEC_MAX {
             let takes = format!("seconds above 0, at most {HINT_FLUSH_SEC_MAX}");
             return Err(SettingError::new("HINT_FLUSH_SEC", self.hint_flush_sec, takes));

@@ -33,6 +33,8 @@ mod background;
 pub mod clocks;
 mod compat;
 pub mod config;
+#[cfg(feature = "consul")]
+mod consul;
 pub mod coordinator;
 mod engine;
 mod etcd;
@@ -81,27 +83,30 @@ async fn coordinate(config: Config, listener: TcpListener, shutdown: Shutdown) -
     let tasks = Tasks::new(shutdown.child());
     let tracer = config.traces.start(Config::NAME, &metrics, &tasks)?;
     let watchers = WatcherLimit::new(config.max_watchers, service::files::raise_limit());
+    #[cfg(feature = "consul")]
+    let consul = consul::ConsulPort::open(&config, watchers).await?;
     let ops = Arc::new(Ops {
         engine: Engine::start(&config, watchers, access.credentials(), &metrics, &tasks).await?,
         default_consistency: config.default_consistency.into(),
         max_value_bytes: config.max_value_bytes,
     });
     let waiters = Waiters::new(Arc::clone(&ops), MAX_LOCK_WAITERS, &metrics, shutdown.child());
-    let routes = api::routes(
-        api::Api {
-            ops: Arc::clone(&ops),
-            waiters,
-        },
-        tasks.clone(),
-        metrics,
-        tracer,
-        &access,
-    );
+    let api = api::Api {
+        ops: Arc::clone(&ops),
+        waiters,
+    };
+    let server = api::server(&api, tasks.clone(), metrics.clone(), tracer, &access);
+    let routes = api::routes(api, &server, &access);
     access.start(&tasks);
     // Each watcher keeps a connection, which other requests must not have to wait for.
     let mut limits = access.limits();
     limits.max_connections += watchers.get();
-    serve_fast_paths(listener, routes, limits, shutdown).await;
+    tokio::join!(serve_fast_paths(listener, routes, limits, shutdown.clone()), async {
+        #[cfg(feature = "consul")]
+        if let Some(consul) = consul {
+            consul.serve(&ops, server, &access, &metrics, &tasks, shutdown).await;
+        }
+    });
     tasks.stop().await;
     ops.engine.stop().await;
     Ok(())

@@ -49,7 +49,7 @@ pub(super) fn start(
     access: &Access,
     mut board: Option<&mut Switchboard>,
 ) -> anyhow::Result<Vec<Layer>> {
-    let front_config = front_settings(args, &listeners)?;
+    let mut front_config = front_settings(args, &listeners)?;
     let mut stores: Vec<_> = KVSTORES.into_iter().zip(listeners.stores).collect();
     let mut nodes = Layer::new();
     if let Some(board) = board.as_deref_mut().filter(|_| args.etcd().is_none()) {
@@ -78,6 +78,8 @@ pub(super) fn start(
     let mut coordinator = Layer::new();
     for (name, listener) in ["kvfront", "kvfront_2"].into_iter().zip(listeners.fronts) {
         let mut config = front_config.clone();
+        // Only the first one can have the port.
+        front_config.consul_listen = None;
         let names = (name.to_owned(), "kvfront");
         let switch = switch(&mut board, names, &listener, chaos::SERVICE_ACTIONS, None)?;
         config.door = door(args, switch.as_ref());

@@ -21,5 +21,5 @@ mod routes;
 mod state;
 mod watch;
 
-pub(crate) use self::routes::routes;
+pub(crate) use self::routes::{routes, server};
 pub(crate) use self::state::Api;

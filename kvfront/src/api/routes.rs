@@ -33,21 +33,28 @@ const KEY_ROUTE: &str = "/kv/{*key}";
 const CONDITIONAL: &str = "`If-Match` and `If-None-Match` take a list of versions as in `ETag`, or `*` for any version. The request \
     succeeds only if the key has one of the versions in `If-Match`, and none of those in `If-None-Match`.";
 
-/// All routes of a kvfront.
+/// The middleware of a kvfront's ports.
 ///
 /// A traced call has a single span here, however many nodes it contacts. Messages to a node are shared by many operations, so they cannot be
 /// attributed to one.
-pub(crate) fn routes(api: Api, tasks: Tasks, metrics: Metrics, tracer: Tracer, access: &Access) -> FastPaths {
-    let body_limit = 2 * api.ops.max_value_bytes + BODY_MARGIN_BYTES;
+pub(crate) fn server(api: &Api, tasks: Tasks, metrics: Metrics, tracer: Tracer, access: &Access) -> Server {
+    Server::new(tasks, metrics, body_limit(api), access.guard()).traced(Traced::Following(tracer))
+}
+
+fn body_limit(api: &Api) -> usize {
+    2 * api.ops.max_value_bytes + BODY_MARGIN_BYTES
+}
+
+/// All routes of the KV API.
+pub(crate) fn routes(api: Api, server: &Server, access: &Access) -> FastPaths {
+    let body_limit = body_limit(&api);
     // The same handlers as in the table.
     let fast_paths = vec![
         FastPath::prefix(&api, body_limit, (Method::GET, "/kv/", KEY_ROUTE), kv::get_key),
         FastPath::prefix(&api, body_limit, (Method::PUT, "/kv/", KEY_ROUTE), kv::put_key),
         FastPath::exact(&api, body_limit, (Method::POST, "/kv/cas"), kv::cas),
     ];
-    Server::new(tasks, metrics, body_limit, access.guard())
-        .traced(Traced::Following(tracer))
-        .with_fast_paths(table(api, access), fast_paths)
+    server.clone().with_fast_paths(table(api, access), fast_paths)
 }
 
 fn table(api: Api, access: &Access) -> Routes {

@@ -32,7 +32,7 @@ use crate::tasks::Tasks;
 /// What every server has around its own routes: `/ready`, `/metrics`, the check of rights, JSON answers for unknown paths and methods,
 /// a body limit, admission by [memory](crate::memory), request metrics, [`Warnings`], and answers for handlers that panic.
 /// `/health` is left to the service.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Server {
     tasks: Tasks,
     metrics: Metrics,

@@ -57,6 +57,8 @@ pub(super) struct KvRestore {
 struct Counts {
     written: usize,
     expired: usize,
+    /// Sessions of the Consul API.
+    sessions: usize,
     /// They were there already, with the same value or from an earlier run.
     present: usize,
     /// They were there with another value.
@@ -117,6 +119,7 @@ impl KvRestore {
             let mark = self.mark;
             with_retries(|| kv.put(&mark_key, &mark)).await?;
             self.counts.expired += counts.expired;
+            self.counts.sessions += counts.sessions;
             self.counts.present += counts.present;
             self.counts.kept += counts.kept;
             progress.add(counts.written, 0);
@@ -140,6 +143,7 @@ impl KvRestore {
     pub(super) fn skipped(&self) -> String {
         let reasons = [
             (self.counts.expired, "had expired since the backup"),
+            (self.counts.sessions, "were Consul sessions, which a restore ends"),
             (self.counts.present, "were restored before"),
             (self.counts.kept, "have a newer value, which was kept"),
         ];
@@ -210,6 +214,8 @@ async fn attempt(
         match may_exist(item).then(|| found.next()).flatten() {
             // The backup may have been taken during a restore.
             _ if item.key == RESTORE_UNFINISHED || item.key == mark_key => counts.expired += 1,
+            // A session may have ended since the backup, and must not get its locks back.
+            _ if item.key.starts_with(kv_consul::SESSION_PREFIX) => counts.sessions += 1,
             Some(OpResult::Got(Some(found))) if item.key != REVISION => {
                 if serde_json::from_str::<Value>(item.value.get()).is_ok_and(|value| value == found.value) {
                     counts.present += 1;

@@ -1,0 +1,102 @@
+//! Consul's tokens as API keys, and the keys and sessions that each may use.
+
+use std::sync::Arc;
+
+use axum::extract::Request;
+use axum::http::header::{AUTHORIZATION, COOKIE};
+use axum::http::{HeaderMap, HeaderName, HeaderValue};
+use axum::response::Response;
+use service::auth::{Guard, Principal, Right, Role};
+
+use crate::error::{Error, Result};
+use crate::model::KEY_PREFIX;
+use crate::model::record::Key;
+use crate::model::session::{Owner, Scope};
+
+const API_KEY: HeaderName = HeaderName::from_static("x-api-key");
+
+/// Puts the token where the guard looks for an API key. As in Consul, the parameter takes precedence over the header.
+pub(super) fn present_token<B>(request: &mut Request<B>) {
+    let mut parameters = form_urlencoded::parse(request.uri().query().unwrap_or_default().as_bytes());
+    let token = match parameters.find(|(name, token)| name == "token" && !token.is_empty()) {
+        Some((_, token)) => HeaderValue::from_str(&token).ok(),
+        None => request.headers().get("x-consul-token").cloned(),
+    };
+    if let Some(token) = token {
+        request.headers_mut().insert(API_KEY, token);
+    }
+}
+
+/// Checks the right to a key, or to all keys with this prefix. Roles name the store's keys, so they mean the same in both APIs.
+pub(super) fn check_key(principal: &Principal, key: &Key) -> Result<()> {
+    check(principal, key.stored(), |prefix| key.stored().starts_with(prefix))
+}
+
+/// Sessions are for those who may use at least one Consul key.
+pub(super) fn check_any_key(principal: &Principal) -> Result<()> {
+    check(principal, "consul:kv/PREFIX", |prefix| {
+        prefix.starts_with(KEY_PREFIX) || KEY_PREFIX.starts_with(prefix)
+    })
+}
+
+fn check(principal: &Principal, example: &str, covers: impl Fn(&str) -> bool) -> Result<()> {
+    let allows = |role: &Role| match role {
+        Role::Kv(prefix) => covers(prefix),
+        role => matches!(role, Role::Admin | Role::Service),
+    };
+    if principal.roles.iter().any(allows) {
+        return Ok(());
+    }
+    Err(Error::Forbidden(
+        principal
+            .forbidden(&format!(
+                "this needs the role kv:{example}, or one with a shorter prefix"
+            ))
+            .detail,
+    ))
+}
+
+pub(super) fn owner(principal: &Principal) -> Owner {
+    Owner {
+        tenant: principal.tenant.clone(),
+        id: principal.id.clone(),
+    }
+}
+
+/// Administrators may use all sessions, or nobody could destroy those of a revoked key.
+pub(super) fn scope(principal: &Principal) -> Scope {
+    if principal.may(Right::Admin) {
+        Scope::All
+    } else {
+        Scope::OwnedBy(Box::new(owner(principal)))
+    }
+}
+
+/// The credentials of a blocking query, which may be revoked while it waits.
+pub(super) struct Credentials {
+    guard: Arc<dyn Guard>,
+    headers: Vec<(HeaderName, HeaderValue)>,
+}
+
+impl Credentials {
+    pub(super) fn new(guard: Arc<dyn Guard>, headers: &HeaderMap) -> Self {
+        // A clone would keep the connection's whole read buffer in use.
+        let copy = |name| {
+            HeaderValue::from_bytes(headers.get(&name)?.as_bytes())
+                .ok()
+                .map(|value| (name, value))
+        };
+        Self {
+            guard,
+            headers: [API_KEY, AUTHORIZATION, COOKIE].into_iter().filter_map(copy).collect(),
+        }
+    }
+
+    /// Returns `response` if they are still valid, and otherwise the guard's rejection.
+    pub(super) fn recheck(self, response: Response) -> impl Future<Output = Response> {
+        let mut request = Request::default();
+        request.headers_mut().extend(self.headers);
+        self.guard
+            .protect(Right::Kv, request, Box::new(|_| Box::pin(std::future::ready(response))))
+    }
+}

@@ -1,0 +1,122 @@
+//! `/v1/kv/KEY`.
+
+use axum::response::Response;
+use percent_encoding::percent_decode_str;
+
+use super::request::Call;
+use super::response::{json, uncancelled};
+use super::{auth, read};
+use crate::error::{Error, Result};
+use crate::keys::Consistency;
+use crate::model::record::Key;
+use crate::model::session::SessionId;
+use crate::model::write::{Content, MAX_VALUE_BYTES, Outcome, Rejection, Write};
+use crate::queries::Query;
+
+pub(super) const PATH: &str = "/v1/kv/";
+
+pub(super) async fn get(mut call: Call) -> Result<Response> {
+    // Consul also accepts the misspelling of its first releases.
+    call.accept(&["recurse", "keys", "separator", "seperator", "raw"])?;
+    // Consul redirects to this path, and clients rely on that when they join a prefix and a key.
+    while call.path.contains("//") {
+        call.path = call.path.replace("//", "/");
+    }
+    let consistency = if call.has("stale") {
+        Consistency::SingleScan
+    } else {
+        Consistency::Snapshot
+    };
+    let query = if call.has("keys") {
+        let separator = call
+            .text("separator")
+            .or(call.text("seperator"))
+            .unwrap_or_default()
+            .into();
+        Query::Names {
+            prefix: prefix(&call)?,
+            separator,
+            consistency,
+        }
+    } else if call.has("recurse") {
+        Query::Pairs(prefix(&call)?, consistency)
+    } else if call.has("raw") {
+        Query::Raw(key(&call)?)
+    } else {
+        Query::Pair(key(&call)?)
+    };
+    read::respond(call, query).await
+}
+
+pub(super) async fn put(mut call: Call) -> Response {
+    uncancelled(async move {
+        call.accept(&["flags", "cas", "acquire", "release"])?;
+        call.at_most_one_of(&["cas", "acquire", "release"])?;
+        let (key, flags) = (key(&call)?, call.number("flags")?.unwrap_or(0));
+        let content = Content::new(&call.body(MAX_VALUE_BYTES).await?, flags)?;
+        let write = if let Some(index) = call.number("cas")? {
+            Write::Cas(content, index)
+        } else if let Some(id) = call.text("acquire") {
+            Write::Acquire(content, SessionId::parse("acquire", id)?)
+        } else if let Some(id) = call.text("release") {
+            Write::Release(content, SessionId::parse("release", id)?)
+        } else {
+            return call.keys().put(&key, content).await.map(|()| json(&true));
+        };
+        respond(&call.keys().write(&key, &write, &auth::scope(&call.principal)).await?)
+    })
+    .await
+}
+
+pub(super) async fn delete(call: Call) -> Response {
+    uncancelled(async move {
+        call.accept(&["recurse", "cas"])?;
+        call.at_most_one_of(&["recurse", "cas"])?;
+        if call.has("recurse") {
+            return call.keys().delete_tree(&prefix(&call)?).await.map(|()| json(&true));
+        }
+        let write = call.number("cas")?.map_or(Write::Delete, Write::DeleteCas);
+        respond(
+            &call
+                .keys()
+                .write(&key(&call)?, &write, &auth::scope(&call.principal))
+                .await?,
+        )
+    })
+    .await
+}
+
+fn respond(outcome: &Outcome) -> Result<Response> {
+    match outcome {
+        Outcome::Rejected(Rejection::SessionEnded(id)) => Err(Error::SessionEnded(id.0)),
+        Outcome::Rejected(_) => Ok(json(&false)),
+        Outcome::Written(_) | Outcome::Unchanged(_) => Ok(json(&true)),
+    }
+}
+
+/// The rest of the path, if the sender may use it.
+fn prefix(call: &Call) -> Result<Key> {
+    let raw = call.path.strip_prefix(PATH).unwrap_or_default();
+    let invalid = |expected| Error::invalid("key", raw, expected);
+    let name = percent_decode_str(raw).decode_utf8().map_err(|_| invalid("UTF-8"))?;
+    let is_escape = |rest: &str| rest.bytes().take_while(u8::is_ascii_hexdigit).count() >= 2;
+    if !raw.split('%').skip(1).all(is_escape) || name.contains(char::is_control) {
+        return Err(invalid("percent-encoded text without control characters"));
+    }
+    if name
+        .split_terminator('/')
+        .any(|segment| matches!(segment, "" | "." | ".."))
+    {
+        return Err(invalid(
+            "a path without a leading or double slash, and without . or .. as a segment",
+        ));
+    }
+    let key = Key::new(&name)?;
+    auth::check_key(&call.principal, &key).map(|()| key)
+}
+
+fn key(call: &Call) -> Result<Key> {
+    Some(prefix(call)?)
+        .filter(|key| !key.name().is_empty())
+        .ok_or_else(|| Error::Invalid("Missing key name".to_owned()))
+}

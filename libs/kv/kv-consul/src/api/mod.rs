@@ -1,0 +1,13 @@
+//! The HTTP edge: Consul's routes, parameters, bodies and statuses.
+
+mod agent;
+mod auth;
+mod kv;
+mod read;
+mod request;
+mod response;
+mod routes;
+mod session;
+mod txn;
+
+pub use self::routes::serve;

@@ -1,0 +1,62 @@
+//! Responds to a query, at once or with `?index=` after a change.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::body::Body;
+use axum::http::header::{CONTENT_SECURITY_POLICY, CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS};
+use axum::http::{HeaderName, HeaderValue, StatusCode};
+use axum::response::{IntoResponse as _, Response};
+use service::http::release_admission;
+
+use super::request::Call;
+use super::response::{JSON, READ_HEADERS, TEXT};
+use crate::error::Result;
+use crate::model::duration;
+use crate::queries::{Query, View};
+
+/// Consul's default for `wait`.
+const DEFAULT_WAIT: Duration = Duration::from_secs(300);
+/// Consul shortens a longer `wait` to this.
+const MAX_WAIT: Duration = Duration::from_secs(600);
+const INDEX: HeaderName = HeaderName::from_static("x-consul-index");
+
+pub(super) async fn respond(mut call: Call, query: Query) -> Result<Response> {
+    call.at_most_one_of(&["stale", "consistent"])?;
+    let known_index = call
+        .non_empty("index")
+        .map_or(Ok(None), |_| call.number("index"))?
+        .unwrap_or(0);
+    let wait = match duration::parse("wait", call.non_empty("wait").unwrap_or("0"))? {
+        Duration::ZERO => DEFAULT_WAIT,
+        wait => wait.min(MAX_WAIT),
+    };
+    let (queries, credentials) = (Arc::clone(&call.api.adapter.queries), call.credentials.take());
+    drop(call);
+    if known_index == 0 {
+        return Ok(render(&query, queries.read(&query).await?, 0));
+    }
+    // Blocking queries and their reads have limits of their own.
+    release_admission();
+    let response = render(&query, queries.block(&query, known_index, wait).await?, known_index);
+    Ok(match credentials {
+        Some(credentials) => credentials.recheck(response).await,
+        None => response,
+    })
+}
+
+fn render(query: &Query, view: View, known_index: u64) -> Response {
+    let index = [(INDEX, HeaderValue::from(view.fingerprint.index_for(known_index)))];
+    match (view.body.map(Body::from), query) {
+        (None, _) => (StatusCode::NOT_FOUND, index, READ_HEADERS).into_response(),
+        (Some(value), Query::Raw(_)) => {
+            // A browser must not run a stored value as a page.
+            let inert = [
+                (X_CONTENT_TYPE_OPTIONS, "nosniff"),
+                (CONTENT_SECURITY_POLICY, "sandbox"),
+            ];
+            (index, READ_HEADERS, [(CONTENT_TYPE, TEXT)], inert, value).into_response()
+        }
+        (Some(json), _) => (index, READ_HEADERS, [(CONTENT_TYPE, JSON)], json).into_response(),
+    }
+}

@@ -1,0 +1,196 @@
+//! Parses the parts that all of Consul's requests share.
+
+use std::sync::Arc;
+
+use axum::body::Body;
+use axum::extract::{FromRequest, Request};
+use futures_util::StreamExt as _;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use service::auth::{Guard, Principal};
+use service::http::Warnings;
+
+use super::auth::Credentials;
+use crate::adapter::Adapter;
+use crate::error::{Error, Result};
+use crate::keys::Keys;
+
+/// The parameters of every route.
+const COMMON_PARAMETERS: [&str; 8] = ["dc", "ns", "partition", "token", "index", "wait", "stale", "consistent"];
+/// An oversized body is still read up to this size. Closing the connection instead could keep the error from its client.
+const MAX_DISCARDED_BYTES: usize = 64 << 20;
+
+/// The state of the handlers.
+#[derive(Clone)]
+pub(super) struct Api {
+    pub(super) adapter: Arc<Adapter>,
+    pub(super) guard: Option<Arc<dyn Guard>>,
+}
+
+/// A request for this data centre. It keeps no reference to the connection's buffer, because it may wait for minutes.
+pub(super) struct Call {
+    pub(super) api: Api,
+    pub(super) principal: Principal,
+    pub(super) credentials: Option<Credentials>,
+    /// Still percent-encoded.
+    pub(super) path: String,
+    parameters: Vec<(String, String)>,
+    warnings: Warnings,
+    body: Body,
+}
+
+impl FromRequest<Api> for Call {
+    type Rejection = Error;
+
+    async fn from_request(request: Request, api: &Api) -> Result<Self> {
+        let (mut head, body) = request.into_parts();
+        let query = head.uri.query().unwrap_or_default();
+        let mut call = Self {
+            api: api.clone(),
+            principal: head.extensions.remove().unwrap_or(Principal::OPEN),
+            credentials: None,
+            path: head.uri.path().to_owned(),
+            parameters: form_urlencoded::parse(query.as_bytes()).into_owned().collect(),
+            warnings: Warnings::of(&head.extensions),
+            body,
+        };
+        if call.has("index") {
+            call.credentials = api.guard.clone().map(|guard| Credentials::new(guard, &head.headers));
+        }
+        let own = &api.adapter.options.datacenter;
+        if let Some(other) = call.non_empty("dc").filter(|dc| dc != own) {
+            return Err(Error::Unsupported(format!(
+                "dc: got {other:?}; the only data centre is {own:?} (CONSUL_DATACENTER)"
+            )));
+        }
+        for (parameter, header) in [("ns", "x-consul-namespace"), ("partition", "x-consul-partition")] {
+            check_default(parameter, call.text(parameter))?;
+            check_default(
+                header,
+                head.headers
+                    .get(header)
+                    .map(|value| String::from_utf8_lossy(value.as_bytes()))
+                    .as_deref(),
+            )?;
+        }
+        Ok(call)
+    }
+}
+
+/// Rejects a namespace or partition. Ignoring it would mix keys that the client means to keep apart.
+pub(super) fn check_default(field: &str, name: Option<&str>) -> Result<()> {
+    match name {
+        None | Some("" | "default") => Ok(()),
+        Some(name) => Err(Error::Unsupported(format!(
+            "{field}: got {name:?}; there are no namespaces or partitions, so use a key prefix"
+        ))),
+    }
+}
+
+impl Call {
+    pub(super) fn keys(&self) -> &Keys {
+        &self.api.adapter.keys
+    }
+
+    /// Declares the route's own parameters. Others cause a warning, or an error if they resemble a condition.
+    pub(super) fn accept(&self, own: &[&str]) -> Result<()> {
+        if self.parameters.is_empty() {
+            return Ok(());
+        }
+        self.warnings.parameters(&[own, &COMMON_PARAMETERS].concat());
+        self.warnings
+            .reject_misspelt(&["cas", "acquire", "release"])
+            .map_err(|error| Error::Invalid(error.detail))
+    }
+
+    pub(super) fn text(&self, name: &str) -> Option<&str> {
+        self.parameters
+            .iter()
+            .find(|(own, _)| own == name)
+            .map(|(_, value)| value.as_str())
+    }
+
+    pub(super) fn non_empty(&self, name: &str) -> Option<&str> {
+        self.text(name).filter(|text| !text.is_empty())
+    }
+
+    /// As in Consul, a switch is on if it is present, whatever its value.
+    pub(super) fn has(&self, name: &str) -> bool {
+        self.text(name).is_some()
+    }
+
+    pub(super) fn number(&self, name: &str) -> Result<Option<u64>> {
+        let parse = |text: &str| {
+            text.parse()
+                .map_err(|_| Error::invalid(name, text, "an unsigned 64-bit integer"))
+        };
+        self.text(name).map(parse).transpose()
+    }
+
+    pub(super) fn at_most_one_of(&self, names: &[&str]) -> Result<()> {
+        match names.iter().filter(|name| self.has(name)).count() {
+            0 | 1 => Ok(()),
+            _ => Err(Error::Invalid(format!(
+                "Conflicting flags: at most one of {} is expected",
+                names.join(", ")
+            ))),
+        }
+    }
+
+    pub(super) async fn body(&mut self, max_bytes: usize) -> Result<Vec<u8>> {
+        let (mut chunks, mut body, mut bytes) = (std::mem::take(&mut self.body).into_data_stream(), Vec::new(), 0);
+        while bytes <= MAX_DISCARDED_BYTES
+            && let Some(chunk) = chunks.next().await
+        {
+            let chunk = chunk.map_err(|error| Error::Invalid(format!("cannot read the request body: {error}")))?;
+            bytes += chunk.len();
+            if bytes <= max_bytes {
+                body.extend_from_slice(&chunk);
+            }
+        }
+        if bytes > max_bytes {
+            // Consul's text, in which Terraform looks for "too large".
+            return Err(Error::TooLarge(format!(
+                "Request body({bytes} bytes) too large, max size: {max_bytes} bytes"
+            )));
+        }
+        Ok(body)
+    }
+
+    /// Parses the body as Go does: names match in any letter case, and `null` is an absent field. `T` has lower-case names. An empty body is `{}`.
+    /// `is_list` says whether `T` is one, because serde would also read a struct from a list.
+    pub(super) async fn json<T: DeserializeOwned>(&mut self, max_bytes: usize, is_list: bool) -> Result<T> {
+        let invalid = |problem: String| Error::Invalid(format!("Request decode failed: {problem:.300}"));
+        let body = self.body(max_bytes).await?;
+        let text = if matches!(body.trim_ascii(), b"" | b"null") {
+            b"{}"
+        } else {
+            body.as_slice()
+        };
+        let value = normalized(serde_json::from_slice(text).map_err(|error| invalid(error.to_string()))?);
+        if value.is_array() != is_list {
+            return Err(invalid(format!(
+                "a JSON {} is expected",
+                if is_list { "array" } else { "object" }
+            )));
+        }
+        let mut track = serde_path_to_error::Track::new();
+        let parsed = self
+            .warnings
+            .deserialize("", serde_path_to_error::Deserializer::new(&value, &mut track));
+        parsed.map_err(|error| invalid(format!("{}: {error}", track.path())))
+    }
+}
+
+fn normalized(value: Value) -> Value {
+    match value {
+        Value::Array(items) => items.into_iter().map(normalized).collect(),
+        Value::Object(fields) => {
+            let present = fields.into_iter().filter(|(_, value)| !value.is_null());
+            present
+                .map(|(name, value)| (name.to_ascii_lowercase(), normalized(value)))
+                .collect()
+        }
+        other => other,
+    }
+}

@@ -1,0 +1,53 @@
+//! The reasons for which a request fails. `api::response` chooses their statuses.
+
+use uuid::Uuid;
+
+use crate::store::StoreError;
+
+pub(crate) type Result<T> = std::result::Result<T, Error>;
+
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum Error {
+    #[error("{0}")]
+    Invalid(String),
+    #[error("{0}")]
+    TooLarge(String),
+    #[error("Permission denied: {0}")]
+    Forbidden(String),
+    #[error("not supported: {0}")]
+    Unsupported(String),
+    // Patroni recognizes the next two by their text, so it is Consul's.
+    #[error("invalid session \"{0}\"")]
+    SessionEnded(Uuid),
+    #[error("Invalid Session TTL '{nanos}', must be between [{min_sec}s=24h0m0s]")]
+    SessionTtl { nanos: u128, min_sec: u64 },
+    #[error("Session id '{0}' not found")]
+    SessionNotFound(Uuid),
+    #[error(
+        "{0} blocking queries are waiting already; raise MAX_WATCHERS and the limit on open files, or use another kvfront"
+    )]
+    TooManyQueries(usize),
+    #[error(
+        "the KV's key {key:?} was not written through the Consul API ({problem}); finish the restore if one is under way, or delete it with `dronedispatch kv del`"
+    )]
+    Foreign { key: String, problem: String },
+    #[error(transparent)]
+    Store(#[from] StoreError),
+}
+
+impl Error {
+    pub(crate) fn invalid(field: &str, value: &str, expected: &str) -> Self {
+        Self::Invalid(format!(
+            "{field}: got {:?}; {expected} is expected",
+            format!("{value:.100}")
+        ))
+    }
+
+    pub(crate) fn unavailable(reason: impl Into<String>) -> Self {
+        Self::Store(StoreError::Unavailable(reason.into()))
+    }
+
+    pub(crate) fn contended() -> Self {
+        Self::unavailable("timed out behind other writes to the same key; nothing was changed")
+    }
+}

@@ -1,0 +1,132 @@
+//! The stored form of a Consul key, and the form that clients get.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use super::KEY_PREFIX;
+use super::session::{Behavior, Holder, SessionId};
+use crate::error::{Error, Result};
+
+/// The longest name that fits into a key of the store.
+const MAX_NAME_BYTES: usize = kv_api::MAX_KEY_BYTES - KEY_PREFIX.len();
+
+/// A Consul key or prefix. It holds the store's key, which begins with [`KEY_PREFIX`].
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub(crate) struct Key(Arc<str>);
+
+impl Key {
+    pub(crate) fn new(name: &str) -> Result<Self> {
+        match name.len() {
+            ..=MAX_NAME_BYTES => Ok(Self([KEY_PREFIX, name].concat().into())),
+            bytes => Err(Error::Invalid(format!(
+                "key: it has {bytes} bytes; at most {MAX_NAME_BYTES} are allowed"
+            ))),
+        }
+    }
+
+    /// For the result of a scan within [`KEY_PREFIX`].
+    pub(crate) fn from_stored(key: &str) -> Self {
+        Self(key.into())
+    }
+
+    pub(crate) fn stored(&self) -> &str {
+        &self.0
+    }
+
+    pub(crate) fn name(&self) -> &str {
+        &self.0[KEY_PREFIX.len()..]
+    }
+}
+
+/// The state of a key. The default is that of a key that is not stored.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Record {
+    pub(crate) modify_index: u64,
+    /// `None` in a delete marker, which keeps the index and the lock delay until it expires.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) entry: Option<Entry>,
+    /// The key cannot be acquired before this time, in Unix milliseconds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) delayed_until_ms: Option<u64>,
+}
+
+/// A key that exists.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Entry {
+    pub(crate) base64: Arc<str>,
+    pub(crate) flags: u64,
+    pub(crate) create_index: u64,
+    pub(crate) lock_index: u64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) holder: Option<Holder>,
+}
+
+/// The time of a write, and an even index above that of the record that it replaces.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct WriteTime {
+    pub(crate) now_ms: u64,
+    pub(crate) index: u64,
+}
+
+impl Record {
+    pub(crate) fn holder(&self) -> Option<Holder> {
+        self.entry.as_ref()?.holder
+    }
+
+    /// The record that replaces this one. A lock delay outlasts puts and deletes.
+    pub(crate) fn with_entry(&self, entry: Option<Entry>, at: WriteTime) -> Self {
+        Self {
+            modify_index: at.index | u64::from(entry.is_none()),
+            entry,
+            delayed_until_ms: self.delayed_until_ms.filter(|until| *until > at.now_ms),
+        }
+    }
+
+    /// The record after its holder's session has ended. The lock delay counts from this write, which is late and therefore safe.
+    pub(crate) fn freed(&self, holder: Holder, at: WriteTime) -> Self {
+        let kept = self.entry.clone().filter(|_| holder.behavior == Behavior::Release);
+        Self {
+            delayed_until_ms: (holder.lock_delay_ms > 0).then(|| at.now_ms.saturating_add(holder.lock_delay_ms)),
+            ..self.with_entry(kept.map(|entry| Entry { holder: None, ..entry }), at)
+        }
+    }
+
+    /// An estimate of its memory in a collection.
+    pub(crate) fn size_bytes(&self, key: &Key) -> usize {
+        size_of::<(Key, Self)>() + key.stored().len() + self.entry.as_ref().map_or(0, |entry| entry.base64.len())
+    }
+
+    pub(crate) fn without_value(mut self) -> Self {
+        if let Some(entry) = &mut self.entry {
+            entry.base64 = Arc::default();
+        }
+        self
+    }
+
+    pub(crate) fn pair<'a>(&'a self, key: &'a Key) -> Option<Pair<'a>> {
+        self.entry.as_ref().map(|entry| Pair {
+            lock_index: entry.lock_index,
+            key: key.name(),
+            flags: entry.flags,
+            value: Some(&*entry.base64).filter(|value| !value.is_empty()),
+            session: entry.holder.map(|holder| holder.session),
+            create_index: entry.create_index,
+            modify_index: self.modify_index,
+        })
+    }
+}
+
+/// A key in a response.
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+pub(crate) struct Pair<'a> {
+    lock_index: u64,
+    key: &'a str,
+    flags: u64,
+    value: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    session: Option<SessionId>,
+    create_index: u64,
+    modify_index: u64,
+}

@@ -1,0 +1,270 @@
+//! Blocking queries: requests that wait until the index of their result differs from the one that they sent.
+//!
+//! Requests with the same query form a topic, and share its reads and response bodies. A topic reads again when a request joins, when the
+//! store reports a change of its keys, and when the watch starts or has a gap. So every change is followed by a read, and none is missed.
+//! A request gets only the result of a read that began after it joined, which keeps it linearizable. No result is kept between reads.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use prometheus_client::metrics::gauge::Gauge;
+use service::Shutdown;
+use service::metrics::Metrics;
+use tokio::sync::{Notify, Semaphore, oneshot};
+use tokio::time::{Instant, sleep};
+
+use super::query::{Query, View};
+use crate::error::{Error, Result};
+use crate::keys::Keys;
+use crate::locked;
+use crate::model::index::Fingerprint;
+
+/// Topics of single keys that read at a time. A gap makes all of them read.
+const PARALLEL_READS: usize = 128;
+/// The same for topics of lists, which are slower and must not hold up the others.
+const PARALLEL_LISTS: usize = 16;
+/// A topic retries a failed read for this long, because clients give up their locks when a query fails.
+const RETRY_FOR: Duration = Duration::from_secs(3);
+/// The pause before such a retry.
+const RETRY_PAUSE: Duration = Duration::from_millis(200);
+/// The watch stays open for at least this long after the last blocking query began.
+const LINGER: Duration = Duration::from_secs(10);
+
+pub(crate) struct Queries {
+    keys: Arc<Keys>,
+    /// By [`Query::target`].
+    topics: Mutex<HashMap<String, HashMap<Query, Arc<Topic>>>>,
+    reads: Semaphore,
+    lists: Semaphore,
+    blocked: Gauge,
+    max_blocked: usize,
+    arrived: Notify,
+    stop: Shutdown,
+}
+
+struct Topic {
+    query: Query,
+    state: Mutex<TopicState>,
+}
+
+#[derive(Default)]
+struct TopicState {
+    /// By their number, in the order of arrival.
+    waiters: BTreeMap<u64, Waiter>,
+    next_number: u64,
+    needs_read: bool,
+    has_reader: bool,
+    /// The last result, and the first waiter that was not compared with it.
+    compared: Option<(Fingerprint, u64)>,
+}
+
+struct Waiter {
+    known_index: u64,
+    result: oneshot::Sender<Result<View>>,
+}
+
+/// Removes a waiter when its request ends or its client disconnects.
+struct Membership<'a> {
+    queries: &'a Queries,
+    topic: Arc<Topic>,
+    number: u64,
+}
+
+/// Counts a blocking query until it is dropped.
+struct Slot<'a>(&'a Gauge);
+
+impl Queries {
+    pub(crate) fn new(keys: Arc<Keys>, max_blocked: usize, metrics: &Metrics, stop: Shutdown) -> Self {
+        Self {
+            keys,
+            topics: Mutex::default(),
+            reads: Semaphore::new(PARALLEL_READS),
+            lists: Semaphore::new(PARALLEL_LISTS),
+            blocked: metrics.register(
+                "consul_blocking_queries",
+                "Blocking queries that are waiting",
+                Gauge::default(),
+            ),
+            max_blocked,
+            arrived: Notify::new(),
+            stop,
+        }
+    }
+
+    /// The current result.
+    pub(crate) async fn read(self: &Arc<Self>, query: &Query) -> Result<View> {
+        if query.is_list() {
+            self.differing_from(query, 0).await
+        } else {
+            // Boxed, or each blocked request would keep room for it.
+            Box::pin(query.run(&self.keys)).await
+        }
+    }
+
+    /// The first result whose index is not `known_index`, or the current one after `wait`.
+    pub(crate) async fn block(self: &Arc<Self>, query: &Query, known_index: u64, wait: Duration) -> Result<View> {
+        let (others, _slot) = (self.blocked.inc(), Slot(&self.blocked));
+        if usize::try_from(others).is_ok_and(|others| others >= self.max_blocked) {
+            return Err(Error::TooManyQueries(self.max_blocked));
+        }
+        self.arrived.notify_one();
+        tokio::select! {
+            biased;
+            result = self.differing_from(query, known_index) => return result,
+            () = sleep(wait) => {}
+            () = self.stop.stopped() => {}
+        }
+        self.differing_from(query, 0).await
+    }
+
+    /// Waits until a query needs the store's changes.
+    pub(crate) async fn until_needed(&self) {
+        self.arrived.notified().await;
+    }
+
+    /// Waits until no query has needed them for a while.
+    pub(crate) async fn until_idle(&self) {
+        loop {
+            sleep(LINGER).await;
+            let has_arrivals = std::pin::pin!(self.arrived.notified()).enable();
+            if !has_arrivals && self.blocked.get() == 0 {
+                return;
+            }
+        }
+    }
+
+    /// Makes the topics that cover a key of the store read again.
+    pub(crate) fn changed(self: &Arc<Self>, key: &str) {
+        let topics = locked(&self.topics);
+        for target in (1..=key.len()).filter_map(|end| key.get(..end)) {
+            for topic in topics.get(target).into_iter().flat_map(HashMap::values) {
+                if topic.query.is_list() || target == key {
+                    self.schedule_read(topic);
+                }
+            }
+        }
+    }
+
+    /// Makes all topics read again.
+    pub(crate) fn resync(self: &Arc<Self>) {
+        for topic in locked(&self.topics).values().flat_map(HashMap::values) {
+            self.schedule_read(topic);
+        }
+    }
+
+    /// No index is 0, so that gives the next result.
+    async fn differing_from(self: &Arc<Self>, query: &Query, known_index: u64) -> Result<View> {
+        let (result, received) = oneshot::channel();
+        let membership = self.join(query, Waiter { known_index, result });
+        self.schedule_read(&membership.topic);
+        received
+            .await
+            .unwrap_or_else(|_| Err(Error::unavailable("the server is stopping")))
+    }
+
+    fn join(&self, query: &Query, waiter: Waiter) -> Membership<'_> {
+        let mut topics = locked(&self.topics);
+        let new = || {
+            Arc::new(Topic {
+                query: query.clone(),
+                state: Mutex::default(),
+            })
+        };
+        let topic = topics
+            .entry(query.target())
+            .or_default()
+            .entry(query.clone())
+            .or_insert_with(new);
+        let mut state = locked(&topic.state);
+        let number = state.next_number;
+        state.next_number += 1;
+        state.waiters.insert(number, waiter);
+        Membership {
+            queries: self,
+            topic: Arc::clone(topic),
+            number,
+        }
+    }
+
+    fn schedule_read(self: &Arc<Self>, topic: &Arc<Topic>) {
+        let mut state = locked(&topic.state);
+        state.needs_read = true;
+        if !std::mem::replace(&mut state.has_reader, true) {
+            tokio::spawn(Arc::clone(self).read_while_needed(Arc::clone(topic)));
+        }
+    }
+
+    async fn read_while_needed(self: Arc<Self>, topic: Arc<Topic>) {
+        let slots = if topic.query.is_list() {
+            &self.lists
+        } else {
+            &self.reads
+        };
+        loop {
+            // The wait for a slot counts, so that an outage fails thousands of topics without retries for each.
+            let retry_until = Instant::now() + RETRY_FOR;
+            let _slot = slots.acquire().await;
+            let Some(first_late) = locked(&topic.state).begin_read() else {
+                return;
+            };
+            let result = loop {
+                match Box::pin(topic.query.run(&self.keys)).await {
+                    Err(Error::Store(_)) if Instant::now() < retry_until => {}
+                    result => break result,
+                }
+                sleep(RETRY_PAUSE).await;
+            };
+            locked(&topic.state).deliver(&result, first_late);
+        }
+    }
+}
+
+impl TopicState {
+    /// Returns the number of the first waiter that comes too late for this read, or `None` if no read is needed.
+    fn begin_read(&mut self) -> Option<u64> {
+        self.has_reader = std::mem::take(&mut self.needs_read) && !self.waiters.is_empty();
+        self.has_reader.then_some(self.next_number)
+    }
+
+    fn deliver(&mut self, result: &Result<View>, first_late: u64) {
+        let found = result.as_ref().ok().map(|view| view.fingerprint);
+        // An unchanged result concerns only newcomers. Otherwise each arrival would cost as much as there are waiters.
+        let first = self
+            .compared
+            .filter(|(last, _)| Some(*last) == found)
+            .map_or(0, |(_, first)| first);
+        self.compared = found.map(|found| (found, first_late));
+        let is_outdated = |_: &u64, waiter: &mut Waiter| {
+            found.is_none_or(|found| found.index_for(waiter.known_index) != waiter.known_index)
+        };
+        for (_, waiter) in self.waiters.extract_if(first..first_late, is_outdated) {
+            let _ = waiter.result.send(result.clone());
+        }
+    }
+}
+
+impl Drop for Membership<'_> {
+    fn drop(&mut self) {
+        let (query, mut topics) = (&self.topic.query, locked(&self.queries.topics));
+        locked(&self.topic.state).waiters.remove(&self.number);
+        let target = query.target();
+        // The query may have a newer topic by now, so this checks the one in the map.
+        if let Some(of_target) = topics.get_mut(&target)
+            && of_target
+                .get(query)
+                .is_some_and(|topic| locked(&topic.state).waiters.is_empty())
+        {
+            of_target.remove(query);
+            if of_target.is_empty() {
+                topics.remove(&target);
+            }
+        }
+    }
+}
+
+impl Drop for Slot<'_> {
+    fn drop(&mut self) {
+        self.0.dec();
+    }
+}

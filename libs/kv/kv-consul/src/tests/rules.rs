@@ -1,0 +1,258 @@
+//! One rule at a time.
+
+use futures_util::future::join_all;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::rig::{Front, MAX_BLOCKED, Rig, SEC, acquire, content, key, owner, set};
+use crate::error::Error;
+use crate::keys::{Consistency, Detail};
+use crate::model::duration;
+use crate::model::session::{Behavior, Scope};
+use crate::model::write::Outcome::Rejected;
+use crate::model::write::{Content, Rejection, Write};
+use crate::queries::Query;
+use crate::sessions::Update;
+use crate::{SESSION_PREFIX, locked};
+
+fn key_and_list() -> [Query; 2] {
+    [Query::Pair(key("k")), Query::Pairs(key(""), Consistency::Snapshot)]
+}
+
+#[test]
+fn durations_are_those_of_go() {
+    for (text, millis) in [
+        ("0", 0),
+        ("15.0s", 15_000),
+        ("1h2m3ms", 3_720_003),
+        (".001s", 1),
+        ("2000µs", 2),
+    ] {
+        assert_eq!(duration::parse("wait", text).map(duration::millis), Ok(millis));
+    }
+    for text in ["", "5", "s", "-1s", "1d", "1s5", "1..s", "1e3s", "9999999h"] {
+        assert!(duration::parse("wait", text).is_err(), "{text}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_index_grows_across_deletes_and_clocks() {
+    let Rig { memory, fast, slow } = Rig::new(0);
+    for (pause, has_marker) in [(0, true), (40, false)] {
+        let old = fast.change("k", set(1)).await;
+        let deleted = slow.change("k", Write::Delete).await;
+        sleep(pause * SEC).await;
+        assert_eq!(locked(&memory).contains("consul:kv/k"), has_marker);
+        let new = slow.change("k", Write::Cas(content(2), 0)).await;
+        assert!(old < deleted && deleted < new);
+        assert_eq!(
+            fast.write("k", Write::Cas(content(3), old)).await,
+            Rejected(Rejection::StaleIndex)
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_cache_saves_reads_and_decides_nothing() {
+    let Rig { memory, fast, slow } = Rig::new(0);
+    fast.change("k", set(1)).await;
+    fast.change("k", set(2)).await;
+    assert_eq!(locked(&memory).gets, 1);
+    slow.change("k", set(3)).await;
+    let index = fast.change("k", set(2)).await;
+    slow.change("k", Write::Cas(content(4), index)).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn concurrent_puts_share_writes() {
+    let (rig, key) = (Rig::new(0), key("k"));
+    let results = join_all((0..50).map(|n| rig.fast.keys.put(&key, content(n)))).await;
+    assert!(results.iter().all(Result::is_ok));
+    assert_eq!(locked(&rig.memory).log.len(), 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_lock_delay_starts_at_expiry_and_outlasts_puts_and_deletes() {
+    for behavior in [Behavior::Release, Behavior::Delete] {
+        let Rig { slow, .. } = Rig::new(0);
+        let first = slow.session(behavior, 10 * SEC, 60 * SEC).await.unwrap();
+        let second = slow.session(behavior, 999 * SEC, 60 * SEC).await.unwrap();
+        slow.change("k", acquire(first)).await;
+        assert_eq!(slow.write("k", acquire(second)).await, Rejected(Rejection::Held));
+        sleep(20 * SEC).await;
+        assert_eq!(slow.get("k").await.entry.is_some(), behavior == Behavior::Release);
+        slow.change("k", set(1)).await;
+        slow.change("k", Write::Delete).await;
+        sleep(49 * SEC).await;
+        assert_eq!(slow.write("k", acquire(second)).await, Rejected(Rejection::LockDelay));
+        sleep(2 * SEC).await;
+        assert_eq!(
+            slow.write("k", acquire(first)).await,
+            Rejected(Rejection::SessionEnded(first))
+        );
+        // A release starts no delay.
+        for write in [acquire(second), Write::Release(content(0), second), acquire(second)] {
+            slow.change("k", write).await;
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_its_owner_renews_a_session_and_only_while_it_lives() {
+    let Rig { fast, slow, .. } = Rig::new(0);
+    let id = fast.session(Behavior::Release, 10 * SEC, SEC).await.unwrap();
+    let [ann, bob] = ["ann", "bob"].map(|id| Scope::OwnedBy(Box::new(owner(id))));
+    for update in [Update::Renew, Update::Destroy] {
+        assert!(matches!(
+            slow.keys.sessions.update(id, update, &bob).await,
+            Err(Error::Forbidden(_))
+        ));
+    }
+    assert!(matches!(
+        slow.keys.write(&key("k"), &acquire(id), &bob).await,
+        Err(Error::Forbidden(_))
+    ));
+    for (pause, is_live) in [(9, true), (9, true), (11, false), (0, false)] {
+        sleep(pause * SEC).await;
+        assert_eq!(
+            slow.keys
+                .sessions
+                .update(id, Update::Renew, &ann)
+                .await
+                .unwrap()
+                .is_some(),
+            is_live
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_unreadable_session_keeps_its_keys() {
+    let Rig { memory, fast, slow } = Rig::new(0);
+    let id = fast.session(Behavior::Delete, 999 * SEC, SEC).await.unwrap();
+    let index = fast.change("k", acquire(id)).await;
+    locked(&memory).unreadable = Some(SESSION_PREFIX);
+    for query in key_and_list() {
+        assert!(slow.queries.read(&query).await.is_err());
+    }
+    sleep(100 * SEC).await;
+    locked(&memory).unreadable = None;
+    assert_eq!(slow.get("k").await.modify_index, index);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_sweep_frees_keys_that_only_a_stopped_adapter_knew() {
+    let Rig {
+        memory,
+        fast,
+        slow: _sweeper,
+    } = Rig::new(0);
+    sleep(SEC).await;
+    let id = fast.session(Behavior::Delete, SEC, SEC).await.unwrap();
+    fast.change("k", acquire(id)).await;
+    drop(fast);
+    sleep(100 * SEC).await;
+    assert!(!locked(&memory).contains("consul:kv/k"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_query_wakes_for_each_change_and_for_nothing_else() {
+    for query in key_and_list() {
+        let Rig { memory, fast, slow } = Rig::new(0);
+        let id = slow.session(Behavior::Delete, 10 * SEC, SEC).await.unwrap();
+        // The following writes have lower indexes than this one.
+        fast.change("other", set(0)).await;
+        let mut index = fast.index(&query).await;
+        // The first one falls between the query's read and the start of the watch.
+        for write in [set(1), set(2), Write::Delete, acquire(id)] {
+            let (woken, _) = tokio::join!(timeout(SEC, fast.block(&query, index)), async {
+                sleep(SEC / 20).await;
+                slow.change("k", write).await
+            });
+            let next = woken.unwrap().unwrap();
+            assert!(index < next && next < 1 << 53);
+            index = next;
+        }
+        drop(slow);
+        let expired = timeout(10 * SEC, fast.block(&query, index)).await.unwrap().unwrap();
+        // The delete marker expires during this wait.
+        let started = Instant::now();
+        assert_eq!(fast.block(&query, expired).await, Ok(expired));
+        assert!(started.elapsed() >= 100 * SEC);
+        // A client that missed the delete learns of it even without the marker.
+        assert!(timeout(SEC, fast.block(&query, index)).await.unwrap().unwrap() > index);
+        sleep(30 * SEC).await;
+        assert_eq!(
+            locked(&memory).changes.receiver_count(),
+            0,
+            "an idle adapter closes its watch"
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn queries_share_one_read_and_have_a_limit() {
+    let Rig { memory, fast, slow } = Rig::new(0);
+    let (query, old) = (Query::Pair(key("k")), slow.change("k", set(1)).await);
+    slow.change("k2", set(1)).await;
+    let (woken, new) = tokio::join!(join_all((0..MAX_BLOCKED).map(|_| fast.block(&query, old))), async {
+        sleep(SEC).await;
+        assert_eq!(fast.block(&query, old).await, Err(Error::TooManyQueries(MAX_BLOCKED)));
+        locked(&memory).gets = 0;
+        slow.change("k2", set(2)).await;
+        sleep(SEC).await;
+        slow.change("k", set(2)).await
+    });
+    assert_eq!((woken, locked(&memory).gets), (vec![Ok(new); MAX_BLOCKED], 1));
+    fast.stop.stop();
+    assert_eq!(timeout(SEC, fast.block(&query, new)).await, Ok(Ok(new)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_list_of_a_busy_prefix_pauses_local_writes_or_fails() {
+    let Rig { fast, slow, .. } = Rig::new(0);
+    for name in ["a", "b", "c", "d", "e", "f", "g", "k"] {
+        fast.change(name, set(0)).await;
+    }
+    let list = async |front: &Front, detail, consistency| {
+        front
+            .keys
+            .list(&key(""), detail, consistency)
+            .await
+            .map(|records| records.len())
+    };
+    let writes = async {
+        for n in 1..u64::MAX {
+            fast.change("k", set(n)).await;
+        }
+    };
+    let lists = async {
+        assert_eq!(list(&fast, Detail::Values, Consistency::Snapshot).await, Ok(8));
+        assert_eq!(list(&slow, Detail::Names, Consistency::Snapshot).await, Ok(8));
+        assert_eq!(list(&slow, Detail::Values, Consistency::SingleScan).await, Ok(8));
+        list(&slow, Detail::Values, Consistency::Snapshot).await.unwrap_err()
+    };
+    tokio::select! {
+        biased;
+        () = writes => unreachable!(),
+        error = lists => assert!(error.to_string().contains("kept changing"), "{error}"),
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn oversized_lists_and_foreign_values_are_errors() {
+    let Rig { fast, .. } = Rig::new(0);
+    fast.change("large", Write::Set(Content::new(&[0; 10_000], 0).unwrap()))
+        .await;
+    assert!(matches!(
+        fast.queries.read(&key_and_list()[1]).await,
+        Err(Error::TooLarge(_))
+    ));
+    fast.keys
+        .store
+        .swap("consul:kv/k", None, Some("{}".into()), None)
+        .await
+        .unwrap();
+    for query in key_and_list() {
+        assert!(matches!(fast.queries.read(&query).await, Err(Error::Foreign { .. })));
+    }
+}
