@@ -54,6 +54,13 @@ def test_it_delivers_and_the_full_build_takes_over_its_data(tmp_path: Path) -> N
         assert call(lb + order)["status"] == "delivered"
 
 
+def test_it_rejects_consul_listen(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("CONSUL_LISTEN", "127.0.0.1:0")
+    done = run(DEMO, *UP)
+    assert done.returncode != 0
+    assert "this demo build has no Consul API" in done.stderr
+
+
 def test_it_rejects_the_folder_of_a_full_installation(tmp_path: Path) -> None:
     def files() -> dict[Path, bytes]:
         return {path: path.read_bytes() for path in (tmp_path / "data").rglob("*") if path.is_file()}

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::str::FromStr;
-use std::sync::mpsc;
+use std::sync::{Mutex, mpsc};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -116,6 +116,8 @@ pub(crate) struct Process {
     child: KillOnDrop,
     /// Holds the port while the program is down, or a program of another test could get it.
     reserved: Option<TcpSocket>,
+    /// The addresses that it has reported after the first.
+    further: Option<Mutex<mpsc::Receiver<SocketAddr>>>,
 }
 
 impl Process {
@@ -159,12 +161,24 @@ impl Process {
             addr: None,
             child,
             reserved: None,
+            further: None,
         }
     }
 
     /// Base URL of a server.
     pub(crate) fn url(&self) -> String {
         format!("http://{}", self.addr.expect("a server has an address"))
+    }
+
+    /// Waits until a server reports one more port, and returns its URL.
+    pub(crate) fn next_url(&self) -> String {
+        let further = self
+            .further
+            .as_ref()
+            .expect("a server")
+            .lock()
+            .expect("nobody panics with it");
+        format!("http://{}", further.recv_timeout(HUNG_AFTER).expect("a further port"))
     }
 
     /// Sends SIGKILL, so the program cannot clean up or flush.
@@ -233,8 +247,9 @@ impl Process {
                 show(&name, &line);
             }
         });
-        told.recv_timeout(HUNG_AFTER)
-            .unwrap_or_else(|_| panic!("{} did not say where it listens", self.name))
+        let first = told.recv_timeout(HUNG_AFTER);
+        self.further = Some(Mutex::new(told));
+        first.unwrap_or_else(|_| panic!("{} did not say where it listens", self.name))
     }
 
     fn drain(&mut self) {

@@ -332,6 +332,10 @@ impl Cluster {
         database(self.dir.path(), n)
     }
 
+    pub(crate) fn front(&self, n: usize) -> &Process {
+        self.fronts[n].process.as_ref().expect("it runs")
+    }
+
     pub(crate) fn front_url(&self, n: usize) -> String {
         self.front_urls.read().expect("nobody panics with it")[n].clone()
     }

@@ -8,7 +8,7 @@
 //! - `record`: the history of one key. `retired`: keys that are no longer used. `judge`: checks a history.
 //! - `kills`, `partitions`, `disks`, `clocks`, `deletes`: one fault after the other. `soak`: all faults at random, for any length of time.
 //!   `rings`: its changes of the ring. `syncs`: a disk that fails to sync. `on_etcd`: the same clients with the other engine.
-//!   `upgrade`: programs of two releases.
+//!   `upgrade`: programs of two releases. `consul`: clients of Consul's API.
 //!
 //! The seed determines the faults and the operations, but not the timing of the processes. After a violation, its history, a timeline and a
 //! drawing are in `target/tmp/`, and the test prints their paths.
@@ -16,6 +16,7 @@
 mod client;
 mod clocks;
 mod cluster;
+mod consul;
 mod deletes;
 mod disks;
 mod judge;

@@ -64,6 +64,16 @@ impl Change {
         }
     }
 
+    pub(super) fn adding(from: Ring, store: usize) -> Self {
+        let mut to = from.clone();
+        to.stores.insert(store);
+        Self {
+            from,
+            to,
+            replaces: false,
+        }
+    }
+
     /// The stores of both rings.
     pub(super) fn stores(&self) -> BTreeSet<usize> {
         &self.from.stores | &self.to.stores
