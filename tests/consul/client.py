@@ -1,8 +1,10 @@
-"""An HTTP client that sends paths as they are, follows no redirect and never retries."""
+"""An HTTP client that sends paths as they are and follows no redirect."""
 
 import contextlib
 import http.client
 import json
+import re
+import socket
 import ssl
 import time
 from collections.abc import Callable
@@ -13,17 +15,17 @@ HOST = "127.0.0.1"
 # Ends a test that would hang. It judges no speed.
 TIMEOUT_SEC = 120
 POLL_SEC = 0.05
+MISSED_QUORUM = re.compile(rb"\d of 3 replicas .*nothing was changed")
 
 T = TypeVar("T")
 
 
 def until(what: str, condition: Callable[[], T | None]) -> T:
-    """The condition's first true value. A server that does not listen yet counts as false."""
+    """The condition's first true value."""
     deadline = time.monotonic() + TIMEOUT_SEC
     while time.monotonic() < deadline:
-        with contextlib.suppress(ConnectionError):
-            if value := condition():
-                return value
+        if value := condition():
+            return value
         time.sleep(POLL_SEC)
     raise TimeoutError(f"not within {TIMEOUT_SEC} s: {what}")
 
@@ -58,6 +60,10 @@ class Client:
     def address(self) -> str:
         return f"{HOST}:{self.port}"
 
+    def is_listening(self) -> bool:
+        with socket.socket() as probe:
+            return probe.connect_ex((HOST, self.port)) == 0
+
     def send(self, line: str, body: object = b"") -> http.client.HTTPConnection:
         """Sends `METHOD /path` without waiting for the response. A body other than bytes is sent as JSON."""
         connection = (
@@ -70,7 +76,13 @@ class Client:
         return connection
 
     def call(self, line: str, body: object = b"") -> Response:
-        return Response.read(self.send(line, body))
+        """Retries only if an overloaded machine missed the KV's deadline, and the request had no effect."""
+
+        def attempt() -> Response | None:
+            response = Response.read(self.send(line, body))
+            return None if response.status == 500 and MISSED_QUORUM.search(response.body) else response
+
+        return until(f"a quorum for {line}", attempt)
 
     def put(self, key: str, value: bytes = b"") -> bool:
         return self.call(f"PUT /v1/kv/{key}", value).json() is True

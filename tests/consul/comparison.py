@@ -82,8 +82,8 @@ class Side:
         return item | {name: sum(other <= index for other in seen) for name, index in own.items()}
 
     def clear(self) -> None:
-        for session in self.sessions:
-            assert self.client.call(f"PUT /v1/session/destroy/{session}").json()
+        for session in self.client.call("GET /v1/session/list").json():
+            assert self.client.call(f"PUT /v1/session/destroy/{session['ID']}").json()
         assert self.client.call("DELETE /v1/kv/?recurse").json()
 
 

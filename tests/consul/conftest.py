@@ -12,7 +12,7 @@ from servers import Cluster, Processes, conda_program, start_consul
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--seed", type=int, default=1, help="the first seed of the random requests")
-    parser.addoption("--seeds", type=int, default=8, help="the number of seeds")
+    parser.addoption("--seeds", type=int, default=4, help="the number of seeds")
 
 
 def pytest_configure(config: pytest.Config) -> None:

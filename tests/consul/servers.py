@@ -67,7 +67,7 @@ class Processes(contextlib.ExitStack):
         log = self.folder / f"{self.started}-{Path(command[0]).name}.log"
         # CHECKPOINT_DISABLE turns off HashiCorp's update check.
         base = {"PATH": os.environ["PATH"], "HOME": str(self.folder), "CHECKPOINT_DISABLE": "1"}
-        options |= {"cwd": self.folder, "env": base | (settings or {}), "process_group": 0}
+        options |= {"cwd": self.folder, "env": base | (settings or {}), "start_new_session": True}
         with log.open("wb") as output:
             popen = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=output, stderr=output, **options)
         process = Process(popen, log)
@@ -91,6 +91,7 @@ def start_consul(processes: Processes, program: Path) -> Client:
     (processes.folder / "consul.json").write_text(json.dumps(config))
     processes.start([program, "agent", "-dev", "-config-file=consul.json"]).prints("Consul agent running")
     client = Client(ports["http"])
+    until("Consul listens", client.is_listening)
     until("Consul's node is healthy", lambda: b"passing" in client.call("GET /v1/health/node/dronedispatch").body)
     return client
 

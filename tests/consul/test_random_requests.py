@@ -28,7 +28,8 @@ def requests(rng: random.Random, root: str) -> Iterator[Request]:
         session = f"<session {max(0, sessions - rng.choice((1, 1, 1, 2, 2, 3)))}>"
         index = rng.choice((0, "<index 0>", "<index 0>", "<index 0>", "<index 1>"))
         mode = rng.choice(("", "&consistent", "&stale", "&dc=dc1"))
-        content = {"Value": base64.b64encode(value).decode(), "Flags": flags}
+        # New flags each time: for a transaction that changes nothing, Consul returns an index that it does not store.
+        content = {"Value": base64.b64encode(value).decode(), "Flags": rng.getrandbits(64)}
         create = new_session(
             Name=rng.choice(("", *NAMES)),
             Behavior=rng.choice(("", "release", "delete")),
@@ -91,7 +92,7 @@ def test_random_requests(sides: tuple[Side, Side], ours: Cluster, seed: int) -> 
         if time.monotonic() > deadline:
             pytest.skip("this machine is so slow that lock delays may have ended")
         print(request.line, f"{request.body!r:.150}", "->", expected.status, f"{expected.body!r:.150}")
-        assert we.outcome(request, response) == expected
+        assert we.outcome(request, response) == expected, response
         if request.line.startswith("GET") and request.key and "?raw" not in request.line and response.status == 200:
             assert response.index == response.json()[0]["ModifyIndex"]
         if rng.random() < 0.2:

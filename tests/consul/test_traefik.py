@@ -36,6 +36,7 @@ def test_traefik_follows_changes(cluster: Cluster, processes: Processes) -> None
         f"--providers.consul.endpoints={cluster.first.consul.address}",
     ]
     processes.start([conda_program("conda-clients.txt", "traefik"), *flags])
+    until("Traefik listens", proxy.is_listening)
     until("Traefik routes to blue", lambda: proxy.call("GET /").body == b"blue")
     cluster.first.wait_for_blocked(1)
 
