@@ -51,14 +51,15 @@ impl Adapter {
             options.max_list_bytes,
             metrics,
         ));
+        let queries = Arc::new(Queries::new(
+            Arc::clone(&keys),
+            options.max_blocking_queries,
+            metrics,
+            stop,
+        ));
         let adapter = Arc::new(Self {
-            queries: Arc::new(Queries::new(
-                Arc::clone(&keys),
-                options.max_blocking_queries,
-                metrics,
-                stop,
-            )),
-            reaper: Reaper::new(Arc::clone(&keys)),
+            reaper: Reaper::new(Arc::clone(&keys), Arc::clone(&queries)),
+            queries,
             keys,
             options,
         });

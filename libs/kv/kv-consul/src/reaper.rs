@@ -16,6 +16,7 @@ use crate::locked;
 use crate::model::KEY_PREFIX;
 use crate::model::record::Key;
 use crate::model::session::SessionId;
+use crate::queries::Queries;
 
 /// The precision of the times at which sessions are checked.
 const TICK: Duration = Duration::from_millis(100);
@@ -26,13 +27,15 @@ const PAUSE: Duration = Duration::from_secs(1);
 
 pub(crate) struct Reaper {
     keys: Arc<Keys>,
+    queries: Arc<Queries>,
     wake: Notify,
 }
 
 impl Reaper {
-    pub(crate) fn new(keys: Arc<Keys>) -> Self {
+    pub(crate) fn new(keys: Arc<Keys>, queries: Arc<Queries>) -> Self {
         Self {
             keys,
+            queries,
             wake: Notify::new(),
         }
     }
@@ -57,7 +60,12 @@ impl Reaper {
         let next = match self.keys.sessions.get(id).await {
             Ok(None) => return self.keys.free_keys_of(id).await,
             Ok(Some(session)) => session.time_left(self.keys.store.now_ms()),
-            Err(_) => Some(PAUSE),
+            Err(_) => {
+                // The session may end unseen. A holder that watches its lock must get an error, not silence.
+                let keys = locked(&self.keys.held).keys_of(id);
+                keys.iter().for_each(|key| self.queries.changed(key.stored()));
+                Some(PAUSE)
+            }
         };
         if let Some(delay) = next {
             locked(&self.keys.held).check_within(id, delay);

@@ -66,7 +66,7 @@ impl HeldKeys {
         }
     }
 
-    pub(super) fn keys_of(&self, session: SessionId) -> Vec<Key> {
+    pub(crate) fn keys_of(&self, session: SessionId) -> Vec<Key> {
         self.sessions
             .get(&session)
             .into_iter()

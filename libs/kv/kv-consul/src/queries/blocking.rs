@@ -24,6 +24,8 @@ use crate::model::index::Fingerprint;
 const PARALLEL_READS: usize = 128;
 /// The same for topics of lists, which are slower and must not hold up the others.
 const PARALLEL_LISTS: usize = 16;
+/// Requests that are woken before other tasks run. Thousands at once would delay the store's messages until operations time out.
+const WAKE_BATCH: usize = 16;
 /// A topic retries a failed read for this long, because clients give up their locks when a query fails.
 const RETRY_FOR: Duration = Duration::from_secs(3);
 /// The pause before such a retry.
@@ -215,7 +217,13 @@ impl Queries {
                 }
                 sleep(RETRY_PAUSE).await;
             };
-            locked(&topic.state).deliver(&result, first_late);
+            let outdated = locked(&topic.state).take_outdated(&result, first_late);
+            for (woken, waiter) in (1..).zip(outdated) {
+                let _ = waiter.result.send(result.clone());
+                if woken % WAKE_BATCH == 0 {
+                    tokio::task::yield_now().await;
+                }
+            }
         }
     }
 }
@@ -227,7 +235,8 @@ impl TopicState {
         self.has_reader.then_some(self.next_number)
     }
 
-    fn deliver(&mut self, result: &Result<View>, first_late: u64) {
+    /// Removes the waiters that get this result.
+    fn take_outdated(&mut self, result: &Result<View>, first_late: u64) -> Vec<Waiter> {
         let found = result.as_ref().ok().map(|view| view.fingerprint);
         // An unchanged result concerns only newcomers. Otherwise each arrival would cost as much as there are waiters.
         let first = self
@@ -238,9 +247,10 @@ impl TopicState {
         let is_outdated = |_: &u64, waiter: &mut Waiter| {
             found.is_none_or(|found| found.index_for(waiter.known_index) != waiter.known_index)
         };
-        for (_, waiter) in self.waiters.extract_if(first..first_late, is_outdated) {
-            let _ = waiter.result.send(result.clone());
-        }
+        self.waiters
+            .extract_if(first..first_late, is_outdated)
+            .map(|(_, waiter)| waiter)
+            .collect()
     }
 }
 

@@ -126,11 +126,16 @@ async fn only_its_owner_renews_a_session_and_only_while_it_lives() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_unreadable_session_keeps_its_keys() {
+async fn an_unreadable_session_keeps_its_keys_and_fails_their_queries() {
     let Rig { memory, fast, slow } = Rig::new(0);
     let id = fast.session(Behavior::Delete, 999 * SEC, SEC).await.unwrap();
     let index = fast.change("k", acquire(id)).await;
-    locked(&memory).unreadable = Some(SESSION_PREFIX);
+    let monitor = Query::Pair(key("k"));
+    let (woken, ()) = tokio::join!(timeout(6 * SEC, slow.block(&monitor, index)), async {
+        sleep(SEC).await;
+        locked(&memory).unreadable = Some(SESSION_PREFIX);
+    });
+    assert!(woken.unwrap().is_err());
     for query in key_and_list() {
         assert!(slow.queries.read(&query).await.is_err());
     }
