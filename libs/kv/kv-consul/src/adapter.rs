@@ -71,6 +71,7 @@ impl Adapter {
                 () = stop.stopped() => {}
                 () = running.watch_on_demand() => {}
                 () = running.reaper.poll_sessions() => {}
+                () = running.reaper.alert_holders() => {}
                 () = running.reaper.sweep() => {}
             }
         });

@@ -10,7 +10,7 @@ use futures_util::stream::{self, StreamExt as _};
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::keys::{Keys, PARALLEL_KEYS};
 use crate::locked;
 use crate::model::KEY_PREFIX;
@@ -22,7 +22,7 @@ use crate::queries::Queries;
 const TICK: Duration = Duration::from_millis(100);
 /// The pause between two sweeps.
 const SWEEP_EVERY: Duration = Duration::from_secs(60);
-/// The pause between two pages of a sweep, and after an error.
+/// The pause between two pages of a sweep, between two alerts, and after an error.
 const PAUSE: Duration = Duration::from_secs(1);
 
 pub(crate) struct Reaper {
@@ -59,16 +59,29 @@ impl Reaper {
     async fn check(&self, id: SessionId) {
         let next = match self.keys.sessions.get(id).await {
             Ok(None) => return self.keys.free_keys_of(id).await,
-            Ok(Some(session)) => session.time_left(self.keys.store.now_ms()),
-            Err(_) => {
-                // The session may end unseen. A holder that watches its lock must get an error, not silence.
-                let keys = locked(&self.keys.held).keys_of(id);
-                keys.iter().for_each(|key| self.queries.changed(key.stored()));
-                Some(PAUSE)
+            Ok(Some(session)) => {
+                locked(&self.keys.held).verify(id);
+                session.time_left(self.keys.store.now_ms())
             }
+            Err(_) => Some(PAUSE),
         };
         if let Some(delay) = next {
             locked(&self.keys.held).check_within(id, delay);
+        }
+    }
+
+    /// Fails the blocking queries of keys whose sessions cannot be checked. Never returns.
+    ///
+    /// A holder watches its key to learn when it loses the lock. Behind a network partition it would wait in silence, while its session expires
+    /// and another client takes over. This loop uses no store, so an outage does not slow it down.
+    pub(crate) async fn alert_holders(&self) {
+        let error = Error::unavailable(
+            "cannot check whether the session that holds this key is still live; nothing was changed",
+        );
+        loop {
+            sleep(PAUSE).await;
+            let keys = locked(&self.keys.held).unverified();
+            keys.iter().for_each(|key| self.queries.fail(key.stored(), &error));
         }
     }
 

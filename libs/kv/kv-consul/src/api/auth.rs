@@ -1,6 +1,7 @@
 //! Consul's tokens as API keys, and the keys and sessions that each may use.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::extract::Request;
 use axum::http::header::{AUTHORIZATION, COOKIE};
@@ -13,6 +14,8 @@ use crate::model::KEY_PREFIX;
 use crate::model::record::Key;
 use crate::model::session::{Owner, Scope};
 
+/// How often a blocking query checks its credentials.
+const RECHECK_EVERY: Duration = Duration::from_secs(1);
 const API_KEY: HeaderName = HeaderName::from_static("x-api-key");
 
 /// Puts the token where the guard looks for an API key. As in Consul, the parameter takes precedence over the header.
@@ -92,11 +95,25 @@ impl Credentials {
         }
     }
 
-    /// Returns `response` if they are still valid, and otherwise the guard's rejection.
-    pub(super) fn recheck(self, response: Response) -> impl Future<Output = Response> {
+    /// The guard's rejection, unless they are still valid.
+    pub(super) fn rejection(&self) -> impl Future<Output = Option<Response>> {
         let mut request = Request::default();
-        request.headers_mut().extend(self.headers);
-        self.guard
-            .protect(Right::Kv, request, Box::new(|_| Box::pin(std::future::ready(response))))
+        request.headers_mut().extend(self.headers.clone());
+        let checked = Arc::clone(&self.guard).protect(
+            Right::Kv,
+            request,
+            Box::new(|_| Box::pin(async { Response::default() })),
+        );
+        async { Some(checked.await).filter(|response| !response.status().is_success()) }
+    }
+
+    /// Waits for a rejection.
+    pub(super) async fn revoked(&self) -> Response {
+        loop {
+            tokio::time::sleep(RECHECK_EVERY).await;
+            if let Some(rejection) = self.rejection().await {
+                return rejection;
+            }
+        }
     }
 }

@@ -38,11 +38,21 @@ pub(super) async fn respond(mut call: Call, query: Query) -> Result<Response> {
     }
     // Blocking queries and their reads have limits of their own.
     release_admission();
-    let response = render(&query, queries.block(&query, known_index, wait).await?, known_index);
-    Ok(match credentials {
-        Some(credentials) => credentials.recheck(response).await,
-        None => response,
-    })
+    let Some(credentials) = credentials else {
+        return Ok(render(
+            &query,
+            queries.block(&query, known_index, wait).await?,
+            known_index,
+        ));
+    };
+    let view = tokio::select! {
+        view = queries.block(&query, known_index, wait) => view?,
+        rejection = credentials.revoked() => return Ok(rejection),
+    };
+    Ok(credentials
+        .rejection()
+        .await
+        .unwrap_or_else(|| render(&query, view, known_index)))
 }
 
 fn render(query: &Query, view: View, known_index: u64) -> Response {

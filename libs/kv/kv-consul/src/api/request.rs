@@ -98,8 +98,13 @@ impl Call {
             return Ok(());
         }
         self.warnings.parameters(&[own, &COMMON_PARAMETERS].concat());
+        self.reject_misspelt(&["cas", "acquire", "release"])
+    }
+
+    /// Rejects an unknown parameter or field that resembles one of these.
+    pub(super) fn reject_misspelt(&self, names: &[&str]) -> Result<()> {
         self.warnings
-            .reject_misspelt(&["cas", "acquire", "release"])
+            .reject_misspelt(names)
             .map_err(|error| Error::Invalid(error.detail))
     }
 

@@ -74,7 +74,10 @@ pub(super) fn with_text_error(mut response: Response) -> Response {
     let mut text = error.detail;
     if matches!(error.status, StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN) {
         *response.status_mut() = StatusCode::FORBIDDEN;
-        text = Error::Forbidden(text).to_string();
+        text = format!(
+            "{}; Consul's clients take the key as their token (CONSUL_HTTP_TOKEN)",
+            Error::Forbidden(text)
+        );
     }
     response.headers_mut().remove(CONTENT_LENGTH);
     response.headers_mut().insert(CONTENT_TYPE, TEXT);

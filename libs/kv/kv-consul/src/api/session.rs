@@ -105,6 +105,11 @@ pub(super) async fn create(mut call: Call) -> Response {
     uncancelled(async move {
         authorize(&call)?;
         let body: CreateBody = call.json(MAX_BODY_BYTES, false).await?;
+        // A session that lacks its TTL would never give up its locks.
+        call.reject_misspelt(&["ttl"])?;
+        if let Some(ttl) = call.text("ttl").or(call.text("TTL")) {
+            return Err(Error::invalid("the parameter ttl", ttl, "the field TTL in the body"));
+        }
         let spec = body.into_spec(auth::owner(&call.principal), call.api.adapter.options.min_session_ttl)?;
         Ok(json(&Created {
             id: call.keys().sessions.create(spec).await?,

@@ -154,7 +154,7 @@ impl Keys {
     pub(crate) async fn delete_tree(&self, prefix: &Key) -> Result<()> {
         let partial = |reason: String| {
             StoreError::Unknown(format!(
-                "some keys may have been deleted, so repeat the request; at the next key: {reason}"
+                "the delete is incomplete, and can be repeated; it stopped at the next key: {reason}"
             ))
         };
         let (deadline, mut after) = (Instant::now() + DELETE_TREE_TIMEOUT, None);

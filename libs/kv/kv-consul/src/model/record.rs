@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::KEY_PREFIX;
 use super::session::{Behavior, Holder, SessionId};
+use super::{KEY_PREFIX, decode, encode};
 use crate::error::{Error, Result};
 
 /// The longest name that fits into a key of the store.
@@ -115,6 +115,15 @@ impl Record {
             modify_index: self.modify_index,
         })
     }
+}
+
+/// The value to restore for a held key: its holder is a session that never existed. The real one may be live, but have released the key
+/// since the backup. `None` for any other key of the store.
+#[must_use]
+pub fn with_ended_holder(key: &str, json: &str) -> Option<String> {
+    let mut record: Record = decode(key.strip_prefix(KEY_PREFIX)?, json).ok()?;
+    record.entry.as_mut()?.holder.as_mut()?.session = SessionId(uuid::Uuid::nil());
+    Some(encode(&record))
 }
 
 /// A key in a response.

@@ -26,7 +26,7 @@ const PARALLEL_READS: usize = 128;
 const PARALLEL_LISTS: usize = 16;
 /// Requests that are woken before other tasks run. Thousands at once would delay the store's messages until operations time out.
 const WAKE_BATCH: usize = 16;
-/// A topic retries a failed read for this long, because clients give up their locks when a query fails.
+/// A failed read is retried this long for blocking queries, because clients give up their locks when one fails.
 const RETRY_FOR: Duration = Duration::from_secs(3);
 /// The pause before such a retry.
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
@@ -64,6 +64,12 @@ struct TopicState {
 struct Waiter {
     known_index: u64,
     result: oneshot::Sender<Result<View>>,
+}
+
+impl Waiter {
+    fn is_blocking(&self) -> bool {
+        self.known_index != 0
+    }
 }
 
 /// Removes a waiter when its request ends or its client disconnects.
@@ -138,11 +144,27 @@ impl Queries {
 
     /// Makes the topics that cover a key of the store read again.
     pub(crate) fn changed(self: &Arc<Self>, key: &str) {
+        self.for_topics_of(key, |topic| self.schedule_read(topic));
+    }
+
+    /// Ends the blocking queries that cover a key of the store.
+    pub(crate) fn fail(&self, key: &str, error: &Error) {
+        self.for_topics_of(key, |topic| {
+            for (_, waiter) in locked(&topic.state)
+                .waiters
+                .extract_if(.., |_, waiter| waiter.is_blocking())
+            {
+                let _ = waiter.result.send(Err(error.clone()));
+            }
+        });
+    }
+
+    fn for_topics_of(&self, key: &str, visit: impl Fn(&Arc<Topic>)) {
         let topics = locked(&self.topics);
         for target in (1..=key.len()).filter_map(|end| key.get(..end)) {
             for topic in topics.get(target).into_iter().flat_map(HashMap::values) {
                 if topic.query.is_list() || target == key {
-                    self.schedule_read(topic);
+                    visit(topic);
                 }
             }
         }
@@ -210,9 +232,10 @@ impl Queries {
             let Some(first_late) = locked(&topic.state).begin_read() else {
                 return;
             };
+            let has_blocking = || locked(&topic.state).waiters.values().any(Waiter::is_blocking);
             let result = loop {
                 match Box::pin(topic.query.run(&self.keys)).await {
-                    Err(Error::Store(_)) if Instant::now() < retry_until => {}
+                    Err(Error::Store(_)) if Instant::now() < retry_until && has_blocking() => {}
                     result => break result,
                 }
                 sleep(RETRY_PAUSE).await;

@@ -131,7 +131,7 @@ async fn an_unreadable_session_keeps_its_keys_and_fails_their_queries() {
     let id = fast.session(Behavior::Delete, 999 * SEC, SEC).await.unwrap();
     let index = fast.change("k", acquire(id)).await;
     let monitor = Query::Pair(key("k"));
-    let (woken, ()) = tokio::join!(timeout(6 * SEC, slow.block(&monitor, index)), async {
+    let (woken, ()) = tokio::join!(timeout(9 * SEC, slow.block(&monitor, index)), async {
         sleep(SEC).await;
         locked(&memory).unreadable = Some(SESSION_PREFIX);
     });
@@ -142,6 +142,22 @@ async fn an_unreadable_session_keeps_its_keys_and_fails_their_queries() {
     sleep(100 * SEC).await;
     locked(&memory).unreadable = None;
     assert_eq!(slow.get("k").await.modify_index, index);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_live_session_does_not_get_a_restored_key_back() {
+    let Rig { fast, .. } = Rig::new(0);
+    let id = fast.session(Behavior::Release, 999 * SEC, SEC).await.unwrap();
+    fast.change("k", acquire(id)).await;
+    let (store, key) = (&fast.keys.store, "consul:kv/k");
+    let saved = store.get(key).await.unwrap().unwrap();
+    let restored = crate::with_ended_holder(key, &saved.json).unwrap();
+    store
+        .swap(key, Some(saved.version), Some(restored.into()), None)
+        .await
+        .unwrap();
+    assert_eq!(fast.write("k", acquire(id)).await, Rejected(Rejection::LockDelay));
+    assert_eq!(fast.get("k").await.entry.unwrap().holder, None);
 }
 
 #[tokio::test(start_paused = true)]

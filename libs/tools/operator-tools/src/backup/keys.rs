@@ -175,8 +175,11 @@ fn next_batch(reader: &mut Reader<'_>, scope: &Scope) -> anyhow::Result<Option<V
     let (mut batch, mut bytes) = (Vec::new(), 0);
     while batch.len() < BATCH_KEYS
         && bytes < BATCH_BYTES
-        && let Some(item) = reader.next_key(scope)?
+        && let Some(mut item) = reader.next_key(scope)?
     {
+        if let Some(json) = kv_consul::with_ended_holder(&item.key, item.value.get()) {
+            item.value = kv_api::RawValue::from_string(json)?;
+        }
         bytes += item.value.get().len();
         batch.push(item);
     }
