@@ -1,11 +1,18 @@
-"""Finds the controls of the Webhooks and Workflows views as a user does, and logs in."""
+"""Finds the controls of the Protocol, Webhooks and Workflows views as a user does, and logs in."""
 
 import subprocess
 from pathlib import Path
 
-from one_process import PROGRAM
+from one_process import PROGRAM, wait_for
 from playwright.sync_api import Locator, Page
 from small_system import WAIT_SEC, System
+
+# A click does nothing while the button is disabled, which it is during an attempt.
+IS_LOGGED_IN_OR_RETRY = """() => {
+  const submit = document.querySelector(".login button");
+  submit?.click();
+  return !submit;
+}"""
 
 
 def button(within: Page | Locator, name: str) -> Locator:
@@ -27,5 +34,7 @@ def create_key(system: System, data: Path, name: str, role: str, tenant: str = "
 
 
 def log_in(page: Page, secret: str) -> None:
+    """Logs in with a valid key, and tries again if an overloaded system is unavailable."""
     page.locator(".login input").fill(secret)
     page.keyboard.press("Enter")
+    assert wait_for(lambda: page.evaluate(IS_LOGGED_IN_OR_RETRY), WAIT_SEC), page.locator(".login").inner_text()
