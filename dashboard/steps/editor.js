@@ -16,7 +16,21 @@ const SYNTAX = {
   texts: ["title …", "about …", "note …", "it …"],
 };
 
+const DRAFT_KEY = "dronedispatch-steps-draft";
+
+/** Storage may be forbidden or full. Then a draft lasts until the page is reloaded. */
+function withStorage(use) {
+  try {
+    return use(sessionStorage);
+  } catch {
+    return null;
+  }
+}
+
 export class Editor {
+  /** The script of the scenario that is shown. */
+  script = "";
+
   constructor({ limits }, { runText }) {
     this.limits = limits;
     this.numbers = el("div", { class: "steps-numbers", "aria-hidden": "true" });
@@ -24,24 +38,46 @@ export class Editor {
     this.text = verbatim("textarea", { wrap: "off", spellcheck: "false", autocapitalize: "off", "aria-labelledby": "script-title", "aria-describedby": this.error.id });
     // The address cannot hold an empty script.
     const submit = action("script.run", () => runText(this.text.value || "\n"), { class: "small strong", "aria-keyshortcuts": "Control+Enter" });
-    this.text.addEventListener("input", () => this.showNumbers());
+    this.text.addEventListener("input", () => this.keepDraft());
+    this.text.value = withStorage((storage) => storage.getItem(DRAFT_KEY)) ?? "";
+    const discard = action("draft.discard", () => this.discardDraft(), { class: "small" });
+    this.draftNotice = el("div", { class: "steps-row", hidden: true }, worded("strong", "draft"), discard);
     this.text.addEventListener("scroll", () => this.numbers.scrollTo(0, this.text.scrollTop));
     this.text.addEventListener("keydown", ({ key, ctrlKey, metaKey }) => key === "Enter" && (ctrlKey || metaKey) && submit.click());
     this.help = el("p", { class: "muted" });
     const syntax = Object.entries(SYNTAX).map(([key, examples]) => el("div", {}, worded("dt", `syntax.${key}`), el("dd", { class: "steps-row" }, ...examples.map((text) => code(text)))));
     const box = el("div", { class: "steps-editor" }, this.numbers, this.text);
-    this.root = panel("script", [submit], el("div", { class: "steps-body" }, this.error, box, this.help, el("dl", { class: "view-facts steps-syntax" }, ...syntax))).root;
+    this.root = panel("script", [submit], el("div", { class: "steps-body" }, this.error, box, this.draftNotice, this.help, el("dl", { class: "view-facts steps-syntax" }, ...syntax))).root;
   }
 
-  /** Edits that were not run yet stay for as long as the scenario's script is the same. */
+  get hasDraft() {
+    return this.text.value !== "" && this.text.value !== this.script;
+  }
+
+  keepDraft() {
+    withStorage((storage) => (this.hasDraft ? storage.setItem(DRAFT_KEY, this.text.value) : storage.removeItem(DRAFT_KEY)));
+    this.draftNotice.hidden = !this.hasDraft;
+    this.showNumbers();
+  }
+
+  discardDraft() {
+    this.text.value = this.script;
+    this.load(this.script);
+    this.text.focus();
+  }
+
+  /** Edits that have not run are in no address, so they stay until the user runs or discards them. */
   load(script) {
-    if (script !== this.script) this.text.value = script;
-    this.script = script;
+    if (!this.hasDraft) this.text.value = script;
+    // A text area normalizes line ends in the same way.
+    this.script = script.replace(/\r\n?/g, "\n");
     this.setError("");
+    this.keepDraft();
   }
 
-  /** The gateway's message names the line, if the error has one. */
-  setError(message) {
+  /** Shows an error of `script`, unless another text is being edited. The gateway's message names the line, if there is one. */
+  setError(message, script = this.text.value) {
+    if (this.hasDraft && script !== this.text.value) return;
     this.errorLine = Number(/\bline (\d+)/.exec(message)?.[1]);
     this.text.ariaInvalid = String(message !== "");
     setLine(this.error, message);

@@ -42,6 +42,7 @@ export class Responses {
     this.toCause.hidden = this.cause < 0;
     setState(this.badge, word(`verdict.${run.verdict.kind}`), TONES[run.verdict.kind]);
     // At the wrong response, the narration has the verdict.
-    setLine(this.text, begun.length ? at === run.steps.length - 1 && at !== this.wrong && localized(run.verdict.text) : word("responses.none"));
+    const explanation = at === run.steps.length - 1 && at !== this.wrong ? localized(run.verdict.text) : word("responses.bars");
+    setLine(this.text, begun.length ? explanation : word("responses.none"));
   }
 }

@@ -13,27 +13,39 @@ import { word } from "/dashboard/steps/parts.js";
  */
 
 const MOVE_SEPARATOR = ",";
+export const PARAMETERS = ["lesson", "without", "from", "length", "script", "moves", "step"];
 
 /** An error in the address. It is handled like a rejection by the gateway. */
-const invalid = (name, value, expected) => Object.assign(new Error(word("address.invalid", { name, value, expected })), { status: 400 });
+const addressError = (key, values) => Object.assign(new Error(word(`address.${key}`, values)), { status: 400 });
+const invalid = (name, value, expected) => addressError("invalid", { name, value, expected });
 
-export function stepNumber(parameters, name) {
+const lengthOf = (script, moves) => (script ?? "").length + (moves ?? []).join(MOVE_SEPARATOR).length;
+
+/** Punctuation may follow the number, as when a link is copied from the end of a sentence. */
+export function numberIn(parameters, name) {
   const value = parameters.get(name) ?? "0";
-  if (!/^\d+$/.test(value)) throw invalid(name, value, "0, 1, 2, …");
-  return Number(value);
+  if (!/^\d+\p{P}*$/u.test(value)) throw invalid(name, value, "0, 1, 2, …");
+  return Number.parseInt(value, 10);
 }
 
 /** @returns {Scenario} */
 export function fromAddress(parameters, { lessons }) {
+  const unknown = [...parameters.keys()].find((name) => !PARAMETERS.includes(name));
+  if (unknown) throw addressError("unknown", { name: unknown, expected: PARAMETERS.join(", ") });
   const script = parameters.get("script");
   const names = lessons.map(({ name }) => name);
   const lesson = script ? null : parameters.get("lesson") || names[0];
   if (lesson && !names.includes(lesson)) throw invalid("lesson", lesson, names.join(", "));
   const moves = parameters.get("moves")?.split(MOVE_SEPARATOR);
-  return { lesson, script, without: parameters.get("without") || null, from: stepNumber(parameters, "from"), moves };
+  const [found, expected] = [lengthOf(script, moves), numberIn(parameters, "length")];
+  if (found < expected) throw addressError("cut", { found, expected });
+  return { lesson, script, without: parameters.get("without") || null, from: numberIn(parameters, "from"), moves };
 }
 
-export const toAddress = ({ lesson, script, without, from, moves }) => ({ lesson, script, without, from: moves && from, moves: moves?.join(MOVE_SEPARATOR) });
+/** The long parameters come last and after their length, so that a link that was cut off is recognized. */
+export function toAddress({ lesson, script, without, from, moves }) {
+  return { lesson, without, from: moves && from, length: lengthOf(script, moves), script, moves: moves?.join(MOVE_SEPARATOR) };
+}
 
 const commands = (run, after, last) => run.steps.slice(after + 1, last + 1).map(({ command }) => command);
 

@@ -9,11 +9,11 @@ import { Editor } from "/dashboard/steps/editor.js";
 import { Lessons, Rules } from "/dashboard/steps/lessons.js";
 import { Moves } from "/dashboard/steps/moves.js";
 import { Narration } from "/dashboard/steps/narration.js";
-import { word } from "/dashboard/steps/parts.js";
+import { action, word } from "/dashboard/steps/parts.js";
 import { Player } from "/dashboard/steps/player.js";
 import { Records } from "/dashboard/steps/records.js";
 import { Responses } from "/dashboard/steps/responses.js";
-import { branch, fromAddress, runScenario, stepNumber, toAddress, wrongOperation } from "/dashboard/steps/scenario.js";
+import { branch, fromAddress, numberIn, PARAMETERS, runScenario, toAddress, wrongOperation } from "/dashboard/steps/scenario.js";
 import "/dashboard/steps/words.js";
 
 const isTransient = ({ status }) => !status || status === 429 || status > 500;
@@ -34,12 +34,14 @@ class Stepper {
     this.player = new Player(this);
     this.editor = new Editor(catalog, this);
     this.diagram = new Diagram(this);
-    const [lessons, rules] = [new Lessons(catalog, this), new Rules(catalog, this)];
-    const columns = [[this.player, this.diagram, new Narration(catalog)], [new Records(), new Responses(this), new Moves(this)]];
+    const [lessons, rules, moves] = [new Lessons(catalog, this), new Rules(catalog, this), new Moves(this)];
+    const columns = [[this.player, this.diagram, new Narration(catalog)], [new Records(), new Responses(this), moves]];
     this.stagePanels = columns.flat();
     this.otherPanels = [lessons, rules, this.editor];
     this.stage = el("div", { class: "steps-stage" }, ...columns.map((panels) => el("div", {}, ...panels.map((panel) => panel.root))));
     root.append(lessons.root, this.stage, el("div", { class: "steps-workshop" }, this.editor.root, rules.root));
+    const skipTo = (key, target) => action(key, () => target.focus(), { class: "skip steps-skip" });
+    document.body.prepend(skipTo("skip.player", this.player.next), skipTo("skip.moves", moves.heading));
     this.show();
     onLanguage(() => this.show());
     onAddress("steps", (parameters) => this.followAddress(parameters));
@@ -73,27 +75,32 @@ class Stepper {
     if (error) {
       if (isFromAddress) this.run = null;
       if (isFromAddress && scenario.script) this.editor.load(scenario.script);
-      if (scenario.script && !scenario.moves && !isTransient(error)) this.editor.setError(error.message);
+      if (scenario.script && !scenario.moves && !isTransient(error)) this.editor.setError(error.message, scenario.script);
       this.failure = { error, retry: () => this.open(scenario, stepOf, { isFromAddress }) };
       this.show();
       return false;
     }
     // A new entry in the history lets the browser's Back button undo the change.
     if (!isFromAddress && isShown("steps")) history.pushState(null, "", location.href);
+    // `seek` then writes the parameters in their order, and no unknown one stays.
+    remember("steps", Object.fromEntries([...PARAMETERS, ...this.addressNames].map((name) => [name, null])));
     Object.assign(this, { run, failure: null });
     this.editor.load(run.script);
-    if (run.stopped) this.editor.setError(`line ${run.stopped.line}: ${run.stopped.message}`);
+    if (run.stopped) this.editor.setError(`line ${run.stopped.line}: ${run.stopped.message}`, run.script);
     this.seek(stepOf(run));
+    if (isFromAddress && this.at > 0) this.player.reveal();
     return true;
   };
 
   followAddress(parameters) {
+    this.addressNames = [...parameters.keys()];
     try {
-      const step = stepNumber(parameters, "step");
+      const step = numberIn(parameters, "step");
       this.open(fromAddress(parameters, this.catalog), () => step, { isFromAddress: true });
     } catch (error) {
       Object.assign(this, { run: null, failure: { error }, requests: this.requests + 1 });
       this.root.ariaBusy = null;
+      this.editor.load(parameters.get("script") ?? "");
       this.player.pause();
       this.show();
     }

@@ -15,6 +15,8 @@ addViewWords({
     "Il tempo scorre verso il basso. Una freccia continua è una richiesta e una tratteggiata una risposta, disegnata dove arriva; la coda sottile risale al punto di invio. Un riquadro giallo è una modifica sul disco di un nodo. Clicca una riga per tornarci. I tasti ← e → cambiano passo, Spazio avvia e mette in pausa, e il pulsante Indietro del browser annulla una mossa.",
   ],
 
+  "skip.player": ["Skip to the playback", "Vai alla riproduzione"],
+  "skip.moves": ["Skip to your move", "Vai alle tue mosse"],
   "player": ["Playback", "Riproduzione"],
   "back": ["Back", "Indietro"],
   "next": ["Next", "Avanti"],
@@ -61,6 +63,7 @@ addViewWords({
 
   "responses": ["What the clients saw", "Visto dai clienti"],
   "responses.none": ["No request yet.", "Ancora nessuna richiesta."],
+  "responses.bars": ["Requests whose bars overlap may take effect in either order.", "Le richieste con barre sovrapposte possono avere effetto in qualsiasi ordine."],
   "duration": ["from step {called} to step {returned}", "dal passo {called} al passo {returned}"],
   "duration.open": ["open since step {called}", "aperta dal passo {called}"],
   "verdict.linearizable": ["run is linearizable", "storia linearizzabile"],
@@ -103,9 +106,11 @@ addViewWords({
   "script": ["Script", "Copione"],
   "script.run": ["Run the script", "Esegui il copione"],
   "script.help": [
-    "One command on each line, up to {steps} steps and {script_bytes} bytes. Ctrl+Enter runs it, and the address then holds your text.",
-    "Un comando per riga, fino a {steps} passi e {script_bytes} byte. Ctrl+Invio lo esegue, e l’indirizzo contiene poi il tuo testo.",
+    "One command on each line, up to {steps} steps and {script_bytes} bytes. Ctrl+Enter runs it. Once it has run, the address holds your text.",
+    "Un comando per riga, fino a {steps} passi e {script_bytes} byte. Ctrl+Invio lo esegue. Una volta eseguito, l’indirizzo contiene il tuo testo.",
   ],
+  "draft": ["Your edits have not run, so they are not in the diagram or the link.", "Le tue modifiche non sono state eseguite, quindi non sono nel diagramma né nel link."],
+  "draft.discard": ["Discard edits", "Scarta le modifiche"],
   "syntax.requests": ["Requests", "Richieste"],
   "syntax.locks": ["Locks", "Lock"],
   "syntax.message": ["One message, by number or by sender and receiver", "Un messaggio, per numero o per mittente e destinatario"],
@@ -118,5 +123,7 @@ addViewWords({
   "stopped": ["The script stops at line {line}: {message}", "Il copione si ferma alla riga {line}: {message}"],
   "failed": ["The scenario cannot run: {cause}", "Impossibile eseguire lo scenario: {cause}"],
   "failed.retrying": ["The gateway did not run the scenario: {cause}. Retrying…", "Il gateway non ha eseguito lo scenario: {cause}. Nuovo tentativo…"],
+  "address.unknown": ["the address has the parameter “{name}”; expected one of {expected}", "l’indirizzo contiene il parametro «{name}»; atteso uno tra {expected}"],
+  "address.cut": ["the link was cut off: it has {found} of the scenario’s {expected} characters", "il link è troncato: contiene {found} dei {expected} caratteri dello scenario"],
   "address.invalid": ["the address has {name}={value}; expected one of {expected}", "l’indirizzo contiene {name}={value}; atteso uno tra {expected}"],
 });

@@ -44,7 +44,9 @@ def test_a_lesson_is_loaded_on_demand_and_played_by_keyboard(page: Page, system:
     field(page, "Lesson").select_option("write-back")
     expect(page).to_have_url(re.compile("#steps[?]lesson=write-back$"))
 
-    button(page, "Next").press("Enter")
+    expect(page.get_by_role("link", name="Skip to the orders")).to_have_count(0)
+    button(page, "Skip to the playback").press("Enter")
+    page.keyboard.press("Enter")
     page.keyboard.press("ArrowRight")
     expect(part(page, "sentence")).to_contain_text("n1 stores x=1")
     expect(part(page, "rule")).to_contain_text(re.compile(r"libs/kv/register/src/\S+\.rs"))
@@ -109,6 +111,8 @@ def test_each_switch_leads_to_a_marked_response(page: Page, system: System) -> N
 def test_an_own_script_stays_text_and_its_errors_name_the_line(page: Page, system: System) -> None:
     visit(page, system, lesson="nothing")
     expect(page.locator("#steps-error")).to_contain_text(re.compile("lesson=nothing; expected one of .*write-back"))
+    page.goto(f"{system.lb}/dashboard#steps?lesson%3Dquorum")
+    expect(page.locator("#steps-error")).to_contain_text("parameter “lesson=quorum”")
     script, error = page.get_by_role("textbox", name="Script"), page.locator("#steps-script-error")
     for wrong in ("ann jump", "deliver m9"):
         script.fill(f"ann put x 7\n{wrong}\nrun")
@@ -117,9 +121,22 @@ def test_an_own_script_stays_text_and_its_errors_name_the_line(page: Page, syste
         assert script.evaluate("box => box.value.slice(box.selectionStart, box.selectionEnd)") == wrong
     text = f"title {MARKUP}\nabout {MARKUP}\nnote {MARKUP}\nann put x 7\nrun"
     script.fill(text)
-    button(page, "Run the script").click()
-    expect(error).to_be_hidden()
+    # Edits that have not run survive another lesson and a reload.
+    field(page, "Lesson").select_option("quorum")
+    expect(page).to_have_url(re.compile("#steps[?]lesson=quorum$"))
     page.reload()
+    expect_step(page, 0)
+    expect(script).to_have_value(text)
+    button(page, "Run the script").click()
+    expect(button(page, "Discard edits")).to_be_hidden()
+    expect(page).to_have_url(re.compile("script=.*step="))
+    link = page.url
+    page.goto(link[: link.index("%0Arun")])
+    expect(page.locator("#steps-error")).to_contain_text("cut off")
+    page.goto(f"{link}).")
+    expect_step(page, 5)
+    script.fill("ann get x")
+    button(page, "Discard edits").click()
     expect(script).to_have_value(text)
     expect(values(page).first).to_have_text("7")
     expect(part(page, "about")).to_have_text(MARKUP)
@@ -153,7 +170,8 @@ def test_it_fits_a_phone_is_translated_and_passes_axe(page: Page, system: System
     page.emulate_media(color_scheme="dark")
     assert not serious_faults(page)
     page.set_viewport_size({"width": 390, "height": 844})
-    button(page, "Back").click()
+    visit(page, system, lesson="write-back", step=15)
+    expect_step(page, 15)
     for needed in (part(page, "diagram").locator("g[data-current]"), part(page, "records"), part(page, "sentence")):
         expect(needed).to_be_in_viewport(ratio=0.9)
 
