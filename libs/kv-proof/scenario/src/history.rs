@@ -1,8 +1,8 @@
-//! The clients' requests and responses, and the linearizability checker's verdict on them. The checker's time is the step number.
+//! The clients' requests and responses, as the linearizability checker needs them. Its time is the step number.
 
 use std::num::NonZeroU32;
 
-use linearizability::{Checker, Entry, NEVER, Op, ViolationKind};
+use linearizability::{Entry, NEVER, Op};
 use register::command::{Answer, Command, Expect};
 use register::paxos::proposer::{Outcome, Retry};
 use register::{HlcTime, Key, RequestId};
@@ -10,15 +10,12 @@ use register::{HlcTime, Key, RequestId};
 use crate::names::ProposerId;
 use crate::proposer::Machine;
 use crate::script::{ClientRequest, Verb, key_name};
-use crate::text::text;
-use crate::trace::{Operation, Verdict, VerdictKind};
+use crate::trace::Operation;
 
 /// The lease of every lock.
 pub(crate) const LEASE_MS: u64 = 10_000;
 /// Keys and locks in one scenario. Every step lists all their records.
 pub(crate) const MAX_KEYS: usize = 4;
-/// Operations that one search of the checker may try. Many unknown outcomes make the search exponential.
-const CHECKER_BUDGET: u64 = 20_000;
 /// Requests in one scenario, without retries. Each try of the checker takes longer with every unknown outcome.
 const MAX_REQUESTS: usize = 40;
 /// A read whose request id is a multiple of this requests values from both homes. Others request a digest from one, which would add
@@ -167,53 +164,8 @@ impl History {
         }
     }
 
-    pub(crate) fn verdict(&self) -> Verdict {
-        let Err(violation) = Checker::with_budget(CHECKER_BUDGET).check(&self.entries()) else {
-            let text = text!(
-                "Linearizable: a single copy could have given all these responses.",
-                "Linearizzabile: una singola copia avrebbe potuto dare tutte queste risposte."
-            );
-            return Verdict {
-                kind: VerdictKind::Linearizable,
-                operation: None,
-                text,
-            };
-        };
-        let step = violation.stuck.first().map(|index| violation.history[*index].returned);
-        let operation = self
-            .operations
-            .iter()
-            .position(|attempt| attempt.returned.map(|step| step as u64) == step);
-        let (ViolationKind::NotLinearizable, Some(index), Some(step)) = (violation.kind, operation, step) else {
-            let text = text!(
-                "Undecided: the checker reached its limit. Use fewer requests with an unknown outcome.",
-                "Indeciso: il verificatore ha raggiunto il suo limite. Usa meno richieste dall’esito ignoto."
-            );
-            return Verdict {
-                kind: VerdictKind::Undecided,
-                operation: None,
-                text,
-            };
-        };
-        let Operation {
-            client,
-            request,
-            response,
-            ..
-        } = &self.operations[index];
-        let response = response.as_deref().unwrap_or_default();
-        let text = text!(
-            "Not linearizable: after the earlier responses, no order of the requests explains why “{client} {request}” returns “{response}” at step {step}.",
-            "Non linearizzabile: date le risposte precedenti, nessun ordine delle richieste spiega perché “{client} {request}” restituisca “{response}” al passo {step}."
-        );
-        Verdict {
-            kind: VerdictKind::Violation,
-            operation,
-            text,
-        }
-    }
-
-    fn entries(&self) -> Vec<Entry> {
+    /// The history as the checker's input.
+    pub(crate) fn entries(&self) -> Vec<Entry> {
         let mut entries = Vec::new();
         for Call {
             entry,

@@ -27,13 +27,15 @@ const SCRIPTS: &[(&str, &str)] = scripts![
 ];
 
 const INTRO: Text = Text::new(
-    "Three nodes store each key: the homes n1 and n2, and the spare n3, which stands in for a home that does not reply. Any two are a \
-     quorum. ann, bob and cleo are clients, each drawn together with the coordinator that runs its requests. A ballot such as 5a is a \
+    "Each key is stored on two nodes, its homes n1 and n2. The spare n3 stands in for a home that does not reply. Any two are a \
+     quorum. ann, bob and cleo are clients, each drawn together with its coordinator: the server that sends its requests to \
+     the nodes and counts their replies. A ballot such as 5a is a \
      unique timestamp: a number, and the coordinator’s initial to break ties. x=2 @5a is the value 2, written at ballot 5a. The store \
      must be linearizable: it must respond like a single copy, on which each request takes effect at one moment between its start and \
      its response.",
-    "Tre nodi conservano ogni chiave: le case n1 e n2, e la riserva n3, che sostituisce una casa che non risponde. Due qualsiasi formano \
-     un quorum. ann, bob e cleo sono client, ciascuno disegnato insieme al coordinatore che ne esegue le richieste. Un ballot come 5a è un \
+    "Ogni chiave è salvata su due nodi, le case n1 e n2. La riserva n3 sostituisce una casa che non risponde. Due qualsiasi formano \
+     un quorum. ann, bob e cleo sono client, ciascuno disegnato insieme al suo coordinatore: il server che invia le sue richieste ai \
+     nodi e ne conta le risposte. Un ballot come 5a è un \
      timestamp unico: un numero, e l’iniziale del coordinatore per i casi di parità. x=2 @5a è il valore 2, scritto con il ballot 5a. Il \
      sistema deve essere linearizzabile: deve rispondere come una singola copia, su cui ogni richiesta ha effetto in un istante tra il suo \
      inizio e la sua risposta.",

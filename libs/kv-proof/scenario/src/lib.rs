@@ -14,7 +14,7 @@
 //! | input | `script`, `parse`, `lessons` |
 //! | execution | `runner` turns lines into steps of the `cluster`, which connects each `proposer` and `node` through the `network` |
 //! | removing a rule | `rules`, `switch` |
-//! | the verdict | `history` |
+//! | the verdict | `history`, `verdict` |
 //! | output | `trace`, `narration`, `notation`, `choices`, `transcript` |
 
 mod choices;
@@ -39,6 +39,7 @@ mod switch;
 mod text;
 mod trace;
 mod transcript;
+mod verdict;
 
 pub use lessons::{Catalog, Lesson, Limits, catalog};
 pub use parse::MAX_SCRIPT_BYTES;

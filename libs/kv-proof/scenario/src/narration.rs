@@ -1,5 +1,6 @@
 //! One sentence for each step, and the rule behind it.
 
+use register::command::Answer;
 use register::paxos::acceptor::{Change, Decision};
 use register::paxos::proposer::Outcome;
 use register::{Key, Record, Reply, Request};
@@ -46,10 +47,7 @@ impl Sentence {
             self.text = self.text.join("; ", &remark);
         }
         if analysis.rule_missed {
-            let remark = text!(
-                "the removed rule would have prevented this",
-                "la regola rimossa lo avrebbe impedito"
-            );
+            let remark = text!("this skips the removed rule", "così salta la regola rimossa");
             self.text = self.text.join("; ", &remark);
         }
         self
@@ -149,7 +147,7 @@ pub(crate) fn of_acceptor(
     let mut rule = match request {
         Request::Read | Request::ReadDigest => &rules::READ,
         Request::Prepare { .. } => &rules::PREPARE,
-        Request::Accept { blind: false, .. } => &rules::PROMISE,
+        Request::Accept { blind: false, .. } => &rules::ACCEPT,
         Request::Accept { .. } | Request::Install { .. } | Request::Copy { .. } => &rules::LAST_WRITE_WINS,
         Request::Retire { .. } => &rules::TOMBSTONE,
         Request::Forget { .. } | Request::Collect { .. } => &rules::FLOOR,
@@ -353,6 +351,16 @@ fn job_end(is_done: bool) -> Text {
 fn client_response(outcome: &Outcome, repair: &str) -> (&'static Rule, Text) {
     let response = response(outcome);
     match outcome {
+        Outcome::Answered {
+            answer: Answer::NotSwapped { .. },
+            ..
+        } => (
+            &rules::COMPARE,
+            text!(
+                "returns “{response}”, because the comparison fails",
+                "restituisce “{response}”, perché il confronto fallisce"
+            ),
+        ),
         Outcome::Answered { .. } if repair.is_empty() => (
             &rules::MAJORITY,
             text!("returns “{response}”", "restituisce “{response}”"),
@@ -360,8 +368,8 @@ fn client_response(outcome: &Outcome, repair: &str) -> (&'static Rule, Text) {
         Outcome::Answered { .. } => (
             &rules::READ,
             text!(
-                "returns “{response}” without waiting for “{repair}”",
-                "restituisce “{response}” senza attendere “{repair}”"
+                "returns “{response}” without waiting for the background repair “{repair}”",
+                "restituisce “{response}” senza attendere la riparazione in background “{repair}”"
             ),
         ),
         _ => (

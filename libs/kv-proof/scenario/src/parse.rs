@@ -103,7 +103,7 @@ fn instruction(code: &str) -> Result<Instruction, String> {
     }
 }
 
-pub(crate) fn unexpected(expected: &str, found: Option<&str>) -> String {
+fn unexpected(expected: &str, found: Option<&str>) -> String {
     match found {
         Some(word) => {
             let quoted: String = word.chars().take(MAX_QUOTED_CHARS).collect();
@@ -210,7 +210,9 @@ impl<'a> Words<'a> {
 
     fn node(&mut self) -> Result<NodeId, String> {
         self.take("n1, n2 or n3", |word| {
-            NodeId::ALL.into_iter().find(|node| node.name() == word)
+            NodeId::ALL
+                .into_iter()
+                .find(|node| node.name().eq_ignore_ascii_case(word))
         })
     }
 
@@ -243,11 +245,13 @@ fn name(word: &str) -> Option<&str> {
 }
 
 fn lane(word: &str) -> Option<Lane> {
-    Lane::all().find(|lane| lane.name() == word)
+    Lane::all().find(|lane| lane.name().eq_ignore_ascii_case(word))
 }
 
 fn proposer(word: &str) -> Option<ProposerId> {
-    ProposerId::ALL.into_iter().find(|proposer| proposer.name() == word)
+    ProposerId::ALL
+        .into_iter()
+        .find(|proposer| proposer.name().eq_ignore_ascii_case(word))
 }
 
 fn message(word: &str) -> Option<MessageId> {

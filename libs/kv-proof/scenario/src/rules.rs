@@ -37,6 +37,7 @@ pub(crate) static ALL: &[&Rule] = &[
     &READ,
     &PREPARE,
     &ACCEPT,
+    &COMPARE,
     &SPARE,
     &BACKOFF,
     &ROUNDS,
@@ -214,6 +215,18 @@ pub(crate) static ACCEPT: Rule = Rule {
     ),
     file: "libs/kv/register/src/paxos/proposer/prepare.rs",
     function: "on_prepare_reply",
+    lesson: None,
+};
+
+pub(crate) static COMPARE: Rule = Rule {
+    name: "compare",
+    title: Text::new("Compare with the newest copy", "Confrontare con la copia più recente"),
+    why: Text::new(
+        "A CAS that finds another value changes nothing. If a quorum already has that value, it needs no round 2.",
+        "Un CAS che trova un altro valore non cambia nulla. Se un quorum ha già quel valore, il round 2 non serve.",
+    ),
+    file: "libs/kv/register/src/command/cas.rs",
+    function: "write_if",
     lesson: None,
 };
 

@@ -10,6 +10,7 @@ use crate::script::{Action, Instruction, Scope};
 use crate::switch::Switch;
 use crate::text::Text;
 use crate::trace::{Fate, LineError, Step, StepKind, Trace};
+use crate::verdict::verdict;
 
 /// The most steps of one run. This bounds its time and the size of its trace.
 pub const MAX_STEPS: usize = 300;
@@ -74,16 +75,27 @@ impl Runner {
         if let (Some(conclusion), Some(last), None) = (self.note, self.steps.last_mut(), &stopped) {
             conclusion.append_to(&mut last.note);
         }
+        let verdict = verdict(&self.cluster.history);
+        let wrong = verdict
+            .operation
+            .and_then(|index| self.cluster.history.operations[index].returned);
+        let without = self.cluster.without.map(|switch| switch.rule().name);
+        for (number, step) in self.steps.iter_mut().enumerate() {
+            // A removed rule decides nothing, and an intact one must not look like the cause of the wrong response.
+            if !step.rule_missed && (step.rule == without || Some(number) == wrong) {
+                step.rule = None;
+            }
+        }
         let takes_part =
             |lane: &Lane| matches!(lane, Lane::Node(_)) || self.steps.iter().any(|step| step.lane == Some(lane.name()));
         Trace {
             title: None,
             about: None,
-            without: self.cluster.without.map(|switch| switch.rule().name),
+            without,
             lanes: Lane::all().filter(takes_part).map(Lane::name).collect(),
             steps: self.steps,
             messages: self.cluster.network.into_messages(),
-            verdict: self.cluster.history.verdict(),
+            verdict,
             operations: self.cluster.history.operations,
             stopped,
         }

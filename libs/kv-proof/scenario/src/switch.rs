@@ -6,7 +6,6 @@ use std::str::FromStr;
 
 use register::mutants::{Mutant, inject, set_invariant_checks, take_violation};
 
-use crate::parse::unexpected;
 use crate::rules::{self, Rule};
 
 /// A rule that can be removed. It parses from the rule's name.
@@ -43,7 +42,7 @@ impl FromStr for Switch {
             .find(|switch| switch.0.name == name)
             .ok_or_else(|| {
                 let names: Vec<_> = Self::ALL.iter().map(|switch| switch.0.name).collect();
-                unexpected(&format!("one of {}", names.join(", ")), Some(name))
+                format!("expected one of {}", names.join(", "))
             })
     }
 }

@@ -26,7 +26,7 @@ fn line_ends_tabs_comments_and_a_byte_order_mark_change_nothing() {
             "\u{feff}# mine",
             "note\tStep #1 ",
             "",
-            "\tann  put\tx\u{a0}1 # why",
+            "\tAnn  put\tx\u{a0}1 # why",
             "run",
             "",
         ]
