@@ -8,7 +8,7 @@ use std::time::Duration;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use error::Error;
-use scenario::{Catalog, Trace};
+use scenario::{Catalog, Switch, Trace};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use service::auth::Right;
@@ -24,6 +24,8 @@ pub(crate) const TAG: (&str, &str) = ("scenarios", "The KV's protocol, step by s
 const MAX_RUNNING: usize = 1;
 /// The longest wait for other runs to finish.
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(3);
+/// An error quotes at most this much of an unknown name.
+const MAX_QUOTED_CHARS: usize = 40;
 
 /// A scenario to run.
 #[derive(Deserialize, JsonSchema)]
@@ -53,8 +55,7 @@ async fn list() -> Json<Catalog> {
 }
 
 async fn run(State(slots): State<Arc<Semaphore>>, Json(request): Json<ScenarioRequest>) -> Result<Response, ApiError> {
-    let without = request.without.as_deref().map(str::parse).transpose();
-    let without = without.map_err(|issue: String| Error::invalid("without", issue))?;
+    let without = request.without.as_deref().map(switch).transpose()?;
     let Ok(Ok(slot)) = timeout(QUEUE_TIMEOUT, slots.acquire_owned()).await else {
         return Err(ApiError::unavailable("too many scenarios are running; retry in a moment").retry_after_sec(1));
     };
@@ -64,7 +65,17 @@ async fn run(State(slots): State<Arc<Semaphore>>, Json(request): Json<ScenarioRe
         scenario::run(&request.script, without).map(|trace| Json(trace).into_response())
     });
     let response = response.await.map_err(Error::internal)?;
-    Ok(response.map_err(|error| Error::invalid("script", error.to_string()))?)
+    response.map_err(|error| invalid("script", &error.to_string()))
+}
+
+fn switch(name: &str) -> Result<Switch, ApiError> {
+    let found = text::shorten::to_chars(name, MAX_QUOTED_CHARS);
+    name.parse()
+        .map_err(|expected| invalid("without", &format!("{expected}, found {found:?}")))
+}
+
+fn invalid(field: &str, issue: &str) -> ApiError {
+    ApiError::invalid(format!("{field}: {issue}")).with_field(field)
 }
 
 #[cfg(test)]

@@ -647,6 +647,101 @@ class Route(TypedDict):
     """The origin, the turning points, and the destination."""
 
 
+class ScenarioLimits(TypedDict):
+    """The limits of one run."""
+
+    script_bytes: int
+    """The largest script."""
+    steps: int
+    """The most steps after the first."""
+
+
+class ScenarioLineError(TypedDict):
+    """An error in a script."""
+
+    line: int
+    """Counted from 1."""
+    message: str
+    """The fault, in English."""
+
+
+ScenarioMessage = TypedDict(
+    "ScenarioMessage",
+    {
+        "ended": int | None,
+        "fate": Literal["in_flight", "delivered", "dropped", "node_down"],
+        "from": str,
+        "id": int,
+        "label": str,
+        "sent": int,
+        "to": str,
+    },
+)
+
+
+class ScenarioOperation(TypedDict):
+    """A client's request and its response."""
+
+    called: int
+    """The step of the request."""
+    client: str
+    """The client's name."""
+    request: str
+    """As in the script, such as `cas x 1 2`."""
+    response: str | None
+    """Such as `ok`, `2`, `none` or `unknown`."""
+    returned: int | None
+    """The step of the response."""
+
+
+class ScenarioRecord(TypedDict):
+    """A node's record of one key."""
+
+    accepted: str | None
+    """The ballot of the value, such as `5a`."""
+    damaged: bool
+    """Whether the record is unreadable."""
+    fence: int | None
+    """The highest fence that the key has seen."""
+    hint_for: str | None
+    """The home for which the spare keeps the record."""
+    key: str
+    """A lock's name begins with `lock:`."""
+    promised: str | None
+    """The node rejects ballots below this one."""
+    value: str | None
+    """A number, a lock's holder, or `tombstone`."""
+
+
+class ScenarioRequest(TypedDict):
+    """A scenario to run."""
+
+    script: str
+    """One instruction per line, at most 16 KiB."""
+    without: NotRequired[str | None]
+    """The name of a rule to remove for this run: one that has a `lesson`."""
+
+
+class ScenarioText(TypedDict):
+    """Plain text, without markup."""
+
+    en: str
+    """English."""
+    it: str
+    """Italian, or the English text if a script has no translation."""
+
+
+class ScenarioVerdict(TypedDict):
+    """The result of the linearizability check."""
+
+    kind: Literal["linearizable", "violation", "undecided"]
+    """`undecided` if the checker reached its limit."""
+    operation: int | None
+    """The index of the operation whose response no order explains."""
+    text: ScenarioText
+    """The verdict in words."""
+
+
 class Slo(TypedDict):
     """The objectives, and the limits for warnings."""
 
@@ -994,6 +1089,107 @@ class ReportResponse(TypedDict):
     """The status in its record."""
 
 
+class ScenarioLesson(TypedDict):
+    """A built-in scenario."""
+
+    about: ScenarioText
+    """Its subject."""
+    name: str
+    """Its id."""
+    script: str
+    """Its source."""
+    title: ScenarioText
+    """Its heading."""
+
+
+class ScenarioNode(TypedDict):
+    """A node and the contents of its disk."""
+
+    floor: str | None
+    """The highest ballot of a record that it has dropped."""
+    name: str
+    """`n1`, `n2` or `n3`."""
+    records: list[ScenarioRecord]
+    """In key order."""
+    role: Literal["home", "spare"]
+    """Its place in every key's preference list."""
+    up: bool
+    """False between a crash and a restart."""
+
+
+class ScenarioRule(TypedDict):
+    """A rule of the protocol."""
+
+    file: str
+    """Its source file, from the repository's root."""
+    function: str
+    """Its function in that file."""
+    lesson: str | None
+    """For a rule that can be removed: the lesson that then gives a wrong history."""
+    name: str
+    """Its id."""
+    title: ScenarioText
+    """The rule in a few words."""
+    why: ScenarioText
+    """The reason for it."""
+
+
+class ScenarioStep(TypedDict):
+    """One event, and the cluster after it."""
+
+    choices: list[str]
+    """Script lines that can follow this step."""
+    clock_ms: int
+    """Simulated milliseconds since the start."""
+    command: str
+    """A script line that makes exactly this step."""
+    kind: Literal[
+        "start", "request", "deliver", "drop", "replay", "crash", "restart", "damage", "timeout", "wait", "repair"
+    ]
+    """The kind of event."""
+    lane: str | None
+    """The participant at which it happened."""
+    line: int
+    """The number of the line that made it; 0 for the first step."""
+    message: int | None
+    """The id of the message that was delivered, dropped or replayed."""
+    nodes: list[ScenarioNode]
+    """The nodes after the step."""
+    note: ScenarioText | None
+    """The script's narration from this step on."""
+    rule: str | None
+    """The name of the rule that decided it."""
+    rule_missed: bool
+    """Whether the removed rule would have changed this step."""
+    text: ScenarioText
+    """The event in one sentence."""
+    violates_invariant: bool
+    """Whether it fails an invariant check though no rule is removed, which means a bug in the protocol."""
+
+
+class ScenarioTrace(TypedDict):
+    """Everything that happened in one run. Step numbers are indices into `steps`."""
+
+    about: ScenarioText | None
+    """The script's `about`."""
+    lanes: list[str]
+    """The coordinators that took part, then the nodes."""
+    messages: list[ScenarioMessage]
+    """In the order of sending."""
+    operations: list[ScenarioOperation]
+    """The clients' history."""
+    steps: list[ScenarioStep]
+    """The first step is the empty cluster."""
+    stopped: ScenarioLineError | None
+    """The line that could not run. The steps before it are valid."""
+    title: ScenarioText | None
+    """The script's `title`."""
+    verdict: ScenarioVerdict
+    """The checker's verdict on that history."""
+    without: str | None
+    """The removed rule."""
+
+
 class Stats(TypedDict):
     """Counts, latencies and recent events."""
 
@@ -1174,6 +1370,19 @@ class NoFlyZone(TypedDict):
     """When it applies; absent means always."""
     vertices: list[Point]
     """Its corners in order, in either direction. The first one may be repeated at the end."""
+
+
+class ScenarioCatalog(TypedDict):
+    """The built-in lessons and the protocol's rules."""
+
+    intro: ScenarioText
+    """An explanation of the participants and the notation."""
+    lessons: list[ScenarioLesson]
+    """In teaching order."""
+    limits: ScenarioLimits
+    """The limits of one run."""
+    rules: list[ScenarioRule]
+    """Every rule that a step can name."""
 
 
 class Zones(TypedDict):
