@@ -2,6 +2,7 @@
 
 import base64
 import resource
+from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
 
@@ -12,6 +13,7 @@ from servers import Cluster, Processes
 
 QUERIES = 10_000
 MEMORY_MIB = 256
+WRITERS = 16
 # Below the server's backlog, so that no connection waits for a retransmission.
 CONNECTING = 500
 DESTROY = "PUT /v1/session/destroy/<session 0>"
@@ -81,18 +83,19 @@ def test_ten_thousand_queries_fit_into_memory(processes: Processes, keys: int, o
     assert max_files >= QUERIES + 2048, "raise ulimit -Hn"
     resource.setrlimit(resource.RLIMIT_NOFILE, (max_files, max_files))
     cluster = Cluster(processes, SERVICE_MEMORY=f"{MEMORY_MIB}m")
+    pool = processes.enter_context(ThreadPoolExecutor(WRITERS))
     reader, writer = cluster.first.consul, cluster.second.consul
     names, old, new = [f"many/{number}/" for number in range(keys)], b"o" * 256, b"n" * 256
-    assert all(writer.put(name, old) for name in names)
+    assert all(pool.map(partial(writer.put, value=old), names))
     reads = [f"GET /v1/kv/{name}?{option}" for name in names]
-    lines = [f"{read}&wait=10m&index={writer.call(read).index}" for read in reads]
+    lines = list(pool.map(lambda read: f"{read}&wait=10m&index={writer.call(read).index}", reads))
     blocked = []
     for number in range(QUERIES):
         blocked.append(reader.send(lines[number % keys]))
         if len(blocked) % CONNECTING == 0:
             cluster.first.wait_for_blocked(len(blocked))
 
-    assert all(writer.put(name, new) for name in names)
+    assert all(pool.map(partial(writer.put, value=new), names))
     for connection in blocked:
         assert base64.b64decode(Response.read(connection).json()[0]["Value"]) == new
     status = Path(f"/proc/{cluster.first.process.popen.pid}/status").read_text()

@@ -92,6 +92,17 @@ def test_lock(cluster: Cluster, consul: Consul, tmp_path: Path, limit: int) -> N
     assert sorted(journal.read_text().split()) == [sign + name for sign in "+-" for name in "abcd"]
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("limit", [1, 2])
+def test_lock_stops_its_job_without_a_quorum(cluster: Cluster, consul: Consul, limit: int) -> None:
+    holder = consul(cluster.first.consul, f"lock -n {limit} -verbose -shell=false jobs sleep 600")
+    holder.prints("Starting handler")
+    cluster.first.wait_for_blocked(1)
+    cluster.kill_node()
+    cluster.kill_node()
+    holder.prints("(?s)Lock lost.*Child terminated")
+
+
 def test_the_single_process_serves_the_api(processes: Processes, consul: Consul) -> None:
     command = [PROGRAM.resolve(), "up", "--port-base", "0", "--orders", "none", "--drones", "1"]
     server = Client(announced_port(processes.start(command, {"CONSUL_LISTEN": f"{HOST}:0"}), "consul"))
