@@ -30,7 +30,15 @@ def dialog(page: Page) -> Locator:
 def create_key(system: System, data: Path, name: str, role: str, tenant: str = "default") -> str:
     line: list[str | Path] = [PROGRAM, "key", "create", name, "--role", role, "--tenant", tenant]
     line += ["--url", system.lb, "--data-dir", data]
-    return subprocess.run(line, capture_output=True, text=True, check=True, timeout=WAIT_SEC).stdout.strip()
+    attempts: list[subprocess.CompletedProcess[str]] = []
+
+    def is_created() -> bool:
+        attempts.append(subprocess.run(line, capture_output=True, text=True, check=False, timeout=WAIT_SEC))
+        return attempts[-1].returncode == 0
+
+    # On an overloaded machine, the KV can miss a request's deadline.
+    assert wait_for(is_created, WAIT_SEC), attempts[-1].stderr
+    return attempts[-1].stdout.strip()
 
 
 def log_in(page: Page, secret: str) -> None:

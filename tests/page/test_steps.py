@@ -179,7 +179,8 @@ def test_it_fits_a_phone_is_translated_and_passes_axe(page: Page, system: System
 def test_a_closed_installation_opens_a_shared_link_after_the_log_in(page: Page, tmp_path: Path) -> None:
     with running(tmp_path, "steps-secure", "--secure") as system:
         assert request("POST", f"{system.lb}/scenarios/run", {"script": "ann get x"}).status == 401
+        key = create_key(system, tmp_path, "student", "viewer")
         visit(page, system, lesson="racing-cas", step=3)
-        log_in(page, create_key(system, tmp_path, "student", "viewer"))
+        log_in(page, key)
         expect_step(page, 3)
         expect(field(page, "Lesson")).to_have_value("racing-cas")
