@@ -31,6 +31,9 @@ const FOR_EVER: &str = "public, max-age=31536000, immutable";
 /// For paths without it: browsers ask each time, and the entity tag makes that cheap.
 const ASK: &str = "no-cache";
 
+/// Enough hex digits to tell releases apart. Nearly every file contains them, and they do not compress.
+const VERSION_DIGITS: usize = 8;
+
 /// The paths and contents of the files in the folder `dashboard`, as listed by `build.rs`.
 const FILES: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/dashboard_files.rs"));
 
@@ -54,7 +57,7 @@ static ASSETS: LazyLock<Assets> = LazyLock::new(Assets::prepare);
 impl Assets {
     fn prepare() -> Self {
         let all: Vec<u8> = FILES.iter().flat_map(|(_, content)| content.bytes()).collect();
-        let version = stable_hash(&all);
+        let version = stable_hash(&all)[..VERSION_DIGITS].to_owned();
         let own = format!("\"/dashboard/{version}/");
         let files = FILES.iter().map(|(name, content)| {
             let text = content.replace("\"/dashboard/", &own);
