@@ -2,8 +2,10 @@
 
 import base64
 import resource
+import selectors
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
+from http.client import HTTPConnection
 from pathlib import Path
 
 import pytest
@@ -89,11 +91,19 @@ def test_ten_thousand_queries_fit_into_memory(processes: Processes, keys: int, o
     assert all(pool.map(partial(writer.put, value=old), names))
     reads = [f"GET /v1/kv/{name}?{option}" for name in names]
     lines = list(pool.map(lambda read: f"{read}&wait=10m&index={writer.call(read).index}", reads))
-    blocked = []
+    blocked: list[HTTPConnection] = []
+    sockets = processes.enter_context(selectors.DefaultSelector())
+
+    def all_are_blocked() -> bool:
+        for early, _ in sockets.select(0):
+            pytest.fail(f"a query ended before any change: {Response.read(early.data)}")
+        return cluster.first.metric("consul_blocking_queries") == len(blocked)
+
     for number in range(QUERIES):
         blocked.append(reader.send(lines[number % keys]))
+        sockets.register(blocked[-1].sock, selectors.EVENT_READ, blocked[-1])
         if len(blocked) % CONNECTING == 0:
-            cluster.first.wait_for_blocked(len(blocked))
+            until(f"{len(blocked)} queries are blocked", all_are_blocked)
 
     assert all(pool.map(partial(writer.put, value=new), names))
     for connection in blocked:
