@@ -92,6 +92,11 @@ impl Call {
         self.path == "/export"
     }
 
+    /// A scenario must not touch the running cluster, which stores this log.
+    pub(crate) fn is_scenario_run(&self) -> bool {
+        self.path == "/scenarios/run"
+    }
+
     /// The event of a request whose handler has written no entry of its own.
     pub(crate) fn event(&self) -> Event {
         match self.path.strip_prefix("/kv/") {

@@ -75,7 +75,8 @@ impl Authenticator {
             return self.note_refusal(&call, &principal, error.into_response());
         }
         let is_audited = (!head.method.is_safe() || call.is_export())
-            && !matches!(right, Right::Public | Right::AnyKey | Right::View)
+            && !matches!(right, Right::Public | Right::AnyKey)
+            && !call.is_scenario_run()
             && principal.may(Right::Operate);
         head.extensions.insert(principal.clone());
         let answer = next(Request::from_parts(head, body));

@@ -387,7 +387,7 @@ async fn a_key_that_was_made_with_another_secret_says_so() {
 }
 
 #[tokio::test]
-async fn a_post_that_needs_only_the_right_to_view_is_not_audited() {
+async fn a_scenario_run_is_not_audited() {
     let kv = FakeKv::start().await;
     let server = Installation::start(&kv, None).await;
     server.admin(Method::POST, "/scenarios/run", &Value::Null).await;
