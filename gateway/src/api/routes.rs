@@ -95,13 +95,12 @@ pub(crate) fn routes(pages: page::Pages) -> Routes<Arc<App>> {
             .doc("getDocs", "Show the reference of all four APIs")
             .content(200, "text/html", "A page"),
     ];
-    Routes::new()
+    folder_routes()
         .get("/", Right::Public, async || Redirect::temporary("/dashboard"))
         .get("/dashboard", Right::Public, serve(pages.dashboard))
         .get("/dashboard/", Right::Public, async || Redirect::permanent("/dashboard"))
         .get("/dashboard/{file}", Right::Public, file)
         .get("/dashboard/{version}/{file}", Right::Public, file)
-        .get("/dashboard/{version}/{folder}/{*file}", Right::Public, file)
         .hidden()
         .group("deliveries", delivery_routes().into_iter().chain([track]))
         .group("deliveries", control::delivery_routes())
@@ -111,6 +110,20 @@ pub(crate) fn routes(pages: page::Pages) -> Routes<Arc<App>> {
         .group(cluster::TAG.0, [dispatchers])
         .group("alerts", crate::alerts::routes())
         .group(SERVICE_TAG, service)
+}
+
+/// A route for each folder of the dashboard. A single wildcard would make every path below `/dashboard/` public.
+fn folder_routes() -> Routes<Arc<App>> {
+    page::folders().into_iter().fold(Routes::new(), |routes, folder| {
+        let file = move |Path((version, name)): Path<(String, String)>, headers: HeaderMap| async move {
+            page::file(&format!("{version}/{folder}/{name}"), &headers)
+        };
+        routes.get(
+            &format!("/dashboard/{{version}}/{folder}/{{file}}"),
+            Right::Public,
+            file,
+        )
+    })
 }
 
 fn delivery_routes() -> [Route<Arc<App>>; 5] {

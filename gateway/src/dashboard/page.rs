@@ -3,7 +3,7 @@
 //! They are compressed at start. References between them get a version, the hash of all files, into their
 //! path. So browsers can cache them for a year and never mix two releases, without a build step.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::LazyLock;
 
 use axum::response::{IntoResponse, Response};
@@ -36,6 +36,14 @@ const VERSION_DIGITS: usize = 8;
 
 /// The paths and contents of the files in the folder `dashboard`, as listed by `build.rs`.
 const FILES: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/dashboard_files.rs"));
+
+/// The paths of the dashboard's subfolders.
+pub(crate) fn folders() -> BTreeSet<&'static str> {
+    FILES
+        .iter()
+        .filter_map(|(path, _)| Some(path.rsplit_once('/')?.0))
+        .collect()
+}
 
 fn media_type(name: &str) -> &'static str {
     match name.rsplit('.').next() {
