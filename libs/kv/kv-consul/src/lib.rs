@@ -7,7 +7,7 @@
 //! | a write is a log entry | a compare-and-swap (CAS) of the key's record | `keys`, `model::write` |
 //! | an index is a log position | a timestamp for a key, a digest for a list | `model::index` |
 //! | a list reads one state of the database | scans are repeated until two agree | `keys::snapshot` |
-//! | a session ends together with its locks | whoever finds a key of an ended session frees it first | `sessions`, `keys`, `reaper` |
+//! | a session ends together with its locks | each read or write first releases a key whose session has ended | `sessions`, `keys`, `reaper` |
 //! | a blocking query waits for an index | it reads again when the store reports a change | `queries` |
 //!
 //! All durable state is in the store, so any number of adapters serve the same keys and sessions. Nothing can replace transactions over
