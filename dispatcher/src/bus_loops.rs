@@ -1,10 +1,13 @@
 //! The loops between the dispatcher and the bus: two take in notifications, one publishes status messages.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 
+use bus::limits::PUBLISH_CONCURRENCY;
 use bus::{Bus, Topic};
 use bytes::Bytes;
 use domain::events::{DeliveryRequest, DeliveryStatusChanged, DroneUpdates};
+use futures_util::future::join_all;
 use serde::de::DeserializeOwned;
 use service::{Heartbeat, Shutdown};
 use tokio::sync::mpsc;
@@ -118,7 +121,7 @@ async fn consume<T: DeserializeOwned>(source: Source, beat: Heartbeat, shutdown:
     }
 }
 
-/// Publishes status messages. A failed publish is logged and counted but not retried, because gateways also read the KV.
+/// Publishes status messages, several at a time. A failed publish is logged and counted but not retried, because gateways also read the KV.
 pub(crate) async fn publish_status(
     bus: Arc<dyn Bus>,
     topic: Topic,
@@ -127,37 +130,79 @@ pub(crate) async fn publish_status(
     beat: Heartbeat,
     shutdown: Shutdown,
 ) {
-    let mut failing = false;
-    loop {
+    let (mut failing, mut waiting) = (false, Vec::new());
+    while !shutdown.is_stopping() {
         beat.ok();
-        let message = tokio::select! {
-            () = shutdown.stopped() => return,
-            () = tokio::time::sleep(BEAT_EVERY) => continue,
-            message = messages.recv() => message,
-        };
-        let Some(message) = message else {
-            keep_beating(&beat, &shutdown).await;
-            return;
-        };
-        let body = serde_json::to_vec(&message).expect("a message of strings is always JSON");
-        match bus.publish(&topic, Bytes::from(body)).await {
-            Ok(()) => {
-                if std::mem::take(&mut failing) {
-                    tracing::info!("publishing of status messages has resumed");
-                }
+        if waiting.is_empty() {
+            let received = tokio::select! {
+                () = shutdown.stopped() => return,
+                () = tokio::time::sleep(BEAT_EVERY) => continue,
+                received = messages.recv_many(&mut waiting, PUBLISH_CONCURRENCY) => received,
+            };
+            if received == 0 {
+                keep_beating(&beat, &shutdown).await;
+                return;
             }
-            Err(error) => {
-                metrics.unpublished.inc();
-                if !std::mem::replace(&mut failing, true) {
-                    tracing::warn!(%error, delivery = message.delivery_id, "cannot publish status messages");
+        }
+        let count = unrelated(&waiting);
+        let publish = |message: &DeliveryStatusChanged| {
+            let body = serde_json::to_vec(message).expect("a message of strings is always JSON");
+            bus.publish(&topic, Bytes::from(body))
+        };
+        let sent: Vec<_> = waiting[..count].iter().map(publish).collect();
+        for (outcome, message) in join_all(sent).await.into_iter().zip(waiting.drain(..count)) {
+            match outcome {
+                Ok(()) => {
+                    if std::mem::take(&mut failing) {
+                        tracing::info!("publishing of status messages has resumed");
+                    }
+                }
+                Err(error) => {
+                    metrics.unpublished.inc();
+                    if !std::mem::replace(&mut failing, true) {
+                        tracing::warn!(%error, delivery = message.delivery_id, "cannot publish status messages");
+                    }
                 }
             }
         }
     }
 }
 
+/// How many of the first messages share neither an order nor a drone. Only those may overtake each other.
+fn unrelated(messages: &[DeliveryStatusChanged]) -> usize {
+    let mut seen = HashSet::new();
+    (messages.iter())
+        .take_while(|message| {
+            seen.insert(("order", &message.delivery_id))
+                && message.drone_id.as_ref().is_none_or(|id| seen.insert(("drone", id)))
+        })
+        .count()
+}
+
 async fn keep_beating(beat: &Heartbeat, shutdown: &Shutdown) {
     while shutdown.sleep(BEAT_EVERY).await {
         beat.ok();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use domain::events::{DeliveryEvent, DeliveryStatusChanged};
+
+    use super::unrelated;
+
+    #[test]
+    fn messages_about_one_order_or_drone_are_never_in_flight_together() {
+        let message = |(order, drone): (&str, Option<&str>)| DeliveryStatusChanged {
+            kind: DeliveryEvent::DeliveryAssigned,
+            delivery_id: order.to_owned(),
+            drone_id: drone.map(str::to_owned),
+        };
+        for (third, count) in [(("c", None), 4), (("a", Some("2")), 2), (("c", Some("1")), 2)] {
+            assert_eq!(
+                unrelated(&[("a", None), ("b", Some("1")), third, ("d", Some("d"))].map(message)),
+                count
+            );
+        }
     }
 }

@@ -35,6 +35,9 @@ use crate::rules::Rules;
 /// Most unserved orders that get a helper per round. The limit is about as many as could be flown within minutes.
 const HELPED_MAX: usize = 100;
 
+/// Most changes per round that can wait: the starts and ends of top-ups, and missed orders.
+const DEFERRABLE_MAX: usize = 100;
+
 /// Most charge points that are considered as the start of an order's flight: those nearest to its origin.
 const STARTS_MAX: usize = 64;
 
@@ -117,14 +120,19 @@ pub fn plan(snapshot: &Snapshot<'_>, plan: &Plan<'_>, rules: &Rules) -> Vec<Dron
             changes.push(DroneChange::new(drone, Change::Charged { full_after_pct }, "charged"));
         }
     }
+    let unserved: HashSet<DroneType> = plan.unserved.iter().map(|order| order.drone_type()).collect();
+    let changes_max = changes.len() + DEFERRABLE_MAX;
     for drone in idle {
+        if changes.len() >= changes_max {
+            break;
+        }
         if drone.is_topping_up() {
             if drone.is_charged(rules.full_after_pct) {
                 let full_after_pct = rules.full_after_pct;
                 changes.push(DroneChange::new(drone, Change::Charged { full_after_pct }, "topped up"));
                 continue;
             }
-        } else if tops_up(drone, plan, rules) && chargers.spare(drone) {
+        } else if tops_up(drone, plan, &unserved, rules) && chargers.spare(drone) {
             changes.push(DroneChange::new(drone, Change::TopUp, "no order needs it now"));
             continue;
         }
@@ -198,10 +206,10 @@ fn must_charge(drone: &Drone, rules: &Rules) -> Option<&'static str> {
 }
 
 /// Whether an idle drone uses the time to top up: its battery is below the threshold, and no order waits that it may carry.
-fn tops_up(drone: &Drone, plan: &Plan<'_>, rules: &Rules) -> bool {
+fn tops_up(drone: &Drone, plan: &Plan<'_>, unserved: &HashSet<DroneType>, rules: &Rules) -> bool {
     drone.battery < rules.top_up_below_pct
         && plan.assignments.len() < rules.max_assign_per_round
-        && !(plan.unserved.iter()).any(|order| rules.carries(drone.kind, order.drone_type()))
+        && !unserved.iter().any(|kind| rules.carries(drone.kind, *kind))
 }
 
 /// Finds a separate charging drone for each unserved order, and sends one to charge if there is none yet. A drone that must charge anyway
@@ -228,11 +236,13 @@ fn find_helpers<'a>(
         };
         let starts: Starts<_> = LazyCell::new(|| starts(order, snapshot.zones, can_from));
         let kind = order.drone_type();
-        let can_help = |&&(drone, target): &&(&Drone, Point)| {
-            rules.carries(drone.kind, kind) && !wanted_pct.contains_key(drone.id.as_str()) && can_from(target)
-        };
         // Prefer the order's own class, because heavier orders may need the heavier drones.
-        let helper = charging.iter().filter(can_help).min_by_key(|(drone, _)| drone.kind);
+        let mut classes = DroneType::ALL.into_iter().filter(|class| rules.carries(*class, kind));
+        let helper = classes.find_map(|class| {
+            charging.iter().find(|(drone, target)| {
+                drone.kind == class && !wanted_pct.contains_key(drone.id.as_str()) && can_from(*target)
+            })
+        });
         if let Some((drone, target)) = helper {
             // Measure from where the drone will stand, which may be a few metres from its charge point.
             let start = if drone.at_charge { drone.pos } else { *target };

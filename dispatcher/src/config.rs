@@ -74,7 +74,7 @@ pub struct Config {
     pub pending_scan_limit: usize,
 
     /// Maximum assignments per round
-    #[arg(long, env = "MAX_ASSIGN_PER_ROUND", default_value = "100", value_parser = at_least_one,
+    #[arg(long, env = "MAX_ASSIGN_PER_ROUND", default_value = "1000", value_parser = at_least_one,
         help_heading = "Assignment")]
     pub max_assign_per_round: usize,
 
@@ -319,7 +319,7 @@ mod tests {
                 config.pending_scan_limit,
                 config.max_assign_per_round
             ),
-            (200, 500, 100)
+            (200, 500, 1000)
         );
         assert_eq!(
             (config.drone_pool_max, config.base_active, config.early_charge_threshold),

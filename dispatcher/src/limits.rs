@@ -50,15 +50,25 @@ pub const LOCK_TTL_SEC: f64 = 1.0;
 /// How long an order or drone is skipped after another writer held its lock or a request for its key failed, in seconds.
 pub const HOLD_OFF_SEC: f64 = 0.3;
 
-/// Assignments carried out concurrently. Each waits for several commits in a row, which concurrent ones share.
+/// Assignments carried out concurrently. They share requests and commits, and should end within [`LOCK_TTL_SEC`].
 pub const ASSIGN_CONCURRENCY: usize = 100;
+
+/// Fewest assignments that share their requests. Together they take seven, and alone three each.
+pub(crate) const STAGED_PAIRS_MIN: usize = 3;
 
 /// How often a change of a drone is tried anew after losing the race against the simulator.
 pub const CAS_ATTEMPTS: usize = 6;
 
 /// Seconds between two searches for swaps, per order whose drone is flying to the pick-up. A small fleet searches almost at once. With 400
-/// such orders a search runs every 0.4 s and takes about 10 ms.
+/// such orders a search runs every 0.4 s.
 pub const SWAPS_PER_ORDER_SEC: f64 = 0.001;
+
+/// Most orders that take part in a search for swaps. Those whose drones are farthest away have the most to gain.
+pub(crate) const SWAPPABLE_MAX: usize = 100;
+
+/// Seconds until the next search for swaps, per order that the last one took back. A swap costs twice the writes of a first assignment,
+/// and must leave the KV's time to those.
+pub(crate) const PAUSE_PER_SWAP_SEC: f64 = 0.04;
 
 /// An order fails as out of range if a low battery ends a flight to its pickup, and it has had this many. Its `history` holds ten.
 pub const PICKUP_ATTEMPTS_MAX: usize = 8;

@@ -262,7 +262,14 @@ impl Mirror {
             },
             (None, None) => false,
         };
-        let orphaned = self.given().filter(move |(_, id)| is_lost(id));
+        // Usually no drone is lost, which saves a look-up for each order.
+        let may_be_lost = !self.invalid.is_empty()
+            || self
+                .drones
+                .values()
+                .any(|stored| stored.record.status == DroneStatus::Lost);
+        let given = may_be_lost.then(|| self.given()).into_iter().flatten();
+        let orphaned = given.filter(move |(_, id)| is_lost(id));
         orphaned.map(|(order, _)| &order.record)
     }
 

@@ -214,19 +214,24 @@ impl<'a> Schedule<'a> {
 
     /// The drone that could be first at the pick-up of `order`, and in how many minutes of flight.
     fn first_at_origin(&self, order: &Delivery) -> Option<(f64, usize)> {
-        // No drone is there sooner than by the straight line, so most need no way searched.
-        let bound = |(drone, forecast): (usize, &Forecast<'_>)| {
-            let kind = forecast.record.kind;
-            let straight_min = || forecast.at.distance_km(order.origin) / self.rules.pace.km_per_min(kind);
-            (self.rules.carries(kind, order.drone_type())).then(|| (forecast.free_in_min + straight_min(), drone))
+        // No drone is there before it is free, or sooner than by the straight line. So most need no distance, and few a way searched.
+        let class = order.drone_type();
+        let bound_below = |drone: usize, limit: (f64, usize)| {
+            let forecast = &self.fleet[drone];
+            if forecast.free_in_min > limit.0 || !self.rules.carries(forecast.record.kind, class) {
+                return None;
+            }
+            let straight_min = forecast.at.distance_km(order.origin) / self.rules.pace.km_per_min(forecast.record.kind);
+            Some((forecast.free_in_min + straight_min, drone)).filter(|bound| *bound < limit)
         };
-        let bounds: Vec<(f64, usize)> = self.fleet.iter().enumerate().filter_map(bound).collect();
+        let (_, likeliest) = (0..self.fleet.len()).fold(None, |least: Option<(f64, usize)>, drone| {
+            bound_below(drone, least.unwrap_or((f64::INFINITY, usize::MAX))).or(least)
+        })?;
         let arrival = |drone: usize| (self.at_origin(order, drone).free_in_min, drone);
-        let likeliest = bounds.iter().min_by(|a, b| a.0.total_cmp(&b.0))?.1;
         let mut first = arrival(likeliest);
-        for bound in bounds {
-            if bound < first && bound.1 != likeliest {
-                first = Some(arrival(bound.1)).filter(|other| *other < first).unwrap_or(first);
+        for drone in 0..self.fleet.len() {
+            if drone != likeliest && bound_below(drone, first).is_some() {
+                first = Some(arrival(drone)).filter(|other| *other < first).unwrap_or(first);
             }
         }
         Some(first)

@@ -5,7 +5,7 @@
 //! 3. Release the locks in every case.
 //!
 //! The two compare-and-swaps ensure correctness. The locks only avoid wasted work, and `ASSIGN_LOCKS=0` omits them.
-//! [`super::take_back`] does the reverse.
+//! [`super::take_back`] does the reverse, and [`super::stages`] merges the requests of many pairs.
 
 use std::sync::Arc;
 
@@ -13,13 +13,12 @@ use domain::delivery::{Delivery, DeliveryStatus};
 use domain::drone::Drone;
 use domain::events::DeliveryEvent;
 use domain::keys;
-use futures_util::StreamExt;
-use futures_util::stream;
+use futures_util::future::{join, join_all};
 use kv_client::{BatchOp, KvError, OpResult, Swap, op};
 use trace::{Scope, Span, Tracer};
 
-use super::{Engine, parse};
-use crate::limits::{ASSIGN_CONCURRENCY, CAS_ATTEMPTS, HOLD_OFF_SEC, LOCK_TTL_SEC};
+use super::{Engine, parse, stages};
+use crate::limits::{ASSIGN_CONCURRENCY, CAS_ATTEMPTS, HOLD_OFF_SEC, LOCK_TTL_SEC, STAGED_PAIRS_MIN};
 use crate::mirror::Stored;
 use crate::outlook;
 use crate::policy::{Assignment, fitness};
@@ -42,6 +41,14 @@ impl Attempt {
         Self {
             outcome: Outcome::Failed(error),
             ..Self::default()
+        }
+    }
+
+    /// The error, if the KV itself has failed.
+    fn outage(&self) -> Option<&KvError> {
+        match &self.outcome {
+            Outcome::Failed(error) if error.is_outage() => Some(error),
+            _ => None,
         }
     }
 }
@@ -81,7 +88,7 @@ pub(super) enum Outcome {
     Failed(KvError),
 }
 
-/// What an attempt needs. Concurrent attempts share it.
+/// What an attempt needs.
 pub(super) struct Context<'a> {
     pub(super) store: Arc<dyn Store>,
     pub(super) rules: &'a Rules,
@@ -113,29 +120,44 @@ impl Engine {
         is_overtaken || done >= self.parts.rules.max_assign_per_round
     }
 
-    /// Tries each of these pairs, [`ASSIGN_CONCURRENCY`] at a time.
+    /// Tries each of these pairs, [`ASSIGN_CONCURRENCY`] at a time. If the KV fails a whole group, the others fail without a request, so
+    /// that a round does not wait for one timeout after the other.
     pub(super) async fn attempt_all(&self, pairs: Vec<Assignment>, step: Step, now: f64) -> Vec<(Assignment, Attempt)> {
-        let context = Context {
-            store: Arc::clone(&self.parts.store),
-            rules: &self.parts.rules,
-            zones: &self.zones,
-            owner: &self.parts.owner,
-            takes_locks: self.takes_locks,
-            now,
-        };
-        let context = &context;
-        let (orders, traces) = (&self.mirror.orders, &self.traces);
-        stream::iter(pairs)
-            .map(|pair| async move {
-                let record = orders.get(&pair.delivery_id).map(|order| &order.stored.record);
-                let span = record.map(|record| traces.pairing(record, &pair.drone_id, step.name()));
-                let span = span.unwrap_or_else(|| Span::unrecorded(trace::Context::default()));
-                let attempt = context.attempt_traced(&pair, step, span, &traces.tracer).await;
-                (pair, attempt)
-            })
-            .buffer_unordered(ASSIGN_CONCURRENCY)
-            .collect()
-            .await
+        let mut attempts = Vec::with_capacity(pairs.len());
+        for group in pairs.chunks(ASSIGN_CONCURRENCY) {
+            let ended = self.attempt_group(group, step, self.now().max(now)).await;
+            let outage = ended.iter().map(Attempt::outage).reduce(Option::and).flatten().cloned();
+            attempts.extend(ended);
+            if let Some(error) = outage {
+                attempts.resize_with(pairs.len(), || Attempt::failed(error.clone()));
+                break;
+            }
+        }
+        pairs.into_iter().zip(attempts).collect()
+    }
+
+    /// Tries these pairs concurrently.
+    async fn attempt_group(&self, pairs: &[Assignment], step: Step, now: f64) -> Vec<Attempt> {
+        let (staged, sending) = stages::staged(Arc::clone(&self.parts.store));
+        let mut attempts = Vec::with_capacity(pairs.len());
+        for pair in pairs {
+            let order = self.mirror.orders.get(&pair.delivery_id);
+            let span = order.map(|order| self.traces.pairing(&order.stored.record, &pair.drone_id, step.name()));
+            let span = span.unwrap_or_else(|| Span::unrecorded(trace::Context::default()));
+            // A request can belong to only one trace.
+            let is_alone = span.is_recorded() || pairs.len() < STAGED_PAIRS_MIN;
+            let context = Context {
+                store: Arc::clone(if is_alone { &self.parts.store } else { &staged }),
+                rules: &self.parts.rules,
+                zones: &self.zones,
+                owner: &self.parts.owner,
+                takes_locks: self.takes_locks,
+                now,
+            };
+            attempts.push(context.attempt_traced(pair, step, span, &self.traces.tracer));
+        }
+        drop(staged);
+        join(join_all(attempts), sending).await.0
     }
 
     /// Updates the mirror and the metrics with the result of an attempt to assign.
@@ -184,7 +206,7 @@ impl Engine {
 
 impl Context<'_> {
     /// Runs [`Self::attempt`] in a span of the order's trace. Its KV calls belong to that span.
-    async fn attempt_traced(&self, pair: &Assignment, step: Step, mut span: Span, tracer: &Tracer) -> Attempt {
+    async fn attempt_traced(self, pair: &Assignment, step: Step, mut span: Span, tracer: &Tracer) -> Attempt {
         let scope = Scope::new(span.context().clone(), tracer);
         let attempt = trace::within(scope, self.attempt(pair, step, &span)).await;
         match &attempt.outcome {

@@ -31,7 +31,8 @@ use crate::clock::Clock;
 use crate::control;
 use crate::fleet::{Change, DroneChange};
 use crate::limits::{
-    BATCH_OPS_MAX, CAS_ATTEMPTS, HOLD_OFF_SEC, OUTLOOK_EVERY_SEC, RETIRE_AFTER_SEC, SWAPS_PER_ORDER_SEC,
+    BATCH_OPS_MAX, CAS_ATTEMPTS, HOLD_OFF_SEC, OUTLOOK_EVERY_SEC, PAUSE_PER_SWAP_SEC, RETIRE_AFTER_SEC,
+    SWAPS_PER_ORDER_SEC,
 };
 use crate::metrics::DispatchMetrics;
 use crate::mirror::{Complaints, Mirror, Stored, Timer};
@@ -60,6 +61,7 @@ mod reposition;
 mod scheduled;
 mod screen;
 mod snapshot;
+mod stages;
 mod take_back;
 mod withhold;
 
@@ -115,6 +117,8 @@ pub struct Engine {
     surplus_since: Option<f64>,
     takes_locks: bool,
     swaps_due: Timer,
+    /// The pause that the swaps of the last search require, in seconds.
+    swaps_pause_sec: f64,
     /// What [`Mirror::changes`] was when swaps were last looked for.
     swaps_seen: Option<u64>,
     /// `None` while `REPOSITION` is off.
@@ -161,6 +165,7 @@ impl Engine {
             surplus_since: None,
             takes_locks: true,
             swaps_due: Timer::default(),
+            swaps_pause_sec: 0.0,
             swaps_seen: None,
             repositioning: None,
             complaints: Complaints::default(),
@@ -285,7 +290,7 @@ impl Engine {
     fn wants_swaps(&mut self, now: f64) -> bool {
         let changes = Some(self.mirror.changes());
         let is_news = self.swaps_seen != changes || self.mirror.pending().next().is_some();
-        let every_sec = self.mirror.orders_to_fetch() * SWAPS_PER_ORDER_SEC;
+        let every_sec = (self.mirror.orders_to_fetch() * SWAPS_PER_ORDER_SEC).max(self.swaps_pause_sec);
         let is_wanted = is_news && self.swaps_due.is_due(now, every_sec);
         if is_wanted {
             self.swaps_seen = changes;
@@ -322,6 +327,9 @@ impl Engine {
             if self.complaints.may("policy", now) {
                 tracing::warn!(%stopped, "round too large; falling back to the greedy policy");
             }
+        }
+        if wants_swaps {
+            self.swaps_pause_sec = taken_back.iter().map(|_| PAUSE_PER_SWAP_SEC).sum();
         }
         let again = self.swap(taken_back, assignments).await;
         let applied = self.change_drones(charging).await?;

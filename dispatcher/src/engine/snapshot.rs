@@ -2,10 +2,11 @@
 
 use std::collections::HashSet;
 
-use domain::delivery::Leg;
-use domain::drone::DroneStatus;
+use domain::delivery::{Delivery, Leg};
+use domain::drone::{Drone, DroneStatus};
 
 use super::Engine;
+use crate::limits::SWAPPABLE_MAX;
 use crate::policy::{Snapshot, may_be_taken_back};
 
 impl Engine {
@@ -53,7 +54,18 @@ impl Engine {
                 .filter(|drone| free_to_touch(&drone.id) && !claimed.contains(drone.id.as_str()))
                 .collect(),
             flights: flights.map(|(order, drone)| (drone.id.as_str(), order)).collect(),
-            swappable: swappable.map(|(order, _)| order).collect(),
+            swappable: farthest(swappable),
         }
     }
+}
+
+/// The [`SWAPPABLE_MAX`] orders whose drones are farthest from the pick-up, oldest first.
+fn farthest<'a>(flights: impl Iterator<Item = (&'a Delivery, &'a Drone)>) -> Vec<&'a Delivery> {
+    let mut orders: Vec<_> = flights
+        .map(|(order, drone)| (drone.pos.distance_km(order.origin), order))
+        .collect();
+    orders.sort_by(|a, b| b.0.total_cmp(&a.0));
+    orders.truncate(SWAPPABLE_MAX);
+    orders.sort_by(|a, b| a.1.id.cmp(&b.1.id));
+    orders.into_iter().map(|(_, order)| order).collect()
 }

@@ -15,7 +15,7 @@ pub use dispatch_policies::fleet::{CHARGER_SHARE, CLASS_STEP_KM};
 use dispatch_policies::snapshot::Pairs;
 use dispatch_policies::{Charge, Demand, Heading, MatchingSettings, Optimal, OptimalSettings, Stopped};
 use domain::delivery::Delivery;
-use domain::drone::DroneType;
+use domain::drone::{DroneType, FEAS_MISS_SET_MAX};
 use domain::energy::loaded_and_home_km;
 use domain::priority::Priority;
 use domain::zones::ZonesConfig;
@@ -233,14 +233,18 @@ impl<'a> City<'a> {
                 });
             }
         }
+        let mut unserved: HashMap<DroneType, Vec<&Waiting<'a>>> = HashMap::new();
         for (order, waiting) in self.waiting.iter().enumerate() {
             match waiting.keeper {
                 Some(drone) if is_moved[order] || is_redirected[drone] => plan.taken_back.push(pair(order, drone)),
-                None if !is_served[order] => plan.unserved.push(waiting.record),
+                None if !is_served[order] => {
+                    plan.unserved.push(waiting.record);
+                    unserved.entry(waiting.kind).or_default().push(waiting);
+                }
                 _ => {}
             }
         }
-        // Idle drones with too little battery for orders of their class, even if they could fly straight to the pick-up.
+        // Idle drones with too little battery for unserved orders of their class, even if they could fly straight to the pick-up.
         let misses = |drone: &Forecast<'_>, order: &Waiting<'_>| {
             let km = drone.at.distance_km(order.record.origin) + order.loaded_and_home_km;
             !rules.energy.feasible(drone.battery_pct, km)
@@ -248,8 +252,9 @@ impl<'a> City<'a> {
         let stands_by = |drone: &Forecast<'_>, taken: bool| drone.record.is_available() && drone.is_free() && !taken;
         let idle = self.fleet.iter().zip(&is_taken);
         for (drone, _) in idle.filter(|(drone, taken)| stands_by(drone, **taken)) {
-            let missed: Vec<&str> = (self.waiting.iter())
-                .filter(|order| order.keeper.is_none() && order.kind == drone.record.kind && misses(drone, order))
+            let missed: Vec<&str> = (unserved.get(&drone.record.kind).into_iter().flatten())
+                .take(FEAS_MISS_SET_MAX)
+                .filter(|order| misses(drone, order))
                 .map(|order| order.record.id.as_str())
                 .collect();
             if !missed.is_empty() {

@@ -17,6 +17,7 @@ mod energy;
 mod faults;
 mod fleet_size;
 mod flights;
+mod large_rounds;
 mod lost_drones;
 mod many_dispatchers;
 mod missions;

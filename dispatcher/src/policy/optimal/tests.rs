@@ -21,6 +21,17 @@ fn pooling() -> Rules {
     }
 }
 
+#[test]
+fn only_an_order_without_any_drone_counts_as_missed() {
+    let mut far = order("far", Point::new(41.97, 12.38), 1.0);
+    far.destination = Point::new(41.81, 12.59);
+    let misses = |fleet| {
+        Case::new(fleet, vec![far.clone()]).ask(|snapshot| Policy::Optimal.plan(snapshot, &pooling()).misses.len())
+    };
+    assert_eq!(misses(vec![drone(1, ORIGIN, 31.0)]), 1);
+    assert_eq!(misses(vec![drone(1, ORIGIN, 31.0), drone(4, far.origin, 100.0)]), 0);
+}
+
 /// The policy's input: orders, and drones with the order that each flies.
 struct Case {
     orders: Vec<Delivery>,
