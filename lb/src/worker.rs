@@ -24,8 +24,8 @@ use crate::net::watch::{Clock, Phase};
 use crate::proxy::connection;
 use crate::shared::{Shared, Worker};
 
-/// Ticks between two searches for connections to gateways that were idle for too long.
-const PRUNE_EVERY_TICKS: u32 = 40;
+/// The interval between two searches for connections to gateways that were idle for too long.
+const PRUNE_EVERY_MS: u64 = 1_000;
 
 /// An accepted connection that is being given to a worker.
 struct AcceptedConnection {
@@ -142,7 +142,6 @@ async fn work(
     connections: Arc<AtomicUsize>,
     shutdown: Shutdown,
 ) {
-    let start = Instant::now();
     let pool = Pool::new(shared.limits.idle_per_gateway, shared.timeouts.upstream_idle);
     let worker = Rc::new(Worker {
         shared,
@@ -155,15 +154,12 @@ async fn work(
     });
     let ticking = Rc::clone(&worker);
     let ticker = tokio::task::spawn_local(async move {
-        let mut ticks = tokio::time::interval(TICK);
-        ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-        for count in 1_u32.. {
-            ticks.tick().await;
-            ticking.clock.advance(start.elapsed());
-            if count.is_multiple_of(PRUNE_EVERY_TICKS) {
-                ticking
-                    .pool
-                    .prune(&ticking.shared.routes.servers(), ticking.clock.now_ms());
+        let mut prune_at_ms = PRUNE_EVERY_MS;
+        loop {
+            let now_ms = ticking.clock.tick(prune_at_ms).await;
+            if now_ms >= prune_at_ms {
+                ticking.pool.prune(&ticking.shared.routes.servers(), now_ms);
+                prune_at_ms = now_ms + PRUNE_EVERY_MS;
             }
         }
     });

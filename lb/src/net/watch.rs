@@ -2,13 +2,16 @@
 //!
 //! Each worker has one clock with a precision of [`TICK`]. Each connection is one task with one [`Watch`], which holds
 //! its deadlines. The clock wakes the task when a deadline has passed or when the load balancer stops. So requests need
-//! not set or remove timers.
+//! not set or remove timers. A clock that nobody reads skips its ticks until the next deadline.
 
 use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
 use std::rc::{Rc, Weak};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
+
+use tokio::sync::Notify;
+use tokio::time::{Instant, sleep_until, timeout_at};
 
 use crate::limits::TICK;
 
@@ -40,7 +43,13 @@ pub(crate) enum Phase {
 /// A worker's clock.
 #[derive(Debug)]
 pub(crate) struct Clock {
+    start: Instant,
     now_ms: Cell<u64>,
+    /// Nobody has read it since the last tick, so no next tick is scheduled, and `now_ms` may be far behind.
+    is_resting: Cell<bool>,
+    /// The earliest deadline at the last tick. Whoever sets another one reads the clock first.
+    next_deadline_ms: Cell<u64>,
+    rest_ended: Notify,
     phase: Cell<Phase>,
     watches: RefCell<Vec<Weak<Watch>>>,
 }
@@ -48,7 +57,11 @@ pub(crate) struct Clock {
 impl Clock {
     pub(crate) fn new() -> Rc<Self> {
         Rc::new(Self {
+            start: Instant::now(),
             now_ms: Cell::new(0),
+            is_resting: Cell::new(false),
+            next_deadline_ms: Cell::new(NEVER),
+            rest_ended: Notify::new(),
             phase: Cell::new(Phase::Serving),
             watches: RefCell::default(),
         })
@@ -56,6 +69,10 @@ impl Clock {
 
     /// Milliseconds since the clock was made, up to [`TICK`] behind.
     pub(crate) fn now_ms(&self) -> u64 {
+        if self.is_resting.replace(false) {
+            self.now_ms.set(ms(self.start.elapsed()));
+            self.rest_ended.notify_one();
+        }
         self.now_ms.get()
     }
 
@@ -67,13 +84,32 @@ impl Clock {
         self.phase.get() == Phase::Cut
     }
 
+    /// Waits for the next tick, advances the clock, and returns its time. A rest ends at `latest_ms`.
+    pub(crate) async fn tick(&self, latest_ms: u64) -> u64 {
+        let at = |time_ms| self.start + Duration::from_millis(time_ms);
+        if self.is_resting.get() {
+            let _ = timeout_at(
+                at(latest_ms.min(self.next_deadline_ms.get())),
+                self.rest_ended.notified(),
+            )
+            .await;
+        }
+        sleep_until(at(self.now_ms.get()) + TICK).await;
+        self.is_resting.set(true);
+        self.advance(self.start.elapsed());
+        self.now_ms.get()
+    }
+
     /// Advances the clock and wakes the tasks whose deadlines have passed.
-    pub(crate) fn advance(&self, since_start: Duration) {
+    fn advance(&self, since_start: Duration) {
         let now = ms(since_start);
         self.now_ms.set(now);
+        self.next_deadline_ms.set(NEVER);
         self.watches.borrow_mut().retain(|watch| {
             let Some(watch) = watch.upgrade() else { return false };
-            if watch.deadlines.iter().any(|deadline| deadline.get() <= now) {
+            let deadline = watch.deadlines.iter().map(Cell::get).fold(NEVER, u64::min);
+            self.next_deadline_ms.set(self.next_deadline_ms.get().min(deadline));
+            if deadline <= now {
                 watch.wake();
             }
             true
@@ -158,6 +194,33 @@ mod tests {
     impl Wake for Woken {
         fn wake(self: Arc<Self>) {
             self.0.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_unread_clock_skips_ticks_but_keeps_time_and_deadlines() {
+        let (clock, ticks) = (Clock::new(), Cell::new(0));
+        let ticker = async {
+            loop {
+                clock.tick(60_000).await;
+                ticks.set(ticks.get() + 1);
+            }
+        };
+        let connection = async {
+            tokio::time::sleep(Duration::from_secs(10)).await;
+            assert_eq!((ticks.get(), clock.now_ms()), (1, 10_000));
+            let (watch, limit, began) = (Watch::new(&clock).await, Duration::from_secs(5), Instant::now());
+            assert_eq!(
+                watch.within(Direction::Up, limit, |_| Poll::<()>::Pending).await,
+                Err(Elapsed)
+            );
+            assert_eq!((ticks.get(), began.elapsed()), (3, limit + TICK));
+        };
+        // The set polls the connection only when it is woken, like a task of its own.
+        let mut connection: futures_util::stream::FuturesUnordered<_> = [connection].into_iter().collect();
+        tokio::select! {
+            () = ticker => {}
+            _ = futures_util::StreamExt::next(&mut connection) => {}
         }
     }
 
