@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
-use service::clock::{WallClock, system_clock};
+use service::clock::{WallClock, since_epoch, system_clock};
 use service::http::serve_fast_paths;
 use service::{Running, Shutdown, Tasks};
 use tokio::net::TcpListener;
@@ -14,14 +14,11 @@ use crate::http;
 use crate::node::Node;
 use crate::storage::{SALVAGED, Trouble};
 
-/// How often the storage's health check is updated, disk space is checked, and a failing disk is tried again.
-const STORAGE_CHECK_EVERY: Duration = Duration::from_millis(250);
+/// How often the health checks are updated, disk space is checked, and a failing disk is tried again.
+const CHECK_EVERY_MS: u32 = 250;
 
 /// The storage's health check fails if it is not updated for this long.
 const STORAGE_HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// How often the clock's health check is updated.
-const CLOCK_CHECK_EVERY: Duration = Duration::from_millis(250);
 
 /// The clock's health check fails if it is not updated for this long.
 const CLOCK_HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -77,7 +74,7 @@ impl Node {
                         }
                         Err(error) => heartbeat.failed(error),
                     }
-                    if !shutdown.sleep(STORAGE_CHECK_EVERY).await {
+                    if !shutdown.sleep(until_next_check()).await {
                         return;
                     }
                 }
@@ -96,13 +93,19 @@ impl Node {
                         None => heartbeat.ok(),
                         Some(trouble) => heartbeat.failed(trouble),
                     }
-                    if !shutdown.sleep(CLOCK_CHECK_EVERY).await {
+                    if !shutdown.sleep(until_next_check()).await {
                         return;
                     }
                 }
             },
         );
     }
+}
+
+/// Checks are due at fixed times of each second, so that all those of a process share one wake-up.
+fn until_next_check() -> Duration {
+    let every = Duration::from_millis(CHECK_EVERY_MS.into());
+    every - Duration::from_micros((since_epoch().subsec_micros() % (CHECK_EVERY_MS * 1_000)).into())
 }
 
 /// Runs a node until `shutdown`.

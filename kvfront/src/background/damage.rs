@@ -15,6 +15,7 @@ use service::Heartbeat;
 
 use self::listing::{DamageListing, Damaged};
 use super::maintenance::{self, Refilled};
+use super::rest::{MAX_REST, Rest};
 use super::throttle::Throttle;
 use super::worker::{Worker, WorkerState, jittered};
 use crate::coordinator::Coordinator;
@@ -34,6 +35,7 @@ pub(super) struct DamageRepair {
     /// The keys without a quorum in the last pass.
     unrestorable: usize,
     beat: Heartbeat,
+    rest: Rest,
 }
 
 impl Worker for DamageRepair {
@@ -70,12 +72,17 @@ impl Worker for DamageRepair {
         tracing::info!(records = restored, "restored damaged records from the other nodes");
         WorkerState::Idle(POLL_AGAIN_AFTER)
     }
+
+    async fn idle(&mut self, pause: Duration) {
+        self.rest.wait(pause, MAX_REST).await;
+    }
 }
 
 impl DamageRepair {
     pub(super) fn new(coordinator: Arc<Coordinator>, throttle: Arc<Throttle>, beat: Heartbeat) -> Self {
         beat.ok();
         Self {
+            rest: Rest::new(coordinator.transport.all_clear()),
             coordinator,
             throttle,
             unrestorable: 0,

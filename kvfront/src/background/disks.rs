@@ -11,6 +11,7 @@ use service::Heartbeat;
 use tokio::time::{Instant, timeout};
 
 use super::maintenance;
+use super::rest::{MAX_REST, Rest};
 use super::worker::{Worker, WorkerState};
 use crate::coordinator::Coordinator;
 
@@ -28,6 +29,7 @@ const DROP_TIMEOUT: Duration = Duration::from_secs(2);
 pub(super) struct DiskWatch {
     coordinator: Arc<Coordinator>,
     beat: Heartbeat,
+    rest: Rest,
     /// When nodes with full disks next drop their promises, and up to which ballot.
     next_drop: Option<(Instant, Ballot)>,
 }
@@ -36,6 +38,7 @@ impl DiskWatch {
     pub(super) fn new(coordinator: Arc<Coordinator>, beat: Heartbeat) -> Self {
         beat.ok();
         Self {
+            rest: Rest::new(coordinator.transport.all_clear()),
             coordinator,
             beat,
             next_drop: None,
@@ -83,6 +86,10 @@ impl Worker for DiskWatch {
         let mut disks = (0..transport.len()).filter_map(|node| transport.disk(node));
         let are_ok = disks.all(|disk| disk.state == DiskState::Ok);
         WorkerState::Idle(if are_ok { POLL_EVERY } else { POLL_LOW_EVERY })
+    }
+
+    async fn idle(&mut self, pause: Duration) {
+        self.rest.wait(pause, MAX_REST).await;
     }
 }
 

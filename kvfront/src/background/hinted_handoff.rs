@@ -26,8 +26,10 @@ use tokio::sync::watch;
 
 use super::disks::would_grow_full_home;
 use super::maintenance;
+use super::membership::MEMBERSHIP_EVERY;
 use super::report::Report;
-use super::worker::{Worker, WorkerState, jittered, sleep_or_update};
+use super::rest::{MAX_REST, Rest};
+use super::worker::{Worker, WorkerState, jittered};
 use crate::coordinator::Coordinator;
 use crate::ring::Preference;
 use crate::transport::why_not_voting;
@@ -57,6 +59,7 @@ pub(super) struct HintedHandoff {
     cursors: Vec<Cursor>,
     updates: watch::Receiver<()>,
     beat: Heartbeat,
+    rest: Rest,
 }
 
 impl HintedHandoff {
@@ -71,6 +74,7 @@ impl HintedHandoff {
             beat.ok();
         }
         Self {
+            rest: Rest::new(coordinator.transport.all_clear()),
             waiting,
             every,
             cursors: vec![Cursor::default(); coordinator.transport.len()],
@@ -98,7 +102,12 @@ impl Worker for HintedHandoff {
     }
 
     async fn idle(&mut self, pause: Duration) {
-        sleep_or_update(pause, &mut self.updates).await;
+        // The status poll cannot replace passes that are more frequent than itself.
+        let may_rest = self.every >= MEMBERSHIP_EVERY && self.waiting.snapshot().iter().all(|hints| *hints == Some(0));
+        tokio::select! {
+            () = self.rest.wait(pause, if may_rest { MAX_REST } else { pause }) => {}
+            _ = self.updates.changed() => {}
+        }
     }
 }
 

@@ -24,7 +24,7 @@ use crate::coordinator::Coordinator;
 use crate::transport::why_not_voting;
 
 /// The interval between status polls, unless a change of a node's state triggers one sooner.
-const MEMBERSHIP_EVERY: Duration = Duration::from_secs(1);
+pub(super) const MEMBERSHIP_EVERY: Duration = Duration::from_secs(1);
 /// The shortest interval between two reports to a node that another node has only committed more. Each report is a durable write.
 const PROGRESS_EVERY: Duration = Duration::from_secs(2);
 /// Most plans in one round; a cluster's first start needs three.

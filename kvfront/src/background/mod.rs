@@ -16,7 +16,8 @@
 //! | [`rebalance`](crate::rebalance) | `ring_change` | drive a change of the ring, and clean up after it |
 //!
 //! Every kvfront does all of it, and several may do the same at the same time: no step needs a lock or a leader. Only a change of the
-//! ring has one driver, to save work. Each worker works under one ring document, and is replaced with the next.
+//! ring has one driver, to save work. Each worker works under one ring document, and is replaced with the next. While the nodes
+//! report that all is clear, most workers [`rest`].
 
 mod anti_entropy;
 pub(crate) mod damage;
@@ -29,6 +30,7 @@ mod membership;
 mod quorum;
 mod refill;
 mod report;
+mod rest;
 mod ring_sync;
 mod status_poll;
 pub(crate) mod throttle;

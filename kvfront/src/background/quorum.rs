@@ -7,6 +7,7 @@ use register::Standing;
 use service::Heartbeat;
 use tokio::time::Instant;
 
+use super::rest::Rest;
 use super::worker::{Worker, WorkerState};
 use crate::clocks::set_back_error;
 use crate::coordinator::Coordinator;
@@ -14,6 +15,8 @@ use crate::transport::NodeStatus;
 
 /// The interval between two quorum checks.
 const CHECK_EVERY: Duration = Duration::from_millis(100);
+/// The interval while the cluster is all clear. [`MAX_SILENCE`] counts from the last success, so this does not delay the 503.
+const CHECK_CLEAR_EVERY: Duration = Duration::from_millis(400);
 /// `/ready` turns to 503 when no quorum was there for this long, and the log says so.
 pub(super) const MAX_SILENCE: Duration = Duration::from_secs(2);
 
@@ -21,6 +24,7 @@ pub(super) const MAX_SILENCE: Duration = Duration::from_secs(2);
 pub(super) struct QuorumWatch {
     coordinator: Arc<Coordinator>,
     beat: Heartbeat,
+    rest: Rest,
     missing_since: Option<Instant>,
     /// The loss has been logged.
     is_logged: bool,
@@ -29,6 +33,7 @@ pub(super) struct QuorumWatch {
 impl QuorumWatch {
     pub(super) fn new(coordinator: Arc<Coordinator>, beat: Heartbeat) -> Self {
         Self {
+            rest: Rest::new(coordinator.transport.all_clear()),
             coordinator,
             beat,
             missing_since: None,
@@ -59,6 +64,15 @@ impl Worker for QuorumWatch {
             }
         }
         WorkerState::Idle(CHECK_EVERY)
+    }
+
+    async fn idle(&mut self, pause: Duration) {
+        let longest = if self.missing_since.is_none() {
+            CHECK_CLEAR_EVERY
+        } else {
+            pause
+        };
+        self.rest.wait(pause, longest).await;
     }
 }
 

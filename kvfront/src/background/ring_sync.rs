@@ -13,6 +13,7 @@ use service::Heartbeat;
 use service::clock::backoff::Backoff;
 use tokio::time::Instant;
 
+use super::rest::{MAX_REST, Rest};
 use super::worker::{Worker, WorkerState};
 use crate::coordinator::{Coordinator, follow_successor};
 use crate::ring::Backend;
@@ -28,6 +29,7 @@ const LEFT_PAUSE_MAX: Duration = Duration::from_secs(30);
 pub(super) struct RingSync {
     coordinator: Arc<Coordinator>,
     beat: Heartbeat,
+    rest: Rest,
     began: Instant,
     /// By node: it has confirmed that it has this document, and that it is the node of this name.
     is_synced: Vec<bool>,
@@ -43,6 +45,7 @@ impl RingSync {
         let is_reused = |left: &Backend| ring.backends().iter().any(|member| member.url == left.url);
         let left = ring.document().left.iter().map(Backend::of);
         Self {
+            rest: Rest::new(coordinator.transport.all_clear()),
             is_synced: vec![false; ring.backends().len()],
             left: left.filter(|left| !is_reused(left)).collect(),
             left_due: began,
@@ -76,6 +79,11 @@ impl Worker for RingSync {
             POLL_AT_START_EVERY
         };
         WorkerState::Idle(every.saturating_sub(began.elapsed()))
+    }
+
+    async fn idle(&mut self, pause: Duration) {
+        let is_done = self.left.is_empty() && !self.is_synced.contains(&false);
+        self.rest.wait(pause, if is_done { MAX_REST } else { pause }).await;
     }
 }
 

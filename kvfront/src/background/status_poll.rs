@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use register::Standing;
-use register::membership::{NodeRequest, NodeStatus, ObservedNode};
+use register::membership::{NodeStatus, ObservedNode};
+use register::reconfiguration::Stage;
 use tokio::time::timeout;
 
 use crate::coordinator::Coordinator;
@@ -14,12 +15,13 @@ use crate::coordinator::Coordinator;
 /// delay each step of a newcomer's admission by a whole timeout.
 const SUSPECTED_WAIT: Duration = Duration::from_millis(100);
 
-/// Queries every node's status.
+/// Queries every node's status, and publishes whether the cluster is all clear.
 pub(super) async fn query_all(coordinator: &Coordinator) -> Vec<ObservedNode> {
     let (ring, nodes) = (&coordinator.ring, coordinator.transport.len());
     let query = |node| async move { (node, query(coordinator, node).await) };
     let mut queries: FuturesUnordered<_> = (0..nodes).map(query).collect();
     let (mut statuses, mut is_pending) = (vec![None; nodes], vec![true; nodes]);
+    let mut is_clear = ring.stage() == Stage::Settled && coordinator.is_ready();
     loop {
         let only_suspected = (0..nodes).all(|node| !is_pending[node] || coordinator.transport.is_suspected(node));
         let next = if only_suspected && ring.has_quorums(|node| votes(statuses[node].as_ref())) {
@@ -27,9 +29,18 @@ pub(super) async fn query_all(coordinator: &Coordinator) -> Vec<ObservedNode> {
         } else {
             queries.next().await
         };
-        let Some((node, status)) = next else { break };
+        let Some((node, response)) = next else { break };
+        let (status, is_node_clear) = response.unzip();
+        is_clear &= is_node_clear == Some(true) && votes(status.as_ref()) && !coordinator.transport.is_suspected(node);
+        if !is_clear {
+            // At once, because another node may hang.
+            coordinator.transport.set_all_clear(false);
+        }
         (statuses[node], is_pending[node]) = (status, false);
     }
+    coordinator
+        .transport
+        .set_all_clear(is_clear && !is_pending.contains(&true));
     let named = ring
         .backends()
         .iter()
@@ -42,19 +53,11 @@ pub(super) async fn query_all(coordinator: &Coordinator) -> Vec<ObservedNode> {
 }
 
 /// A wiped or new node responds under any document. It counts as unresponsive until it has adopted this one, which records its history.
-async fn query(coordinator: &Coordinator, node: usize) -> Option<NodeStatus> {
-    let status = async || {
-        Some(
-            coordinator
-                .transport
-                .call_node(node, NodeRequest::Status)
-                .await
-                .ok()?
-                .status,
-        )
+async fn query(coordinator: &Coordinator, node: usize) -> Option<(NodeStatus, bool)> {
+    let status = async || coordinator.transport.poll_status(node).await.ok();
+    let has_document = |(status, _): &(NodeStatus, bool)| {
+        coordinator.ring.document().number == 1 || status.epoch == Some(coordinator.ring.epoch())
     };
-    let has_document =
-        |status: &NodeStatus| coordinator.ring.document().number == 1 || status.epoch == Some(coordinator.ring.epoch());
     let first = status().await?;
     if has_document(&first) {
         return Some(first);

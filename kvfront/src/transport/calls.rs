@@ -4,9 +4,12 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use kv_api::AllClear;
 use register::damage::LIST_DAMAGED;
-use register::membership::NodeRequest;
-use register::message::{HashReply, HashRequest, List, NodeEnvelope, NodeEnvelopeReply, PageReply, PageRequest};
+use register::membership::{NodeRequest, NodeStatus};
+use register::message::{
+    HashReply, HashRequest, List, NodeEnvelope, NodeEnvelopeReply, PageReply, PageRequest, RingReply,
+};
 use register::scan::{ScanHead, ScanRange, ScanRecord, ScanRequest};
 use register::{Epoch, HlcTime, Key};
 use serde::Serialize;
@@ -77,13 +80,14 @@ impl NodeResponse for KeyPage {
     }
 }
 
-impl NodeResponse for NodeEnvelopeReply {
+impl NodeResponse for (NodeEnvelopeReply, Option<AllClear>) {
     fn read(body: Bytes) -> Result<Self, postcard::Error> {
-        postcard::from_bytes(&body)
+        let (reply, rest) = postcard::take_from_bytes(&body)?;
+        Ok((reply, serde_json::from_slice(rest).ok()))
     }
 
     fn clock(&self) -> HlcTime {
-        self.clock
+        self.0.clock
     }
 }
 
@@ -255,6 +259,39 @@ impl Transport {
     /// # Errors
     /// There was no usable response within [`REQUEST_TIMEOUT`]; the node may have applied the request.
     pub async fn call_node(&self, node: usize, request: NodeRequest) -> Result<NodeEnvelopeReply, CallError> {
+        Ok(self.call_node_at("/internal/node", node, request).await?.0)
+    }
+
+    /// A node's status, and whether it is all clear under this document. If so, its disk status and its ring report are renewed too.
+    pub(crate) async fn poll_status(&self, node: usize) -> Result<(NodeStatus, bool), CallError> {
+        let (path, asked_at) = (format!("/internal/node?{}", AllClear::QUERY), Instant::now());
+        let (NodeEnvelopeReply { clock, status, .. }, all_clear) =
+            self.call_node_at(&path, node, NodeRequest::Status).await?;
+        let Some(all_clear) =
+            all_clear.filter(|_| status.epoch == Some(self.ring.epoch()) && !self.needs_ring_push(node))
+        else {
+            return Ok((status, false));
+        };
+        let reply = RingReply {
+            clock,
+            rejected: None,
+            status: status.clone(),
+            document: None,
+            records: all_clear.records,
+            stale_partitions: 0,
+            has_proposal: false,
+        };
+        self.nodes[node].ring_calls.record(reply, asked_at);
+        self.nodes[node].disk.set(all_clear.disk);
+        Ok((status, true))
+    }
+
+    async fn call_node_at(
+        &self,
+        path: &str,
+        node: usize,
+        request: NodeRequest,
+    ) -> Result<(NodeEnvelopeReply, Option<AllClear>), CallError> {
         let envelope = NodeEnvelope {
             clock: self.clocks.tick(),
             sender: self.clocks.incarnation(),
@@ -263,12 +300,12 @@ impl Transport {
         };
         let target = &self.nodes[node];
         let sent_at = Instant::now();
-        let response: NodeEnvelopeReply = target
+        let (response, all_clear): (NodeEnvelopeReply, Option<AllClear>) = target
             .call(
                 &target.background_calls,
                 envelope.epoch,
                 "node",
-                "/internal/node",
+                path,
                 &envelope,
                 Timeouts::SHORT,
             )
@@ -283,7 +320,7 @@ impl Transport {
             floor: status.floor,
             standing: status.standing,
         });
-        Ok(response)
+        Ok((response, all_clear))
     }
 
     /// Requests hashes of a node's Merkle trees: the leaves of these partitions, or the root of each.

@@ -7,8 +7,17 @@ use kv_api::{DiskState, DiskStatus};
 
 use super::Transport;
 use super::connection::REQUEST_TIMEOUT;
-use super::node::Timeouts;
+use super::node::{KnownDisk, Timeouts};
 use super::send_queue::lock;
+
+impl KnownDisk {
+    pub(super) fn set(&self, status: Option<DiskStatus>) {
+        let mut known = lock(&self.status);
+        *known = status;
+        let is_full = status.is_some_and(|status| status.state == DiskState::Full);
+        self.is_full.store(is_full, Ordering::Relaxed);
+    }
+}
 
 impl Transport {
     /// Fetches a node's disk status. A failure does not make it suspected.
@@ -20,10 +29,8 @@ impl Transport {
             .post(&mut slot, self.ring.epoch(), "/internal/disk", Bytes::new(), timeouts)
             .await;
         lock(&node.idle_connections).extend(slot.filter(|_| response.is_ok()));
-        let status: Option<DiskStatus> = response.ok().and_then(|body| serde_json::from_slice(&body).ok());
-        let is_full = status.is_some_and(|status| status.state == DiskState::Full);
-        node.disk.is_full.store(is_full, Ordering::Relaxed);
-        *lock(&node.disk.status) = status;
+        node.disk
+            .set(response.ok().and_then(|body| serde_json::from_slice(&body).ok()));
     }
 
     /// The last disk status; `None` if that request failed, as it always does with an older release.

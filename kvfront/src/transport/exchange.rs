@@ -18,6 +18,8 @@ use super::send_queue::{ENVELOPE_MAX_REQUESTS, LaneRole, Pending, Ticket};
 
 /// The probe interval for a suspected node.
 const PROBE_SUSPECTED_EVERY: Duration = Duration::from_millis(250);
+/// The delay of the first probe. A node whose writes hang may still respond to it, which would end the suspicion at once.
+const FIRST_PROBE_AFTER: Duration = Duration::from_millis(125);
 /// The probe interval until a node's clock is known. It is short for a quick start-up.
 const PROBE_UNKNOWN_EVERY: Duration = Duration::from_millis(50);
 /// A node is probed after being idle for this long.
@@ -181,21 +183,24 @@ pub(super) async fn run_lane(node: Arc<Node>, kind: MessageKind, role: LaneRole,
 /// Probes a suspected or idle node until shutdown, to learn its clock and detect its recovery.
 pub(super) async fn run_probe(node: Arc<Node>, stop: Shutdown) {
     let mut slot = None;
-    loop {
-        let is_unhealthy = node.health.is_suspected() || node.health.is_skewed();
-        if is_unhealthy || node.health.silent_for(PROBE_QUIET_AFTER) {
-            tokio::select! {
-                () = stop.stopped() => return,
-                () = node.probe(&mut slot) => {}
+    let work = async {
+        loop {
+            if node.health.is_in_doubt(PROBE_QUIET_AFTER) {
+                node.probe(&mut slot).await;
             }
+            let pause = if !node.health.is_clock_known() {
+                PROBE_UNKNOWN_EVERY
+            } else if node.health.is_in_doubt(PROBE_QUIET_AFTER) {
+                PROBE_SUSPECTED_EVERY
+            } else {
+                node.health.until_in_doubt(PROBE_QUIET_AFTER).await;
+                FIRST_PROBE_AFTER
+            };
+            tokio::time::sleep(pause).await;
         }
-        let pause = if !node.health.is_clock_known() {
-            PROBE_UNKNOWN_EVERY
-        } else {
-            PROBE_SUSPECTED_EVERY
-        };
-        if !stop.sleep(pause).await {
-            return;
-        }
+    };
+    tokio::select! {
+        () = stop.stopped() => {}
+        () = work => {}
     }
 }

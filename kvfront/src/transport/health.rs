@@ -7,7 +7,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use register::{Ballot, HlcTime, Standing};
-use tokio::time::Instant;
+use tokio::sync::Notify;
+use tokio::time::{Instant, timeout_at};
 
 use super::send_queue::lock;
 
@@ -69,6 +70,8 @@ pub struct NodeStatus {
 pub(super) struct Health {
     suspected: AtomicBool,
     skewed: AtomicBool,
+    /// Notified when either is set.
+    worsened: Notify,
     state: Mutex<State>,
 }
 
@@ -90,6 +93,7 @@ impl Health {
         Self {
             suspected: AtomicBool::new(true),
             skewed: AtomicBool::new(false),
+            worsened: Notify::new(),
             state: Mutex::default(),
         }
     }
@@ -141,13 +145,16 @@ impl Health {
         let mut state = lock(&self.state);
         state.clock_refusals += 1;
         self.skewed.store(true, Ordering::Relaxed);
+        self.worsened.notify_one();
         state.clock_ahead_ms = ahead_ms.or(state.clock_ahead_ms);
     }
 
     /// Records a failure or a timeout. Returns true if the node was not suspected before.
     pub(super) fn suspect(&self, reason: &str) -> bool {
         lock(&self.state).error = Some(reason.to_owned());
-        !self.suspected.swap(true, Ordering::Relaxed)
+        let was_suspected = self.suspected.swap(true, Ordering::Relaxed);
+        self.worsened.notify_one();
+        !was_suspected
     }
 
     /// No connection could be made: do not try again for a moment.
@@ -162,9 +169,21 @@ impl Health {
         down.then(|| state.error.clone().unwrap_or_else(|| "cannot connect".to_owned()))
     }
 
-    /// True when there was no response for that long.
-    pub(super) fn silent_for(&self, span: Duration) -> bool {
-        lock(&self.state).last_response.is_none_or(|at| at.elapsed() >= span)
+    /// Whether the node is suspected or skewed, or has not responded for `silence`.
+    pub(super) fn is_in_doubt(&self, silence: Duration) -> bool {
+        self.trusted_until(silence).is_none()
+    }
+
+    /// Waits until [`Self::is_in_doubt`]. Only one task may wait.
+    pub(super) async fn until_in_doubt(&self, silence: Duration) {
+        while let Some(until) = self.trusted_until(silence) {
+            let _ = timeout_at(until, self.worsened.notified()).await;
+        }
+    }
+
+    fn trusted_until(&self, silence: Duration) -> Option<Instant> {
+        let until = lock(&self.state).last_response? + silence;
+        (!self.is_suspected() && !self.is_skewed() && Instant::now() < until).then_some(until)
     }
 
     /// The highest commit shown under this incarnation while it voted.
@@ -278,6 +297,24 @@ mod tests {
             (None, Some(100))
         );
         assert!(health.reported(report(2, 1, Standing::Voting), 1_000).changed);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn silence_suspicion_and_skew_each_wake_the_probe() {
+        let events: [fn(&Health); 3] = [
+            |_| (),
+            |health| assert!(health.suspect("down")),
+            |health| health.skewed(None),
+        ];
+        for (event, after_sec) in events.into_iter().zip([5, 1, 1]) {
+            let (health, began) = (Health::new(), Instant::now());
+            health.record_response(report(1, 0, Standing::Voting), 0);
+            tokio::join!(health.until_in_doubt(Duration::from_secs(5)), async {
+                tokio::time::sleep(Duration::from_secs(1)).await;
+                event(&health);
+            });
+            assert_eq!(began.elapsed().as_secs(), after_sec);
+        }
     }
 
     #[test]

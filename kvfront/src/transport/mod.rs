@@ -74,6 +74,7 @@ pub struct Transport {
     nodes: Vec<Arc<StartedNode>>,
     clocks: Arc<Clocks>,
     pool: Arc<Pool>,
+    all_clear: watch::Sender<bool>,
     /// The transport that took over from this one.
     next: OnceLock<Arc<Self>>,
 }
@@ -124,6 +125,7 @@ impl Transport {
             ring,
             clocks: Arc::clone(&pool.own.clocks),
             pool,
+            all_clear: watch::Sender::new(false),
             next: OnceLock::new(),
         })
     }
@@ -301,6 +303,16 @@ impl Transport {
     #[must_use]
     pub fn updates(&self) -> watch::Receiver<()> {
         self.pool.updates.subscribe()
+    }
+
+    /// Whether this ring is settled, and at the last status poll every node voted and was [all clear](kv_api::AllClear).
+    pub(crate) fn all_clear(&self) -> watch::Receiver<bool> {
+        self.all_clear.subscribe()
+    }
+
+    pub(crate) fn set_all_clear(&self, is_clear: bool) {
+        self.all_clear
+            .send_if_modified(|known| std::mem::replace(known, is_clear) != is_clear);
     }
 
     /// The highest commit number that a node has shown under this incarnation while it voted, since this kvfront started.

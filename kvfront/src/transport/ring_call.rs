@@ -114,11 +114,7 @@ impl RingCaller {
         let result = self.exchange(addressee, epoch, adoption).await.map(|(reply, _)| reply);
         match &result {
             Ok(reply) => {
-                let mut last = lock(&self.last);
-                if last.as_ref().is_none_or(|last| last.asked_at <= asked_at) {
-                    let reply = Arc::new(reply.clone());
-                    *last = Some(RingReport { reply, asked_at });
-                }
+                self.record(reply.clone(), asked_at);
                 if reply.rejected.is_some() {
                     self.disconnect();
                 }
@@ -180,6 +176,15 @@ impl RingCaller {
         };
         *lock(&self.idle) = slot;
         Ok((reply, head.headers))
+    }
+
+    /// Keeps a reply, unless one to a later request has overtaken it.
+    pub(super) fn record(&self, reply: RingReply, asked_at: Instant) {
+        let mut last = lock(&self.last);
+        if last.as_ref().is_none_or(|last| last.asked_at <= asked_at) {
+            let reply = Arc::new(reply);
+            *last = Some(RingReport { reply, asked_at });
+        }
     }
 
     pub(super) fn last(&self) -> Option<RingReport> {

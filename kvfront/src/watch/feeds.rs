@@ -10,6 +10,7 @@ use tokio::time::{Instant, timeout};
 
 use super::backlog::Backlog;
 use super::client::Clients;
+use super::pace::Pace;
 use super::position::{Cursor, Position, RingMark};
 use super::ring_view::RingView;
 use super::tail::{MAX_BYTES, Tail};
@@ -43,6 +44,8 @@ pub(super) struct Feeds {
     pub(super) next: OnceLock<Arc<Self>>,
     /// Changes whenever a tail has grown.
     moved: watch::Sender<()>,
+    /// The time of the last [`Self::hurry`].
+    hurried_at: watch::Sender<Instant>,
     /// Zero of [`Self::ms_of`].
     pub(super) started: Instant,
     /// Ends all watchers.
@@ -80,6 +83,7 @@ impl Feeds {
             ring: RingView::of(coordinator.ring.document()),
             coordinator,
             moved: watch::Sender::new(()),
+            hurried_at: watch::Sender::new(Instant::now()),
             started: Instant::now(),
             stop: Shutdown::new(),
         }
@@ -110,15 +114,27 @@ impl Feeds {
     }
 
     /// Follows all nodes until shutdown. The tails begin where the `previous` ones end, so that watchers need no request to move on.
-    pub(super) async fn follow(&self, previous: Option<Arc<Self>>, stop: &Shutdown) {
+    pub(super) async fn follow(&self, previous: Option<Arc<Self>>, listeners: &Arc<()>, stop: &Shutdown) {
         let start_of = move |node: usize| {
             let previous = previous.as_ref()?;
             previous.tails[previous.ring.node(self.ring.nodes[node].name_hash)?].end()
         };
         let tails = self.tails.iter().enumerate();
+        let pace = || {
+            Pace::new(
+                self.coordinator.transport.all_clear(),
+                self.hurried_at.subscribe(),
+                listeners,
+            )
+        };
         let follow =
-            tails.map(move |(node, tail)| tail.run(&self.coordinator, node, start_of(node), &self.moved, stop));
+            tails.map(move |(node, tail)| tail.run(&self.coordinator, node, start_of(node), pace(), &self.moved, stop));
         futures_util::future::join_all(follow).await;
+    }
+
+    /// Makes the tails advance soon, even if nothing is committed.
+    pub(super) fn hurry(&self) {
+        self.hurried_at.send_replace(Instant::now());
     }
 
     /// Waits for the permits to resolve a key of this size.

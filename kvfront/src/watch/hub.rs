@@ -198,7 +198,7 @@ impl Hub {
             beat.ok();
             if self.is_watched() {
                 let tails_stop = stop.child();
-                tokio::join!(feeds.follow(previous, &tails_stop), async {
+                tokio::join!(feeds.follow(previous, &self.listeners, &tails_stop), async {
                     self.until_nobody_watches(beat, stop).await;
                     tails_stop.stop();
                 });

@@ -1,7 +1,7 @@
 //! Watches: a resumable stream of every chosen change, in order per key.
 //!
 //! - `hub`: accepts clients, and polls the nodes while there are any.
-//! - `feeds`, with a `tail` for each node: a cache of the nodes' latest commits, fetched once for all watchers.
+//! - `feeds`, with a `tail` for each node: a cache of the nodes' latest commits, fetched once for all watchers. `pace`: how often.
 //! - `merger`: derives chosen states from the nodes' acceptances, and argues why nothing is missed or goes backwards. `open_key`: a key's
 //!   undecided versions; `delivered`: its last delivery.
 //! - `watcher`: one sequence of events. It reads the tails, or a node's `backlog`, at the pace of its clients. Those that fall behind the
@@ -23,6 +23,7 @@ mod limit;
 mod memory;
 mod merger;
 mod open_key;
+mod pace;
 mod position;
 mod prefix_map;
 mod ring_view;

@@ -13,6 +13,7 @@ use service::clock::backoff::Backoff;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
+use super::pace::Pace;
 use super::position::Cursor;
 use super::{PrefixMap, locked};
 use crate::coordinator::Coordinator;
@@ -30,8 +31,6 @@ pub(super) const RANGE_LIMIT: u32 = 1_024;
 const MAX_BATCH: usize = 256;
 /// A response with fewer bytes of states was not truncated for its size.
 const UNTRUNCATED_MAX_BYTES: usize = 1 << 20;
-/// The long poll's timeout. It is short, so that watchers soon learn that nothing was committed.
-const POLL_WAIT: Duration = Duration::from_millis(300);
 /// The first pause after a failure; it doubles. A node gets a new ring document moments later, and the joint phase is short.
 const FIRST_PAUSE: Duration = Duration::from_millis(10);
 /// The longest pause after a node did not respond, or reported that it does not vote.
@@ -238,24 +237,38 @@ impl Tail {
         coordinator: &Coordinator,
         node: usize,
         start: Option<Cursor>,
+        mut pace: Pace,
         moved: &watch::Sender<()>,
         stop: &Shutdown,
     ) {
         let mut client = ChangesClient::default();
         let work = async {
             let mut backoff = Backoff::new(FIRST_PAUSE, PAUSE_AFTER_FAILURE);
+            let mut was_interrupted = false;
             loop {
                 let requested_at = Instant::now();
-                let range = self.next_range(coordinator, node, start);
-                let pause = match client.poll(&coordinator.transport, node, range).await {
+                let is_overdue = std::mem::take(&mut was_interrupted) || self.end().is_none();
+                let wait = if is_overdue { Duration::ZERO } else { pace.next_wait() };
+                let range = self.next_range(coordinator, node, start, wait);
+                let polled = tokio::select! {
+                    biased;
+                    polled = client.poll(&coordinator.transport, node, range) => polled,
+                    () = pace.interrupted(requested_at, wait) => {
+                        (client, was_interrupted) = (ChangesClient::default(), true);
+                        continue;
+                    }
+                };
+                let pause = match polled {
                     Ok(reply) if reply.standing != Standing::Voting => PAUSE_AFTER_FAILURE,
                     Ok(reply) => {
-                        let came_early =
-                            reply.changes.is_empty() && !reply.lost && requested_at.elapsed() < range.wait / 2;
+                        let came_early = reply.changes.is_empty() && !reply.lost && requested_at.elapsed() < wait / 2;
+                        let (changes, is_at_end) = (reply.changes.len(), is_complete(&reply));
                         self.append(reply, start, requested_at);
                         moved.send_replace(());
                         if came_early {
                             PAUSE_AFTER_NOTHING
+                        } else if is_at_end {
+                            pace.pause_after(requested_at, changes)
                         } else {
                             Duration::ZERO
                         }
@@ -277,7 +290,7 @@ impl Tail {
         locked(&self.state).log = None;
     }
 
-    fn next_range(&self, coordinator: &Coordinator, node: usize, start: Option<Cursor>) -> FeedRange {
+    fn next_range(&self, coordinator: &Coordinator, node: usize, start: Option<Cursor>, wait: Duration) -> FeedRange {
         let status = coordinator.transport.status(node).0;
         // If the node's position is unknown, send an impossible commit number. The node then responds with its position.
         let Cursor { incarnation, commit } = self.end().or(start).unwrap_or(Cursor {
@@ -288,11 +301,7 @@ impl Tail {
             incarnation,
             after_commit: commit,
             limit: RANGE_LIMIT,
-            wait: if self.end().is_some() {
-                POLL_WAIT
-            } else {
-                Duration::ZERO
-            },
+            wait,
         }
     }
 

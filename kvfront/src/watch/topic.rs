@@ -167,6 +167,10 @@ impl Topic {
             Box::pin(self.admit(&feeds, arrivals)).await;
         }
         self.groups.retain_mut(|group| group.clients.has_clients());
+        if self.groups.len() > 1 {
+            // They can be combined only once the feeds were read past their start.
+            feeds.hurry();
+        }
     }
 
     /// Waits until another step may have something to do.

@@ -265,6 +265,9 @@ impl Watcher {
             self.begin_resolving();
             self.deliver(sink);
         }
+        if self.merger.is_holding() || self.resolving > 0 || !self.is_up_to_date() {
+            self.feeds().hurry();
+        }
         self.merger.shrink();
         self.is_draining = sink.is_full();
         let is_busy = has_more || self.is_draining;

@@ -29,6 +29,7 @@ mod program;
 mod released_paths;
 mod replication;
 mod request_ids;
+mod resting;
 mod ring_changes;
 mod ring_reads;
 mod ring_requests;

@@ -32,13 +32,18 @@ const BODY_SLACK_BYTES: usize = 64 * 1024;
 
 /// The route that coordinators send their messages to.
 const EXCHANGE_ROUTE: &str = "/internal/exchange";
+/// The route of the change feed.
+const CHANGES_ROUTE: &str = "/internal/changes";
 
 /// All routes of a node. Its own KV API bypasses replication, so it is for administrators only.
 pub fn all_routes(node: Arc<Node>, tasks: Tasks, metrics: Metrics) -> FastPaths {
     let guard = node.access.guard();
-    // The same handler as in the router below, without the router's overhead: coordinators call little else.
+    // The same handlers as in the router below, without the router's overhead: coordinators call little else.
     let exchange = (Method::POST, EXCHANGE_ROUTE);
-    let fast_paths = vec![FastPath::exact(&node, MAX_ENVELOPE_BYTES, exchange, internal::exchange)];
+    let fast_paths = vec![
+        FastPath::exact(&node, MAX_ENVELOPE_BYTES, exchange, internal::exchange),
+        FastPath::exact(&node, MAX_QUERY_BYTES, (Method::POST, CHANGES_ROUTE), internal::changes),
+    ];
     // A CAS carries two values.
     let body_limit_bytes = 2 * node.max_value_bytes() + BODY_SLACK_BYTES;
     let exchange = Routes::new()
@@ -53,7 +58,7 @@ pub fn all_routes(node: Arc<Node>, tasks: Tasks, metrics: Metrics) -> FastPaths 
         .post("/internal/identity", Right::Replicate, internal::assign)
         .post("/internal/disk", Right::Replicate, status::disk)
         .post("/internal/hashes", Right::Replicate, internal::hashes)
-        .post("/internal/changes", Right::Replicate, internal::changes)
+        .post(CHANGES_ROUTE, Right::Replicate, internal::changes)
         .post("/internal/expired", Right::Replicate, internal::expired)
         .layered(|router| router.layer(DefaultBodyLimit::max(MAX_QUERY_BYTES)));
     let batch = key_routes("/kv/batch")

@@ -23,6 +23,7 @@ use std::time::Duration;
 
 use axum::extract::RawQuery;
 use axum::response::Response;
+use kv_api::AllClear;
 use register::HlcTime;
 use register::damage::LIST_DAMAGED;
 use register::membership::NodeRequest;
@@ -104,7 +105,11 @@ pub(super) async fn scan(Addressed(node): Addressed, body: Body) -> Result<Respo
 }
 
 /// `POST /internal/node`
-pub(super) async fn node(Addressed(node): Addressed, body: Body) -> Result<Response, ApiError> {
+pub(super) async fn node(
+    Addressed(node): Addressed,
+    RawQuery(query): RawQuery,
+    body: Body,
+) -> Result<Response, ApiError> {
     let NodeEnvelope {
         clock,
         sender,
@@ -118,11 +123,21 @@ pub(super) async fn node(Addressed(node): Addressed, body: Body) -> Result<Respo
         .node(request, epoch)
         .await
         .map_err(|error| rejection(&node, &error))?;
-    encode(&NodeEnvelopeReply {
+    let reply = NodeEnvelopeReply {
         clock: node.store().clock().read(),
         done,
         status,
-    })
+    };
+    if query.as_deref() == Some(AllClear::QUERY)
+        && let Some(all_clear) = node.store().all_clear()
+        && node.store().compare_ring(epoch).is_ok()
+    {
+        return encode_before(
+            &reply,
+            &serde_json::to_vec(&all_clear).expect("it has only numbers and names"),
+        );
+    }
+    encode(&reply)
 }
 
 /// `POST /internal/hashes`

@@ -6,7 +6,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use register::damage::ABSTAINS;
+use kv_api::{AllClear, DiskState};
+use register::damage::{ABSTAINS, DamageStatus};
 use register::message::{List, Reply, Request};
 use register::scan::ScanRange;
 use register::{Epoch, Key};
@@ -133,6 +134,17 @@ impl Store {
         self.readers.scan(&self.view, range, limit).await
     }
 
+    /// `None` if a coordinator's background workers may find something on this node.
+    pub(crate) fn all_clear(&self) -> Option<AllClear> {
+        let (node, placement, disk) = (self.view.unapplied().node, self.placement(), self.disk());
+        let is_clear = node.hints == 0
+            && disk.is_none_or(|disk| disk.state == DiskState::Ok)
+            && self.damage() == DamageStatus::default()
+            && placement.stale_partitions() == 0
+            && matches!(self.view.look_up_key(&placement.successor_key()), Lookup::Missing);
+        is_clear.then(|| AllClear::new(disk, node.records))
+    }
+
     /// The root of every partition of the Merkle tree, or the leaves of the given partitions, in their order.
     #[must_use]
     pub fn hashes(&self, partitions: Option<&[u16]>) -> Vec<u64> {
@@ -157,19 +169,16 @@ impl Store {
     ) -> Result<FeedPage, RingError> {
         let deadline = tokio::time::Instant::now() + wait;
         let (permit, mut appended) = (self.feed.wait_permit(), self.feed.subscribe());
-        let mut cursor = after_commit;
+        let (mut cursor, mut may_wait) = (after_commit, permit.is_some() && !wait.is_zero());
         loop {
             let stopping = *appended.borrow_and_update();
             let page = self.feed.page_after(incarnation, cursor, limit);
             self.compare_ring(sender)?;
-            if stopping || permit.is_none() || page.lost || !page.changes.is_empty() {
+            if stopping || !may_wait || page.lost || !page.changes.is_empty() {
                 return Ok(page);
             }
             cursor = page.commit;
-            match tokio::time::timeout_at(deadline, appended.changed()).await {
-                Ok(Ok(())) => {}
-                Ok(Err(_)) | Err(_) => return self.compare_ring(sender).map(|()| page),
-            }
+            may_wait = matches!(tokio::time::timeout_at(deadline, appended.changed()).await, Ok(Ok(())));
         }
     }
 

@@ -2,6 +2,7 @@
 //!
 //! Values travel as raw JSON text ([`RawValue`]), so that a number comes back exactly as it was written.
 
+mod all_clear;
 mod answers;
 mod batch_op;
 mod bodies;
@@ -21,6 +22,7 @@ mod token;
 
 pub use serde_json::value::RawValue;
 
+pub use all_clear::AllClear;
 pub use answers::{AnswerError, stored_value};
 pub use batch_op::{BatchAnswer, BatchBody, BatchOp, NamedBatchBody, NamedOp};
 pub use bodies::*;

@@ -56,7 +56,7 @@ pub struct FeedPage {
 #[derive(Debug)]
 pub(crate) struct Feed {
     buffer: Mutex<Buffer>,
-    /// Signals every append. The value is true once the node is stopping and nobody should wait.
+    /// Signals new changes. The value is true once the node is stopping and nobody should wait.
     appended: watch::Sender<bool>,
     wait_permits: Semaphore,
 }
@@ -182,6 +182,8 @@ impl Feed {
     }
 
     fn append_at(&self, accepted: Vec<(Key, Arc<Stored>)>, commit: u64, now: Instant) {
+        // A commit of promises alone has nothing for those who wait.
+        let has_changes = !accepted.is_empty();
         let mut buffer = self.lock();
         buffer.changes += accepted.len();
         buffer.bytes += accepted.iter().map(weight).sum::<usize>();
@@ -190,7 +192,7 @@ impl Feed {
         buffer.trim(now);
         buffer.compress(now);
         drop(buffer);
-        self.appended.send_modify(|_| ());
+        self.appended.send_if_modified(|_| has_changes);
     }
 
     /// Starts again after `commit` of this incarnation.
@@ -247,7 +249,7 @@ impl Feed {
         MAX_WAITING - self.wait_permits.available_permits()
     }
 
-    /// A receiver that is notified of every further append.
+    /// A receiver that is notified of all further changes.
     pub(crate) fn subscribe(&self) -> watch::Receiver<bool> {
         self.appended.subscribe()
     }
