@@ -100,7 +100,7 @@ async fn serve(config: Config, listener: TcpListener, bus: Arc<dyn Bus>, shutdow
         presence::announce(kv.clone(), address, beat, shutdown)
     });
     let engine = Engine::new(Parts {
-        store: Arc::new(kv),
+        store: Arc::new(kv.clone()),
         clock: Arc::new(SystemClock),
         rules: config.rules(),
         policy: config.policy,
@@ -110,6 +110,7 @@ async fn serve(config: Config, listener: TcpListener, bus: Arc<dyn Bus>, shutdow
     })
     .repositioning(config.reposition)
     .locking(config.assign_locks)
+    .gated(&kv)
     .traced(tracer.clone());
     let tick = Duration::from_millis(config.assigner_tick_ms);
     let silence = ROUND_MAX_SILENCE.max(tick * 3);
@@ -154,13 +155,16 @@ async fn rounds(mut engine: Engine, inbox: Arc<Inbox>, tick: Duration, beat: Hea
     let mut failing = false;
     while !shutdown.is_stopping() {
         let begun = tokio::time::Instant::now();
+        engine.prepare_gates(failing);
         // A round is never cut off half-way: it ends within the KV client's timeouts, and leaves no locks behind.
         let again = match engine.round(inbox.take()).await {
             Ok(report) => {
                 if std::mem::take(&mut failing) {
                     tracing::info!("the KV is reachable again");
                 }
-                beat.ok();
+                if engine.has_read() {
+                    beat.ok();
+                }
                 inbox.watch(engine.watches());
                 inbox.defer_orders(tick <= DEFERRING_TICK_MAX && engine.is_saturated());
                 report.again

@@ -316,6 +316,11 @@ impl Timer {
     pub(crate) fn again(&mut self) {
         self.last = None;
     }
+
+    /// Whether it is due regardless of the time: at first, and after [`Self::again`].
+    pub(crate) fn is_forced(&self) -> bool {
+        self.last.is_none()
+    }
 }
 
 /// Limits how often the same complaint is logged.

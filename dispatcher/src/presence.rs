@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use domain::keys::{DISPATCHER_ALIVE, DISPATCHER_PREFIX};
 use domain::presence::{DispatcherPresence, PRESENCE_KEPT_SEC};
-use kv_client::{Kv, KvError, PutOptions};
+use kv_client::{Kv, KvError, OpResult, op};
 use service::{Heartbeat, Shutdown};
 use tokio::time::timeout;
 
@@ -32,16 +32,10 @@ pub(crate) async fn announce(kv: Kv, address: SocketAddr, beat: Heartbeat, shutd
     // Dispatching works without the keys, so this check is healthy from the start.
     beat.ok();
     loop {
-        let renew = async {
-            tokio::try_join!(
-                kv.put_with(DISPATCHER_ALIVE, &true, expiring(TTL)),
-                store(&kv, &mut record)
-            )
-        };
         tokio::select! {
             () = shutdown.stopped() => break,
-            renewed = timeout(TTL, renew) => match renewed {
-                Ok(Ok(_)) => beat.ok(),
+            renewed = timeout(TTL, store(&kv, &mut record)) => match renewed {
+                Ok(Ok(())) => beat.ok(),
                 Ok(Err(error)) => beat.failed(error),
                 Err(late) => beat.failed(late),
             },
@@ -55,17 +49,14 @@ pub(crate) async fn announce(kv: Kv, address: SocketAddr, beat: Heartbeat, shutd
     let _ = timeout(LAST_WRITE_TIMEOUT, store(&kv, &mut record)).await;
 }
 
-/// A restart at the same place replaces the record.
+/// Writes the record, and the shared key unless this dispatcher has stopped. In one request, they share their commits.
 async fn store(kv: &Kv, record: &mut DispatcherPresence) -> Result<(), KvError> {
     record.seen_at = SystemClock.now_unix_sec();
+    // A restart at the same place replaces the record.
     let key = format!("{DISPATCHER_PREFIX}{}:{}", record.host, record.address);
-    let options = expiring(Duration::from_secs(PRESENCE_KEPT_SEC));
-    kv.put_with(&key, record, options).await.map(drop)
-}
-
-fn expiring(ttl: Duration) -> PutOptions {
-    PutOptions {
-        ttl: Some(ttl),
-        fence: None,
+    let mut ops = vec![op::put_expiring(key, &*record, Duration::from_secs(PRESENCE_KEPT_SEC))?];
+    if !record.stopped {
+        ops.push(op::put_expiring(DISPATCHER_ALIVE, &true, TTL)?);
     }
+    kv.batch(ops, false).await?.into_iter().try_for_each(OpResult::check)
 }

@@ -174,6 +174,7 @@ impl Ticker {
         let mut simulator = Simulator::new(kv, part, flight, zones, telemetry, metrics, self.clock.now())
             .following(city)
             .with_pulse()
+            .gated()
             .reporting_every(self.config.report_sec())
             .traced(self.tracer.clone());
         let tick = self.config.tick();
@@ -188,7 +189,12 @@ impl Ticker {
             let ended_sec = self.clock.now().steady_sec;
             self.metrics.tick_seconds.observe(ended_sec - now.steady_sec);
             simulator.measure_reports(ended_sec);
+            if !matches!(outcome, Ok(TickReport { lost: 0, .. })) {
+                simulator.suspend_gate();
+            }
             match outcome {
+                // It has not shown that the KV responds.
+                Ok(TickReport { written: 0, .. }) if !simulator.has_read(now) => {}
                 Ok(_) => {
                     beat.ok();
                     outage.end();

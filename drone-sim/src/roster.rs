@@ -1,4 +1,4 @@
-//! The records of this process's drones, read by a scan in every tick or followed by a watch.
+//! The records of this process's drones, scanned when another process may have changed one, or followed by a watch.
 //!
 //! A watched copy may lag behind the KV, but never behind this process's confirmed writes. A write from an outdated copy loses its CAS.
 
@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use domain::drone::{Drone, number_of};
 use domain::keys;
-use kv_client::{Change, Kv, KvError, Versioned, WatchEvent};
+use kv_client::{Change, Kv, KvError, ReadGate, Versioned, WatchEvent};
 use tokio::sync::mpsc;
 
 use crate::fleet::MAX_RECORDS;
@@ -26,7 +26,9 @@ pub(crate) struct Roster {
     unreadable: BTreeSet<String>,
     events: Option<mpsc::Receiver<Result<WatchEvent, KvError>>>,
     feed: Feed,
-    scanned_sec: f64,
+    /// Decides on the scans while there are no `events`.
+    pub(crate) gate: ReadGate,
+    pub(crate) scanned_sec: f64,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -47,6 +49,7 @@ impl Roster {
             unreadable: BTreeSet::new(),
             events: None,
             feed: Feed::Closed,
+            gate: ReadGate::default(),
             scanned_sec: f64::NEG_INFINITY,
         }
     }
@@ -67,12 +70,14 @@ impl Roster {
     pub(crate) async fn refresh(&mut self, kv: &Kv, steady_sec: f64) -> Result<(), KvError> {
         self.take_events();
         let is_due = match self.feed {
-            Feed::Closed | Feed::Broken => self.events.is_none() || steady_sec - self.scanned_sec >= SCAN_EVERY_SEC,
+            _ if self.events.is_none() => self.gate.is_due_for(|change| is_news(change, &self.part, &self.drones)),
+            Feed::Closed | Feed::Broken => steady_sec - self.scanned_sec >= SCAN_EVERY_SEC,
             Feed::AfterGap => true,
             Feed::Complete => false,
         };
         if is_due {
             self.scan(kv).await?;
+            self.gate.done();
             self.scanned_sec = steady_sec;
             if self.feed == Feed::AfterGap {
                 self.feed = Feed::Complete;
@@ -99,11 +104,11 @@ impl Roster {
         }
     }
 
-    fn apply(&mut self, Change { key, value, version }: Change) {
-        let known = keys::drone_id(&key).and_then(|id| self.get(id));
-        if !self.part.range().contains(&key) || known.is_some_and(|known| known.version.0 >= version.0) {
+    fn apply(&mut self, change: Change) {
+        if !is_news(&change, &self.part, &self.drones) {
             return;
         }
+        let Change { key, value, version } = change;
         match value.map(|value| serde_json::from_str(value.get())) {
             Some(Ok(value)) => self.put(Versioned { value, version, key }),
             Some(Err(error)) => self.put_unreadable(&key, &error.to_string()),
@@ -177,4 +182,10 @@ impl Roster {
         let pool = self.part.numbers();
         numbers.filter(|number| pool.binary_search(number).is_ok()).count() < pool.len()
     }
+}
+
+/// Whether `change` concerns `part`, and is newer than the record in `drones`.
+fn is_news(change: &Change, part: &Part, drones: &BTreeMap<String, Versioned<Drone>>) -> bool {
+    let known = keys::drone_id(&change.key).and_then(|id| drones.get(id));
+    part.range().contains(&change.key) && known.is_none_or(|known| known.version.0 < change.version.0)
 }

@@ -27,6 +27,7 @@ use domain::chargers::{self, Place};
 use domain::drone::{Drone, DroneStatus, HEARTBEAT_SEC};
 use domain::events::DroneUpdate;
 use domain::geo::Point;
+use domain::keys::DRONE_PREFIX;
 use domain::mission::Decision;
 use domain::zones::ZonesConfig;
 use kv_api::MAX_BATCH_OPS;
@@ -206,6 +207,22 @@ impl Simulator {
             self.roster.watch(&self.kv);
         }
         self
+    }
+
+    /// The same, skipping the scan of a tick while only this process changes its drones.
+    pub(crate) fn gated(mut self) -> Self {
+        self.roster.gate = self.kv.read_gate(DRONE_PREFIX);
+        self
+    }
+
+    /// Makes the next ticks skip no scan.
+    pub(crate) fn suspend_gate(&mut self) {
+        self.roster.gate.suspend();
+    }
+
+    /// Whether the tick at `now` has read the city or scanned the drones.
+    pub(crate) fn has_read(&self, now: Now) -> bool {
+        self.zones_read_sec.max(self.roster.scanned_sec) >= now.steady_sec
     }
 
     /// One tick at the time `now`.

@@ -281,3 +281,35 @@ async fn a_taken_port_is_named_with_its_service_and_the_flag_that_helps() {
         assert!(error.contains(part), "{error:?} should contain {part:?}");
     }
 }
+
+#[tokio::test]
+async fn a_demo_without_orders_rarely_scans() {
+    let _turn = turn().await;
+    let data = tempfile::tempdir().expect("a temporary folder");
+    let up = Up::start(data.path(), &["--orders", "none"]);
+    let (http, url) = (client(), format!("{}/metrics", up.kv_url()));
+    let scans_and_gets = async || {
+        let metrics = send(http.get(&url)).await.text().await.expect("metrics are text");
+        ["route=\"/kv\"", "route=\"/kv/"].map(|route| {
+            let lines = metrics
+                .lines()
+                .filter(|line| line.starts_with("kvfront_http_requests_total{method=\"GET\"") && line.contains(route));
+            lines
+                .filter_map(|line| line.rsplit(' ').next()?.parse::<u64>().ok())
+                .sum::<u64>()
+        })
+    };
+    // The gets that detect outages serve as the clock. Loops that skip nothing make more scans than gets.
+    let mut before = scans_and_gets().await;
+    let wait = test_support::Wait::up_to(HUNG_AFTER).every(Duration::from_millis(250));
+    wait.until("there are four times as many gets as scans", async || {
+        let now = scans_and_gets().await;
+        let (scans, gets) = (now[0] - before[0], now[1] - before[1]);
+        if gets < 60 {
+            return false;
+        }
+        before = now;
+        (1..=gets / 4).contains(&scans)
+    })
+    .await;
+}

@@ -50,6 +50,7 @@ mod assign;
 mod deliveries;
 mod edits;
 mod faults;
+mod gates;
 mod invalid_drones;
 mod lost_parcels;
 mod missions;
@@ -92,6 +93,7 @@ pub struct Engine {
     mirror: Mirror,
     watchdog: Watchdog,
     scheduled: Scheduled,
+    gates: gates::Gates,
     zones_due: Timer,
     fleet_due: Timer,
     sweep_due: Timer,
@@ -148,6 +150,7 @@ impl Engine {
             mirror: Mirror::default(),
             watchdog: Watchdog::default(),
             scheduled: Scheduled::default(),
+            gates: gates::Gates::default(),
             zones_due: Timer::default(),
             fleet_due: Timer::default(),
             sweep_due: Timer::default(),

@@ -35,6 +35,7 @@ impl Engine {
         let now = self.now();
         self.city.refresh(&CitySource(&*self.parts.store), now).await?;
         self.zones_due.done(now);
+        self.gates.has_read = true;
         let city = self.city.snapshot();
         if Arc::ptr_eq(&self.zones, &city.in_force) {
             return Ok(city.is_known());
@@ -49,7 +50,8 @@ impl Engine {
     pub(super) async fn refresh_fleet(&mut self, mut notified: BTreeSet<String>) -> Result<(), KvError> {
         notified.append(&mut self.reread_drones);
         let now = self.now();
-        if self.fleet_due.is_due(now, interval_sec(self.mirror.drones.len())) {
+        let is_due = self.fleet_due.is_due(now, interval_sec(self.mirror.drones.len()));
+        if is_due && (self.gates.fleet.is_due() || self.fleet_due.is_forced()) {
             let mut after: Option<String> = None;
             let mut present = BTreeSet::new();
             loop {
@@ -78,8 +80,7 @@ impl Engine {
             self.parts.metrics.set_invalid_drones(self.mirror.invalid.len());
             let lost_sec = self.parts.rules.drone_lost_sec;
             self.mirror.silence.looked(now, lost_sec, |id| present.contains(id));
-            self.fleet_due.done(now);
-            self.watch_fleet(now).await?;
+            self.gates.fleet.done();
         } else if !notified.is_empty() {
             let ids: Vec<String> = notified
                 .into_iter()
@@ -95,6 +96,11 @@ impl Engine {
                     _ => {}
                 }
             }
+        }
+        // Also if the scan was skipped: a drone becomes overdue by not changing.
+        if is_due {
+            self.fleet_due.done(now);
+            self.watch_fleet(now).await?;
         }
         self.mirror.update_baselines();
         Ok(())
@@ -113,8 +119,15 @@ impl Engine {
         });
         wanted.append(&mut self.reread);
         let mut listed = HashMap::new();
+        let mut has_listed_all = false;
         if self.sweep_due.is_due(now, interval_sec(self.swept)) {
-            for entry in self.sweep().await? {
+            let mut entries = Vec::new();
+            if self.gates.open_orders.is_due() {
+                let is_first_page = self.sweep_after.is_none();
+                entries = self.sweep().await?;
+                has_listed_all = is_first_page && self.sweep_after.is_none();
+            }
+            for entry in entries {
                 if !self.mirror.orders.contains_key(&entry.id)
                     && !self.scheduled.contains(&entry.id)
                     && self.mirror.orders.len() + wanted.len() < MIRROR_ORDERS_MAX
@@ -132,6 +145,11 @@ impl Engine {
             self.reread = wanted;
         }
         let (absent, ended) = read?;
+        // A record is written after its entry, and the gate does not see that. So sweeps go on while one is missing.
+        let is_known = |id: &String| self.mirror.orders.contains_key(id) || self.scheduled.contains(id);
+        if has_listed_all && listed.keys().all(is_known) {
+            self.gates.open_orders.done();
+        }
         self.drop_left_behind(&absent, &ended, &listed, now).await
     }
 

@@ -1,15 +1,16 @@
 //! Keeps the stored alerts in line with what the gateway observes.
 //!
 //! A gateway writes only while it holds a lock, and keeps that for as long as an alert lasts. So two gateways that see the fleet differently
-//! do not take turns at raising and ending one alert. While all is well, nobody holds the lock and nothing is written.
+//! do not take turns at raising and ending one alert. While all is well, nobody holds the lock, nothing is written, and the alerts are
+//! rarely scanned. Each round still reads the fleet's stop, and so notices an outage.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use domain::alert::{Alert, AlertId, AlertKind, KEEP_ENDED};
-use domain::keys::{self, ALERTS_LOCK};
+use domain::keys::{self, ALERTS_LOCK, OPEN_ALERT_PREFIX};
 use kv_api::MAX_BATCH_OPS;
-use kv_client::{BatchOp, KvError, LockGuard, Versioned, op};
+use kv_client::{KvError, LockGuard, ReadGate, Versioned, op};
 use service::http::ApiError;
 use service::metrics::Metrics;
 use service::metrics::prometheus_client::metrics::family::Family;
@@ -21,6 +22,7 @@ use uuid::Uuid;
 use super::board::Reading;
 use super::plan::Plan;
 use crate::app::App;
+use crate::clock::aligned;
 use crate::kv::error::api_error;
 
 /// Time between two rounds.
@@ -41,6 +43,7 @@ const UNMEASURED: [AlertKind; 3] = [
 /// The background loop of the alerts.
 pub(crate) struct Keeper {
     app: Arc<App>,
+    gate: ReadGate,
     lock: Option<LockGuard>,
     gauges: Family<[(&'static str, &'static str); 1], Gauge>,
 }
@@ -49,6 +52,7 @@ impl Keeper {
     pub(crate) fn new(app: Arc<App>, metrics: &Metrics) -> Self {
         let help = "Active alerts by kind; the same on all gateways";
         Self {
+            gate: app.kv.read_gate(OPEN_ALERT_PREFIX),
             app,
             lock: None,
             gauges: metrics.register("alerts", help, Family::default()),
@@ -64,26 +68,43 @@ impl Keeper {
                 Ok(()) => beat.ok(),
                 Err(error) => {
                     self.app.observer.note_outage();
+                    self.gate.suspend();
                     beat.failed(error.detail);
                 }
             }
-            shutdown.sleep(ROUND_PAUSE).await;
+            shutdown.sleep(aligned(ROUND_PAUSE)).await;
         }
     }
 
     async fn round(&mut self) -> Result<(), ApiError> {
         let began = Instant::now();
-        let reading = self.app.alerts.read().await?;
+        let (reading, is_calm) = match self.calm_reading() {
+            Some(last) if self.app.alerts.has_same_stop(&last).await? => (last, true),
+            _ => (self.app.alerts.read().await?, false),
+        };
         if began.elapsed() > READ_SLOW {
             self.app.observer.note_outage();
         }
         self.app.observer.adopt(reading.lasting());
         self.measure(&reading);
+        if is_calm {
+            return Ok(());
+        }
+        self.gate.done();
         let written = async {
             self.align(&reading).await?;
             self.move_ended(&reading).await
         };
         written.await.map_err(|error| api_error(&error))
+    }
+
+    /// The last reading, if no alert is stored and none has to be raised.
+    fn calm_reading(&mut self) -> Option<Arc<Reading>> {
+        if self.gate.is_due() || self.lock.is_some() {
+            return None;
+        }
+        let last = self.app.alerts.last()?;
+        (last.stored.is_empty() && self.plan(&last).is_empty()).then_some(last)
     }
 
     fn measure(&self, reading: &Reading) {
@@ -156,21 +177,15 @@ impl Keeper {
     async fn move_ended(&self, reading: &Reading) -> Result<(), KvError> {
         let ended = reading.stored.iter().filter(|found| found.value.ended_at.is_some());
         let ended: Vec<&Versioned<Alert>> = ended.take(CHANGES_MAX).collect();
-        let copies = ended.iter().map(|found| expiring_copy(&found.value));
+        let copies = ended
+            .iter()
+            .map(|found| op::put_expiring(keys::ended_alert(&found.value.id.0), &found.value, KEEP_ENDED));
         for result in self.app.kv.batch(copies.collect::<Result<_, _>>()?, false).await? {
             result.check()?;
         }
         let deletes = ended.iter().map(|found| op::delete_version(&found.key, &found.version));
         self.app.kv.batch(deletes.collect(), false).await.map(drop)
     }
-}
-
-fn expiring_copy(alert: &Alert) -> Result<BatchOp, KvError> {
-    let mut put = op::put(keys::ended_alert(&alert.id.0), alert)?;
-    if let BatchOp::Put { ttl_sec, .. } = &mut put {
-        *ttl_sec = Some(KEEP_ENDED.as_secs_f64());
-    }
-    Ok(put)
 }
 
 fn log(alert: &Alert) {

@@ -30,7 +30,7 @@ use service::metrics::prometheus_client::metrics::gauge::Gauge;
 use service::{Heartbeat, Shutdown};
 use tokio::sync::watch;
 
-use crate::clock::Clock;
+use crate::clock::{Clock, aligned};
 
 pub(crate) use follow::{DISPATCHER_GRACE, follow_cluster, follow_deliveries, follow_drones};
 pub(crate) use latency::LatencySummary;
@@ -250,7 +250,7 @@ pub(crate) struct FrameTimes {
 /// Makes frames until `shutdown`.
 pub(crate) async fn make_frames(feed: Arc<Feed>, clock: Clock, times: FrameTimes, beat: Heartbeat, shutdown: Shutdown) {
     let mut last = tokio::time::Instant::now();
-    while shutdown.sleep(times.interval).await {
+    while shutdown.sleep(aligned(times.interval)).await {
         if feed.flush(clock(), last.elapsed() >= times.sign_of_life) {
             last = tokio::time::Instant::now();
         }

@@ -10,6 +10,7 @@ use service::{Heartbeat, Shutdown, Tasks};
 use tokio::time::{Instant, sleep};
 
 use super::Zones;
+use crate::clock::aligned;
 
 /// How often the city's version is read. This read also shows whether the KV responds.
 const KV_CHECK_EVERY: Duration = Duration::from_millis(500);
@@ -62,7 +63,7 @@ async fn follow(zones: Arc<Zones>, kv: Heartbeat, city: Heartbeat, shutdown: Shu
             Err(error) => kv.failed(error),
         }
         tokio::select! {
-            () = sleep(KV_CHECK_EVERY) => {}
+            () = sleep(aligned(KV_CHECK_EVERY)) => {}
             () = zones.wake.notified() => {}
             () = shutdown.stopped() => return,
         }

@@ -27,7 +27,7 @@ const POLLS: [(&str, f64); 9] = [
     ("get stats:", BY_WALL_CLOCK),
     ("get zones_config", 2.1),
     ("get zones_fallback", 0.1),
-    ("scan alert:", 2.0),
+    ("scan alert:", 0.2),
     ("scan delivery:", BY_WALL_CLOCK),
     ("scan zones_geometry:", 0.1),
 ];

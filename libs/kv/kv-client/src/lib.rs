@@ -31,6 +31,7 @@ mod outcome;
 mod prefix;
 mod probe;
 mod range;
+mod read_gate;
 mod registration;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
@@ -58,5 +59,6 @@ pub use outcome::{Incr, Put, Swap, Versioned};
 pub use prefix::{InterruptedDelete, Progress};
 pub use probe::{Probe, kvfront_client, probe};
 pub use range::KeyRange;
+pub use read_gate::ReadGate;
 pub use registration::{Refreshed, Registration};
 pub use watch::{Change, Watch, WatchEvent};

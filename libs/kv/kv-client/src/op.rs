@@ -1,5 +1,7 @@
 //! Constructors for the operations of a batch, from typed values. Build `lock` and `unlock` from [`BatchOp`] directly.
 
+use std::time::Duration;
+
 use kv_api::{BatchOp, RawValue, Version};
 use serde::Serialize;
 
@@ -24,6 +26,22 @@ pub fn put<T: Serialize + ?Sized>(key: impl Into<String>, value: &T) -> Result<B
         ttl_sec: None,
         fence: None,
     })
+}
+
+/// Like [`put`], for a value that expires after `ttl`.
+///
+/// # Errors
+/// [`KvError::Invalid`] if the value cannot be JSON.
+pub fn put_expiring<T: Serialize + ?Sized>(
+    key: impl Into<String>,
+    value: &T,
+    ttl: Duration,
+) -> Result<BatchOp, KvError> {
+    let mut op = put(key, value)?;
+    if let BatchOp::Put { ttl_sec, .. } = &mut op {
+        *ttl_sec = Some(ttl.as_secs_f64());
+    }
+    Ok(op)
 }
 
 /// Writes `new` if the key still has the version `expected`, or if it is absent when `expected` is `None`.

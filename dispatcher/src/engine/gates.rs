@@ -1,0 +1,165 @@
+//! Lets the rounds of a quiet system skip the reads of what has not changed. The rounds themselves go on, so no deadline moves.
+
+use domain::keys;
+use kv_client::{Kv, ReadGate};
+
+use super::Engine;
+
+/// With more drones and open orders than this, something changes all the time, and watches would only add load.
+const QUIET_RECORDS_MAX: usize = 200;
+
+/// One gate for each read that a round repeats. By default, no read is skipped.
+#[derive(Debug, Default)]
+pub(super) struct Gates {
+    pub(super) fleet: ReadGate,
+    pub(super) open_orders: ReadGate,
+    pub(super) fleet_stop: ReadGate,
+    /// Whether this round has read the city or the fleet's stop. The city has no gate, so that an outage shows.
+    pub(super) has_read: bool,
+}
+
+impl Engine {
+    /// The same engine, with watches of `kv` that tell it which reads it can skip.
+    pub(crate) fn gated(mut self, kv: &Kv) -> Self {
+        self.gates = Gates {
+            fleet: kv.read_gate(keys::DRONE_PREFIX),
+            open_orders: kv.read_gate(keys::OPEN_PREFIX),
+            fleet_stop: kv.read_gate(keys::FLEET_OUT_OF_SERVICE),
+            has_read: false,
+        };
+        self
+    }
+
+    /// Prepares the gates for the next round.
+    pub(crate) fn prepare_gates(&mut self, has_failed: bool) {
+        let gates = &mut self.gates;
+        gates.has_read = false;
+        if has_failed || self.mirror.drones.len() + self.mirror.orders.len() > QUIET_RECORDS_MAX {
+            for gate in [&mut gates.fleet, &mut gates.open_orders, &mut gates.fleet_stop] {
+                gate.suspend();
+            }
+        }
+    }
+
+    /// Whether the last round has shown that the KV responds.
+    pub(crate) fn has_read(&self) -> bool {
+        self.gates.has_read
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+    use std::sync::atomic::{AtomicU32, Ordering};
+
+    use domain::drone::Drone;
+    use domain::geo::Point;
+    use kv_client::testing::{Call, FakeKv};
+    use serde_json::json;
+    use service::metrics::Metrics;
+    use test_support::until;
+
+    use super::*;
+    use crate::clock::Clock;
+    use crate::engine::Parts;
+    use crate::metrics::DispatchMetrics;
+    use crate::notifications::Notifications;
+    use crate::policy::Policy;
+    use crate::testing;
+
+    const PLACE: Point = Point::new(41.9, 12.5);
+
+    #[derive(Default)]
+    struct Ticks(AtomicU32);
+
+    impl Clock for Ticks {
+        fn now_unix_sec(&self) -> f64 {
+            f64::from(self.0.load(Ordering::Relaxed)) * 0.2
+        }
+    }
+
+    struct World {
+        kv: FakeKv,
+        engine: Engine,
+        ticks: Arc<Ticks>,
+    }
+
+    impl World {
+        async fn at_rest() -> Self {
+            let (kv, ticks) = (FakeKv::start().await, Arc::<Ticks>::default());
+            kv.set(keys::ZONES_CONFIG, &testing::zones());
+            let engine = Engine::new(Parts {
+                store: Arc::new(kv.client()),
+                clock: Arc::<Ticks>::clone(&ticks),
+                rules: testing::rules(),
+                policy: Policy::Greedy,
+                owner: "test".to_owned(),
+                outbox: tokio::sync::mpsc::channel(1).0,
+                metrics: DispatchMetrics::new(&Metrics::new("test")),
+            })
+            .gated(&kv.client());
+            let mut world = Self { kv, engine, ticks };
+            until("a round reads nothing", async || {
+                world.round().await == 0 && !world.engine.has_read()
+            })
+            .await;
+            world
+        }
+
+        /// Returns the number of its scans.
+        async fn round(&mut self) -> usize {
+            let before = self.kv.count(Call::Scan);
+            self.ticks.0.fetch_add(1, Ordering::Relaxed);
+            self.engine.prepare_gates(false);
+            self.engine.round(Notifications::default()).await.unwrap();
+            self.kv.count(Call::Scan) - before
+        }
+    }
+
+    #[tokio::test]
+    async fn a_late_record_and_a_stop_that_affects_it_need_no_event() {
+        let mut world = World::at_rest().await;
+        world.kv.set(&keys::open("a"), &json!({}));
+        until("the entry is seen", async || {
+            world.round().await > 0 && !world.engine.orphans.is_empty()
+        })
+        .await;
+        world.kv.set(&keys::delivery("a"), &testing::order("a", PLACE, 1.0));
+        world.round().await;
+        assert!(world.engine.has_queued("a"));
+
+        // A watch that never reports the stop.
+        world.engine.gates.fleet_stop = world.kv.client().read_gate("other");
+        until("the gate closes", async || {
+            world.round().await == 0 && !world.engine.gates.fleet_stop.is_due()
+        })
+        .await;
+        world.kv.set(keys::FLEET_OUT_OF_SERVICE, &json!({}));
+        world.round().await;
+        assert!(world.engine.fleet_stop.is_some());
+    }
+
+    #[tokio::test]
+    async fn a_drone_becomes_overdue_without_a_scan() {
+        let mut world = World::at_rest().await;
+        let drone = Drone {
+            seen_at: Some(0.0),
+            ..testing::drone(1, PLACE, 100.0)
+        };
+        world.kv.set(&keys::drone(&drone.id), &drone);
+        until("it is known", async || {
+            world.round().await == 0 && !world.engine.mirror.drones.is_empty()
+        })
+        .await;
+        world.ticks.0.fetch_add(100, Ordering::Relaxed);
+        world.round().await;
+        assert!(world.engine.watchdog.is_overdue(&drone));
+    }
+
+    #[tokio::test]
+    async fn after_a_failure_no_scan_is_skipped() {
+        let mut world = World::at_rest().await;
+        world.engine.prepare_gates(true);
+        assert_eq!((world.round().await, world.round().await), (2, 2));
+    }
+}
