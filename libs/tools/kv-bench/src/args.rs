@@ -41,7 +41,7 @@ pub struct Args {
     #[arg(long, default_value_t = 3, conflicts_with = "url", value_name = "N", value_parser = clap::value_parser!(u8).range(2..=64))]
     pub nodes: u8,
 
-    /// Comma-separated workloads: get, put, cas-create, cas-update, cas-hot, mix, batch, scan, lock, or all
+    /// Comma-separated workloads: get, put, cas-create, cas-update, cas-hot, mix, batch, scan, scan-changing, lock, or all
     #[arg(long, default_value = "all", value_name = "KINDS")]
     pub work: Works,
 
@@ -150,7 +150,7 @@ impl Args {
 
 fn keys_needed(work: Work) -> u64 {
     match work {
-        Work::Scan => SCAN_KEYS as u64,
+        Work::Scan | Work::ScanChanging => SCAN_KEYS as u64,
         Work::Batch => BATCH_KEYS as u64,
         _ => 1,
     }

@@ -317,7 +317,7 @@ impl Report {
             let closed = load.3.is_none();
             let _ = write!(
                 text,
-                "\n{}\n{:<11} {:<6} {:>9} {:>9} {:>9} {:>9} {:>8}  {}\n",
+                "\n{}\n{:<13} {:<6} {:>9} {:>9} {:>9} {:>9} {:>8}  {}\n",
                 describe(load),
                 "work",
                 "system",
@@ -412,7 +412,7 @@ fn line(series: &Series, closed: bool) -> String {
     let ratio = if closed { series.ops_to_etcd } else { series.p99_to_etcd };
     let errors: u64 = series.rounds.iter().map(Round::failures).sum();
     let text = format!(
-        "{:<11} {:<6} {:>9} {:>9} {:>9} {:>9} {:>8}  {:<19}{}",
+        "{:<13} {:<6} {:>9} {:>9} {:>9} {:>9} {:>8}  {:<19}{}",
         series.scenario.work,
         series.target.name(),
         median(series.ops_per_sec, 0),

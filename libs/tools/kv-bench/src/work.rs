@@ -41,11 +41,13 @@ pub enum Work {
     Scan,
     /// Takes the client's own lock and releases it, with two requests.
     Lock,
+    /// Writes one of 1,000 loaded keys and then reads them all, with two requests. No scan finds its range as the client last saw it.
+    ScanChanging,
 }
 
 impl Work {
     /// All kinds, in the order of the report.
-    pub const ALL: [Self; 9] = [
+    pub const ALL: [Self; 10] = [
         Self::Get,
         Self::Put,
         Self::CasCreate,
@@ -54,6 +56,7 @@ impl Work {
         Self::Mix,
         Self::Batch,
         Self::Scan,
+        Self::ScanChanging,
         Self::Lock,
     ];
 
@@ -69,6 +72,7 @@ impl Work {
             Self::Mix => "mix",
             Self::Batch => "batch",
             Self::Scan => "scan",
+            Self::ScanChanging => "scan-changing",
             Self::Lock => "lock",
         }
     }

@@ -202,9 +202,14 @@ impl<S: Connect> Worker<S> {
                 let keys = self.neighbours(BATCH_KEYS);
                 timed(self.client.put_all(&keys, &value(self.made))).await?;
             }
-            Work::Scan => {
+            Work::Scan | Work::ScanChanging => {
                 let last = self.job.loaded - SCAN_KEYS as u64; // checked in the settings
-                let after = match self.random.random_range(0..=last) {
+                let first = self.random.random_range(0..=last);
+                if self.job.work == Work::ScanChanging {
+                    let key = loaded_key(first + self.random.random_range(0..SCAN_KEYS as u64));
+                    timed(self.client.put(&key, &value(self.made))).await?;
+                }
+                let after = match first {
                     0 => String::new(),
                     first => loaded_key(first - 1),
                 };
