@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use futures_util::stream::{self, StreamExt as _};
 use http_client::Credentials;
 use kv_api::ExportPage;
@@ -25,7 +26,7 @@ use crate::metrics::CoordinatorMetrics;
 use crate::model::command::KeyCommand;
 use crate::model::key_space::KeySpace;
 use crate::model::response::{CommandResponse, OpError};
-use crate::scan::{self, ScanRange, export};
+use crate::scan::{self, ScanCache, ScanRange, export};
 use crate::transport::{OwnCluster, Transport};
 use crate::watch::{Hub, Listener, WatcherLimit};
 
@@ -44,6 +45,7 @@ pub(crate) enum Engine {
         workers: Arc<Workers>,
         hub: Arc<Hub>,
         memory: Box<ReadMemory>,
+        scans: Box<ScanCache>,
     },
     Etcd(Arc<EtcdEngine>),
 }
@@ -87,6 +89,7 @@ impl Engine {
             workers: Workers::start(&coordinators, config, tasks),
             hub: Hub::start(Arc::clone(&coordinators), watchers, tasks),
             coordinators,
+            scans: Box::new(ScanCache::new(service::memory::limit_bytes(), registry)),
             memory: Box::new(ReadMemory::new(
                 service::memory::limit_bytes(),
                 config.max_value_bytes,
@@ -243,11 +246,13 @@ impl Engine {
     }
 
     /// One page of items: a [`kv_api::ScanAnswer`] as JSON.
-    pub(crate) async fn scan(&self, range: ScanRange, limit: usize) -> Result<Vec<u8>, OpError> {
+    pub(crate) async fn scan(&self, range: ScanRange, limit: usize) -> Result<Bytes, OpError> {
         let _reserved = self.memory().reserve_page(&range, self.scan_bytes()).await?;
         match self {
-            Self::Nodes { coordinators, .. } => scan::scan(coordinators, range, limit).await,
-            Self::Etcd(etcd) => Box::pin(etcd.scan(range, limit)).await,
+            Self::Nodes {
+                coordinators, scans, ..
+            } => scan::scan(coordinators, scans, range, limit).await,
+            Self::Etcd(etcd) => Box::pin(etcd.scan(range, limit)).await.map(Bytes::from),
         }
     }
 
@@ -255,7 +260,9 @@ impl Engine {
         let bytes = EXPORT_FACTOR * self.scan_bytes();
         let _reserved = self.memory().reserve_page(&range, bytes).await?;
         match self {
-            Self::Nodes { coordinators, .. } => export::page(coordinators, range).await,
+            Self::Nodes {
+                coordinators, scans, ..
+            } => export::page(coordinators, scans, range).await,
             Self::Etcd(etcd) => Box::pin(etcd.export(range)).await,
         }
     }

@@ -3,7 +3,7 @@
 use register::{Ballot, Key, State};
 
 /// Keys or locks. A scan or watch of one never shows the other, because a lock's value contains its token.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) enum KeySpace {
     Data,
     Locks,

@@ -8,7 +8,7 @@ use register::{Key, State};
 use crate::coordinator::CoordinatorHandle;
 use crate::model::command::KeyCommand;
 use crate::model::response::{Found, OpError};
-use crate::scan::{self, ScanRange};
+use crate::scan::{self, ScanCache, ScanRange};
 
 /// The most keys whose replicas are read concurrently.
 const PARALLEL_KEYS: usize = 256;
@@ -17,8 +17,12 @@ const REREADS_MAX: usize = 3;
 /// The most attempts to read a key's replicas, each under a newer ring document.
 const DOCUMENTS_MAX: usize = 8;
 
-pub(crate) async fn page(coordinators: &CoordinatorHandle, range: ScanRange) -> Result<ExportPage, OpError> {
-    let page = scan::scan(coordinators, range, MAX_SCAN_LIMIT).await?;
+pub(crate) async fn page(
+    coordinators: &CoordinatorHandle,
+    cache: &ScanCache,
+    range: ScanRange,
+) -> Result<ExportPage, OpError> {
+    let page = scan::scan(coordinators, cache, range, MAX_SCAN_LIMIT).await?;
     let ScanAnswer { items, next } =
         serde_json::from_slice(&page).map_err(|error| OpError::Internal(error.to_string()))?;
     drop(page);

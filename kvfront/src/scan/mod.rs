@@ -16,19 +16,23 @@
 //!   are read under one ring document; a round that meets a newer one is retried under that.
 //!
 //! The first available node of a partition's list sends the values. The others send digests, by which replicas are compared. A value is
-//! copied once, from the message into the response.
+//! copied once, from the message into the response. Unchanged pages come from the [`cache`].
 //!
 //! [`export`] and [`prefix`] build on scans: backups, and counting or deleting by prefix.
 
+mod cache;
 pub(crate) mod export;
 pub(crate) mod prefix;
 mod round;
 
+use bytes::Bytes;
 use kv_api::{write_json_text, write_open_item};
 use register::partition::partition_of_text;
 use register::scan::{ScanRecord, ScanValue};
 use register::{Ballot, Key};
 
+use self::cache::CachedRound;
+pub(crate) use self::cache::ScanCache;
 use self::round::node_label;
 pub(crate) use self::round::{PAGE_MARGIN, ScanRange};
 use crate::coordinator::{Coordinator, CoordinatorHandle};
@@ -52,56 +56,88 @@ const ITEM_BYTES: usize = 80;
 /// One page of items: a [`kv_api::ScanAnswer`] as JSON.
 pub(crate) async fn scan(
     coordinators: &CoordinatorHandle,
+    cache: &ScanCache,
     mut range: ScanRange,
     limit: usize,
-) -> Result<Vec<u8>, OpError> {
+) -> Result<Bytes, OpError> {
     let mut items = Items::new(limit);
     let mut reads = 0;
-    for _ in 0..ROUNDS_MAX {
-        let (coordinator, pages) = round::pages(coordinators, &range, limit - items.count).await?;
-        let coordinator = &*coordinator;
-        let records = records(coordinator, &pages, range.reverse)?;
-        let bound = safe_bound(&pages, &records, range.reverse);
+    for round in 0..ROUNDS_MAX {
+        let wanted = limit - items.count;
+        let key = (range.clone(), wanted);
+        let cached = cache.get(&key);
+        let cached_pages = cached.as_ref().map(|cached| &cached.pages[..]).unwrap_or_default();
+        let pages = round::pages(coordinators, &range, wanted, cached_pages).await;
+        let (coordinator, pages) = pages.inspect_err(|_| cache.put(key.clone(), None))?;
+        cache.count(&pages);
         let now_unix_ms = coordinator.clocks.now_unix_ms();
-        let merged = merge_pages(&records, bound, &range, limit - items.count, |key, copies| {
+        if round == 0
+            && let Some((body, renewed)) = cached.as_ref().and_then(|cached| cached.reuse(&pages, now_unix_ms))
+        {
+            cache.put(key, Some(renewed));
+            return Ok(body);
+        }
+        let records = records(&coordinator, &pages, range.reverse)?;
+        let mut entry = cached.map(|_| CachedRound::new(&pages, &records));
+        let bound = safe_bound(&pages, &records, range.reverse);
+        let merged = merge_pages(&records, bound, &range, wanted, |key, copies| {
             let preference = coordinator.ring.preference_of_partition(partition_of_text(key));
             preference.map_or(Resolution::Unresolved, |preference| {
                 resolve(preference, copies, |node| records[node].is_some(), now_unix_ms)
             })
         });
-        let mut read = Vec::new().into_iter();
-        for (index, (key, resolution)) in merged.iter().cloned().enumerate() {
-            let name = key.get(1..).unwrap_or_default();
-            match resolution {
-                Resolution::Value { value, version } => items.add(name, value, version),
-                Resolution::Absent => {}
-                Resolution::Unresolved => {
-                    // A few at a time: the pages do not show their sizes, and the response may be full before the last.
-                    if read.as_slice().is_empty() {
-                        read = read_next(coordinator, &merged[index..]).await.into_iter();
-                        reads += read.len();
-                    }
-                    if let Some(Found { value, version }) =
-                        read.next().transpose().map_err(|error| at_key(name, error))?.flatten()
-                    {
-                        items.add(name, &value, version);
-                    }
+        let full_at = add_items(&coordinator, &merged, &mut items, &mut reads).await?;
+        range.after = full_at.or(bound).map(|key| name_of(key).to_owned());
+        if full_at.is_some() || bound.is_none() || reads >= READS_MAX {
+            let body = items.end(range.after.as_deref());
+            let body = match &mut entry {
+                Some(entry) if round == 0 => entry.offer(body, &records, reads),
+                _ => body.into(),
+            };
+            cache.put(key, entry);
+            return Ok(body);
+        }
+        cache.put(key, entry);
+    }
+    Ok(items.end(range.after.as_deref()).into())
+}
+
+/// Adds the values of merged keys, and counts the unresolved ones in `reads`. Returns the key that filled the response, if any.
+async fn add_items<'a>(
+    coordinator: &Coordinator,
+    merged: &[(&'a str, Resolution<'a>)],
+    items: &mut Items,
+    reads: &mut usize,
+) -> Result<Option<&'a str>, OpError> {
+    let mut read = Vec::new().into_iter();
+    for (index, (key, resolution)) in merged.iter().cloned().enumerate() {
+        let name = name_of(key);
+        match resolution {
+            Resolution::Value { value, version } => items.add(name, value, version),
+            Resolution::Absent => {}
+            Resolution::Unresolved => {
+                // A few at a time: the pages do not show their sizes, and the response may be full before the last.
+                if read.as_slice().is_empty() {
+                    read = read_next(coordinator, &merged[index..]).await.into_iter();
+                    *reads += read.len();
+                }
+                if let Some(Found { value, version }) =
+                    read.next().transpose().map_err(|error| at_key(name, error))?.flatten()
+                {
+                    items.add(name, &value, version);
                 }
             }
-            if items.is_full() {
-                return Ok(items.end(Some(name)));
-            }
-            range.after = Some(name.to_owned());
         }
-        let Some(bound) = bound else {
-            return Ok(items.end(None));
-        };
-        range.after = Some(bound.get(1..).unwrap_or_default().to_owned());
-        if reads >= READS_MAX {
-            break;
+        if items.is_full() {
+            return Ok(Some(key));
         }
     }
-    Ok(items.end(range.after.as_deref()))
+    Ok(None)
+}
+
+/// The text form of a key without its namespace.
+fn name_of(key: &str) -> &str {
+    key.get(1..).unwrap_or_default()
 }
 
 /// Names the key that has no quorum, so that the client can continue after it. Leaving it out would report it absent.

@@ -26,7 +26,7 @@ const PAGE_DEVIATIONS: usize = 3;
 const NEXT_DOCUMENT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The range and direction of a scan.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) struct ScanRange {
     pub(crate) space: KeySpace,
     /// Only names that start with this.
@@ -37,16 +37,18 @@ pub(crate) struct ScanRange {
     pub(crate) reverse: bool,
 }
 
-/// The pages of one range by node, and the coordinator under whose document all of them were read.
+/// The pages of one range by node, and the coordinator under whose document all of them were read. The nodes are asked to confirm
+/// the `cached` ones.
 pub(super) async fn pages(
     coordinators: &CoordinatorHandle,
     range: &ScanRange,
     wanted: usize,
+    cached: &[Option<ScanPage>],
 ) -> Result<(Arc<Coordinator>, Vec<Option<ScanPage>>), OpError> {
     let mut deadline = None;
     loop {
         let coordinator = coordinators.current();
-        let error = match stable_pages(&coordinator, range, wanted).await {
+        let error = match stable_pages(&coordinator, range, wanted, cached).await {
             Ok(pages) => return Ok((coordinator, pages)),
             Err(error) => error,
         };
@@ -81,6 +83,7 @@ async fn stable_pages(
     coordinator: &Coordinator,
     range: &ScanRange,
     wanted: usize,
+    cached: &[Option<ScanPage>],
 ) -> Result<Vec<Option<ScanPage>>, OpError> {
     let (ring, nodes) = (&coordinator.ring, coordinator.transport.len());
     let homes = held_partitions(ring);
@@ -108,7 +111,7 @@ async fn stable_pages(
             async move {
                 match why_not {
                     Some(why) => Err(why),
-                    None => page(coordinator, node, range, with_values, page_limit(share, wanted)).await,
+                    None => page(coordinator, node, range, with_values, page_limit(share, wanted), cached).await,
                 }
             }
         };
@@ -178,6 +181,7 @@ async fn page(
     range: &ScanRange,
     with_values: Partitions,
     limit: usize,
+    cached: &[Option<ScanPage>],
 ) -> Result<ScanPage, String> {
     let text = |name: &str| range.space.key(name).as_text().to_owned();
     let range = scan::ScanRange {
@@ -189,7 +193,7 @@ async fn page(
     let limit = u32::try_from(limit).unwrap_or(u32::MAX);
     let page = coordinator
         .transport
-        .scan(node, range, limit)
+        .scan(node, range, limit, cached.get(node).and_then(Option::as_ref))
         .await
         .map_err(|e| e.reason)?;
     // The records of a node that does not vote prove nothing.

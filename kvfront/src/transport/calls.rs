@@ -10,7 +10,6 @@ use register::membership::{NodeRequest, NodeStatus};
 use register::message::{
     HashReply, HashRequest, List, NodeEnvelope, NodeEnvelopeReply, PageReply, PageRequest, RingReply,
 };
-use register::scan::{ScanHead, ScanRange, ScanRecord, ScanRequest};
 use register::{Epoch, HlcTime, Key};
 use serde::Serialize;
 use tokio::sync::Semaphore;
@@ -29,9 +28,6 @@ const LONG_CALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// The most retries of an oversized page, each for an eighth of the records.
 const SMALLER_PAGES_MAX: usize = 3;
 
-/// The minimum size of a scan record with an accepted state: two strings, a ballot and a digest.
-const SCAN_RECORD_MIN_BYTES: usize = 20;
-
 /// The failure of a call.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{node}: {reason}")]
@@ -43,7 +39,7 @@ pub struct CallError {
 }
 
 /// A response that carries the node's clock.
-trait NodeResponse: Sized {
+pub(super) trait NodeResponse: Sized {
     fn read(body: Bytes) -> Result<Self, postcard::Error>;
     fn clock(&self) -> HlcTime;
 }
@@ -101,77 +97,6 @@ impl NodeResponse for HashReply {
     }
 }
 
-/// A page of a scan.
-#[derive(Debug, Clone)]
-pub(crate) struct ScanPage {
-    pub(crate) head: ScanHead,
-    /// Its records, as they were sent.
-    records: Bytes,
-}
-
-impl NodeResponse for ScanPage {
-    fn read(body: Bytes) -> Result<Self, postcard::Error> {
-        let (head, records) = postcard::take_from_bytes(&body)?;
-        let records = body.slice_ref(records);
-        Ok(Self { head, records })
-    }
-
-    fn clock(&self) -> HlcTime {
-        self.head.clock
-    }
-}
-
-impl ScanPage {
-    /// Decodes the records without copying them.
-    ///
-    /// # Errors
-    /// The records cannot be decoded, their number differs from the announced one, or they are out of scan order.
-    pub(crate) fn records(&self, reverse: bool) -> Result<Vec<ScanRecord<'_>>, String> {
-        let count = self.head.records as usize;
-        let room = count.min(self.records.len() / SCAN_RECORD_MIN_BYTES);
-        let mut records: Vec<ScanRecord<'_>> = Vec::with_capacity(room);
-        let mut rest = self.records.as_ref();
-        while !rest.is_empty() {
-            let (record, remaining): (ScanRecord<'_>, _) =
-                postcard::take_from_bytes(rest).map_err(|e| format!("a record cannot be read: {e}"))?;
-            let in_order = records
-                .last()
-                .is_none_or(|last| (last.key < record.key) != reverse && last.key != record.key);
-            if !in_order {
-                return Err(format!("{:?} is out of order", record.key));
-            }
-            records.push(record);
-            rest = remaining;
-        }
-        if records.len() == count {
-            Ok(records)
-        } else {
-            Err(format!("{} records, {count} were announced", records.len()))
-        }
-    }
-
-    /// A page as a node sends it.
-    #[cfg(test)]
-    pub(crate) fn of(end: bool, records: &[ScanRecord<'_>]) -> Self {
-        let head = ScanHead {
-            clock: HlcTime::ZERO,
-            floor: register::Ballot::ZERO,
-            incarnation: 0,
-            standing: register::Standing::Voting,
-            end,
-            records: u32::try_from(records.len()).unwrap(),
-        };
-        let mut bytes = Vec::new();
-        for record in records {
-            bytes = postcard::to_extend(record, bytes).unwrap();
-        }
-        Self {
-            head,
-            records: bytes.into(),
-        }
-    }
-}
-
 impl Transport {
     /// Requests one page of at most `limit` records, or fewer if that many exceed the size limit.
     ///
@@ -220,37 +145,6 @@ impl Transport {
                 }
                 response => return response.map_err(|e| CallError { node, reason: e.reason }),
             }
-        }
-    }
-
-    /// Requests one page of a scan, of at most `limit` records.
-    ///
-    /// # Errors
-    /// There was no usable response within [`REQUEST_TIMEOUT`].
-    pub(crate) async fn scan(&self, node: usize, range: ScanRange, limit: u32) -> Result<ScanPage, CallError> {
-        let request = ScanRequest {
-            clock: self.clocks.tick(),
-            sender: self.clocks.incarnation(),
-            epoch: self.ring.epoch(),
-            range,
-            limit,
-        };
-        let target = &self.nodes[node];
-        let page = target.call::<_, ScanPage>(
-            &target.calls,
-            request.epoch,
-            "scan",
-            "/internal/scan",
-            &request,
-            Timeouts::SHORT,
-        );
-        match page.await {
-            // An empty page before the end would stall the scan.
-            Ok(page) if page.head.records == 0 && !page.head.end => Err(CallError {
-                node,
-                reason: "the node sent an empty page".to_owned(),
-            }),
-            response => response.map_err(|e| CallError { node, reason: e.reason }),
         }
     }
 
@@ -350,7 +244,7 @@ impl Transport {
 impl Node {
     /// Makes one call as soon as a permit is free. The timeout covers the wait for the permit and for the response. A timeout on the permit
     /// does not count against the node, which was never contacted.
-    async fn call<Q: Serialize, R: NodeResponse>(
+    pub(super) async fn call<Q: Serialize, R: NodeResponse>(
         &self,
         permits: &Semaphore,
         epoch: Epoch,

@@ -9,7 +9,7 @@
 //! cost more than a second lane gains.
 //!
 //! - A Paxos message passes through `send_queue`, `exchange`, `node` and `connection`.
-//! - Other requests: `calls`, `ring_call`, `damage`, `disk`, and the long polls `changes` and `expired`.
+//! - Other requests: `calls`, `scan`, `ring_call`, `damage`, `disk`, and the long polls `changes` and `expired`.
 //! - `health`: failure detection. `identity`: checks that a URL leads to the right node.
 //! - `pool`: the tasks of each node. `rejection`: a node's error responses.
 
@@ -26,6 +26,7 @@ mod node;
 mod pool;
 mod rejection;
 mod ring_call;
+mod scan;
 mod send_queue;
 #[cfg(test)]
 pub(crate) mod tests;
@@ -43,7 +44,7 @@ use tokio::time::{Instant, timeout};
 use tokio_util::task::TaskTracker;
 
 pub use self::calls::CallError;
-pub(crate) use self::calls::{KeyPage, ScanPage};
+pub(crate) use self::calls::KeyPage;
 pub use self::connection::REQUEST_TIMEOUT;
 pub use self::health::NodeStatus;
 pub(crate) use self::health::why_not_voting;
@@ -51,6 +52,7 @@ pub(crate) use self::identity::cluster::{ForeignNode, OwnCluster};
 pub(crate) use self::node::SUSPECT_AFTER;
 pub(crate) use self::ring_call::RingCaller;
 pub use self::ring_call::{RingCallError, RingReport};
+pub(crate) use self::scan::ScanPage;
 pub use self::send_queue::Mailbox;
 pub(crate) use self::send_queue::Ticket;
 

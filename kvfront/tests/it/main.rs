@@ -35,6 +35,7 @@ mod ring_reads;
 mod ring_requests;
 mod ring_support;
 mod ring_sync;
+mod scan_cache;
 mod scans_and_batches;
 mod stand_in;
 mod startup;

@@ -32,6 +32,7 @@ use register::message::{
 };
 use register::partition::PARTITIONS;
 use register::repair::merkle::LEAVES;
+use register::revalidation::{Condition, VALIDATE, VALIDATION_TAG};
 use register::scan::{ScanHead, ScanRequest};
 use service::http::ApiError;
 
@@ -46,7 +47,7 @@ use identity::Addressed;
 pub(super) use identity::assign;
 use limits::{MAX_CHANGES, MAX_CHANGES_WAIT, MAX_PEER_NAME_BYTES, page_limit};
 pub(super) use ring::ring;
-use wire::{Body, encode, encode_before, read};
+use wire::{Body, encode, encode_before, read, read_extended};
 
 /// `POST /internal/page`
 pub(super) async fn page(
@@ -86,13 +87,19 @@ pub(super) async fn page(
 }
 
 /// `POST /internal/scan`
-pub(super) async fn scan(Addressed(node): Addressed, body: Body) -> Result<Response, ApiError> {
-    let request: ScanRequest = read(body)?;
+pub(super) async fn scan(
+    Addressed(node): Addressed,
+    RawQuery(query): RawQuery,
+    body: Body,
+) -> Result<Response, ApiError> {
+    let (request, condition): (ScanRequest, Option<Condition>) = read_extended(body)?;
     admit(&node, request.sender, request.epoch, request.clock, request.clock).await?;
     let store = node.store();
-    let page = store.scan(request.range, page_limit(request.limit)).await;
+    let page = store
+        .scan_if_changed(request.range, page_limit(request.limit), condition.as_ref())
+        .await;
     compare_ring(&node, request.epoch)?;
-    let page = page.map_err(|error| store_error(&error))?;
+    let (page, validation) = page.map_err(|error| store_error(&error))?;
     let head = ScanHead {
         clock: store.clock().read(),
         floor: page.floor,
@@ -101,7 +108,10 @@ pub(super) async fn scan(Addressed(node): Addressed, body: Body) -> Result<Respo
         end: page.end,
         records: page.count,
     };
-    encode_before(&head, &page.records)
+    match query.as_deref() {
+        Some(VALIDATE) => encode_before(&(head, VALIDATION_TAG, validation), &page.records),
+        _ => encode_before(&head, &page.records),
+    }
 }
 
 /// `POST /internal/node`

@@ -24,6 +24,17 @@ pub(super) fn read<T: DeserializeOwned>(body: Result<Bytes, BytesRejection>) -> 
     decode(&read_body(body)?)
 }
 
+/// Decodes a message, and the extension that newer senders may append.
+pub(super) fn read_extended<T: DeserializeOwned, E: DeserializeOwned>(body: Body) -> Result<(T, Option<E>), ApiError> {
+    let body = read_body(body)?;
+    let (message, rest) = postcard::take_from_bytes(&body).map_err(|error| malformed(&error))?;
+    Ok((message, (!rest.is_empty()).then(|| decode(rest)).transpose()?))
+}
+
+fn malformed(error: &dyn std::fmt::Display) -> ApiError {
+    ApiError::malformed(format!("the body is not a postcard message: {error}"))
+}
+
 fn read_body(body: Result<Bytes, BytesRejection>) -> Result<Bytes, ApiError> {
     body.map_err(|rejection| match rejection.status() {
         axum::http::StatusCode::PAYLOAD_TOO_LARGE => {
@@ -34,8 +45,6 @@ fn read_body(body: Result<Bytes, BytesRejection>) -> Result<Bytes, ApiError> {
 }
 
 fn decode<T: DeserializeOwned>(body: &[u8]) -> Result<T, ApiError> {
-    let malformed =
-        |error: &dyn std::fmt::Display| ApiError::malformed(format!("the body is not a postcard message: {error}"));
     let (message, rest) = postcard::take_from_bytes(body).map_err(|error| malformed(&error))?;
     if rest.is_empty() {
         Ok(message)

@@ -9,6 +9,7 @@ use std::time::Duration;
 use kv_api::{AllClear, DiskState};
 use register::damage::{ABSTAINS, DamageStatus};
 use register::message::{List, Reply, Request};
+use register::revalidation::{Condition, Validation};
 use register::scan::ScanRange;
 use register::{Epoch, Key};
 
@@ -143,6 +144,28 @@ impl Store {
             && placement.stale_partitions() == 0
             && matches!(self.view.look_up_key(&placement.successor_key()), Lookup::Missing);
         is_clear.then(|| AllClear::new(disk, node.records))
+    }
+
+    /// Like [`Self::scan`], but the page is empty if the coordinator's cached one is confirmed. That needs neither disk nor thread.
+    pub(crate) async fn scan_if_changed(
+        &self,
+        range: ScanRange,
+        limit: usize,
+        condition: Option<&Condition>,
+    ) -> Result<(ScanPage, Validation), StoreError> {
+        let (validation, progress) = self.view.validate(&range, condition);
+        if !validation.is_confirmed {
+            return Ok((self.scan(range, limit).await?, validation));
+        }
+        let page = ScanPage {
+            records: Vec::new(),
+            count: 0,
+            end: false,
+            floor: progress.floor,
+            incarnation: progress.incarnation,
+            standing: progress.standing,
+        };
+        Ok((page, validation))
     }
 
     /// The root of every partition of the Merkle tree, or the leaves of the given partitions, in their order.

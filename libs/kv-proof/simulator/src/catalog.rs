@@ -75,6 +75,13 @@ pub const MUTANTS: &[Catalogued] = &[
     protocol(Mutant::DamagedIsAbsent, &["damage-gaps"], true),
     protocol(Mutant::RestoredBelowPromise, &["damage-gaps"], true),
     protocol(Mutant::RestoredWithoutQuorum, &["damage-fences"], true),
+    protocol(Mutant::PageEndsAtLastKey, &["scans"], true),
+    protocol(Mutant::PageSurvivesBulkChange, &["ring-scans"], true),
+    protocol(Mutant::PageSurvivesRestart, &["scans-gaps"], true),
+    protocol(Mutant::PageSurvivesOverflow, &["scans"], true),
+    protocol(Mutant::ResponseKeepsGets, &["scans-gaps"], true),
+    protocol(Mutant::ResponseOnQuorum, &["scans-gaps"], true),
+    protocol(Mutant::ResponseOutlivesValue, &["scans"], true),
     shell(ShellMutant::PromiseNotPersisted, &["crashes"], false),
     shell(
         ShellMutant::AckBeforeFsync,
@@ -92,6 +99,8 @@ pub const MUTANTS: &[Catalogued] = &[
     shell(ShellMutant::RefillWithoutAbstaining, &["damage-disks"], true),
     shell(ShellMutant::RefillOverlooksDamage, &["damage-disks"], true),
     shell(ShellMutant::DamageVerifiedAsAbsent, &["ring-damage-gaps"], true),
+    shell(ShellMutant::ChangeLoggedLate, &["scans"], true),
+    shell(ShellMutant::MarkAfterPage, &["scans"], true),
 ];
 
 /// The pinned world that reveals a mutant: its kind and its seed.

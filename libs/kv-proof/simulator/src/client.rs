@@ -25,6 +25,9 @@ const RECONNECT_WITHIN_US: u64 = 300 * US_PER_MS;
 /// Retries of a client after its first attempt.
 const ATTEMPTS_MAX: u32 = 3;
 
+/// Share of the gets that a scan serves, in the kinds that have scans.
+const SCAN_PER_MILLE: u32 = 800;
+
 impl World<'_> {
     /// A client starts its next call or batch.
     pub(crate) fn client_step(&mut self, client: usize) {
@@ -132,10 +135,14 @@ impl World<'_> {
             );
         }
         let turns = self.kind.turns;
+        let scans = self.kind.has_scans() && self.rng.per_mille(SCAN_PER_MILLE);
         let Some(call) = self.calls().get(id) else { return };
         if turns && !call.command.is_read() {
             let (key, change) = (call.key, Change::new(call.command.clone(), call.retry()));
             self.enqueue_change(front, key, id, change);
+        } else if scans && matches!(call.command, Command::Get) {
+            let key = usize::from(call.key);
+            self.begin_scan(front, id, key);
         } else {
             self.begin_call(front, id, None);
         }

@@ -224,6 +224,7 @@ impl World<'_> {
         }
         match owner {
             Owner::Call(call, turn) => {
+                self.end_unresolved_scan(front, call, &outcome);
                 self.call_ended(call, outcome);
                 if let Some(began) = turn {
                     self.advance_key_queue(front, key, began, &ended);
@@ -373,6 +374,9 @@ impl World<'_> {
             {
                 self.call_ended(call, Outcome::Unknown { reason: String::new() });
             }
+        }
+        for call in std::mem::take(&mut self.fronts[index].scans).waiting.into_keys() {
+            self.call_ended(call, Outcome::Unknown { reason: String::new() });
         }
         for place in 0..self.placements.len() {
             for call in queues.abandon(&self.placements[place].key) {

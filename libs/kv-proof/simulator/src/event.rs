@@ -7,6 +7,7 @@ use register::{Ballot, HlcTime, Reply, Request};
 use crate::ids::Address;
 use crate::nemesis::{Heal, Nemesis};
 use crate::ring::{AtFront, AtNode, DocumentId, Under};
+use crate::scan::state::{Exchange, Step};
 use crate::slab::Id;
 
 /// A request on its way to a node.
@@ -97,6 +98,10 @@ pub(crate) enum SimEvent {
     RingAtNode { node: u8, what: AtNode },
     /// A ring change event at a coordinator.
     RingAtFront { front: u8, start: u32, what: AtFront },
+    /// The request for a page of a scan takes a step.
+    Scan(Step, Box<Exchange>),
+    /// A scan stops waiting for pages.
+    ScanTimeout { front: u8, call: Id },
     /// A fault begins.
     Strike(Nemesis),
     /// A fault ends.

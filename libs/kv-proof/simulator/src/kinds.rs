@@ -755,6 +755,25 @@ impl Kind {
             },
             ..Self::DEFAULT
         },
+        Self {
+            name: "scans",
+            about: "scans with cached pages serve most reads, with any one or two nemeses",
+            calls: (20, 50),
+            work: Work::SCANS,
+            nemeses: "ludcpiwbfksrax",
+            ..Self::DEFAULT
+        },
+        Self {
+            name: "scans-gaps",
+            about: "the same while changes reach a bare quorum, and nodes crash all the time",
+            keys: (1, 3),
+            calls: (20, 50),
+            work: Work::SCANS,
+            always: "lc",
+            nemeses: "uipx",
+            tilt: GAPS,
+            ..Self::DEFAULT
+        },
     ];
 
     /// The kind with this name.
@@ -772,6 +791,11 @@ impl Kind {
     /// Whether its histories must be linearizable. They need not be if some operations accept a single response.
     pub(crate) fn must_be_linearizable(&self) -> bool {
         self.work.one_per_mille == 0
+    }
+
+    /// Whether scans serve gets. Such kinds have no locks and at most ten keys, so that names sort like numbers.
+    pub(crate) fn has_scans(&self) -> bool {
+        matches!(self.name, "scans" | "scans-gaps" | "ring-scans")
     }
 
     /// The key of a client's next call. Low numbers are more likely.

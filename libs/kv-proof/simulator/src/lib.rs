@@ -30,6 +30,7 @@ mod ring;
 mod rng;
 mod rules;
 mod run;
+mod scan;
 mod slab;
 mod sweep;
 mod task;

@@ -35,11 +35,15 @@ pub enum ShellMutant {
     RefillOverlooksDamage,
     /// The verification of a ring change treats a damaged record as absent.
     DamageVerifiedAsAbsent,
+    /// A node shows a change to reads before it outdates cached scan pages.
+    ChangeLoggedLate,
+    /// A node takes the mark of a scan page after reading it.
+    MarkAfterPage,
 }
 
 impl ShellMutant {
     /// All of these mutants.
-    pub const ALL: [Self; 13] = [
+    pub const ALL: [Self; 15] = [
         Self::PromiseNotPersisted,
         Self::AckBeforeFsync,
         Self::FloorNotPersisted,
@@ -53,6 +57,8 @@ impl ShellMutant {
         Self::RefillWithoutAbstaining,
         Self::RefillOverlooksDamage,
         Self::DamageVerifiedAsAbsent,
+        Self::ChangeLoggedLate,
+        Self::MarkAfterPage,
     ];
 }
 

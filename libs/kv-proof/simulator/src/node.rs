@@ -10,12 +10,16 @@ use register::membership::{DropRecords, NodeStatus};
 use register::paxos::acceptor::{Change, Decision, decide, decide_as};
 use register::paxos::ballot::{Clock, SkewError};
 use register::reconfiguration::{NodeRingState, RingRules};
+use register::revalidation::ChangeLog;
 use register::{Ballot, HlcTime, Record, Reply, Request, Standing};
 
 use crate::event::{Message, SimEvent};
 use crate::ring::DocumentId;
 use crate::rules::Rules;
 use crate::time::MAX_SKEW_MS;
+
+/// The capacity of a log of changes. It is small, so that it overflows.
+const LOGGED_CHANGES: usize = 4;
 
 /// A key for which a node abstains.
 #[derive(Debug, Clone)]
@@ -41,6 +45,8 @@ pub(crate) struct Disk {
     pub(crate) place: Option<NodeRingState>,
     /// The keys in partitions that it lost in a ring change and has not deleted yet, one bit each.
     pub(crate) stale_keys: u32,
+    /// The changes that [`Node::changes`] gets before its next use, so that worlds without scans need not log them.
+    pub(crate) changed_keys: Vec<usize>,
 }
 
 impl Disk {
@@ -57,6 +63,7 @@ impl Disk {
             status,
             place: None,
             stale_keys: 0,
+            changed_keys: Vec::new(),
         }
     }
 
@@ -86,6 +93,7 @@ impl Disk {
             incarnation: u64::MAX,
         };
         self.records[key] = None;
+        self.changed_keys.push(key);
         self.damaged.insert(key, Damage { above, unreadable });
     }
 
@@ -94,6 +102,7 @@ impl Disk {
         if let Some(record) = self.damaged.get_mut(&key).and_then(|damage| damage.unreadable.take()) {
             self.damaged.remove(&key);
             self.records[key] = Some(record);
+            self.changed_keys.push(key);
         }
     }
 
@@ -123,6 +132,8 @@ pub(crate) struct Node {
     /// An older copy of the disk, to go back to.
     pub(crate) backup: Option<Disk>,
     clock: Clock,
+    /// Validates cached pages of scans.
+    pub(crate) changes: ChangeLog,
     /// Error of its wall clock.
     pub(crate) offset_ms: i64,
     pub(crate) up: bool,
@@ -147,6 +158,7 @@ impl Node {
             clock: Clock::new(incarnation, MAX_SKEW_MS, HlcTime::ZERO),
             disk: Disk::new(keys, incarnation),
             backup: None,
+            changes: ChangeLog::new(0, LOGGED_CHANGES),
             offset_ms: 0,
             up: true,
             paused: false,
@@ -198,6 +210,7 @@ impl Node {
         let decision = self.disk.decide(key, request);
         if decision.change != Change::Nothing {
             self.changed = true;
+            self.disk.changed_keys.push(key);
             self.disk.damaged.remove(&key);
         }
         apply(&mut self.disk.records[key], &mut self.disk.status.floor, decision)
@@ -253,6 +266,8 @@ impl Node {
     /// Starts again with the contents of the disk.
     pub(crate) fn restart(&mut self) {
         self.up = true;
+        self.changes = ChangeLog::new(self.start.into(), LOGGED_CHANGES);
+        self.disk.changed_keys.clear();
         self.disk.status = std::mem::take(&mut self.disk.status).after_restart();
         self.clock = Clock::new(self.disk.status.incarnation, MAX_SKEW_MS, self.disk.clock);
     }
@@ -266,6 +281,9 @@ impl Node {
     pub(crate) fn apply_membership(&mut self, status: Option<NodeStatus>, drop: DropRecords) {
         if let Some(status) = status {
             self.disk.status = status;
+        }
+        if drop != DropRecords::None {
+            self.changes.record_all();
         }
         // A damaged record stays, but must not escape the decision by becoming readable later.
         for damage in self.disk.damaged.values_mut() {

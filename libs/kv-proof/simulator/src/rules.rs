@@ -73,4 +73,14 @@ impl Rules {
     pub(crate) fn verifies_damage_as_unknown(self) -> bool {
         self.0 != Some(ShellMutant::DamageVerifiedAsAbsent)
     }
+
+    /// A scan could otherwise return an older value than a get before it.
+    pub(crate) fn logs_changes_atomically(self) -> bool {
+        self.0 != Some(ShellMutant::ChangeLoggedLate)
+    }
+
+    /// A later mark could include a change that the page lacks.
+    pub(crate) fn marks_before_reading(self) -> bool {
+        self.0 != Some(ShellMutant::MarkAfterPage)
+    }
 }

@@ -78,6 +78,13 @@ impl Work {
         ..Self::PLAIN
     };
 
+    /// Mostly reads, so that cached pages of scans are often current. Some values expire.
+    pub(crate) const SCANS: Self = Self {
+        get: 200,
+        ttl_per_mille: 300,
+        ..Self::PLAIN
+    };
+
     /// Whether the key with this index is a lock.
     pub(crate) fn is_lock(&self, key: usize, keys: usize) -> bool {
         (key * 1_000) < keys * self.lock_per_mille as usize

@@ -4,7 +4,7 @@
 //! the same seed always gives exactly the same run.
 //!
 //! [`World`] has more methods in the modules of its parts: `client`, `generator`, `coordinator`, `background`, `membership`, `network`,
-//! `faults`, `damage`, `ring`, `convergence` and `trace`.
+//! `faults`, `damage`, `ring`, `scan`, `convergence` and `trace`.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -26,6 +26,7 @@ use crate::queue::Queue;
 use crate::ring::{KeyPlacement, RingCounts, View};
 use crate::rng::Rng;
 use crate::rules::Rules;
+use crate::scan::state::Step;
 use crate::slab::Slab;
 use crate::time::{US_PER_MS, wall_ms};
 
@@ -356,6 +357,8 @@ impl<'a> World<'a> {
             SimEvent::RingAtNode { node, what } => self.ring_at_node(usize::from(node), what),
             SimEvent::RingAtFront { front, start, what } => self.ring_at_front(usize::from(front), start, what),
             SimEvent::NodePlan { front, start } => self.node_plan(front, start),
+            SimEvent::Scan(step, exchange) => self.scan_step(step, *exchange),
+            SimEvent::ScanTimeout { front, call } => self.merge_scan(usize::from(front), call),
             SimEvent::Strike(nemesis) => self.inject_fault(nemesis),
             SimEvent::Heal(heal) => self.heal(heal),
             SimEvent::SweepByOwnClock { node } => self.sweep_by_own_clock(usize::from(node)),
@@ -366,6 +369,7 @@ impl<'a> World<'a> {
     fn defer(&mut self, what: SimEvent) -> Option<SimEvent> {
         let node = match &what {
             SimEvent::Arrive(message) => Some(message.node),
+            SimEvent::Scan(Step::Request | Step::Read, exchange) => Some(exchange.node),
             SimEvent::Commit { node, .. }
             | SimEvent::Hello { node, .. }
             | SimEvent::NodeAsk { node, .. }
@@ -378,32 +382,27 @@ impl<'a> World<'a> {
             node.deferred.push(what);
             return None;
         }
-        match &what {
+        let front = match &what {
             SimEvent::Response { to, .. }
             | SimEvent::Fail { to, .. }
             | SimEvent::Wake { to, .. }
             | SimEvent::Begin { to }
-            | SimEvent::GiveUp { to } => {
-                let front = &mut self.fronts[usize::from(to.front)];
-                if front.paused {
-                    front.deferred.push(what);
-                    return None;
-                }
-            }
+            | SimEvent::GiveUp { to } => to.front,
+            SimEvent::Scan(Step::Response, exchange) => exchange.front,
             SimEvent::Called { front, .. }
             | SimEvent::Background { front, .. }
             | SimEvent::HelloBack { front, .. }
             | SimEvent::NodePass { front, .. }
             | SimEvent::NodeTold { front, .. }
             | SimEvent::RingAtFront { front, .. }
-            | SimEvent::NodePlan { front, .. } => {
-                let front = &mut self.fronts[usize::from(*front)];
-                if front.paused {
-                    front.deferred.push(what);
-                    return None;
-                }
-            }
-            _ => {}
+            | SimEvent::ScanTimeout { front, .. }
+            | SimEvent::NodePlan { front, .. } => *front,
+            _ => return Some(what),
+        };
+        let front = &mut self.fronts[usize::from(front)];
+        if front.paused {
+            front.deferred.push(what);
+            return None;
         }
         Some(what)
     }

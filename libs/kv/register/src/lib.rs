@@ -18,6 +18,7 @@
 //! | garbage collection of tombstones | [`repair/tombstone_gc.rs`](repair::tombstone_gc) |
 //! | recovery from a lost disk | [`membership.rs`](membership), [`repair/refill.rs`](repair::refill) |
 //! | adding and removing nodes | [`reconfiguration.rs`](reconfiguration) |
+//! | cached scan pages | [`revalidation.rs`](revalidation) |
 //! | node and cluster identity | [`identity.rs`](identity) |
 //! | stored records and wire messages | [`state.rs`](state), [`message.rs`](message) |
 //! | invariants, checked at run time | [`invariant.rs`](invariant) |
@@ -113,6 +114,7 @@ pub mod partition;
 pub mod paxos;
 pub mod reconfiguration;
 pub mod repair;
+pub mod revalidation;
 pub mod scan;
 pub mod state;
 

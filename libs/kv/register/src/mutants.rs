@@ -113,11 +113,25 @@ pub enum Mutant {
     RestoredBelowPromise,
     /// A damaged record is replaced by the newest state of the other nodes, though no quorum holds it.
     RestoredWithoutQuorum,
+    /// A cached scan page is confirmed though a key was added after its last one.
+    PageEndsAtLastKey,
+    /// A cached scan page is confirmed after a ring change or a refill has dropped records.
+    PageSurvivesBulkChange,
+    /// A node confirms a scan page from before its restart.
+    PageSurvivesRestart,
+    /// A node confirms a scan page that is older than its log of changes.
+    PageSurvivesOverflow,
+    /// A scan's response is cached though some keys were read by gets.
+    ResponseKeepsGets,
+    /// A scan's response is reused when only a majority of its pages is confirmed.
+    ResponseOnQuorum,
+    /// A scan's response is reused after one of its values has expired.
+    ResponseOutlivesValue,
 }
 
 impl Mutant {
     /// All of them.
-    pub const ALL: [Self; 47] = [
+    pub const ALL: [Self; 54] = [
         Self::EqualBallotPromised,
         Self::HintOverNewer,
         Self::ForgetWithoutFloor,
@@ -165,6 +179,13 @@ impl Mutant {
         Self::DamagedIsAbsent,
         Self::RestoredBelowPromise,
         Self::RestoredWithoutQuorum,
+        Self::PageEndsAtLastKey,
+        Self::PageSurvivesBulkChange,
+        Self::PageSurvivesRestart,
+        Self::PageSurvivesOverflow,
+        Self::ResponseKeepsGets,
+        Self::ResponseOnQuorum,
+        Self::ResponseOutlivesValue,
     ];
 
     /// Whether this bug is injected on this thread.

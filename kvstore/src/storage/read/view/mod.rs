@@ -22,6 +22,8 @@ use register::damage::DamagedKey;
 use register::membership::DropRecords;
 use register::message::Request;
 use register::repair::merkle::leaf_of;
+use register::revalidation::{ChangeLog, Condition, Validation};
+use register::scan::ScanRange;
 use register::{Ballot, Epoch, Key, Standing};
 
 use super::cache::{Cache, CacheLimits};
@@ -34,6 +36,9 @@ use crate::storage::error::RingError;
 use crate::storage::heap::{
     Fingerprint, Fingerprints, HeapChanges, HeapError, Index, IndexEntry, LiveRecords, RecordLocation, Segments,
 };
+
+/// A cached page of a scan can be confirmed for so many changes after its last use. Their keys take 4 MiB at most.
+const LOGGED_CHANGES: usize = 4_096;
 
 /// The result of looking up a key.
 #[derive(Debug, Clone)]
@@ -100,6 +105,8 @@ struct Inner {
     unapplied: Arc<Unapplied>,
     heap: Index,
     placement: Arc<Placement>,
+    /// Under the same lock as the records, so that no page is confirmed after a read has seen a newer record.
+    changes: ChangeLog,
 }
 
 impl View {
@@ -116,6 +123,7 @@ impl View {
             unapplied: Arc::new(unapplied),
             heap,
             placement,
+            changes: ChangeLog::new(rand::random(), LOGGED_CHANGES),
         };
         Self {
             fingerprints,
@@ -149,6 +157,14 @@ impl View {
             standing,
             placement: Arc::clone(&inner.placement),
         })
+    }
+
+    /// Validates a coordinator's cached page of a scan, and returns the node's counters at that moment.
+    pub(crate) fn validate(&self, range: &ScanRange, condition: Option<&Condition>) -> (Validation, Progress) {
+        let inner = self.lock();
+        // A page from a damaged database may lack keys.
+        let condition = condition.filter(|_| !self.has_damaged_database());
+        (inner.changes.validate(range, condition), inner.progress())
     }
 
     /// Checks that a sender is under the node's document.
@@ -195,6 +211,7 @@ impl View {
         let mut above = inner.unapplied.node.ballot_bound();
         if inner.is_current(key, location) {
             inner.heap.mark_damaged(location.fingerprint());
+            inner.changes.record(key.clone());
             // The first bound stays, or a busy node's clock would outrun every attempt to restore the key.
             above = *inner.heap.damaged.entry(key.clone()).or_insert(above);
         }
@@ -292,6 +309,7 @@ impl View {
         note(Arc::make_mut(&mut inner.unapplied));
         inner.heap.apply(heap_changes);
         for (key, stored) in changed {
+            inner.changes.record(key.clone());
             inner.heap.damaged.remove(&key);
             match stored {
                 Some(stored) if stored.is_placeholder() => {
@@ -309,6 +327,9 @@ impl View {
     /// Publishes a commit that changed the node's status and perhaps dropped records. All dropped records were in the heap.
     pub(crate) fn publish_node(&self, node: NodeRow, heap_changes: &HeapChanges, drop: DropRecords) {
         let mut inner = self.lock();
+        if drop != DropRecords::None || node.epoch != inner.unapplied.node.epoch {
+            inner.changes.record_all();
+        }
         Arc::make_mut(&mut inner.unapplied).node = node;
         inner.heap.apply(heap_changes);
         if drop != DropRecords::None {
@@ -339,6 +360,7 @@ impl View {
         let mut inner = self.lock();
         Arc::make_mut(&mut inner.unapplied).node = node;
         inner.placement = placement;
+        inner.changes.record_all();
         inner.heap.apply(heap_changes);
         for key in dropped {
             inner.forget(key);
@@ -355,6 +377,7 @@ impl View {
     pub(crate) fn reset(&self, unapplied: Unapplied, heap: Index, placement: Arc<Placement>) {
         let mut inner = self.lock();
         inner.cache.clear();
+        inner.changes.record_all();
         self.has_damaged_database.store(false, Ordering::Relaxed);
         (inner.unapplied, inner.heap, inner.placement) = (Arc::new(unapplied), heap, placement);
     }

@@ -16,6 +16,41 @@ fn node(commit: u64) -> NodeRow {
     }
 }
 
+#[test]
+fn whatever_can_change_a_page_outdates_it() {
+    let mut bench = Bench::new();
+    bench.commit(&[(0, Some(stored(0)))].into_iter().collect(), true, true);
+    let (view, none) = (&bench.view, bench.heap.commit());
+    let range = ScanRange {
+        prefix: key(0).as_text().to_owned(),
+        after: None,
+        reverse: false,
+        tell: register::scan::Partitions::default(),
+    };
+    let survives = |change: &dyn Fn()| {
+        let condition = Condition::new(view.validate(&range, None).0.mark, None, true);
+        change();
+        view.validate(&range, Some(&condition)).0.is_confirmed
+    };
+    let remove = |number, times| view.publish(std::iter::repeat_n((key(number), None), times), |_| {}, &none);
+    assert!(survives(&|| remove(1, LOGGED_CHANGES)));
+    assert!(!survives(&|| remove(1, LOGGED_CHANGES + 1)));
+    assert!(!survives(&|| remove(0, 1)));
+    assert!(!survives(&|| {
+        view.report_damage(&key(0), &view.location(&range.prefix).unwrap());
+    }));
+    let promises = DropRecords::Promises { up_to: Ballot::ZERO };
+    assert!(!survives(&|| view.publish_node(node(1), &none, promises)));
+    assert!(survives(&|| view.publish_node(node(1), &none, DropRecords::None)));
+    assert!(!survives(&|| view.publish_placement(
+        node(1),
+        view.placement(),
+        &none,
+        &[]
+    )));
+    assert!(!survives(&|| view.has_damaged_database.store(true, Ordering::Relaxed)));
+}
+
 /// One step of an interleaving.
 #[derive(Debug, Clone)]
 enum Step {

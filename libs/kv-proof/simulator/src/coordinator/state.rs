@@ -10,6 +10,7 @@ use register::paxos::proposer::{Coordinator, Limits, Operation};
 use crate::event::SimEvent;
 use crate::kind::Kind;
 use crate::ring::{DocumentId, DriverStep, RingState};
+use crate::scan::state::Scans;
 use crate::slab::Id;
 use crate::task::Task;
 use crate::time::MAX_SKEW_MS;
@@ -53,6 +54,7 @@ pub(crate) struct SimCoordinator {
     pub(crate) deferred: Vec<SimEvent>,
     /// Calls that wait behind other changes of the same key.
     pub(super) key_queues: KeyQueues<Id>,
+    pub(crate) scans: Scans,
 }
 
 impl SimCoordinator {
@@ -77,6 +79,7 @@ impl SimCoordinator {
             following: RingState::default(),
             deferred: Vec::new(),
             key_queues: KeyQueues::default(),
+            scans: Scans::default(),
         }
     }
 

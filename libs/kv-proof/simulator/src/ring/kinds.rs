@@ -432,4 +432,11 @@ pub(crate) const KINDS: &[Kind] = &[
         },
         ..RING
     },
+    Kind {
+        name: "ring-scans",
+        about: "scans with cached pages serve most reads while the ring changes",
+        work: Work::SCANS,
+        nemeses: "ludcpiwbfksra",
+        ..RING
+    },
 ];

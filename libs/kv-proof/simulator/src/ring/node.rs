@@ -109,6 +109,7 @@ impl World<'_> {
                 disk.place = Some(adopted.place);
                 disk.records[slot] = None;
                 disk.damaged.remove(&slot);
+                self.nodes[node].changes.record_all();
                 self.sweep_soon(node);
             }
             // A node that has left may have got a new disk since.

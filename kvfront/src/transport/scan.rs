@@ -1,0 +1,185 @@
+//! `POST /internal/scan`: requests a page of a scan, or [revalidates](register::revalidation) a cached one.
+
+use bytes::Bytes;
+use http_client::MAX_BUFFER_BYTES;
+use register::HlcTime;
+use register::revalidation::{Condition, VALIDATE, VALIDATION_TAG, Validation};
+use register::scan::{Partitions, ScanHead, ScanRange, ScanRecord, ScanRequest};
+use serde::Serialize;
+
+use super::Transport;
+use super::calls::{CallError, NodeResponse};
+use super::node::Timeouts;
+
+/// The minimum size of a scan record with an accepted state: two strings, a ballot and a digest.
+const SCAN_RECORD_MIN_BYTES: usize = 20;
+
+/// Without a condition, this is the message that older nodes expect.
+#[derive(Serialize)]
+#[serde(untagged)]
+enum Message<'a> {
+    Plain(&'a ScanRequest),
+    Conditional(&'a ScanRequest, Condition),
+}
+
+/// A page of a scan.
+#[derive(Debug, Clone)]
+pub(crate) struct ScanPage {
+    pub(crate) head: ScanHead,
+    /// Its records, as they were sent.
+    records: Bytes,
+    /// Older nodes send none.
+    validation: Option<Validation>,
+    /// The partitions whose values were requested.
+    with_values: Partitions,
+    /// Set when the page is cached.
+    last_key: Option<String>,
+}
+
+impl NodeResponse for ScanPage {
+    fn read(body: Bytes) -> Result<Self, postcard::Error> {
+        let (head, rest) = postcard::take_from_bytes(&body)?;
+        let (validation, records) = match rest {
+            [VALIDATION_TAG, rest @ ..] => postcard::take_from_bytes(rest).map(|(found, rest)| (Some(found), rest))?,
+            _ => (None, rest),
+        };
+        Ok(Self {
+            head,
+            records: body.slice_ref(records),
+            validation,
+            with_values: Partitions::default(),
+            last_key: None,
+        })
+    }
+
+    fn clock(&self) -> HlcTime {
+        self.head.clock
+    }
+}
+
+impl ScanPage {
+    /// Decodes the records without copying them.
+    ///
+    /// # Errors
+    /// The records cannot be decoded, their number differs from the announced one, or they are out of scan order.
+    pub(crate) fn records(&self, reverse: bool) -> Result<Vec<ScanRecord<'_>>, String> {
+        let count = self.head.records as usize;
+        let room = count.min(self.records.len() / SCAN_RECORD_MIN_BYTES);
+        let mut records: Vec<ScanRecord<'_>> = Vec::with_capacity(room);
+        let mut rest = self.records.as_ref();
+        while !rest.is_empty() {
+            let (record, remaining): (ScanRecord<'_>, _) =
+                postcard::take_from_bytes(rest).map_err(|e| format!("a record cannot be read: {e}"))?;
+            let in_order = records
+                .last()
+                .is_none_or(|last| (last.key < record.key) != reverse && last.key != record.key);
+            if !in_order {
+                return Err(format!("{:?} is out of order", record.key));
+            }
+            records.push(record);
+            rest = remaining;
+        }
+        if records.len() == count {
+            Ok(records)
+        } else {
+            Err(format!("{} records, {count} were announced", records.len()))
+        }
+    }
+
+    /// Whether its records come from the cache.
+    pub(crate) fn is_confirmed(&self) -> bool {
+        self.validation.is_some_and(|validation| validation.is_confirmed)
+    }
+
+    pub(crate) fn size_bytes(&self) -> usize {
+        self.records.len()
+    }
+
+    /// The page for the cache, given its decoded records; `None` if its node cannot confirm it.
+    pub(crate) fn to_cached(&self, records: &[ScanRecord<'_>]) -> Option<Self> {
+        let mut page = self.validation.map(|_| self.clone())?;
+        page.last_key = records.last().map(|record| record.key.to_owned());
+        // A small page is a slice of the connection's buffer, and would keep all of that alive.
+        if !self.is_confirmed() && self.size_bytes() < MAX_BUFFER_BYTES {
+            page.records = Bytes::copy_from_slice(&self.records);
+        }
+        Some(page)
+    }
+
+    fn condition(&self) -> Option<Condition> {
+        Some(Condition::new(
+            self.validation?.mark,
+            self.last_key.as_deref(),
+            self.head.end,
+        ))
+    }
+
+    #[cfg(test)]
+    pub(crate) fn confirmed(self) -> Self {
+        let validation = serde_json::json!({ "mark": { "log": 0, "changes": 0 }, "is_confirmed": true });
+        Self {
+            validation: serde_json::from_value(validation).unwrap(),
+            ..self
+        }
+    }
+
+    /// A page as an older node sends it.
+    #[cfg(test)]
+    pub(crate) fn of(end: bool, records: &[ScanRecord<'_>]) -> Self {
+        let head = ScanHead {
+            clock: HlcTime::ZERO,
+            floor: register::Ballot::ZERO,
+            incarnation: 0,
+            standing: register::Standing::Voting,
+            end,
+            records: u32::try_from(records.len()).unwrap(),
+        };
+        let mut bytes = postcard::to_extend(&head, Vec::new()).unwrap();
+        for record in records {
+            bytes = postcard::to_extend(record, bytes).unwrap();
+        }
+        Self::read(bytes.into()).unwrap()
+    }
+}
+
+impl Transport {
+    /// Requests one page of a scan, of at most `limit` records. It has the records of `cached`, an earlier page of the same range, if the
+    /// node confirms them.
+    ///
+    /// # Errors
+    /// There was no usable response in time.
+    pub(crate) async fn scan(
+        &self,
+        node: usize,
+        range: ScanRange,
+        limit: u32,
+        cached: Option<&ScanPage>,
+    ) -> Result<ScanPage, CallError> {
+        let cached = cached.filter(|cached| cached.with_values == range.tell);
+        let request = ScanRequest {
+            clock: self.clocks.tick(),
+            sender: self.clocks.incarnation(),
+            epoch: self.ring.epoch(),
+            range,
+            limit,
+        };
+        let message = match cached.and_then(ScanPage::condition) {
+            Some(condition) => Message::Conditional(&request, condition),
+            None => Message::Plain(&request),
+        };
+        let (target, path) = (&self.nodes[node], format!("/internal/scan?{VALIDATE}"));
+        let page = target.call::<_, ScanPage>(&target.calls, request.epoch, "scan", &path, &message, Timeouts::SHORT);
+        let mut page = page.await.map_err(|e| CallError { node, reason: e.reason })?;
+        page.with_values = request.range.tell;
+        if let Some(cached) = cached.filter(|_| page.is_confirmed()) {
+            (page.head.records, page.head.end) = (cached.head.records, cached.head.end);
+            (page.records, page.last_key) = (cached.records.clone(), cached.last_key.clone());
+        }
+        // An empty page before the end would stall the scan.
+        if page.head.records == 0 && !page.head.end {
+            let reason = "the node sent an empty page".to_owned();
+            return Err(CallError { node, reason });
+        }
+        Ok(page)
+    }
+}
