@@ -309,6 +309,7 @@ mod tests {
         let ops = Arc::new(Ops {
             engine: Engine::Nodes {
                 memory: Box::new(crate::memory::ReadMemory::new(1 << 30, 1, &Metrics::new("test"))),
+                scans: Box::new(crate::scan::ScanCache::new(1 << 30, &Metrics::new("test"))),
                 hub: Hub::start(
                     Arc::clone(&coordinators),
                     crate::watch::WatcherLimit::Setting(1),

@@ -21,6 +21,8 @@ use crate::transport::ScanPage;
 const ENTRIES_MAX: usize = 256;
 /// The cache takes at most the memory limit divided by this.
 const MEMORY_DIVISOR: usize = 16;
+/// Its size under a high memory limit.
+const MAX_BYTES: usize = 16 << 20;
 /// One round takes at most the cache divided by this, so that it cannot displace all others.
 const ENTRY_DIVISOR: usize = 4;
 
@@ -111,7 +113,7 @@ impl ScanCache {
                 rounds: LruCache::unbounded(),
                 bytes: 0,
             }),
-            max_bytes: limit_bytes / MEMORY_DIVISOR,
+            max_bytes: MAX_BYTES.min(limit_bytes / MEMORY_DIVISOR),
             hits,
             misses,
             size: registry.register(

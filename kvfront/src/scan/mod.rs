@@ -67,8 +67,7 @@ pub(crate) async fn scan(
         let key = (range.clone(), wanted);
         let cached = cache.get(&key);
         let cached_pages = cached.as_ref().map(|cached| &cached.pages[..]).unwrap_or_default();
-        let pages = round::pages(coordinators, &range, wanted, cached_pages).await;
-        let (coordinator, pages) = pages.inspect_err(|_| cache.put(key.clone(), None))?;
+        let (coordinator, pages) = round::pages(coordinators, &range, wanted, cached_pages).await?;
         cache.count(&pages);
         let now_unix_ms = coordinator.clocks.now_unix_ms();
         if round == 0

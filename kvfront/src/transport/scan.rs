@@ -163,13 +163,22 @@ impl Transport {
             range,
             limit,
         };
-        let message = match cached.and_then(ScanPage::condition) {
+        let mut message = match cached.and_then(ScanPage::condition) {
             Some(condition) => Message::Conditional(&request, condition),
             None => Message::Plain(&request),
         };
         let (target, path) = (&self.nodes[node], format!("/internal/scan?{VALIDATE}"));
-        let page = target.call::<_, ScanPage>(&target.calls, request.epoch, "scan", &path, &message, Timeouts::SHORT);
-        let mut page = page.await.map_err(|e| CallError { node, reason: e.reason })?;
+        let mut page = loop {
+            let call =
+                target.call::<_, ScanPage>(&target.calls, request.epoch, "scan", &path, &message, Timeouts::SHORT);
+            match call.await {
+                // An older node may have taken the place of the one that sent the cached page.
+                Err(error) if error.rejected && matches!(message, Message::Conditional(..)) => {
+                    message = Message::Plain(&request)
+                }
+                page => break page.map_err(|e| CallError { node, reason: e.reason })?,
+            }
+        };
         page.with_values = request.range.tell;
         if let Some(cached) = cached.filter(|_| page.is_confirmed()) {
             (page.head.records, page.head.end) = (cached.head.records, cached.head.end);
