@@ -24,7 +24,7 @@ async fn workers_rest_until_a_node_is_in_trouble() {
     cluster.client.put("k", json!(1)).await;
     let home = cluster.list_of("k")[0];
     until("the record is counted", async || {
-        let (_, ring) = cluster.client.get("/ring").await;
+        let (_, ring) = cluster.client.get("/ring/change").await;
         ring["nodes"]
             .as_array()
             .unwrap()
@@ -35,7 +35,7 @@ async fn workers_rest_until_a_node_is_in_trouble() {
 
     cluster.stores[home].stop().await;
     until("its disk is polled again", async || {
-        let (_, ring) = cluster.client.get("/ring").await;
+        let (_, ring) = cluster.client.get("/ring/change").await;
         ring["nodes"]
             .as_array()
             .unwrap()
