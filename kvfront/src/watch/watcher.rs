@@ -370,18 +370,14 @@ impl Watcher {
         if self.sources[node].fetching || self.awaits_permit() {
             return false;
         }
-        if let Some(at) = self.sources[node].not_before {
-            if Instant::now() < at {
-                return false;
-            }
-            self.sources[node].not_before = None;
-        }
+        self.sources[node].not_before.take_if(|at| *at <= Instant::now());
         match self.feeds().tails[node].after(&self.subscription.prefix, self.merger.cursor(node)) {
             TailRead::Changes(batch) => {
                 self.apply_batch(node, &batch);
                 batch.has_more
             }
-            TailRead::NotKept => self.fetch(node),
+            // Only requests pause: a paced tail catches up much sooner.
+            TailRead::NotKept => self.sources[node].not_before.is_none() && self.fetch(node),
             TailRead::OtherIncarnation(cursor) => {
                 self.lost(node, cursor);
                 false
