@@ -247,6 +247,7 @@ async fn serve(config: Config, listener: TcpListener, bus: Arc<dyn Bus>, shutdow
             Arc::clone(&app.recording),
             feed,
             stats,
+            Arc::clone(&app.zones),
             Arc::clone(&app.clock),
             beat,
             shutdown,

@@ -302,14 +302,14 @@ async fn a_demo_without_orders_rarely_scans() {
     // The gets that detect outages serve as the clock. Loops that skip nothing make more scans than gets.
     let mut before = scans_and_gets().await;
     let wait = test_support::Wait::up_to(HUNG_AFTER).every(Duration::from_millis(250));
-    wait.until("there are four times as many gets as scans", async || {
+    wait.until("there are twice as many gets as scans", async || {
         let now = scans_and_gets().await;
         let (scans, gets) = (now[0] - before[0], now[1] - before[1]);
-        if gets < 60 {
+        if gets < 40 {
             return false;
         }
         before = now;
-        (1..=gets / 4).contains(&scans)
+        (1..=gets / 2).contains(&scans)
     })
     .await;
 }

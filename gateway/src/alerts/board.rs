@@ -97,26 +97,15 @@ impl Board {
     }
 
     async fn scan(&self) -> Result<Reading, KvError> {
-        let (page, fleet_stop) = tokio::try_join!(
+        let (page, stop) = tokio::try_join!(
             self.kv.scan_all::<Alert>(OPEN_ALERT_PREFIX, ALERTS_MAX),
-            self.read_fleet_stop()
+            self.kv.get::<Value>(FLEET_OUT_OF_SERVICE)
         )?;
         Ok(Reading {
             is_truncated: page.next.is_some(),
             stored: page.into_good().collect(),
-            fleet_stop,
+            fleet_stop: stop.map(|found| OutOfService::of_fleet(found.value)),
         })
-    }
-
-    /// Whether the KV still has the fleet's stop of `reading`.
-    pub(super) async fn has_same_stop(&self, reading: &Reading) -> Result<bool, ApiError> {
-        let stop = self.read_fleet_stop().await.map_err(|error| api_error(&error))?;
-        Ok(stop == reading.fleet_stop)
-    }
-
-    async fn read_fleet_stop(&self) -> Result<Option<OutOfService>, KvError> {
-        let found = self.kv.get::<Value>(FLEET_OUT_OF_SERVICE).await?;
-        Ok(found.map(|found| OutOfService::of_fleet(found.value)))
     }
 }
 

@@ -2,13 +2,13 @@
 //!
 //! A gateway writes only while it holds a lock, and keeps that for as long as an alert lasts. So two gateways that see the fleet differently
 //! do not take turns at raising and ending one alert. While all is well, nobody holds the lock, nothing is written, and the alerts are
-//! rarely scanned. Each round still reads the fleet's stop, and so notices an outage.
+//! rarely read.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use domain::alert::{Alert, AlertId, AlertKind, KEEP_ENDED};
-use domain::keys::{self, ALERTS_LOCK, OPEN_ALERT_PREFIX};
+use domain::keys::{self, ALERTS_LOCK, FLEET_OUT_OF_SERVICE, OPEN_ALERT_PREFIX};
 use kv_api::MAX_BATCH_OPS;
 use kv_client::{KvError, LockGuard, ReadGate, Versioned, op};
 use service::http::ApiError;
@@ -43,7 +43,8 @@ const UNMEASURED: [AlertKind; 3] = [
 /// The background loop of the alerts.
 pub(crate) struct Keeper {
     app: Arc<App>,
-    gate: ReadGate,
+    /// For the two parts of a [`Reading`].
+    gates: [ReadGate; 2],
     lock: Option<LockGuard>,
     gauges: Family<[(&'static str, &'static str); 1], Gauge>,
 }
@@ -52,7 +53,7 @@ impl Keeper {
     pub(crate) fn new(app: Arc<App>, metrics: &Metrics) -> Self {
         let help = "Active alerts by kind; the same on all gateways";
         Self {
-            gate: app.kv.read_gate(OPEN_ALERT_PREFIX),
+            gates: [OPEN_ALERT_PREFIX, FLEET_OUT_OF_SERVICE].map(|prefix| app.kv.read_gate(prefix)),
             app,
             lock: None,
             gauges: metrics.register("alerts", help, Family::default()),
@@ -68,7 +69,7 @@ impl Keeper {
                 Ok(()) => beat.ok(),
                 Err(error) => {
                     self.app.observer.note_outage();
-                    self.gate.suspend();
+                    self.gates.iter_mut().for_each(ReadGate::suspend);
                     beat.failed(error.detail);
                 }
             }
@@ -76,21 +77,21 @@ impl Keeper {
         }
     }
 
+    /// Waits until there is a reason to read the alerts, and then updates them.
     async fn round(&mut self) -> Result<(), ApiError> {
+        while let Some(reading) = self.calm_reading() {
+            self.app.observer.adopt(reading.lasting());
+            self.measure(&reading);
+            self.app.zones.next_kv_check().await;
+        }
         let began = Instant::now();
-        let (reading, is_calm) = match self.calm_reading() {
-            Some(last) if self.app.alerts.has_same_stop(&last).await? => (last, true),
-            _ => (self.app.alerts.read().await?, false),
-        };
+        let reading = self.app.alerts.read().await?;
+        self.gates.iter_mut().for_each(ReadGate::done);
         if began.elapsed() > READ_SLOW {
             self.app.observer.note_outage();
         }
         self.app.observer.adopt(reading.lasting());
         self.measure(&reading);
-        if is_calm {
-            return Ok(());
-        }
-        self.gate.done();
         let written = async {
             self.align(&reading).await?;
             self.move_ended(&reading).await
@@ -98,9 +99,10 @@ impl Keeper {
         written.await.map_err(|error| api_error(&error))
     }
 
-    /// The last reading, if no alert is stored and none has to be raised.
+    /// The last reading, if the KV responds, no alert is stored, and none has to be raised.
     fn calm_reading(&mut self) -> Option<Arc<Reading>> {
-        if self.gate.is_due() || self.lock.is_some() {
+        let is_due = self.gates.each_mut().map(ReadGate::is_due).contains(&true);
+        if is_due || self.lock.is_some() || !self.app.zones.has_kv_responded() {
             return None;
         }
         let last = self.app.alerts.last()?;

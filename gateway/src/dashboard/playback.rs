@@ -21,6 +21,7 @@ use service::{Heartbeat, Shutdown};
 use crate::clock::Clock;
 use crate::feed::Feed;
 use crate::stats::{Counts, Stats};
+use crate::zones::Zones;
 
 /// How far the recording reaches back.
 const LENGTH_SEC: f64 = 900.0;
@@ -192,6 +193,7 @@ pub(crate) async fn record(
     recording: Arc<Recording>,
     feed: Arc<Feed>,
     stats: Arc<Stats>,
+    zones: Arc<Zones>,
     clock: Clock,
     beat: Heartbeat,
     shutdown: Shutdown,
@@ -213,9 +215,12 @@ pub(crate) async fn record(
             continue;
         };
         fleet_size = size;
-        let counts = tokio::select! {
-            counts = stats.refresh() => counts,
-            () = shutdown.stopped() => return,
+        let counts = match stats.unchanged() {
+            Some(counts) if zones.has_kv_responded() => Ok(counts),
+            _ => tokio::select! {
+                counts = stats.refresh() => counts,
+                () = shutdown.stopped() => return,
+            },
         };
         // Without the KV this gateway's drone positions are stale. It skips the frame, which another gateway may have recorded.
         let Ok(counts) = counts else { continue };

@@ -135,6 +135,16 @@ impl Stats {
         self.refresh_to(Freshness::Reported).await
     }
 
+    /// The counts of the last refresh, if they are complete and the feed has reported nothing since.
+    pub(crate) fn unchanged(&self) -> Option<Counts> {
+        let (tally, changes) = (self.tally.try_lock().ok()?, self.lock_changes());
+        let is_unchanged = changes.is_followed && !changes.has_gap && changes.changed.is_empty();
+        drop(changes);
+        (is_unchanged && tally.is_at_rest())
+            .then(|| tally.counts())
+            .filter(|counts| counts.complete)
+    }
+
     async fn refresh_to(&self, freshness: Freshness) -> Result<Counts, ApiError> {
         let mut tally = self.tally.lock().await;
         let refreshed = tally

@@ -118,6 +118,11 @@ impl Tally {
         Ok(())
     }
 
+    /// Whether refreshes have no part to check or to save, and no sweep to follow.
+    pub(super) fn is_at_rest(&self) -> bool {
+        self.unsure_after.is_none() && !self.is_unsaved && self.swept_through.is_none()
+    }
+
     pub(super) fn counts(&self) -> Counts {
         let ended = self.parts.sum();
         let mut counts = Counts {

@@ -7,13 +7,15 @@ use std::time::Duration;
 use city_store::{Follower, Source as _, Sweeper};
 use domain::keys::DISPATCHER_ALIVE;
 use service::{Heartbeat, Shutdown, Tasks};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout_at};
 
 use super::Zones;
 use crate::clock::aligned;
 
 /// How often the city's version is read. This read also shows whether the KV responds.
 const KV_CHECK_EVERY: Duration = Duration::from_millis(500);
+/// If that read takes longer, other loops do not rely on it.
+const KV_CHECK_SLOW: Duration = Duration::from_millis(50);
 /// After this long without a response from the KV the gateway is not ready.
 const KV_MAX_SILENCE: Duration = Duration::from_secs(5);
 /// How often the chunks in use are compared with their checksum.
@@ -34,6 +36,28 @@ pub(crate) fn start(zones: &Arc<Zones>, tasks: &Tasks) {
     });
 }
 
+/// A loop that has nothing to read learns of an outage from these.
+impl Zones {
+    /// Whether the last check of the KV has succeeded, and the next one is not late.
+    pub(crate) fn has_kv_responded(&self) -> bool {
+        self.kv_check_late_at().is_some_and(|at| Instant::now() < at)
+    }
+
+    /// Waits until the next check of the KV has ended, or is late.
+    pub(crate) async fn next_kv_check(&self) {
+        let mut checks = self.kv_checked_at.subscribe();
+        if let Some(late_at) = self.kv_check_late_at() {
+            // Either way, `has_kv_responded` has the result.
+            let _ = timeout_at(late_at, checks.changed()).await;
+        }
+    }
+
+    fn kv_check_late_at(&self) -> Option<Instant> {
+        let checked_at = *self.kv_checked_at.borrow();
+        checked_at.map(|at| at + KV_CHECK_EVERY + KV_CHECK_SLOW)
+    }
+}
+
 async fn follow(zones: Arc<Zones>, kv: Heartbeat, city: Heartbeat, shutdown: Shutdown) {
     let (mut has_read, mut verified_at) = (false, Instant::now());
     loop {
@@ -48,6 +72,7 @@ async fn follow(zones: Arc<Zones>, kv: Heartbeat, city: Heartbeat, shutdown: Shu
             never = probe(&zones, &kv) => match never {},
             () = shutdown.stopped() => return,
         };
+        zones.kv_checked_at.send_replace(outcome.is_ok().then(Instant::now));
         match outcome {
             Ok(current) => {
                 let problem = current.snapshot.problem_text();

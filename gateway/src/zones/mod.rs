@@ -17,7 +17,7 @@ use serde::Deserialize;
 use serde_json::{Map, Value};
 use service::http::ApiError;
 use tokio::sync::{Mutex, Notify, OnceCell, Semaphore, watch};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use crate::api::asset::Asset;
 use crate::clock::Clock;
@@ -52,6 +52,8 @@ pub(crate) struct Zones {
     current: watch::Sender<Arc<Current>>,
     /// Makes the loop refresh at once.
     wake: Notify,
+    /// When the loop last read the KV; `None` after a failure.
+    kv_checked_at: watch::Sender<Option<Instant>>,
     uploads: Semaphore,
 }
 
@@ -76,6 +78,7 @@ impl Zones {
             follower: Mutex::new(follower),
             current: watch::Sender::new(Arc::new(current)),
             wake: Notify::new(),
+            kv_checked_at: watch::Sender::new(None),
             uploads: Semaphore::new(UPLOADS_MAX),
         }
     }

@@ -1,11 +1,14 @@
 //! `/alerts` with several gateways, across restarts and outages.
 
+use std::time::Duration;
+
 use domain::alert::{Alert, AlertId, AlertKind, lost_parcel_key};
 use domain::drone::{Drone, DroneStatus};
 use domain::keys;
 use domain::zones::ZonesConfig;
 use kv_client::testing::{FakeKv, Fault};
 use serde_json::{Value, json};
+use tokio::time::sleep;
 
 use crate::world::{World, answer};
 
@@ -54,6 +57,21 @@ async fn gateways_agree_on_one_alert_for_a_silent_fleet_which_outlasts_them() {
     until_count(&world, "kind=fleet_silent", 0).await;
     let ended = until_count(&world, "ended=true", 1).await;
     assert_eq!(world.get(&format!("/alerts/{id}")).await.1, ended["items"][0]);
+}
+
+#[tokio::test]
+async fn a_gateway_at_rest_raises_an_alert_and_notices_an_outage_within_a_round() {
+    test_support::idle_clock::start();
+    let (with_drone, with_outage) = (World::start().await, World::start().await);
+    // By now both skip their reads, and the next one is several seconds away.
+    sleep(Duration::from_millis(2_500)).await;
+    set_drone(&with_drone.kv, 1, DroneStatus::Lost, 5.0);
+    with_outage.kv.outage(Some(Fault::Unavailable));
+    sleep(Duration::from_millis(700)).await;
+    assert_eq!(with_drone.get("/alerts?kind=drone_lost").await.1["count"], 1);
+    // The KV client repeats a read before it fails.
+    sleep(Duration::from_millis(800)).await;
+    assert!(with_outage.get("/ready").await.1["checks"]["alerts"]["error"].is_string());
 }
 
 #[tokio::test]

@@ -184,8 +184,8 @@ async fn viewers_cost_the_kv_nothing_and_are_limited() {
     let world = World::prepared(&["--events-viewers-max=20", "--events-heartbeat-sec=0.2"], |_| {}).await;
     let (mut one, _) = viewer(&world).await;
     let calls = |call| world.kv.count(call);
-    let is_watching = async || calls(Call::Watch) >= 3;
-    world.until("drones, orders and alerts are watched", is_watching).await;
+    let is_watching = async || calls(Call::Watch) >= 4;
+    world.until("all watches are open", is_watching).await;
     let before = (calls(Call::Watch), calls(Call::Scan));
     let mut viewers = Vec::new();
     for _ in 1..20 {

@@ -22,7 +22,7 @@ const BY_WALL_CLOCK: f64 = f64::INFINITY;
 /// The operations of a gateway's periodic loops, and the most of each in a second.
 const POLLS: [(&str, f64); 9] = [
     ("cas gateway:", 0.5),
-    ("get fleet_out_of_service", 2.0),
+    ("get fleet_out_of_service", 0.2),
     ("get gateway:", 0.5),
     ("get stats:", BY_WALL_CLOCK),
     ("get zones_config", 2.1),
