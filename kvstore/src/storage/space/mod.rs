@@ -16,6 +16,7 @@ pub(super) mod reserve;
 mod usage;
 
 use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
 
 use kv_api::{DiskState, DiskStatus};
 use rustix::process::{Resource, getrlimit};
@@ -33,6 +34,9 @@ const VOLUME_PARTS: u64 = 8;
 const TIGHT_BYTES: u64 = 32 << 20;
 /// A smaller file system is always tight: its reserve could not absorb the logs if another program filled it at once.
 const SMALL_VOLUME_BYTES: u64 = 128 << 20;
+/// With this much free space beyond a reserve, a measurement is reused for [`AMPLE_FOR`]. No disk writes that much in that time.
+const AMPLE_BYTES: u64 = 2 << 30;
+const AMPLE_FOR: Duration = Duration::from_millis(50);
 
 /// The measured usage of the file system, and the node's reserve there.
 #[derive(Debug)]
@@ -42,6 +46,8 @@ pub(crate) struct Space {
     max_reserve_bytes: u64,
     /// `None` without a reserve, and on a file system that reports no size. Nothing is rationed then.
     usage: Option<Usage>,
+    /// When `usage` was measured; `None` once a write has run out of space.
+    measured_at: Option<Instant>,
     status: watch::Sender<Option<DiskStatus>>,
     metrics: StoreMetrics,
 }
@@ -56,6 +62,7 @@ impl Space {
             reserve: Reserve::beside(database),
             max_reserve_bytes: reserve_bytes.min(max_file_bytes),
             usage: None,
+            measured_at: None,
             status: watch::Sender::new(None),
             metrics,
         }
@@ -66,9 +73,16 @@ impl Space {
         self.status.subscribe()
     }
 
+    /// Whether the last measurement still serves for a batch. A new one takes two system calls, each with a path to resolve.
+    pub(crate) fn is_current(&self, now: Instant) -> bool {
+        let is_ample = |usage: Usage| usage.free.saturating_sub(usage.target) >= AMPLE_BYTES;
+        self.usage.is_some_and(is_ample) && self.measured_at.is_some_and(|at| now < at + AMPLE_FOR)
+    }
+
     /// Measures the file system, restores the reserve as far as there is space, and publishes the status.
     pub(crate) fn refresh(&mut self) {
         let usage = self.measure();
+        self.measured_at = Some(Instant::now());
         self.usage = usage.filter(|usage| usage.target > 0);
         // A restart alone does not end the `Full` state.
         let was_full = self.is_full() || self.status.borrow().is_none();
@@ -124,6 +138,7 @@ impl Space {
 
     /// Releases part of the reserve after a write has run out of space. False if nothing is left.
     pub(crate) fn release(&mut self) -> bool {
+        self.measured_at = None;
         self.reserve.release()
     }
 
@@ -188,6 +203,27 @@ mod tests {
     use service::metrics::Metrics;
 
     use super::*;
+
+    #[test]
+    fn a_measurement_is_reused_only_briefly_and_while_space_is_ample() {
+        let dir = tempfile::tempdir().unwrap();
+        let metrics = StoreMetrics::new(&Metrics::new("kvstore"));
+        let mut space = Space::new(&dir.path().join("kv.db"), 1 << 20, metrics);
+        let now = Instant::now();
+        space.measured_at = Some(now);
+        for (free, is_reused) in [(AMPLE_BYTES, false), (2 * AMPLE_BYTES, true)] {
+            space.usage = Some(Usage {
+                total: 1 << 40,
+                free,
+                reserved: 1 << 20,
+                target: 1 << 20,
+            });
+            assert_eq!(space.is_current(now), is_reused);
+            assert!(!space.is_current(now + AMPLE_FOR));
+        }
+        space.release();
+        assert!(!space.is_current(now));
+    }
 
     #[test]
     fn a_deleted_reserve_comes_back_only_beside_its_database() {

@@ -80,7 +80,9 @@ impl Writer {
         let work = catch_unwind(AssertUnwindSafe(|| {
             let checks_space = batch.iter().any(|job| matches!(job, Job::CheckSpace));
             let stops = batch.iter().any(|job| matches!(job, Job::Stop));
-            self.shared.space.refresh();
+            if checks_space || !self.shared.space.is_current(Instant::now()) {
+                self.shared.space.refresh();
+            }
             self.heap.limit_segments(self.shared.space.max_segment_bytes());
             self.process(batch, request_count);
             if stops {
