@@ -29,10 +29,8 @@ pub(in crate::http) async fn exchange(Addressed(node): Addressed, body: Body) ->
 
     // Reads do not wait for the writer. `is_read` remembers where their responses belong.
     let is_read: Vec<bool> = envelope.requests.iter().map(|(_, request)| request.is_read()).collect();
-    let (reads, writes): (Vec<_>, Vec<_>) = envelope
-        .requests
-        .into_iter()
-        .partition(|(_, request)| request.is_read());
+    let mut writes = envelope.requests;
+    let reads: Vec<_> = writes.extract_if(.., |(_, request)| request.is_read()).collect();
     let read = async {
         if reads.is_empty() {
             Ok(Vec::new())

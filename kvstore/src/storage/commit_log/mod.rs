@@ -18,6 +18,7 @@
 mod entry;
 pub(crate) mod replay;
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
@@ -280,15 +281,19 @@ impl Unapplied {
             self.resume = Some(key.clone());
         }
         for (key, stored, was) in changes {
-            let before = self.records.get(&key);
+            let entry = self.records.entry(key);
+            let before = match &entry {
+                Entry::Occupied(occupied) => Some(occupied.get()),
+                Entry::Vacant(_) => None,
+            };
             self.left -= usize::from(before.is_some_and(|before| before.generation < self.generation));
             let mut pending = UnappliedRecord::over(before, stored, was);
             pending.generation = self.generation + u64::from(begins);
-            if let Some(expiry) = before.and_then(|before| before.expiry(&key)) {
+            if let Some(expiry) = before.and_then(|before| before.expiry(entry.key())) {
                 self.expiring.remove(&expiry);
             }
-            self.expiring.extend(pending.expiry(&key));
-            self.records.insert(key, pending);
+            self.expiring.extend(pending.expiry(entry.key()));
+            entry.insert_entry(pending);
         }
         if begins {
             debug_assert_eq!(self.left, 0, "the generation before is done");

@@ -44,11 +44,18 @@ pub(crate) struct Batch<'a> {
 }
 
 impl<'a> Batch<'a> {
-    pub(crate) fn new(node: NodeRow, view: &'a View, placement: &'a Placement, budget: Option<Budget>) -> Self {
+    /// A batch with room for this many `requests`.
+    pub(crate) fn new(
+        node: NodeRow,
+        view: &'a View,
+        placement: &'a Placement,
+        budget: Option<Budget>,
+        requests: usize,
+    ) -> Self {
         Self {
             node,
-            keys: HashMap::new(),
-            accepted: Vec::new(),
+            keys: HashMap::with_capacity(requests),
+            accepted: Vec::with_capacity(requests),
             view,
             placement,
             budget,
@@ -57,8 +64,8 @@ impl<'a> Batch<'a> {
 
     /// The node's row and the records to commit.
     pub(crate) fn into_changes(self) -> (NodeRow, Changes) {
-        let mut key_changes: Vec<(Key, KeyChange)> =
-            self.keys.into_iter().filter(|(_, change)| change.changed).collect();
+        let mut key_changes = Vec::with_capacity(self.keys.len());
+        key_changes.extend(self.keys.into_iter().filter(|(_, change)| change.changed));
         key_changes.sort_unstable_by(|(a, _), (b, _)| a.cmp(b));
         let accepted = self.accepted;
         (self.node, Changes { key_changes, accepted })

@@ -215,6 +215,7 @@ impl Writer {
             &self.shared.view,
             &self.placement,
             self.shared.space.budget(),
+            jobs.iter().map(Job::request_count).sum(),
         );
         let mut waiting = Vec::with_capacity(jobs.len());
         let mut probes = Vec::new();

@@ -21,7 +21,7 @@ pub(super) struct Block {
 impl Block {
     /// None if there are no changes, or they cannot be encoded.
     pub(super) fn pack(changes: &[AcceptedChange], bytes: usize, now: Instant) -> Option<Self> {
-        let encoded = postcard::to_stdvec(changes).ok()?;
+        let encoded = postcard::to_extend(changes, Vec::with_capacity(bytes)).ok()?;
         Some(Self {
             last_commit: changes.last()?.commit,
             changes: changes.len(),

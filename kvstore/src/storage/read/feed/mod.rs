@@ -32,9 +32,11 @@ const MAX_RESPONSE_BYTES: usize = 4 * 1024 * 1024;
 pub(crate) const MAX_WAITING: usize = 64;
 /// Bytes an entry takes beside key and record.
 const ENTRY_OVERHEAD_BYTES: usize = 48;
-/// Changes are compressed after one to two of these periods. Under the heaviest load they leave the feed sooner, and cost the writer
-/// nothing.
+/// Changes are compressed after one to two of these periods.
 const UNCOMPRESSED_FOR: Duration = Duration::from_secs(2);
+/// Nothing is compressed after a period with more bytes than this. At that rate a change leaves the feed in about half a minute, and
+/// compressing it would take a sixth of a busy node's instructions.
+const BUSY_PERIOD_BYTES: usize = MAX_FEED_BYTES / 16;
 /// A block ends once its changes have this many bytes. An append compresses one block at most, which bounds how long it holds up the
 /// writer.
 const BLOCK_BYTES: usize = 128 * 1024;
@@ -74,6 +76,8 @@ struct Buffer {
     old_commit: u64,
     /// When the current period began, and the last commit then.
     period: (Instant, u64),
+    /// Bytes appended in the current period.
+    period_bytes: usize,
     max_changes: usize,
     max_bytes: usize,
     incarnation: u64,
@@ -110,7 +114,9 @@ impl Buffer {
     /// Moves the oldest entries into a block, if they are old enough.
     fn compress(&mut self, now: Instant) {
         if now.duration_since(self.period.0) >= UNCOMPRESSED_FOR {
-            self.old_commit = self.period.1;
+            if std::mem::take(&mut self.period_bytes) <= BUSY_PERIOD_BYTES {
+                self.old_commit = self.period.1;
+            }
             self.period = (now, self.commit);
         }
         let (mut changes, mut bytes) = (Vec::new(), 0);
@@ -163,6 +169,7 @@ impl Feed {
             bytes: 0,
             old_commit: commit,
             period: (Instant::now(), commit),
+            period_bytes: 0,
             max_changes,
             max_bytes,
             incarnation,
@@ -186,7 +193,9 @@ impl Feed {
         let has_changes = !accepted.is_empty();
         let mut buffer = self.lock();
         buffer.changes += accepted.len();
-        buffer.bytes += accepted.iter().map(weight).sum::<usize>();
+        let bytes: usize = accepted.iter().map(weight).sum();
+        buffer.bytes += bytes;
+        buffer.period_bytes += bytes;
         buffer.entries.extend(accepted);
         buffer.commit = commit;
         buffer.trim(now);
@@ -381,6 +390,21 @@ mod tests {
 
         feed.reset(2, 0);
         assert_eq!(feed.page_after(2, 0, 5).changes, []);
+    }
+
+    #[test]
+    fn compression_waits_until_the_load_is_light() {
+        let feed = Feed::new(1, 0);
+        let mut now = Instant::now();
+        for commit in 1..=4 {
+            now += UNCOMPRESSED_FOR;
+            feed.append_at(vec![entry(commit, BUSY_PERIOD_BYTES)], commit, now);
+        }
+        assert!(feed.lock().blocks.is_empty());
+        for commit in 5..=8 {
+            feed.append_at(vec![entry(commit, 1)], commit, now + UNCOMPRESSED_FOR);
+        }
+        assert_eq!(feed.lock().blocks.len(), 4);
     }
 
     #[test]
