@@ -63,7 +63,8 @@ pub const CAS_ATTEMPTS: usize = 6;
 /// such orders a search runs every 0.4 s.
 pub const SWAPS_PER_ORDER_SEC: f64 = 0.001;
 
-/// Most orders that take part in a search for swaps. Those whose drones are farthest away have the most to gain.
+/// Most orders that take part in a search for swaps. Those whose drones are farthest away have the most to gain. Their drones count
+/// as free, so many more would displace the idle ones from each order's nearest candidates.
 pub(crate) const SWAPPABLE_MAX: usize = 100;
 
 /// Seconds until the next search for swaps, per order that the last one took back. A swap costs twice the writes of a first assignment,

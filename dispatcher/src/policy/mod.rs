@@ -63,8 +63,8 @@ pub struct Plan<'a> {
     pub promised: Vec<Promise>,
     /// Orders that were looked at and got no drone, oldest first.
     pub unserved: Vec<&'a Delivery>,
-    /// Per idle drone, the orders it has too little battery for, even by the straight line to the pick-up. `optimal` counts only the
-    /// oldest unserved orders.
+    /// Per idle drone, the orders it has too little battery for, even by the straight line to the pick-up. In a large fleet, `optimal`
+    /// counts only unserved orders.
     pub misses: BTreeMap<&'a str, Vec<&'a str>>,
     /// Set if the chosen policy gave up and `greedy` made this plan. It holds the reason.
     pub fell_back: Option<Stopped>,

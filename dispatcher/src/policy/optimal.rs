@@ -51,6 +51,10 @@ pub const HEAD_START_MIN: f64 = 100.0;
 /// Drones that will be free within so many minutes of flight are counted in.
 pub const LOOK_AHEAD_MIN: f64 = 60.0;
 
+/// Up to this many drones, an order counts as missed even if another drone serves it. A larger fleet gets so many orders that every partly
+/// drained drone would be sent to charge within seconds.
+const SMALL_FLEET_MAX: usize = 256;
+
 /// The work limit of a plan, in steps of [`Optimal::plan_within`]. It equals a few tenths of a second.
 pub const WORK_MAX: u64 = 20_000_000;
 
@@ -233,18 +237,18 @@ impl<'a> City<'a> {
                 });
             }
         }
-        let mut unserved: HashMap<DroneType, Vec<&Waiting<'a>>> = HashMap::new();
+        let mut missable: HashMap<DroneType, Vec<&Waiting<'a>>> = HashMap::new();
         for (order, waiting) in self.waiting.iter().enumerate() {
             match waiting.keeper {
                 Some(drone) if is_moved[order] || is_redirected[drone] => plan.taken_back.push(pair(order, drone)),
-                None if !is_served[order] => {
-                    plan.unserved.push(waiting.record);
-                    unserved.entry(waiting.kind).or_default().push(waiting);
-                }
+                None if !is_served[order] => plan.unserved.push(waiting.record),
                 _ => {}
             }
+            if waiting.keeper.is_none() && (!is_served[order] || self.fleet.len() <= SMALL_FLEET_MAX) {
+                missable.entry(waiting.kind).or_default().push(waiting);
+            }
         }
-        // Idle drones with too little battery for unserved orders of their class, even if they could fly straight to the pick-up.
+        // Idle drones with too little battery for the oldest orders of their class, even if they could fly straight to the pick-up.
         let misses = |drone: &Forecast<'_>, order: &Waiting<'_>| {
             let km = drone.at.distance_km(order.record.origin) + order.loaded_and_home_km;
             !rules.energy.feasible(drone.battery_pct, km)
@@ -252,7 +256,7 @@ impl<'a> City<'a> {
         let stands_by = |drone: &Forecast<'_>, taken: bool| drone.record.is_available() && drone.is_free() && !taken;
         let idle = self.fleet.iter().zip(&is_taken);
         for (drone, _) in idle.filter(|(drone, taken)| stands_by(drone, **taken)) {
-            let missed: Vec<&str> = (unserved.get(&drone.record.kind).into_iter().flatten())
+            let missed: Vec<&str> = (missable.get(&drone.record.kind).into_iter().flatten())
                 .take(FEAS_MISS_SET_MAX)
                 .filter(|order| misses(drone, order))
                 .map(|order| order.record.id.as_str())

@@ -22,14 +22,17 @@ fn pooling() -> Rules {
 }
 
 #[test]
-fn only_an_order_without_any_drone_counts_as_missed() {
+fn a_large_fleet_misses_only_orders_without_any_drone() {
     let mut far = order("far", Point::new(41.97, 12.38), 1.0);
     far.destination = Point::new(41.81, 12.59);
     let misses = |fleet| {
         Case::new(fleet, vec![far.clone()]).ask(|snapshot| Policy::Optimal.plan(snapshot, &pooling()).misses.len())
     };
-    assert_eq!(misses(vec![drone(1, ORIGIN, 31.0)]), 1);
-    assert_eq!(misses(vec![drone(1, ORIGIN, 31.0), drone(4, far.origin, 100.0)]), 0);
+    let drained = |count: u32| (1..=count).map(|number| drone(1 + 3 * number, ORIGIN, 31.0));
+    let with_full = |count| drained(count).chain([drone(1, far.origin, 100.0)]).collect();
+    assert_eq!(misses(drained(300).collect()), 300);
+    assert_eq!(misses(with_full(300)), 0);
+    assert_eq!(misses(with_full(17)), 17);
 }
 
 /// The policy's input: orders, and drones with the order that each flies.
