@@ -162,9 +162,7 @@ async fn rounds(mut engine: Engine, inbox: Arc<Inbox>, tick: Duration, beat: Hea
                 if std::mem::take(&mut failing) {
                     tracing::info!("the KV is reachable again");
                 }
-                if engine.has_read() {
-                    beat.ok();
-                }
+                beat.ok();
                 inbox.watch(engine.watches());
                 inbox.defer_orders(tick <= DEFERRING_TICK_MAX && engine.is_saturated());
                 report.again

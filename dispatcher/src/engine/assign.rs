@@ -169,7 +169,8 @@ impl Engine {
             if matches!(attempt.outcome, Outcome::Done) {
                 // A swapped order was assigned before.
                 if delivery.record.assigned_at.is_none_or(|at| at >= now) {
-                    let waited_sec = (now - delivery.record.due_at()).max(0.0);
+                    let assigned_at = delivery.record.assigned_at.unwrap_or(now);
+                    let waited_sec = (assigned_at - delivery.record.due_at()).max(0.0);
                     self.parts.metrics.assign_seconds.observe(waited_sec);
                 } else if step == Step::Assign {
                     self.parts.metrics.swaps.inc();
@@ -198,8 +199,10 @@ impl Engine {
                 self.fleet_due.again();
             }
         }
+        // A large round may have taken longer than the hold-off.
+        let until = self.now().max(now) + HOLD_OFF_SEC;
         for id in [&pair.delivery_id, &pair.drone_id] {
-            self.hold_off.insert(id.clone(), now + HOLD_OFF_SEC);
+            self.hold_off.insert(id.clone(), until);
         }
     }
 }

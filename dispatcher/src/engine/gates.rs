@@ -8,14 +8,13 @@ use super::Engine;
 /// With more drones and open orders than this, something changes all the time, and watches would only add load.
 const QUIET_RECORDS_MAX: usize = 200;
 
-/// One gate for each read that a round repeats. By default, no read is skipped.
+/// One gate for each scan that a round repeats. By default, none is skipped.
+///
+/// The fleet's stop has no gate: a watch may lag, and a stop must apply in the next round.
 #[derive(Debug, Default)]
 pub(super) struct Gates {
     pub(super) fleet: ReadGate,
     pub(super) open_orders: ReadGate,
-    pub(super) fleet_stop: ReadGate,
-    /// Whether this round has read the city or the fleet's stop. The city has no gate, so that an outage shows.
-    pub(super) has_read: bool,
 }
 
 impl Engine {
@@ -24,26 +23,16 @@ impl Engine {
         self.gates = Gates {
             fleet: kv.read_gate(keys::DRONE_PREFIX),
             open_orders: kv.read_gate(keys::OPEN_PREFIX),
-            fleet_stop: kv.read_gate(keys::FLEET_OUT_OF_SERVICE),
-            has_read: false,
         };
         self
     }
 
     /// Prepares the gates for the next round.
     pub(crate) fn prepare_gates(&mut self, has_failed: bool) {
-        let gates = &mut self.gates;
-        gates.has_read = false;
         if has_failed || self.mirror.drones.len() + self.mirror.orders.len() > QUIET_RECORDS_MAX {
-            for gate in [&mut gates.fleet, &mut gates.open_orders, &mut gates.fleet_stop] {
-                gate.suspend();
-            }
+            self.gates.fleet.suspend();
+            self.gates.open_orders.suspend();
         }
-    }
-
-    /// Whether the last round has shown that the KV responds.
-    pub(crate) fn has_read(&self) -> bool {
-        self.gates.has_read
     }
 }
 
@@ -99,8 +88,9 @@ mod tests {
             })
             .gated(&kv.client());
             let mut world = Self { kv, engine, ticks };
-            until("a round reads nothing", async || {
-                world.round().await == 0 && !world.engine.has_read()
+            // One round alone may come before the next scan is due.
+            until("rounds scan nothing", async || {
+                world.round().await + world.round().await == 0
             })
             .await;
             world
@@ -128,12 +118,6 @@ mod tests {
         world.round().await;
         assert!(world.engine.has_queued("a"));
 
-        // A watch that never reports the stop.
-        world.engine.gates.fleet_stop = world.kv.client().read_gate("other");
-        until("the gate closes", async || {
-            world.round().await == 0 && !world.engine.gates.fleet_stop.is_due()
-        })
-        .await;
         world.kv.set(keys::FLEET_OUT_OF_SERVICE, &json!({}));
         world.round().await;
         assert!(world.engine.fleet_stop.is_some());

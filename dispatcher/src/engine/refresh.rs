@@ -35,7 +35,6 @@ impl Engine {
         let now = self.now();
         self.city.refresh(&CitySource(&*self.parts.store), now).await?;
         self.zones_due.done(now);
-        self.gates.has_read = true;
         let city = self.city.snapshot();
         if Arc::ptr_eq(&self.zones, &city.in_force) {
             return Ok(city.is_known());

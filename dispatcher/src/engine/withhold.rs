@@ -32,7 +32,8 @@ impl Engine {
             && !drone.has_confirmed(&order.id, ParcelState::Loaded)
     }
 
-    async fn read_fleet_stop(&mut self) -> Result<(), KvError> {
+    /// Reads the stop of the fleet, and copies it into the drones' records, or removes it from them.
+    pub(super) async fn follow_fleet_stop(&mut self) -> Result<(), KvError> {
         let mut results = self.batch(vec![op::get(keys::FLEET_OUT_OF_SERVICE)]).await?;
         let found = results.pop().map(OpResult::into_got::<Value>).transpose()?.flatten();
         let stop = found.map(|found| OutOfService::of_fleet(found.value));
@@ -42,18 +43,6 @@ impl Engine {
             _ => {}
         }
         self.fleet_stop = stop;
-        self.gates.fleet_stop.done();
-        self.gates.has_read = true;
-        Ok(())
-    }
-
-    /// Reads the stop of the fleet, and copies it into the drones' records, or removes it from them.
-    pub(super) async fn follow_fleet_stop(&mut self) -> Result<(), KvError> {
-        // A watch may lag, so it is not trusted while a stop would hold back an order.
-        let affects_orders = (self.mirror.orders.values()).any(|order| !order.stored.record.is_on_board());
-        if self.gates.fleet_stop.is_due() || affects_orders {
-            self.read_fleet_stop().await?;
-        }
         let drones = self.mirror.drones.values().map(|stored| &stored.record);
         let changes = drones
             .filter(|drone| !drone.follows_fleet(self.fleet_stop.as_ref()))
