@@ -12,7 +12,6 @@ use crate::clock::Clock;
 use crate::cluster::Dispatchers;
 use crate::dashboard::playback::Recording;
 use crate::feed::Feed;
-use crate::kv::pipeline::Pipeline;
 use crate::kv::quorum::Quorum;
 use crate::orders::idempotency::OpenEntries;
 use crate::orders::index::IndexQueue;
@@ -26,7 +25,6 @@ use crate::zones::Zones;
 /// The gateway's parts. Handlers hold it as an `Arc`.
 pub(crate) struct App {
     pub(crate) kv: Kv,
-    pub(crate) pipeline: Pipeline,
     pub(crate) quorum: Quorum,
     pub(crate) dispatchers: Dispatchers,
     /// The service level objectives in force.

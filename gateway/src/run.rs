@@ -24,7 +24,6 @@ use crate::dashboard::page::Pages;
 use crate::dashboard::playback::{self, Recording};
 use crate::feed::{self, Feed, FrameTimes};
 use crate::history::{Archive, Copier, Sweeper};
-use crate::kv::pipeline::Pipeline;
 use crate::kv::quorum::Quorum;
 use crate::order_index::Upkeep;
 use crate::orders::idempotency::{self, OpenEntries};
@@ -144,7 +143,6 @@ async fn serve(config: Config, listener: TcpListener, bus: Arc<dyn Bus>, shutdow
         counters: OrderCounters::new(&metrics),
         clock: Arc::clone(&clock),
         kv: kv.clone(),
-        pipeline: Pipeline::start(kv.clone(), &metrics),
         quorum: Quorum::new(),
         dispatchers: Dispatchers::new(kv.clone(), Arc::clone(&clock)),
         slo,

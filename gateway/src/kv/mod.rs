@@ -2,10 +2,8 @@
 //!
 //! - `retry`: retries with a deadline; `quorum`: tells a slow KV from an unavailable one
 //! - `coalesce`: shares one read among concurrent callers; `error`: maps the KV's errors to the API's
-//! - `pipeline`: shares requests among concurrent orders
 
 pub(crate) mod coalesce;
 pub(crate) mod error;
-pub(crate) mod pipeline;
 pub(crate) mod quorum;
 pub(crate) mod retry;

@@ -24,8 +24,8 @@ const FIRST_PAUSE: Duration = Duration::from_millis(20);
 const PAUSE_MAX: Duration = Duration::from_millis(200);
 /// Longest pause after [`ANSWER_WITHIN`], when many requests may wait for a busy KV.
 const PATIENT_PAUSE_MAX: Duration = Duration::from_millis(500);
-/// Attempts in progress in this process. Each may need a connection to kvfront, which doubles the memory of a waiting request.
-pub(super) const ATTEMPTS_MAX: usize = 512;
+/// Attempts in progress in this process. Each needs a connection to kvfront, which doubles the memory of a waiting request.
+const ATTEMPTS_MAX: usize = 512;
 
 static ATTEMPTS: Semaphore = Semaphore::const_new(ATTEMPTS_MAX);
 

@@ -1,5 +1,5 @@
 //! Stores an order in the KV with one ordered batch, which stops at the first operation that fails or is
-//! refused. Under load, the batches of concurrent orders share requests ([`crate::kv::pipeline`]).
+//! refused.
 //!
 //! **Without an `Idempotency-Key`** the batch writes the order's index keys, if it has any ([`crate::order_index`]), and
 //! `open:{id}`, and then creates the record `delivery:{id}`. Once the record exists the order is accepted and can be
@@ -320,7 +320,7 @@ async fn try_claim(
 ) -> Result<ClaimResult, KvError> {
     let mut ops = store_ops(app, record)?;
     ops.insert(0, op::cas(key, expected, mine)?);
-    let mut results = app.pipeline.ordered(ops).await?.into_iter();
+    let mut results = app.kv.batch(ops, true).await?.into_iter();
     let swap = match results.next() {
         Some(result) => result.into_swap()?,
         None => return Err(unexpected("cas", None)),
@@ -389,7 +389,7 @@ async fn store(
 }
 
 async fn try_store(app: &App, record: &Delivery) -> StoreResult {
-    store_results(app.pipeline.ordered(store_ops(app, record)?).await?.into_iter())
+    store_results(app.kv.batch(store_ops(app, record)?, true).await?.into_iter())
 }
 
 /// The operations that store an order, in their order.

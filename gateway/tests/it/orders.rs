@@ -419,35 +419,6 @@ async fn an_order_with_a_new_key_is_one_call() {
 }
 
 #[tokio::test]
-async fn concurrent_orders_share_calls_and_each_exists_once() {
-    const ORDERS: usize = 40;
-    test_support::idle_clock::start();
-    let world = World::with_gateways(2).await;
-    world.kv.delay(Duration::from_millis(20));
-    // Each order goes to both gateways.
-    let send_all = async |name: usize| {
-        let send_twice = async |number: usize| {
-            let (key, order) = (format!("{name}-{number}"), an_order());
-            let send = |gateway: usize| order_with_key(&world.client, &world.urls[gateway], &key, &order);
-            let (one, two) = tokio::join!(send(0), send(1));
-            assert_eq!((one.0.min(two.0), one.0.max(two.0)), (200, 201), "{one:?} {two:?}");
-            assert_eq!(one.1, two.1);
-        };
-        futures_util::future::join_all((0..ORDERS).map(send_twice)).await;
-    };
-    let before = world.kv.count(Call::Batch);
-    send_all(0).await;
-    let calls = world.kv.count(Call::Batch) - before;
-    assert!(calls < ORDERS, "{calls} calls");
-
-    world.kv.fail_next(Call::Batch, 12, Fault::UnknownAfter(2));
-    send_all(1).await;
-    for prefix in ["idem:", "open:", "delivery:"] {
-        assert_eq!(world.kv.with(|store| store.keys(prefix).len()), 2 * ORDERS, "{prefix}");
-    }
-}
-
-#[tokio::test]
 async fn a_key_is_free_again_after_its_day() {
     let world = World::with_gateways(3).await;
     let now = service::clock::unix_sec();
