@@ -178,7 +178,7 @@ mod tests {
         assert_eq!(args.targets, [Target::Ours, Target::Etcd, Target::Redis]);
         assert_eq!(
             (args.work.0.len(), args.clients.as_slice(), args.keys.as_slice()),
-            (9, &[32][..], &[1_000][..])
+            (10, &[32][..], &[1_000][..])
         );
     }
 
