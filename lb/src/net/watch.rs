@@ -47,7 +47,7 @@ pub(crate) struct Clock {
     now_ms: Cell<u64>,
     /// Nobody has read it since the last tick, so no next tick is scheduled, and `now_ms` may be far behind.
     is_resting: Cell<bool>,
-    /// The earliest deadline at the last tick. Whoever sets another one reads the clock first.
+    /// The earliest deadline at the last tick. Setting a deadline reads the clock, which resumes the ticks.
     next_deadline_ms: Cell<u64>,
     rest_ended: Notify,
     phase: Cell<Phase>,
