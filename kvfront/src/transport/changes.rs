@@ -1,13 +1,15 @@
 //! Long-polls a node's change feed, over a dedicated connection.
 //!
 //! A poll that waits for a change is no sign of a failure, so it never makes the node suspected.
+//!
+//! The page size adapts like a congestion window. Over a slow link, a page that timed out once would time out on every retry.
 
 use std::time::Duration;
 
 use bytes::Bytes;
 use http::StatusCode;
 use register::message::{ChangesReply, ChangesRequest};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::Transport;
 use super::connection::{Connection, connected};
@@ -17,6 +19,10 @@ use super::rejection::is_ring_rejection;
 const CHANGES_PATH: &str = "/internal/changes";
 /// The time allowed for a response, on top of the requested wait.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
+/// Most changes per request.
+const MAX_PAGE_CHANGES: u32 = 1_024;
+/// A response with fewer bytes of states was not truncated for its size.
+const UNTRUNCATED_MAX_BYTES: usize = 1 << 20;
 
 /// The requested part of a node's feed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -25,16 +31,34 @@ pub(crate) struct FeedRange {
     pub(crate) incarnation: u64,
     /// Changes after this commit number.
     pub(crate) after_commit: u64,
-    /// At most this many.
-    pub(crate) limit: u32,
     /// How long the node may wait for the first.
     pub(crate) wait: Duration,
 }
 
+/// The result of a poll.
+#[derive(Debug)]
+pub(crate) struct Polled {
+    pub(crate) reply: ChangesReply,
+    /// The reply certainly reaches the end of the feed. Nodes cut it off at the requested limit, or after a few mebibytes.
+    pub(crate) is_complete: bool,
+}
+
 /// A connection for the feed of one node, one request at a time.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct ChangesClient {
+    /// Taken out during a request, so that a failed or cancelled one closes its connection.
     slot: Option<Connection>,
+    /// Most changes in the next response.
+    limit: u32,
+}
+
+impl Default for ChangesClient {
+    fn default() -> Self {
+        Self {
+            slot: None,
+            limit: MAX_PAGE_CHANGES,
+        }
+    }
 }
 
 impl ChangesClient {
@@ -47,43 +71,32 @@ impl ChangesClient {
         transport: &Transport,
         node: usize,
         range: FeedRange,
-    ) -> Result<ChangesReply, String> {
-        let result = self.poll_inner(transport, node, range).await;
-        if result.is_err() {
-            self.slot = None;
-        }
-        result
-    }
-
-    async fn poll_inner(
-        &mut self,
-        transport: &Transport,
-        node: usize,
-        range: FeedRange,
-    ) -> Result<ChangesReply, String> {
+    ) -> Result<Polled, String> {
+        let (mut slot, requested_at) = (self.slot.take(), Instant::now());
         let request = ChangesRequest {
             clock: transport.clocks.tick(),
             sender: transport.clocks.incarnation(),
             epoch: transport.ring.epoch(),
             incarnation: range.incarnation,
             after_commit: range.after_commit,
-            limit: range.limit,
+            limit: self.limit,
             wait_ms: u32::try_from(range.wait.as_millis()).unwrap_or(u32::MAX),
         };
         let body = postcard::to_stdvec(&request).map_err(|e| format!("cannot be encoded: {e}"))?;
         let authority = &transport.nodes[node].backend.authority;
         let exchange = async {
             let addressee = transport.nodes[node].addressee().await?;
-            let connection = connected(&mut self.slot, authority, &transport.nodes[node].own.credentials).await?;
+            let connection = connected(&mut slot, authority, &transport.nodes[node].own.credentials).await?;
             let response = connection
                 .post(authority, addressee.as_ref(), CHANGES_PATH, Bytes::from(body))
                 .await;
             response.map(|response| (response.status(), response.into_body()))
         };
-        let (status, body) = timeout(range.wait + RESPONSE_TIMEOUT, exchange)
-            .await
-            .map_err(|_| format!("no answer within {:?}", range.wait + RESPONSE_TIMEOUT))?
-            .map_err(|e| e.reason)?;
+        let Ok(response) = timeout(range.wait + RESPONSE_TIMEOUT, exchange).await else {
+            self.limit = 1;
+            return Err(format!("no answer within {:?}", range.wait + RESPONSE_TIMEOUT));
+        };
+        let (status, body) = response.map_err(|e| e.reason)?;
         if is_ring_rejection(status, &body) {
             // The caller retries, under this document or under the newer one that this finds.
             let reconciled = transport.nodes[node].reconcile(request.epoch, &body).await;
@@ -96,6 +109,14 @@ impl ChangesClient {
         let reply: ChangesReply =
             postcard::from_bytes(&body).map_err(|e| format!("cannot decode the response: {e}"))?;
         transport.clocks.observe(reply.clock).map_err(|e| e.to_string())?;
-        Ok(reply)
+        self.slot = slot;
+
+        let bytes: usize = reply.changes.iter().map(|change| change.state.size_bytes()).sum();
+        let is_complete = reply.changes.len() < self.limit as usize && bytes < UNTRUNCATED_MAX_BYTES;
+        // Twice the page must fit the timeout too. The time of a complete page says nothing, because it includes the wait.
+        if is_complete || requested_at.elapsed() < RESPONSE_TIMEOUT / 2 {
+            self.limit = (self.limit * 2).min(MAX_PAGE_CHANGES);
+        }
+        Ok(Polled { reply, is_complete })
     }
 }

@@ -13,10 +13,10 @@ use tokio::time::{Instant, sleep};
 
 use super::locked;
 use super::position::Cursor;
-use super::tail::{Batch, KEPT_FOR, RANGE_LIMIT, is_complete};
+use super::tail::{Batch, KEPT_FOR};
 use crate::coordinator::Coordinator;
 use crate::transport::KeyPage;
-use crate::transport::changes::{ChangesClient, FeedRange};
+use crate::transport::changes::{ChangesClient, FeedRange, Polled};
 
 /// Most pages cached. As full pages, they cover a node's whole feed.
 const MAX_PAGES: usize = 64;
@@ -24,7 +24,7 @@ const MAX_PAGES: usize = 64;
 const MAX_LISTINGS: usize = 4;
 /// Page size when a node's records are listed to make up for a hole in its feed.
 const PAGE_RECORDS: u32 = 512;
-/// A failed request keeps its permit this long, so that the rate of retries does not grow with the watchers.
+/// A failed request blocks its queue this long, so that the rate of retries does not grow with the watchers.
 const RETRY_PAUSE: Duration = Duration::from_millis(300);
 
 /// The result of reading a node's feed after a cursor.
@@ -63,9 +63,8 @@ pub(super) struct Backlog {
     node: usize,
     max_bytes: usize,
     pages: Mutex<VecDeque<Arc<Page>>>,
-    /// Taken out during a request, so that a cancelled one closes its connection.
-    client: Mutex<ChangesClient>,
-    fetches: Semaphore,
+    /// Its lock queues the requests for changes.
+    client: tokio::sync::Mutex<ChangesClient>,
     listings: Semaphore,
 }
 
@@ -75,8 +74,7 @@ impl Backlog {
             node,
             max_bytes,
             pages: Mutex::default(),
-            client: Mutex::default(),
-            fetches: Semaphore::new(1),
+            client: tokio::sync::Mutex::default(),
             listings: Semaphore::new(MAX_LISTINGS),
         }
     }
@@ -89,26 +87,31 @@ impl Backlog {
 
     /// The next changes of a prefix. `None` if the node is unreachable or does not vote.
     pub(super) async fn fetch(&self, coordinator: &Coordinator, prefix: &Key, cursor: Cursor) -> Option<Fetched> {
-        let _permit = self.fetches.acquire().await;
+        let mut client = self.client.lock().await;
         match self.cached(prefix, cursor) {
             Some(fetched) => Some(fetched),
-            // Boxed, so that the futures waiting for the permit stay small.
-            None => Box::pin(self.request_changes(coordinator, prefix, cursor)).await,
+            // Boxed, so that the futures waiting for the lock stay small.
+            None => Box::pin(self.request_changes(&mut client, coordinator, prefix, cursor)).await,
         }
     }
 
-    async fn request_changes(&self, coordinator: &Coordinator, prefix: &Key, cursor: Cursor) -> Option<Fetched> {
+    async fn request_changes(
+        &self,
+        client: &mut ChangesClient,
+        coordinator: &Coordinator,
+        prefix: &Key,
+        cursor: Cursor,
+    ) -> Option<Fetched> {
         let range = FeedRange {
             incarnation: cursor.incarnation,
             after_commit: cursor.commit,
-            limit: RANGE_LIMIT,
             wait: Duration::ZERO,
         };
         let requested_at = Instant::now();
-        let mut client = std::mem::take(&mut *locked(&self.client));
-        let reply = client.poll(&coordinator.transport, self.node, range).await;
-        *locked(&self.client) = client;
-        let Some(reply) = reply.ok().filter(|reply| reply.standing == Standing::Voting) else {
+        let polled = client.poll(&coordinator.transport, self.node, range).await;
+        let Some(Polled { reply, is_complete }) =
+            polled.ok().filter(|polled| polled.reply.standing == Standing::Voting)
+        else {
             sleep(RETRY_PAUSE).await;
             return None;
         };
@@ -122,7 +125,7 @@ impl Backlog {
         let page = Arc::new(Page {
             after: cursor.commit,
             end,
-            as_of: is_complete(&reply).then_some(requested_at),
+            as_of: is_complete.then_some(requested_at),
             bytes: reply.changes.iter().map(|change| change.state.size_bytes()).sum(),
             changes: reply.changes.into_iter().map(Arc::new).collect(),
             received: Instant::now(),
@@ -150,6 +153,7 @@ impl Backlog {
 
     /// A page of the node's records with a prefix. It retries until the node responds and votes, or the future is dropped.
     pub(super) async fn list(&self, coordinator: &Coordinator, prefix: &Key, after: Option<String>) -> KeyPage {
+        let mut limit = PAGE_RECORDS;
         loop {
             let _permit = self.listings.acquire().await;
             let list = List::Keys {
@@ -157,11 +161,13 @@ impl Backlog {
                 after: after.clone(),
                 reverse: false,
             };
-            if let Ok(page) = Box::pin(coordinator.transport.key_page(self.node, list, PAGE_RECORDS)).await
+            if let Ok(page) = Box::pin(coordinator.transport.key_page(self.node, list, limit)).await
                 && page.readable.standing == Standing::Voting
             {
                 return page;
             }
+            // The page may be too large to arrive in time.
+            limit = limit.div_ceil(8);
             sleep(RETRY_PAUSE).await;
         }
     }

@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use register::message::{AcceptedChange, ChangesReply};
+use register::message::AcceptedChange;
 use register::{Key, Standing};
 use service::Shutdown;
 use service::clock::backoff::Backoff;
@@ -17,7 +17,7 @@ use super::pace::Pace;
 use super::position::Cursor;
 use super::{PrefixMap, locked};
 use crate::coordinator::Coordinator;
-use crate::transport::changes::{ChangesClient, FeedRange};
+use crate::transport::changes::{ChangesClient, FeedRange, Polled};
 
 /// Most changes kept per node.
 const MAX_CHANGES: usize = 16_384;
@@ -25,12 +25,8 @@ const MAX_CHANGES: usize = 16_384;
 pub(super) const MAX_BYTES: usize = 16 << 20;
 /// How long a change is kept. Watchers read it within milliseconds, and one that comes later queries the node, which keeps more.
 pub(super) const KEPT_FOR: Duration = Duration::from_secs(5);
-/// Most changes per request.
-pub(super) const RANGE_LIMIT: u32 = 1_024;
 /// Most changes that a watcher takes at once. It holds them for as long as its clients do not read.
 const MAX_BATCH: usize = 256;
-/// A response with fewer bytes of states was not truncated for its size.
-const UNTRUNCATED_MAX_BYTES: usize = 1 << 20;
 /// The first pause after a failure; it doubles. A node gets a new ring document moments later, and the joint phase is short.
 const FIRST_PAUSE: Duration = Duration::from_millis(10);
 /// The longest pause after a node did not respond, or reported that it does not vote.
@@ -254,16 +250,17 @@ impl Tail {
                     biased;
                     polled = client.poll(&coordinator.transport, node, range) => polled,
                     () = pace.interrupted(requested_at, wait) => {
-                        (client, was_interrupted) = (ChangesClient::default(), true);
+                        was_interrupted = true;
                         continue;
                     }
                 };
                 let pause = match polled {
-                    Ok(reply) if reply.standing != Standing::Voting => PAUSE_AFTER_FAILURE,
-                    Ok(reply) => {
+                    Ok(polled) if polled.reply.standing != Standing::Voting => PAUSE_AFTER_FAILURE,
+                    Ok(polled) => {
+                        let reply = &polled.reply;
                         let came_early = reply.changes.is_empty() && !reply.lost && requested_at.elapsed() < wait / 2;
-                        let (changes, is_at_end) = (reply.changes.len(), is_complete(&reply));
-                        self.append(reply, start, requested_at);
+                        let (changes, is_at_end) = (reply.changes.len(), polled.is_complete);
+                        self.append(polled, start, requested_at);
                         moved.send_replace(());
                         if came_early {
                             PAUSE_AFTER_NOTHING
@@ -300,12 +297,11 @@ impl Tail {
         FeedRange {
             incarnation,
             after_commit: commit,
-            limit: RANGE_LIMIT,
             wait,
         }
     }
 
-    fn append(&self, reply: ChangesReply, start: Option<Cursor>, requested_at: Instant) {
+    fn append(&self, Polled { reply, is_complete }: Polled, start: Option<Cursor>, requested_at: Instant) {
         let State { log, watched } = &mut *locked(&self.state);
         log.take_if(|_| reply.lost);
         let log = log.get_or_insert_with(|| {
@@ -324,7 +320,7 @@ impl Tail {
                 bytes: 0,
             }
         });
-        if is_complete(&reply) {
+        if is_complete {
             log.as_of = Some(requested_at);
         }
         let now = Instant::now();
@@ -345,15 +341,10 @@ impl Tail {
     }
 }
 
-/// Whether a response certainly contains all changes. Nodes cut a response off at the requested limit, or after a few mebibytes.
-pub(super) fn is_complete(reply: &ChangesReply) -> bool {
-    let bytes: usize = reply.changes.iter().map(|change| change.state.size_bytes()).sum();
-    reply.changes.len() < usize::try_from(RANGE_LIMIT).unwrap_or_default() && bytes < UNTRUNCATED_MAX_BYTES
-}
-
 #[cfg(test)]
 mod tests {
     use futures_util::FutureExt;
+    use register::message::ChangesReply;
     use register::{Ballot, HlcTime, Lineage};
 
     use super::*;
@@ -384,7 +375,11 @@ mod tests {
             lost,
             changes: keys.iter().zip(after + 1..).map(change).collect(),
         };
-        tail.append(reply, Some(cursor(0)), Instant::now());
+        let polled = Polled {
+            reply,
+            is_complete: true,
+        };
+        tail.append(polled, Some(cursor(0)), Instant::now());
     }
 
     /// The commits of a prefix, if the tail has all.

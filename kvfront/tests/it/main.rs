@@ -37,6 +37,7 @@ mod ring_support;
 mod ring_sync;
 mod scan_cache;
 mod scans_and_batches;
+mod slow_link;
 mod stand_in;
 mod startup;
 mod support;
