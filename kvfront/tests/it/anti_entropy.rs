@@ -3,7 +3,7 @@
 use register::{Key, Reply, Request};
 use serde_json::json;
 
-use crate::support::{Cluster, eventually, metric, until};
+use crate::support::{Cluster, eventually, metric, now, until};
 
 /// Compares almost at once, and collects nothing meanwhile.
 const QUICKLY: [&str; 2] = ["--repair-every-sec", "0.3"];
@@ -114,11 +114,17 @@ async fn copies_on_nodes_outside_of_the_list_go_unless_nobody_else_has_them() {
         cluster.stores[store].stop().await;
     }
     let mut copies = cluster.stores[0].copies().await;
-    copies.push((Key::data(&lone), copies[0].1.clone()));
+    let mut lone_copy = copies[0].1.clone();
+    if let Request::Install { ballot, .. } = &mut lone_copy {
+        // A slow put may have used node 1 as a spare. The handoff then raised its floor, and it ignores older copies.
+        ballot.time = now();
+    }
+    copies.push((Key::data(&lone), lone_copy));
     cluster.stores[1].give(copies).await;
     for store in [0, 1] {
         cluster.stores[store].start_again().await;
     }
+    assert!(cluster.stores[1].own(&lone).await.is_some(), "the copy was stored");
     alike(&cluster, &keys, |n| json!(n)).await;
     until("what is left is told", async || {
         let (_, report) = cluster.client.get("/cluster").await;
