@@ -28,9 +28,17 @@ class Client:
         self.port = port
         self.idle: list[tuple[Connection, float]] = []
 
-    async def call(self, method: str, path: str, body: object = None, timeout_sec: float = 10) -> Response:
+    async def call(
+        self,
+        method: str,
+        path: str,
+        body: object = None,
+        timeout_sec: float = 10,
+        headers: dict[str, str] | None = None,
+    ) -> Response:
         payload = b"" if body is None else json.dumps(body).encode()
         head = f"{method} {path} HTTP/1.1\r\nhost: {HOST}\r\ncontent-type: application/json\r\n"
+        head += "".join(f"{name}: {value}\r\n" for name, value in (headers or {}).items())
         request = f"{head}content-length: {len(payload)}\r\n\r\n".encode() + payload
         connection = None
         try:
@@ -64,7 +72,19 @@ class Client:
 async def read_response(reader: asyncio.StreamReader) -> Response:
     first, *lines = (await reader.readuntil(b"\r\n\r\n")).decode().lower().strip().split("\r\n")
     headers = dict(line.split(": ", 1) for line in lines)
-    return Response(int(first.split()[1]), json.loads(await reader.readexactly(int(headers["content-length"]))))
+    length = headers.get("content-length")
+    body = await (reader.readexactly(int(length)) if length else read_chunks(reader))
+    return Response(int(first.split()[1]), json.loads(body))
+
+
+async def read_chunks(reader: asyncio.StreamReader) -> bytes:
+    chunks = []
+    while size := int(await reader.readuntil(b"\r\n"), 16):
+        chunks.append((await reader.readexactly(size + 2))[:size])
+    # Trailers end with an empty line.
+    while await reader.readuntil(b"\r\n") != b"\r\n":
+        pass
+    return b"".join(chunks)
 
 
 class Proxy:
