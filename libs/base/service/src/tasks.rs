@@ -1,6 +1,6 @@
 //! Named background loops with a health check each, which stop on a signal.
 //!
-//! A service is *ready* while every check has succeeded recently enough. Loops report through a [`Heartbeat`]. `/ready`
+//! A service is *ready* while every required check has succeeded recently enough. Loops report through a [`Heartbeat`]. `/ready`
 //! and `/metrics` show the last success and the last error.
 
 use std::collections::BTreeMap;
@@ -25,6 +25,7 @@ type Checks = BTreeMap<&'static str, Check>;
 #[derive(Debug)]
 struct Check {
     max_silence: Duration,
+    is_required: bool,
     last_success: Option<Instant>,
     last_error: Option<String>,
 }
@@ -68,7 +69,7 @@ pub struct Readiness {
 }
 
 impl Readiness {
-    /// Whether every check succeeds and the service is not stopping.
+    /// Whether every required check succeeds and the service is not stopping.
     #[must_use]
     pub fn is_ready(&self) -> bool {
         self.status == "ready"
@@ -116,6 +117,7 @@ impl Tasks {
     pub fn check(&self, name: &'static str, max_silence: Duration) -> Heartbeat {
         let check = Check {
             max_silence,
+            is_required: true,
             last_success: None,
             last_error: None,
         };
@@ -153,6 +155,7 @@ impl Tasks {
     #[must_use]
     pub fn readiness(&self) -> Readiness {
         let now = Instant::now();
+        let mut is_ready = true;
         let checks: BTreeMap<_, _> = lock(&self.checks)
             .iter()
             .map(|(name, check)| {
@@ -162,10 +165,11 @@ impl Tasks {
                     last_success_sec_ago: silent_for.map(|silent| silent.as_secs_f64()),
                     error: check.last_error.clone(),
                 };
+                is_ready &= report.ok || !check.is_required;
                 (*name, report)
             })
             .collect();
-        let status = match (self.shutdown.is_stopping(), checks.values().all(|check| check.ok)) {
+        let status = match (self.shutdown.is_stopping(), is_ready) {
             (true, _) => "stopping",
             (false, true) => "ready",
             (false, false) => "not ready",
@@ -197,8 +201,14 @@ impl Heartbeat {
         self.update(|check| check.last_error = Some(error.to_string()));
     }
 
+    /// Keeps the service ready while this loop lags. Its check still shows that, and a panic still makes the service unready.
+    pub fn set_optional(&self) {
+        self.update(|check| check.is_required = false);
+    }
+
     fn died(&self) {
         self.update(|check| {
+            check.is_required = true;
             check.last_success = None;
             check.last_error = Some("the loop panicked".to_owned());
         });
@@ -254,5 +264,16 @@ mod tests {
         tasks.stop().await;
         assert_eq!(tasks.readiness().status, "stopping");
         assert!(tasks.tracker.is_empty());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_optional_loop_may_lag_but_not_die() {
+        let tasks = Tasks::new(Shutdown::new());
+        let beat = tasks.check("repair", Duration::from_secs(1));
+        beat.set_optional();
+        let readiness = tasks.readiness();
+        assert!(readiness.is_ready() && !readiness.checks["repair"].ok);
+        beat.died();
+        assert!(!tasks.readiness().is_ready());
     }
 }
