@@ -3,6 +3,7 @@
 //! They live in `register`'s [`Coordinator`], behind a mutex that is held for one state-machine step, never across an `await`.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use register::HlcTime;
 use register::paxos::ballot::SkewError;
@@ -101,6 +102,11 @@ impl Clocks {
         // for proposals, never for responses.
         self.coordinator.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// A duration in milliseconds, the unit of `register`.
+pub(crate) fn millis(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
 /// The error message for a wall clock that was ahead and has been corrected. The nodes keep rejecting this kvfront until it restarts.

@@ -3,6 +3,7 @@
 use axum::extract::State;
 use register::paxos::quorum::List;
 use register::reconfiguration::Layout;
+use register::timing::Access;
 use schemars::JsonSchema;
 use serde::Serialize;
 use service::http::{ApiError, Json};
@@ -80,12 +81,18 @@ pub(super) async fn cluster(State(api): State<Api>) -> Json<Cluster> {
     let (ring, home_partitions) = (&coordinator.ring, coordinator.ring.home_partitions());
     let (members, hints) = (reports.members.snapshot(), reports.hints.snapshot());
     let refills = reports.refills.snapshot();
+    let (_, bypassed) = coordinator.transport.compare(&Vec::from_iter(0..ring.backends().len()));
     let nodes: Vec<_> = ring
         .backends()
         .iter()
         .enumerate()
         .map(|(node, backend)| {
-            let (status, queued) = coordinator.transport.status(node);
+            let (mut status, queued) = coordinator.transport.status(node);
+            let timing = coordinator.transport.timing(node);
+            if bypassed[node] && !status.suspected && timing.bottleneck().is_some() {
+                status.suspected = true;
+                status.error = Some("it is far slower than the other nodes, so requests do not wait for it".to_owned());
+            }
             Node {
                 name: backend.name.to_string(),
                 url: backend.url.to_string(),
@@ -100,6 +107,9 @@ pub(super) async fn cluster(State(api): State<Api>) -> Json<Cluster> {
                     .filter(|_| !status.suspected)
                     .or(status.error),
                 last_answer_ms_ago: status.last_answer_ms_ago,
+                read_ms: timing.typical_ms(Access::Read),
+                write_ms: timing.typical_ms(Access::Write),
+                slow: timing.bottleneck().map(Into::into),
                 clock_ahead_ms: status.clock_ahead_ms,
                 clock_refusals: status.clock_refusals,
                 incarnation: status.incarnation.map(|i| format!("{i:016x}")),

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use kv_api::{DiskStatus, NodeDamage, RingPhase, RingStatus};
+use register::timing::Bottleneck;
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -119,6 +120,18 @@ pub(crate) struct Node {
     #[schemars(with = "String")]
     pub(crate) error: Option<String>,
     pub(crate) last_answer_ms_ago: Option<u64>,
+    /// The median time of its last three batches of reads; missing before the first.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "u64")]
+    pub(crate) read_ms: Option<u64>,
+    /// The same for writes, which include a sync.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "u64")]
+    pub(crate) write_ms: Option<u64>,
+    /// The part that is slow or hangs, if any.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "SlowPart")]
+    pub(crate) slow: Option<SlowPart>,
     /// How far its clock was ahead of this kvfront's at its last response.
     pub(crate) clock_ahead_ms: Option<i64>,
     /// Messages rejected, by it or by this kvfront, because the clocks were too far apart.
@@ -174,6 +187,24 @@ pub(crate) enum NodeState {
     Up,
     Suspected,
     Down,
+}
+
+#[derive(Debug, Serialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+#[schemars(inline)]
+pub(crate) enum SlowPart {
+    Disk,
+    Link,
+}
+
+impl From<Bottleneck> for SlowPart {
+    fn from(bottleneck: Bottleneck) -> Self {
+        if bottleneck == Bottleneck::Disk {
+            Self::Disk
+        } else {
+            Self::Link
+        }
+    }
 }
 
 impl From<&NodeStatus> for NodeState {

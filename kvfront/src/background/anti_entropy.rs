@@ -25,12 +25,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use futures_util::stream::{self, StreamExt};
 use register::message::{Held, List, Reply};
 use register::partition::PARTITIONS;
 use register::paxos::proposer::Outcome;
 use register::reconfiguration::Stage;
 use register::repair::merkle::LEAVES_PER_PARTITION;
+use register::timing::RepairPace;
 use register::{Ballot, Key, Request, Standing};
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -40,7 +40,7 @@ use tokio::time::sleep;
 
 use self::compare::{Differences, differs, find_differences};
 use super::hinted_handoff::hand_over_record;
-use super::maintenance;
+use super::maintenance::{self, UNKNOWN_BYTES};
 use super::report::Report;
 use super::throttle::Throttle;
 use super::worker::{Worker, WorkerState, jittered};
@@ -48,7 +48,7 @@ use crate::coordinator::Coordinator;
 use crate::model::command::KeyCommand;
 use crate::rebalance::SharedProgress;
 use crate::ring::Preference;
-use crate::transport::KeyPage;
+use crate::transport::{BULK_BYTES, KeyPage};
 
 /// The pause before differing partitions are compared again: far longer than a change takes.
 const RECHECK_AFTER: Duration = Duration::from_secs(1);
@@ -58,8 +58,6 @@ const HINTS_FIRST: Duration = Duration::from_secs(1);
 const LEAVES_OF_PARTITIONS: usize = 256;
 /// Records per page.
 const PAGE_RECORDS: u32 = 1_024;
-/// The most keys processed concurrently.
-const PARALLEL_KEYS: usize = 32;
 
 /// The last comparison of the replicas.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, JsonSchema)]
@@ -233,6 +231,7 @@ impl AntiEntropy {
     /// Compares the keys of these leaves, page by page in key order, and repairs those that differ.
     async fn repair_leaves(&self, leaves: Vec<u32>, counts: &mut RepairCounts) {
         let mut after: Option<String> = None;
+        let mut pace = RepairPace::default();
         loop {
             let pages = self.pages(&leaves, after.as_deref()).await;
             // A page says nothing about keys after its last record.
@@ -244,13 +243,12 @@ impl AntiEntropy {
                 .cloned();
             let responded: Vec<bool> = pages.iter().map(Option::is_some).collect();
             let copies = copies(pages, bound.as_ref());
-            let repairs: Vec<(bool, usize)> = stream::iter(copies)
-                .map(|(key, accepted)| self.repair(key, accepted, &responded))
-                .buffer_unordered(PARALLEL_KEYS)
-                .filter_map(std::future::ready)
-                .collect()
-                .await;
-            for (repaired, strays) in repairs {
+            let jobs = copies.into_iter().filter_map(|(key, listed)| {
+                let differences = self.differences(&key, &listed, &responded)?;
+                Some((UNKNOWN_BYTES, self.repair(key, listed, differences)))
+            });
+            let jobs = jobs.collect();
+            for (repaired, strays) in maintenance::paced(&mut pace, jobs).await.into_iter().flatten() {
                 counts.keys_repaired += usize::from(repaired);
                 counts.keys_failed += usize::from(!repaired);
                 counts.strays += strays;
@@ -279,20 +277,22 @@ impl AntiEntropy {
         .await
     }
 
+    /// How the copies of a key differ; `None` if they do not, or if one of its nodes has not responded.
+    fn differences(&self, key: &Key, listed: &[Ballot], responded: &[bool]) -> Option<Differences> {
+        let preference = self.coordinator.ring.preference(key);
+        let found = find_differences(preference, listed, self.may_drop());
+        let differs = found.homes_differ || !found.spares.is_empty() || !found.strays.is_empty();
+        (differs && preference.voters().iter().all(|node| responded[*node])).then_some(found)
+    }
+
     /// Repairs one key. Returns whether that succeeded and how many stray copies remain, or `None` if it needed no repair.
-    async fn repair(&self, key: Key, listed: Vec<Ballot>, responded: &[bool]) -> Option<(bool, usize)> {
+    async fn repair(&self, key: Key, listed: Vec<Ballot>, differences: Differences) -> Option<(bool, usize)> {
         let preference = Arc::clone(self.coordinator.ring.preference(&key));
-        if !preference.voters().iter().all(|node| responded[*node]) {
-            return None;
-        }
         let Differences {
             homes_differ,
             spares,
             strays,
-        } = find_differences(&preference, &listed, self.may_drop());
-        if !homes_differ && spares.is_empty() && strays.is_empty() {
-            return None;
-        }
+        } = differences;
         self.throttle.acquire(&self.beat).await;
         // The pages were read at different times. A key that has changed since is being written, and needs no repair.
         let held = self.read(&key, &preference).await?;
@@ -303,7 +303,10 @@ impl AntiEntropy {
         let mut succeeded = true;
         if homes_differ {
             let outcome = self.coordinator.run_pinned(KeyCommand::get(key.clone())).await;
-            succeeded &= matches!(outcome, Outcome::Answered { .. });
+            // A large value may need more time than a get has.
+            let bytes = held.iter().map(maintenance::size_of).max().unwrap_or(0);
+            succeeded &= matches!(outcome, Outcome::Answered { .. })
+                || bytes >= BULK_BYTES && maintenance::settle(&self.coordinator, &key, bytes).await;
         }
         for rank in spares {
             let Held { accepted, state, .. } = &held[rank];

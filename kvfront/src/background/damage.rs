@@ -9,12 +9,12 @@ pub(crate) mod rescue;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::stream::{self, StreamExt};
 use register::repair::refill::Refill;
+use register::timing::RepairPace;
 use service::Heartbeat;
 
 use self::listing::{DamageListing, Damaged};
-use super::maintenance::{self, Refilled};
+use super::maintenance::{self, Refilled, UNKNOWN_BYTES};
 use super::rest::{MAX_REST, Rest};
 use super::throttle::Throttle;
 use super::worker::{Worker, WorkerState, jittered};
@@ -25,8 +25,6 @@ use crate::ring::Preference;
 const POLL_EVERY: Duration = Duration::from_secs(1);
 /// The pause after any other pass. More damage is likely, and the reports are out of date.
 const POLL_AGAIN_AFTER: Duration = Duration::from_millis(100);
-/// The most keys processed concurrently.
-const PARALLEL_KEYS: usize = 64;
 
 /// See the [module](self).
 pub(super) struct DamageRepair {
@@ -43,7 +41,7 @@ impl Worker for DamageRepair {
 
     async fn work(&mut self) -> WorkerState {
         let coordinator = &*self.coordinator;
-        let mut listing = DamageListing::new(coordinator);
+        let (mut listing, mut pace) = (DamageListing::new(coordinator), RepairPace::default());
         let (mut restored, mut unrestorable, mut by_node) = (0, 0, vec![0; coordinator.transport.len()]);
         while let Some(page) = listing.next().await {
             self.beat.ok();
@@ -52,8 +50,11 @@ impl Worker for DamageRepair {
             for node in lost.iter().flat_map(|key| key.above_by_node.keys()) {
                 by_node[*node] += 1;
             }
-            let jobs = stream::iter(restorable).map(|key| self.restore(key));
-            let records: Vec<usize> = jobs.buffer_unordered(PARALLEL_KEYS).collect().await;
+            let jobs = restorable
+                .into_iter()
+                .map(|key| (UNKNOWN_BYTES, self.restore(key)))
+                .collect();
+            let records = maintenance::paced(&mut pace, jobs).await;
             restored += records.iter().sum::<usize>();
         }
         for (node, keys) in by_node.into_iter().enumerate() {
@@ -113,7 +114,8 @@ impl DamageRepair {
                 list.lists.nodes()
             });
             let job = Refill::of_damaged(above, list.lists.clone(), rank);
-            restored += usize::from(maintenance::refill(coordinator, &key, &list, job).await == Refilled::Done);
+            restored +=
+                usize::from(maintenance::refill(coordinator, &key, &list, job, UNKNOWN_BYTES).await == Refilled::Done);
         }
         restored
     }

@@ -15,14 +15,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::stream::{self, StreamExt};
 use register::message::{List, PageRecord};
 use register::reconfiguration::Stage;
 use register::repair::hinted_handoff::Handoff;
 use register::repair::maintenance::Ended;
+use register::timing::RepairPace;
 use register::{Ballot, Key, State};
 use service::Heartbeat;
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 use super::disks::would_grow_full_home;
 use super::maintenance;
@@ -34,14 +35,12 @@ use crate::coordinator::Coordinator;
 use crate::ring::Preference;
 use crate::transport::why_not_voting;
 
-/// The most concurrent handoffs.
-const PARALLEL_HINTS: usize = 64;
 /// Hints per page.
 const PAGE_RECORDS: u32 = 256;
 /// Pages of one node in one pass; the next pass resumes after them.
 const PAGES_PER_PASS: usize = 64;
-/// A handoff that takes longer is left to the next pass.
-const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(5);
+/// While a node is down, a pass only counts its hints, but the pages carry their values. The pause is then this many times the pass.
+const COUNTING_PAUSE_FACTOR: u32 = 4;
 
 /// The start of the next pass over a node, and the number of undelivered hints before it.
 #[derive(Debug, Clone, Copy, Default)]
@@ -93,12 +92,19 @@ impl Worker for HintedHandoff {
     }
 
     async fn work(&mut self) -> WorkerState {
+        let began = Instant::now();
         if self.coordinator.is_ready() {
             self.flush_all().await;
         } else {
             self.beat.failed("waiting for the clocks of a quorum of nodes");
         }
-        WorkerState::Idle(jittered(self.every))
+        let is_counting = (0..self.cursors.len()).any(|node| self.coordinator.transport.is_suspected(node));
+        let pause = if is_counting {
+            (began.elapsed() * COUNTING_PAUSE_FACTOR).min(MAX_REST)
+        } else {
+            Duration::ZERO
+        };
+        WorkerState::Idle(jittered(self.every.max(pause)))
     }
 
     async fn idle(&mut self, pause: Duration) {
@@ -117,7 +123,6 @@ impl HintedHandoff {
         let ring = Arc::clone(&self.coordinator.ring);
         for node in (0..self.cursors.len()).filter(|node| ring.is_in_settled(*node)) {
             if let Err(error) = self.flush_node(node).await {
-                self.cursors[node] = Cursor::default();
                 failed.push(error);
             }
         }
@@ -135,6 +140,15 @@ impl HintedHandoff {
         if coordinator.transport.is_suspected(node) {
             return Err(format!("{backend}: suspected to be down"));
         }
+        let mut pace = RepairPace::default();
+        // Until the end of the list, the hints after the current page are not counted. So the last count stands, unless it is too low.
+        let publish = |counted: usize, is_complete: bool| {
+            self.waiting.update(|waiting| {
+                let hints = counted.max(waiting[node].filter(|_| !is_complete).unwrap_or(0));
+                waiting[node] = Some(hints);
+                coordinator.metrics.hints_waiting(&backend.name, hints);
+            })
+        };
         for _ in 0..PAGES_PER_PASS {
             let list = List::Hints {
                 after_commit: cursor.after_commit,
@@ -146,19 +160,23 @@ impl HintedHandoff {
                 .map_err(|e| format!("{backend}: {}", e.reason))?;
             if let Some(why) = why_not_voting(page.standing) {
                 // A node that does not vote may be running on an old copy of its disk.
+                *cursor = Cursor::default();
                 return Err(format!("{backend}: {why}"));
             }
             let last = page.records.iter().map(|record| record.commit).max();
-            let handed_over: Vec<bool> = stream::iter(page.records)
-                .map(|record| hand_over(coordinator, &self.beat, node, record))
-                .buffer_unordered(PARALLEL_HINTS)
-                .collect()
-                .await;
-            let left = cursor.left_before + handed_over.iter().filter(|done| !**done).count();
+            let listed = cursor.left_before + page.records.len();
+            publish(listed, false);
+            let jobs = page.records.into_iter().filter_map(|record| {
+                Some((
+                    maintenance::size_of(&record.held),
+                    hand_over(coordinator, &self.beat, node, record)?,
+                ))
+            });
+            let jobs = jobs.collect();
+            let handed_over = maintenance::paced(&mut pace, jobs).await;
+            let left = listed - handed_over.iter().filter(|done| **done).count();
             let end = page.end || last.is_none();
-            // The hints after this page are not counted yet, so until the end of the list this is a lower bound.
-            self.waiting.update(|waiting| waiting[node] = Some(left));
-            coordinator.metrics.hints_waiting(&backend.name, left);
+            publish(left, end);
             *cursor = match last {
                 Some(after_commit) if !end => Cursor {
                     after_commit,
@@ -174,26 +192,36 @@ impl HintedHandoff {
     }
 }
 
-/// Delivers one hint, if its homes are up. Returns true once the spare has dropped it.
-async fn hand_over(coordinator: &Arc<Coordinator>, beat: &Heartbeat, node: usize, record: PageRecord) -> bool {
+/// The job that delivers one hint, if its homes are up. It returns true once the spare has dropped the hint.
+fn hand_over(
+    coordinator: &Arc<Coordinator>,
+    beat: &Heartbeat,
+    node: usize,
+    record: PageRecord,
+) -> Option<impl Future<Output = bool>> {
     let PageRecord { key, held, .. } = record;
     let preference = Arc::clone(coordinator.ring.preference(&key));
     let (Some(rank), Some(state)) = (preference.rank_of(node), held.state) else {
         // The ring has changed since (another BACKENDS): such records are not hints any more, and reads still find them.
         tracing::debug!(?key, node, "found a hint that does not belong to this ring");
-        return false;
+        return None;
     };
-    let homes_up = preference.nodes[..preference.homes()]
-        .iter()
-        .all(|&home| !coordinator.transport.is_suspected(home));
-    if rank < preference.homes() || !homes_up || coordinator.ring.stage() != Stage::Settled {
-        return false;
+    let homes_up = |preference: &Preference| {
+        preference.nodes[..preference.homes()]
+            .iter()
+            .all(|&home| !coordinator.transport.is_suspected(home))
+    };
+    if rank < preference.homes() || !homes_up(&preference) || coordinator.ring.stage() != Stage::Settled {
+        return None;
     }
-    let work = hand_over_record(coordinator, &key, &preference, rank, held.accepted, state);
-    let done = tokio::time::timeout(HAND_OVER_TIMEOUT, work).await.unwrap_or(false);
-    // A pass over many hints may take minutes, so report progress. Hints that still wait for their home are not progress.
-    beat.ok();
-    done
+    Some(async move {
+        // A home may have failed while this job waited for its turn.
+        let done =
+            homes_up(&preference) && hand_over_record(coordinator, &key, &preference, rank, held.accepted, state).await;
+        // A pass over many hints may take minutes, so report progress. Hints that still wait for their home are not progress.
+        beat.ok();
+        done
+    })
 }
 
 /// Moves a record from the spare of this rank to the homes. Returns true once the spare has dropped it.
@@ -209,11 +237,12 @@ pub(crate) async fn hand_over_record(
     if would_grow_full_home(coordinator, key, accepted, &state).await {
         return false;
     }
+    let bytes = state.size_bytes();
     let hand_over = Handoff::new(accepted, state, preference.homes(), rank, preference.nodes.len());
     match maintenance::run(coordinator, key, preference, hand_over).await {
         Ended::Settle => {
             // Whatever the outcome, the next pass checks the key again.
-            maintenance::settle(coordinator, key).await;
+            maintenance::settle(coordinator, key, bytes).await;
             false
         }
         Ended::Done(forgotten) => {
@@ -298,7 +327,9 @@ pub(crate) mod tests {
             };
             let tasks = Tasks::new(Shutdown::new());
             let beat = tasks.check("hint_flush", Duration::from_secs(60));
-            hand_over(&coordinator, &beat, spare, hint).await;
+            if let Some(job) = hand_over(&coordinator, &beat, spare, hint) {
+                job.await;
+            }
             assert_eq!(tasks.readiness().is_ready(), there == 3, "{there} nodes are there");
         }
     }

@@ -3,23 +3,46 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use register::command::Answer;
+use register::message::Held;
 use register::paxos::proposer::{Event, Outcome};
 use register::repair::maintenance::{Action, Ended, Maintenance};
 use register::repair::refill::Refill;
-use register::{Key, Reply, Request};
+use register::timing::RepairPace;
+use register::{Key, Reply, Request, State};
 use tokio::time::{Instant, timeout, timeout_at};
 
+use crate::clocks::millis;
 use crate::coordinator::Coordinator;
 use crate::ring::Preference;
-use crate::transport::{Mailbox, Ticket};
+use crate::transport::{Mailbox, Sender, Ticket};
 
 /// The most steps of one protocol run: far more than any needs.
 const STEPS_MAX: usize = 64;
 /// A refill settles a key this often before it leaves it for later.
 const SETTLES_PER_KEY: usize = 4;
-/// The timeout of a protocol run, and of a single request.
-const TIMEOUT: Duration = Duration::from_secs(5);
+/// The timeout of a protocol run, and of a single request. It allows for large values; a silent node fails far sooner.
+const TIMEOUT: Duration = Duration::from_secs(30);
+/// The size that is assumed for a value that no page has shown.
+pub(super) const UNKNOWN_BYTES: usize = 16 << 10;
+
+/// The size of a listed record.
+pub(super) fn size_of(held: &Held) -> usize {
+    held.state.as_ref().map_or(0, State::size_bytes)
+}
+
+/// Runs jobs on keys, each with the size of its value, in groups that leave room on the link for clients.
+pub(super) async fn paced<F: Future>(pace: &mut RepairPace, jobs: Vec<(usize, F)>) -> Vec<F::Output> {
+    let (mut results, mut jobs) = (Vec::with_capacity(jobs.len()), jobs.into_iter());
+    while jobs.len() > 0 {
+        let (keys, bytes) = pace.next_group(jobs.as_slice().iter().map(|(bytes, _)| *bytes));
+        let (began, group) = (Instant::now(), join_all(jobs.by_ref().take(keys).map(|(_, job)| job)));
+        results.extend(group.await);
+        pace.record(bytes, millis(began.elapsed()));
+    }
+    results
+}
 
 /// Runs a protocol to its end.
 pub(crate) async fn run(
@@ -66,13 +89,19 @@ pub(super) enum Refilled {
 }
 
 /// Runs a refill. Whenever it needs the key settled first, settles it and retries.
-pub(super) async fn refill(coordinator: &Coordinator, key: &Key, preference: &Preference, job: Refill) -> Refilled {
+pub(super) async fn refill(
+    coordinator: &Coordinator,
+    key: &Key,
+    preference: &Preference,
+    job: Refill,
+    value_bytes: usize,
+) -> Refilled {
     for settled in 0..=SETTLES_PER_KEY {
         let mut job = job.clone();
         match run(coordinator, key, preference, &mut job).await {
             Ended::Done(true) => return Refilled::Done,
             Ended::Done(false) if job.is_blocked_by_damage() => return Refilled::Unrestorable,
-            Ended::Settle if settled < SETTLES_PER_KEY && settle(coordinator, key).await => {}
+            Ended::Settle if settled < SETTLES_PER_KEY && settle(coordinator, key, value_bytes).await => {}
             _ => break,
         }
     }
@@ -80,8 +109,8 @@ pub(super) async fn refill(coordinator: &Coordinator, key: &Key, preference: &Pr
 }
 
 /// [Settles](Coordinator::settle) a key: commits its current state again. Returns true on success.
-pub(super) async fn settle(coordinator: &Coordinator, key: &Key) -> bool {
-    match coordinator.settle(key).await {
+pub(super) async fn settle(coordinator: &Coordinator, key: &Key, value_bytes: usize) -> bool {
+    match coordinator.settle_sized(key, value_bytes).await {
         Outcome::Answered { .. } => true,
         outcome => {
             tracing::debug!(?key, ?outcome, "a key could not be settled yet");
@@ -116,7 +145,14 @@ pub(crate) async fn request_many(
     let (mut left, mut replies) = (requests.len(), Vec::new());
     replies.resize_with(left, || None);
     for (index, (node, key, request)) in requests.into_iter().enumerate() {
-        outbox.add(node, key, request, Ticket::new(Arc::clone(&mailbox), 0, 0, index), now);
+        outbox.add(
+            node,
+            key,
+            request,
+            Ticket::new(Arc::clone(&mailbox), 0, 0, index),
+            Sender::Background,
+            now,
+        );
     }
     coordinator.transport.send_all(&mut outbox);
     while left > 0

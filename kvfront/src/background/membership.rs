@@ -25,8 +25,6 @@ use crate::transport::why_not_voting;
 
 /// The interval between status polls, unless a change of a node's state triggers one sooner.
 pub(super) const MEMBERSHIP_EVERY: Duration = Duration::from_secs(1);
-/// The shortest interval between two reports to a node that another node has only committed more. Each report is a durable write.
-const PROGRESS_EVERY: Duration = Duration::from_secs(2);
 /// Most plans in one round; a cluster's first start needs three.
 const PLANS_MAX: usize = 16;
 
@@ -58,6 +56,7 @@ impl Membership {
 
 impl Worker for Membership {
     const NAME: &'static str = "membership";
+    const IS_REQUIRED: bool = true;
 
     async fn work(&mut self) -> WorkerState {
         self.updates.mark_unchanged();
@@ -103,7 +102,8 @@ impl Membership {
                 seen = query_all(&coordinator).await;
                 continue;
             }
-            let due = self.progress.due(planned, &seen, Instant::now());
+            let every = |node| Duration::from_millis(coordinator.transport.timing(node).progress_every_ms());
+            let due = self.progress.due(planned, &seen, Instant::now(), every);
             if due.is_empty() {
                 return;
             }
@@ -282,12 +282,13 @@ fn admit_only_copies(planned: &mut Vec<(usize, NodeRequest)>, seen: &[ObservedNo
 struct LastProgress(BTreeMap<(usize, Arc<str>), Instant>);
 
 impl LastProgress {
-    /// The requests that are due, by node. A node's `Remember` requests are merged into one.
+    /// The requests that are due, by node. A node's `Remember` requests are merged into one. Mere progress is sent only `every` so often.
     fn due(
         &mut self,
         planned: Vec<(usize, NodeRequest)>,
         seen: &[ObservedNode],
         now: Instant,
+        every: impl Fn(usize) -> Duration,
     ) -> Vec<(usize, Vec<NodeRequest>)> {
         let mut by_node: BTreeMap<usize, (Vec<Peer>, Vec<NodeRequest>)> = BTreeMap::new();
         for (node, request) in planned {
@@ -295,7 +296,11 @@ impl LastProgress {
             match request {
                 NodeRequest::Remember { peers } => {
                     let known = seen[node].status.as_ref().map_or(&[][..], |status| &status.peers);
-                    memories.extend(peers.into_iter().filter(|peer| self.is_due(node, peer, known, now)));
+                    memories.extend(
+                        peers
+                            .into_iter()
+                            .filter(|peer| self.is_due(node, peer, known, now, every(node))),
+                    );
                 }
                 request => others.push(request),
             }
@@ -309,13 +314,13 @@ impl LastProgress {
         requests.filter(|(_, requests)| !requests.is_empty()).collect()
     }
 
-    fn is_due(&mut self, node: usize, peer: &Peer, known: &[Peer], now: Instant) -> bool {
+    fn is_due(&mut self, node: usize, peer: &Peer, known: &[Peer], now: Instant, every: Duration) -> bool {
         let is_progress = known.iter().any(|old| {
             old.name == peer.name && old.generation == peer.generation && old.incarnation == peer.incarnation
         });
         let node_and_peer = (node, Arc::clone(&peer.name));
         let last = self.0.get(&node_and_peer);
-        if is_progress && last.is_some_and(|last| now.duration_since(*last) < PROGRESS_EVERY) {
+        if is_progress && last.is_some_and(|last| now.duration_since(*last) < every) {
             return false;
         }
         self.0.insert(node_and_peer, now);
@@ -326,6 +331,8 @@ impl LastProgress {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    const PROGRESS_EVERY: Duration = Duration::from_secs(2);
 
     fn status(incarnation: u64, commit: u64, standing: Standing) -> NodeStatus {
         NodeStatus {
@@ -414,7 +421,7 @@ mod tests {
         let seen = seen(vec![Some(status(10, 5, Standing::Voting)), Some(other)]);
         let say = |progress: &mut LastProgress, peer: Peer, now| {
             let planned = vec![(1, NodeRequest::Remember { peers: vec![peer] })];
-            !progress.due(planned, &seen, now).is_empty()
+            !progress.due(planned, &seen, now, |_| PROGRESS_EVERY).is_empty()
         };
         let (mut progress, start) = (LastProgress::default(), Instant::now());
         assert!(say(&mut progress, peer(0, 10, 5), start));
@@ -442,7 +449,7 @@ mod tests {
             commit: 0,
         };
         let planned = vec![remember(0), (2, admit.clone()), remember(1)];
-        let said = LastProgress::default().due(planned, &seen, Instant::now());
+        let said = LastProgress::default().due(planned, &seen, Instant::now(), |_| PROGRESS_EVERY);
         let both = NodeRequest::Remember {
             peers: vec![peer(0, 7, 1), peer(1, 7, 1)],
         };

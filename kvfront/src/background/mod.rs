@@ -66,11 +66,11 @@ use crate::ring::{Backend, Ring};
 
 /// `/ready` turns to 503 when too few nodes have voted for this long.
 const MEMBERSHIP_MAX_SILENCE: Duration = Duration::from_secs(5);
-/// `/ready` turns to 503 when no hint flush succeeded for this many periods, at least [`HINT_MIN_SILENCE`].
+/// Its check in `/ready` fails when no hint flush succeeded for this many periods, at least [`HINT_MIN_SILENCE`].
 const HINT_SILENT_PERIODS: u32 = 5;
 /// See [`HINT_SILENT_PERIODS`].
 const HINT_MIN_SILENCE: Duration = Duration::from_secs(30);
-/// `/ready` turns to 503 when one of the other workers made no step for this long beyond its pause.
+/// Its check in `/ready` fails when one of the other workers made no step for this long beyond its pause.
 const MAX_SILENCE: Duration = Duration::from_secs(60);
 
 /// The workers' latest results, for `/cluster`. Lists are by node, under one ring document.

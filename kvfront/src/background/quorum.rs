@@ -44,6 +44,7 @@ impl QuorumWatch {
 
 impl Worker for QuorumWatch {
     const NAME: &'static str = "quorum";
+    const IS_REQUIRED: bool = true;
 
     async fn work(&mut self) -> WorkerState {
         match missing(&self.coordinator) {
@@ -89,7 +90,9 @@ fn missing(coordinator: &Coordinator) -> Option<String> {
     }
     let away = |node: usize| {
         let status = &statuses[node];
-        coordinator.ring.is_voter(node) && (status.suspected || status.standing != Some(Standing::Voting))
+        // A stalled disk still serves reads. If too many stay so, the membership check fails.
+        let is_silent = status.suspected && !coordinator.transport.timing(node).is_disk_hung();
+        coordinator.ring.is_voter(node) && (is_silent || status.standing != Some(Standing::Voting))
     };
     if coordinator.ring.has_quorums(|node| !away(node)) && coordinator.is_ready() {
         return None;

@@ -11,20 +11,20 @@
 //! "The others" are the nodes of the settled ring, which hold all that is chosen. While the ring is copying, the node is also given the keys
 //! of its future lists. While it is joint, no node is filled.
 //!
-//! After any failure there is a new pass, after a pause. The node keeps its floor and what it was given, so a second pass is quick. Several
-//! kvfronts may fill one node at the same time.
+//! A call that fails is retried in place. After any other failure there is a new pass, in which the node keeps its floor and what it was
+//! given. Several kvfronts may fill one node at the same time.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use futures_util::stream::{self, StreamExt};
 use register::command::Answer;
 use register::damage::Abstain;
 use register::membership::{NodeRequest, NodeStatus, Peer};
 use register::message::List;
 use register::reconfiguration::Stage;
 use register::repair::refill::Refill;
+use register::timing::RepairPace;
 use register::{Ballot, Key, Standing};
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -32,7 +32,7 @@ use service::Heartbeat;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-use super::maintenance::{self, Refilled};
+use super::maintenance::{self, Refilled, UNKNOWN_BYTES};
 use super::report::Report;
 use super::throttle::Throttle;
 use super::worker::{Worker, WorkerState, sleep_or_update};
@@ -42,16 +42,19 @@ use crate::transport::why_not_voting;
 
 /// The interval between checks for a node to fill, unless a change of a node's state triggers one sooner.
 const POLL_EVERY: Duration = Duration::from_secs(1);
-/// Pause after a pass that failed.
+/// Pause after a pass or a call that failed.
 const RETRY_AFTER: Duration = Duration::from_millis(500);
-/// The most keys processed concurrently.
-const PARALLEL_KEYS: usize = 64;
+/// The most retries of a call within a pass.
+const CALL_RETRIES: usize = 5;
 /// Records per page.
 const PAGE_RECORDS: u32 = 512;
 /// The most failed keys that are retried at the end of a pass. More of them indicate another problem.
 const FAILED_KEYS_MAX: usize = 1_024;
 /// The most retries of those keys.
 const FAILED_KEY_RETRIES: usize = 4;
+
+/// A key, and the bytes of its value.
+type SizedKey = (Key, usize);
 
 /// The progress of refilling a node.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, JsonSchema)]
@@ -221,7 +224,8 @@ async fn vote(
         incarnation: status.incarnation,
         commit: status.commit,
     };
-    send_to_all(coordinator, others, &NodeRequest::Remember { peers: vec![peer] }).await?;
+    let remember = NodeRequest::Remember { peers: vec![peer] };
+    retrying(|| send_to_all(coordinator, others, &remember)).await?;
     let vote = NodeRequest::Vote {
         incarnation: status.incarnation,
         above,
@@ -236,7 +240,7 @@ async fn vote(
 /// Decides a proposal for the next document that some node has accepted. If it is chosen, the lost disk may have voted under that document
 /// already, so the node must not vote under this one.
 async fn has_no_successor(coordinator: &Coordinator, key: &Key) -> bool {
-    if !maintenance::settle(coordinator, key).await {
+    if !maintenance::settle(coordinator, key, 0).await {
         return false;
     }
     if maintenance::into_result(coordinator.run_pinned(KeyCommand::get(key.clone())).await) == Ok(Answer::Absent) {
@@ -244,6 +248,17 @@ async fn has_no_successor(coordinator: &Coordinator, key: &Key) -> bool {
     }
     follow_successor(coordinator).await;
     false
+}
+
+/// Retries a call, because a new pass would read every key again.
+async fn retrying<T, E, F: Future<Output = Result<T, E>>>(call: impl Fn() -> F) -> Result<T, E> {
+    for _ in 0..CALL_RETRIES {
+        if let Ok(response) = call().await {
+            return Ok(response);
+        }
+        sleep(RETRY_AFTER).await;
+    }
+    call().await
 }
 
 /// Sends a request to each of these nodes. Fails unless all apply it.
@@ -273,10 +288,10 @@ impl Pass<'_> {
     /// Visits every key with this prefix that `other` holds, and adds failed keys to `failed_keys`. Returns false if `other` is being filled
     /// itself and so has lost its data. The remaining nodes hold everything that was chosen, as long as no more nodes have lost their disks
     /// than may be missing.
-    async fn walk(&self, other: usize, prefix: &str, failed_keys: &mut Vec<Key>) -> Result<bool, String> {
+    async fn walk(&self, other: usize, prefix: &str, failed_keys: &mut Vec<SizedKey>) -> Result<bool, String> {
         let coordinator = &self.worker.coordinator;
         let backend = &coordinator.ring.backends()[other];
-        let mut after = None;
+        let (mut after, mut pace) = (None, RepairPace::default());
         loop {
             self.worker.beat.ok();
             let list = List::Keys {
@@ -284,7 +299,7 @@ impl Pass<'_> {
                 after,
                 reverse: false,
             };
-            let page = coordinator.transport.key_page(other, list, PAGE_RECORDS).await;
+            let page = retrying(|| coordinator.transport.key_page(other, list.clone(), PAGE_RECORDS)).await;
             let page = page.map_err(|e| format!("{backend}: {}", e.reason))?;
             if matches!(page.readable.standing, Standing::Filling { .. }) {
                 return Ok(false);
@@ -298,8 +313,11 @@ impl Pass<'_> {
                 .records
                 .into_iter()
                 .filter(|record| !record.held.accepted.is_zero());
-            self.fill_keys(held.map(|record| record.key).chain(page.damaged), failed_keys)
-                .await?;
+            let held = held.map(|record| (record.key, maintenance::size_of(&record.held)));
+            let keys = held
+                .chain(page.damaged.into_iter().map(|key| (key, UNKNOWN_BYTES)))
+                .collect();
+            self.fill_keys(&mut pace, keys, failed_keys).await?;
             if failed_keys.len() > FAILED_KEYS_MAX {
                 return Err(format!("{} keys could not be filled", failed_keys.len()));
             }
@@ -309,17 +327,22 @@ impl Pass<'_> {
         }
     }
 
-    async fn fill_keys(&self, keys: impl Iterator<Item = Key>, failed_keys: &mut Vec<Key>) -> Result<(), String> {
-        let results: Vec<(Refilled, Key)> = stream::iter(keys)
-            .map(|key| async move { (self.fill_key(&key).await, key) })
-            .buffer_unordered(PARALLEL_KEYS)
-            .collect()
-            .await;
+    async fn fill_keys(
+        &self,
+        pace: &mut RepairPace,
+        keys: Vec<SizedKey>,
+        failed_keys: &mut Vec<SizedKey>,
+    ) -> Result<(), String> {
+        let jobs = keys
+            .iter()
+            .map(|(key, bytes)| (*bytes, self.fill_key(key, *bytes)))
+            .collect();
+        let results = maintenance::paced(pace, jobs).await;
         let mut unrestorable = Vec::new();
-        for (result, key) in results {
+        for (result, (key, bytes)) in results.into_iter().zip(keys) {
             match result {
                 Refilled::Done => {}
-                Refilled::NotYet => failed_keys.push(key),
+                Refilled::NotYet => failed_keys.push((key, bytes)),
                 Refilled::Unrestorable => unrestorable.push(key),
             }
         }
@@ -336,7 +359,7 @@ impl Pass<'_> {
         sent.map_err(|why| format!("it cannot abstain for keys whose other copies are damaged: {why}"))
     }
 
-    async fn fill_key(&self, key: &Key) -> Refilled {
+    async fn fill_key(&self, key: &Key, bytes: usize) -> Refilled {
         let coordinator = &self.worker.coordinator;
         if key.is_ring() && !has_no_successor(coordinator, key).await {
             return Refilled::NotYet;
@@ -347,7 +370,7 @@ impl Pass<'_> {
         };
         self.worker.throttle.acquire(&self.worker.beat).await;
         let refill = Refill::in_lists(self.above, preference.lists.clone(), rank);
-        let filled = maintenance::refill(coordinator, key, preference, refill).await;
+        let filled = maintenance::refill(coordinator, key, preference, refill, bytes).await;
         if filled == Refilled::Done {
             coordinator.metrics.key_filled();
             self.update(|progress| progress.keys += 1);
@@ -361,18 +384,19 @@ impl Pass<'_> {
     }
 
     /// Retries the failed keys until all have succeeded.
-    async fn retry_failed(&self, mut failed_keys: Vec<Key>) -> Result<(), String> {
+    async fn retry_failed(&self, mut failed_keys: Vec<SizedKey>) -> Result<(), String> {
         for _ in 0..FAILED_KEY_RETRIES {
             if failed_keys.is_empty() {
                 return Ok(());
             }
             self.worker.beat.ok();
             let keys = std::mem::take(&mut failed_keys);
-            self.fill_keys(keys.into_iter(), &mut failed_keys).await?;
+            self.fill_keys(&mut RepairPace::default(), keys, &mut failed_keys)
+                .await?;
         }
         match failed_keys.first() {
             None => Ok(()),
-            Some(key) => Err(format!(
+            Some((key, _)) => Err(format!(
                 "{} keys could not be filled, among them {key:?}",
                 failed_keys.len()
             )),

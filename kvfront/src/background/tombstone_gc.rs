@@ -215,7 +215,7 @@ async fn visit(coordinator: &Arc<Coordinator>, keep: Duration, node: usize, reco
         };
     };
     if state.is_expired(now_ms) {
-        return if maintenance::settle(coordinator, &key).await {
+        return if maintenance::settle(coordinator, &key, state.size_bytes()).await {
             Visit::Expired
         } else {
             Visit::Failed
@@ -243,7 +243,7 @@ async fn visit(coordinator: &Arc<Coordinator>, keep: Duration, node: usize, reco
         Ended::Done(false) => Visit::Failed,
         // The tombstone that is made now is collected when it is old enough.
         Ended::Settle => {
-            maintenance::settle(coordinator, &key).await;
+            maintenance::settle(coordinator, &key, 0).await;
             Visit::Failed
         }
     }

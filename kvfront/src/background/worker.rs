@@ -27,6 +27,8 @@ pub(crate) enum WorkerState {
 pub(crate) trait Worker: Send + 'static {
     /// Its name in `/ready`.
     const NAME: &'static str;
+    /// Whether requests fail without its success. Other workers may lag while this kvfront is ready.
+    const IS_REQUIRED: bool = false;
 
     /// The state it starts in.
     fn first_state(&self) -> WorkerState {
@@ -42,7 +44,7 @@ pub(crate) trait Worker: Send + 'static {
     }
 }
 
-/// Starts a worker, and a new one in its place for each ring document. `/ready` turns to 503 when none has reported a success for
+/// Starts a worker, and a new one in its place for each ring document. Its check in `/ready` fails when none has reported a success for
 /// `max_silence`.
 pub(crate) fn start<W: Worker>(
     tasks: &Tasks,
@@ -52,6 +54,9 @@ pub(crate) fn start<W: Worker>(
 ) {
     let coordinators = Arc::clone(coordinators);
     tasks.spawn(W::NAME, max_silence, |beat, stop| async move {
+        if !W::IS_REQUIRED {
+            beat.set_optional();
+        }
         while !stop.is_stopping() {
             let coordinator = coordinators.current();
             let worker = new(Arc::clone(&coordinator), beat.clone());

@@ -14,26 +14,29 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use register::paxos::proposer::{Action, Event, Limits, Members, Operation, Outcome};
+use register::timing::Comparison;
 use register::{Reply, Request};
 use tokio::time::{Instant, Sleep, sleep_until};
 
 use super::key_queue::{Rejections, Turn};
 use crate::metrics::{CoordinatorMetrics, OpKind, ReadRepairs};
 use crate::ring::Preference;
-use crate::transport::{Mailbox, Outbox, SUSPECT_AFTER, Ticket, Transport};
+use crate::transport::{Mailbox, Outbox, SUSPECT_AFTER, Sender, Ticket, Transport, WritePermit};
 
 /// The time after an operation's deadline at which it ends as unknown. Only reached if the state machine fails to set a timer.
 const DEADLINE_MARGIN: Duration = Duration::from_secs(1);
 /// No accept is sent this close to an operation's deadline. An accept in flight at the deadline makes the outcome unknown, even if every
 /// node has rejected the change so far. Healthy nodes respond within this margin.
 const ACCEPT_MARGIN: Duration = SUSPECT_AFTER;
+/// The step by which the timer for the spares is postponed while a response arrives.
+const POSTPONE_BY: Duration = Duration::from_millis(50);
 
 /// Operations that one task drives, each under a number that the task has given it.
 pub(crate) struct Driver<'a> {
     transport: &'a Arc<Transport>,
     metrics: &'a CoordinatorMetrics,
     /// How long an operation may take.
-    deadline: Duration,
+    deadline_ms: u64,
     mailbox: Arc<Mailbox>,
     /// By number; none for those that have ended.
     running: Vec<Option<Box<Running>>>,
@@ -59,6 +62,8 @@ pub(crate) struct Running {
     pub(crate) preference: Arc<Preference>,
     /// A write's turn in its key queue, which is passed on when it ends.
     pub(crate) turn: Option<Turn>,
+    pub(crate) permit: WritePermit,
+    pub(crate) sender: Sender,
     pub(crate) started: Instant,
     /// The last failure.
     pub(crate) last_failure: Option<String>,
@@ -66,6 +71,12 @@ pub(crate) struct Running {
     pub(crate) repairs: ReadRepairs,
     /// Its transport, once it has moved to a newer ring document than the driver's.
     pub(crate) moved: Option<Arc<Transport>>,
+}
+
+impl Running {
+    fn deadline(&self, usual_ms: u64) -> Instant {
+        self.started + Duration::from_millis(self.operation.deadline_ms(usual_ms))
+    }
 }
 
 /// The ring documents under which an operation may run.
@@ -85,17 +96,17 @@ pub(crate) struct Finished {
     pub(crate) preference: Arc<Preference>,
 }
 
-/// The nodes of a list, as an operation needs them.
-pub(crate) fn members_of(preference: &Preference, transport: &Transport) -> Members {
-    Members {
+/// The nodes of a list as an operation needs them, and the speed of its voters.
+pub(crate) fn members_of(preference: &Preference, transport: &Transport) -> (Members, Comparison) {
+    let (comparison, mut suspected) = transport.compare(preference.voters());
+    let future_homes = &preference.nodes[suspected.len()..];
+    suspected.extend(future_homes.iter().map(|&node| transport.is_suspected(node)));
+    let members = Members {
         lists: preference.lists.clone(),
         names: preference.names.clone(),
-        suspected: preference
-            .nodes
-            .iter()
-            .map(|&node| transport.is_suspected(node))
-            .collect(),
-    }
+        suspected,
+    };
+    (members, comparison)
 }
 
 /// The purpose of a timer.
@@ -111,7 +122,7 @@ impl<'a> Driver<'a> {
         Self {
             transport,
             metrics,
-            deadline: Duration::from_millis(limits.deadline_ms),
+            deadline_ms: limits.deadline_ms,
             mailbox: Mailbox::new(),
             running: Vec::new(),
             running_now: 0,
@@ -137,7 +148,7 @@ impl<'a> Driver<'a> {
             self.running.resize_with(index + 1, || None);
         }
         self.metrics.op_started();
-        let give_up_at = running.started + self.deadline + DEADLINE_MARGIN;
+        let give_up_at = running.deadline(self.deadline_ms) + DEADLINE_MARGIN;
         self.timers.push(Reverse((give_up_at, number, Timer::GiveUp)));
         self.running[index] = Some(running);
         self.running_now += 1;
@@ -202,7 +213,7 @@ impl<'a> Driver<'a> {
         }
         let transport = transport.latest();
         running.preference = Arc::clone(transport.ring().preference(running.operation.key()));
-        let members = members_of(&running.preference, &transport);
+        let (members, _) = members_of(&running.preference, &transport);
         let actions = transport.clocks().move_to(&mut running.operation, members);
         (running.moved, running.last_failure) = (Some(transport), None);
         // The ranks have changed.
@@ -240,7 +251,7 @@ impl<'a> Driver<'a> {
                     round,
                     rank,
                     request: Request::Accept { .. },
-                } if now >= running.started + self.deadline.saturating_sub(ACCEPT_MARGIN) => {
+                } if now + ACCEPT_MARGIN >= running.deadline(self.deadline_ms) => {
                     let reason = running
                         .last_failure
                         .as_deref()
@@ -272,8 +283,8 @@ impl<'a> Driver<'a> {
                     let ticket = Ticket::new(Arc::clone(&self.mailbox), number, round, rank);
                     let (node, key) = (running.preference.nodes[rank], running.operation.key().clone());
                     match &running.moved {
-                        None => self.outbox.add(node, key, request, ticket, now),
-                        Some(transport) => transport.send_ticket(node, key, request, ticket),
+                        None => self.outbox.add(node, key, request, ticket, running.sender, now),
+                        Some(transport) => transport.send_ticket(node, key, request, ticket, running.sender),
                     }
                 }
                 Action::Wake { timer, after_ms } => {
@@ -316,6 +327,18 @@ impl<'a> Driver<'a> {
         self.running.get(number as usize).is_some_and(Option::is_some)
     }
 
+    /// See [`Operation::reads_awaited_at`].
+    fn is_response_arriving(&self, number: u32, timer: u32) -> bool {
+        self.running[number as usize].as_ref().is_some_and(|running| {
+            let transport = running.moved.as_ref().unwrap_or(self.transport);
+            let ranks = running.operation.reads_awaited_at(timer);
+            !ranks.is_empty()
+                && ranks
+                    .iter()
+                    .all(|&rank| transport.is_receiving(running.preference.nodes[rank]))
+        })
+    }
+
     /// The soonest timer of an operation that has not ended.
     fn first_timer(&mut self) -> Option<Instant> {
         while let Some(Reverse((at, number, _))) = self.timers.peek().copied() {
@@ -351,6 +374,9 @@ impl<'a> Driver<'a> {
             && let Some(Reverse((_, number, timer))) = self.timers.pop()
         {
             match timer {
+                Timer::Wake(id) if self.is_response_arriving(number, id) => {
+                    self.timers.push(Reverse((now + POSTPONE_BY, number, timer)))
+                }
                 Timer::Wake(timer) => self.events.push((number, Event::Wake { timer })),
                 Timer::GiveUp => {
                     let reason = "the operation missed its deadline".to_owned();

@@ -1,14 +1,17 @@
 //! Processes keys in small, evenly spaced batches, so that rebalancing adds little latency to client requests.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use register::Key;
+use register::timing::RepairPace;
 use service::Heartbeat;
+use tokio::time::Instant;
 
 use crate::background::throttle::Throttle;
+use crate::clocks::millis;
 
 /// A batch holds as many keys as the rate limit allows in this time. It costs each of its nodes one fsync.
 const BATCH_SPAN: Duration = Duration::from_millis(10);
@@ -72,16 +75,19 @@ pub(super) struct Batches {
     window: AtomicUsize,
     /// Keys of the next batch.
     size: AtomicUsize,
+    /// Limits the window to what the link carries.
+    pace: Mutex<RepairPace>,
 }
 
 impl Batches {
-    pub(super) const fn new(throttle: Arc<Throttle>, beat: Heartbeat, keys_per_token: u32) -> Self {
+    pub(super) fn new(throttle: Arc<Throttle>, beat: Heartbeat, keys_per_token: u32) -> Self {
         Self {
             throttle,
             beat,
             keys_per_token,
             window: AtomicUsize::new(1),
             size: AtomicUsize::new(1),
+            pace: Mutex::default(),
         }
     }
 
@@ -102,13 +108,14 @@ impl Batches {
                 let batch = work(batch);
                 running.push(async move {
                     tokens.await;
-                    batch.await
+                    let began = Instant::now();
+                    (batch.await, window, began.elapsed())
                 });
             }
-            let Some(tally) = running.next().await else {
+            let Some((tally, in_flight, took)) = running.next().await else {
                 return Some(total);
             };
-            self.resize(tally.largest_bytes);
+            self.resize(tally.largest_bytes, in_flight, took);
             total.add(tally);
             if should_abort() {
                 return None;
@@ -116,7 +123,11 @@ impl Batches {
         }
     }
 
-    fn resize(&self, largest_bytes: usize) {
+    /// Adapts to a batch that took this long in a window of `in_flight` keys.
+    fn resize(&self, largest_bytes: usize, in_flight: usize, took: Duration) {
+        let mut pace = self.pace.lock().unwrap_or_else(PoisonError::into_inner);
+        pace.record((in_flight * largest_bytes) as u64, millis(took));
+        let carried = usize::try_from(pace.bytes()).unwrap_or(usize::MAX) / largest_bytes.max(1);
         let keys_in = |span| {
             self.throttle
                 .tokens_in(span)
@@ -124,7 +135,10 @@ impl Batches {
         };
         let full_batch = (BATCH_BYTES / largest_bytes.max(1)).clamp(1, BATCH_MAX_KEYS);
         let doubled = 2 * self.window.load(Ordering::Relaxed);
-        let window = doubled.min(keys_in(WINDOW_SPAN)).clamp(1, WINDOW_BATCHES * full_batch);
+        let window = doubled
+            .min(carried)
+            .min(keys_in(WINDOW_SPAN))
+            .clamp(1, WINDOW_BATCHES * full_batch);
         self.window.store(window, Ordering::Relaxed);
         let size = keys_in(BATCH_SPAN).min(window / WINDOW_BATCHES).clamp(1, full_batch);
         self.size.store(size, Ordering::Relaxed);
@@ -133,10 +147,7 @@ impl Batches {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Mutex;
-
     use service::{Shutdown, Tasks};
-    use tokio::time::Instant;
 
     use super::*;
 

@@ -25,11 +25,14 @@ pub(crate) mod export;
 pub(crate) mod prefix;
 mod round;
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use kv_api::{write_json_text, write_open_item};
 use register::partition::partition_of_text;
 use register::scan::{ScanRecord, ScanValue};
 use register::{Ballot, Key};
+use tokio::time::Instant;
 
 use self::cache::CachedRound;
 pub(crate) use self::cache::ScanCache;
@@ -45,6 +48,8 @@ use crate::transport::ScanPage;
 pub(crate) const PARALLEL_READS: usize = 32;
 /// Most rounds in one call. After a long run of deleted keys, the call returns fewer items than requested, and a `next`.
 pub(crate) const ROUNDS_MAX: usize = 16;
+/// Over a link that needs short pages, a call begins no round after this long, so that its client gets a part before it times out.
+const SLOW_LINK_TIME: Duration = Duration::from_secs(1);
 /// Unresolved keys after which a call begins no further round. While a node is down, reading one writes it to a spare, so [`ROUNDS_MAX`]
 /// rounds of deleted keys would outlast the client's timeout.
 const READS_MAX: usize = 256;
@@ -61,7 +66,7 @@ pub(crate) async fn scan(
     limit: usize,
 ) -> Result<Bytes, OpError> {
     let mut items = Items::new(limit);
-    let mut reads = 0;
+    let (mut reads, began) = (0, Instant::now());
     for round in 0..ROUNDS_MAX {
         let wanted = limit - items.count;
         let key = (range.clone(), wanted);
@@ -87,10 +92,12 @@ pub(crate) async fn scan(
         });
         let full_at = add_items(&coordinator, &merged, &mut items, &mut reads).await?;
         range.after = full_at.or(bound).map(|key| name_of(key).to_owned());
-        if full_at.is_some() || bound.is_none() || reads >= READS_MAX {
+        let has_short_pages = |node| coordinator.transport.scan_limit(node) < limit;
+        let is_late = began.elapsed() > SLOW_LINK_TIME && (0..pages.len()).any(has_short_pages);
+        if full_at.is_some() || bound.is_none() || reads >= READS_MAX || is_late {
             let body = items.end(range.after.as_deref());
             let body = match &mut entry {
-                Some(entry) if round == 0 => entry.offer(body, &records, reads),
+                Some(entry) if round == 0 && !is_late => entry.offer(body, &records, reads),
                 _ => body.into(),
             };
             cache.put(key, entry);

@@ -104,6 +104,11 @@ async fn stable_pages(
         let leave_out: Vec<Option<String>> = (0..nodes).map(why_left_out).collect();
         let all_available = voters(ring).all(|node| leave_out[node].is_none());
         let with_values = coordinator.ring.first_of(|node| leave_out[node].is_none());
+        // A round ends with its shortest page, so longer ones would only waste the link.
+        let queried = (0..nodes).filter(|&node| leave_out[node].is_none());
+        let wanted = queried
+            .map(|node| coordinator.transport.scan_limit(node))
+            .fold(wanted, usize::min);
         let query = |((node, why_not), with_values): ((usize, &Option<String>), Partitions)| {
             let why_not = why_not.clone();
             // Where a home is missing, spares may have any share.

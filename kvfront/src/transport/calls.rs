@@ -1,6 +1,7 @@
 //! Unbatched calls to a node: pages of records, Merkle hashes and membership requests. A connection carries one at a time, and all are
 //! idempotent.
 
+use std::sync::Mutex;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -10,23 +11,29 @@ use register::membership::{NodeRequest, NodeStatus};
 use register::message::{
     HashReply, HashRequest, List, NodeEnvelope, NodeEnvelopeReply, PageReply, PageRequest, RingReply,
 };
+use register::timing::{Access, Window};
 use register::{Epoch, HlcTime, Key};
 use serde::Serialize;
 use tokio::sync::Semaphore;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, timeout};
 
-#[cfg(doc)]
-use super::REQUEST_TIMEOUT;
 use super::Transport;
 use super::connection::{PostError, encode, unreadable};
 use super::health::SelfReport;
-use super::node::{Node, SUSPECT_AFTER, Timeouts};
+use super::node::{Node, Timeouts};
 use super::send_queue::lock;
+use crate::clocks::millis;
 
 /// The timeout for lists for which the node may have to visit all its records.
 const LONG_CALL_TIMEOUT: Duration = Duration::from_secs(30);
-/// The most retries of an oversized page, each for an eighth of the records.
-const SMALLER_PAGES_MAX: usize = 3;
+/// The longest wait of a call for its turn. It is four times as long for a slow node, whose calls take longer.
+const PERMIT_TIMEOUT: Duration = Duration::from_millis(900);
+/// The time that a page should take on a slow link.
+const PAGE_TARGET_MS: u64 = 500;
+/// A page that would take longer is requested again, smaller.
+const PAGE_BODY_TIMEOUT: Duration = Duration::from_secs(2);
+/// A smaller page would not arrive much sooner with fewer records.
+const SMALL_PAGE_BYTES: usize = 32 << 10;
 
 /// The failure of a call.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -42,6 +49,13 @@ pub struct CallError {
 pub(super) trait NodeResponse: Sized {
     fn read(body: Bytes) -> Result<Self, postcard::Error>;
     fn clock(&self) -> HlcTime;
+}
+
+/// A response, with its size and the time since its request was sent.
+pub(super) struct Timed<R> {
+    pub(super) reply: R,
+    bytes: usize,
+    took: Duration,
 }
 
 /// A page in ascending key order.
@@ -98,10 +112,10 @@ impl NodeResponse for HashReply {
 }
 
 impl Transport {
-    /// Requests one page of at most `limit` records, or fewer if that many exceed the size limit.
+    /// Requests one page of at most `limit` records, or fewer if that many are too large or take too long.
     ///
     /// # Errors
-    /// There was no usable response within [`REQUEST_TIMEOUT`], or much longer for a list that may take long.
+    /// There was no usable response in time.
     /// A page in key order also fails if it meets a damaged record.
     pub async fn page(&self, node: usize, list: List, limit: u32) -> Result<PageReply, CallError> {
         Ok(self.page_at("/internal/page", node, list, limit).await?.readable)
@@ -113,16 +127,9 @@ impl Transport {
             .await
     }
 
-    async fn page_at(&self, path: &str, node: usize, list: List, mut limit: u32) -> Result<KeyPage, CallError> {
+    async fn page_at(&self, path: &str, node: usize, list: List, limit: u32) -> Result<KeyPage, CallError> {
         let target = &self.nodes[node];
-        let (permits, timeouts) = match &list {
-            List::Keys { .. } => (&target.calls, Timeouts::SHORT),
-            List::Hints { .. } => (&target.background_calls, Timeouts::SHORT),
-            // The node may have to visit all its records for these.
-            List::Ended { .. } | List::Leaves { .. } => (&target.long_calls, Timeouts::long(LONG_CALL_TIMEOUT)),
-        };
-        let mut smaller = 0;
-        loop {
+        let fetch = |permits, limit, timeouts| {
             let request = PageRequest {
                 clock: self.clocks.tick(),
                 sender: self.clocks.incarnation(),
@@ -130,28 +137,38 @@ impl Transport {
                 list: list.clone(),
                 limit,
             };
-            let page = target.call::<_, KeyPage>(permits, request.epoch, "page", path, &request, timeouts);
-            match page.await {
-                Err(error) if error.too_large && smaller < SMALLER_PAGES_MAX => {
-                    smaller += 1;
-                    limit = (limit / 8).max(1);
-                }
-                // No records, but not at the end either: the listing would never get any further.
-                Ok(page) if page.continues_after().is_none() && !page.readable.end => {
-                    return Err(CallError {
-                        node,
-                        reason: "the node sent an empty page".to_owned(),
-                    });
-                }
-                response => return response.map_err(|e| CallError { node, reason: e.reason }),
+            async move {
+                target
+                    .call::<_, KeyPage>(permits, request.epoch, "page", path, &request, timeouts)
+                    .await
             }
+        };
+        let paged = |permits| {
+            let fetch = move |limit, timeouts| fetch(permits, limit, timeouts);
+            target.paged(&target.list_records, limit, fetch, |page| page.readable.records.len())
+        };
+        let page = match &list {
+            List::Keys { .. } => paged(&target.calls).await,
+            List::Hints { .. } => paged(&target.background_calls).await,
+            // The node may have to visit all its records for these. Their time says nothing about the link.
+            List::Ended { .. } | List::Leaves { .. } => {
+                let page = fetch(&target.long_calls, limit, Timeouts::long(LONG_CALL_TIMEOUT)).await;
+                page.map(|page| page.reply)
+            }
+        };
+        let page = page.map_err(|e| CallError { node, reason: e.reason })?;
+        // No records, but not at the end either: the listing would never get any further.
+        if page.continues_after().is_none() && !page.readable.end {
+            let reason = "the node sent an empty page".to_owned();
+            return Err(CallError { node, reason });
         }
+        Ok(page)
     }
 
     /// Sends a membership request, which reads or changes the node's own status.
     ///
     /// # Errors
-    /// There was no usable response within [`REQUEST_TIMEOUT`]; the node may have applied the request.
+    /// There was no usable response in time; the node may have applied the request.
     pub async fn call_node(&self, node: usize, request: NodeRequest) -> Result<NodeEnvelopeReply, CallError> {
         Ok(self.call_node_at("/internal/node", node, request).await?.0)
     }
@@ -186,41 +203,14 @@ impl Transport {
         node: usize,
         request: NodeRequest,
     ) -> Result<(NodeEnvelopeReply, Option<AllClear>), CallError> {
-        let envelope = NodeEnvelope {
-            clock: self.clocks.tick(),
-            sender: self.clocks.incarnation(),
-            epoch: self.ring.epoch(),
-            request,
-        };
-        let target = &self.nodes[node];
-        let sent_at = Instant::now();
-        let (response, all_clear): (NodeEnvelopeReply, Option<AllClear>) = target
-            .call(
-                &target.background_calls,
-                envelope.epoch,
-                "node",
-                path,
-                &envelope,
-                Timeouts::SHORT,
-            )
-            .await
-            .map_err(|e| CallError { node, reason: e.reason })?;
-        let status = &response.status;
-        target.reported(SelfReport {
-            clock: response.clock,
-            round_trip: sent_at.elapsed(),
-            incarnation: status.incarnation,
-            commit: status.commit,
-            floor: status.floor,
-            standing: status.standing,
-        });
-        Ok((response, all_clear))
+        let response = self.nodes[node].call_writer(self.ring.epoch(), path, request).await;
+        response.map_err(|e| CallError { node, reason: e.reason })
     }
 
     /// Requests hashes of a node's Merkle trees: the leaves of these partitions, or the root of each.
     ///
     /// # Errors
-    /// There was no usable response within [`REQUEST_TIMEOUT`].
+    /// There was no usable response in time.
     pub async fn hashes(&self, node: usize, partitions: Option<Vec<u16>>) -> Result<HashReply, CallError> {
         let request = HashRequest {
             clock: self.clocks.tick(),
@@ -237,13 +227,94 @@ impl Transport {
             &request,
             Timeouts::SHORT,
         );
-        response.await.map_err(|e| CallError { node, reason: e.reason })
+        Ok(response.await.map_err(|e| CallError { node, reason: e.reason })?.reply)
     }
 }
 
 impl Node {
-    /// Makes one call as soon as a permit is free. The timeout covers the wait for the permit and for the response. A timeout on the permit
-    /// does not count against the node, which was never contacted.
+    /// Sends a membership request. All of them pass through the node's writer.
+    pub(super) async fn call_writer(
+        &self,
+        epoch: Epoch,
+        path: &str,
+        request: NodeRequest,
+    ) -> Result<(NodeEnvelopeReply, Option<AllClear>), PostError> {
+        let commits = request != NodeRequest::Status;
+        let envelope = NodeEnvelope {
+            clock: self.clocks.tick(),
+            sender: self.clocks.incarnation(),
+            epoch,
+            request,
+        };
+        let timeouts = Timeouts::exchange(Access::Write);
+        let Timed::<(NodeEnvelopeReply, _)> { reply, bytes, took } = self
+            .call(&self.background_calls, epoch, "node", path, &envelope, timeouts)
+            .await?;
+        let NodeEnvelopeReply { clock, done, status } = &reply.0;
+        if commits && *done {
+            self.health.measure(Access::Write, bytes, took);
+        }
+        self.reported(SelfReport {
+            clock: *clock,
+            round_trip: took,
+            incarnation: status.incarnation,
+            commit: status.commit,
+            floor: status.floor,
+            standing: status.standing,
+        });
+        Ok(reply)
+    }
+
+    /// Fetches a page of as many records as the link carries in a moment, and at most `wanted`. A request cannot limit the bytes, so a page
+    /// that proves too large is requested again with one record, and the next ones grow from there.
+    pub(super) async fn paged<R, F: Future<Output = Result<Timed<R>, PostError>>>(
+        &self,
+        window: &Mutex<Window>,
+        wanted: u32,
+        fetch: impl Fn(u32, Timeouts) -> F,
+        records: fn(&R) -> usize,
+    ) -> Result<R, PostError> {
+        let mut limit = wanted.min(u32::try_from(lock(window).size()).unwrap_or(u32::MAX));
+        loop {
+            let body = if limit > 1 {
+                PAGE_BODY_TIMEOUT
+            } else {
+                Timeouts::SHORT.body
+            };
+            match fetch(
+                limit,
+                Timeouts {
+                    body,
+                    ..Timeouts::SHORT
+                },
+            )
+            .await
+            {
+                Ok(Timed { reply, bytes, took }) => {
+                    let round_trip_ms = self.health.timing().typical_ms(Access::Read).unwrap_or(0);
+                    let took_ms = if bytes < SMALL_PAGE_BYTES { 0 } else { millis(took) };
+                    lock(window).record(
+                        records(&reply) as u64,
+                        took_ms,
+                        PAGE_TARGET_MS + round_trip_ms.min(PAGE_TARGET_MS),
+                    );
+                    return Ok(reply);
+                }
+                Err(error) => {
+                    // A node that responds to probes meanwhile needs too long to read that many records.
+                    let is_too_large = error.too_large
+                        || error.timed_out && self.health.has_read_within(Timeouts::SHORT.lost_after * 3 / 4);
+                    if !is_too_large || limit <= 1 {
+                        return Err(error);
+                    }
+                    lock(window).reset();
+                    limit = 1;
+                }
+            }
+        }
+    }
+
+    /// Makes one call as soon as a permit is free. A timeout on the permit does not count against the node, which was never contacted.
     pub(super) async fn call<Q: Serialize, R: NodeResponse>(
         &self,
         permits: &Semaphore,
@@ -252,42 +323,27 @@ impl Node {
         path: &str,
         request: &Q,
         timeouts: Timeouts,
-    ) -> Result<R, PostError> {
-        let wait_ms = timeouts.lost_after.as_millis();
-        let deadline = Instant::now() + timeouts.lost_after;
-        let Ok(permit) = timeout_at(deadline, permits.acquire()).await else {
+    ) -> Result<Timed<R>, PostError> {
+        let max_wait = match timeouts.access {
+            None => timeouts.lost_after,
+            Some(_) if self.health.timing().bottleneck().is_some() => 4 * PERMIT_TIMEOUT,
+            Some(_) => PERMIT_TIMEOUT,
+        };
+        let Ok(permit) = timeout(max_wait, permits.acquire()).await else {
+            let wait_ms = max_wait.as_millis();
             let reason = format!("too many requests are queued for this node: no free slot within {wait_ms} ms");
             self.record_rejection(name, &reason);
             return Err(PostError::unsent(reason));
         };
         let _permit = permit.map_err(|_| PostError::unsent("kvfront is stopping"))?;
         let sent_at = Instant::now();
-        let response = timeout_at(deadline, self.call_now(epoch, name, path, request, timeouts)).await;
-        response.unwrap_or_else(|_| {
-            let reason = format!("no answer within {wait_ms} ms");
-            if timeouts.is_long() || sent_at.elapsed() < SUSPECT_AFTER {
-                self.record_rejection(name, &reason);
-            } else {
-                self.failed(name, &reason);
-            }
-            Err(PostError::sent(reason))
-        })
-    }
-
-    async fn call_now<Q: Serialize, R: NodeResponse>(
-        &self,
-        epoch: Epoch,
-        name: &'static str,
-        path: &str,
-        request: &Q,
-        timeouts: Timeouts,
-    ) -> Result<R, PostError> {
         let mut slot = lock(&self.idle_connections).pop();
-        let result: Result<R, PostError> = async {
+        let result: Result<Timed<R>, PostError> = async {
             let body = self.post(&mut slot, epoch, path, encode(request)?, timeouts).await?;
+            let (bytes, took) = (body.len(), sent_at.elapsed());
             let reply = R::read(body).map_err(unreadable)?;
             self.observe(reply.clock())?;
-            Ok(reply)
+            Ok(Timed { reply, bytes, took })
         }
         .await;
         match &result {
@@ -298,8 +354,10 @@ impl Node {
             }
             // The node is healthy: it rejected the request, or the response was too large.
             Err(error) if error.too_large || error.outdated => {}
-            Err(error) if error.rejected || timeouts.is_long() => self.record_rejection(name, &error.reason),
-            Err(error) => self.failed(name, &error.reason),
+            Err(error) => match timeouts.access {
+                Some(access) if !error.rejected => self.failed(name, access, error),
+                _ => self.record_rejection(name, &error.reason),
+            },
         }
         result
     }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::StatusCode;
 use register::message::{ChangesReply, ChangesRequest};
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
 use super::Transport;
 use super::connection::{Connection, connected};
@@ -17,7 +17,7 @@ use super::rejection::is_ring_rejection;
 
 /// The path of the feed.
 const CHANGES_PATH: &str = "/internal/changes";
-/// The time allowed for a response, on top of the requested wait.
+/// The silence allowed in a response, on top of the requested wait.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Most changes per request.
 const MAX_PAGE_CHANGES: u32 = 1_024;
@@ -88,14 +88,20 @@ impl ChangesClient {
             let addressee = transport.nodes[node].addressee().await?;
             let connection = connected(&mut slot, authority, &transport.nodes[node].own.credentials).await?;
             let response = connection
-                .post(authority, addressee.as_ref(), CHANGES_PATH, Bytes::from(body))
+                .post(
+                    authority,
+                    addressee.as_ref(),
+                    CHANGES_PATH,
+                    Bytes::from(body),
+                    range.wait + RESPONSE_TIMEOUT,
+                )
                 .await;
             response.map(|response| (response.status(), response.into_body()))
         };
-        let Ok(response) = timeout(range.wait + RESPONSE_TIMEOUT, exchange).await else {
+        let response = exchange.await;
+        if response.as_ref().is_err_and(|error| error.timed_out || error.too_large) {
             self.limit = 1;
-            return Err(format!("no answer within {:?}", range.wait + RESPONSE_TIMEOUT));
-        };
+        }
         let (status, body) = response.map_err(|e| e.reason)?;
         if is_ring_rejection(status, &body) {
             // The caller retries, under this document or under the newer one that this finds.
@@ -113,7 +119,7 @@ impl ChangesClient {
 
         let bytes: usize = reply.changes.iter().map(|change| change.state.size_bytes()).sum();
         let is_complete = reply.changes.len() < self.limit as usize && bytes < UNTRUNCATED_MAX_BYTES;
-        // Twice the page must fit the timeout too. The time of a complete page says nothing, because it includes the wait.
+        // The time of a complete page says nothing, because it includes the wait.
         if is_complete || requested_at.elapsed() < RESPONSE_TIMEOUT / 2 {
             self.limit = (self.limit * 2).min(MAX_PAGE_CHANGES);
         }

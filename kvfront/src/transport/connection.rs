@@ -10,23 +10,28 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::FutureExt;
 use http::{HeaderValue, Method, Request, Response, header};
-use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
+use http_body_util::{BodyExt, Full};
 use http_client::addressee::{FOR_HEADER, wrong_peer};
 use http_client::{Credentials, MAX_BUFFER_BYTES, lookup, with_causes};
+use hyper::body::{Body, Incoming};
 use hyper::client::conn::http1::{Builder, SendRequest};
 use hyper_util::rt::TokioIo;
 use register::identity::IDENTITY_HEADER;
 use tokio::net::TcpStream;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
-/// The timeout of an envelope or a call.
+/// The longest silence in a call that does not write.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
+/// The longest silence in an envelope, or in a call that writes: an operation's whole deadline.
+pub(super) const EXCHANGE_TIMEOUT: Duration = Duration::from_secs(2);
+/// The longest time for the body of a response that cannot be made smaller.
+pub(super) const BODY_TIMEOUT: Duration = Duration::from_secs(20);
 /// The longest wait for DNS. A slower lookup continues, and serves the next attempt.
 const LOOKUP_TIMEOUT: Duration = Duration::from_millis(300);
 /// The timeout for opening a TCP connection.
-pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_millis(300);
+pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// The timeout for the TLS handshake after it.
-const TLS_TIMEOUT: Duration = Duration::from_millis(500);
+const TLS_TIMEOUT: Duration = Duration::from_secs(1);
 /// The largest reply that is read. A node whose reply would be larger is sent smaller envelopes.
 pub(super) const MAX_REPLY_BYTES: usize = 64 << 20;
 
@@ -50,8 +55,10 @@ impl fmt::Debug for Connection {
 pub(super) struct PostError {
     /// False when the request certainly never reached the node.
     pub(super) delivered: bool,
-    /// True when the reply was larger than [`MAX_REPLY_BYTES`].
+    /// True when the reply was larger than [`MAX_REPLY_BYTES`], or too large to arrive in time. The node is healthy.
     pub(super) too_large: bool,
+    /// True if the node was silent for too long.
+    pub(super) timed_out: bool,
     /// True if the node rejected the request.
     pub(super) rejected: bool,
     /// True if it was rejected for an outdated ring document. The node is healthy.
@@ -66,6 +73,7 @@ impl PostError {
         Self {
             delivered: false,
             too_large: false,
+            timed_out: false,
             rejected: false,
             outdated: false,
             reason: reason.into(),
@@ -92,10 +100,15 @@ impl PostError {
     pub(super) fn sent(reason: impl Into<String>) -> Self {
         Self {
             delivered: true,
-            too_large: false,
-            rejected: false,
-            outdated: false,
-            reason: reason.into(),
+            ..Self::unsent(reason)
+        }
+    }
+
+    /// The request was sent, and the node has been silent for this long.
+    pub(super) fn timed_out(silence: Duration) -> Self {
+        Self {
+            timed_out: true,
+            ..Self::sent(format!("no answer within {} ms", silence.as_millis()))
         }
     }
 }
@@ -132,14 +145,34 @@ impl Connection {
         self.sender.is_closed()
     }
 
-    /// Sends one request and reads the whole response. The caller sets the time limit, and drops the connection after any error.
+    /// Sends one request and reads the whole response, unless the node is silent for `silence`. The caller drops the connection after any
+    /// error.
     pub(super) async fn post(
         &mut self,
         authority: &str,
         addressee: Option<&HeaderValue>,
         path: &str,
         body: Bytes,
+        silence: Duration,
     ) -> Result<Response<Bytes>, PostError> {
+        let head = timeout(silence, self.send(authority, addressee, path, body)).await;
+        read_body(
+            head.map_err(|_| PostError::timed_out(silence))??,
+            silence,
+            BODY_TIMEOUT,
+            || (),
+        )
+        .await
+    }
+
+    /// Sends one request and reads the head of the response. The caller sets the time limit.
+    pub(super) async fn send(
+        &mut self,
+        authority: &str,
+        addressee: Option<&HeaderValue>,
+        path: &str,
+        body: Bytes,
+    ) -> Result<Response<Incoming>, PostError> {
         let mut request = Request::builder()
             .method(Method::POST)
             .uri(path)
@@ -175,16 +208,52 @@ impl Connection {
         if let Some(found) = wrong_peer(KVSTORE, &response) {
             return Err(PostError::rejected(format!("it is a {found:.32}, not a kvstore")));
         }
-        let (head, body) = response.into_parts();
-        let body = Limited::new(body, MAX_REPLY_BYTES)
-            .collect()
-            .await
-            .map_err(|e| PostError {
-                too_large: e.is::<LengthLimitError>(),
-                ..PostError::sent(format!("incomplete response: {e}"))
-            })?;
-        Ok(Response::from_parts(head, body.to_bytes()))
+        Ok(response)
     }
+}
+
+/// Reads a body for as long as its bytes keep arriving, and calls `on_progress` while more are to come. One that would take longer than
+/// `max_time` is given up early, to free the link for a smaller one.
+pub(super) async fn read_body(
+    response: Response<Incoming>,
+    silence: Duration,
+    max_time: Duration,
+    on_progress: impl Fn(),
+) -> Result<Response<Bytes>, PostError> {
+    let (head, mut body) = response.into_parts();
+    let (began, mut chunks, mut received) = (Instant::now(), Vec::new(), 0);
+    while let Some(frame) = timeout(silence, body.frame())
+        .await
+        .map_err(|_| PostError::timed_out(silence))?
+    {
+        let frame = frame.map_err(|e| PostError::sent(format!("incomplete response: {e}")))?;
+        let chunk = frame.into_data().unwrap_or_default();
+        received += chunk.len() as u128;
+        chunks.push(chunk);
+        if body.is_end_stream() {
+            break;
+        }
+        let (total, elapsed) = (received + u128::from(body.size_hint().lower()), began.elapsed());
+        // The first bytes say little about the speed.
+        let is_too_slow = elapsed > max_time / 4 && elapsed.as_millis() * total > max_time.as_millis() * received;
+        if is_too_slow || total > MAX_REPLY_BYTES as u128 {
+            let reason = format!(
+                "a response of {total} bytes is too large: {received} arrived in {} ms",
+                elapsed.as_millis()
+            );
+            return Err(PostError {
+                too_large: true,
+                ..PostError::sent(reason)
+            });
+        }
+        on_progress();
+    }
+    let body = if chunks.len() == 1 {
+        chunks.remove(0)
+    } else {
+        chunks.concat().into()
+    };
+    Ok(Response::from_parts(head, body))
 }
 
 /// The connection in `slot`, reopened if it is missing or closed.

@@ -2,14 +2,16 @@
 //! time over its own connection. A *probe* is an empty envelope, as a health check of an idle or suspected node.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use register::membership::NodeRequest;
+use register::timing::Access;
 use register::{Envelope, EnvelopeReply, Epoch, Key, Request};
 use service::Shutdown;
 
-use super::connection::{Connection, PostError, encode_sized, unreadable};
+use super::connection::{Connection, EXCHANGE_TIMEOUT, PostError, encode_sized, unreadable};
 use super::health::SelfReport;
 use super::identity::state::IdentityState;
 use super::node::{MessageKind, Node, Timeouts};
@@ -18,33 +20,33 @@ use super::send_queue::{ENVELOPE_MAX_REQUESTS, LaneRole, Pending, Ticket};
 
 /// The probe interval for a suspected node.
 const PROBE_SUSPECTED_EVERY: Duration = Duration::from_millis(250);
-/// The delay of the first probe. A node whose writes hang may still respond to it, which would end the suspicion at once.
+/// The delay of the first probe. An overdue response often arrives meanwhile.
 const FIRST_PROBE_AFTER: Duration = Duration::from_millis(125);
 /// The probe interval until a node's clock is known. It is short for a quick start-up.
 const PROBE_UNKNOWN_EVERY: Duration = Duration::from_millis(50);
-/// A node is probed after being idle for this long.
+/// A node is probed after serving no read for this long.
 const PROBE_QUIET_AFTER: Duration = Duration::from_secs(2);
 /// The path envelopes go to.
 const EXCHANGE_PATH: &str = "/internal/exchange";
 
 impl Node {
     /// Sends one envelope, and completes the ticket of each message in it.
-    async fn exchange(&self, slot: &mut Option<Connection>, batch: Vec<Pending>) {
+    async fn exchange(&self, slot: &mut Option<Connection>, kind: MessageKind, batch: Vec<Pending>) {
         let Some(epoch) = batch.first().map(|first| first.epoch) else {
             return;
         };
         self.metrics.envelope(batch.len());
         let bytes = batch.iter().map(|pending| pending.cost).sum();
         let (requests, tickets): (Vec<_>, Vec<_>) = batch.into_iter().map(|p| ((p.key, p.request), p.ticket)).unzip();
-        let sent = requests.len();
-        match self.send_envelope(slot, epoch, requests, bytes).await {
+        let (sent, batch_max) = (requests.len(), &self.batch_max[kind as usize]);
+        match self.send_envelope(slot, kind, epoch, requests, bytes).await {
             Ok(reply) => {
-                self.grow_batches();
+                grow_batches(batch_max);
                 Ticket::reply_all(tickets.into_iter().zip(reply.replies));
             }
             Err(error) => {
                 if error.too_large {
-                    self.batch_max.store((sent / 2).max(1), Ordering::Relaxed);
+                    batch_max.store((sent / 2).max(1), Ordering::Relaxed);
                 }
                 fail_all(tickets, &error);
             }
@@ -55,55 +57,67 @@ impl Node {
     async fn send_envelope(
         &self,
         slot: &mut Option<Connection>,
+        kind: MessageKind,
         epoch: Epoch,
         requests: Vec<(Key, Request)>,
         bytes: usize,
     ) -> Result<EnvelopeReply, PostError> {
         let expected = requests.len();
         let sent_at = tokio::time::Instant::now();
-        let result = self
-            .post_envelope(slot, epoch, requests, bytes)
-            .await
-            .and_then(|reply| {
-                if reply.replies.len() == expected {
-                    Ok(reply)
-                } else {
-                    Err(PostError::sent(format!(
-                        "the node sent {} replies to {expected} requests",
-                        reply.replies.len()
-                    )))
-                }
-            });
+        let has_writes = requests.iter().any(|(_, request)| !request.is_read());
+        let access = if has_writes { Access::Write } else { Access::Read };
+        let timeouts = match kind {
+            _ if requests.is_empty() => Timeouts::SHORT,
+            // Later, no client would wait for it any more.
+            MessageKind::Read => Timeouts {
+                body: EXCHANGE_TIMEOUT,
+                ..Timeouts::exchange(access)
+            },
+            MessageKind::Change => Timeouts {
+                body: 2 * EXCHANGE_TIMEOUT,
+                ..Timeouts::exchange(access)
+            },
+            MessageKind::Bulk => Timeouts::exchange(access),
+        };
+        let exchange = async {
+            let request = self.encode_envelope(epoch, requests, bytes)?;
+            let response = self.post(slot, epoch, EXCHANGE_PATH, request, timeouts).await?;
+            let reply = self.read_reply(&response)?;
+            let count = reply.replies.len();
+            if count != expected {
+                return Err(PostError::sent(format!(
+                    "the node sent {count} replies to {expected} requests"
+                )));
+            }
+            if kind != MessageKind::Bulk && access.is_measured_by(reply.replies.iter()) {
+                self.health.measure(access, bytes + response.len(), sent_at.elapsed());
+            }
+            Ok(reply)
+        };
+        self.writes_in_flight.fetch_add(has_writes.into(), Ordering::Relaxed);
+        let result = exchange.await;
+        self.writes_in_flight.fetch_sub(has_writes.into(), Ordering::Relaxed);
         match &result {
-            Ok(reply) => self.record_response(SelfReport {
-                clock: reply.clock,
-                round_trip: sent_at.elapsed(),
-                incarnation: reply.incarnation,
-                commit: reply.commit,
-                floor: reply.floor,
-                standing: reply.standing,
-            }),
+            Ok(reply) => self.record_response(
+                access,
+                SelfReport {
+                    clock: reply.clock,
+                    round_trip: sent_at.elapsed(),
+                    incarnation: reply.incarnation,
+                    commit: reply.commit,
+                    floor: reply.floor,
+                    standing: reply.standing,
+                },
+            ),
             Err(error) if error.outdated => {}
             Err(error) => {
                 *slot = None;
                 if !error.too_large {
-                    self.failed("exchange", &error.reason);
+                    self.failed("exchange", access, error);
                 }
             }
         }
         result
-    }
-
-    async fn post_envelope(
-        &self,
-        slot: &mut Option<Connection>,
-        epoch: Epoch,
-        requests: Vec<(Key, Request)>,
-        bytes: usize,
-    ) -> Result<EnvelopeReply, PostError> {
-        let body = self.encode_envelope(epoch, requests, bytes)?;
-        let body = self.post(slot, epoch, EXCHANGE_PATH, body, Timeouts::SHORT).await?;
-        self.read_reply(&body)
     }
 
     /// Decodes a reply, and merges the node's clock into ours.
@@ -127,10 +141,14 @@ impl Node {
     async fn probe(&self, slot: &mut Option<Connection>) {
         let epoch = self.newest.get().epoch();
         if !matches!(*self.identity_state.borrow(), IdentityState::Unreached(_)) {
-            drop(self.send_envelope(slot, epoch, Vec::new(), 0).await);
+            drop(self.send_envelope(slot, MessageKind::Read, epoch, Vec::new(), 0).await);
+            if self.health.timing().is_disk_hung() && self.writes_in_flight.load(Ordering::Relaxed) == 0 {
+                // This passes through the node's writer, so it shows a recovery even if no client writes.
+                drop(self.call_writer(epoch, "/internal/node", NodeRequest::Status).await);
+            }
         } else if let Err(error) = self.reach(slot, epoch).await {
             *slot = None;
-            self.failed("exchange", &error.reason);
+            self.failed("exchange", Access::Read, &error);
         } else {
             self.own.recheck.notify_one();
         }
@@ -147,14 +165,13 @@ impl Node {
         self.check_status(response.status(), response.body())?;
         self.read_reply(response.body()).map(drop)
     }
+}
 
-    fn grow_batches(&self) {
-        let now = self.batch_max.load(Ordering::Relaxed);
-        if now < ENVELOPE_MAX_REQUESTS {
-            // Two lanes may overwrite each other's update. That is harmless, because the limit is only a heuristic.
-            self.batch_max
-                .store((now + now / 8 + 1).min(ENVELOPE_MAX_REQUESTS), Ordering::Relaxed);
-        }
+fn grow_batches(batch_max: &AtomicUsize) {
+    let now = batch_max.load(Ordering::Relaxed);
+    if now < ENVELOPE_MAX_REQUESTS {
+        // Two lanes may overwrite each other's update. That is harmless, because the limit is only a heuristic.
+        batch_max.store((now + now / 8 + 1).min(ENVELOPE_MAX_REQUESTS), Ordering::Relaxed);
     }
 }
 
@@ -169,9 +186,9 @@ pub(super) async fn run_lane(node: Arc<Node>, kind: MessageKind, role: LaneRole,
     let mut slot = None;
     let work = async {
         loop {
-            let batch_max = node.batch_max.load(Ordering::Relaxed);
+            let batch_max = node.batch_max[kind as usize].load(Ordering::Relaxed);
             let batch = node.queue(kind).take(role, batch_max).await;
-            node.exchange(&mut slot, batch).await;
+            node.exchange(&mut slot, kind, batch).await;
         }
     };
     tokio::select! {

@@ -1,16 +1,19 @@
-//! Failure detection: a node is suspected after failures or silence, and trusted again on its first good response.
+//! Failure detection: a node is suspected after failures or silence, and trusted again on its first good response of the same
+//! kind. [`register::timing`] has the rules.
 //!
 //! A slow node cannot be told from a dead one, so a suspicion may be wrong. That costs time but never correctness, which rests on quorums.
 
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
+use register::timing::{Access, NodeTiming, Speed};
 use register::{Ballot, HlcTime, Standing};
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 
 use super::send_queue::lock;
+use crate::clocks::millis;
 
 /// After a failed connection attempt, messages fail at once for this long instead of each trying to connect.
 pub(super) const RECONNECT_PAUSE: Duration = Duration::from_millis(100);
@@ -68,9 +71,11 @@ pub struct NodeStatus {
 /// Health of one node. Starts suspected: nothing is known of it yet.
 #[derive(Debug)]
 pub(super) struct Health {
-    suspected: AtomicBool,
+    timing: Mutex<NodeTiming>,
+    /// The zero of the clock that `timing` gets.
+    created: Instant,
     skewed: AtomicBool,
-    /// Notified when either is set.
+    /// Notified when the node becomes suspected or skewed.
     worsened: Notify,
     state: Mutex<State>,
 }
@@ -78,6 +83,7 @@ pub(super) struct Health {
 #[derive(Debug, Default)]
 struct State {
     last_response: Option<Instant>,
+    last_read: Option<Instant>,
     last_report: Option<SelfReport>,
     learnt: bool,
     clock_ahead_ms: Option<i64>,
@@ -91,7 +97,8 @@ struct State {
 impl Health {
     pub(super) fn new() -> Self {
         Self {
-            suspected: AtomicBool::new(true),
+            timing: Mutex::default(),
+            created: Instant::now(),
             skewed: AtomicBool::new(false),
             worsened: Notify::new(),
             state: Mutex::default(),
@@ -99,7 +106,21 @@ impl Health {
     }
 
     pub(super) fn is_suspected(&self) -> bool {
-        self.suspected.load(Ordering::Relaxed)
+        self.timing().is_suspected()
+    }
+
+    pub(super) fn timing(&self) -> MutexGuard<'_, NodeTiming> {
+        lock(&self.timing)
+    }
+
+    pub(super) fn speed(&self, now: Instant) -> Speed {
+        self.timing().speed(millis(now - self.created))
+    }
+
+    /// See [`NodeTiming::measure`].
+    pub(super) fn measure(&self, access: Access, bytes: usize, took: Duration) {
+        self.timing()
+            .measure(access, bytes as u64, millis(took), millis(self.created.elapsed()));
     }
 
     pub(super) fn is_skewed(&self) -> bool {
@@ -116,18 +137,38 @@ impl Health {
         state.last_response.is_none() && state.error.is_none()
     }
 
-    /// Records a successful response to an envelope, which clears any suspicion.
-    pub(super) fn record_response(&self, report: SelfReport, now_unix_ms: u64) -> HealthChange {
+    /// Records a successful response to an envelope.
+    pub(super) fn record_response(&self, access: Access, report: SelfReport, now_unix_ms: u64) -> HealthChange {
         let mut state = lock(&self.state);
         state.last_response = Some(Instant::now());
-        state.error = None;
+        if access == Access::Read {
+            state.last_read = state.last_response;
+        }
         state.down_until = None;
-        let changed = state.note(report, now_unix_ms);
         self.skewed.store(false, Ordering::Relaxed);
         HealthChange {
-            came_back: self.suspected.swap(false, Ordering::Relaxed),
-            changed,
+            changed: state.note(report, now_unix_ms),
+            came_back: self.recover(&mut state, |timing| timing.responded(access)),
         }
+    }
+
+    /// See [`NodeTiming::writer_responded`].
+    pub(super) fn writer_responded(&self) -> HealthChange {
+        HealthChange {
+            came_back: self.recover(&mut lock(&self.state), NodeTiming::writer_responded),
+            changed: false,
+        }
+    }
+
+    /// Returns true if `record` ends a suspicion.
+    fn recover(&self, state: &mut State, record: impl FnOnce(&mut NodeTiming)) -> bool {
+        let mut timing = self.timing();
+        let was_suspected = timing.is_suspected();
+        record(&mut timing);
+        if !timing.is_suspected() {
+            state.error = None;
+        }
+        was_suspected && !timing.is_suspected()
     }
 
     /// Records a good response to a call other than an envelope. It does not clear a suspicion, because envelopes may still fail.
@@ -149,10 +190,17 @@ impl Health {
         state.clock_ahead_ms = ahead_ms.or(state.clock_ahead_ms);
     }
 
-    /// Records a failure or a timeout. Returns true if the node was not suspected before.
+    /// Records a failure. Returns true if the node was not suspected before.
     pub(super) fn suspect(&self, reason: &str) -> bool {
-        lock(&self.state).error = Some(reason.to_owned());
-        let was_suspected = self.suspected.swap(true, Ordering::Relaxed);
+        self.suspect_by(reason, NodeTiming::failed)
+    }
+
+    /// Like [`Self::suspect`], for the failure or timeout that `record` records.
+    pub(super) fn suspect_by(&self, reason: &str, record: impl FnOnce(&mut NodeTiming)) -> bool {
+        let (mut state, mut timing) = (lock(&self.state), self.timing());
+        state.error = Some(reason.to_owned());
+        let was_suspected = timing.is_suspected();
+        record(&mut timing);
         self.worsened.notify_one();
         !was_suspected
     }
@@ -169,9 +217,14 @@ impl Health {
         down.then(|| state.error.clone().unwrap_or_else(|| "cannot connect".to_owned()))
     }
 
-    /// Whether the node is suspected or skewed, or has not responded for `silence`.
+    /// Whether the node is suspected or skewed, or has served no read for `silence`. Only reads show the time of the link alone.
     pub(super) fn is_in_doubt(&self, silence: Duration) -> bool {
         self.trusted_until(silence).is_none()
+    }
+
+    /// Whether it has served a read or a probe so recently.
+    pub(super) fn has_read_within(&self, span: Duration) -> bool {
+        lock(&self.state).last_read.is_some_and(|at| at.elapsed() < span)
     }
 
     /// Waits until [`Self::is_in_doubt`]. Only one task may wait.
@@ -182,7 +235,7 @@ impl Health {
     }
 
     fn trusted_until(&self, silence: Duration) -> Option<Instant> {
-        let until = lock(&self.state).last_response? + silence;
+        let until = lock(&self.state).last_read? + silence;
         (!self.is_suspected() && !self.is_skewed() && Instant::now() < until).then_some(until)
     }
 
@@ -197,13 +250,15 @@ impl Health {
         let suspected = self.is_suspected();
         let state = lock(&self.state);
         let report = state.last_report;
+        let hung = self
+            .timing()
+            .is_disk_hung()
+            .then(|| "its disk is slow or hangs: it serves reads, but a write is overdue".to_owned());
         NodeStatus {
             suspected,
             learnt: state.learnt,
-            last_answer_ms_ago: state
-                .last_response
-                .map(|at| u64::try_from(at.elapsed().as_millis()).unwrap_or(u64::MAX)),
-            error: state.error.clone().or_else(|| {
+            last_answer_ms_ago: state.last_response.map(|at| millis(at.elapsed())),
+            error: hung.or_else(|| state.error.clone()).or_else(|| {
                 report
                     .and_then(|report| why_not_voting(report.standing))
                     .map(str::to_owned)
@@ -285,10 +340,10 @@ mod tests {
     #[test]
     fn a_node_is_learnt_once_it_votes_and_changes_are_reported() {
         let health = Health::new();
-        let updates = health.record_response(report(1, 0, Standing::Blank), 1_000);
+        let updates = health.record_response(Access::Read, report(1, 0, Standing::Blank), 1_000);
         assert!(updates.came_back && updates.changed && !health.is_clock_known());
         assert!(health.status().error.unwrap().contains("being set up"));
-        let again = health.record_response(report(1, 0, Standing::Blank), 1_000);
+        let again = health.record_response(Access::Read, report(1, 0, Standing::Blank), 1_000);
         assert!(!again.came_back && !again.changed);
         assert!(health.reported(report(1, 1, Standing::Voting), 900).changed);
         assert!(health.is_clock_known());
@@ -308,7 +363,7 @@ mod tests {
         ];
         for (event, after_sec) in events.into_iter().zip([5, 1, 1]) {
             let (health, began) = (Health::new(), Instant::now());
-            health.record_response(report(1, 0, Standing::Voting), 0);
+            health.record_response(Access::Read, report(1, 0, Standing::Voting), 0);
             tokio::join!(health.until_in_doubt(Duration::from_secs(5)), async {
                 tokio::time::sleep(Duration::from_secs(1)).await;
                 event(&health);
@@ -321,7 +376,7 @@ mod tests {
     fn a_slow_response_is_not_a_wrong_clock() {
         let health = Health::new();
         for (now_ms, ahead_ms) in [(1_700, 0), (3_000, -1_200), (600, 400)] {
-            health.record_response(report(1, 0, Standing::Voting), now_ms);
+            health.record_response(Access::Read, report(1, 0, Standing::Voting), now_ms);
             assert_eq!(health.status().clock_ahead_ms, Some(ahead_ms));
         }
     }
@@ -330,12 +385,12 @@ mod tests {
     fn the_highest_commit_of_each_incarnation_is_remembered() {
         let health = Health::new();
         for (incarnation, commit) in [(1, 10), (1, 7), (2, 3)] {
-            health.record_response(report(incarnation, commit, Standing::Voting), 0);
+            health.record_response(Access::Read, report(incarnation, commit, Standing::Voting), 0);
         }
-        health.record_response(report(2, 99, Standing::Returned), 0);
+        health.record_response(Access::Read, report(2, 99, Standing::Returned), 0);
         assert_eq!((health.commit_shown(1), health.commit_shown(2)), (Some(10), Some(3)));
         for incarnation in 3..30 {
-            health.record_response(report(incarnation, 1, Standing::Voting), 0);
+            health.record_response(Access::Read, report(incarnation, 1, Standing::Voting), 0);
         }
         assert_eq!((health.commit_shown(1), health.commit_shown(29)), (None, Some(1)));
     }

@@ -6,15 +6,16 @@
 //! Whatever is queued for a node while an envelope is in flight goes out as the next one: large batches under load, no added delay when
 //! idle. Reads and writes are queued separately, as reads do not wait for the disk. A second lane sends reads when many are waiting. Writes
 //! have only one lane, so they arrive in queue order as long as each envelope gets its response: reordering blind writes to one key would
-//! cost more than a second lane gains.
+//! cost more than a second lane gains. Only large values have a lane of their own.
 //!
 //! - A Paxos message passes through `send_queue`, `exchange`, `node` and `connection`.
 //! - Other requests: `calls`, `scan`, `ring_call`, `damage`, `disk`, and the long polls `changes` and `expired`.
-//! - `health`: failure detection. `identity`: checks that a URL leads to the right node.
+//! - `health`: failure detection. `congestion`: slow nodes and full links. `identity`: checks that a URL leads to the right node.
 //! - `pool`: the tasks of each node. `rejection`: a node's error responses.
 
 mod calls;
 pub(crate) mod changes;
+mod congestion;
 mod connection;
 mod damage;
 mod disk;
@@ -37,6 +38,7 @@ use std::time::Duration;
 use http_client::Credentials;
 use register::message::RingReply;
 use register::reconfiguration::Adoption;
+use register::timing::{QUEUE_WAIT_MS, WRITE_QUEUE_WAIT_MS};
 use register::{Epoch, Key, Request};
 use service::Shutdown;
 use tokio::sync::watch;
@@ -45,17 +47,19 @@ use tokio_util::task::TaskTracker;
 
 pub use self::calls::CallError;
 pub(crate) use self::calls::KeyPage;
+pub(crate) use self::congestion::WritePermit;
 pub use self::connection::REQUEST_TIMEOUT;
 pub use self::health::NodeStatus;
 pub(crate) use self::health::why_not_voting;
 pub(crate) use self::identity::cluster::{ForeignNode, OwnCluster};
-pub(crate) use self::node::SUSPECT_AFTER;
+pub(crate) use self::node::{BULK_BYTES, SUSPECT_AFTER};
 pub(crate) use self::ring_call::RingCaller;
 pub use self::ring_call::{RingCallError, RingReport};
 pub(crate) use self::scan::ScanPage;
 pub use self::send_queue::Mailbox;
 pub(crate) use self::send_queue::Ticket;
 
+use self::connection::EXCHANGE_TIMEOUT;
 use self::node::MessageKind;
 use self::pool::{Pool, StartedNode};
 use self::send_queue::Pending;
@@ -63,8 +67,6 @@ use crate::clocks::Clocks;
 use crate::metrics::CoordinatorMetrics;
 use crate::ring::{Backend, NewestRing, Ring};
 
-/// A message that is queued for this long fails as not delivered: its round is about to end anyway.
-const QUEUE_WAIT_MAX: Duration = Duration::from_millis(600);
 /// The longest wait for the lanes at shutdown.
 const STOP_TIMEOUT: Duration = Duration::from_millis(500);
 
@@ -110,6 +112,8 @@ impl Transport {
             own,
             metrics: Arc::clone(metrics),
             updates: watch::Sender::default(),
+            waiting_writes: tokio::sync::Mutex::default(),
+            write_ended: tokio::sync::Notify::new(),
             tracker: TaskTracker::new(),
             stop: Shutdown::new(),
         };
@@ -169,7 +173,7 @@ impl Transport {
     /// Fetches a node's ring document, and adopts it if it is newer.
     ///
     /// # Errors
-    /// There was no usable response within [`REQUEST_TIMEOUT`].
+    /// There was no usable response in time.
     pub async fn fetch_ring(&self, node: usize) -> Result<RingReply, RingCallError> {
         self.nodes[node].fetch_ring(&self.ring, false).await
     }
@@ -177,7 +181,7 @@ impl Transport {
     /// Like [`Self::fetch_ring`], but first sends the node this document, unless it is document 1.
     ///
     /// # Errors
-    /// There was no usable response within [`REQUEST_TIMEOUT`].
+    /// There was no usable response in time.
     pub async fn push_ring(&self, node: usize) -> Result<RingReply, RingCallError> {
         self.nodes[node].fetch_ring(&self.ring, true).await
     }
@@ -199,7 +203,7 @@ impl Transport {
     /// A ring call to any address, over a new connection. The document in the response is not adopted.
     ///
     /// # Errors
-    /// There was no usable response within [`REQUEST_TIMEOUT`].
+    /// There was no usable response in time.
     pub async fn probe(&self, backend: &Backend, adoption: Option<Adoption>) -> Result<RingReply, RingCallError> {
         self.pool.own.probe(backend, self.ring.epoch(), adoption).await
     }
@@ -217,22 +221,15 @@ impl Transport {
     }
 
     /// Queues one message whose ticket the caller has made.
-    pub(crate) fn send_ticket(&self, node: usize, key: Key, request: Request, ticket: Ticket) {
-        let queue = self.nodes[node].queue(MessageKind::of(&request));
-        let give_up_at = Instant::now() + QUEUE_WAIT_MAX;
-        queue.push_all(&mut vec![Pending::new(
-            self.ring.epoch(),
-            key,
-            request,
-            give_up_at,
-            ticket,
-        )]);
+    pub(crate) fn send_ticket(&self, node: usize, key: Key, request: Request, ticket: Ticket, sender: Sender) {
+        let (kind, pending) = sender.pending(self.ring.epoch(), key, request, ticket, Instant::now());
+        self.nodes[node].queue(kind).push_all(&mut vec![pending]);
     }
 
-    /// Queues one message. Its reply or failure arrives in `mailbox`, exactly once.
+    /// Queues one message of background work. Its reply or failure arrives in `mailbox`, exactly once.
     pub fn send(&self, node: usize, key: Key, request: Request, mailbox: &Arc<Mailbox>, round: u32, rank: usize) {
         let ticket = Ticket::new(Arc::clone(mailbox), 0, round, rank);
-        self.send_ticket(node, key, request, ticket);
+        self.send_ticket(node, key, request, ticket, Sender::Background);
     }
 
     /// An empty buffer for messages that are to be queued together.
@@ -342,8 +339,41 @@ pub(crate) struct Outbox {
 }
 
 impl Outbox {
-    pub(crate) fn add(&mut self, node: usize, key: Key, request: Request, ticket: Ticket, now: Instant) {
-        let index = node * MessageKind::ALL.len() + MessageKind::of(&request) as usize;
-        self.queues[index].push(Pending::new(self.epoch, key, request, now + QUEUE_WAIT_MAX, ticket));
+    pub(crate) fn add(
+        &mut self,
+        node: usize,
+        key: Key,
+        request: Request,
+        ticket: Ticket,
+        sender: Sender,
+        now: Instant,
+    ) {
+        let (kind, pending) = sender.pending(self.epoch, key, request, ticket, now);
+        self.queues[node * MessageKind::ALL.len() + kind as usize].push(pending);
+    }
+}
+
+/// The sender of a message. It decides the message's lane, and how long it may be queued.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Sender {
+    /// An operation that started at this time.
+    Operation(Instant),
+    /// Background work. Its small writes join those of clients, to share their syncs.
+    Background,
+    /// Background work on a large value, which even a prepare returns.
+    Bulk,
+}
+
+impl Sender {
+    fn pending(self, epoch: Epoch, key: Key, request: Request, ticket: Ticket, now: Instant) -> (MessageKind, Pending) {
+        let soon = now + Duration::from_millis(QUEUE_WAIT_MS);
+        let (give_up_at, is_bulk) = match self {
+            Self::Operation(_) if request.is_read() => (soon, false),
+            Self::Operation(started) => (soon.max(started + Duration::from_millis(WRITE_QUEUE_WAIT_MS)), false),
+            Self::Background => (now + EXCHANGE_TIMEOUT, request.is_read()),
+            Self::Bulk => (now + EXCHANGE_TIMEOUT, true),
+        };
+        let pending = Pending::new(epoch, key, request, give_up_at, ticket);
+        (MessageKind::of(&pending, is_bulk), pending)
     }
 }

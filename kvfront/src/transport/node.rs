@@ -1,29 +1,32 @@
 //! The client of one node: its send queues and health, and the timeouts and errors of a request to it.
 
-use std::sync::atomic::{AtomicBool, AtomicUsize};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
 use http::{HeaderValue, Response, StatusCode};
+use register::Epoch;
 use register::message::RingReply;
-use register::{Epoch, Request};
+use register::timing::{Access, NodeTiming, SUSPECT_AFTER_MS, Window};
 use tokio::sync::{Semaphore, watch};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
-use super::connection::{Connection, PostError, REQUEST_TIMEOUT, connected};
+use super::connection::{BODY_TIMEOUT, Connection, EXCHANGE_TIMEOUT, PostError, REQUEST_TIMEOUT, connected, read_body};
 use super::health::{Health, HealthChange, SelfReport, clock_rejection_ms};
 use super::identity::cluster::OwnCluster;
 use super::identity::state::{Confirmed, IdentityState};
 use super::rejection::{REJECTED_CLOCK, REJECTED_IDENTITY, RejectionBody, is_ring_rejection};
 use super::ring_call::{RingCallError, RingCaller};
-use super::send_queue::{ENVELOPE_MAX_REQUESTS, LaneRole, Queue, lock};
-use crate::clocks::Clocks;
+use super::send_queue::{ENVELOPE_MAX_REQUESTS, LaneRole, Pending, Queue, lock};
+use crate::clocks::{Clocks, millis};
 use crate::metrics::CoordinatorMetrics;
 use crate::ring::{Backend, NewestRing, Ring};
 
-/// A node that takes this long for an envelope is suspected, so that spares are used at once. The response may still arrive.
-pub(crate) const SUSPECT_AFTER: Duration = Duration::from_millis(250);
+/// A fast node that takes this long for an envelope is suspected, so that spares are used at once. The response may still arrive.
+pub(crate) const SUSPECT_AFTER: Duration = Duration::from_millis(SUSPECT_AFTER_MS);
+/// A value of this size travels apart from small ones. It takes 0.1 s at 10 Mbit/s.
+pub(crate) const BULK_BYTES: usize = 128 << 10;
 /// The most concurrent page requests to one node; more wait.
 pub(super) const CALLS_PER_NODE: usize = 4;
 /// Other short calls, all from background workers: they do not wait behind the scans of clients.
@@ -37,29 +40,36 @@ const RING_REPEATS_MAX: usize = 2;
 /// How long a node may take to respond.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Timeouts {
-    /// The node is suspected after this long, unless this is as long as `lost_after`.
-    suspect_after: Duration,
-    /// Then the response counts as lost.
+    /// The node is suspected when such a request is overdue. `None` for calls that may take long.
+    pub(super) access: Option<Access>,
+    /// The response counts as lost after this much silence, besides the time for the upload.
     pub(super) lost_after: Duration,
+    /// The longest time for a body whose bytes keep arriving.
+    pub(super) body: Duration,
 }
 
 impl Timeouts {
-    /// For requests that normally complete at once.
+    /// For calls that normally complete at once.
     pub(super) const SHORT: Self = Self {
-        suspect_after: SUSPECT_AFTER,
-        lost_after: REQUEST_TIMEOUT,
+        access: Some(Access::Read),
+        ..Self::long(REQUEST_TIMEOUT)
     };
+
+    /// For envelopes, and for calls that wait for the node's writer.
+    pub(super) const fn exchange(access: Access) -> Self {
+        Self {
+            access: Some(access),
+            ..Self::long(EXCHANGE_TIMEOUT)
+        }
+    }
 
     /// For calls that may take long. Silence does not make the node suspected.
     pub(super) const fn long(lost_after: Duration) -> Self {
         Self {
-            suspect_after: lost_after,
+            access: None,
             lost_after,
+            body: BODY_TIMEOUT,
         }
-    }
-
-    pub(super) fn is_long(self) -> bool {
-        self.suspect_after >= self.lost_after
     }
 }
 
@@ -70,22 +80,30 @@ pub(super) enum MessageKind {
     Read,
     /// Acknowledged after a commit.
     Change,
+    /// Large values and the reads of background work, which would hold up small messages on a slow link.
+    Bulk,
 }
 
 impl MessageKind {
     /// All kinds, indexed by their discriminant.
-    pub(super) const ALL: [Self; 2] = [Self::Read, Self::Change];
+    pub(super) const ALL: [Self; 3] = [Self::Read, Self::Change, Self::Bulk];
 
     /// The lanes that carry it to a node.
     pub(super) const fn lanes(self) -> &'static [LaneRole] {
         match self {
             Self::Read => &[LaneRole::Main, LaneRole::Extra],
-            Self::Change => &[LaneRole::Main],
+            Self::Change | Self::Bulk => &[LaneRole::Main],
         }
     }
 
-    pub(super) fn of(request: &Request) -> Self {
-        if request.is_read() { Self::Read } else { Self::Change }
+    pub(super) fn of(pending: &Pending, is_bulk: bool) -> Self {
+        if is_bulk || pending.cost >= BULK_BYTES {
+            Self::Bulk
+        } else if pending.request.is_read() {
+            Self::Read
+        } else {
+            Self::Change
+        }
     }
 }
 
@@ -103,8 +121,15 @@ pub(super) struct Node {
     pub(super) backend: Backend,
     pub(super) own: Arc<OwnCluster>,
     pub(super) identity_state: watch::Sender<IdentityState>,
-    reads: Queue,
-    changes: Queue,
+    /// By kind.
+    queues: [Queue; MessageKind::ALL.len()],
+    /// Envelopes with writes that wait for their response.
+    pub(super) writes_in_flight: AtomicUsize,
+    /// When a part of a longer response last arrived.
+    pub(super) received_at: Mutex<Option<Instant>>,
+    /// The records of a page, for scans and for other lists.
+    pub(super) scan_records: Mutex<Window>,
+    pub(super) list_records: Mutex<Window>,
     pub(super) health: Health,
     pub(super) clocks: Arc<Clocks>,
     pub(super) metrics: Arc<CoordinatorMetrics>,
@@ -112,8 +137,8 @@ pub(super) struct Node {
     pub(super) ring_calls: RingCaller,
     pub(super) confirmed: Mutex<Option<Confirmed>>,
     updates: watch::Sender<()>,
-    /// Requests per envelope: halved when a reply was too large to read, grown again by good replies.
-    pub(super) batch_max: AtomicUsize,
+    /// Requests per envelope, by kind: halved when a reply was too large to read, grown again by good replies.
+    pub(super) batch_max: [AtomicUsize; MessageKind::ALL.len()],
     /// Its last poll for expired keys has not failed.
     pub(super) reports_expiry: AtomicBool,
     pub(super) disk: KnownDisk,
@@ -140,8 +165,11 @@ impl Node {
             } else {
                 IdentityState::Granted(None)
             }),
-            reads: Queue::default(),
-            changes: Queue::default(),
+            queues: Default::default(),
+            writes_in_flight: AtomicUsize::new(0),
+            received_at: Mutex::default(),
+            scan_records: Mutex::new(Window::new(u64::MAX, 1)),
+            list_records: Mutex::new(Window::new(u64::MAX, 1)),
             health: Health::new(),
             clocks: Arc::clone(&own.clocks),
             own,
@@ -149,7 +177,7 @@ impl Node {
             newest,
             confirmed: Mutex::default(),
             updates,
-            batch_max: AtomicUsize::new(ENVELOPE_MAX_REQUESTS),
+            batch_max: MessageKind::ALL.map(|_| AtomicUsize::new(ENVELOPE_MAX_REQUESTS)),
             reports_expiry: AtomicBool::new(true),
             disk: KnownDisk::default(),
             damage: Mutex::default(),
@@ -161,15 +189,12 @@ impl Node {
     }
 
     pub(super) fn queue(&self, kind: MessageKind) -> &Queue {
-        match kind {
-            MessageKind::Read => &self.reads,
-            MessageKind::Change => &self.changes,
-        }
+        &self.queues[kind as usize]
     }
 
     /// How many messages wait.
     pub(super) fn waiting(&self) -> usize {
-        self.reads.len() + self.changes.len()
+        self.queues.iter().map(Queue::len).sum()
     }
 
     /// Posts a message that was made under `epoch`, and returns the body of a 200. A node that has an older ring document receives the
@@ -240,7 +265,7 @@ impl Node {
             if before.as_ref() != Some(&reason) {
                 tracing::error!(node = %self.backend, reason, "the node cannot be used");
             }
-            self.suspect(&reason);
+            self.suspect(&reason, NodeTiming::failed);
         }
         Ok(reply)
     }
@@ -278,28 +303,47 @@ impl Node {
         {
             return Err(PostError::unsent(reason));
         }
-        let connection = match connected(slot, &self.backend.authority, &self.own.credentials).await {
-            Ok(connection) => connection,
-            Err(error) => {
-                self.health.pause_connecting();
-                return Err(error);
+        let connecting = std::pin::pin!(connected(slot, &self.backend.authority, &self.own.credentials));
+        let connection = self
+            .suspect_if_overdue(timeouts.access.and(Some(Access::Read)), Duration::ZERO, connecting)
+            .await;
+        let connection = connection.inspect_err(|_| self.health.pause_connecting())?;
+        let (sent_at, sent_bytes) = (Instant::now(), body.len() as u64);
+        let upload = Duration::from_millis(NodeTiming::upload_ms(sent_bytes));
+        let head = std::pin::pin!(timeout(
+            timeouts.lost_after + upload,
+            connection.send(&self.backend.authority, addressee, path, body)
+        ));
+        let head = self.suspect_if_overdue(timeouts.access, upload, head).await;
+        let head = head.map_err(|_| PostError::timed_out(timeouts.lost_after + upload))??;
+        let on_progress = || *lock(&self.received_at) = Some(Instant::now());
+        let response = read_body(head, timeouts.lost_after, timeouts.body, on_progress).await?;
+        if let Some(access) = timeouts.access {
+            let bytes = sent_bytes + response.body().len() as u64;
+            self.health
+                .timing()
+                .measure_transfer(access, bytes, millis(sent_at.elapsed()));
+        }
+        Ok(response)
+    }
+
+    /// Waits for a step of a request, and suspects the node if that takes far longer than usual.
+    async fn suspect_if_overdue<T>(
+        &self,
+        access: Option<Access>,
+        upload: Duration,
+        mut step: impl Future<Output = T> + Unpin,
+    ) -> T {
+        if let Some(access) = access {
+            let limit = upload + Duration::from_millis(self.health.timing().overdue_after_ms(access));
+            if let Ok(result) = timeout(limit, &mut step).await {
+                return result;
             }
-        };
-        let mut post = std::pin::pin!(connection.post(&self.backend.authority, addressee, path, body));
-        if let Ok(result) = timeout(timeouts.suspect_after, &mut post).await {
-            return result;
+            self.suspect(&format!("no answer for {} ms", limit.as_millis()), |timing| {
+                timing.overdue(access)
+            });
         }
-        if !timeouts.is_long() {
-            self.suspect(&format!("no answer for {} ms", timeouts.suspect_after.as_millis()));
-        }
-        timeout(timeouts.lost_after.saturating_sub(timeouts.suspect_after), post)
-            .await
-            .unwrap_or_else(|_| {
-                Err(PostError::sent(format!(
-                    "no answer within {} ms",
-                    timeouts.lost_after.as_millis()
-                )))
-            })
+        step.await
     }
 
     /// Turns any status but 200 into an error with the node's explanation.
@@ -350,21 +394,22 @@ impl Node {
         self.health.skewed(ahead_ms);
     }
 
-    pub(super) fn record_response(&self, report: SelfReport) {
-        let updates = self.health.record_response(report, self.clocks.now_unix_ms());
-        if updates.came_back {
-            tracing::info!(node = %self.backend, "node answers");
-        }
-        self.publish(updates);
+    pub(super) fn record_response(&self, access: Access, report: SelfReport) {
+        self.publish(self.health.record_response(access, report, self.clocks.now_unix_ms()));
     }
 
-    /// Records the node's report about itself. It does not clear a suspicion caused by failed envelopes.
+    /// Records the report of the node's writer. It does not clear a suspicion caused by envelopes that fail, or are still overdue.
     pub(super) fn reported(&self, report: SelfReport) {
-        let updates = self.health.reported(report, self.clocks.now_unix_ms());
-        self.publish(updates);
+        self.publish(self.health.reported(report, self.clocks.now_unix_ms()));
+        if self.writes_in_flight.load(Ordering::Relaxed) == 0 {
+            self.publish(self.health.writer_responded());
+        }
     }
 
     fn publish(&self, updates: HealthChange) {
+        if updates.came_back {
+            tracing::info!(node = %self.backend, "node answers");
+        }
         if updates.came_back || updates.changed {
             self.updates.send_replace(());
         }
@@ -377,13 +422,19 @@ impl Node {
     }
 
     /// Notes a failure in health and metrics.
-    pub(super) fn failed(&self, call: &'static str, reason: &str) {
+    pub(super) fn failed(&self, call: &'static str, access: Access, error: &PostError) {
         self.metrics.node_error(&self.backend.name, call);
-        self.suspect(reason);
+        self.suspect(&error.reason, |timing| {
+            if error.timed_out {
+                timing.timed_out(access)
+            } else {
+                timing.failed()
+            }
+        });
     }
 
-    fn suspect(&self, reason: &str) {
-        if self.health.suspect(reason) {
+    fn suspect(&self, reason: &str, record: impl FnOnce(&mut NodeTiming)) {
+        if self.health.suspect_by(reason, record) {
             tracing::warn!(node = %self.backend, reason, "node suspected");
         }
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use futures_util::FutureExt;
 use service::Shutdown;
-use tokio::sync::watch;
+use tokio::sync::{Mutex, Notify, watch};
 use tokio_util::task::TaskTracker;
 
 use super::exchange;
@@ -21,6 +21,9 @@ pub(super) struct Pool {
     pub(super) own: Arc<OwnCluster>,
     pub(super) metrics: Arc<CoordinatorMetrics>,
     pub(super) updates: watch::Sender<()>,
+    /// Its lock queues the writes that wait for room on a link.
+    pub(super) waiting_writes: Mutex<()>,
+    pub(super) write_ended: Notify,
     pub(super) tracker: TaskTracker,
     pub(super) stop: Shutdown,
 }

@@ -5,6 +5,7 @@
 use std::str::FromStr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, StatusCode};
@@ -14,9 +15,9 @@ use register::identity::{Assignment, IDENTITY_HEADER, IdentityReport, PROCESS_HE
 use register::message::{RingReply, RingRequest};
 use register::reconfiguration::{Adoption, AdoptionError};
 use serde::de::DeserializeOwned;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
-use super::connection::{Connection, PostError, REQUEST_TIMEOUT, connected, encode};
+use super::connection::{Connection, EXCHANGE_TIMEOUT, PostError, REQUEST_TIMEOUT, connected, encode};
 use super::rejection::{REJECTED_CLOCK, RejectionBody};
 use super::send_queue::lock;
 use crate::clocks::Clocks;
@@ -100,10 +101,13 @@ impl RingCaller {
 
     /// Assigns an identity. Returns whether the node has it afterwards.
     pub(super) async fn assign(&self, assignment: &Assignment) -> Result<bool, RingCallError> {
-        Ok(self.post(None, IDENTITY_PATH, encode(assignment)?).await?.0)
+        Ok(self
+            .post(None, IDENTITY_PATH, encode(assignment)?, EXCHANGE_TIMEOUT)
+            .await?
+            .0)
     }
 
-    /// One idempotent call under `epoch`, within [`REQUEST_TIMEOUT`].
+    /// One idempotent call under `epoch`.
     pub(super) async fn call(
         &self,
         addressee: Option<&HeaderValue>,
@@ -135,13 +139,20 @@ impl RingCaller {
         epoch: Epoch,
         adoption: Option<Adoption>,
     ) -> Result<(RingReply, HeaderMap), RingCallError> {
+        let silence = if adoption.is_some() {
+            EXCHANGE_TIMEOUT
+        } else {
+            REQUEST_TIMEOUT
+        };
         let request = RingRequest {
             clock: self.clocks.tick(),
             sender: self.clocks.incarnation(),
             epoch,
             adoption,
         };
-        let (reply, headers) = self.post::<RingReply>(addressee, RING_PATH, encode(&request)?).await?;
+        let (reply, headers) = self
+            .post::<RingReply>(addressee, RING_PATH, encode(&request)?, silence)
+            .await?;
         let observed = self.clocks.observe(reply.clock);
         observed
             .inspect_err(|_| self.disconnect())
@@ -154,14 +165,11 @@ impl RingCaller {
         addressee: Option<&HeaderValue>,
         path: &str,
         body: Bytes,
+        silence: Duration,
     ) -> Result<(R, HeaderMap), RingCallError> {
         let (authority, mut slot) = (&self.backend.authority, lock(&self.idle).take());
-        let response = timeout(REQUEST_TIMEOUT, async {
-            let connection = connected(&mut slot, authority, &self.credentials).await?;
-            connection.post(authority, addressee, path, body).await
-        });
-        let late = || RingCallError::Failed(format!("no answer within {} ms", REQUEST_TIMEOUT.as_millis()));
-        let (head, body) = match response.await.map_err(|_| late())? {
+        let connection = connected(&mut slot, authority, &self.credentials).await?;
+        let (head, body) = match connection.post(authority, addressee, path, body, silence).await {
             Err(error) if error.rejected => return Err(RingCallError::Refused(error.reason)),
             response => response?.into_parts(),
         };

@@ -8,8 +8,10 @@ use register::scan::{Partitions, ScanHead, ScanRange, ScanRecord, ScanRequest};
 use serde::Serialize;
 
 use super::Transport;
-use super::calls::{CallError, NodeResponse};
+use super::calls::{CallError, NodeResponse, Timed};
+use super::connection::PostError;
 use super::node::Timeouts;
+use super::send_queue::lock;
 
 /// The minimum size of a scan record with an accepted state: two strings, a ballot and a digest.
 const SCAN_RECORD_MIN_BYTES: usize = 20;
@@ -32,6 +34,8 @@ pub(crate) struct ScanPage {
     validation: Option<Validation>,
     /// The partitions whose values were requested.
     with_values: Partitions,
+    /// The number of records that were requested.
+    limit: u32,
     /// Set when the page is cached.
     last_key: Option<String>,
 }
@@ -48,6 +52,7 @@ impl NodeResponse for ScanPage {
             records: body.slice_ref(records),
             validation,
             with_values: Partitions::default(),
+            limit: 0,
             last_key: None,
         })
     }
@@ -143,6 +148,11 @@ impl ScanPage {
 }
 
 impl Transport {
+    /// The most records that a page of this node has at present.
+    pub(crate) fn scan_limit(&self, node: usize) -> usize {
+        usize::try_from(lock(&self.nodes[node].scan_records).size()).unwrap_or(usize::MAX)
+    }
+
     /// Requests one page of a scan, of at most `limit` records. It has the records of `cached`, an earlier page of the same range, if the
     /// node confirms them.
     ///
@@ -155,6 +165,22 @@ impl Transport {
         limit: u32,
         cached: Option<&ScanPage>,
     ) -> Result<ScanPage, CallError> {
+        let target = &self.nodes[node];
+        let fetch = |limit, timeouts| self.scan_once(node, range.clone(), limit, cached, timeouts);
+        let page = target.paged(&target.scan_records, limit, fetch, |page| page.head.records as usize);
+        page.await.map_err(|e| CallError { node, reason: e.reason })
+    }
+
+    async fn scan_once(
+        &self,
+        node: usize,
+        range: ScanRange,
+        limit: u32,
+        cached: Option<&ScanPage>,
+        timeouts: Timeouts,
+    ) -> Result<Timed<ScanPage>, PostError> {
+        // A short page of a slow moment would be confirmed again and again.
+        let cached = cached.filter(|cached| cached.head.end || cached.limit >= limit);
         let cached = cached.filter(|cached| cached.with_values == range.tell);
         let request = ScanRequest {
             clock: self.clocks.tick(),
@@ -168,27 +194,26 @@ impl Transport {
             None => Message::Plain(&request),
         };
         let (target, path) = (&self.nodes[node], format!("/internal/scan?{VALIDATE}"));
-        let mut page = loop {
-            let call =
-                target.call::<_, ScanPage>(&target.calls, request.epoch, "scan", &path, &message, Timeouts::SHORT);
+        let mut response = loop {
+            let call = target.call::<_, ScanPage>(&target.calls, request.epoch, "scan", &path, &message, timeouts);
             match call.await {
                 // An older node may have taken the place of the one that sent the cached page.
                 Err(error) if error.rejected && matches!(message, Message::Conditional(..)) => {
                     message = Message::Plain(&request)
                 }
-                page => break page.map_err(|e| CallError { node, reason: e.reason })?,
+                response => break response?,
             }
         };
-        page.with_values = request.range.tell;
+        let page = &mut response.reply;
+        (page.with_values, page.limit) = (request.range.tell, limit);
         if let Some(cached) = cached.filter(|_| page.is_confirmed()) {
-            (page.head.records, page.head.end) = (cached.head.records, cached.head.end);
+            (page.head.records, page.head.end, page.limit) = (cached.head.records, cached.head.end, cached.limit);
             (page.records, page.last_key) = (cached.records.clone(), cached.last_key.clone());
         }
         // An empty page before the end would stall the scan.
         if page.head.records == 0 && !page.head.end {
-            let reason = "the node sent an empty page".to_owned();
-            return Err(CallError { node, reason });
+            return Err(PostError::sent("the node sent an empty page"));
         }
-        Ok(page)
+        Ok(response)
     }
 }

@@ -153,7 +153,6 @@ impl Backlog {
 
     /// A page of the node's records with a prefix. It retries until the node responds and votes, or the future is dropped.
     pub(super) async fn list(&self, coordinator: &Coordinator, prefix: &Key, after: Option<String>) -> KeyPage {
-        let mut limit = PAGE_RECORDS;
         loop {
             let _permit = self.listings.acquire().await;
             let list = List::Keys {
@@ -161,13 +160,11 @@ impl Backlog {
                 after: after.clone(),
                 reverse: false,
             };
-            if let Ok(page) = Box::pin(coordinator.transport.key_page(self.node, list, limit)).await
+            if let Ok(page) = Box::pin(coordinator.transport.key_page(self.node, list, PAGE_RECORDS)).await
                 && page.readable.standing == Standing::Voting
             {
                 return page;
             }
-            // The page may be too large to arrive in time.
-            limit = limit.div_ceil(8);
             sleep(RETRY_PAUSE).await;
         }
     }

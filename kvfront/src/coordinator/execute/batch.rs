@@ -1,10 +1,12 @@
 //! Executes a batch of commands concurrently, with one driver.
 
+use std::collections::VecDeque;
+
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use register::paxos::proposer::Outcome;
 use register::paxos::proposer::key_queue::can_share_turn;
 
-use super::{CLOCK_SKEW_ERROR, Coordinator, KeyCommand, lost, response_of, retry_of};
+use super::{CLOCK_SKEW_ERROR, Coordinator, KeyCommand, admitted_bytes, lost, response_of, retry_of};
 use crate::coordinator::driver::{Finished, Running, Scope};
 use crate::model::response::{CommandResponse, OpError};
 
@@ -15,6 +17,8 @@ enum Started {
     Ended(Finished),
     /// It has to wait in its key queue, or disks are full and the key has to be read first.
     MustWait(KeyCommand),
+    /// The links to its nodes have no room for its value.
+    Congested(KeyCommand),
 }
 
 impl Coordinator {
@@ -41,18 +45,24 @@ impl Coordinator {
 
     async fn execute_all(&self, commands: Vec<KeyCommand>, at_once: usize) -> Vec<Option<Finished>> {
         let mut outcomes: Vec<Option<Finished>> = std::iter::repeat_with(|| None).take(commands.len()).collect();
-        let mut commands = (0..).zip(commands);
+        let mut commands: VecDeque<_> = (0..).zip(commands).collect();
+        let mut has_failed = false;
         let mut driver = self.driver();
         // Writes that could not start at once.
         let mut waiting = FuturesUnordered::new();
         loop {
             while driver.running() + waiting.len() < at_once
-                && let Some((number, command)) = commands.next()
+                && let Some((number, command)) = commands.pop_front()
             {
                 match self.start(command) {
                     Started::Running(running) => driver.start(number, running),
                     Started::Ended(outcome) => outcomes[number as usize] = Some(outcome),
-                    Started::MustWait(command) => {
+                    // While the batch makes progress, the rest of it waits without a timeout.
+                    Started::Congested(command) if driver.running() + waiting.len() > 0 && !has_failed => {
+                        commands.push_front((number, command));
+                        break;
+                    }
+                    Started::MustWait(command) | Started::Congested(command) => {
                         waiting.push(async move { (number, self.execute(command, Scope::AnyDocument).await) });
                     }
                 }
@@ -60,10 +70,12 @@ impl Coordinator {
             tokio::select! {
                 ended = driver.next(), if driver.running() > 0 => {
                     for (number, outcome) in ended {
+                        has_failed |= !matches!(outcome.outcome, Outcome::Answered { .. });
                         outcomes[number as usize] = Some(outcome);
                     }
                 }
                 Some((number, outcome)) = waiting.next(), if !waiting.is_empty() => {
+                    has_failed |= !matches!(outcome.outcome, Outcome::Answered { .. });
                     outcomes[number as usize] = Some(outcome);
                 }
                 else => break,
@@ -77,6 +89,10 @@ impl Coordinator {
         if self.may_lack_space(&command.key, &command.command) {
             return Started::MustWait(command);
         }
+        let bytes = admitted_bytes(&command.command, command.consistency);
+        let Some(permit) = self.transport.try_admit(self.ring.preference(&command.key), bytes) else {
+            return Started::Congested(command);
+        };
         let retry = retry_of(command.request, &self.clocks);
         let turn = if command.command.is_read() {
             None
@@ -100,6 +116,8 @@ impl Coordinator {
             consistency,
             ..
         } = command;
-        Started::Running(self.running(key, command, retry, consistency, turn, Scope::AnyDocument))
+        let mut running = self.running(key, command, retry, consistency, turn, Scope::AnyDocument);
+        running.permit = permit;
+        Started::Running(running)
     }
 }

@@ -14,8 +14,19 @@ impl Coordinator {
     pub(crate) async fn expire(&self, keys: Vec<Key>) -> usize {
         let mut driver = self.driver();
         for (number, key) in (0..).zip(keys) {
+            // Its prepare would preempt a client that is taking over the key. The node reports the key again if it is still expired.
+            let Some(turn) = self.key_queues.begin(&key, false) else {
+                continue;
+            };
             let retry = retry_of(None, &self.clocks);
-            let mut read = self.running(key, Command::Get, retry, Consistency::Quorum, None, Scope::AnyDocument);
+            let mut read = self.running(
+                key,
+                Command::Get,
+                retry,
+                Consistency::Quorum,
+                Some(turn),
+                Scope::AnyDocument,
+            );
             // No client has asked for it.
             read.kind = OpKind::Settle;
             driver.start(number, read);

@@ -58,7 +58,7 @@ impl Coordinator {
 }
 
 /// The length of the value that a command writes to a data key.
-fn value_bytes(command: &Command) -> Option<usize> {
+pub(super) fn value_bytes(command: &Command) -> Option<usize> {
     match command {
         Command::Put { value, .. } | Command::Cas { new: value, .. } => Some(value.len()),
         Command::WriteIf { new, .. } => new.as_deref().map(str::len),

@@ -1,5 +1,5 @@
 //! Executes a command on a key. `execute` checks for clock skew and full disks, waits in the [key queue](super::key_queue) if the command
-//! writes, and passes it to the [driver](super::driver), which runs Paxos.
+//! writes, waits for room on the links, and passes it to the [driver](super::driver), which runs Paxos.
 //!
 //! An operation that was started ends within the limits' deadline.
 //!
@@ -22,6 +22,7 @@ use register::paxos::proposer::{Consistency, Event, Limits, Operation, Outcome, 
 use register::{Key, Reply, Request, RequestId};
 use tokio::time::{Instant, timeout};
 
+use self::full_disks::value_bytes;
 use super::admission::{NotStarted, Slots};
 use super::driver::{Driver, Finished, Running, Scope, members_of};
 use super::key_queue::{KeyQueues, Turn, WaitResult};
@@ -30,7 +31,7 @@ use crate::metrics::{CoordinatorMetrics, OpKind, ReadRepairs};
 use crate::model::command::{KeyCommand, retry_of};
 use crate::model::response::{CommandResponse, OpError};
 use crate::ring::Ring;
-use crate::transport::{Mailbox, Transport};
+use crate::transport::{BULK_BYTES, Mailbox, Sender, Transport, WritePermit};
 
 /// The coordinator for one version of the ring. [`CoordinatorHandle`](super::CoordinatorHandle) has the current one.
 #[derive(Debug)]
@@ -51,9 +52,13 @@ pub struct Coordinator {
     key_queues: Arc<KeyQueues>,
 }
 
+/// The longest wait for the copies of a key on nodes that are slow.
+const COPIES_TIMEOUT: Duration = Duration::from_secs(10);
 /// The error while too few nodes have clocks close to this one's.
 const CLOCK_SKEW_ERROR: &str =
     "clock skew: the clocks of this kvfront and the nodes are too far apart (MAX_CLOCK_SKEW_MS)";
+/// The error for a write that found no room on the links.
+const CONGESTION_ERROR: &str = "overloaded: the nodes have not completed earlier writes yet; try again shortly";
 
 impl Coordinator {
     /// Creates a coordinator on a started transport. Operations wait until [`Self::is_ready`].
@@ -188,9 +193,18 @@ impl Coordinator {
                 }
             }
         };
+        let (preference, bytes) = (self.ring.preference(&key), admitted_bytes(&command, consistency));
+        let permit = match self.transport.try_admit(preference, bytes) {
+            None => Box::pin(self.transport.admit(preference, bytes)).await,
+            permit => permit,
+        };
+        let Some(permit) = permit else {
+            return self.not_started(&key, retry, CONGESTION_ERROR.to_owned());
+        };
         let retry = request.map_or(retry, |_| retry_of(request, &self.clocks));
-        self.drive(self.running(key, command, retry, consistency, turn, scope))
-            .await
+        let mut running = self.running(key, command, retry, consistency, turn, scope);
+        running.permit = permit;
+        self.drive(running).await
     }
 
     fn running(
@@ -205,7 +219,7 @@ impl Coordinator {
         // The ring's own keys belong to one document.
         let scope = if key.is_ring() { Scope::ThisDocument } else { scope };
         let preference = Arc::clone(self.ring.preference(&key));
-        let members = members_of(&preference, &self.transport);
+        let (members, speed) = members_of(&preference, &self.transport);
         let kind = OpKind::from(&command);
         // Anti-entropy and refills, which are pinned, and a joint ring copy keys by reading them. They have their own metrics.
         let repairs = if command.is_read() && scope == Scope::AnyDocument && !preference.lists.is_joint() {
@@ -213,16 +227,20 @@ impl Coordinator {
         } else {
             ReadRepairs::default()
         };
-        let mut operation = Operation::new(key, command, retry, consistency, members, self.read_repair);
+        let mut operation = Operation::new(key, command, retry, consistency, members, self.read_repair)
+            .paced(speed.write_ms(), turn.as_ref().is_some_and(Turn::is_hot));
         if turn.as_ref().is_some_and(Turn::is_shared) {
             operation = operation.concurrent();
         }
+        let started = Instant::now();
         Box::new(Running {
             kind,
             operation,
             preference,
             turn,
-            started: Instant::now(),
+            permit: WritePermit::default(),
+            sender: Sender::Operation(started),
+            started,
             last_failure: None,
             scope,
             repairs,
@@ -263,43 +281,58 @@ impl Coordinator {
         Finished { outcome, preference }
     }
 
-    /// Reads a key's record from each voter that `should_read` selects. Nodes that time out are left out.
+    /// Reads a key's record from each voter that `should_read` selects. Nodes that fail or become suspected are left out.
     pub(crate) async fn copies(&self, key: &Key, should_read: impl Fn(usize) -> bool) -> Vec<(usize, Held)> {
-        let nodes = self.ring.preference(key).voters();
-        let (mailbox, mut left, mut copies) = (Mailbox::new(), 0_usize, Vec::new());
+        let (nodes, began) = (self.ring.preference(key).voters(), Instant::now());
+        let (mailbox, mut left, mut copies) = (Mailbox::new(), Vec::new(), Vec::new());
         for (rank, &node) in nodes.iter().enumerate().filter(|(_, node)| should_read(**node)) {
             self.transport.send(node, key.clone(), Request::Read, &mailbox, 1, rank);
-            left += 1;
+            left.push(rank);
         }
-        let collect = async {
-            while left > 0 {
-                for event in mailbox.take().await {
-                    left = left.saturating_sub(1);
-                    if let Event::Reply {
-                        rank,
-                        reply: Reply::Holds(held),
-                        ..
-                    } = event
-                    {
-                        copies.push((nodes[rank], held));
-                    }
+        while !left.is_empty() {
+            let Ok(events) = timeout(Duration::from_millis(self.limits.phase_ms), mailbox.take()).await else {
+                left.retain(|&rank| !self.transport.is_suspected(nodes[rank]) && began.elapsed() < COPIES_TIMEOUT);
+                continue;
+            };
+            for event in events {
+                if let Event::Reply { rank, .. } | Event::Failed { rank, .. } = &event {
+                    left.retain(|other| other != rank);
+                }
+                if let Event::Reply {
+                    rank,
+                    reply: Reply::Holds(held),
+                    ..
+                } = event
+                {
+                    copies.push((nodes[rank], held));
                 }
             }
-        };
-        let _ = timeout(Duration::from_millis(self.limits.phase_ms), collect).await;
+        }
         copies
     }
 
     /// Commits a key's current state again, by a Paxos round that changes nothing. Only under this document, like [`Self::run_pinned`].
     pub async fn settle(&self, key: &Key) -> Outcome {
+        self.settle_sized(key, 0).await
+    }
+
+    /// Like [`Self::settle`], for a value whose size is known.
+    pub(crate) async fn settle_sized(&self, key: &Key, value_bytes: usize) -> Outcome {
         let preference = Arc::clone(self.ring.preference(key));
         let request = RequestId(rand::random::<u64>().max(1));
-        let operation = Operation::settle(key.clone(), request, members_of(&preference, &self.transport));
+        let (members, speed) = members_of(&preference, &self.transport);
+        let operation = Operation::settle(key.clone(), request, members).paced(speed.write_ms(), false);
         self.drive(Box::new(Running {
             kind: OpKind::Settle,
             operation,
             preference,
             turn: None,
+            permit: WritePermit::default(),
+            sender: if value_bytes < BULK_BYTES {
+                Sender::Background
+            } else {
+                Sender::Bulk
+            },
             started: Instant::now(),
             last_failure: None,
             scope: Scope::ThisDocument,
@@ -324,6 +357,12 @@ impl Coordinator {
             None => self.finished(&self.ring.document().successor_key(), lost()),
         }
     }
+}
+
+/// The bytes for which a command needs room on a quorum's links. A write that any one node may acknowledge needs none.
+fn admitted_bytes(command: &Command, consistency: Consistency) -> usize {
+    let needs_quorum = consistency == Consistency::Quorum || !command.is_blind();
+    value_bytes(command).filter(|_| needs_quorum).unwrap_or(0)
 }
 
 /// Unreachable: every started operation ends.

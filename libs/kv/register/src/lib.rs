@@ -18,6 +18,7 @@
 //! | garbage collection of tombstones | [`repair/tombstone_gc.rs`](repair::tombstone_gc) |
 //! | recovery from a lost disk | [`membership.rs`](membership), [`repair/refill.rs`](repair::refill) |
 //! | adding and removing nodes | [`reconfiguration.rs`](reconfiguration) |
+//! | failure detection, congestion control | [`timing.rs`](timing) |
 //! | cached scan pages | [`revalidation.rs`](revalidation) |
 //! | node and cluster identity | [`identity.rs`](identity) |
 //! | stored records and wire messages | [`state.rs`](state), [`message.rs`](message) |
@@ -117,6 +118,7 @@ pub mod repair;
 pub mod revalidation;
 pub mod scan;
 pub mod state;
+pub mod timing;
 
 #[doc(hidden)]
 pub use compat::*;

@@ -127,11 +127,29 @@ pub enum Mutant {
     ResponseOnQuorum,
     /// A scan's response is reused after one of its values has expired.
     ResponseOutlivesValue,
+    /// A round is repeated after a fixed time, though its messages are still on their way.
+    ResentWhileUnderWay,
+    /// Writes start however many bytes already wait for the link.
+    EveryWriteAdmitted,
+    /// The spares get a request after a fixed time, though all nodes are equally slow.
+    SpareAtFixedTime,
+    /// A node is suspected after a fixed time, though it always takes that long.
+    SlowIsSuspected,
+    /// A read or a probe clears the suspicion of a node whose writes hang.
+    ProbeClearsHungDisk,
+    /// Each request first waits for a node that is far slower than the others.
+    LaggingNodeAwaited,
+    /// A preempted coordinator retries after milliseconds, however long a round takes.
+    FixedBackoff,
+    /// Repair works on a fixed number of keys at once, whatever their size.
+    RepairFloodsLink,
+    /// Nodes record each other's progress every 2 s, however long a sync takes.
+    ProgressAtFixedRate,
 }
 
 impl Mutant {
     /// All of them.
-    pub const ALL: [Self; 54] = [
+    pub const ALL: [Self; 63] = [
         Self::EqualBallotPromised,
         Self::HintOverNewer,
         Self::ForgetWithoutFloor,
@@ -186,6 +204,15 @@ impl Mutant {
         Self::ResponseKeepsGets,
         Self::ResponseOnQuorum,
         Self::ResponseOutlivesValue,
+        Self::ResentWhileUnderWay,
+        Self::EveryWriteAdmitted,
+        Self::SpareAtFixedTime,
+        Self::SlowIsSuspected,
+        Self::ProbeClearsHungDisk,
+        Self::LaggingNodeAwaited,
+        Self::FixedBackoff,
+        Self::RepairFloodsLink,
+        Self::ProgressAtFixedRate,
     ];
 
     /// Whether this bug is injected on this thread.

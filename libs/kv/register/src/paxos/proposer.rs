@@ -26,6 +26,7 @@ mod learn;
 pub mod memory;
 mod operation;
 mod outcome;
+mod pacing;
 mod preference;
 mod prepare;
 mod random;
@@ -59,7 +60,7 @@ pub const YIELD_BACKOFF_FACTOR: u64 = 4;
 /// The maximum number of times that the backoff is doubled.
 const MAX_DOUBLINGS: u32 = 3;
 
-/// Timeouts, in milliseconds.
+/// Timeouts, in milliseconds. A [paced](Operation::paced) operation waits longer for slow nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Limits {
     /// The timeout of a whole operation.

@@ -123,8 +123,10 @@ impl Operation {
             self.needs_prepare = true;
         }
         match purpose {
-            // The cached state was stale. Start over without backoff: no other coordinator is in the middle of a change.
-            Purpose::Change { .. } if basis == Basis::Cache && self.round.had_no_effect() => {
+            // The cached state was stale. With fast nodes, the other coordinator has finished its change, so start over without backoff.
+            Purpose::Change { .. }
+                if basis == Basis::Cache && self.round.had_no_effect() && self.duel_round_ms(cx).is_none() =>
+            {
                 self.begin(cx, Next::Begin);
             }
             _ if self.round.had_no_effect() && !matches!(purpose, Purpose::Adopt { .. } | Purpose::Abort { .. }) => {

@@ -61,9 +61,13 @@ impl Operation {
 
     /// Begins `next` after a random backoff, which is longer if the competing coordinator is preferred for this key.
     pub(super) fn back_off(&mut self, cx: &mut Context<'_>, next: Next) {
+        if !self.may_retry(cx) {
+            return self.give_up(cx, "the deadline has passed");
+        }
         self.seen = self.seen.max(self.round.higher);
         let (other, own) = (self.round.higher.incarnation, cx.coordinator.clock.incarnation());
         let after_ms = cx.coordinator.pause_ms(self.tries, is_preferred(&self.key, other, own));
+        let after_ms = after_ms.max(self.paced_pause_ms(cx).unwrap_or(0));
         self.tries += 1;
         // A new round number, so that replies and timers of the previous round are ignored.
         self.round.number += 1;

@@ -2,6 +2,7 @@
 
 use super::evidence::{Evidence, UnresolvedFloors};
 use super::memory::Reservation;
+use super::pacing::Pacing;
 use super::retry::Retry;
 use super::round::Round;
 use super::{Action, Consistency, Coordinator, Event, Members, Outcome};
@@ -147,6 +148,8 @@ pub struct Operation {
     pub(super) needs_prepare: bool,
     /// See [`Self::concurrent`].
     pub(super) concurrent: bool,
+    /// See [`Self::paced`].
+    pub(super) pacing: Option<Pacing>,
     pub(super) phase: Phase,
     pub(super) round: Round,
     /// The highest ballot seen in a rejection.
@@ -216,6 +219,7 @@ impl Operation {
             settle: false,
             needs_prepare: false,
             concurrent: false,
+            pacing: None,
             phase: Phase::Paused(Next::Begin),
             round: Round::new(FIRE_AND_FORGET, Request::Read, nodes),
             seen: Ballot::ZERO,
@@ -301,13 +305,17 @@ impl Operation {
         }
         match event {
             Event::Start => {
-                self.deadline_unix_ms = now_unix_ms.saturating_add(cx.coordinator.limits.deadline_ms);
-                cx.wake(Timer::Deadline.number(0), cx.coordinator.limits.deadline_ms);
+                let deadline_ms = self.deadline_ms(cx.coordinator.limits.deadline_ms);
+                self.deadline_unix_ms = now_unix_ms.saturating_add(deadline_ms);
+                cx.wake(Timer::Deadline.number(0), deadline_ms);
                 self.begin(&mut cx, Next::Begin);
             }
             Event::Reply { round, rank, reply } if self.is_current_round(round) => {
                 match self.round.record_reply(rank, reply) {
-                    Ok(()) => self.advance(&mut cx),
+                    Ok(()) => {
+                        self.set_deferred_spare_timer(&mut cx);
+                        self.advance(&mut cx);
+                    }
                     Err(ballot) => self.end(&mut cx, Outcome::Corrupt { ballot }),
                 }
             }
@@ -396,7 +404,7 @@ impl Operation {
                     self.advance(cx);
                 }
             }
-            (Timer::Phase, _) if !matches!(self.phase, Phase::Paused(_)) => {
+            (Timer::Phase, _) if !matches!(self.phase, Phase::Paused(_)) && self.may_time_out() => {
                 self.round.time_out();
                 self.spares_at_once = true;
                 self.advance(cx);

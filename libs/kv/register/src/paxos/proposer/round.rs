@@ -155,6 +155,11 @@ impl Round {
         self.ranks(|slot| matches!(slot, Slot::Held(_)))
     }
 
+    /// Nodes whose replies are outstanding.
+    pub(super) fn awaited(&self) -> impl Iterator<Item = usize> {
+        self.ranks(|slot| *slot == Slot::Waiting)
+    }
+
     /// Nodes that accepted.
     pub(super) fn acked(&self) -> impl Iterator<Item = usize> + Clone {
         self.ranks(|slot| matches!(slot, Slot::Acked { .. }))

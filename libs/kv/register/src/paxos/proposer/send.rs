@@ -19,11 +19,16 @@ impl Operation {
         self.set_round_timers(cx);
     }
 
-    pub(super) fn set_round_timers(&self, cx: &mut Context<'_>) {
-        cx.wake(
-            Timer::Spare.number(self.round.number),
-            cx.coordinator.limits.spare_after_ms,
-        );
+    pub(super) fn set_round_timers(&mut self, cx: &mut Context<'_>) {
+        if self.defers_spare_timer(cx) {
+            // A write-back begins with the nodes that hold the state already.
+            self.set_deferred_spare_timer(cx);
+        } else {
+            cx.wake(
+                Timer::Spare.number(self.round.number),
+                cx.coordinator.limits.spare_after_ms,
+            );
+        }
         cx.wake(Timer::Phase.number(self.round.number), cx.coordinator.limits.phase_ms);
     }
 

@@ -1,0 +1,122 @@
+//! Timers that follow measured response times instead of the fixed [`Limits`](super::Limits).
+//!
+//! Pacing only makes an operation wait longer before a step, as a slow network could too. So it cannot affect safety.
+
+use super::operation::{Context, Operation, Timer};
+use crate::mutants::Mutant;
+
+/// The factor by which the deadline of a paced [settle](Operation::settle) is longer. No client waits for it, and a large value crosses the
+/// link up to seven times.
+const SETTLE_DEADLINES: u64 = 10;
+/// A backoff is at most one round at first, and doubles this often.
+const MAX_DOUBLINGS: u32 = 2;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Pacing {
+    /// The usual time of a round of writes.
+    write_ms: u64,
+    is_hot: bool,
+    /// The start of the current round, until its first reply.
+    round_began_unix_ms: Option<u64>,
+}
+
+impl Operation {
+    /// Adapts the timers to nodes that usually take `write_ms` for a write. A key `is_hot` if changes have queued for it.
+    ///
+    /// A round then waits for its replies until the deadline, so this suits a transport that retransmits, as TCP does.
+    #[must_use]
+    pub fn paced(mut self, write_ms: u64, is_hot: bool) -> Self {
+        // For a single reply, a spare can stand in for all homes.
+        self.pacing = (self.consistency == super::Consistency::Quorum).then_some(Pacing {
+            write_ms,
+            is_hot,
+            round_began_unix_ms: None,
+        });
+        self
+    }
+
+    /// The time that this operation may take, given the usual deadline.
+    #[must_use]
+    pub const fn deadline_ms(&self, usual_ms: u64) -> u64 {
+        if self.settle && self.pacing.is_some() {
+            usual_ms * SETTLE_DEADLINES
+        } else {
+            usual_ms
+        }
+    }
+
+    /// If this timer would bring in the spares for a read: the ranks that it waits for. The caller should postpone the timer while their
+    /// responses are arriving, because further copies of a large value would only share the link.
+    #[must_use]
+    pub fn reads_awaited_at(&self, timer: u32) -> Vec<usize> {
+        let applies =
+            self.pacing.is_some() && self.round.request.is_read() && timer == Timer::Spare.number(self.round.number);
+        self.round.awaited().filter(|_| applies).collect()
+    }
+
+    /// Rule: a home is late only if another has responded, and as much time has passed again. If all are slow, a third copy of each
+    /// message only makes them slower.
+    pub(super) fn defers_spare_timer(&mut self, cx: &Context<'_>) -> bool {
+        let Some(pacing) = self.pacing.as_mut().filter(|_| !Mutant::SpareAtFixedTime.is_active()) else {
+            return false;
+        };
+        pacing.round_began_unix_ms = Some(cx.now_unix_ms);
+        true
+    }
+
+    /// Sets a deferred timer for the spares, once a node has responded.
+    pub(super) fn set_deferred_spare_timer(&mut self, cx: &mut Context<'_>) {
+        if let Some(pacing) = &mut self.pacing
+            && self.round.responded() > 0
+            && let Some(began_ms) = pacing.round_began_unix_ms.take()
+        {
+            let elapsed_ms = cx.now_unix_ms.saturating_sub(began_ms);
+            // The first reply may be a rejection, which needs no sync.
+            let usual_ms = if self.round.request.is_read() {
+                0
+            } else {
+                pacing.write_ms
+            };
+            let late_ms = (2 * elapsed_ms.max(usual_ms)).max(cx.coordinator.limits.spare_after_ms);
+            cx.wake(Timer::Spare.number(self.round.number), late_ms - elapsed_ms);
+        }
+    }
+
+    /// Rule: a round is not repeated while its messages are on their way, as the new ones would queue behind them. It times out only if
+    /// one node has failed, and the others that it waits for are suspected.
+    pub(super) fn may_time_out(&self) -> bool {
+        let has_failure = self.round.silent().len() > self.round.waiting();
+        let is_hopeless = has_failure && self.round.awaited().all(|rank| self.members.suspected[rank]);
+        self.pacing.is_none() || is_hopeless || Mutant::ResentWhileUnderWay.is_active()
+    }
+
+    /// A longer deadline is for transfers. Without a quorum, an operation still ends after the usual one.
+    pub(super) fn may_retry(&self, cx: &Context<'_>) -> bool {
+        let usual_ms = cx.coordinator.limits.deadline_ms;
+        cx.now_unix_ms <= self.deadline_unix_ms - (self.deadline_ms(usual_ms) - usual_ms)
+    }
+
+    /// Rule: a preempted coordinator backs off in measured rounds, so that its competitor can finish. After a shorter pause, the two
+    /// would preempt each other until their deadlines.
+    pub(super) fn duel_round_ms(&self, cx: &Context<'_>) -> Option<u64> {
+        let is_competitor = ![0, u64::MAX, cx.coordinator.clock.incarnation()].contains(&self.round.higher.incarnation);
+        let write_ms = self.pacing.as_ref()?.write_ms;
+        (is_competitor && write_ms > cx.coordinator.limits.backoff_ms && !Mutant::FixedBackoff.is_active())
+            .then_some(write_ms)
+    }
+
+    /// The backoff after a competitor's ballot, if rounds take longer than the fixed backoff.
+    pub(super) fn paced_pause_ms(&self, cx: &mut Context<'_>) -> Option<u64> {
+        let round_ms = self.duel_round_ms(cx)?;
+        // Each takeover of a key costs a round, so the competitor keeps a hot one for several changes.
+        let doublings = if self.pacing.as_ref()?.is_hot {
+            MAX_DOUBLINGS
+        } else {
+            self.tries.min(MAX_DOUBLINGS)
+        };
+        // The retry needs two rounds, and may be preempted too.
+        let spare_ms = self.deadline_unix_ms.saturating_sub(cx.now_unix_ms + 2 * round_ms) / 3;
+        let half_ms = (round_ms << doublings).min(spare_ms) / 2;
+        Some(half_ms + cx.coordinator.random.up_to(half_ms))
+    }
+}
