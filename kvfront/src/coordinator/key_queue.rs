@@ -148,11 +148,6 @@ impl Turn {
         self.start.is_shared()
     }
 
-    /// See [`TurnStart::is_hot`].
-    pub(crate) const fn is_hot(&self) -> bool {
-        self.start.is_hot()
-    }
-
     /// Passes the turn on after `operation`, and rejects the queued writes whose conditions fail on its result.
     pub(crate) fn end(mut self, operation: &Operation) -> Option<Rejections> {
         let is_gone = oneshot::Sender::is_closed;

@@ -15,6 +15,8 @@ use crate::model::command::KeyCommand;
 
 /// Another kvfront takes over after this long without a renewal.
 const TTL_MS: u64 = 3_000;
+/// The times of a write that are added, because a renewal and a report take that many on busy disks.
+const TTL_WRITES: u64 = 6;
 
 /// This kvfront's claim to drive under one document.
 #[derive(Debug)]
@@ -50,7 +52,7 @@ impl Lease {
         let acquire = Command::Acquire {
             token: Arc::clone(&self.token),
             owner: None,
-            ttl_ms: TTL_MS,
+            ttl_ms: self.ttl_ms(),
         };
         Ok(matches!(
             self.run(&self.lock_key, acquire).await?,
@@ -62,7 +64,7 @@ impl Lease {
     pub(super) async fn renew(&self) -> Result<bool, String> {
         let renew = Command::Renew {
             token: Arc::clone(&self.token),
-            ttl_ms: TTL_MS,
+            ttl_ms: self.ttl_ms(),
         };
         Ok(matches!(self.run(&self.lock_key, renew).await?, Answer::Renewed { .. }))
     }
@@ -88,6 +90,12 @@ impl Lease {
         Ok(progress
             .inspect_err(|error| tracing::warn!(%error, "the progress of the ring change is unreadable"))
             .ok())
+    }
+
+    fn ttl_ms(&self) -> u64 {
+        let Coordinator { ring, transport, .. } = &*self.coordinator;
+        let (speed, _) = transport.compare(ring.preference(&self.lock_key).voters());
+        TTL_MS + TTL_WRITES * speed.write_ms()
     }
 
     async fn run(&self, key: &Key, command: Command) -> Result<Answer, String> {

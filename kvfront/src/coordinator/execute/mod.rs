@@ -227,8 +227,8 @@ impl Coordinator {
         } else {
             ReadRepairs::default()
         };
-        let mut operation = Operation::new(key, command, retry, consistency, members, self.read_repair)
-            .paced(speed.write_ms(), turn.as_ref().is_some_and(Turn::is_hot));
+        let mut operation =
+            Operation::new(key, command, retry, consistency, members, self.read_repair).paced(speed.write_ms());
         if turn.as_ref().is_some_and(Turn::is_shared) {
             operation = operation.concurrent();
         }
@@ -321,7 +321,7 @@ impl Coordinator {
         let preference = Arc::clone(self.ring.preference(key));
         let request = RequestId(rand::random::<u64>().max(1));
         let (members, speed) = members_of(&preference, &self.transport);
-        let operation = Operation::settle(key.clone(), request, members).paced(speed.write_ms(), false);
+        let operation = Operation::settle(key.clone(), request, members).paced(speed.write_ms());
         self.drive(Box::new(Running {
             kind: OpKind::Settle,
             operation,

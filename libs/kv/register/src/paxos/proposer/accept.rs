@@ -122,11 +122,11 @@ impl Operation {
             self.consistency = Consistency::Quorum;
             self.needs_prepare = true;
         }
+        // On slow nodes, the other coordinator may still be between its prepare and its accept.
+        let may_preempt = !self.command.is_blind() && self.duel_round_ms(cx).is_some();
         match purpose {
-            // The cached state was stale. With fast nodes, the other coordinator has finished its change, so start over without backoff.
-            Purpose::Change { .. }
-                if basis == Basis::Cache && self.round.had_no_effect() && self.duel_round_ms(cx).is_none() =>
-            {
+            // The cached state was stale. Start over without backoff: no other coordinator is in the middle of a change.
+            Purpose::Change { .. } if basis == Basis::Cache && self.round.had_no_effect() && !may_preempt => {
                 self.begin(cx, Next::Begin);
             }
             _ if self.round.had_no_effect() && !matches!(purpose, Purpose::Adopt { .. } | Purpose::Abort { .. }) => {

@@ -91,12 +91,6 @@ impl TurnStart {
     pub const fn is_shared(self) -> bool {
         self.shared
     }
-
-    /// Whether changes have had to queue since the key was last idle.
-    #[must_use]
-    pub const fn is_hot(self) -> bool {
-        self.joined > 0
-    }
 }
 
 /// A turn that is held: see [`KeyQueues::hold`].

@@ -8,28 +8,24 @@ use crate::mutants::Mutant;
 /// The factor by which the deadline of a paced [settle](Operation::settle) is longer. No client waits for it, and a large value crosses the
 /// link up to seven times.
 const SETTLE_DEADLINES: u64 = 10;
-/// A backoff is at most one round at first, and doubles this often.
-const MAX_DOUBLINGS: u32 = 2;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Pacing {
     /// The usual time of a round of writes.
     write_ms: u64,
-    is_hot: bool,
     /// The start of the current round, until its first reply.
     round_began_unix_ms: Option<u64>,
 }
 
 impl Operation {
-    /// Adapts the timers to nodes that usually take `write_ms` for a write. A key `is_hot` if changes have queued for it.
+    /// Adapts the timers to nodes that usually take `write_ms` for a write.
     ///
     /// A round then waits for its replies until the deadline, so this suits a transport that retransmits, as TCP does.
     #[must_use]
-    pub fn paced(mut self, write_ms: u64, is_hot: bool) -> Self {
+    pub fn paced(mut self, write_ms: u64) -> Self {
         // For a single reply, a spare can stand in for all homes.
         self.pacing = (self.consistency == super::Consistency::Quorum).then_some(Pacing {
             write_ms,
-            is_hot,
             round_began_unix_ms: None,
         });
         self
@@ -108,15 +104,11 @@ impl Operation {
     /// The backoff after a competitor's ballot, if rounds take longer than the fixed backoff.
     pub(super) fn paced_pause_ms(&self, cx: &mut Context<'_>) -> Option<u64> {
         let round_ms = self.duel_round_ms(cx)?;
-        // Each takeover of a key costs a round, so the competitor keeps a hot one for several changes.
-        let doublings = if self.pacing.as_ref()?.is_hot {
-            MAX_DOUBLINGS
-        } else {
-            self.tries.min(MAX_DOUBLINGS)
-        };
+        // At least one round, for its accept. Each takeover of a busy key costs a prepare, so a little more pays off.
+        let rounds = if self.tries == 0 { 2 } else { 4 };
         // The retry needs two rounds, and may be preempted too.
         let spare_ms = self.deadline_unix_ms.saturating_sub(cx.now_unix_ms + 2 * round_ms) / 3;
-        let half_ms = (round_ms << doublings).min(spare_ms) / 2;
+        let half_ms = (rounds * round_ms).min(spare_ms) / 2;
         Some(half_ms + cx.coordinator.random.up_to(half_ms))
     }
 }
