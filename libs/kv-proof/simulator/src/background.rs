@@ -46,13 +46,18 @@ impl World<'_> {
     }
 
     /// With a fixed ring, a coordinator makes passes only until one of them finds a task; the pinned worlds depend on that. With ring
-    /// changes or damaged records, it continues as its tasks end.
+    /// changes, damaged records or slow hardware, it continues as its tasks end.
     pub(crate) fn keeps_making_passes(&self) -> bool {
-        self.kind.changes.is_some() || self.plan.nemeses.has('x')
+        self.kind.changes.is_some() || self.plan.nemeses.has('x') || self.liveness.is_some()
     }
 
     fn has_room_for_tasks(&self, front: usize) -> bool {
-        self.fronts[front].tasks < if self.keeps_making_passes() { TASKS_MAX } else { 1 }
+        self.fronts[front].tasks
+            < if self.keeps_making_passes() && self.liveness.is_none() {
+                TASKS_MAX
+            } else {
+                1
+            }
     }
 
     /// A coordinator's background task has ended.
@@ -111,7 +116,9 @@ impl World<'_> {
             ended |= state.is_expired(now_ms);
             let collect = rank < homes && may_be_collected(&self.placements[key].key, record.accepted, state);
             let (ballot, state) = (record.accepted, state.clone());
+            // On slow hardware, tombstones are kept until the end, as `TOMBSTONE_KEEP_SEC` would keep them.
             if collect
+                && self.liveness.is_none()
                 && is_allowed(&rules, &Request::Collect { ballot })
                 && (self.faults_stopped || self.rng.per_mille(500))
             {
@@ -121,6 +128,13 @@ impl World<'_> {
                 let task = Task::HandOver(Handoff::new(ballot, state, homes, rank, list));
                 self.begin_soon(front, small_key(key), task);
             }
+        }
+        if self.liveness.is_some() {
+            // The homes differ during each slow write. kvfront ignores that by comparing twice.
+            if ended {
+                self.expire(front, key);
+            }
+            return;
         }
         // Commit the key's state again if its value has expired, or if anti-entropy finds that its replicas differ.
         if ended || differs && (self.faults_stopped || self.rng.per_mille(250)) {

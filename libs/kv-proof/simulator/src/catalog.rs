@@ -82,6 +82,15 @@ pub const MUTANTS: &[Catalogued] = &[
     protocol(Mutant::ResponseKeepsGets, &["scans-gaps"], true),
     protocol(Mutant::ResponseOnQuorum, &["scans-gaps"], true),
     protocol(Mutant::ResponseOutlivesValue, &["scans"], true),
+    protocol(Mutant::ResentWhileUnderWay, &["live-syncs"], true),
+    protocol(Mutant::EveryWriteAdmitted, &["live-overload"], true),
+    protocol(Mutant::SpareAtFixedTime, &["live-distance"], true),
+    protocol(Mutant::SlowIsSuspected, &["live-distance"], true),
+    protocol(Mutant::ProbeClearsHungDisk, &["live-one-disk"], true),
+    protocol(Mutant::LaggingNodeAwaited, &["live-one-disk"], true),
+    protocol(Mutant::FixedBackoff, &["live-counter"], true),
+    protocol(Mutant::RepairFloodsLink, &["live-repair"], true),
+    protocol(Mutant::ProgressAtFixedRate, &["live-syncs"], true),
     shell(ShellMutant::PromiseNotPersisted, &["crashes"], false),
     shell(
         ShellMutant::AckBeforeFsync,
@@ -101,6 +110,7 @@ pub const MUTANTS: &[Catalogued] = &[
     shell(ShellMutant::DamageVerifiedAsAbsent, &["ring-damage-gaps"], true),
     shell(ShellMutant::ChangeLoggedLate, &["scans"], true),
     shell(ShellMutant::MarkAfterPage, &["scans"], true),
+    shell(ShellMutant::ExpiryPreemptsClients, &["live-locks"], true),
 ];
 
 /// The pinned world that reveals a mutant: its kind and its seed.

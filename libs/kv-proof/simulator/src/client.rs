@@ -9,6 +9,7 @@ use register::Ballot;
 use register::command::{Answer, Command, Expect};
 use register::paxos::proposer::key_queue::{Change, TurnStart};
 use register::paxos::proposer::{Operation, Outcome};
+use register::timing::ADMISSION_WAIT_MS;
 
 use self::state::{Call, LastSeen};
 use crate::coordinator::state::Owner;
@@ -21,6 +22,9 @@ use crate::world::{World, WorldError};
 
 /// A client whose coordinator has not started yet tries again within this time, in microseconds.
 const RECONNECT_WITHIN_US: u64 = 300 * US_PER_MS;
+
+/// A write that waits for room on the link checks this often, in microseconds.
+const ADMISSION_POLL_US: u64 = 100 * US_PER_MS;
 
 /// Retries of a client after its first attempt.
 const ATTEMPTS_MAX: u32 = 3;
@@ -53,7 +57,7 @@ impl World<'_> {
         }
     }
 
-    fn call(&mut self, client: usize, key: usize, then: u32) {
+    pub(crate) fn call(&mut self, client: usize, key: usize, then: u32) {
         let number = self.new_number();
         let seen = self.clients[client].seen[key];
         let NextCall {
@@ -134,6 +138,9 @@ impl World<'_> {
                 },
             );
         }
+        if self.liveness.is_some() && !self.pass_admission(id, front) {
+            return;
+        }
         let turns = self.kind.turns;
         let scans = self.kind.has_scans() && self.rng.per_mille(SCAN_PER_MILLE);
         let Some(call) = self.calls().get(id) else { return };
@@ -146,6 +153,37 @@ impl World<'_> {
         } else {
             self.begin_call(front, id, None);
         }
+    }
+
+    /// Whether a call may start. Otherwise it waits for room on the link, or is rejected.
+    fn pass_admission(&mut self, id: Id, front: usize) -> bool {
+        let Some(call) = self.calls().get(id) else { return false };
+        let (key, called_ms) = (usize::from(call.key), call.first_attempt_ms);
+        if call.command.is_read() || self.admit(front, key, id) {
+            return true;
+        }
+        if self.wall_ms(0) < called_ms + ADMISSION_WAIT_MS {
+            self.after(
+                ADMISSION_POLL_US,
+                SimEvent::Called {
+                    call: id,
+                    front: small(front),
+                },
+            );
+        } else {
+            let (silent, reason) = Default::default();
+            self.call_ended(
+                id,
+                Outcome::Unavailable {
+                    answered: 0,
+                    needed: 0,
+                    of: 0,
+                    silent,
+                    reason,
+                },
+            );
+        }
+        false
     }
 
     /// Starts the operation of a call.
@@ -178,6 +216,10 @@ impl World<'_> {
         let (client, key) = (usize::from(call.client), usize::from(call.key));
         let now = self.now_us;
         let index = call.entry as usize;
+        let (called_us, is_served) = (
+            self.history()[index].called,
+            matches!(outcome, Outcome::Answered { .. }),
+        );
         match outcome {
             // The entry stays pending: an earlier attempt may have acquired a lock that has ended since. The response only describes the
             // current state, as an inspection does.
@@ -219,6 +261,9 @@ impl World<'_> {
                     self.history()[index].called = NEVER;
                 }
             }
+        }
+        if self.liveness.is_some() {
+            return self.request_ended(id, called_us, is_served, call.then);
         }
         if call.then > 0 {
             return self.call(client, key, call.then - 1);

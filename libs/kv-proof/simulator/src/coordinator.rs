@@ -20,6 +20,8 @@ use crate::world::{World, WorldError};
 
 /// A background task that takes longer is left to the next pass. Simulated microseconds.
 const TASK_TIMEOUT_US: u64 = 5_000 * US_PER_MS;
+/// In paced worlds without measurements, an operation assumes a random time for a write, up to this many milliseconds.
+const PACED_WRITE_MS: u64 = 50;
 
 impl World<'_> {
     pub(crate) fn members(&mut self, front: usize, key: usize) -> Members {
@@ -37,7 +39,9 @@ impl World<'_> {
         Members {
             lists: ranked.lists.clone(),
             names: ranked.names.clone(),
-            suspected,
+            suspected: self
+                .compare_nodes(front, key)
+                .map_or(suspected, |(_, bypassed)| bypassed),
         }
     }
 
@@ -69,7 +73,12 @@ impl World<'_> {
     }
 
     /// Runs an operation, either for a call or for the coordinator itself.
-    pub(crate) fn start_operation(&mut self, front: usize, key: u16, operation: Operation, owner: Owner) {
+    pub(crate) fn start_operation(&mut self, front: usize, key: u16, mut operation: Operation, owner: Owner) {
+        if let Some((speed, _)) = self.compare_nodes(front, key.into()) {
+            operation = operation.paced(speed.write_ms());
+        } else if self.kind.is_paced() {
+            operation = operation.paced(self.rng.below(PACED_WRITE_MS));
+        }
         if self.traced {
             let what = format!("{operation:?}");
             self.trace_line(format_args!("f{front} begins on key {key}: {what}"));
@@ -104,6 +113,14 @@ impl World<'_> {
 
     /// Schedules a background task. It starts a moment after its key was listed.
     pub(crate) fn begin_soon(&mut self, front: usize, key: u16, task: Task) {
+        self.fronts[front].tasks += 1;
+        match &mut self.liveness {
+            Some(liveness) => liveness.queue_task(front, key, task),
+            None => self.start_task(front, key, task),
+        }
+    }
+
+    pub(crate) fn start_task(&mut self, front: usize, key: u16, task: Task) {
         self.trace_line(format_args!("f{front} will begin on key {key}: {task:?}"));
         let view = self.view_of(front);
         let machine = Machine {
@@ -121,7 +138,6 @@ impl World<'_> {
             front: small(front),
             machine: self.machines().insert(machine),
         };
-        self.fronts[front].tasks += 1;
         let after = self.delay_us();
         self.after(after, SimEvent::Begin { to });
         self.after(after + TASK_TIMEOUT_US, SimEvent::GiveUp { to });
@@ -230,6 +246,7 @@ impl World<'_> {
                     self.advance_key_queue(front, key, began, &ended);
                 }
             }
+            Owner::Expiry(began) => self.advance_key_queue(front, key, began, &ended),
             Owner::Background => {}
             Owner::Driver(step) => self.step_ended(front, usize::from(key), step, &outcome),
         }
@@ -360,6 +377,9 @@ impl World<'_> {
         front.filling = None;
         front.following = RingState::default();
         let mut queues = std::mem::take(&mut front.key_queues);
+        if let Some(liveness) = &mut self.liveness {
+            liveness.restart(index);
+        }
         self.background_soon(index);
         self.poll_nodes_soon();
         self.request_clocks(index);

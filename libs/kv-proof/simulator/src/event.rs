@@ -2,6 +2,7 @@
 //! a coordinator's index, and `start` is a restart count that identifies events from before a crash.
 
 use register::membership::{NodeRequest, NodeStatus};
+use register::timing::Access;
 use register::{Ballot, HlcTime, Reply, Request};
 
 use crate::ids::Address;
@@ -11,7 +12,7 @@ use crate::scan::state::{Exchange, Step};
 use crate::slab::Id;
 
 /// A request on its way to a node.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct Message {
     pub(crate) node: u8,
     pub(crate) rank: u8,
@@ -25,6 +26,24 @@ pub(crate) struct Message {
     /// The sender's clock.
     pub(crate) clock: HlcTime,
     pub(crate) request: Request,
+}
+
+/// One of a coordinator's connections to a node, in a world that demands progress.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct LaneId {
+    pub(crate) front: usize,
+    pub(crate) node: usize,
+    pub(crate) access: Access,
+}
+
+/// A step of a lane, or of the envelope with this number.
+#[derive(Debug)]
+pub(crate) enum LaneStep {
+    Send,
+    Arrive(u32, Vec<Message>),
+    Return(u32),
+    Overdue(u32),
+    TimeOut(u32),
 }
 
 /// An event. Large contents are boxed, because most events are small timers, and each event is moved several times.
@@ -102,6 +121,10 @@ pub(crate) enum SimEvent {
     Scan(Step, Box<Exchange>),
     /// A scan stops waiting for pages.
     ScanTimeout { front: u8, call: Id },
+    /// A lane takes a step.
+    Lane(LaneId, LaneStep),
+    /// A client with a fixed rate sends another request for one that failed.
+    Retry { retries: u32 },
     /// A fault begins.
     Strike(Nemesis),
     /// A fault ends.

@@ -80,7 +80,7 @@ impl World<'_> {
         !node.votes() || node.paused || node.full || wrong_clock || cut_off
     }
 
-    fn crash(&mut self, node: usize, lasts_us: u64) -> bool {
+    pub(crate) fn crash(&mut self, node: usize, lasts_us: u64) -> bool {
         // A paused node may be killed too.
         if !self.nodes[node].up || !self.nodes[node].paused && !self.may_break(node) {
             return false;

@@ -4,9 +4,9 @@ use register::paxos::proposer::Limits;
 
 use crate::kind::Kind;
 use crate::overrides::{Burden, Sort, Tilt};
-use crate::ring;
 use crate::rng::Rng;
 use crate::workload::Work;
+use crate::{liveness, ring};
 
 /// Quorums that differ from round to round, and quick restorations whose last step may be late.
 const GAPS: Tilt = Tilt {
@@ -774,6 +774,12 @@ impl Kind {
             tilt: GAPS,
             ..Self::DEFAULT
         },
+        Self {
+            name: "paced",
+            about: "the default kind with kvfront's adaptive timers and key queues",
+            turns: true,
+            ..Self::DEFAULT
+        },
     ];
 
     /// The kind with this name.
@@ -785,7 +791,7 @@ impl Kind {
     /// References to all kinds.
     #[must_use]
     pub fn all() -> Vec<&'static Self> {
-        Self::FIXED.iter().chain(ring::KINDS).collect()
+        Self::FIXED.iter().chain(ring::KINDS).chain(liveness::KINDS).collect()
     }
 
     /// Whether its histories must be linearizable. They need not be if some operations accept a single response.
@@ -796,6 +802,11 @@ impl Kind {
     /// Whether scans serve gets. Such kinds have no locks and at most ten keys, so that names sort like numbers.
     pub(crate) fn has_scans(&self) -> bool {
         matches!(self.name, "scans" | "scans-gaps" | "ring-scans")
+    }
+
+    /// Whether operations have adaptive timers under all faults. Fixed ones fire sooner, which tests the protocol harder.
+    pub(crate) fn is_paced(&self) -> bool {
+        self.name == "paced"
     }
 
     /// The key of a client's next call. Low numbers are more likely.

@@ -270,6 +270,10 @@ impl World<'_> {
         let Some((node, incarnation, above)) = target else {
             return;
         };
+        // Like kvfront, wait for the floor's time, or clients' writes would fail until then. Safety must not depend on that.
+        if self.liveness.is_some() && self.wall_ms(self.fronts[front].offset_ms) <= above.time.unix_ms() {
+            return;
+        }
         let is_same =
             |filling: &Filling| (filling.node, filling.incarnation, filling.above) == (node, incarnation, above);
         if !self.fronts[front].filling.as_ref().is_some_and(is_same) {

@@ -39,11 +39,13 @@ pub enum ShellMutant {
     ChangeLoggedLate,
     /// A node takes the mark of a scan page after reading it.
     MarkAfterPage,
+    /// A coordinator expires a key while it is changing that key for a client.
+    ExpiryPreemptsClients,
 }
 
 impl ShellMutant {
     /// All of these mutants.
-    pub const ALL: [Self; 15] = [
+    pub const ALL: [Self; 16] = [
         Self::PromiseNotPersisted,
         Self::AckBeforeFsync,
         Self::FloorNotPersisted,
@@ -59,6 +61,7 @@ impl ShellMutant {
         Self::DamageVerifiedAsAbsent,
         Self::ChangeLoggedLate,
         Self::MarkAfterPage,
+        Self::ExpiryPreemptsClients,
     ];
 }
 

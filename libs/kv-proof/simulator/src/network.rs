@@ -26,6 +26,9 @@ impl World<'_> {
 
     /// Sends a request. It may get lost.
     pub(crate) fn send(&mut self, message: Message) {
+        if self.liveness.is_some() {
+            return self.queue_message(message);
+        }
         if self.chance(self.plan.loss_per_mille) {
             return self.maybe_report_loss(&message);
         }
@@ -44,13 +47,13 @@ impl World<'_> {
 
     /// The transport may report a lost message after a while. It cannot know whether the message was delivered.
     fn maybe_report_loss(&mut self, message: &Message) {
-        if !message.copy && self.rng.per_mille(300) {
+        if !message.copy && self.liveness.is_none() && self.rng.per_mille(300) {
             let after = self.rng.range(1, TRANSPORT_TIMEOUT_MS) * US_PER_MS;
             self.report_failure(message, after, !self.rules.assumes_delivery_on_timeout());
         }
     }
 
-    fn report_failure(&mut self, message: &Message, after_us: u64, undelivered: bool) {
+    pub(crate) fn report_failure(&mut self, message: &Message, after_us: u64, undelivered: bool) {
         if !message.copy {
             let what = SimEvent::Fail {
                 to: message.to,
@@ -123,7 +126,11 @@ impl World<'_> {
     }
 
     fn commit_later(&mut self, node: usize) {
-        let after = self.plan.commit_us(&mut self.rng);
+        let after = if self.liveness.is_some() {
+            0
+        } else {
+            self.plan.commit_us(&mut self.rng)
+        };
         let start = self.nodes[node].start;
         self.after(
             after,
@@ -140,6 +147,12 @@ impl World<'_> {
         if node.start != start {
             return;
         }
+        if self.liveness.is_some() && node.committing.is_none() {
+            return self.begin_slow_commit(index, start);
+        }
+        let later = node
+            .waiting
+            .split_off(node.committing.take().unwrap_or(node.waiting.len()));
         let mut batch = std::mem::take(&mut node.waiting);
         // A crash right after a commit would lose the responses. Lost messages have the same effect, so there is no separate fault for it.
         for message in batch.drain(..) {
@@ -157,6 +170,24 @@ impl World<'_> {
         let node = &mut self.nodes[index];
         node.made_durable();
         node.waiting = batch;
+        if !later.is_empty() {
+            node.waiting = later;
+            self.commit_later(index);
+        }
+    }
+
+    /// Begins to commit the waiting requests. Those that arrive meanwhile wait for the next commit.
+    fn begin_slow_commit(&mut self, index: usize, start: u32) {
+        let node = &mut self.nodes[index];
+        node.committing = Some(node.waiting.len());
+        let after = if node.needs_sync() { self.sync_us(index) } else { 0 };
+        self.after(
+            after,
+            SimEvent::Commit {
+                node: small(index),
+                start,
+            },
+        );
     }
 
     fn reply(&mut self, message: &Message, reply: Reply) {
@@ -168,11 +199,15 @@ impl World<'_> {
             return self.maybe_report_loss(message);
         }
         let wall_ms = self.wall_ms(self.nodes[index].offset_ms);
+        let clock = self.nodes[index].reading(wall_ms);
+        if self.liveness.is_some() {
+            return self.add_reply(message, clock, reply);
+        }
         let what = SimEvent::Response {
             to: message.to,
             round: message.round,
             rank: message.rank,
-            clock: self.nodes[index].reading(wall_ms),
+            clock,
             reply: Box::new(reply),
         };
         let after = self.delay_us();

@@ -73,7 +73,7 @@ impl Disk {
     }
 
     fn is_stale(&self, key: usize) -> bool {
-        self.stale_keys >> key & 1 == 1
+        self.stale_keys != 0 && self.stale_keys >> key & 1 == 1
     }
 
     /// The record of a key, unless its partition is stale.
@@ -144,6 +144,8 @@ pub(crate) struct Node {
     pub(crate) start: u32,
     /// Changes that wait for the next commit.
     pub(crate) waiting: Vec<Message>,
+    /// How many of them the running commit covers, in a world with slow syncs. Otherwise it covers all.
+    pub(crate) committing: Option<usize>,
     /// Whether anything has changed since the last commit.
     changed: bool,
     /// Events that arrived while it was paused.
@@ -165,6 +167,7 @@ impl Node {
             full: false,
             start: 0,
             waiting: Vec::new(),
+            committing: None,
             changed: false,
             deferred: Vec::new(),
             undo: Vec::new(),
@@ -198,6 +201,13 @@ impl Node {
             apply(&mut record, &mut floor, decision);
         }
         decide_as(status.standing, record.as_ref(), floor, request).reply
+    }
+
+    /// Whether any waiting request changes a record. Rejections need no sync.
+    pub(crate) fn needs_sync(&self) -> bool {
+        let changes =
+            |message: &Message| self.disk.decide(message.key.into(), &message.request).change != Change::Nothing;
+        self.waiting.iter().any(changes)
     }
 
     /// Decides a change and applies it.
@@ -238,6 +248,7 @@ impl Node {
         self.up = false;
         self.paused = false;
         self.waiting.clear();
+        self.committing = None;
         self.changed = false;
         self.deferred.clear();
         self.start += 1;

@@ -1,4 +1,4 @@
-//! The rules that storage, transport and coordinators must follow for the protocol to be safe.
+//! The rules that storage, transport and coordinators must follow for the protocol to be safe, and to make progress.
 //!
 //! Each holds unless its [`ShellMutant`] is injected.
 
@@ -82,5 +82,10 @@ impl Rules {
     /// A later mark could include a change that the page lacks.
     pub(crate) fn marks_before_reading(self) -> bool {
         self.0 != Some(ShellMutant::MarkAfterPage)
+    }
+
+    /// On slow disks, the prepares of expiry would keep preempting a client that takes over the key.
+    pub(crate) fn expires_in_turn(self) -> bool {
+        self.0 != Some(ShellMutant::ExpiryPreemptsClients)
     }
 }

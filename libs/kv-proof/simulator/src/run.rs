@@ -140,6 +140,7 @@ impl Runner {
                 return Err(Failure::World(match error {
                     WorldError::Corrupt(what) => format!("corruption: {what}"),
                     WorldError::Inconsistent(what) => what,
+                    WorldError::NoProgress(what) => format!("too little progress: {what}"),
                     WorldError::NotConverged(what) => format!("it does not come to rest: {what}"),
                 }));
             }

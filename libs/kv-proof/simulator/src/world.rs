@@ -4,7 +4,7 @@
 //! the same seed always gives exactly the same run.
 //!
 //! [`World`] has more methods in the modules of its parts: `client`, `generator`, `coordinator`, `background`, `membership`, `network`,
-//! `faults`, `damage`, `ring`, `scan`, `convergence` and `trace`.
+//! `faults`, `damage`, `ring`, `scan`, `liveness`, `convergence` and `trace`.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -16,9 +16,11 @@ use register::mutants::{inject, set_invariant_checks, take_violation};
 
 use crate::client::state::{Call, Client, Versions};
 use crate::coordinator::state::{Machine, SimCoordinator};
-use crate::event::SimEvent;
+use crate::event::{LaneStep, SimEvent};
 use crate::ids::small;
 use crate::kind::Kind;
+use crate::liveness::conditions_of;
+use crate::liveness::state::Liveness;
 use crate::mutants::Wrong;
 use crate::node::Node;
 use crate::plan::Plan;
@@ -44,6 +46,8 @@ pub(crate) enum WorldError {
     Inconsistent(String),
     /// The cluster did not converge at the end.
     NotConverged(String),
+    /// Requests failed or repair stalled, though the hardware was only slow.
+    NoProgress(String),
 }
 
 /// How much of a world to run. Used to find the smallest world that still fails.
@@ -95,6 +99,8 @@ pub(crate) struct World<'a> {
     pub(crate) plan: Plan,
     pub(crate) limits: Limits,
     pub(crate) rules: Rules,
+    /// Set while the hardware is slow, in a world that demands progress.
+    pub(crate) liveness: Option<Liveness>,
     /// Set at the end: no more faults, and no more clients.
     pub(crate) faults_stopped: bool,
     pub(crate) rng: Rng,
@@ -133,6 +139,7 @@ impl<'a> World<'a> {
             plan,
             limits,
             rules: Rules::default(),
+            liveness: None,
             faults_stopped: false,
             rng,
             now_us: 0,
@@ -154,6 +161,11 @@ impl<'a> World<'a> {
             unknown: 0,
             unavailable: 0,
         };
+        if let Some(conditions) = conditions_of(kind, &mut world.rng) {
+            world.liveness = Some(Liveness::new(conditions, world.plan.fronts.into(), kind.nodes.into()));
+            // TCP loses no single message, and requests come at a fixed rate instead of in steps.
+            (world.plan.loss_per_mille, world.limits.calls) = (0, 0);
+        }
         world.populate(seed);
         world
     }
@@ -270,6 +282,9 @@ impl<'a> World<'a> {
 
     /// Runs until the clients are done, then checks convergence.
     pub(crate) fn run(&mut self) {
+        if self.liveness.is_some() {
+            self.run_liveness();
+        }
         let mut steps = 0_u64;
         while self.busy_clients > 0 && self.error.is_none() {
             let Some((time, what)) = self.arena.queue.pop(END_US) else {
@@ -359,6 +374,9 @@ impl<'a> World<'a> {
             SimEvent::NodePlan { front, start } => self.node_plan(front, start),
             SimEvent::Scan(step, exchange) => self.scan_step(step, *exchange),
             SimEvent::ScanTimeout { front, call } => self.merge_scan(usize::from(front), call),
+            SimEvent::Lane(lane, step) if self.liveness.is_some() => self.lane_step(lane, step),
+            SimEvent::Lane(..) => {}
+            SimEvent::Retry { retries } => self.request(retries),
             SimEvent::Strike(nemesis) => self.inject_fault(nemesis),
             SimEvent::Heal(heal) => self.heal(heal),
             SimEvent::SweepByOwnClock { node } => self.sweep_by_own_clock(usize::from(node)),
@@ -369,6 +387,7 @@ impl<'a> World<'a> {
     fn defer(&mut self, what: SimEvent) -> Option<SimEvent> {
         let node = match &what {
             SimEvent::Arrive(message) => Some(message.node),
+            SimEvent::Lane(lane, LaneStep::Arrive(..)) => Some(small(lane.node)),
             SimEvent::Scan(Step::Request | Step::Read, exchange) => Some(exchange.node),
             SimEvent::Commit { node, .. }
             | SimEvent::Hello { node, .. }

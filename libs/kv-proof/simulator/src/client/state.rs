@@ -49,7 +49,7 @@ pub(crate) struct Call {
     /// Number of attempts with unknown outcome.
     pub(super) attempts: u32,
     pub(super) first_attempt_ms: u64,
-    /// Number of operations that follow on the same key in the same batch.
+    /// Number of operations that follow on the same key in the same batch. For a client with a fixed rate, the retries that are left.
     pub(super) then: u32,
 }
 

@@ -53,7 +53,7 @@ pub(crate) struct SimCoordinator {
     /// Events that arrived while it was paused.
     pub(crate) deferred: Vec<SimEvent>,
     /// Calls that wait behind other changes of the same key.
-    pub(super) key_queues: KeyQueues<Id>,
+    pub(crate) key_queues: KeyQueues<Id>,
     pub(crate) scans: Scans,
 }
 
@@ -112,6 +112,15 @@ pub(crate) struct Machine {
     pub(super) running: Running,
 }
 
+impl Machine {
+    pub(crate) fn is_background(&self) -> bool {
+        matches!(
+            self.running,
+            Running::Task(_) | Running::Operation(_, Owner::Background)
+        )
+    }
+}
+
 /// The receiver of an operation's outcome.
 #[derive(Debug)]
 pub(crate) enum Owner {
@@ -119,6 +128,8 @@ pub(crate) enum Owner {
     Call(Id, Option<TurnStart>),
     /// Background work, whose outcome is ignored.
     Background,
+    /// The read of an expired key, with its turn in the key queue.
+    Expiry(TurnStart),
     /// The driver of a ring change.
     Driver(DriverStep),
 }
