@@ -16,6 +16,8 @@ pub(crate) struct Health(Mutex<Inner>);
 struct Inner {
     /// Why the last commit failed, or why the next one would.
     failure: Option<String>,
+    /// A segment file has failed. Most commits touch none, so their success proves nothing.
+    has_failing_segments: bool,
     /// When the commit in progress began.
     committing_since: Option<Instant>,
 }
@@ -68,7 +70,7 @@ impl Health {
         match &result {
             Ok(_) => {
                 metrics.transactions.inc();
-                if inner.failure.take().is_some() {
+                if !inner.has_failing_segments && inner.failure.take().is_some() {
                     tracing::info!("the database can be written again");
                 }
             }
@@ -85,13 +87,29 @@ impl Health {
         self.lock().fail(reason);
     }
 
+    /// Reports a failure of a segment file. No commit clears it until [`Self::check_segments`] has succeeded.
+    pub(crate) fn segment_failed(&self, reason: &str) {
+        let mut inner = self.lock();
+        inner.has_failing_segments = true;
+        inner.fail(reason);
+    }
+
+    /// Runs `check` if a segment file has failed.
+    pub(crate) fn check_segments<E>(&self, check: impl FnOnce() -> Result<(), E>) -> Result<(), E> {
+        if self.lock().has_failing_segments {
+            check()?;
+            self.lock().has_failing_segments = false;
+        }
+        Ok(())
+    }
+
     /// Called after a panic: no commit is in progress.
     pub(crate) fn reset(&self) {
         self.lock().committing_since = None;
     }
 
     fn lock(&self) -> MutexGuard<'_, Inner> {
-        // The two fields are always valid, so poisoning is harmless.
+        // The fields are always valid, so poisoning is harmless.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

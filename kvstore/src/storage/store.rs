@@ -357,7 +357,7 @@ impl Store {
         Ok(())
     }
 
-    /// Makes an empty commit, to learn whether commits work.
+    /// Makes an empty commit, to learn whether commits work. After a failure of a segment file, it also tries to write one.
     ///
     /// # Errors
     /// The reason why they do not.

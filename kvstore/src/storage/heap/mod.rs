@@ -211,8 +211,16 @@ impl Heap {
         Ok(())
     }
 
-    /// Starts a new segment. The existing ones receive no further writes.
-    pub(crate) fn start_segment(&mut self) -> Result<(), HeapError> {
+    /// Checks that a new segment can be created, written and synced. It changes nothing.
+    pub(crate) fn probe(&self) -> Result<(), HeapError> {
+        let segment = self.create_next()?;
+        // Deleted first, so that a crash leaves no file with invalid content.
+        segment.delete();
+        segment.write(0, &[0])?;
+        segment.sync()
+    }
+
+    fn create_next(&self) -> Result<Arc<Segment>, HeapError> {
         let mut number = self.last_segment() + 1;
         // Evacuation lets an old segment outlive any number of newer ones.
         while self
@@ -222,7 +230,12 @@ impl Heap {
         {
             number += 1;
         }
-        let segment = Segment::create(&self.database, number)?;
+        Segment::create(&self.database, number)
+    }
+
+    /// Starts a new segment. The existing ones receive no further writes.
+    pub(crate) fn start_segment(&mut self) -> Result<(), HeapError> {
+        let segment = self.create_next()?;
         self.heap_changes.begun.push(Arc::clone(&segment));
         self.segments.push_back(SegmentState::new(segment, 0, None));
         self.segment_bytes = segment_bytes(&self.segments);

@@ -324,3 +324,30 @@ async fn what_is_queued_at_the_stop_is_still_done() {
     let store = bench.open().await;
     assert_eq!(store.progress().commit, done);
 }
+
+#[tokio::test]
+async fn small_commits_do_not_hide_that_no_segment_can_be_created() {
+    let bench = Bench::new();
+    let store = bench.open().await;
+    // It is too large for the log, and fills a segment.
+    let (a, large) = (Key::data("a"), format!("\"{}\"", "x".repeat(40_000)));
+    one(&store, &a, accept(1, &large)).await;
+    let files = || std::fs::read_dir(bench.dir.path()).unwrap().count();
+    let before = files();
+    let names = (0..9).map(|number| format!("{}-segment-{number}", bench.path().display()));
+    let obstacles: Vec<_> = names.filter(|name| std::fs::create_dir(name).is_ok()).collect();
+    let reply = one(&store, &a, accept(2, &large)).await;
+    assert!(matches!(reply, Reply::Failed { .. }), "{reply:?}");
+    // Its empty commit succeeds.
+    assert!(store.probe().await.is_err() && store.trouble().is_some());
+
+    obstacles.iter().try_for_each(std::fs::remove_dir).unwrap();
+    store.probe().await.unwrap();
+    assert_eq!((store.trouble(), files()), (None, before));
+    assert_eq!(
+        one(&store, &a, accept(3, &large)).await,
+        Reply::Accepted { reserved: false }
+    );
+    store.close().await;
+    assert_eq!(held(&bench.open().await, &a).await.accepted, ballot(3));
+}

@@ -169,9 +169,19 @@ impl Writer {
         mut write: impl FnMut(&mut Self) -> Result<T, HeapError>,
     ) -> Result<(T, HeapChanges), CommitError> {
         loop {
-            match self.transact_once(&mut write) {
+            let mut is_in_segment = false;
+            let result = self.transact_once(|writer| {
+                let written = write(writer).and_then(|done| writer.heap.flush().map(|()| done));
+                is_in_segment = matches!(written, Err(HeapError::Io { .. }));
+                written
+            });
+            match result {
                 Err(CommitError::NoSpace(_)) if !self.needs_reopen() && self.shared.space.release() => {
                     self.begin().map_err(|error| not_written(error.into()))?;
+                }
+                Err(error) if is_in_segment => {
+                    self.shared.health.segment_failed(error.reason());
+                    return Err(error);
                 }
                 result => return result,
             }
@@ -183,8 +193,7 @@ impl Writer {
         write: impl FnOnce(&mut Self) -> Result<T, HeapError>,
     ) -> Result<(T, HeapChanges), CommitError> {
         self.check_writable().inspect_err(|_| self.roll_back())?;
-        let written = write(self).and_then(|done| self.heap.flush().map(|()| done));
-        let written = written.inspect_err(|error| self.shared.view.check_error(error));
+        let written = write(self).inspect_err(|error| self.shared.view.check_error(error));
         let committed = written.map_err(not_written).and_then(|done| {
             // If a checkpoint has failed meanwhile, the transaction may have read outdated pages.
             self.check_writable()?;
@@ -202,6 +211,18 @@ impl Writer {
                 Err(error)
             }
         }
+    }
+
+    /// If a segment file has failed, checks whether they work again.
+    pub(super) fn probe_segments(&mut self) -> Result<(), CommitError> {
+        Arc::clone(&self.shared.health).check_segments(|| {
+            loop {
+                match self.heap.probe() {
+                    Err(error) if error.is_out_of_space() && self.shared.space.release() => {}
+                    result => return result.map_err(not_written),
+                }
+            }
+        })
     }
 
     fn check_writable(&self) -> Result<(), CommitError> {

@@ -254,6 +254,11 @@ impl Writer {
             }
         }
         let (node, changes) = batch.into_changes();
+        let segments = if probes.is_empty() {
+            Ok(())
+        } else {
+            self.probe_segments()
+        };
         let mut result = Ok(());
         if !changes.key_changes.is_empty() {
             self.shared.metrics.batch_requests.observe(request_count);
@@ -269,7 +274,7 @@ impl Writer {
             let failed = |error: &CommitError| StoreError::Failed {
                 reason: error.reason().to_owned(),
             };
-            let outcome = result.as_ref().map_err(failed).copied();
+            let outcome = result.as_ref().and(segments.as_ref()).map_err(failed).copied();
             drop(responder.send(outcome));
         }
         for responder in waiting {
