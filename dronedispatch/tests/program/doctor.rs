@@ -3,16 +3,22 @@
 use std::os::unix::fs::PermissionsExt as _;
 
 use axum::Router;
+use axum::http::{HeaderMap, StatusCode};
 use axum::routing::get;
+use http_client::addressee::FOR_HEADER;
 use serde_json::json;
 use test_support::ClosedPort;
 use tokio::net::TcpListener;
 
 use crate::{program, run};
 
-/// A ready service with these metrics. Returns its port.
+/// A ready service with these metrics of a kvstore. Returns its port.
 async fn service(metrics: String) -> u16 {
     let ready = json!({"status": "ready"}).to_string();
+    let metrics = async move |headers: HeaderMap| match headers.get(FOR_HEADER) {
+        Some(services) if services != "kvstore" => Err(StatusCode::MISDIRECTED_REQUEST),
+        _ => Ok(metrics),
+    };
     let router = Router::new()
         .route("/ready", get(ready))
         .route("/metrics", get(metrics));

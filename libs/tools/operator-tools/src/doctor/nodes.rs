@@ -16,6 +16,10 @@ use crate::ring::progress;
 const CLOCK_SKEW_MAX_MS: i64 = 500;
 /// A healthy change waits too, for about a second at the start of each phase.
 const SECOND_LOOK_AFTER: Duration = Duration::from_secs(2);
+pub(super) const SLOW_DISK_ADVICE: &str = "its data is intact, and it catches up by itself: stop what else keeps its drive busy, \
+    look for I/O errors in the kernel's log, or move its files to a faster drive";
+const SLOW_LINK_ADVICE: &str = "its data is intact: check the bandwidth and the latency between kvfront and the node, and the load \
+    of their machines";
 
 /// The kvfront's `/cluster`, if it responds.
 pub(super) async fn ask(kvfront: &Gateway) -> Option<Value> {
@@ -36,7 +40,12 @@ pub(super) fn examine(cluster: &Value) -> Vec<Finding> {
     for node in nodes {
         let name = node["name"].as_str().unwrap_or("?");
         let in_ring = ring.iter().flat_map(|ring| &ring.nodes).find(|node| node.name == name);
-        findings.extend(state(node, name, in_ring.map_or(NodeRole::Member, |node| node.role)));
+        let slowness = slowness(node, name);
+        // A node that is suspected for being slow needs neither a start nor a replacement.
+        if slowness.is_none() || node["up"] != false {
+            findings.extend(state(node, name, in_ring.map_or(NodeRole::Member, |node| node.role)));
+        }
+        findings.extend(slowness);
         findings.extend(disk(node, name));
         findings.extend(damage(node, name));
         let ahead_ms = node["clock_ahead_ms"].as_i64().unwrap_or(0);
@@ -69,6 +78,11 @@ pub(super) fn is_only_slow(cluster: &Value, why_not_ready: &str) -> bool {
         && cluster["nodes"]
             .as_array()
             .is_some_and(|nodes| nodes.iter().all(is_not_ahead))
+}
+
+/// Whether a node is not ready because a commit does not end. Its `/ready` says so only in words.
+pub(super) fn has_hung_disk(why_not_ready: &str) -> bool {
+    why_not_ready.contains("a commit has been running for")
 }
 
 /// Whether the ring has changed and has no further need for a node with this name or host.
@@ -114,6 +128,27 @@ fn state(node: &Value, name: &str, role: NodeRole) -> Option<Finding> {
         "it is being refilled or compared automatically: keep the other nodes up meanwhile; if a quorum of disks is lost, \
          `dronedispatch backup --from-nodes` saves the rest",
     ))
+}
+
+/// Older kvfronts do not report it.
+fn slowness(node: &Value, name: &str) -> Option<Finding> {
+    let (what, advice) = match node["slow"].as_str().filter(|_| node["state"] != "down")? {
+        "disk" => ("disk of", SLOW_DISK_ADVICE),
+        "link" => ("link to", SLOW_LINK_ADVICE),
+        _ => return None,
+    };
+    let time = |kind, field| node[field].as_f64().map(|ms| format!(", {kind} take {ms:.0} ms"));
+    let times: String = [time("reads", "read_ms"), time("writes", "write_ms")]
+        .into_iter()
+        .flatten()
+        .collect();
+    let found = format!("the {what} {name} is slow{times}");
+    Some(if node["up"] == false {
+        let error = node["error"].as_str().unwrap_or("it lags behind the others");
+        Finding::ill("cluster", format!("{found}; kvfront suspects it: {error}"), advice)
+    } else {
+        Finding::hint("cluster", found, advice)
+    })
 }
 
 fn disk(node: &Value, name: &str) -> Option<Finding> {
@@ -202,6 +237,24 @@ mod tests {
             let findings = examine(&json!({"nodes": [{"name": "a", "up": true, "disk": disk}]}));
             assert_eq!(findings[1].state, expected);
             assert!(findings[1].found.starts_with(text), "{}", findings[1].found);
+        }
+    }
+
+    #[test]
+    fn a_slow_node_is_named_and_only_one_that_is_down_may_need_replacing() {
+        for (state, slow, expected, found) in [
+            ("up", "disk", State::Hint, "the disk of a is slow, writes take 400 ms"),
+            ("up", "link", State::Hint, "the link to a is slow"),
+            ("suspected", "disk", State::Ill, "400 ms; kvfront suspects it: late"),
+            ("down", "disk", State::Ill, "kvfront suspects a: late"),
+        ] {
+            let node = json!({
+                "name": "a", "up": state == "up", "state": state, "slow": slow, "read_ms": null, "write_ms": 400, "error": "late",
+            });
+            let findings = examine(&json!({"nodes": [node]}));
+            assert_eq!((findings.len(), findings[1].state), (2, expected), "{findings:?}");
+            assert!(findings[1].found.contains(found), "{findings:?}");
+            assert_eq!(findings[1].advice.contains("replace"), state == "down");
         }
     }
 }

@@ -214,6 +214,11 @@ impl Probes {
                     ),
                 ),
                 Answer::Ready => Finding::ok(*name, format!("port {port}: ready")),
+                Answer::NotReady(why) if KVSTORES.contains(name) && nodes::has_hung_disk(why) => Finding::ill(
+                    *name,
+                    format!("port {port}: its disk hangs: {why}"),
+                    nodes::SLOW_DISK_ADVICE,
+                ),
                 Answer::NotReady(why) if self.cluster.iter().any(|cluster| nodes::is_only_slow(cluster, why)) => {
                     Finding::ill(
                         *name,

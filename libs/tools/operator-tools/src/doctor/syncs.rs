@@ -11,7 +11,7 @@ use super::finding::Finding;
 use super::machine::existing;
 use super::place::Place;
 use super::services::{ASK_TIMEOUT, KVSTORES};
-use crate::gateway::Gateway;
+use crate::gateway;
 
 /// The demo syncs up to about 70 times a second, which at this duration keeps a drive busy most of the time.
 const SLOW: Duration = Duration::from_millis(10);
@@ -22,14 +22,12 @@ const ADVICE: &str = "requests are slow, and nodes may be suspected: move DATA_D
 
 /// Judges the slowest running node by its own commits, since its disk may be in a container.
 pub(super) async fn of_nodes(place: Place<'_>, running: &[(&str, u16)], credentials: &Credentials) -> Option<Finding> {
+    let client = gateway::client(credentials, ASK_TIMEOUT).meant_for("kvstore");
     let mut slowest = None;
     for (name, port) in running.iter().filter(|(name, _)| KVSTORES.contains(name)) {
-        let node = Gateway::with_credentials(&place.url(name, *port), credentials).ok()?;
-        let metrics = node
-            .with_timeout(ASK_TIMEOUT)
-            .text("/metrics")
-            .await
-            .unwrap_or_default();
+        let request = client.get(format!("{}/metrics", place.url(name, *port)));
+        let body = async { request.send().await?.success()?.bytes().await };
+        let metrics = String::from_utf8(body.await.unwrap_or_default()).unwrap_or_default();
         slowest = slowest.max(mean_commit(&metrics).map(|mean| (mean, name)));
     }
     slowest.map(|(mean, name)| finding(mean, &format!("per commit of {name}, on average")))

@@ -304,3 +304,15 @@ fn people_see_what_to_do() {
         "ok    docker        28.5.1\nILL   lb            port 8080: nothing is listening\n                    → start it\nsomething needs fixing\n"
     );
 }
+
+#[test]
+fn a_disk_that_hangs_is_not_taken_for_a_lost_one() {
+    let complaint = "storage (a commit has been running for 3.2s)";
+    let answers = all_ready_but(&[("kvstore_a", Answer::NotReady(complaint.to_owned()))]);
+    let findings = Probes::with(&answers, Vec::new(), None).findings();
+    let node = of(&findings, "kvstore_a");
+    assert!(
+        node.found.contains("its disk hangs") && !node.advice.contains("lost"),
+        "{node:?}"
+    );
+}
