@@ -14,13 +14,13 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::file::Reader;
+use super::pace::{BATCH_BYTES, Pace};
 use super::scope::{Scope, is_access_key};
 use super::trailer::Trailer;
 use super::{Progress, with_retries};
 
 const HOW_TO_EMPTY: &str = "delete its keys with `dronedispatch kv del --prefix`";
 const BATCH_KEYS: usize = 500;
-const BATCH_BYTES: usize = 1 << 20;
 const PARALLEL_BATCHES: usize = 4;
 /// Most attempts at a key whose write is rejected. The second one fails only if somebody else keeps changing the key.
 const ATTEMPTS_MAX: usize = 4;
@@ -109,20 +109,30 @@ impl KvRestore {
         self.counts.present = self.mark.done;
         let (kv, scope, is_shared, mark_key) = (&self.kv, &self.scope, self.is_shared, self.scope.mark_key());
         let batches = stream::iter(std::iter::from_fn(|| next_batch(&mut reader, scope).transpose()));
+        let pace = Pace::new();
         let write_all = async |batch: anyhow::Result<Vec<ExportItem>>| {
             let batch = batch?;
-            anyhow::Ok((batch.len(), with_retries(|| write(kv, scope, &batch, is_shared)).await?))
+            let (mut left, mut parts) = (&batch[..], Vec::new());
+            while !left.is_empty() {
+                let (counts, rest) =
+                    with_retries(|| pace.first_part(left, |part| write(kv, scope, part, is_shared))).await?;
+                parts.push(counts);
+                left = rest;
+            }
+            anyhow::Ok((batch.len(), parts))
         };
         let mut written = batches.map(write_all).buffered(PARALLEL_BATCHES);
-        while let Some((keys, counts)) = written.try_next().await? {
+        while let Some((keys, parts)) = written.try_next().await? {
             self.mark.done += keys;
             let mark = self.mark;
             with_retries(|| kv.put(&mark_key, &mark)).await?;
-            self.counts.expired += counts.expired;
-            self.counts.sessions += counts.sessions;
-            self.counts.present += counts.present;
-            self.counts.kept += counts.kept;
-            progress.add(counts.written, 0);
+            for counts in parts {
+                self.counts.expired += counts.expired;
+                self.counts.sessions += counts.sessions;
+                self.counts.present += counts.present;
+                self.counts.kept += counts.kept;
+                progress.add(counts.written, 0);
+            }
         }
         Ok(())
     }

@@ -9,6 +9,7 @@ mod contents;
 mod file;
 mod from_nodes;
 mod keys;
+mod pace;
 mod rescue;
 mod restore;
 mod save;
