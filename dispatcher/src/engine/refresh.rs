@@ -168,7 +168,7 @@ impl Engine {
     /// Reads one page of open entries and forgets orders of its range that are no longer listed.
     async fn sweep(&mut self) -> Result<Vec<SweptEntry>, KvError> {
         let limit = self.parts.rules.pending_scan_limit;
-        let after = self.sweep_after.take();
+        let after = self.sweep_after.clone();
         let page = self
             .parts
             .store

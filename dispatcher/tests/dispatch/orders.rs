@@ -177,3 +177,17 @@ async fn a_lost_race_rereads_its_drone_and_not_the_fleet() {
     world.engine.round(Notifications::default()).await.unwrap();
     assert_eq!(world.delivery(&id).drone_id.as_deref(), Some("drone-4"));
 }
+
+#[tokio::test]
+async fn a_sweep_goes_on_at_the_page_that_failed() {
+    let mut world = World::new(3, rules());
+    world.rules.pending_scan_limit = 1;
+    world.restart();
+    let [_, second] = [(); 2].map(|()| world.order(NEAR_A, NEAR_B, 1.0));
+    world.kv.fail_later_page();
+    for expected in [(true, false), (false, false), (true, true)] {
+        world.clock.advance(1.0);
+        let round = world.engine.round(Notifications::default()).await;
+        assert_eq!((round.is_ok(), world.engine.status_of(&second).is_some()), expected);
+    }
+}

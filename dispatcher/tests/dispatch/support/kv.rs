@@ -38,6 +38,8 @@ struct Inner {
     ops: usize,
     crash_at: Option<(usize, CrashMode)>,
     down: bool,
+    /// Scans that are still to fail, of those that continue after a key.
+    failing_pages: usize,
 }
 
 /// The KV.
@@ -63,6 +65,11 @@ impl MemoryKv {
         let mut inner = self.lock();
         inner.ops = 0;
         inner.crash_at = Some((at, mode));
+    }
+
+    /// Fails the next scan that continues after a key.
+    pub(crate) fn fail_later_page(&self) {
+        self.lock().failing_pages += 1;
     }
 
     /// Answers again; true when it had stopped.
@@ -285,8 +292,12 @@ impl Store for MemoryKv {
 
     async fn scan(&self, prefix: &str, after: Option<&str>, limit: usize) -> Result<Page<Value>, KvError> {
         tokio::task::yield_now().await;
-        let inner = self.lock();
+        let mut inner = self.lock();
         if inner.down {
+            return Err(down());
+        }
+        if after.is_some() && inner.failing_pages > 0 {
+            inner.failing_pages -= 1;
             return Err(down());
         }
         let mut keys = inner
