@@ -1,12 +1,14 @@
 """What is repeated and what is not, against scripted servers; settings; the event parser."""
 
 import contextlib
+import itertools
 import time
 import traceback
 import uuid
 from collections.abc import Callable, Iterator
 from email.utils import formatdate
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import blocking
@@ -133,6 +135,19 @@ def test_a_server_that_cannot_be_identified_gets_no_increment(failure: Reply) ->
         with pytest.raises(Unavailable):
             KV(server.url, timeout=SHORT_SEC).incr("k")
     assert server.requests == []
+
+
+def test_a_response_is_read_while_it_arrives_fast_enough(monkeypatch: pytest.MonkeyPatch) -> None:
+    # Each look at the clock takes a second, so the chunks of this value outlast the timeout.
+    value, clock = "x" * 4_000_000, SimpleNamespace(monotonic=itertools.count().__next__)
+    monkeypatch.setattr("dronedispatch._transport.time", clock)
+    with serving(Reply({"key": "k", "value": value, "version": "v"})) as server:
+        kv = KV(server.url, timeout=30, attempt_timeout=30)
+        with pytest.raises(Unavailable):
+            kv.get("k")
+        monkeypatch.setattr("dronedispatch._transport.MIN_BYTES_PER_SEC", 100)
+        assert kv.get("k") is not None
+    assert len(server.requests) == 2
 
 
 def test_a_write_without_an_id_is_sent_once() -> None:

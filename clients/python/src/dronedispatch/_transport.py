@@ -33,6 +33,8 @@ FIRST_PAUSE_SEC = 0.05
 MAX_PAUSE_SEC = 1.0
 # An attempt with less time than this would only turn a clear failure into an unknown outcome.
 MIN_ATTEMPT_SEC = 0.1
+# A response that arrives at least this fast is read to its end, because another attempt would be no faster.
+MIN_BYTES_PER_SEC = 100_000
 # kvfront treats a first attempt at an increment as a possible retry once its id is 2 s old. The rest is for clock skew.
 FIRST_INCREMENT_SEC = 2.9
 # How kvfront ends its `detail` if a key's history no longer covers a `Request-Id`. The history only moves on, so every
@@ -351,6 +353,8 @@ class Transport:
                 if len(data) > self._max_bytes:
                     message = f"{call.what}: the response is larger than max_response_bytes ({self._max_bytes})"
                     raise _Failure(BadResponse(message), may_have_effect=True)
+                earned = deadline + len(chunk) / MIN_BYTES_PER_SEC
+                deadline = max(deadline, min(earned, time.monotonic() + self.attempt_timeout))
                 if time.monotonic() > deadline and not raw.is_complete:
                     raise NetworkError from TimeoutError()
         except NetworkError as error:
