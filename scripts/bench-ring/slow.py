@@ -84,7 +84,7 @@ def parse_options() -> argparse.Namespace:
     parser.add_argument("--targets", help="ours, etcd or ours,etcd [both, if etcd is installed]")
     parser.add_argument("--jobs", type=int, default=1, help="rows that run side by side [1]")
     parser.add_argument("--keep", action="store_true", help="keep logs and data")
-    parser.add_argument("--bin-dir", type=Path, required=True, help="the folder of kvstore, kvfront and gateway")
+    parser.add_argument("--bin-dir", type=Path, required=True, help="the folder of our programs")
     parser.add_argument("--dir", type=Path, help="where logs and data go")
     options = parser.parse_args()
     if not options.targets and not shutil.which("etcd"):

@@ -176,7 +176,7 @@ async def slow_cas(target: Target, sync_sec: float = 0, round_trip_sec: float = 
 
 async def orders(target: Target) -> Result:
     assert isinstance(target, Ours)
-    gateway = await target.start_gateway()
+    gateway = await target.start_services()
     body = {"origin": {"lat": 41.85, "lon": 12.45}, "destination": {"lat": 41.9, "lon": 12.5}, "weight": 1}
 
     async def order(number: int) -> bool:

@@ -14,6 +14,7 @@ from slow_parts import Disk, Link
 from wire import HOST, Client, Response
 
 NODES = "abc"
+SERVICES = ("gateway", "dispatcher", "drone-sim")
 # Longer than the deadline of either system.
 TIMEOUT_SEC = 10
 PAGE_ITEMS = 1000
@@ -69,7 +70,7 @@ class Target(Cluster, ABC):
 
 
 class Ours(Target):
-    gateway: Program | None = None
+    services: tuple[Program, ...] = ()
 
     async def start(self) -> None:
         backends = []
@@ -89,15 +90,16 @@ class Ours(Target):
     async def start_store(self, name: str) -> None:
         await self.stores[name].start()
 
-    async def start_gateway(self) -> Client:
-        """It has no broker, which orders do not wait for."""
+    async def start_services(self) -> Client:
+        """Returns the gateway. The others keep the disks busy, as in a real system. All work without a broker."""
         settings = {"KV_URL": f"http://{HOST}:{self.api.port}", "RABBIT_URL": f"amqp://{HOST}:{free_ports(1)[0]}"}
-        self.gateway = Program(self.programs / "gateway", self.folder / "gateway.log", settings)
-        await self.gateway.start()
-        return self.gateway.client
+        self.services = tuple(Program(self.programs / name, self.folder / f"{name}.log", settings) for name in SERVICES)
+        for service in self.services:
+            await service.start()
+        return self.services[0].client
 
     def all_programs(self) -> list[Program]:
-        return ([self.gateway] if self.gateway else []) + super().all_programs()
+        return [*self.services, *super().all_programs()]
 
     async def put(self, key: str, value: str, timeout_sec: float = TIMEOUT_SEC) -> bool:
         return (await self.api.call("PUT", f"/kv/{key}", {"value": value}, timeout_sec)).status == 200
