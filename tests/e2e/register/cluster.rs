@@ -15,9 +15,9 @@ use std::time::{Duration, Instant};
 use reqwest::Client;
 use serde_json::Value;
 use tempfile::TempDir;
+use test_support::proxy::{Proxy, Wire};
 use tokio::task::block_in_place;
 
-use super::proxy::{Proxy, Wire};
 use super::soak::SOAK_SEC;
 use crate::process::{Process, program, wait_until};
 use crate::system::{body, client};

@@ -1,7 +1,7 @@
 //! The register under faults, with real processes: three kvstores, two kvfronts, and clients over HTTP. Every answer is verified by the
 //! same checker as in the simulator (`libs/kv-proof/linearizability`).
 //!
-//! - `cluster`: the programs and their faults. `proxy`: the connections between them. `start-kvstore`: runs a kvstore whose disk can be
+//! - `cluster`: the programs and their faults. `start-kvstore`: runs a kvstore whose disk can be
 //!   full.
 //! - `load`: all clients. `client`: one of them. `mix`: chooses its next operation. `operation`: one operation. `wire`: one HTTP call.
 //!   `sweeper`: the one that deletes by prefix. `shared`: the clients' common state. `machine`: how busy the machine is.
@@ -27,7 +27,6 @@ mod mix;
 mod on_etcd;
 mod operation;
 mod partitions;
-mod proxy;
 mod record;
 mod retired;
 mod rings;
@@ -40,9 +39,10 @@ mod wire;
 
 use std::time::Duration;
 
+use test_support::proxy::Wire;
+
 use cluster::Cluster;
 use load::Load;
-use proxy::Wire;
 
 use crate::process::wait_until;
 use crate::system::busy_turn;

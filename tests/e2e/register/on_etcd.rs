@@ -7,10 +7,10 @@ use std::time::{Duration, Instant};
 
 use kv_client::{Kv, Options, WatchEvent};
 use serde_json::Value;
+use test_support::proxy::{Proxy, Wire};
 use tokio::task::block_in_place;
 
 use super::load::Load;
-use super::proxy::{Proxy, Wire};
 use super::{LONG_FAULT, QUIET, report};
 use crate::process::{Process, wait_until};
 use crate::system::{busy_turn, etcd_members};

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use test_support::proxy::Wire;
+
 use super::cluster::STORES;
-use super::proxy::Wire;
 use super::{LONG_FAULT, SHORT_FAULT, Scene};
 use crate::system::busy_turn;
 

@@ -8,9 +8,9 @@ use std::time::{Duration, Instant};
 use rand::rngs::StdRng;
 use rand::seq::IteratorRandom;
 use rand::{RngExt, SeedableRng};
+use test_support::proxy::Wire;
 
 use super::cluster::{Cluster, FRONTS, STORES};
-use super::proxy::Wire;
 use super::rings::{ALL_STORES, Change, Ring};
 use super::syncs::{self, FailingSyncs};
 use super::{ANSWERED_AGAIN_WITHIN, Scene, report};

@@ -3,6 +3,7 @@
 mod closed_port;
 #[cfg(feature = "idle-clock")]
 pub mod idle_clock;
+pub mod proxy;
 pub mod speed;
 mod wait;
 

@@ -5,6 +5,7 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -12,50 +13,102 @@ use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
+use tokio::time::Instant;
 
 /// Bytes that one direction of a connection buffers.
 const BUFFER_BYTES: usize = 16 << 10;
+/// A link makes up for this much unused time, or late timers would lower its rate.
+const CREDIT: Duration = Duration::from_millis(20);
+
+/// One bottleneck in each direction, in which all connections of its proxies take turns. It has no limit at first.
+///
+/// Bytes in the sockets' buffers still cross it after their sender has closed.
+#[derive(Debug, Clone, Default)]
+pub struct Link {
+    there: Bottleneck,
+    back: Bottleneck,
+}
+
+impl Link {
+    /// Limits each direction to a rate above zero.
+    pub fn limit(&self, bytes_per_sec: u32) {
+        for direction in [&self.there, &self.back] {
+            *direction.schedule() = Some(Schedule {
+                bytes_per_sec,
+                free_at: Instant::now(),
+            });
+        }
+    }
+}
+
+#[derive(Debug, Clone, Default)]
+struct Bottleneck(Arc<Mutex<Option<Schedule>>>);
+
+#[derive(Debug)]
+struct Schedule {
+    bytes_per_sec: u32,
+    free_at: Instant,
+}
+
+impl Bottleneck {
+    fn schedule(&self) -> MutexGuard<'_, Option<Schedule>> {
+        self.0.lock().expect("nobody panics with it")
+    }
+
+    /// Waits until these bytes, and all that came before them, have crossed.
+    async fn carry(&self, bytes: usize) {
+        let crossed_at = self.schedule().as_mut().map(|schedule| {
+            let takes = Duration::from_secs(bytes as u64) / schedule.bytes_per_sec;
+            schedule.free_at = schedule.free_at.max(Instant::now() - CREDIT) + takes;
+            schedule.free_at
+        });
+        if let Some(crossed_at) = crossed_at {
+            tokio::time::sleep_until(crossed_at).await;
+        }
+    }
+}
 
 /// The current state of the connections through a proxy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Wire {
+pub struct Wire {
     /// Whether requests reach the kvstore.
-    pub(crate) there: bool,
+    pub there: bool,
     /// Whether answers reach the kvfront.
-    pub(crate) back: bool,
+    pub back: bool,
     /// Delay of each chunk, in each direction.
-    pub(crate) delay: Duration,
+    pub delay: Duration,
 }
 
 impl Wire {
     /// Everything passes without delay.
-    pub(crate) const WHOLE: Self = Self {
+    pub const WHOLE: Self = Self {
         there: true,
         back: true,
         delay: Duration::ZERO,
     };
     /// Nothing passes.
-    pub(crate) const CUT: Self = Self {
+    pub const CUT: Self = Self {
         there: false,
         back: false,
         ..Self::WHOLE
     };
     /// Requests arrive, answers do not.
-    pub(crate) const NO_ANSWERS: Self = Self {
+    pub const NO_ANSWERS: Self = Self {
         back: false,
         ..Self::WHOLE
     };
 
     /// Everything passes, with this delay.
-    pub(crate) const fn slow(delay: Duration) -> Self {
+    pub const fn slow(delay: Duration) -> Self {
         Self { delay, ..Self::WHOLE }
     }
 }
 
 /// A proxy. Its port stays the same, even if the kvstore's port changes. Dropping it closes its connections.
 #[derive(Debug)]
-pub(crate) struct Proxy {
-    pub(crate) addr: SocketAddr,
+pub struct Proxy {
+    /// Where it listens.
+    pub addr: SocketAddr,
     wire: watch::Sender<Wire>,
     /// The target of new connections, and a counter. Existing connections close when the counter changes.
     target: watch::Sender<(SocketAddr, u64)>,
@@ -63,11 +116,18 @@ pub(crate) struct Proxy {
 }
 
 impl Proxy {
-    pub(crate) async fn start(target: SocketAddr) -> Self {
+    /// Starts a proxy without a limit on bandwidth.
+    pub async fn start(target: SocketAddr) -> Self {
+        Self::over(&Link::default(), target).await
+    }
+
+    /// Starts a proxy whose connections cross `link`.
+    pub async fn over(link: &Link, target: SocketAddr) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let addr = listener.local_addr().expect("it is bound");
         let (wire, target) = (watch::Sender::new(Wire::WHOLE), watch::Sender::new((target, 0)));
         let ends = Ends {
+            link: link.clone(),
             wire: wire.subscribe(),
             target: target.subscribe(),
         };
@@ -79,12 +139,13 @@ impl Proxy {
         }
     }
 
-    pub(crate) fn set(&self, wire: Wire) {
+    /// Applies to existing and new connections.
+    pub fn set(&self, wire: Wire) {
         self.wire.send_replace(wire);
     }
 
     /// Connects new connections to `target`, and closes the existing ones.
-    pub(crate) fn lead_to(&self, target: SocketAddr) {
+    pub fn lead_to(&self, target: SocketAddr) {
         self.target.send_modify(|(addr, severed)| {
             *addr = target;
             *severed += 1;
@@ -92,7 +153,7 @@ impl Proxy {
     }
 
     /// Closes every connection. New ones are accepted.
-    pub(crate) fn sever(&self) {
+    pub fn sever(&self) {
         self.target.send_modify(|(_, severed)| *severed += 1);
     }
 }
@@ -105,6 +166,7 @@ impl Drop for Proxy {
 
 #[derive(Debug, Clone)]
 struct Ends {
+    link: Link,
     wire: watch::Receiver<Wire>,
     target: watch::Receiver<(SocketAddr, u64)>,
 }
@@ -129,8 +191,8 @@ async fn carry(front: TcpStream, mut ends: Ends) {
         }
         let (from_front, to_front) = front.into_split();
         let (from_store, to_store) = store.into_split();
-        let there = pump(from_front, to_store, &ends.wire, |wire| wire.there);
-        let back = pump(from_store, to_front, &ends.wire, |wire| wire.back);
+        let there = pump(from_front, to_store, &ends.link.there, &ends.wire, |wire| wire.there);
+        let back = pump(from_store, to_front, &ends.link.back, &ends.wire, |wire| wire.back);
         // When one direction ends, the other one ends too.
         let _ = tokio::join!(there, back);
         io::Result::Ok(())
@@ -146,6 +208,7 @@ async fn carry(front: TcpStream, mut ends: Ends) {
 async fn pump(
     mut from: OwnedReadHalf,
     mut to: OwnedWriteHalf,
+    bottleneck: &Bottleneck,
     wire: &watch::Receiver<Wire>,
     open: impl Fn(&Wire) -> bool + Copy,
 ) -> io::Result<()> {
@@ -155,7 +218,10 @@ async fn pump(
         passes(wire, open).await?;
         match read {
             Ok(0) => return to.shutdown().await,
-            Ok(bytes) => to.write_all(&buffer[..bytes]).await?,
+            Ok(bytes) => {
+                bottleneck.carry(bytes).await;
+                to.write_all(&buffer[..bytes]).await?;
+            }
             Err(error) => return Err(error),
         }
     }
