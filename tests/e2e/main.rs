@@ -14,6 +14,7 @@
 //! - `synced`: a write is on two disks before it is acknowledged, and survives failing syncs.
 //! - `identity`: wrong URLs and copied files harm no cluster.
 //! - `full_disks`: the KV on small file systems that fill up.
+//! - `slow`: the KV makes progress on a narrow link, and names a hung disk.
 //! - `damage`: a node's disk returns wrong bytes or errors.
 //! - `released`: data folders of released versions.
 //! - `backup`: taken under load, and restored; its `drill` loses a whole closed installation.
@@ -52,6 +53,7 @@ mod process;
 mod register;
 mod released;
 mod shards;
+mod slow;
 mod synced;
 mod system;
 mod take_over;
