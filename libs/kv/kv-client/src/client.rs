@@ -375,7 +375,7 @@ impl Kv {
     }
 
     /// One page of the keys that start with `prefix`, in key order (or `reverse`): up to `limit` items, at most [`MAX_SCAN_LIMIT`],
-    /// starting after the key `after` or at the beginning.
+    /// starting after the key `after` or at the beginning. Only [`Page::next`] shows the end: any page may be short, or even empty.
     ///
     /// # Errors
     /// See [`KvError`]. A single unreadable value is no error: see [`Page::items`].

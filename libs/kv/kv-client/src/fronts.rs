@@ -14,6 +14,9 @@ use tokio::time::{Instant, timeout};
 const SILENT_AFTER: Duration = Duration::from_millis(750);
 /// For this long a silent kvfront counts as worse than one that answers 503.
 const AVOID_FOR: Duration = Duration::from_secs(5);
+/// For this long after a kvfront has served a call late, it may be silent for twice [`SILENT_AFTER`]. Otherwise, slow disks would make
+/// a client with few calls switch at each write.
+const SLOW_FOR: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]
 pub(crate) struct Fronts {
@@ -28,6 +31,7 @@ pub(crate) struct Fronts {
 struct Choice {
     current: usize,
     silent_at: Vec<Option<Instant>>,
+    served_late_at: Vec<Option<Instant>>,
 }
 
 impl Fronts {
@@ -35,6 +39,7 @@ impl Fronts {
         let choice = watch::Sender::new(Choice {
             current: 0,
             silent_at: vec![None; urls.len()],
+            served_late_at: vec![None; urls.len()],
         });
         Self {
             ended: urls.iter().map(|_| AtomicUsize::new(0)).collect(),
@@ -72,7 +77,8 @@ impl Fronts {
         let (mut call, ended) = (std::pin::pin!(call), &self.ended[front]);
         loop {
             let before = ended.load(Ordering::Relaxed);
-            match timeout(SILENT_AFTER, &mut call).await {
+            let is_slow = self.choice.borrow().served_late_at[front].is_some_and(|at| at.elapsed() < SLOW_FOR);
+            match timeout(if is_slow { 2 * SILENT_AFTER } else { SILENT_AFTER }, &mut call).await {
                 Ok(result) => {
                     ended.fetch_add(1, Ordering::Relaxed);
                     return result;
@@ -80,6 +86,14 @@ impl Fronts {
                 Err(_) if ended.load(Ordering::Relaxed) == before => self.note_silence(front),
                 Err(_) => {}
             }
+        }
+    }
+
+    /// Notes how long a successful call took.
+    pub(crate) fn note_served(&self, front: usize, took: Duration) {
+        if took >= SILENT_AFTER {
+            self.choice
+                .send_modify(|choice| choice.served_late_at[front] = Some(Instant::now()));
         }
     }
 
@@ -175,5 +189,21 @@ mod tests {
         fronts.note_refusal(1);
         fronts.note_silence(0);
         assert_eq!(fronts.in_order().map(|(front, _)| front).collect::<Vec<_>>(), [2, 0, 1]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_kvfront_that_has_served_late_gets_more_time_for_a_while() {
+        let late = SILENT_AFTER * 3 / 2;
+        for (ago, takes, current) in [
+            (Duration::ZERO, late, 0),
+            (Duration::ZERO, 2 * late, 1),
+            (SLOW_FOR, late, 1),
+        ] {
+            let fronts = fronts(2);
+            fronts.note_served(0, late);
+            tokio::time::advance(ago).await;
+            fronts.waiting_for(0, tokio::time::sleep(takes)).await;
+            assert_eq!(fronts.current(), current, "{ago:?} later, a call of {takes:?}");
+        }
     }
 }

@@ -10,7 +10,8 @@
 //! - Locks, elections and counters fail with [`KvError::Invalid`] at a kvstore's URL. The first lock at each URL takes one more request
 //!   for that, with its own timeout.
 //! - Every call ends within a bounded time: [`Options::request_timeout`], or about twice that with retries. Waiting for a
-//!   lock and working through a prefix add their own time.
+//!   lock and working through a prefix add their own time. A batch or a page whose kvfront is ready, and a response that keeps
+//!   arriving, are not sent again but awaited for up to five timeouts.
 //! - One unreadable record never hides the others: scans report errors per item.
 //!
 //! The feature `testing` adds `testing::FakeKv`, an in-memory server with the same API, for tests of programs that use this client.

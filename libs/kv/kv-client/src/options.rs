@@ -5,8 +5,10 @@ use std::time::Duration;
 /// Limits of a client. The defaults fit the services of this repository.
 #[derive(Debug, Clone)]
 pub struct Options {
-    /// Longest time from sending a request to the end of its answer. Default 3 s. This is longer than kvfront's own deadline, so that
+    /// Longest wait for a response, and for each piece of its body. Default 3 s. This is longer than kvfront's own deadline, so that
     /// kvfront's exact answer (nothing changed, or unknown) arrives before the client has to guess.
+    ///
+    /// A request may take up to five times as long while its response keeps arriving. So may a batch or a page while its kvfront is ready.
     pub request_timeout: Duration,
     /// Longest time to make a connection. Default 500 ms.
     pub connect_timeout: Duration,

@@ -6,6 +6,7 @@ mod failover;
 mod locks;
 mod registration;
 mod secrets;
+mod slow;
 mod wrong_peers;
 
 use std::time::Duration;

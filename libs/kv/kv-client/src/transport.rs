@@ -10,6 +10,7 @@ use http_client::{Client, Credentials, Error, Method, Response, StatusCode, Url}
 use kv_api::{ErrorBody, KEY_NOT_FOUND, REQUEST_ATTEMPT_HEADER, REQUEST_ID_HEADER, RequestName};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use tokio::time::timeout;
 use trace::{Context, Kind, Span};
 
 use crate::fronts::Fronts;
@@ -19,6 +20,9 @@ mod slow;
 
 /// A stream without data for this long counts as broken: the server sends a sign of life every 10 s.
 const STREAM_SILENCE: Duration = Duration::from_secs(25);
+
+/// An exchange that makes progress may take this many request timeouts. By default, that is as long as kvfront works on a batch.
+const TIMEOUTS_MAX: u32 = 5;
 
 /// Longest part of an error answer that is quoted in an error's text, in characters.
 const MAX_DETAIL_CHARS: usize = 500;
@@ -292,11 +296,12 @@ impl Transport {
     ) -> Result<Answer, Failure> {
         let body = body.map(bytes::Bytes::from);
         let mut unreachable = Vec::new();
+        let longest = self.options.request_timeout.saturating_mul(TIMEOUTS_MAX);
         for (front, base) in self.fronts.in_order() {
             let mut request = self
                 .http
                 .request(method.clone(), format!("{base}{path}"))
-                .timeout(self.options.request_timeout.saturating_add(attempt.extra_time));
+                .timeout(longest.saturating_add(attempt.extra_time));
             if let Some(body) = &body {
                 request = request
                     .header(http_client::header::CONTENT_TYPE, "application/json")
@@ -314,11 +319,18 @@ impl Transport {
                 }
             }
             let sent_at = Instant::now();
+            let sending = async {
+                tokio::select! {
+                    biased;
+                    sent = request.send() => sent,
+                    () = self.overdue(base, path, attempt.extra_time) => Err(Error::Timeout),
+                }
+            };
             let sent = if attempt.extra_time.is_zero() {
-                self.fronts.waiting_for(front, request.send()).await
+                self.fronts.waiting_for(front, sending).await
             } else {
                 // Silence is expected here, and no reason to leave the kvfront.
-                request.send().await
+                sending.await
             };
             if sent.as_ref().is_err_and(|error| !matches!(error, Error::Invalid(_))) {
                 self.fronts.note_silence(front);
@@ -326,6 +338,9 @@ impl Transport {
             match sent {
                 Ok(response) => {
                     self.was_served.store(true, Ordering::Relaxed);
+                    if response.status().is_success() && attempt.extra_time.is_zero() {
+                        self.fronts.note_served(front, sent_at.elapsed());
+                    }
                     let answer = self.read(effect, response, sent_at, path, what).await;
                     if answer.as_ref().is_err_and(|failure| failure.error.is_outage()) {
                         self.fronts.note_refusal(front);
@@ -358,7 +373,7 @@ impl Transport {
     /// Probes each server. One that is silent for `limit` passes.
     pub(crate) async fn probe_all(&self, limit: Duration) -> Result<(), KvError> {
         for (_, base) in self.fronts.in_order() {
-            if let Ok(probed) = tokio::time::timeout(limit, probe(&self.unchecked, base)).await {
+            if let Ok(probed) = timeout(limit, probe(&self.unchecked, base)).await {
                 probed?;
             }
         }
@@ -383,7 +398,7 @@ impl Transport {
             let opening = self
                 .fronts
                 .waiting_for(front, self.streams.get(format!("{base}{path}")).send());
-            let opened = tokio::time::timeout(self.options.request_timeout, opening).await;
+            let opened = timeout(self.options.request_timeout, opening).await;
             let error = match opened.unwrap_or(Err(Error::Timeout)) {
                 Ok(response) if response.status().is_success() => {
                     self.was_served.store(true, Ordering::Relaxed);
@@ -412,15 +427,23 @@ impl Transport {
     async fn read(
         &self,
         effect: Effect,
-        response: Response,
+        mut response: Response,
         sent_at: Instant,
         path: &str,
         what: &str,
     ) -> Result<Answer, Failure> {
         let status = response.status();
         let limit = self.options.max_answer_bytes;
-        let body = response.beginning(limit.saturating_add(1)).await;
-        let body = body.map_err(|error| lost(effect, what, "while reading the response", &error))?;
+        let mut body = Vec::new();
+        // Only silence ends the wait: on a slow link, a second attempt would be cut off at the same place.
+        while body.len() <= limit {
+            let chunk = timeout(self.options.request_timeout, response.chunk()).await;
+            match chunk.unwrap_or(Err(Error::Timeout)) {
+                Ok(Some(piece)) => body.extend_from_slice(&piece),
+                Ok(None) => break,
+                Err(error) => return Err(lost(effect, what, "while reading the response", &error).into()),
+            }
+        }
         if body.len() > limit {
             return Err(KvError::decode(what, format_args!("the response is longer than {limit} bytes")).into());
         }

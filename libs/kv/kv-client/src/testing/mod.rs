@@ -126,6 +126,11 @@ impl FakeKv {
         lock(&self.inner).delay = delay;
     }
 
+    /// Makes scans return at most this many items per page, like a kvfront on a slow link.
+    pub fn shorten_pages(&self, items: usize) {
+        lock(&self.inner).store.page_max = Some(items.max(1));
+    }
+
     /// Makes `GET /cluster` report that this many of the three nodes are down. Nothing else changes.
     pub fn silence_nodes(&self, nodes: usize) {
         lock(&self.inner).silent_nodes = nodes;

@@ -44,6 +44,7 @@ struct Lock {
 /// The keys and locks of a [`super::FakeKv`]. Changes made here are like another client's.
 #[derive(Debug, Default)]
 pub struct Store {
+    pub(super) page_max: Option<usize>,
     entries: BTreeMap<String, Entry>,
     /// The highest fence of each key. It outlives the key.
     fences: BTreeMap<String, u64>,
@@ -310,6 +311,7 @@ impl Store {
 
     pub(super) fn scan(&self, query: &ScanQuery) -> Reply {
         let limit = query.limit.unwrap_or(DEFAULT_SCAN_LIMIT).clamp(1, MAX_SCAN_LIMIT);
+        let limit = limit.min(self.page_max.unwrap_or(limit));
         let mut all: Vec<_> = self.with_prefix(&query.prefix).collect();
         if query.reverse {
             all.reverse();

@@ -4,11 +4,36 @@ use std::time::Duration;
 
 use http_client::Method;
 use kv_api::RequestName;
+use tokio::time::sleep;
 
-use super::{Answer, Attempt, BoxFuture, Effect, Failure, Transport, called, named};
+use super::{Answer, Attempt, BoxFuture, Effect, Failure, Transport, called, named, without_query};
 use crate::KvError;
 
+/// The routes whose requests take several steps in kvfront, each with a deadline of its own.
+const STEPWISE_ROUTES: [&str; 4] = ["/kv/batch", "/kv", "/export", "/locks"];
+
 impl Transport {
+    /// Ends when a response from the kvfront at `base` is no longer worth waiting for.
+    ///
+    /// With slow disks or links, a request of several steps outlasts the timeout although each step succeeds. A second attempt would
+    /// compete with the first, and take as long. So it gets another timeout whenever its kvfront is ready at the end of one.
+    pub(super) async fn overdue(&self, base: &str, path: &str, extra_time: Duration) {
+        let limit = self.options.request_timeout;
+        if !extra_time.is_zero() || !STEPWISE_ROUTES.contains(&without_query(path)) {
+            return sleep(limit.saturating_add(extra_time)).await;
+        }
+        // The check fits into the timeout, so that it does not delay the failover from a hung kvfront.
+        let for_check = limit / 3;
+        loop {
+            sleep(limit - for_check).await;
+            let check = self.unchecked.get(format!("{base}/ready")).timeout(for_check).send();
+            let (ready, ()) = tokio::join!(check, sleep(for_check));
+            if !ready.is_ok_and(|response| response.status().is_success()) {
+                return;
+            }
+        }
+    }
+
     /// Sends a request without a name, which may take `extra_time` longer than others. It is retried only if it changed nothing.
     pub(crate) fn slow<'a>(
         &'a self,
@@ -29,7 +54,7 @@ impl Transport {
                     Err(failure) if failure.error.is_retryable() && attempt.number <= self.options.read_retries => {}
                     result => return result.inspect_err(|failure| span.failed(&failure.error)),
                 }
-                tokio::time::sleep(self.options.retry_backoff.mul_f64(rand::random_range(0.5..1.5))).await;
+                sleep(self.options.retry_backoff.mul_f64(rand::random_range(0.5..1.5))).await;
                 attempt.number += 1;
             }
         })
