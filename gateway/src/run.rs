@@ -36,7 +36,7 @@ use crate::report::{self, Reports};
 use crate::stats::{self, Stats};
 use crate::zones::{self, Zones};
 
-/// Longest wait for one KV call: a request has two seconds in all.
+/// Longest wait for a silent kvfront: most requests have two seconds in all.
 const KV_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long each silent kvfront may delay the start.
 const URL_CHECK_TIMEOUT: Duration = Duration::from_millis(300);

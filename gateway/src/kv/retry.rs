@@ -10,7 +10,7 @@ use kv_client::KvError;
 use rand::RngExt;
 use service::clock::backoff;
 use tokio::sync::Semaphore;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 /// No attempt starts later than this after the request began.
 pub(crate) const RETRY_FOR: Duration = Duration::from_millis(1_500);
@@ -83,7 +83,7 @@ impl<'a> Budget<'a> {
             self.start + ANSWER_WITHIN
         };
         loop {
-            let error = match attempt_once(&ATTEMPTS, until, &mut attempt).await {
+            let error = match self.attempt_once(&ATTEMPTS, until, &mut attempt).await {
                 Ok(value) => return Ok(value),
                 Err(error) => error,
             };
@@ -116,22 +116,43 @@ impl<'a> Budget<'a> {
     fn at_most(&self, until: Instant) -> Instant {
         until.min(self.start + PATIENT_ANSWER_WITHIN)
     }
-}
 
-/// Makes one attempt that ends by `until`, if it gets a permit early enough.
-async fn attempt_once<T, Fut>(permits: &Semaphore, until: Instant, attempt: impl FnOnce() -> Fut) -> Result<T, KvError>
-where
-    Fut: Future<Output = Result<T, KvError>>,
-{
-    let Ok(_permit) = timeout_at(until - (ANSWER_WITHIN - RETRY_FOR), permits.acquire()).await else {
-        let detail = format!("{ATTEMPTS_MAX} earlier calls are still waiting for the KV");
-        return Err(KvError::Unavailable { detail });
-    };
-    // Boxed, so that a request without a permit keeps no room for it.
-    timeout_at(until, Box::pin(attempt())).await.unwrap_or_else(|_| {
-        let detail = format!("the KV did not answer within {} ms", ANSWER_WITHIN.as_millis());
-        Err(KvError::Unknown { detail })
-    })
+    /// Makes one attempt, if it gets a permit early enough before `until`.
+    async fn attempt_once<T, Fut>(
+        self,
+        permits: &Semaphore,
+        until: Instant,
+        attempt: impl FnOnce() -> Fut,
+    ) -> Result<T, KvError>
+    where
+        Fut: Future<Output = Result<T, KvError>>,
+    {
+        let Ok(_permit) = timeout_at(until - (ANSWER_WITHIN - RETRY_FOR), permits.acquire()).await else {
+            let detail = format!("{ATTEMPTS_MAX} earlier calls are still waiting for the KV");
+            return Err(KvError::Unavailable { detail });
+        };
+        tokio::select! {
+            biased;
+            // Boxed, so that a request without a permit keeps no room for it.
+            result = Box::pin(attempt()) => result,
+            until = self.overdue(until) => {
+                let detail = format!("the KV did not answer within {} ms", (until - self.start).as_millis());
+                Err(KvError::Unknown { detail })
+            }
+        }
+    }
+
+    /// Waits for the deadline of an attempt, and returns it. A patient request moves it while the KV is alive: kvfront goes on with
+    /// a cancelled attempt, so the next one would only queue behind it.
+    async fn overdue(self, mut until: Instant) -> Instant {
+        loop {
+            sleep_until(until).await;
+            match self.extended_deadline(Duration::ZERO).await {
+                Some(later) => until = later,
+                None => return until,
+            }
+        }
+    }
 }
 
 #[cfg(test)]
@@ -201,7 +222,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn an_attempt_without_a_permit_is_not_sent() {
         let (permits, until) = (Semaphore::new(1), Instant::now() + ANSWER_WITHIN);
-        let hang = || attempt_once(&permits, until, std::future::pending::<Result<(), KvError>>);
+        let hang = || Budget::start().attempt_once(&permits, until, std::future::pending::<Result<(), KvError>>);
         let (sent, queued) = tokio::join!(hang(), hang());
         assert!(matches!(sent, Err(KvError::Unknown { .. })));
         assert!(matches!(queued, Err(KvError::Unavailable { .. })));
@@ -243,5 +264,27 @@ mod tests {
         // The KV dies meanwhile.
         let (took, result) = patiently(sec(3), ever).await;
         assert!(result.is_err() && took <= sec(5), "{took:?}");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_patient_request_does_not_repeat_a_slow_attempt() {
+        let sec = Duration::from_secs;
+        for (alive_for, takes, expected) in [
+            (60, 7, (true, 7)),
+            (60, 60, (false, 10)),
+            (3, 7, (false, 4)),
+            (0, 7, (false, 2)),
+        ] {
+            let (start, tries) = (Instant::now(), Cell::new(0));
+            let is_alive = move || -> BoxFuture<'_, bool> { Box::pin(async move { start.elapsed() < sec(alive_for) }) };
+            let attempt = || async {
+                tries.set(tries.get() + 1);
+                sleep(sec(takes)).await;
+                Ok(())
+            };
+            let result = Budget::patient(&is_alive).run(attempt).await;
+            assert_eq!((result.is_ok(), start.elapsed().as_secs()), expected);
+            assert_eq!(tries.get(), 1);
+        }
     }
 }
