@@ -225,13 +225,7 @@ async fn load_drones(kv: &Kv, zones: &Zones, observer: &Observer, feed: &Feed) -
 }
 
 async fn load_deliveries(kv: &Kv, feed: &Feed) -> Result<(), KvError> {
-    let newest = kv
-        .scan::<Box<RawValue>>(DELIVERY_PREFIX, None, OTHERS_MAX, true)
-        .await?;
-    let mut found: BTreeMap<String, (Version, Record)> = newest
-        .into_good()
-        .map(|item| (item.key, (item.version, Record::new(item.value))))
-        .collect();
+    let mut found = newest(kv).await?;
     for item in flown(kv, &found).await? {
         found.insert(item.0, item.1);
     }
@@ -243,6 +237,24 @@ async fn load_deliveries(kv: &Kv, feed: &Feed) -> Result<(), KvError> {
 }
 
 type Found = (String, (Version, Record));
+
+/// Reads the newest [`OTHERS_MAX`] deliveries.
+async fn newest(kv: &Kv) -> Result<BTreeMap<String, (Version, Record)>, KvError> {
+    let (mut found, mut after) = (BTreeMap::new(), None);
+    loop {
+        let page = kv
+            .scan(DELIVERY_PREFIX, after.as_deref(), OTHERS_MAX - found.len(), true)
+            .await?;
+        after.clone_from(&page.next);
+        found.extend(
+            page.into_good()
+                .map(|item| (item.key, (item.version, Record::new(item.value)))),
+        );
+        if after.is_none() || found.len() >= OTHERS_MAX {
+            return Ok(found);
+        }
+    }
+}
 
 /// Reads the deliveries assigned to drones that are not in `known`.
 async fn flown(kv: &Kv, known: &BTreeMap<String, (Version, Record)>) -> Result<Vec<Found>, KvError> {
@@ -262,4 +274,22 @@ async fn flown(kv: &Kv, known: &BTreeMap<String, (Version, Record)>) -> Result<V
         }
     }
     Ok(found)
+}
+
+#[cfg(test)]
+mod tests {
+    use kv_client::testing::FakeKv;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn the_newest_deliveries_are_read_from_short_pages() {
+        let (fake, key) = (FakeKv::start().await, |number: usize| {
+            keys::delivery(&format!("{number:05}"))
+        });
+        (0..=OTHERS_MAX).for_each(|number| fake.set(&key(number), &Map::new()));
+        fake.shorten_pages(300);
+        let found = newest(&fake.client()).await.unwrap();
+        assert!(found.into_keys().eq((1..=OTHERS_MAX).map(key)));
+    }
 }
