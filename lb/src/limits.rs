@@ -92,6 +92,9 @@ pub(crate) const ERROR_LATENCY: Duration = Duration::from_secs(1);
 /// something now and then, so this is far more than it needs. It is also far less than the timeout of a single request.
 pub(crate) const SILENT_MAX: Duration = Duration::from_secs(3);
 
+/// The same limit while the gateway passes its health checks. It may wait 10 s for a slow KV, and so would any other.
+pub(crate) const CHECKED_SILENT_MAX: Duration = Duration::from_secs(11);
+
 /// How often a request that can be repeated checks whether its gateway has fallen silent. A trial request to such a
 /// gateway gets the same time.
 pub(crate) const SILENCE_LOOK_EVERY: Duration = Duration::from_millis(500);

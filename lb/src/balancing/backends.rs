@@ -31,7 +31,7 @@ use crate::telemetry::metrics::{BackendCounters, LbMetrics};
 #[derive(Debug)]
 pub(crate) struct Backend {
     pub(crate) addr: SocketAddr,
-    health: Health,
+    pub(super) health: Health,
     load: Load,
     counters: BackendCounters,
 }

@@ -11,7 +11,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use futures_util::future::join_all;
+use futures_util::future::{TryFutureExt as _, join_all};
 use service::tls::Tls;
 use service::{Heartbeat, Shutdown};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -87,7 +87,7 @@ pub(crate) async fn keep_checked<F, Fut>(
         let list = backends.list();
         records.retain(|addr, _| list.iter().any(|backend| backend.addr == *addr));
         let answers = list.iter().map(|backend| {
-            let asked = ask(backend.addr);
+            let asked = ask(backend.addr).inspect_ok(|()| backend.health.passed_check(Instant::now()));
             async {
                 tokio::time::timeout(checks.timeout, asked).await.unwrap_or_else(|_| {
                     let reason = format!("no answer within {:?}", checks.timeout);

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use service::clock::backoff;
 
-use crate::limits::{EJECT_MAX, EJECT_MIN, RETURN_SHARE_MIN, SILENT_MAX};
+use crate::limits::{CHECKED_SILENT_MAX, EJECT_MAX, EJECT_MIN, RETURN_SHARE_MIN, SILENT_MAX};
 
 /// A special value of `skipped_until_ms`: the gateway is left out until its health checks succeed.
 const UNHEALTHY: u64 = u64::MAX;
@@ -22,6 +22,8 @@ pub(crate) struct Health {
     skipped_until_ms: AtomicU64,
     /// Since when the gateway has owed an answer, in milliseconds since `born`. 0 = it owes none.
     silent_since_ms: AtomicU64,
+    /// When it last passed a health check, in milliseconds since `born`.
+    passed_ms: AtomicU64,
     failures: AtomicU32,
     /// Errors in a row.
     errors: AtomicU32,
@@ -45,6 +47,7 @@ impl Health {
             born,
             skipped_until_ms: AtomicU64::new(0),
             silent_since_ms: AtomicU64::new(0),
+            passed_ms: AtomicU64::new(0),
             failures: AtomicU32::new(0),
             errors: AtomicU32::new(0),
             judged: AtomicBool::new(false),
@@ -98,7 +101,15 @@ impl Health {
 
     pub(crate) fn is_silent(&self, now: Instant) -> bool {
         let since = self.silent_since_ms.load(Ordering::Relaxed);
-        since != 0 && self.ms(now).saturating_sub(since) > u64::try_from(SILENT_MAX.as_millis()).unwrap_or(u64::MAX)
+        let age = |ms| Duration::from_millis(self.ms(now).saturating_sub(ms));
+        since != 0
+            && age(since) > SILENT_MAX
+            && (age(self.passed_ms.load(Ordering::Relaxed)) > SILENT_MAX || age(since) > CHECKED_SILENT_MAX)
+    }
+
+    /// Notes a good health check, which shows that it is not frozen.
+    pub(crate) fn passed_check(&self, now: Instant) {
+        self.passed_ms.store(self.ms(now), Ordering::Relaxed);
     }
 
     /// Notes that it accepted a connection. This does not end a silence: the kernel accepts connections for a frozen
@@ -289,5 +300,27 @@ mod tests {
         assert!(health.mark_healthy(later) && !health.mark_healthy(later));
         assert_eq!(health.state(later), State::Healthy);
         assert!(health.share(later, Duration::from_secs(10)).is_some());
+    }
+
+    #[test]
+    fn one_that_passes_its_checks_is_slow_and_not_frozen() {
+        let born = Instant::now();
+        let at = |sec| born + Duration::from_secs(sec);
+        for (passed, now, is_silent) in [
+            (1, 5, true),
+            (4, 5, false),
+            (4, 8, true),
+            (10, 11, false),
+            (12, 13, true),
+        ] {
+            let health = Health::new(born);
+            health.asked(at(1));
+            health.passed_check(at(passed));
+            assert_eq!(
+                health.is_silent(at(now)),
+                is_silent,
+                "passed at {passed} s, now {now} s"
+            );
+        }
     }
 }
