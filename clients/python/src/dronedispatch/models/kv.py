@@ -899,12 +899,18 @@ class Node(TypedDict):
     """Its name in the ring, or else its URL."""
     queued: int
     """Messages of this kvfront that wait to be sent to it."""
+    read_ms: NotRequired[int]
+    """The median time of its last three batches of reads; missing before the first."""
+    slow: NotRequired[Literal["disk", "link"]]
+    """The part that is slow or hangs, if any."""
     standing: Literal["voting", "filling", "returned", "blank"] | None
     """Only `voting` nodes count for quorums. A `filling` one has lost its disk; the others are not admitted yet."""
     state: Literal["up", "suspected", "down"]
     up: bool
     """False while it is suspected or down."""
     url: str
+    write_ms: NotRequired[int]
+    """The same for writes, which include a sync."""
 
 
 class Cluster(TypedDict):
