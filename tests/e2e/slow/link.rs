@@ -22,8 +22,8 @@ const FAULT_PUTS: u32 = 5 * PUTS_PER_SEC;
 const SERVED_IN_A_ROW: u32 = 3 * PUTS_PER_SEC;
 /// Limits the clients' connections.
 const WAITING_MAX: usize = 1_000;
-/// Repair slows down on a busy machine, to leave room for clients.
-const REPAIRED_WITHIN: Duration = Duration::from_secs(180);
+/// On a busy machine, repair slows down to leave room for clients, and a burst takes longer to send.
+const RECOVERED_WITHIN: Duration = Duration::from_secs(180);
 
 /// Starts puts at a fixed rate, whether or not earlier ones have ended. At first the rate is `factor` times as high; then `end_fault` runs.
 async fn recovers(cluster: &Cluster, factor: u32, end_fault: impl Fn()) {
@@ -52,7 +52,7 @@ async fn recovers(cluster: &Cluster, factor: u32, end_fault: impl Fn()) {
             in_a_row = if is_served { in_a_row + 1 } else { 0 };
         }
     };
-    let result = timeout(HUNG_AFTER, recovery).await;
+    let result = timeout(RECOVERED_WITHIN, recovery).await;
     assert!(
         result.is_ok(),
         "the overload goes on: of {ended} puts, {served} were served after the fault"
@@ -89,7 +89,7 @@ async fn is_repaired(mut cluster: Cluster, keys: &[String], value: &str) {
     cluster.link.limit(10 * MBIT);
     cluster.stores[VICTIM].start_again();
     let mut puts = 0;
-    wait_until(REPAIRED_WITHIN, "the node has all its keys, and votes", async || {
+    wait_until(RECOVERED_WITHIN, "the node has all its keys, and votes", async || {
         puts += 1;
         let attempt = cluster.put_with_retries(&format!("client{puts}"), "x").await;
         assert!(attempt.is_some(), "the repair leaves no room for put {puts}");
