@@ -88,8 +88,11 @@ pub(super) async fn cluster(State(api): State<Api>) -> Json<Cluster> {
         .enumerate()
         .map(|(node, backend)| {
             let (mut status, queued) = coordinator.transport.status(node);
-            let timing = coordinator.transport.timing(node);
-            if bypassed[node] && !status.suspected && timing.bottleneck().is_some() {
+            let (timing, bottleneck) = (
+                coordinator.transport.timing(node),
+                coordinator.transport.bottleneck(node),
+            );
+            if bypassed[node] && !status.suspected && bottleneck.is_some() {
                 status.suspected = true;
                 status.error = Some("it is far slower than the other nodes, so requests do not wait for it".to_owned());
             }
@@ -108,8 +111,8 @@ pub(super) async fn cluster(State(api): State<Api>) -> Json<Cluster> {
                     .or(status.error),
                 last_answer_ms_ago: status.last_answer_ms_ago,
                 read_ms: timing.typical_ms(Access::Read),
-                write_ms: timing.typical_ms(Access::Write),
-                slow: timing.bottleneck().map(Into::into),
+                write_ms: timing.typical_ms(Access::Write).filter(|_| !timing.is_disk_hung()),
+                slow: bottleneck.map(Into::into),
                 clock_ahead_ms: status.clock_ahead_ms,
                 clock_refusals: status.clock_refusals,
                 incarnation: status.incarnation.map(|i| format!("{i:016x}")),

@@ -36,7 +36,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use service::Heartbeat;
 use tokio::sync::watch;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use self::compare::{Differences, differs, find_differences};
 use super::hinted_handoff::hand_over_record;
@@ -142,6 +142,12 @@ impl Worker for AntiEntropy {
         tokio::select! {
             () = sleep(pause) => {}
             _ = self.updates.changed() => sleep(HINTS_FIRST.min(self.every)).await,
+        }
+        // On a narrow link, handoff takes longer. This pass would send the same values beside it.
+        let began = Instant::now();
+        while self.coordinator.transport.is_link_narrow() && began.elapsed() < self.every {
+            self.beat.ok();
+            sleep(HINTS_FIRST.min(self.every)).await;
         }
     }
 }

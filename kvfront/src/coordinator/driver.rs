@@ -21,7 +21,7 @@ use tokio::time::{Instant, Sleep, sleep_until};
 use super::key_queue::{Rejections, Turn};
 use crate::metrics::{CoordinatorMetrics, OpKind, ReadRepairs};
 use crate::ring::Preference;
-use crate::transport::{Mailbox, Outbox, SUSPECT_AFTER, Sender, Ticket, Transport, WritePermit};
+use crate::transport::{BULK_BYTES, LinkPermit, Mailbox, Outbox, SUSPECT_AFTER, Sender, Ticket, Traffic, Transport};
 
 /// The time after an operation's deadline at which it ends as unknown. Only reached if the state machine fails to set a timer.
 const DEADLINE_MARGIN: Duration = Duration::from_secs(1);
@@ -62,7 +62,7 @@ pub(crate) struct Running {
     pub(crate) preference: Arc<Preference>,
     /// A write's turn in its key queue, which is passed on when it ends.
     pub(crate) turn: Option<Turn>,
-    pub(crate) permit: WritePermit,
+    pub(crate) permit: LinkPermit,
     pub(crate) sender: Sender,
     pub(crate) started: Instant,
     /// The last failure.
@@ -74,6 +74,15 @@ pub(crate) struct Running {
 }
 
 impl Running {
+    /// Gives it its room on the links. Small reads do not queue behind a get of a large value.
+    pub(crate) fn admitted(mut self: Box<Self>, permit: LinkPermit, traffic: Traffic) -> Box<Self> {
+        self.permit = permit;
+        if matches!(self.kind, OpKind::Get) && traffic.fetched >= BULK_BYTES {
+            self.sender = Sender::Bulk;
+        }
+        self
+    }
+
     fn deadline(&self, usual_ms: u64) -> Instant {
         self.started + Duration::from_millis(self.operation.deadline_ms(usual_ms))
     }
@@ -335,7 +344,7 @@ impl<'a> Driver<'a> {
             !ranks.is_empty()
                 && ranks
                     .iter()
-                    .all(|&rank| transport.is_receiving(running.preference.nodes[rank]))
+                    .all(|&rank| transport.is_held_up(running.preference.nodes[rank], running.started.elapsed()))
         })
     }
 

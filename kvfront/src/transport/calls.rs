@@ -291,6 +291,7 @@ impl Node {
             .await
             {
                 Ok(Timed { reply, bytes, took }) => {
+                    self.downlink.record(None, bytes / records(&reply).max(1));
                     let round_trip_ms = self.health.timing().typical_ms(Access::Read).unwrap_or(0);
                     let took_ms = if bytes < SMALL_PAGE_BYTES { 0 } else { millis(took) };
                     lock(window).record(

@@ -1,21 +1,46 @@
-//! Applies [`register::timing`] to the nodes of a key: which of them to bypass, and whether their links have room for another write.
+//! Applies [`register::timing`] to the nodes of a key: which of them to bypass, and whether their links have room for another value.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use register::timing::{ADMISSION_WAIT_MS, Comparison, NodeTiming};
+use register::Key;
+use register::timing::{ADMISSION_WAIT_MS, Access, Bottleneck, Comparison, NodeTiming};
+use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, timeout};
 
+use super::downlink::BUSY_FOR;
 use super::send_queue::lock;
 use super::{SUSPECT_AFTER, Transport};
 use crate::ring::Preference;
 
 /// A smaller value needs no permit. So locks and counters pass even while large values congest the link.
 const FREE_BYTES: usize = 512;
+/// The same for fetched values. The limit is higher, because a single large one takes all the room.
+const FREE_FETCHED_BYTES: usize = 4 << 10;
+/// A read waits this long for the only node whose link is narrow. The others can then still serve it in time.
+const LONE_LINK_WAIT: Duration = Duration::from_millis(1_200);
+/// A round trip of this many milliseconds makes a link slow, whatever its bandwidth.
+const LONG_ROUND_TRIP_MS: u64 = 100;
+
+/// The bytes of values that an operation is expected to move.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Traffic {
+    /// To each of its nodes.
+    pub(crate) sent: usize,
+    /// From all of them.
+    pub(crate) fetched: usize,
+}
+
+/// Room for an operation's [`Traffic`], until it is dropped.
+#[derive(Debug, Default)]
+pub(crate) struct LinkPermit {
+    _sent: WritePermit,
+    _fetched: Option<OwnedSemaphorePermit>,
+}
 
 /// Counts a value as on its way to some nodes, until it is dropped. The default counts nothing.
 #[derive(Debug, Default)]
-pub(crate) struct WritePermit(Option<(Arc<Transport>, Vec<usize>, u64)>);
+struct WritePermit(Option<(Arc<Transport>, Vec<usize>, u64)>);
 
 impl Drop for WritePermit {
     fn drop(&mut self) {
@@ -45,14 +70,55 @@ impl Transport {
         )
     }
 
-    /// Whether a large response of this node is arriving.
-    pub(crate) fn is_receiving(&self, node: usize) -> bool {
-        let received_at = *lock(&self.nodes[node].received_at);
-        received_at.is_some_and(|at| at.elapsed() < SUSPECT_AFTER / 2) && !self.is_suspected(node)
+    /// What makes a node slow at present. A measurement of bandwidth expires, because no large transfer may follow to correct it.
+    pub(crate) fn bottleneck(&self, node: usize) -> Option<Bottleneck> {
+        let timing = self.timing(node);
+        let has_long_round_trips = timing.typical_ms(Access::Read) >= Some(LONG_ROUND_TRIP_MS);
+        match timing.bottleneck()? {
+            // Such a link explains an overdue write too.
+            Bottleneck::Disk if timing.is_disk_hung() && has_long_round_trips => Some(Bottleneck::Link),
+            Bottleneck::Link if !has_long_round_trips && !self.nodes[node].slow_transfer.is_narrow() => None,
+            part => Some(part),
+        }
+    }
+
+    /// Whether several nodes are behind a narrow link. They probably share it, so no other node would be faster.
+    pub(crate) fn is_link_narrow(&self) -> bool {
+        self.nodes.iter().filter(|node| node.slow_transfer.is_narrow()).count() >= self.len().min(2)
+    }
+
+    /// Whether a transfer is filling such a link.
+    fn is_link_busy(&self) -> bool {
+        self.is_link_narrow() && self.nodes.iter().any(|node| node.slow_transfer.is_busy())
+    }
+
+    /// Whether a read that has waited so long for this node is only held up by the link.
+    pub(crate) fn is_held_up(&self, node: usize, waited: Duration) -> bool {
+        let target = &self.nodes[node];
+        let is_receiving =
+            target.slow_transfer.is_busy() || lock(&target.large_head_at).is_some_and(|at| at.elapsed() < BUSY_FOR);
+        self.is_link_busy() && !self.is_suspected(node) || is_receiving && waited < LONE_LINK_WAIT
+    }
+
+    /// The size of a key's value, if the link is narrow. With `may_guess`, an unknown one counts like the recent ones.
+    pub(crate) fn expected_size(&self, key: &Key, may_guess: bool) -> Option<usize> {
+        self.is_link_narrow()
+            .then(|| self.pool.downlink.size_of(key, may_guess))
+    }
+
+    /// Admits an operation, if the links have room in both directions.
+    pub(crate) fn try_admit(self: &Arc<Self>, preference: &Preference, traffic: Traffic) -> Option<LinkPermit> {
+        Some(LinkPermit {
+            _fetched: match traffic.fetched {
+                ..FREE_FETCHED_BYTES => None,
+                bytes => Some(self.pool.downlink.try_reserve(bytes)?),
+            },
+            _sent: self.try_admit_write(preference, traffic.sent)?,
+        })
     }
 
     /// Admits a value, if a quorum of the nodes that would get it has room.
-    pub(crate) fn try_admit(self: &Arc<Self>, preference: &Preference, bytes: usize) -> Option<WritePermit> {
+    fn try_admit_write(self: &Arc<Self>, preference: &Preference, bytes: usize) -> Option<WritePermit> {
         if bytes < FREE_BYTES {
             return Some(WritePermit::default());
         }
@@ -68,16 +134,26 @@ impl Transport {
             })
     }
 
-    /// Waits in line until [`Self::try_admit`] succeeds. `None` if that takes too long.
-    pub(crate) async fn admit(self: &Arc<Self>, preference: &Preference, bytes: usize) -> Option<WritePermit> {
+    /// Waits in line for the room that [`Self::try_admit`] lacked. `None` if that takes too long.
+    pub(crate) async fn admit(self: &Arc<Self>, preference: &Preference, traffic: Traffic) -> Option<LinkPermit> {
         let admitted = async {
-            let _first_in_line = self.pool.waiting_writes.lock().await;
+            let fetched = match traffic.fetched {
+                ..FREE_FETCHED_BYTES => None,
+                bytes => self.pool.downlink.reserve(bytes).await,
+            };
+            let _first_in_line = match traffic.sent {
+                ..FREE_BYTES => None,
+                _ => Some(self.pool.waiting_writes.lock().await),
+            };
             loop {
                 // Without a quorum, it would fail a whole deadline after this wait.
                 if preference.is_quorum(|node| !self.is_suspected(node))
-                    && let Some(permit) = self.try_admit(preference, bytes)
+                    && let Some(sent) = self.try_admit_write(preference, traffic.sent)
                 {
-                    return permit;
+                    return LinkPermit {
+                        _sent: sent,
+                        _fetched: fetched,
+                    };
                 }
                 let _ = timeout(SUSPECT_AFTER / 4, self.pool.write_ended.notified()).await;
             }

@@ -26,6 +26,9 @@ pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 pub(super) const EXCHANGE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The longest time for the body of a response that cannot be made smaller.
 pub(super) const BODY_TIMEOUT: Duration = Duration::from_secs(20);
+/// A body is slow if it takes longer than this, at less than 32 Mbit/s. That shows before a read turns to the spares.
+const SLOW_BODY_AFTER: Duration = Duration::from_millis(50);
+const SLOW_BYTES_PER_MS: u128 = 4_000;
 /// The longest wait for DNS. A slower lookup continues, and serves the next attempt.
 const LOOKUP_TIMEOUT: Duration = Duration::from_millis(300);
 /// The timeout for opening a TCP connection.
@@ -212,13 +215,13 @@ impl Connection {
     }
 }
 
-/// Reads a body for as long as its bytes keep arriving, and calls `on_progress` while more are to come. One that would take longer than
+/// Reads a body for as long as its bytes keep arriving, and calls `on_slow` while they do so slowly. One that would take longer than
 /// `max_time` is given up early, to free the link for a smaller one.
 pub(super) async fn read_body(
     response: Response<Incoming>,
     silence: Duration,
     max_time: Duration,
-    on_progress: impl Fn(),
+    on_slow: impl Fn(),
 ) -> Result<Response<Bytes>, PostError> {
     let (head, mut body) = response.into_parts();
     let (began, mut chunks, mut received) = (Instant::now(), Vec::new(), 0);
@@ -238,7 +241,7 @@ pub(super) async fn read_body(
         let is_too_slow = elapsed > max_time / 4 && elapsed.as_millis() * total > max_time.as_millis() * received;
         if is_too_slow || total > MAX_REPLY_BYTES as u128 {
             let reason = format!(
-                "a response of {total} bytes is too large: {received} arrived in {} ms",
+                "a response of {total} bytes is too large for the link: {received} arrived in {} ms",
                 elapsed.as_millis()
             );
             return Err(PostError {
@@ -246,7 +249,9 @@ pub(super) async fn read_body(
                 ..PostError::sent(reason)
             });
         }
-        on_progress();
+        if elapsed > SLOW_BODY_AFTER && received < elapsed.as_millis() * SLOW_BYTES_PER_MS {
+            on_slow();
+        }
     }
     let body = if chunks.len() == 1 {
         chunks.remove(0)

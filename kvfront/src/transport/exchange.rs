@@ -5,16 +5,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use bytes::Bytes;
 use register::membership::NodeRequest;
 use register::timing::Access;
-use register::{Envelope, EnvelopeReply, Epoch, Key, Request};
+use register::{Envelope, EnvelopeReply, Epoch, Key, Reply, Request};
 use service::Shutdown;
 
 use super::connection::{Connection, EXCHANGE_TIMEOUT, PostError, encode_sized, unreadable};
 use super::health::SelfReport;
 use super::identity::state::IdentityState;
-use super::node::{MessageKind, Node, Timeouts};
+use super::node::{BULK_BYTES, MessageKind, Node, Timeouts};
 use super::rejection::is_ring_rejection;
 use super::send_queue::{ENVELOPE_MAX_REQUESTS, LaneRole, Pending, Ticket};
 
@@ -68,19 +67,17 @@ impl Node {
         let access = if has_writes { Access::Write } else { Access::Read };
         let timeouts = match kind {
             _ if requests.is_empty() => Timeouts::SHORT,
-            // Later, no client would wait for it any more.
-            MessageKind::Read => Timeouts {
-                body: EXCHANGE_TIMEOUT,
-                ..Timeouts::exchange(access)
-            },
-            MessageKind::Change => Timeouts {
+            // Long after the deadline, it would only hold up the lane.
+            MessageKind::Read | MessageKind::Change => Timeouts {
                 body: 2 * EXCHANGE_TIMEOUT,
                 ..Timeouts::exchange(access)
             },
             MessageKind::Bulk => Timeouts::exchange(access),
         };
         let exchange = async {
-            let request = self.encode_envelope(epoch, requests, bytes)?;
+            let envelope = self.envelope(epoch, requests);
+            let request = encode_sized(&envelope, bytes)?;
+            let keys: Vec<Key> = envelope.requests.into_iter().map(|(key, _)| key).collect();
             let response = self.post(slot, epoch, EXCHANGE_PATH, request, timeouts).await?;
             let reply = self.read_reply(&response)?;
             let count = reply.replies.len();
@@ -89,7 +86,14 @@ impl Node {
                     "the node sent {count} replies to {expected} requests"
                 )));
             }
-            if kind != MessageKind::Bulk && access.is_measured_by(reply.replies.iter()) {
+            if self.slow_transfer.is_narrow() {
+                self.record_sizes(&keys, &reply.replies);
+            }
+            // The node that happens to send a large value does not lag behind one that sends its digest.
+            if kind != MessageKind::Bulk
+                && response.len() < BULK_BYTES / 4
+                && access.is_measured_by(reply.replies.iter())
+            {
                 self.health.measure(access, bytes + response.len(), sent_at.elapsed());
             }
             Ok(reply)
@@ -127,14 +131,24 @@ impl Node {
         Ok(reply)
     }
 
-    fn encode_envelope(&self, epoch: Epoch, requests: Vec<(Key, Request)>, bytes: usize) -> Result<Bytes, PostError> {
-        let envelope = Envelope {
+    fn envelope(&self, epoch: Epoch, requests: Vec<(Key, Request)>) -> Envelope {
+        Envelope {
             clock: self.clocks.tick(),
             sender: self.clocks.incarnation(),
             epoch,
             requests,
-        };
-        encode_sized(&envelope, bytes)
+        }
+    }
+
+    fn record_sizes(&self, keys: &[Key], replies: &[Reply]) {
+        for (key, reply) in keys.iter().zip(replies) {
+            if let Reply::Holds(held) | Reply::Promised(held) = reply
+                && let Some(state) = &held.state
+            {
+                self.downlink
+                    .record(Some(key), state.value.as_deref().map_or(0, str::len));
+            }
+        }
     }
 
     /// Sends an empty envelope. A node that is not identified does not count as up if it responds, but it can be identified then.
@@ -155,7 +169,7 @@ impl Node {
     }
 
     async fn reach(&self, slot: &mut Option<Connection>, epoch: Epoch) -> Result<(), PostError> {
-        let body = self.encode_envelope(epoch, Vec::new(), 0)?;
+        let body = encode_sized(&self.envelope(epoch, Vec::new()), 0)?;
         let response = self
             .post_connected(slot, None, EXCHANGE_PATH, body, Timeouts::SHORT)
             .await?;

@@ -253,7 +253,7 @@ impl Health {
         let hung = self
             .timing()
             .is_disk_hung()
-            .then(|| "its disk is slow or hangs: it serves reads, but a write is overdue".to_owned());
+            .then(|| "it serves reads, but a write is overdue".to_owned());
         NodeStatus {
             suspected,
             learnt: state.learnt,

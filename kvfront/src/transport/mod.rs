@@ -10,7 +10,8 @@
 //!
 //! - A Paxos message passes through `send_queue`, `exchange`, `node` and `connection`.
 //! - Other requests: `calls`, `scan`, `ring_call`, `damage`, `disk`, and the long polls `changes` and `expired`.
-//! - `health`: failure detection. `congestion`: slow nodes and full links. `identity`: checks that a URL leads to the right node.
+//! - `health`: failure detection. `congestion` and `downlink`: slow nodes and full links.
+//! - `identity`: checks that a URL leads to the right node.
 //! - `pool`: the tasks of each node. `rejection`: a node's error responses.
 
 mod calls;
@@ -19,6 +20,7 @@ mod congestion;
 mod connection;
 mod damage;
 mod disk;
+mod downlink;
 mod exchange;
 pub(crate) mod expired;
 mod health;
@@ -47,7 +49,7 @@ use tokio_util::task::TaskTracker;
 
 pub use self::calls::CallError;
 pub(crate) use self::calls::KeyPage;
-pub(crate) use self::congestion::WritePermit;
+pub(crate) use self::congestion::{LinkPermit, Traffic};
 pub use self::connection::REQUEST_TIMEOUT;
 pub use self::health::NodeStatus;
 pub(crate) use self::health::why_not_voting;
@@ -112,6 +114,7 @@ impl Transport {
             own,
             metrics: Arc::clone(metrics),
             updates: watch::Sender::default(),
+            downlink: Arc::new(downlink::Downlink::new()),
             waiting_writes: tokio::sync::Mutex::default(),
             write_ended: tokio::sync::Notify::new(),
             tracker: TaskTracker::new(),
@@ -360,7 +363,7 @@ pub(crate) enum Sender {
     Operation(Instant),
     /// Background work. Its small writes join those of clients, to share their syncs.
     Background,
-    /// Background work on a large value, which even a prepare returns.
+    /// A get of a large value, or background work on one. Even a prepare returns it.
     Bulk,
 }
 

@@ -6,13 +6,15 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http::{HeaderValue, Response, StatusCode};
+use hyper::body::Body;
 use register::Epoch;
 use register::message::RingReply;
-use register::timing::{Access, NodeTiming, SUSPECT_AFTER_MS, Window};
+use register::timing::{Access, Bottleneck, NodeTiming, SUSPECT_AFTER_MS, Window};
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, timeout};
 
 use super::connection::{BODY_TIMEOUT, Connection, EXCHANGE_TIMEOUT, PostError, REQUEST_TIMEOUT, connected, read_body};
+use super::downlink::{BUSY_FOR, Downlink, SlowTransfer};
 use super::health::{Health, HealthChange, SelfReport, clock_rejection_ms};
 use super::identity::cluster::OwnCluster;
 use super::identity::state::{Confirmed, IdentityState};
@@ -125,8 +127,10 @@ pub(super) struct Node {
     queues: [Queue; MessageKind::ALL.len()],
     /// Envelopes with writes that wait for their response.
     pub(super) writes_in_flight: AtomicUsize,
-    /// When a part of a longer response last arrived.
-    pub(super) received_at: Mutex<Option<Instant>>,
+    pub(super) slow_transfer: SlowTransfer,
+    pub(super) downlink: Arc<Downlink>,
+    /// When the head of a large response arrived, until its body has. A lost packet may hold up all of its body.
+    pub(super) large_head_at: Mutex<Option<Instant>>,
     /// The records of a page, for scans and for other lists.
     pub(super) scan_records: Mutex<Window>,
     pub(super) list_records: Mutex<Window>,
@@ -156,6 +160,7 @@ impl Node {
         newest: Arc<NewestRing>,
         metrics: Arc<CoordinatorMetrics>,
         updates: watch::Sender<()>,
+        downlink: Arc<Downlink>,
     ) -> Self {
         Self {
             ring_calls: own.caller(&backend),
@@ -167,7 +172,9 @@ impl Node {
             }),
             queues: Default::default(),
             writes_in_flight: AtomicUsize::new(0),
-            received_at: Mutex::default(),
+            slow_transfer: SlowTransfer::default(),
+            downlink,
+            large_head_at: Mutex::default(),
             scan_records: Mutex::new(Window::new(u64::MAX, 1)),
             list_records: Mutex::new(Window::new(u64::MAX, 1)),
             health: Health::new(),
@@ -316,13 +323,24 @@ impl Node {
         ));
         let head = self.suspect_if_overdue(timeouts.access, upload, head).await;
         let head = head.map_err(|_| PostError::timed_out(timeouts.lost_after + upload))??;
-        let on_progress = || *lock(&self.received_at) = Some(Instant::now());
-        let response = read_body(head, timeouts.lost_after, timeouts.body, on_progress).await?;
+        let is_large = head.body().size_hint().lower() >= BULK_BYTES as u64;
+        if is_large {
+            *lock(&self.large_head_at) = Some(Instant::now());
+        }
+        let response = read_body(head, timeouts.lost_after, timeouts.body, || self.slow_transfer.note()).await?;
+        if is_large {
+            *lock(&self.large_head_at) = None;
+        }
         if let Some(access) = timeouts.access {
-            let bytes = sent_bytes + response.body().len() as u64;
-            self.health
-                .timing()
-                .measure_transfer(access, bytes, millis(sent_at.elapsed()));
+            let mut timing = self.health.timing();
+            timing.measure_transfer(
+                access,
+                sent_bytes + response.body().len() as u64,
+                millis(sent_at.elapsed()),
+            );
+            if sent_bytes >= BULK_BYTES as u64 / 2 && timing.bottleneck() == Some(Bottleneck::Link) {
+                self.slow_transfer.note();
+            }
         }
         Ok(response)
     }
@@ -336,6 +354,12 @@ impl Node {
     ) -> T {
         if let Some(access) = access {
             let limit = upload + Duration::from_millis(self.health.timing().overdue_after_ms(access));
+            // A full link drops packets.
+            let limit = if self.slow_transfer.is_narrow() {
+                limit.max(BUSY_FOR)
+            } else {
+                limit
+            };
             if let Ok(result) = timeout(limit, &mut step).await {
                 return result;
             }

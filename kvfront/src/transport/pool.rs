@@ -8,6 +8,7 @@ use service::Shutdown;
 use tokio::sync::{Mutex, Notify, watch};
 use tokio_util::task::TaskTracker;
 
+use super::downlink::Downlink;
 use super::exchange;
 use super::identity::cluster::OwnCluster;
 use super::node::{MessageKind, Node};
@@ -24,6 +25,7 @@ pub(super) struct Pool {
     /// Its lock queues the writes that wait for room on a link.
     pub(super) waiting_writes: Mutex<()>,
     pub(super) write_ended: Notify,
+    pub(super) downlink: Arc<Downlink>,
     pub(super) tracker: TaskTracker,
     pub(super) stop: Shutdown,
 }
@@ -36,6 +38,7 @@ impl Pool {
             Arc::clone(&self.newest),
             Arc::clone(&self.metrics),
             self.updates.clone(),
+            Arc::clone(&self.downlink),
         ));
         let stop = self.stop.child();
         for kind in MessageKind::ALL {

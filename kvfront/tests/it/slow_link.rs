@@ -9,7 +9,7 @@ use crate::support::{Client, Cluster, DEADLINE};
 use crate::watch::Events;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_page_that_times_out_is_requested_in_smaller_parts() {
+async fn a_watcher_catches_up_though_a_page_takes_longer_than_its_timeout() {
     let (stores, _dir) = Cluster::stores(1).await;
     let link = Link::default();
     let proxy = Proxy::over(&link, stores[0].addr).await;

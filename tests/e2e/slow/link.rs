@@ -3,6 +3,7 @@
 use std::pin::pin;
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use futures_util::{StreamExt, stream};
 use test_support::speed::{self, HUNG_AFTER};
 use tokio::time::{MissedTickBehavior, interval, timeout};
@@ -140,6 +141,22 @@ async fn a_value_of_a_megabyte_is_written_and_read() {
         read.is_some_and(|read| read["value"] == value)
     })
     .await;
+}
+
+#[tokio::test]
+async fn readers_that_together_exceed_the_link_are_served_in_turn() {
+    let _turn = turn().await;
+    let (cluster, value) = (Cluster::start().await, "x".repeat(500_000));
+    let keys = cluster.fill(12, &value).await;
+    cluster.link.limit(10 * MBIT);
+    let read = async |key: &String| {
+        wait_until(HUNG_AFTER, "each value is read", async || {
+            let read = cluster.get(&cluster.front, &format!("/kv/{key}")).await;
+            read.is_some_and(|read| read["value"] == value)
+        })
+        .await;
+    };
+    join_all(keys.iter().map(read)).await;
 }
 
 #[tokio::test]

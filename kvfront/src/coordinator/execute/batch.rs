@@ -6,7 +6,7 @@ use futures_util::stream::{FuturesUnordered, StreamExt};
 use register::paxos::proposer::Outcome;
 use register::paxos::proposer::key_queue::can_share_turn;
 
-use super::{CLOCK_SKEW_ERROR, Coordinator, KeyCommand, admitted_bytes, lost, response_of, retry_of};
+use super::{CLOCK_SKEW_ERROR, Coordinator, KeyCommand, lost, response_of, retry_of};
 use crate::coordinator::driver::{Finished, Running, Scope};
 use crate::model::response::{CommandResponse, OpError};
 
@@ -46,6 +46,7 @@ impl Coordinator {
     async fn execute_all(&self, commands: Vec<KeyCommand>, at_once: usize) -> Vec<Option<Finished>> {
         let mut outcomes: Vec<Option<Finished>> = std::iter::repeat_with(|| None).take(commands.len()).collect();
         let mut commands: VecDeque<_> = (0..).zip(commands).collect();
+        // Of the command that ended last.
         let mut has_failed = false;
         let mut driver = self.driver();
         // Writes that could not start at once.
@@ -70,12 +71,12 @@ impl Coordinator {
             tokio::select! {
                 ended = driver.next(), if driver.running() > 0 => {
                     for (number, outcome) in ended {
-                        has_failed |= !matches!(outcome.outcome, Outcome::Answered { .. });
+                        has_failed = !matches!(outcome.outcome, Outcome::Answered { .. });
                         outcomes[number as usize] = Some(outcome);
                     }
                 }
                 Some((number, outcome)) = waiting.next(), if !waiting.is_empty() => {
-                    has_failed |= !matches!(outcome.outcome, Outcome::Answered { .. });
+                    has_failed = !matches!(outcome.outcome, Outcome::Answered { .. });
                     outcomes[number as usize] = Some(outcome);
                 }
                 else => break,
@@ -89,11 +90,11 @@ impl Coordinator {
         if self.may_lack_space(&command.key, &command.command) {
             return Started::MustWait(command);
         }
-        let bytes = admitted_bytes(&command.command, command.consistency);
-        let Some(permit) = self.transport.try_admit(self.ring.preference(&command.key), bytes) else {
+        let retry = retry_of(command.request, &self.clocks);
+        let traffic = self.traffic(&command.key, &command.command, retry, command.consistency, true);
+        let Some(permit) = self.transport.try_admit(self.ring.preference(&command.key), traffic) else {
             return Started::Congested(command);
         };
-        let retry = retry_of(command.request, &self.clocks);
         let turn = if command.command.is_read() {
             None
         } else {
@@ -116,8 +117,7 @@ impl Coordinator {
             consistency,
             ..
         } = command;
-        let mut running = self.running(key, command, retry, consistency, turn, Scope::AnyDocument);
-        running.permit = permit;
-        Started::Running(running)
+        let running = self.running(key, command, retry, consistency, turn, Scope::AnyDocument);
+        Started::Running(running.admitted(permit, traffic))
     }
 }

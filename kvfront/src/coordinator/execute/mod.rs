@@ -31,7 +31,7 @@ use crate::metrics::{CoordinatorMetrics, OpKind, ReadRepairs};
 use crate::model::command::{KeyCommand, retry_of};
 use crate::model::response::{CommandResponse, OpError};
 use crate::ring::Ring;
-use crate::transport::{BULK_BYTES, Mailbox, Sender, Transport, WritePermit};
+use crate::transport::{BULK_BYTES, LinkPermit, Mailbox, Sender, Traffic, Transport};
 
 /// The coordinator for one version of the ring. [`CoordinatorHandle`](super::CoordinatorHandle) has the current one.
 #[derive(Debug)]
@@ -57,8 +57,9 @@ const COPIES_TIMEOUT: Duration = Duration::from_secs(10);
 /// The error while too few nodes have clocks close to this one's.
 const CLOCK_SKEW_ERROR: &str =
     "clock skew: the clocks of this kvfront and the nodes are too far apart (MAX_CLOCK_SKEW_MS)";
-/// The error for a write that found no room on the links.
-const CONGESTION_ERROR: &str = "overloaded: the nodes have not completed earlier writes yet; try again shortly";
+/// The error for a request that found no room on the links.
+const CONGESTION_ERROR: &str =
+    "overloaded: earlier values are still on their way to or from the nodes; try again shortly";
 
 impl Coordinator {
     /// Creates a coordinator on a started transport. Operations wait until [`Self::is_ready`].
@@ -193,18 +194,38 @@ impl Coordinator {
                 }
             }
         };
-        let (preference, bytes) = (self.ring.preference(&key), admitted_bytes(&command, consistency));
-        let permit = match self.transport.try_admit(preference, bytes) {
-            None => Box::pin(self.transport.admit(preference, bytes)).await,
+        let (preference, traffic) = (
+            self.ring.preference(&key),
+            self.traffic(&key, &command, retry, consistency, false),
+        );
+        let permit = match self.transport.try_admit(preference, traffic) {
+            None => Box::pin(self.transport.admit(preference, traffic)).await,
             permit => permit,
         };
         let Some(permit) = permit else {
             return self.not_started(&key, retry, CONGESTION_ERROR.to_owned());
         };
         let retry = request.map_or(retry, |_| retry_of(request, &self.clocks));
-        let mut running = self.running(key, command, retry, consistency, turn, scope);
-        running.permit = permit;
-        self.drive(running).await
+        let running = self.running(key, command, retry, consistency, turn, scope);
+        self.drive(running.admitted(permit, traffic)).await
+    }
+
+    /// The bytes for which a command needs room on the links. One that any single node may serve needs none.
+    ///
+    /// Only a batch guesses the sizes of unknown values: a wrong guess slows it down, but could get a single request rejected.
+    fn traffic(&self, key: &Key, command: &Command, retry: Retry, consistency: Consistency, is_batch: bool) -> Traffic {
+        let is_blind = can_share_turn(command, retry);
+        if consistency == Consistency::One && (is_blind || command.is_read()) {
+            return Traffic::default();
+        }
+        // A prepare fetches the old value from each home. It is probably no smaller than the new one.
+        let copies = if command.is_read() { 1 } else { self.ring.rf() };
+        let sent = value_bytes(command).unwrap_or(0);
+        let old_bytes = self.transport.expected_size(key, is_batch).filter(|_| !is_blind);
+        Traffic {
+            sent,
+            fetched: old_bytes.map_or(0, |old_bytes| copies * old_bytes.max(sent)),
+        }
     }
 
     fn running(
@@ -238,7 +259,7 @@ impl Coordinator {
             operation,
             preference,
             turn,
-            permit: WritePermit::default(),
+            permit: LinkPermit::default(),
             sender: Sender::Operation(started),
             started,
             last_failure: None,
@@ -327,7 +348,7 @@ impl Coordinator {
             operation,
             preference,
             turn: None,
-            permit: WritePermit::default(),
+            permit: LinkPermit::default(),
             sender: if value_bytes < BULK_BYTES {
                 Sender::Background
             } else {
@@ -357,12 +378,6 @@ impl Coordinator {
             None => self.finished(&self.ring.document().successor_key(), lost()),
         }
     }
-}
-
-/// The bytes for which a command needs room on a quorum's links. A write that any one node may acknowledge needs none.
-fn admitted_bytes(command: &Command, consistency: Consistency) -> usize {
-    let needs_quorum = consistency == Consistency::Quorum || !command.is_blind();
-    value_bytes(command).filter(|_| needs_quorum).unwrap_or(0)
 }
 
 /// Unreachable: every started operation ends.

@@ -1,0 +1,130 @@
+//! Protects a narrow link from the nodes' responses. A request is tiny whatever it fetches, so this goes by the sizes that keys have shown.
+//!
+//! Nothing here applies while responses arrive quickly.
+
+use std::num::NonZeroUsize;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use lru::LruCache;
+use register::Key;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::Instant;
+
+use super::send_queue::lock;
+
+/// A link counts as narrow for this long after a slow transfer.
+const NARROW_FOR: Duration = Duration::from_secs(30);
+/// It counts as busy for this long. TCP may need as much to replace a lost packet.
+pub(super) const BUSY_FOR: Duration = Duration::from_millis(750);
+/// The bytes that operations may fetch at a time: 0.4 s at 10 Mbit/s. A larger value is fetched alone.
+const FETCHED_BYTES: u32 = 512 << 10;
+/// The most keys whose sizes are remembered.
+const SIZES_MAX: NonZeroUsize = NonZeroUsize::new(4_096).expect("it is not zero");
+
+/// The last time at which a transfer with one node was slow.
+#[derive(Debug, Default)]
+pub(super) struct SlowTransfer(Mutex<Option<Instant>>);
+
+impl SlowTransfer {
+    pub(super) fn note(&self) {
+        *lock(&self.0) = Some(Instant::now());
+    }
+
+    pub(super) fn is_narrow(&self) -> bool {
+        lock(&self.0).is_some_and(|at| at.elapsed() < NARROW_FOR)
+    }
+
+    pub(super) fn is_busy(&self) -> bool {
+        lock(&self.0).is_some_and(|at| at.elapsed() < BUSY_FOR)
+    }
+}
+
+/// The way from all nodes to this kvfront.
+#[derive(Debug)]
+pub(super) struct Downlink {
+    sizes: Mutex<Sizes>,
+    room: Arc<Semaphore>,
+}
+
+#[derive(Debug)]
+struct Sizes {
+    by_key: LruCache<Key, usize>,
+    /// The largest recent value. It halves with each smaller one.
+    recent: usize,
+}
+
+impl Downlink {
+    pub(super) fn new() -> Self {
+        Self {
+            sizes: Mutex::new(Sizes {
+                by_key: LruCache::new(SIZES_MAX),
+                recent: 0,
+            }),
+            room: Arc::new(Semaphore::new(FETCHED_BYTES as usize)),
+        }
+    }
+
+    /// Remembers the size of a value that a node has sent.
+    pub(super) fn record(&self, key: Option<&Key>, bytes: usize) {
+        let mut sizes = lock(&self.sizes);
+        sizes.recent = bytes.max(sizes.recent / 2);
+        if let Some(key) = key {
+            sizes.by_key.put(key.clone(), bytes);
+        }
+    }
+
+    /// The last size of a key's value. An unknown one counts as empty or, with `may_guess`, like the recent ones.
+    pub(super) fn size_of(&self, key: &Key, may_guess: bool) -> usize {
+        let mut sizes = lock(&self.sizes);
+        let guess = if may_guess { sizes.recent } else { 0 };
+        sizes.by_key.get(key).copied().unwrap_or(guess)
+    }
+
+    pub(super) fn try_reserve(&self, bytes: usize) -> Option<OwnedSemaphorePermit> {
+        Arc::clone(&self.room).try_acquire_many_owned(permits(bytes)).ok()
+    }
+
+    pub(super) async fn reserve(&self, bytes: usize) -> Option<OwnedSemaphorePermit> {
+        Arc::clone(&self.room).acquire_many_owned(permits(bytes)).await.ok()
+    }
+}
+
+fn permits(bytes: usize) -> u32 {
+    u32::try_from(bytes).unwrap_or(u32::MAX).min(FETCHED_BYTES)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_large_value_is_fetched_alone_and_a_known_small_one_is_not_taken_for_large() {
+        let (link, [small, large, unknown]) = (Downlink::new(), ["s", "l", "u"].map(Key::data));
+        link.record(Some(&small), 10);
+        link.record(Some(&large), 1_000_000);
+        assert_eq!(
+            [&small, &large, &unknown].map(|key| link.size_of(key, true)),
+            [10, 1_000_000, 1_000_000]
+        );
+        assert_eq!(link.size_of(&unknown, false), 0);
+        let first = link.try_reserve(1_000_000).unwrap();
+        assert!(link.try_reserve(1_000_000).is_none());
+        drop(first);
+        assert!(link.try_reserve(1_000_000).is_some());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_slow_transfer_is_forgotten() {
+        let transfer = SlowTransfer::default();
+        transfer.note();
+        for (wait, expected) in [
+            (Duration::ZERO, (true, true)),
+            (BUSY_FOR, (false, true)),
+            (NARROW_FOR, (false, false)),
+        ] {
+            tokio::time::advance(wait).await;
+            assert_eq!((transfer.is_busy(), transfer.is_narrow()), expected);
+        }
+    }
+}
