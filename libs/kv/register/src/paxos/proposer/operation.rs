@@ -2,7 +2,6 @@
 
 use super::evidence::{Evidence, UnresolvedFloors};
 use super::memory::Reservation;
-use super::pacing::Pacing;
 use super::retry::Retry;
 use super::round::Round;
 use super::{Action, Consistency, Coordinator, Event, Members, Outcome};
@@ -127,6 +126,15 @@ pub(super) enum Next {
     Begin,
     Prepare,
     Learn(UnresolvedChange),
+}
+
+/// The measurements of a [paced](Operation::paced) operation.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Pacing {
+    /// The usual time of a round of writes.
+    pub(super) write_ms: u64,
+    /// The start of the current round, until its first reply.
+    pub(super) round_began_unix_ms: Option<u64>,
 }
 
 /// One operation on one register. See the [module](super).

@@ -2,20 +2,12 @@
 //!
 //! Pacing only makes an operation wait longer before a step, as a slow network could too. So it cannot affect safety.
 
-use super::operation::{Context, Operation, Timer};
+use super::operation::{Context, Operation, Pacing, Timer};
 use crate::mutants::Mutant;
 
 /// The factor by which the deadline of a paced [settle](Operation::settle) is longer. No client waits for it, and a large value crosses the
 /// link up to seven times.
 const SETTLE_DEADLINES: u64 = 10;
-
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Pacing {
-    /// The usual time of a round of writes.
-    write_ms: u64,
-    /// The start of the current round, until its first reply.
-    round_began_unix_ms: Option<u64>,
-}
 
 impl Operation {
     /// Adapts the timers to nodes that usually take `write_ms` for a write.
@@ -95,7 +87,8 @@ impl Operation {
     /// Rule: a preempted coordinator backs off in measured rounds, so that its competitor can finish. After a shorter pause, the two
     /// would preempt each other until their deadlines.
     pub(super) fn duel_round_ms(&self, cx: &Context<'_>) -> Option<u64> {
-        let is_competitor = ![0, u64::MAX, cx.coordinator.clock.incarnation()].contains(&self.round.higher.incarnation);
+        // A refill's floor is no competitor, and neither is a write that shares this one's turn. A read or a repair of this coordinator is.
+        let is_competitor = ![0, u64::MAX].contains(&self.round.higher.incarnation) && !self.concurrent;
         let write_ms = self.pacing.as_ref()?.write_ms;
         (is_competitor && write_ms > cx.coordinator.limits.backoff_ms && !Mutant::FixedBackoff.is_active())
             .then_some(write_ms)
@@ -106,9 +99,9 @@ impl Operation {
         let round_ms = self.duel_round_ms(cx)?;
         // At least one round, for its accept. Each takeover of a busy key costs a prepare, so a little more pays off.
         let rounds = if self.tries == 0 { 2 } else { 4 };
-        // The retry needs two rounds, and may be preempted too.
+        // The retry needs two rounds, and may be preempted too. But without any pause, a late operation would ruin its competitor as well.
         let spare_ms = self.deadline_unix_ms.saturating_sub(cx.now_unix_ms + 2 * round_ms) / 3;
-        let half_ms = (rounds * round_ms).min(spare_ms) / 2;
+        let half_ms = (rounds * round_ms).min(spare_ms).max(round_ms) / 2;
         Some(half_ms + cx.coordinator.random.up_to(half_ms))
     }
 }
