@@ -370,7 +370,8 @@ impl<'a> Driver<'a> {
                 }
                 sleep
             }
-            none => none.insert(Box::pin(sleep_until(first))),
+            // The first reply sets the timer for the spares. Moving a sleep forward for that would cost more than a rare early wake-up.
+            none => none.insert(Box::pin(sleep_until(first.min(Instant::now() + POSTPONE_BY)))),
         };
         tokio::select! {
             biased;

@@ -221,7 +221,11 @@ impl Coordinator {
         // A prepare fetches the old value from each home. It is probably no smaller than the new one.
         let copies = if command.is_read() { 1 } else { self.ring.rf() };
         let sent = value_bytes(command).unwrap_or(0);
-        let old_bytes = self.transport.expected_size(key, is_batch).filter(|_| !is_blind);
+        let old_bytes = if is_blind {
+            None
+        } else {
+            self.transport.expected_size(key, is_batch)
+        };
         Traffic {
             sent,
             fetched: old_bytes.map_or(0, |old_bytes| copies * old_bytes.max(sent)),
