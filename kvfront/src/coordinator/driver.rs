@@ -28,6 +28,8 @@ const DEADLINE_MARGIN: Duration = Duration::from_secs(1);
 /// No accept is sent this close to an operation's deadline. An accept in flight at the deadline makes the outcome unknown, even if every
 /// node has rejected the change so far. Healthy nodes respond within this margin.
 const ACCEPT_MARGIN: Duration = SUSPECT_AFTER;
+/// No round begins this close to the deadline. The error would name the healthy nodes as silent too.
+const ROUND_MARGIN: Duration = Duration::from_millis(150);
 /// The step by which the timer for the spares is postponed while a response arrives.
 const POSTPONE_BY: Duration = Duration::from_millis(50);
 
@@ -298,7 +300,10 @@ impl<'a> Driver<'a> {
                 }
                 Action::Wake { timer, after_ms } => {
                     let at = now + Duration::from_millis(after_ms);
-                    self.timers.push(Reverse((at, number, Timer::Wake(timer))));
+                    let is_deadline = after_ms == running.operation.deadline_ms(self.deadline_ms);
+                    if is_deadline || at + ROUND_MARGIN < running.deadline(self.deadline_ms) {
+                        self.timers.push(Reverse((at, number, Timer::Wake(timer))));
+                    }
                 }
                 Action::Done(outcome) => done = Some(outcome),
             }

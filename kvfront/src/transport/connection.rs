@@ -20,10 +20,10 @@ use register::identity::IDENTITY_HEADER;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
 
-/// The longest silence in a call that does not write.
+/// The longest silence in an envelope to a fast node, or in a call that does not write.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
-/// The longest silence in an envelope, or in a call that writes: an operation's whole deadline.
-pub(super) const EXCHANGE_TIMEOUT: Duration = Duration::from_secs(2);
+/// The longest silence in an envelope to a slow node, or in a call that writes: just over an operation's deadline.
+pub(super) const EXCHANGE_TIMEOUT: Duration = Duration::from_millis(2_100);
 /// The longest time for the body of a response that cannot be made smaller.
 pub(super) const BODY_TIMEOUT: Duration = Duration::from_secs(20);
 /// A body is slow if it takes longer than this, at less than 32 Mbit/s. That shows before a read turns to the spares.

@@ -6,11 +6,11 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use register::membership::NodeRequest;
-use register::timing::Access;
+use register::timing::{Access, SUSPECT_AFTER_MS};
 use register::{Envelope, EnvelopeReply, Epoch, Key, Reply, Request};
 use service::Shutdown;
 
-use super::connection::{Connection, EXCHANGE_TIMEOUT, PostError, encode_sized, unreadable};
+use super::connection::{Connection, EXCHANGE_TIMEOUT, PostError, REQUEST_TIMEOUT, encode_sized, unreadable};
 use super::health::SelfReport;
 use super::identity::state::IdentityState;
 use super::node::{BULK_BYTES, MessageKind, Node, Timeouts};
@@ -70,9 +70,9 @@ impl Node {
             // Long after the deadline, it would only hold up the lane.
             MessageKind::Read | MessageKind::Change => Timeouts {
                 body: 2 * EXCHANGE_TIMEOUT,
-                ..Timeouts::exchange(access)
+                ..self.exchange_timeouts(access)
             },
-            MessageKind::Bulk => Timeouts::exchange(access),
+            MessageKind::Bulk => self.exchange_timeouts(access),
         };
         let exchange = async {
             let envelope = self.envelope(epoch, requests);
@@ -122,6 +122,19 @@ impl Node {
             }
         }
         result
+    }
+
+    /// A node that is known to be slow is waited for until the deadline. The silence of a fast one more likely means a broken
+    /// connection, and a new one can still serve the messages that are queued behind this envelope.
+    fn exchange_timeouts(&self, access: Access) -> Timeouts {
+        let timing = self.health.timing();
+        let is_slow = timing.overdue_after_ms(access) > SUSPECT_AFTER_MS
+            || timing.is_disk_hung()
+            || self.slow_transfer.is_narrow();
+        Timeouts {
+            lost_after: if is_slow { EXCHANGE_TIMEOUT } else { REQUEST_TIMEOUT },
+            ..Timeouts::exchange(access)
+        }
     }
 
     /// Decodes a reply, and merges the node's clock into ours.

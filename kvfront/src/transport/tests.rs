@@ -279,12 +279,7 @@ async fn a_silent_node_is_suspected_and_its_messages_fail_in_time() {
         one_event(&mailbox).await,
         Event::Failed { delivered: true, .. }
     ));
-    // Not before the deadline of its operation, because the response may be on its way.
-    assert!(
-        (2_000..2_500).contains(&asked.elapsed().as_millis()),
-        "{:?}",
-        asked.elapsed()
-    );
+    assert!(asked.elapsed() < Duration::from_millis(1_500), "{:?}", asked.elapsed());
     transport.stop().await;
 }
 
