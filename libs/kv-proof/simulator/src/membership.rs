@@ -154,6 +154,9 @@ impl World<'_> {
             NodeRequest::Raise { floor } if decision.done => Some(*floor),
             _ => None,
         };
+        if let (Some(_), Some(liveness)) = (raised, &mut self.liveness) {
+            liveness.floor_raised_at_us = self.now_us;
+        }
         let what = SimEvent::NodeTold {
             front,
             start,

@@ -190,10 +190,10 @@ pub(crate) fn conditions_of(kind: &Kind, rng: &mut Rng) -> Option<Conditions> {
         },
         "live-counter" => {
             let sync_ms = rng.range(40, 70);
-            // Three fifths of what one coordinator could do.
+            // Five ninths of what one coordinator could do. Two manage about three fifths.
             Conditions {
                 sync_ms,
-                request_every_ms: sync_ms * 5 / 3,
+                request_every_ms: sync_ms * 9 / 5,
                 recovery_ms: 0,
                 failures_per_mille: 100,
                 ..FAST

@@ -112,7 +112,8 @@ impl World<'_> {
         if !is_served && retries > 0 {
             self.after(RETRY_AFTER_MS * US_PER_MS, SimEvent::Retry { retries: retries - 1 });
         }
-        if self.is_judged(called_us) {
+        // At any speed, a write of a new key that a rising floor overtakes can have an unknown outcome. Its retry is judged.
+        if self.is_judged(called_us) && called_us > self.live().floor_raised_at_us {
             let (took_ms, live) = ((self.now_us - called_us) / US_PER_MS, self.live());
             live.tally.requests += 1;
             live.tally.failed += u64::from(!is_served);

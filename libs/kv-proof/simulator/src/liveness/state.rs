@@ -22,6 +22,8 @@ pub(crate) struct Liveness {
     pub(super) link_free_us: [u64; 2],
     pub(super) fronts: Vec<Front>,
     pub(super) next_key: usize,
+    /// When a refill last raised the floor of a node.
+    pub(crate) floor_raised_at_us: u64,
     pub(super) tally: Tally,
 }
 
@@ -84,6 +86,7 @@ impl Liveness {
             link_free_us: [0; 2],
             fronts: (0..fronts).map(|_| Front::new(nodes)).collect(),
             next_key: 0,
+            floor_raised_at_us: 0,
             tally: Tally::default(),
         }
     }
