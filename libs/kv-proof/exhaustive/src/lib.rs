@@ -58,10 +58,10 @@
 //!   compares the histories with and without prompt answers, and one exploration does without them.
 //!
 //! # Requests repeated by the transport
-//! The protocol relies on a request being delivered only once before it is answered. It treats a change that all nodes refused as if it had
-//! never been sent. That is wrong if a node accepted an earlier copy, and the sender sees only the refusal of a later copy.
-//! [`Bounds::transport_repeats`] finds this within a few steps. Copies that arrive *after* the answered delivery are harmless
-//! ([`Bounds::duplicates`]).
+//! A change that all nodes refused counts as never sent. That is wrong if a node accepted an earlier copy, and the sender sees only the
+//! refusal of a later one. Real nodes withhold such a refusal (`register::duplicates`), which makes it a lost answer. The nodes here do not,
+//! so [`Bounds::transport_repeats`] shows within a few steps why that is needed. [`Bounds::duplicates`] covers the copies that arrive
+//! *after* the answered delivery.
 //!
 //! # Why not `stateright`
 //! `stateright` 0.31 has 65 crates in its dependency tree (an HTTP server and a browser interface among them). It hashes whole states field

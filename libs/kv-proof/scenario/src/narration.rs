@@ -170,6 +170,10 @@ pub(crate) fn of_acceptor(
                 "{node} promette di rifiutare i ballot inferiori a {ballot} e comunica la sua copia, {copy}"
             )
         }
+        (_, Reply::Fenced { fence }) => text!(
+            "{node} rejects “{label}”, because it has seen fence {fence}, and promises never to accept that ballot",
+            "{node} rifiuta “{label}”, perché ha visto il fence {fence}, e promette di non accettare mai quel ballot"
+        ),
         (_, Reply::Refused { higher }) => {
             let seen = notation.ballot(*higher);
             let reason = match before {

@@ -78,19 +78,7 @@ impl Network {
     /// A request that may arrive a second time.
     pub(crate) fn replayable(&self, id: MessageId) -> Result<Packet, String> {
         let request = self.find(id, Fate::Delivered).filter(|packet| packet.reply.is_none());
-        let request = request.ok_or_else(|| format!("expected a request that a node has received, found {id}"))?;
-        // The proposer takes every rejection as final. One for a fence is not: the record with that fence may be replaced.
-        let is_fenced = |(other, _): &(Packet, Message)| {
-            matches!(other.reply, Some(Reply::Fenced { .. }))
-                && other.node == request.node
-                && other.request == request.request
-        };
-        if self.sent.iter().any(is_fenced) {
-            return Err(format!(
-                "{id} was rejected for a fence, and the protocol requires that such a request arrives only once"
-            ));
-        }
-        Ok(request)
+        request.ok_or_else(|| format!("expected a request that a node has received, found {id}"))
     }
 
     /// Takes a message that is in flight out of the network.

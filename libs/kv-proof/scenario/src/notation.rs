@@ -29,7 +29,7 @@ impl Notation {
         let author = ProposerId::ALL
             .into_iter()
             .find(|proposer| proposer.incarnation() == ballot.incarnation);
-        // The bound of a damaged record has no author, and is above all ballots with its number.
+        // A bound that a node sets itself has no author, and is above all ballots with its number.
         format!("{number}{}", author.map_or("z", |author| &author.name()[..1]))
     }
 

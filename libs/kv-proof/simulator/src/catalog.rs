@@ -91,6 +91,11 @@ pub const MUTANTS: &[Catalogued] = &[
     protocol(Mutant::FixedBackoff, &["live-counter"], true),
     protocol(Mutant::RepairFloodsLink, &["live-repair"], true),
     protocol(Mutant::ProgressAtFixedRate, &["live-syncs"], true),
+    protocol(Mutant::FenceRejectionForgotten, &["late-duplicates"], false),
+    protocol(Mutant::DuplicateRejected, &["duplicates"], false),
+    protocol(Mutant::EveryRejectionFinal, &["skewed-duplicates"], true),
+    protocol(Mutant::EmptyClusterFounded, &["unmounted"], true),
+    protocol(Mutant::OldReplyCounted, &["snapshots"], true),
     shell(ShellMutant::PromiseNotPersisted, &["crashes"], false),
     shell(
         ShellMutant::AckBeforeFsync,

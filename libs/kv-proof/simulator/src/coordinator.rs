@@ -335,13 +335,17 @@ impl World<'_> {
         request: Request,
     ) {
         let wall_ms = self.wall_ms(self.fronts[usize::from(to.front)].offset_ms);
+        let node = self.view(ranked_by).keys[usize::from(key)].nodes[rank];
+        let known = self.fronts[usize::from(to.front)].commits.get(usize::from(node));
         let message = Message {
-            node: self.view(ranked_by).keys[usize::from(key)].nodes[rank],
+            node,
             rank: small(rank),
             key,
             round,
             to,
-            copy: false,
+            is_duplicate: false,
+            is_answered: true,
+            known: known.copied().map(Box::new),
             document,
             clock: self.fronts[usize::from(to.front)].clock().tick(wall_ms),
             request,
@@ -372,6 +376,8 @@ impl World<'_> {
         front.serving = false;
         front.known_clocks = 0;
         front.seen.clear();
+        front.has_seen_voter = false;
+        front.commits.fill_with(Default::default);
         front.poll_scheduled = false;
         front.tasks = 0;
         front.filling = None;

@@ -1,7 +1,9 @@
 //! The events of the simulation. Traces print most of them with `Debug`, so their names are part of the output. In all of them, `front` is
 //! a coordinator's index, and `start` is a restart count that identifies events from before a crash.
 
+use register::duplicates::MessageId;
 use register::membership::{NodeRequest, NodeStatus};
+use register::rollback::KnownCommits;
 use register::timing::Access;
 use register::{Ballot, HlcTime, Reply, Request};
 
@@ -19,13 +21,31 @@ pub(crate) struct Message {
     pub(crate) key: u16,
     pub(crate) round: u32,
     pub(crate) to: Address,
-    /// Whether this is a duplicate. Its response is discarded.
-    pub(crate) copy: bool,
+    /// Whether another copy has reached the node before.
+    pub(crate) is_duplicate: bool,
+    /// Whether the response to this copy goes to the sender. That of the other copy is discarded.
+    pub(crate) is_answered: bool,
+    /// The sender's knowledge of the node, in worlds where it keeps track.
+    pub(crate) known: Option<Box<KnownCommits>>,
     /// The ring document that it was sent under.
     pub(crate) document: DocumentId,
     /// The sender's clock.
     pub(crate) clock: HlcTime,
     pub(crate) request: Request,
+}
+
+impl Message {
+    pub(crate) fn id(&self) -> MessageId {
+        MessageId::new(self.clock, self.to.front.into())
+    }
+}
+
+/// A node's progress in a response, with what the coordinator knew when it sent the request.
+#[derive(Debug)]
+pub(crate) struct Progress {
+    pub(crate) node: usize,
+    pub(crate) status: NodeStatus,
+    pub(crate) at_send: KnownCommits,
 }
 
 /// One of a coordinator's connections to a node, in a world that demands progress.
@@ -60,6 +80,7 @@ pub(crate) enum SimEvent {
         rank: u8,
         clock: HlcTime,
         reply: Box<Reply>,
+        progress: Option<Box<Progress>>,
     },
     /// A coordinator learns that no response will come.
     Fail {

@@ -7,15 +7,11 @@ use crate::ids::small;
 use crate::nemesis::{Heal, Nemesis};
 use crate::node::Disk;
 use crate::ring::DocumentId;
-use crate::time::{MAX_OFFSET_MS, US_PER_MS};
+use crate::time::{DISK_SWAP_US, MAX_OFFSET_MS, US_PER_MS};
 use crate::world::World;
 
 /// An hour, in milliseconds.
 const HOUR_MS: i64 = 3_600_000;
-
-/// Replacing a node's disk takes at least this long, in microseconds. This is longer than a coordinator's pass over all nodes. A
-/// coordinator compares a returning node with what the others remember of it, so their responses must be newer than the node's last changes.
-const DISK_SWAP_US: u64 = 500 * US_PER_MS;
 
 impl World<'_> {
     /// Causes one fault of this kind, if one is possible now, and schedules the next.
@@ -47,6 +43,7 @@ impl World<'_> {
             'k' => self.skew_clock(node, front, lasts, Self::small_jump),
             'h' => self.skew_clock(node, front, lasts, Self::big_jump),
             's' => self.pause_coordinator(front, lasts),
+            'a' if self.kind.unmounts_disks() => self.unmount_disks(node, lasts),
             'a' => self.crash_all(lasts),
             'r' => self.kill_coordinator(front),
             // Faults of messages are drawn per message.
@@ -66,7 +63,7 @@ impl World<'_> {
         !self.is_broken(node) && broken < view.document.ring.may_be_missing()
     }
 
-    fn all_members_vote(&self) -> bool {
+    pub(crate) fn all_members_vote(&self) -> bool {
         self.newest_view().members.iter().all(|node| self.nodes[node].votes())
     }
 
@@ -169,6 +166,9 @@ impl World<'_> {
             }
             return false;
         }
+        if self.kind.resumes_snapshots() {
+            return self.may_lose_disk(node) && self.resume_snapshot(node);
+        }
         if !self.may_lose_disk(node) || !self.is_remembered_beyond_backup(node) {
             return false;
         }
@@ -267,6 +267,7 @@ impl World<'_> {
             Heal::NodeGoesOn(node) => self.resume_node(usize::from(node)),
             Heal::FrontGoesOn(front) => self.resume_coordinator(usize::from(front)),
             Heal::Disk(node) => self.nodes[usize::from(node)].full = false,
+            Heal::Mount(node) => self.mount_disk(usize::from(node)),
             Heal::Record { node, key } => self.nodes[usize::from(node)].disk.make_readable(usize::from(key)),
             Heal::NodeClock(node) => self.nodes[usize::from(node)].offset_ms = 0,
             Heal::FrontClock(front) => self.fronts[usize::from(front)].offset_ms = 0,

@@ -780,6 +780,100 @@ impl Kind {
             turns: true,
             ..Self::DEFAULT
         },
+        Self {
+            name: "duplicates",
+            about: "one busy key; messages arrive twice, and the sender gets the response to either copy",
+            keys: (1, 1),
+            work: Work::PLAIN,
+            always: "u",
+            nemeses: "lcw",
+            tilt: Tilt {
+                commit_ms: Some(1),
+                think_ms: Some(10),
+                ..Tilt::NONE
+            },
+            ..Self::DEFAULT
+        },
+        Self {
+            name: "skewed-duplicates",
+            about: "messages that were rejected for a clock arrive again when it is right",
+            keys: (1, 2),
+            clients: (2, 3),
+            calls: (5, 15),
+            work: Work::PLAIN,
+            always: "uh",
+            nemeses: "ulc",
+            tilt: Tilt {
+                think_ms: Some(1_000),
+                fault_pause_ms: Some(5_000),
+                fault_lasts_ms: Some(1_000),
+                ..Tilt::NONE
+            },
+            ..Self::DEFAULT
+        },
+        Self {
+            name: "late-duplicates",
+            about: "a spare rejects a put for a fence, and gets it again after handing off the record with that fence",
+            keys: (1, 1),
+            clients: (1, 2),
+            calls: (20, 40),
+            work: Work {
+                get: 65,
+                put: 35,
+                delete: 0,
+                cas: 0,
+                cas_version: 0,
+                fence_per_mille: 400,
+                ..Work::PLAIN
+            },
+            always: "uc",
+            nemeses: "",
+            tilt: Tilt {
+                requests: &[
+                    Burden {
+                        lost_per_mille: 400,
+                        ..Burden::on(Sort::Prepare)
+                    },
+                    Burden {
+                        lost_per_mille: 200,
+                        ..Burden::on(Sort::Read)
+                    },
+                ],
+                limits: Some(Limits {
+                    deadline_ms: 50,
+                    phase_ms: 50,
+                    spare_after_ms: 15,
+                    backoff_ms: 4,
+                }),
+                background_ms: Some(200),
+                think_ms: Some(600),
+                fault_pause_ms: Some(2_000),
+                fault_lasts_ms: Some(1_500),
+                ..GAPS
+            },
+            ..Self::DEFAULT
+        },
+        Self {
+            name: "unmounted",
+            about: "all nodes restart on empty disks, or two beside a silent one, until their real disks return",
+            always: "a",
+            nemeses: "luk",
+            tilt: Tilt {
+                think_ms: Some(600),
+                fault_pause_ms: Some(10_000),
+                fault_lasts_ms: Some(3_000),
+                ..GAPS
+            },
+            ..Self::DEFAULT
+        },
+        Self {
+            name: "snapshots",
+            about: "a node resumes an older snapshot with its memory, while changes reach a bare quorum",
+            always: "b",
+            nemeses: "lisk",
+            tilt: GAPS,
+            ..Self::DEFAULT
+        },
     ];
 
     /// The kind with this name.
@@ -807,6 +901,21 @@ impl Kind {
     /// Whether operations have adaptive timers under all faults. Fixed ones fire sooner, which tests the protocol harder.
     pub(crate) fn is_paced(&self) -> bool {
         self.name == "paced"
+    }
+
+    /// Whether nodes that crash together start without their disks.
+    pub(crate) fn unmounts_disks(&self) -> bool {
+        self.name == "unmounted"
+    }
+
+    /// Whether a node goes back to an older disk without a restart.
+    pub(crate) fn resumes_snapshots(&self) -> bool {
+        self.name == "snapshots"
+    }
+
+    /// Whether coordinators compare the commit numbers of responses, as kvfront does.
+    pub(crate) fn tracks_commits(&self) -> bool {
+        self.is_paced() || self.unmounts_disks() || self.resumes_snapshots()
     }
 
     /// The key of a client's next call. Low numbers are more likely.

@@ -30,6 +30,7 @@ mod queue;
 mod report;
 mod ring;
 mod rng;
+mod rollback;
 mod rules;
 mod run;
 mod scan;

@@ -2,9 +2,10 @@
 
 use std::rc::Rc;
 
-use register::membership::{NodeRequest, NodeStatus, ObservedNode, Peer, decide, plan};
+use register::membership::{NodeRequest, NodeStatus, ObservedNode, Peer, decide, hide_empty_nodes, plan};
 use register::reconfiguration::Stage;
 use register::repair::refill::Refill;
+use register::rollback::{KnownCommits, plan_refills};
 use register::{Ballot, HlcTime, Standing};
 
 use crate::coordinator::state::Filling;
@@ -28,6 +29,12 @@ impl World<'_> {
         if self.kind.first_start {
             self.poll_nodes_soon();
             return;
+        }
+        for front in &mut self.fronts {
+            front.has_seen_voter = true;
+            if self.kind.tracks_commits() {
+                front.commits = vec![KnownCommits::default(); self.nodes.len()];
+            }
         }
         let view = Rc::clone(self.newest_view());
         for node in view.members.iter() {
@@ -95,6 +102,7 @@ impl World<'_> {
         }
         let nodes = self.nodes.len();
         self.fronts[index].pass += 1;
+        self.fronts[index].commits_at_pass = self.fronts[index].commits.clone();
         self.fronts[index].seen = vec![None; nodes];
         for node in self.view_of(index).members.iter() {
             self.send_node_request(index, node, NodeRequest::Status);
@@ -150,6 +158,9 @@ impl World<'_> {
             return;
         }
         shell.apply_membership(decision.status, decision.drop);
+        if let (NodeRequest::Refill { above, .. }, true) = (request, decision.done) {
+            shell.deliveries.forget_up_to(above.time);
+        }
         let raised = match request {
             NodeRequest::Raise { floor } if decision.done => Some(*floor),
             _ => None,
@@ -208,6 +219,10 @@ impl World<'_> {
         if shell.pass == pass
             && let Some(seen) = shell.seen.get_mut(usize::from(node))
         {
+            shell.has_seen_voter |= status.standing == Standing::Voting;
+            if let Some(at_send) = shell.commits_at_pass.get(usize::from(node)) {
+                shell.commits[usize::from(node)].compare(at_send, status.incarnation, status.commit);
+            }
             *seen = Some(status);
         }
     }
@@ -223,7 +238,7 @@ impl World<'_> {
         let view = Rc::clone(self.view_of(index));
         let members: Vec<usize> = view.members.iter().collect();
         let mut statuses = std::mem::take(&mut self.fronts[index].seen);
-        let seen: Vec<ObservedNode> = members
+        let mut seen: Vec<ObservedNode> = members
             .iter()
             .map(|node| ObservedNode {
                 name: self.node_name(*node),
@@ -238,10 +253,12 @@ impl World<'_> {
             time: HlcTime::from_unix_ms(now_ms + 2 * MAX_SKEW_MS),
             incarnation: 0,
         };
+        let shell = &self.fronts[index];
+        hide_empty_nodes(&mut seen, shell.has_seen_voter || view.document.number > 1);
         let mut requests = plan(&seen, view.document.ring.may_be_missing(), above);
-        if view.document.has_lost_its_only_node(&seen) {
-            requests.clear();
-        }
+        plan_refills(&mut requests, &seen, above, |place| {
+            shell.commits.get(members[place])?.rolled_back()
+        });
         let all_vote = seen.iter().all(|seen| {
             seen.status
                 .as_ref()

@@ -97,6 +97,7 @@ pub(crate) enum Heal {
     NodeGoesOn(u8),
     FrontGoesOn(u8),
     Disk(u8),
+    Mount(u8),
     Record { node: u8, key: u16 },
     NodeClock(u8),
     FrontClock(u8),

@@ -1,8 +1,9 @@
 //! The simulated network: message loss, delay and duplication, and the delivery of requests to nodes.
 
 use register::Reply;
+use register::duplicates::{is_rejection_final, withhold_rejection};
 
-use crate::event::{Message, SimEvent};
+use crate::event::{Message, Progress, SimEvent};
 use crate::ids::small;
 use crate::time::US_PER_MS;
 use crate::world::{World, WorldError};
@@ -47,14 +48,14 @@ impl World<'_> {
 
     /// The transport may report a lost message after a while. It cannot know whether the message was delivered.
     fn maybe_report_loss(&mut self, message: &Message) {
-        if !message.copy && self.liveness.is_none() && self.rng.per_mille(300) {
+        if message.is_answered && self.liveness.is_none() && self.rng.per_mille(300) {
             let after = self.rng.range(1, TRANSPORT_TIMEOUT_MS) * US_PER_MS;
             self.report_failure(message, after, !self.rules.assumes_delivery_on_timeout());
         }
     }
 
     pub(crate) fn report_failure(&mut self, message: &Message, after_us: u64, undelivered: bool) {
-        if !message.copy {
+        if message.is_answered {
             let what = SimEvent::Fail {
                 to: message.to,
                 round: message.round,
@@ -65,32 +66,33 @@ impl World<'_> {
         }
     }
 
-    pub(crate) fn arrive(&mut self, message: Message) {
+    pub(crate) fn arrive(&mut self, mut message: Message) {
         let (index, front) = (usize::from(message.node), usize::from(message.to.front));
         if !self.nodes[index].up {
             let after = self.rng.range(100, REFUSED_WITHIN_US);
-            return self.report_failure(&message, after, true);
+            return self.report_failure(&message, after, !message.is_duplicate);
         }
-        if self.fronts[front].requests_cut >> index & 1 == 1 {
+        if self.fronts[front].requests_cut >> index & 1 == 1 || self.would_hide_rollback(&message) {
             return self.maybe_report_loss(&message);
+        }
+        if self.chance(self.plan.duplicates_per_mille) && !message.is_duplicate {
+            self.send_duplicate(&mut message);
         }
         let wall_ms = self.wall_ms(self.nodes[index].offset_ms);
         let node = &mut self.nodes[index];
         if node.observe(&message, wall_ms).is_err() {
             let after = self.delay_us();
-            return self.report_failure(&message, after, true);
+            return self.report_failure(&message, after, is_rejection_final(false, false));
         }
         if !self.accepts_document(index, message.document) {
-            return self.reject_message(&message);
-        }
-        if self.chance(self.plan.duplicates_per_mille) && !message.copy {
-            self.send_duplicate(&message);
+            return self.reject_message(&message, false);
         }
         let key = usize::from(message.key);
         if message.request.is_read() {
             let reply = self.nodes[index].read(key, &message.request, self.rules);
             return self.reply(&message, reply);
         }
+        self.nodes[index].deliveries.record(message.id());
         if !self.rules.syncs_before_ack() {
             let reply = self.nodes[index].change_in_memory(key, &message.request);
             self.reply(&message, reply);
@@ -103,26 +105,50 @@ impl World<'_> {
         }
     }
 
-    /// The message was sent under another ring document than the node's. It has changed nothing.
-    fn reject_message(&mut self, message: &Message) {
-        if message.copy {
+    /// The message was sent under another ring document than the node's. This copy has changed nothing.
+    fn reject_message(&mut self, message: &Message, is_recorded: bool) {
+        if !message.is_answered {
             return;
         }
+        let node = &self.nodes[usize::from(message.node)];
+        let is_final = is_rejection_final(
+            node.disk.document() > message.document,
+            node.may_be_duplicate(message, is_recorded),
+        );
         match self.reject(usize::from(message.node), usize::from(message.to.front)) {
-            Some(after) => self.report_failure(message, after, true),
+            Some(after) => self.report_failure(message, after, is_final),
             None => self.maybe_report_loss(message),
         }
     }
 
-    /// Delivers the same message again later. By then anything may have happened. Its response has no receiver.
-    fn send_duplicate(&mut self, message: &Message) {
+    /// Delivers the same message again later. By then anything may have happened. The sender gets the response to either copy.
+    fn send_duplicate(&mut self, message: &mut Message) {
+        message.is_answered = self.rng.per_mille(500);
         let copy = Message {
-            copy: true,
-            request: message.request.clone(),
-            ..*message
+            is_duplicate: true,
+            is_answered: !message.is_answered,
+            ..message.clone()
         };
-        let after = self.delay_us() + self.delay_us();
+        let mut after = self.delay_us() + self.delay_us();
+        if message.is_answered && self.rng.per_mille(500) {
+            // Long enough for a fault to end, or for a repair.
+            after += self.plan.fault_lasts_us(&mut self.rng);
+        }
         self.after(after, SimEvent::Arrive(Box::new(copy)));
+    }
+
+    /// Repeats a write that was rejected for a fence. Those are rare, and a copy matters only between a repair and the next write.
+    fn replay_fenced(&mut self, message: &Message) {
+        let mut after = 0;
+        while self.plan.duplicates_per_mille > 0 && self.chance(800) {
+            after += self.plan.fault_lasts_us(&mut self.rng);
+            let copy = Message {
+                is_duplicate: true,
+                is_answered: false,
+                ..message.clone()
+            };
+            self.after(after, SimEvent::Arrive(Box::new(copy)));
+        }
     }
 
     fn commit_later(&mut self, node: usize) {
@@ -158,10 +184,13 @@ impl World<'_> {
         for message in batch.drain(..) {
             // The node may have adopted a newer ring document since the message arrived.
             if !self.accepts_document(index, message.document) {
-                self.reject_message(&message);
+                self.reject_message(&message, true);
                 continue;
             }
             let reply = self.nodes[index].change(usize::from(message.key), &message.request);
+            if matches!(reply, Reply::Fenced { .. }) && !message.is_duplicate {
+                self.replay_fenced(&message);
+            }
             if let Reply::Corrupt { ballot } = &reply {
                 self.fail(WorldError::Corrupt(format!("a node found two states under {ballot}")));
             }
@@ -191,7 +220,7 @@ impl World<'_> {
     }
 
     fn reply(&mut self, message: &Message, reply: Reply) {
-        if message.copy {
+        if !message.is_answered {
             return;
         }
         let (index, front) = (usize::from(message.node), usize::from(message.to.front));
@@ -200,6 +229,7 @@ impl World<'_> {
         }
         let wall_ms = self.wall_ms(self.nodes[index].offset_ms);
         let clock = self.nodes[index].reading(wall_ms);
+        let reply = withhold_rejection(reply, || self.nodes[index].may_be_duplicate(message, true));
         if self.liveness.is_some() {
             return self.add_reply(message, clock, reply);
         }
@@ -209,6 +239,13 @@ impl World<'_> {
             rank: message.rank,
             clock,
             reply: Box::new(reply),
+            progress: message.known.as_deref().map(|at_send| {
+                Box::new(Progress {
+                    node: index,
+                    status: self.nodes[index].disk.status.clone(),
+                    at_send: *at_send,
+                })
+            }),
         };
         let after = self.delay_us();
         self.after(after, what);

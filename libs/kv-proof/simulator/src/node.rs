@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 
+use register::duplicates::Deliveries;
 use register::membership::{DropRecords, NodeStatus};
 use register::paxos::acceptor::{Change, Decision, decide, decide_as};
 use register::paxos::ballot::{Clock, SkewError};
@@ -20,6 +21,8 @@ use crate::time::MAX_SKEW_MS;
 
 /// The capacity of a log of changes. It is small, so that it overflows.
 const LOGGED_CHANGES: usize = 4;
+/// The same for the messages whose copies it counts.
+const REMEMBERED_MESSAGES: usize = 64;
 
 /// A key for which a node abstains.
 #[derive(Debug, Clone)]
@@ -131,6 +134,11 @@ pub(crate) struct Node {
     pub(crate) disk: Disk,
     /// An older copy of the disk, to go back to.
     pub(crate) backup: Option<Disk>,
+    /// Its real disk, while it runs on an empty one.
+    pub(crate) unmounted: Option<Disk>,
+    /// The incarnation that has last resumed a snapshot.
+    pub(crate) resumed: Option<u64>,
+    pub(crate) deliveries: Deliveries,
     clock: Clock,
     /// Validates cached pages of scans.
     pub(crate) changes: ChangeLog,
@@ -160,6 +168,9 @@ impl Node {
             clock: Clock::new(incarnation, MAX_SKEW_MS, HlcTime::ZERO),
             disk: Disk::new(keys, incarnation),
             backup: None,
+            unmounted: None,
+            resumed: None,
+            deliveries: Deliveries::new(REMEMBERED_MESSAGES, HlcTime::ZERO),
             changes: ChangeLog::new(0, LOGGED_CHANGES),
             offset_ms: 0,
             up: true,
@@ -277,6 +288,7 @@ impl Node {
     /// Starts again with the contents of the disk.
     pub(crate) fn restart(&mut self) {
         self.up = true;
+        self.deliveries = Deliveries::new(REMEMBERED_MESSAGES, self.disk.clock);
         self.changes = ChangeLog::new(self.start.into(), LOGGED_CHANGES);
         self.disk.changed_keys.clear();
         self.disk.status = std::mem::take(&mut self.disk.status).after_restart();
@@ -285,7 +297,17 @@ impl Node {
 
     /// Whether the node is up and its votes count.
     pub(crate) fn votes(&self) -> bool {
-        self.up && self.disk.status.standing == Standing::Voting
+        self.up && self.disk.status.standing == Standing::Voting && !self.runs_snapshot()
+    }
+
+    pub(crate) fn runs_snapshot(&self) -> bool {
+        self.resumed == Some(self.disk.status.incarnation)
+    }
+
+    /// See [`Deliveries::may_be_duplicate`].
+    pub(crate) fn may_be_duplicate(&self, message: &Message, is_recorded: bool) -> bool {
+        self.deliveries
+            .may_be_duplicate(message.id(), is_recorded, self.disk.status.standing)
     }
 
     /// Applies a membership decision.

@@ -16,3 +16,7 @@ pub(crate) fn wall_ms(now_us: u64, offset_ms: i64, step_ms: u64) -> u64 {
     let fine_ms = (EPOCH_MS + now_us / US_PER_MS).saturating_add_signed(offset_ms);
     fine_ms - fine_ms % step_ms
 }
+
+/// Replacing a node's disk takes at least this long, in microseconds. This is longer than a coordinator's pass over all nodes. A
+/// coordinator compares a returning node with what the others remember of it, so their responses must be newer than the node's last changes.
+pub(crate) const DISK_SWAP_US: u64 = 500 * US_PER_MS;

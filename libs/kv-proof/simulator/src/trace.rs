@@ -54,7 +54,7 @@ impl World<'_> {
 }
 
 fn arrive(message: &Message) -> String {
-    let copy = if message.copy { " (again)" } else { "" };
+    let copy = if message.is_duplicate { " (again)" } else { "" };
     let words = display::request(&message.request, EPOCH_MS, state);
     format!(
         "n{} k{} from f{} {} round {}: {:?}{copy}",

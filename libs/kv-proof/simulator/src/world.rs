@@ -4,7 +4,7 @@
 //! the same seed always gives exactly the same run.
 //!
 //! [`World`] has more methods in the modules of its parts: `client`, `generator`, `coordinator`, `background`, `membership`, `network`,
-//! `faults`, `damage`, `ring`, `scan`, `liveness`, `convergence` and `trace`.
+//! `faults`, `damage`, `rollback`, `ring`, `scan`, `liveness`, `convergence` and `trace`.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -331,7 +331,11 @@ impl<'a> World<'a> {
                 rank,
                 clock,
                 reply,
-            } => self.on_response(to, round, rank, clock, *reply),
+                progress,
+            } => match progress {
+                Some(progress) if self.is_discarded(to.front.into(), &progress) => self.failed(to, round, rank, true),
+                _ => self.on_response(to, round, rank, clock, *reply),
+            },
             SimEvent::Fail {
                 to,
                 round,

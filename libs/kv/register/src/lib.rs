@@ -17,6 +17,8 @@
 //! | Merkle trees, for anti-entropy | [`repair/merkle.rs`](repair::merkle) |
 //! | garbage collection of tombstones | [`repair/tombstone_gc.rs`](repair::tombstone_gc) |
 //! | recovery from a lost disk | [`membership.rs`](membership), [`repair/refill.rs`](repair::refill) |
+//! | nodes that resume a snapshot | [`rollback.rs`](rollback) |
+//! | messages that arrive twice | [`duplicates.rs`](duplicates) |
 //! | adding and removing nodes | [`reconfiguration.rs`](reconfiguration) |
 //! | failure detection, congestion control | [`timing.rs`](timing) |
 //! | cached scan pages | [`revalidation.rs`](revalidation) |
@@ -104,6 +106,7 @@ pub mod command;
 mod compat;
 pub mod damage;
 pub mod display;
+pub mod duplicates;
 pub mod expiry;
 pub mod hash;
 pub mod identity;
@@ -116,6 +119,7 @@ pub mod paxos;
 pub mod reconfiguration;
 pub mod repair;
 pub mod revalidation;
+pub mod rollback;
 pub mod scan;
 pub mod state;
 pub mod timing;

@@ -14,7 +14,7 @@
 //! A node whose process ended and began again may have been given an old copy of its disk meanwhile. It has [`Standing::Returned`] until
 //! its commit number was compared, which takes one exchange. An old copy is noticed when it is older than what the others, or the
 //! coordinator that admits it, remember; coordinators refresh that memory every few seconds. The commits of a node that is being refilled
-//! are not remembered, though it counts for the keys that it has already been given. So a node that starts with such a disk is blank again,
+//! are not compared, though it counts for the keys that it has already been given. So a node that starts with such a disk is blank again,
 //! and is filled from the beginning.
 //!
 //! [`plan`] is the coordinator's part: a pure function of the nodes' statuses, run repeatedly until it returns no requests. Every request
@@ -106,9 +106,15 @@ impl NodeStatus {
         self.generation == 0 && self.peers.is_empty()
     }
 
+    /// Whether it has a cluster's data: it votes, or did until its restart.
+    #[must_use]
+    pub fn has_data(&self) -> bool {
+        matches!(self.standing, Standing::Voting | Standing::Returned)
+    }
+
     /// The status after a restart, given the stored one. A voting node becomes [`Standing::Returned`] until it is admitted again. A node
     /// that was being refilled becomes [`Standing::Blank`], as if it had lost its disk again. Its disk may be an old copy from the middle
-    /// of a refill, without the promises made since. That cannot be detected, because the other nodes record no commit numbers of a node
+    /// of a refill, without the promises made since. That may go undetected, because the other nodes do not always record a node
     /// that is being refilled.
     #[must_use]
     pub fn after_restart(self) -> Self {
@@ -346,8 +352,8 @@ pub fn plan(nodes: &[ObservedNode], may_be_missing: usize, above: Ballot) -> Vec
             )),
             Standing::Blank | Standing::Returned
                 if entries.is_empty() && !is_certainly_new(nodes, index, may_be_missing) => {}
-            Standing::Filling { .. } => {}
-            Standing::Blank | Standing::Returned | Standing::Voting => {
+            Standing::Filling { .. } if !replaces_its_old_disk(nodes, may_be_missing) => {}
+            _ => {
                 let outdated = others(nodes, index).filter(|(_, other)| {
                     let known = other.status.as_ref();
                     known.is_some_and(|known| !known.peers.contains(&me))
@@ -364,6 +370,37 @@ pub fn plan(nodes: &[ObservedNode], may_be_missing: usize, above: Ballot) -> Vec
         }
     }
     requests
+}
+
+/// Rule: a coordinator that knows of a cluster sets up an empty node only beside one that has that cluster's data. Otherwise nodes that all
+/// restart without their disks, or were wiped after leaving the ring, would serve as an empty cluster. `knows_cluster` is true once the
+/// coordinator has seen a voting node or a changed ring, and `members` are the statuses of the nodes that respond.
+pub fn may_set_up<'a>(
+    node: &NodeStatus,
+    knows_cluster: bool,
+    mut members: impl Iterator<Item = &'a NodeStatus>,
+) -> bool {
+    node.generation > 0
+        || !knows_cluster
+        || members.any(NodeStatus::has_data)
+        || Mutant::EmptyClusterFounded.is_active()
+}
+
+/// Hides the nodes that [may not be set up](may_set_up) from [`plan`]. Returns whether there are any.
+pub fn hide_empty_nodes(nodes: &mut [ObservedNode], knows_cluster: bool) -> bool {
+    let members: Vec<NodeStatus> = nodes.iter().filter_map(|node| node.status.clone()).collect();
+    let hide = |node: &mut ObservedNode| {
+        node.status
+            .take_if(|own| !may_set_up(own, knows_cluster, members.iter()))
+    };
+    nodes.iter_mut().filter_map(hide).count() > 0
+}
+
+/// Whether the others must record a node that is being refilled. Beside a voting quorum it acknowledges writes, which its old disk would
+/// lack if that came back. Without one it acknowledges none, and the old disk may be the only way to recover.
+fn replaces_its_old_disk(nodes: &[ObservedNode], may_be_missing: usize) -> bool {
+    let has_no_vote = |node: &&ObservedNode| node.status.as_ref().is_none_or(|own| own.standing != Standing::Voting);
+    nodes.iter().filter(has_no_vote).count() <= may_be_missing
 }
 
 fn others(nodes: &[ObservedNode], index: usize) -> impl Iterator<Item = (usize, &ObservedNode)> {

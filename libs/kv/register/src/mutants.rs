@@ -145,11 +145,21 @@ pub enum Mutant {
     RepairFloodsLink,
     /// Nodes record each other's progress every 2 s, however long a sync takes.
     ProgressAtFixedRate,
+    /// A node stores nothing when it rejects a write for a fence.
+    FenceRejectionForgotten,
+    /// A node rejects a message although it may have accepted another copy of it.
+    DuplicateRejected,
+    /// A message that a node rejects for its clock or ring counts as never sent.
+    EveryRejectionFinal,
+    /// A running coordinator takes nodes that have all restarted empty for a new cluster.
+    EmptyClusterFounded,
+    /// The replies of a node that has resumed an older snapshot count until its refill.
+    OldReplyCounted,
 }
 
 impl Mutant {
     /// All of them.
-    pub const ALL: [Self; 63] = [
+    pub const ALL: [Self; 68] = [
         Self::EqualBallotPromised,
         Self::HintOverNewer,
         Self::ForgetWithoutFloor,
@@ -213,6 +223,11 @@ impl Mutant {
         Self::FixedBackoff,
         Self::RepairFloodsLink,
         Self::ProgressAtFixedRate,
+        Self::FenceRejectionForgotten,
+        Self::DuplicateRejected,
+        Self::EveryRejectionFinal,
+        Self::EmptyClusterFounded,
+        Self::OldReplyCounted,
     ];
 
     /// Whether this bug is injected on this thread.

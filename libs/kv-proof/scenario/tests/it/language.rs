@@ -139,11 +139,15 @@ fn the_fence_of_a_write_that_never_took_effect_may_reject_a_former_holder() {
 }
 
 #[test]
-fn a_request_that_was_rejected_for_a_fence_cannot_be_replayed() {
+fn a_request_that_was_rejected_for_a_fence_stays_rejected() {
     let script = format!("{HALF_FENCED}; ann put x 4; deliver m16; replay m16");
     let trace = run(&script.replace(';', "\n"), None).unwrap();
-    assert!(!trace.steps.last().unwrap().choices.contains(&"replay m16".to_owned()));
-    assert!(trace.stopped.unwrap().message.contains("rejected for a fence"));
+    assert_eq!(trace.stopped, None);
+    let text = trace.to_string();
+    assert!(
+        text.contains("because it has seen fence") && text.contains("because it has promised"),
+        "{text}"
+    );
 }
 
 #[test]

@@ -6,6 +6,7 @@ use register::paxos::ballot::Clock;
 use register::paxos::proposer::key_queue::{KeyQueues, TurnStart};
 use register::paxos::proposer::memory::MemoryLimits;
 use register::paxos::proposer::{Coordinator, Limits, Operation};
+use register::rollback::KnownCommits;
 
 use crate::event::SimEvent;
 use crate::kind::Kind;
@@ -40,6 +41,11 @@ pub(crate) struct SimCoordinator {
     pub(crate) pass: u32,
     /// The statuses received in the current pass.
     pub(crate) seen: Vec<Option<NodeStatus>>,
+    pub(crate) has_seen_voter: bool,
+    /// By node. Empty in most worlds, so that they depend on the nodes' records of each other alone.
+    pub(crate) commits: Vec<KnownCommits>,
+    /// The same at the start of the current pass.
+    pub(crate) commits_at_pass: Vec<KnownCommits>,
     /// The next pass is scheduled already.
     pub(crate) poll_scheduled: bool,
     /// Another pass must follow the scheduled one, because something has happened since it was scheduled.
@@ -72,6 +78,9 @@ impl SimCoordinator {
             responses_cut: 0,
             pass: 0,
             seen: Vec::new(),
+            has_seen_voter: false,
+            commits: Vec::new(),
+            commits_at_pass: Vec::new(),
             poll_scheduled: false,
             poll_again: false,
             tasks: 0,

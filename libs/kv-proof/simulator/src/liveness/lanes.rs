@@ -232,6 +232,7 @@ impl World<'_> {
                         rank,
                         clock,
                         reply: Box::new(reply),
+                        progress: None,
                     },
                 );
             }

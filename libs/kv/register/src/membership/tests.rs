@@ -354,7 +354,8 @@ fn a_node_that_ends_while_it_is_filled_is_filled_from_the_start() {
         assert_ne!(cluster.nodes[0].incarnation, filling.incarnation);
         assert!(!cluster.say(0, &vote), "late");
         let remembered = cluster.nodes[1].peers.iter().find(|peer| &*peer.name == "n0").unwrap();
-        assert!(cluster.nodes[0].generation > remembered.generation);
+        assert!(cluster.nodes[0].generation > filling.generation);
+        assert_eq!(remembered.incarnation, cluster.nodes[0].incarnation);
     }
 }
 

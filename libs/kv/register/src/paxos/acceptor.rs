@@ -8,6 +8,7 @@
 //! - A record's `promised` and `accepted` never decrease, nor does the node's floor.
 //! - A new ballot must be above the promise (or equal to it, for an accept), the accepted ballot and the floor. Only a state known to be
 //!   chosen bypasses a promise, and only while the [ring](crate::reconfiguration) changes does it bypass the floor.
+//! - An accept that was rejected stays rejected.
 //! - A ballot identifies one state: a second, different one is [`Reply::Corrupt`].
 
 mod invariants;
@@ -114,7 +115,7 @@ pub fn decide(record: Option<&Record>, floor: Ballot, request: &Request) -> Deci
         Request::Retire { ballot } => retire(record, floor, *ballot),
         Request::Collect { ballot } => collect(record, floor, *ballot),
     };
-    match invariants::check(record, floor, request, &decision.change) {
+    match invariants::check(record, floor, request, &decision) {
         Ok(()) => decision,
         Err(violation) => Decision::failed(&violation),
     }
@@ -183,7 +184,13 @@ fn accept(record: Option<&Record>, floor: Ballot, proposal: &Proposal<'_>) -> De
     }
     let fence = record.state.as_ref().map_or(0, |state| state.fence);
     if proposal.blind && !rules::keeps_fence(proposal.state.fence, fence) {
-        return Decision::only(Reply::Fenced { fence });
+        return Decision {
+            reply: Reply::Fenced { fence },
+            change: Change::Put(Record {
+                promised: rules::promise_after_fence(ballot, record.promised),
+                ..record.clone()
+            }),
+        };
     }
     store(record.clone(), proposal)
 }

@@ -116,7 +116,7 @@ pub enum Reply {
         /// The conflicting promise, accepted ballot or floor.
         higher: Ballot,
     },
-    /// To a blind `Accept`: the key has seen this fence, which the writer did not know. Nothing was stored.
+    /// To a blind `Accept`: the key has seen this fence, which the writer did not know. The node will never accept this ballot.
     Fenced {
         /// The fence seen.
         fence: u64,

@@ -160,8 +160,7 @@ impl Document {
         self.ring.member(name).is_some() || self.next_ring().is_some_and(|next| next.member(name).is_some())
     }
 
-    /// Whether a changed ring consists of one node, and that is empty. It must not be admitted: it may have left under a later document and
-    /// been wiped, and no other member could tell. It would then serve the same keys as the present ring.
+    /// Whether a changed ring consists of one node, and that is empty. It [may not be set up](crate::membership::may_set_up).
     #[must_use]
     pub fn has_lost_its_only_node(&self, members: &[ObservedNode]) -> bool {
         self.number > 1 && matches!(members, [only] if only.status.as_ref().is_some_and(NodeStatus::is_unused))

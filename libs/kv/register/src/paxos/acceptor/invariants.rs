@@ -1,16 +1,21 @@
 //! Checks a change against the [acceptor's invariants](super) before it is stored, independently of the rules that decided it.
 
-use super::Change;
+use super::{Change, Decision};
 use crate::invariant::ensure;
 use crate::paxos::ballot::Ballot;
-use crate::paxos::message::Request;
+use crate::paxos::message::{Reply, Request};
 use crate::state::Record;
 
 /// `record` and `floor` are the node's before the change. Only the transition is checked, so no stored record can block its key.
-pub(super) fn check(record: Option<&Record>, floor: Ballot, request: &Request, change: &Change) -> Result<(), String> {
+pub(super) fn check(
+    record: Option<&Record>,
+    floor: Ballot,
+    request: &Request,
+    decision: &Decision,
+) -> Result<(), String> {
     let empty = Record::empty(floor);
     let old = record.unwrap_or(&empty);
-    let new = match change {
+    let new = match &decision.change {
         Change::Nothing => return Ok(()),
         Change::Remove { floor: raised } => {
             let is_covered = *raised >= floor.max(old.highest_ballot());
@@ -24,6 +29,9 @@ pub(super) fn check(record: Option<&Record>, floor: Ballot, request: &Request, c
     if let Request::Prepare { ballot } = request {
         let is_new = *ballot > highest && new.promised == *ballot;
         ensure(is_new, "a promise is above all earlier ballots")?;
+    }
+    if let (Request::Accept { ballot, .. }, Reply::Fenced { .. }) = (request, &decision.reply) {
+        ensure(new.promised > *ballot, "a rejected ballot stays rejected")?;
     }
     if new.accepted == old.accepted {
         return ensure(new.state == old.state, "a ballot identifies one state");

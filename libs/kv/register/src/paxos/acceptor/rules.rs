@@ -21,6 +21,20 @@ pub(super) fn keeps_fence(proposed: u64, stored: u64) -> bool {
     proposed >= stored || Mutant::BlindOverFence.is_active()
 }
 
+/// Rule: a rejection for a fence promises a higher ballot. The fence may be that of an unfinished write, and go with it when a repair
+/// replaces the record. A late duplicate would then store a write that was reported as failed, or was made again.
+pub(super) fn promise_after_fence(rejected: Ballot, promised: Ballot) -> Ballot {
+    if Mutant::FenceRejectionForgotten.is_active() {
+        return promised;
+    }
+    // Below the proposer's next ballot, so that its retry is not rejected.
+    let (time, incarnation) = match rejected.incarnation {
+        u64::MAX => (rejected.time.next(), 0),
+        _ => (rejected.time, u64::MAX),
+    };
+    Ballot { time, incarnation }
+}
+
 /// Rule: a duplicate accept grants a reservation only by promising it, because the proposer will skip its next prepare. Returns whether it
 /// is granted, and the promise to store.
 pub(super) fn reserve_again(reserve: Ballot, promised: Ballot) -> (bool, Ballot) {

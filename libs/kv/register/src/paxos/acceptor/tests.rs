@@ -201,6 +201,18 @@ fn a_blind_write_does_not_pass_a_fence_it_does_not_know() {
     };
     assert_eq!(node.serve(&blind), Reply::Fenced { fence: 3 });
     assert_eq!(node.record.as_ref().unwrap().accepted, ballot(5));
+
+    // A repair replaces the record that had the fence.
+    let between = Ballot {
+        incarnation: u64::MAX,
+        ..ballot(5)
+    };
+    node.serve(&Request::Install {
+        ballot: between,
+        state: state(4),
+    });
+    assert!(matches!(node.serve(&blind), Reply::Refused { higher } if ballot(6) < higher && higher < ballot(7)));
+    assert_eq!(node.record.as_ref().unwrap().accepted, between);
 }
 
 #[test]
@@ -246,7 +258,18 @@ fn replacing_the_state_of_a_ballot_is_a_violation() {
     node.serve(&accept(5));
     let mut replaced = node.record.clone().unwrap();
     replaced.state = Some(state(6));
-    assert!(invariants::check(node.record.as_ref(), node.floor, &accept(5), &Change::Put(replaced)).is_err());
+    assert!(
+        invariants::check(
+            node.record.as_ref(),
+            node.floor,
+            &accept(5),
+            &Decision {
+                reply: Reply::Accepted { reserved: false },
+                change: Change::Put(replaced)
+            }
+        )
+        .is_err()
+    );
     assert_eq!(take_violation(), Some("a ballot identifies one state"));
 }
 
@@ -351,7 +374,12 @@ proptest! {
                     prop_assert!(old.is_none_or(|r| r.accepted == *ballot || r.promised <= *ballot));
                     prop_assert_eq!(node.record.as_ref().map(|r| r.accepted), Some(*ballot));
                 }
-                (_, Reply::Refused { .. } | Reply::Fenced { .. } | Reply::Corrupt { .. } | Reply::Holds(_)) => {
+                (Request::Accept { ballot, .. }, Reply::Fenced { .. }) => {
+                    let (old, new) = (before.record.clone().unwrap(), node.record.clone().unwrap());
+                    prop_assert!(new.promised > *ballot);
+                    prop_assert_eq!(Record { promised: old.promised, ..new }, old);
+                }
+                (_, Reply::Refused { .. } | Reply::Corrupt { .. } | Reply::Holds(_)) => {
                     prop_assert_eq!(&node.record, &before.record);
                 }
                 _ => {}
