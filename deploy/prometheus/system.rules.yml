@@ -122,6 +122,13 @@ groups:
         annotations:
           summary: '{{ $value }} damaged keys have no quorum of readable copies'
           description: 'They return 503 until they are rescued. GET /damage lists them: docs/operations/operations.md, "A disk returns wrong bytes".'
+      - alert: NodeRolledBack
+        expr: 'increase(kvfront_rollbacks_total[1h]) > 0'
+        for: 0s
+        labels: { severity: ticket }
+        annotations:
+          summary: '{{ $labels.instance }} has found a node voting after a rollback'
+          description: 'Reads may have been stale. Its /cluster names the node: docs/operations/operations.md, "A node went back in time".'
       - alert: CommitsFail
         expr: 'increase(kvstore_commit_failures_total[5m]) > 0'
         for: 0s

@@ -1,12 +1,13 @@
 //! A node: its store, clock watch, limits and counters.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use access::{Access, KeySource};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use register::HlcTime;
+use register::duplicates::Deliveries;
 use register::identity::ProcessId;
 use register::paxos::ballot::SkewError;
 use service::clock::WallClock;
@@ -16,6 +17,9 @@ use crate::clock_watch::ClockWatch;
 use crate::config::Config;
 use crate::storage::{CacheLimits, OpenError, Store, StoreMetrics, StoreOptions};
 
+/// The messages with writes whose copies a node counts: more than arrive within a second. An older one counts as a duplicate.
+const REMEMBERED_MESSAGES: usize = 16_384;
+
 /// One node. Clones share it.
 #[derive(Debug, Clone)]
 pub struct Node {
@@ -23,6 +27,7 @@ pub struct Node {
     pub(crate) process: ProcessId,
     pub(crate) metrics: Metrics,
     pub(crate) clock_watch: Arc<ClockWatch>,
+    deliveries: Arc<Mutex<Deliveries>>,
     skew_rejections: Counter,
     ring_rejections: Counter,
     max_value_bytes: usize,
@@ -69,6 +74,7 @@ impl Node {
             Gauge::default(),
         );
         Ok(Self {
+            deliveries: Arc::new(Mutex::new(Deliveries::new(REMEMBERED_MESSAGES, store.clock().last()))),
             store,
             process: ProcessId(rand::random()),
             metrics,
@@ -87,6 +93,10 @@ impl Node {
     #[must_use]
     pub fn store(&self) -> &Store {
         &self.store
+    }
+
+    pub(crate) fn deliveries(&self) -> MutexGuard<'_, Deliveries> {
+        self.deliveries.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Merges a sender's clock into the node's.

@@ -117,6 +117,7 @@ pub(super) async fn cluster(State(api): State<Api>) -> Json<Cluster> {
                 clock_refusals: status.clock_refusals,
                 incarnation: status.incarnation.map(|i| format!("{i:016x}")),
                 commit: status.commit,
+                rollback_sec_ago: coordinator.transport.since_rollback(node).map(|time| time.as_secs()),
                 floor: status.floor.map(|f| f.to_string()),
                 hints_waiting: hints[node],
                 disk: coordinator.transport.disk(node),

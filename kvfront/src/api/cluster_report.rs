@@ -140,6 +140,10 @@ pub(crate) struct Node {
     pub(crate) incarnation: Option<String>,
     /// The number of its newest change.
     pub(crate) commit: Option<u64>,
+    /// The time since this kvfront found it voting after a rollback, if it ever has. Reads before that may have been stale.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "u64")]
+    pub(crate) rollback_sec_ago: Option<u64>,
     /// The version below which it has forgotten what was deleted.
     pub(crate) floor: Option<String>,
     /// Copies that it keeps for other nodes.

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use register::identity::{IdentityReport, Mismatch, Reached, Verdict, identify};
+use register::membership::may_set_up;
 use service::Heartbeat;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
@@ -21,6 +22,10 @@ const POLL_EVERY: Duration = Duration::from_millis(500);
 const POLL_IDENTIFIED_EVERY: Duration = Duration::from_secs(10);
 /// The shortest pause between two polls.
 const PAUSE_MIN: Duration = Duration::from_millis(50);
+
+/// Why an empty node [is not set up](may_set_up).
+pub(super) const NO_DATA: &str = "the node is empty, and no node with the cluster's data responds: start the nodes on their files (are \
+    the volumes mounted?), or correct BACKENDS if the ring has changed; to start anew without keys, empty all nodes and restart all kvfronts";
 
 /// The response from one URL.
 #[derive(Debug, Clone)]
@@ -79,6 +84,8 @@ impl Discovery {
     /// Queries all nodes. If some are slow, the others are evaluated without them first.
     async fn survey(&self) {
         let nodes = self.coordinator.transport.len();
+        // Before the queries, because at a first start the nodes that respond as empty may vote by the time of the evaluation.
+        let knows_cluster = self.coordinator.transport.knows_cluster();
         let query = |node| async move { (node, self.query(node).await) };
         let mut queries: FuturesUnordered<_> = (0..nodes).map(query).collect();
         let mut responses = vec![Response::Pending; nodes];
@@ -86,12 +93,12 @@ impl Discovery {
         while let Ok(Some((node, response))) = timeout_at(deadline, queries.next()).await {
             responses[node] = response;
         }
-        let ((), late) = tokio::join!(self.evaluate(&responses), queries.collect::<Vec<_>>());
+        let ((), late) = tokio::join!(self.evaluate(&responses, knows_cluster), queries.collect::<Vec<_>>());
         if !late.is_empty() {
             for (node, response) in late {
                 responses[node] = response;
             }
-            self.evaluate(&responses).await;
+            self.evaluate(&responses, knows_cluster).await;
         }
     }
 
@@ -106,7 +113,7 @@ impl Discovery {
         }
     }
 
-    async fn evaluate(&self, responses: &[Response]) {
+    async fn evaluate(&self, responses: &[Response], knows_cluster: bool) {
         self.follow_newer_ring(responses);
         if self.coordinator.is_outdated() {
             return;
@@ -122,14 +129,34 @@ impl Discovery {
             &reached.collect::<Vec<_>>(),
             &own.known(),
         );
-        own.set_known(survey.known);
+        if !survey.known.is_empty() {
+            own.set_known(survey.known);
+        }
         let is_complete = !responses.iter().any(|response| matches!(response, Response::Pending));
+        let members = survey.verdicts.iter().zip(responses).filter_map(|found| match found {
+            (Verdict::Use(_) | Verdict::Assign(_), Response::IdentityReport(report)) => Some(&report.status),
+            _ => None,
+        });
+        let members: Vec<_> = members.collect();
+        // The oldest nodes report no status here, so the membership worker decides alone.
+        let has_old_node = responses
+            .iter()
+            .any(|response| matches!(response, Response::Failed(RingCallError::Unsupported)));
+        let may_name = |report: &IdentityReport| {
+            has_old_node || may_set_up(&report.status, knows_cluster, members.iter().copied())
+        };
         let mut assignments = Vec::new();
         for (node, verdict) in survey.verdicts.into_iter().enumerate() {
             match (verdict, &responses[node]) {
                 // Any server may respond with 404. Requests keep naming the node, in case another one gets the address next.
                 (Verdict::Use(None), Response::Failed(_)) if transport.is_identified(node) => {}
                 (Verdict::Use(identity), _) => transport.grant(node, identity.as_ref()),
+                // It gets neither the cluster's id nor its ring, so a restarted kvfront finds it new.
+                (Verdict::Assign(_), Response::IdentityReport(report)) if !may_name(report) => {
+                    if is_complete {
+                        self.reject(node, NO_DATA);
+                    }
+                }
                 (Verdict::Assign(assignment), _) => assignments.push((node, assignment)),
                 (Verdict::Reject(Mismatch::Undecided), _) if !is_complete => {}
                 // Normal while nodes start, so not logged as an error.

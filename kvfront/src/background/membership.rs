@@ -3,20 +3,21 @@
 //! `register::membership` makes the plan. This worker polls every node's status, sends the planned requests, and repeats both until the
 //! plan is empty. Every kvfront does so, because each request is safe to delay or repeat.
 //!
-//! Nodes record each other's progress. This kvfront also tracks the highest commit of each incarnation (one database of a node). A node
-//! that reports less under the same incarnation runs on an old copy of its disk, even if no other node has recorded the later commits.
+//! Nodes record each other's progress. The transport also notices a [rollback](register::rollback) that no other node has a record of.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use register::membership::{NodeRequest, NodeStatus, ObservedNode, Peer, plan};
+use register::membership::{NodeRequest, NodeStatus, ObservedNode, Peer, hide_empty_nodes, plan};
+use register::rollback::plan_refills;
 use register::{Ballot, HlcTime, Standing};
 use service::Heartbeat;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use super::discovery::NO_DATA;
 use super::report::Report;
 use super::status_poll::{may_plan, query_all, votes};
 use super::worker::{Worker, WorkerState, sleep_or_update};
@@ -78,19 +79,16 @@ impl Membership {
         let mut compared: BTreeMap<usize, (u64, u64)> = BTreeMap::new();
         for _ in 0..PLANS_MAX {
             self.report(&seen);
-            if coordinator.ring.document().has_lost_its_only_node(&seen) {
-                return self.beat.failed(
-                    "the ring's only node is empty: if it has left the ring, correct BACKENDS and restart this kvfront; to start \
-                     without keys, stop all kvfronts and empty the node again",
-                );
+            if hide_empty_nodes(&mut seen, coordinator.transport.knows_cluster()) {
+                return self.beat.failed(NO_DATA);
             }
             if !may_plan(&coordinator, &seen) {
                 return;
             }
             let above = above_all(&coordinator);
             let mut planned = plan(&seen, coordinator.ring.may_be_missing(), above);
-            refill_old_copies(&mut planned, &seen, above, |node, incarnation| {
-                coordinator.transport.commit_shown(node, incarnation)
+            plan_refills(&mut planned, &seen, above, |node| {
+                coordinator.transport.rolled_back(node)
             });
             if coordinator.ring.list_len() == 1 {
                 admit_only_copies(&mut planned, &seen);
@@ -109,7 +107,7 @@ impl Membership {
             }
             let sent = due
                 .into_iter()
-                .map(|(node, requests)| send_in_order(&coordinator, node, requests));
+                .map(|(node, requests)| send_in_order(&coordinator, node, votes(seen[node].status.as_ref()), requests));
             let mut any_changed = false;
             for (node, statuses) in join_all(sent).await {
                 for status in statuses {
@@ -190,7 +188,12 @@ fn admission((node, request): &(usize, NodeRequest)) -> Option<(usize, (u64, u64
 }
 
 /// Sends requests to one node in order, up to the first failure. Returns the statuses in its responses.
-async fn send_in_order(coordinator: &Coordinator, node: usize, requests: Vec<NodeRequest>) -> (usize, Vec<NodeStatus>) {
+async fn send_in_order(
+    coordinator: &Coordinator,
+    node: usize,
+    is_voting: bool,
+    requests: Vec<NodeRequest>,
+) -> (usize, Vec<NodeStatus>) {
     let backend = &coordinator.ring.backends()[node];
     let mut statuses = Vec::new();
     for request in requests {
@@ -199,6 +202,9 @@ async fn send_in_order(coordinator: &Coordinator, node: usize, requests: Vec<Nod
                 match &request {
                     NodeRequest::Admit { .. } if response.done => {
                         tracing::info!(node = %backend, "node admitted: it votes")
+                    }
+                    NodeRequest::Refill { .. } if response.done && is_voting => {
+                        coordinator.transport.report_rollback(node)
                     }
                     NodeRequest::Refill { generation, .. } if response.done => {
                         tracing::warn!(node = %backend, generation, "the node's disk was lost or is an old copy; it will be filled");
@@ -216,42 +222,6 @@ async fn send_in_order(coordinator: &Coordinator, node: usize, requests: Vec<Nod
         }
     }
     (node, statuses)
-}
-
-/// Plans a refill instead for each node whose commit number has gone back under the same incarnation.
-fn refill_old_copies(
-    planned: &mut Vec<(usize, NodeRequest)>,
-    seen: &[ObservedNode],
-    above: Ballot,
-    commit_shown: impl Fn(usize, u64) -> Option<u64>,
-) {
-    for (node, status) in seen.iter().enumerate() {
-        let Some(status) = &status.status else { continue };
-        let counts = !matches!(status.standing, Standing::Filling { .. });
-        let Some(shown) = commit_shown(node, status.incarnation).filter(|shown| counts && *shown > status.commit)
-        else {
-            continue;
-        };
-        let is_refill = |request: &NodeRequest| matches!(request, NodeRequest::Refill { .. });
-        if planned.iter().any(|(to, request)| *to == node && is_refill(request)) {
-            continue;
-        }
-        let remembered = seen.iter().filter_map(|other| other.status.as_ref());
-        let remembered = remembered.flat_map(|other| &other.peers);
-        let generations = remembered
-            .filter(|peer| peer.name == seen[node].name)
-            .map(|peer| peer.generation);
-        planned.retain(|(to, _)| *to != node);
-        planned.push((
-            node,
-            NodeRequest::Refill {
-                incarnation: status.incarnation,
-                if_commit_below: Some(shown),
-                generation: generations.fold(status.generation, u64::max) + 1,
-                above,
-            },
-        ));
-    }
 }
 
 /// With only one copy of each key, an old copy of a disk cannot be refilled from anywhere, and a refill would end by dropping what it still
@@ -388,17 +358,11 @@ mod tests {
                     peers: vec![peer(0, 10, 5)],
                 },
             );
-            let mut planned = vec![admit.clone(), remember.clone()];
-            refill_old_copies(&mut planned, &seen, above, |_, incarnation| {
-                (incarnation == 10).then_some(6)
-            });
-            if standing == (Standing::Filling { above }) {
-                assert_eq!(planned, [admit, remember], "what it held does not count any more");
-                continue;
-            }
+            let mut planned = vec![admit, remember.clone()];
+            plan_refills(&mut planned, &seen, above, |node| (node == 0).then_some(10));
             let refill = NodeRequest::Refill {
                 incarnation: 10,
-                if_commit_below: Some(6),
+                if_commit_below: None,
                 generation: 5,
                 above,
             };
@@ -407,10 +371,10 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_has_got_on_is_left_alone() {
+    fn a_node_with_a_new_incarnation_is_left_alone() {
         let seen = seen(vec![Some(status(10, 5, Standing::Voting))]);
         let mut planned = Vec::new();
-        refill_old_copies(&mut planned, &seen, Ballot::ZERO, |_, _| Some(5));
+        plan_refills(&mut planned, &seen, Ballot::ZERO, |_| Some(9));
         assert!(planned.is_empty());
     }
 

@@ -102,7 +102,7 @@ fn missing(coordinator: &Coordinator) -> Option<String> {
     let lost = (0..statuses.len())
         .filter(|&node| coordinator.ring.is_in_settled(node) && is_filling(node))
         .count();
-    if coordinator.ring.list_len() > 1 && lost >= coordinator.ring.quorum() {
+    if coordinator.transport.has_lost_too_many(lost) {
         return Some(format!(
             "{lost} disks are lost, too many for a refill; save the surviving nodes with `dronedispatch backup --from-nodes`; unavailable: {names}"
         ));

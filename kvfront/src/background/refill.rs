@@ -200,8 +200,7 @@ impl RefillWorker {
                 }
             }
         }
-        // With one copy of each key, the nodes share no keys, so any number of them may be filled at once.
-        if coordinator.ring.list_len() > 1 && lost.len() > coordinator.ring.may_be_missing().max(1) {
+        if coordinator.transport.has_lost_too_many(lost.len()) {
             return Err(format!("too many nodes have lost their disks: {}", lost.join(", ")));
         }
         pass.retry_failed(failed_keys).await?;

@@ -128,6 +128,7 @@ pub struct CoordinatorMetrics {
     node_voting: Family<NodeLabels, Gauge>,
     node_joining: Family<NodeLabels, Gauge>,
     clock_rejections: Family<NodeLabels, Counter>,
+    rollbacks: Counter,
     hints_waiting: Family<NodeLabels, Gauge>,
     hints_handed_over: Counter,
     scan_unresolved: Counter,
@@ -211,6 +212,7 @@ impl CoordinatorMetrics {
                 "Messages rejected by either side because clock skew exceeded MAX_CLOCK_SKEW_MS",
                 Family::default(),
             ),
+            rollbacks: metrics.register("rollbacks", "Nodes that were found voting with an old state", Counter::default()),
             hints_waiting: metrics.register("hints_waiting", "Hints a node held when last listed", Family::default()),
             hints_handed_over: metrics.register(
                 "hints_handed_over",
@@ -389,6 +391,10 @@ unrestorable_keys: metrics.register("unrestorable_keys", "Damaged keys that have
         self.clock_rejections
             .get_or_create(&NodeLabels { node: node.to_owned() })
             .inc();
+    }
+
+    pub(crate) fn rollback(&self) {
+        self.rollbacks.inc();
     }
 
     pub(crate) fn hints_waiting(&self, node: &str, waiting: usize) {

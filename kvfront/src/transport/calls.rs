@@ -49,6 +49,11 @@ pub struct CallError {
 pub(super) trait NodeResponse: Sized {
     fn read(body: Bytes) -> Result<Self, postcard::Error>;
     fn clock(&self) -> HlcTime;
+
+    /// The node's status, if this responds to a membership request.
+    fn status(&self) -> Option<&NodeStatus> {
+        None
+    }
 }
 
 /// A response, with its size and the time since its request was sent.
@@ -98,6 +103,10 @@ impl NodeResponse for (NodeEnvelopeReply, Option<AllClear>) {
 
     fn clock(&self) -> HlcTime {
         self.0.clock
+    }
+
+    fn status(&self) -> Option<&NodeStatus> {
+        Some(&self.0.status)
     }
 }
 
@@ -254,14 +263,17 @@ impl Node {
         if commits && *done {
             self.health.measure(Access::Write, bytes, took);
         }
-        self.reported(SelfReport {
-            clock: *clock,
-            round_trip: took,
-            incarnation: status.incarnation,
-            commit: status.commit,
-            floor: status.floor,
-            standing: status.standing,
-        });
+        self.reported(
+            epoch,
+            SelfReport {
+                clock: *clock,
+                round_trip: took,
+                incarnation: status.incarnation,
+                commit: status.commit,
+                floor: status.floor,
+                standing: status.standing,
+            },
+        );
         Ok(reply)
     }
 
@@ -340,10 +352,19 @@ impl Node {
         let sent_at = Instant::now();
         let mut slot = lock(&self.idle_connections).pop();
         let result: Result<Timed<R>, PostError> = async {
-            let body = self.post(&mut slot, epoch, path, encode(request)?, timeouts).await?;
+            let at_send = self.health.commits();
+            let (head, body) = self
+                .post(&mut slot, epoch, path, encode(request)?, timeouts)
+                .await?
+                .into_parts();
             let (bytes, took) = (body.len(), sent_at.elapsed());
             let reply = R::read(body).map_err(unreadable)?;
             self.observe(reply.clock())?;
+            match reply.status() {
+                // Never discarded, because the refill begins with it.
+                Some(status) => self.compare_commit(&at_send, status.incarnation, status.commit),
+                None => self.check_commit(&at_send, &head.headers)?,
+            }
             Ok(Timed { reply, bytes, took })
         }
         .await;

@@ -56,7 +56,7 @@ impl fmt::Debug for Connection {
 /// The failure of a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct PostError {
-    /// False when the request certainly never reached the node.
+    /// False when the request certainly has no effect, even if it arrives twice.
     pub(super) delivered: bool,
     /// True when the reply was larger than [`MAX_REPLY_BYTES`], or too large to arrive in time. The node is healthy.
     pub(super) too_large: bool,
@@ -97,6 +97,12 @@ impl PostError {
             outdated: true,
             ..Self::rejected("the ring has changed")
         }
+    }
+
+    /// The same error, which [may not hold for another copy](register::duplicates) of the request unless `is_final`.
+    pub(super) fn final_if(mut self, is_final: bool) -> Self {
+        self.delivered |= !is_final;
+        self
     }
 
     /// Something may have been sent.

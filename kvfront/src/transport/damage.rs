@@ -1,8 +1,8 @@
 //! `POST /internal/damage`: lists the records that a node cannot read.
 
 use kv_api::NodeDamage;
-use register::Key;
 use register::damage::{Abstain, DamageReply, DamageRequest};
+use register::{Key, Standing};
 
 use super::Transport;
 use super::connection::{PostError, REQUEST_TIMEOUT, encode, unreadable};
@@ -14,6 +14,8 @@ const PAGE_KEYS: u32 = 1_024;
 
 /// Why a salvaged node stays out of a ring with one copy of each key.
 const ONLY_COPIES: &str = "its database was damaged, and no other node has copies of its keys: save all nodes with `dronedispatch backup --from-nodes`, then restore that file into a new, empty cluster";
+/// The way out if too many nodes wait for a refill.
+const TOO_MANY_LOST: &str = "too many disks are lost or old for a refill: start these nodes on their newest files; if those are gone, save all nodes with `dronedispatch backup --from-nodes`, then restore that file into a new, empty cluster";
 
 impl Transport {
     /// One page of a node's damaged keys; `None` if the request fails, as it always does with an older release.
@@ -40,9 +42,29 @@ impl Transport {
         }
     }
 
-    /// Why a node waits for an operator, by its last report.
+    /// Why a node's refill waits for an operator, and the way out, by the nodes' last reports.
     pub(crate) fn why_not_refillable(&self, node: usize) -> Option<String> {
-        (self.has_only_copies(node) && lock(&self.nodes[node].damage).salvaged).then(|| ONLY_COPIES.to_owned())
+        if self.has_only_copies(node) && lock(&self.nodes[node].damage).salvaged {
+            return Some(ONLY_COPIES.to_owned());
+        }
+        let is_filling = |node: &usize| matches!(self.status(*node).0.standing, Some(Standing::Filling { .. }));
+        let mut settled = (0..self.len()).filter(|node| self.ring.is_in_settled(*node));
+        if !is_filling(&node) {
+            return None;
+        }
+        if self.has_lost_too_many(settled.clone().filter(is_filling).count()) {
+            return Some(TOO_MANY_LOST.to_owned());
+        }
+        let silent = settled.find(|other| *other != node && self.is_suspected(*other))?;
+        Some(format!(
+            "its disk was lost, and its refill waits for {}: start that node, on an empty disk if its own is lost too",
+            self.nodes[silent].backend
+        ))
+    }
+
+    /// Whether so many nodes cannot be refilled together. With one copy of each key, nodes share no keys, so any number can.
+    pub(crate) fn has_lost_too_many(&self, disks: usize) -> bool {
+        self.ring.list_len() > 1 && disks > self.ring.may_be_missing().max(1)
     }
 
     fn has_only_copies(&self, node: usize) -> bool {
@@ -81,7 +103,8 @@ impl Transport {
         let (body, timeouts) = (encode(&request)?, Timeouts::long(REQUEST_TIMEOUT));
         let body = node
             .post(&mut slot, request.epoch, "/internal/damage", body, timeouts)
-            .await?;
+            .await?
+            .into_body();
         lock(&node.idle_connections).extend(slot);
         let reply: DamageReply = postcard::from_bytes(&body).map_err(unreadable)?;
         node.observe(reply.clock)?;

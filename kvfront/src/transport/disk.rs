@@ -29,8 +29,11 @@ impl Transport {
             .post(&mut slot, self.ring.epoch(), "/internal/disk", Bytes::new(), timeouts)
             .await;
         lock(&node.idle_connections).extend(slot.filter(|_| response.is_ok()));
-        node.disk
-            .set(response.ok().and_then(|body| serde_json::from_slice(&body).ok()));
+        node.disk.set(
+            response
+                .ok()
+                .and_then(|response| serde_json::from_slice(response.body()).ok()),
+        );
     }
 
     /// The last disk status; `None` if that request failed, as it always does with an older release.

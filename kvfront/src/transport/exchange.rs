@@ -15,6 +15,7 @@ use super::health::SelfReport;
 use super::identity::state::IdentityState;
 use super::node::{BULK_BYTES, MessageKind, Node, Timeouts};
 use super::rejection::is_ring_rejection;
+use super::rollback::ROLLED_BACK;
 use super::send_queue::{ENVELOPE_MAX_REQUESTS, LaneRole, Pending, Ticket};
 
 /// The probe interval for a suspected node.
@@ -75,11 +76,21 @@ impl Node {
             MessageKind::Bulk => self.exchange_timeouts(access),
         };
         let exchange = async {
+            let at_send = self.health.commits();
+            // More writes would hide the rollback from other kvfronts.
+            if at_send.rolled_back().is_some() {
+                return Err(PostError::unsent(ROLLED_BACK));
+            }
             let envelope = self.envelope(epoch, requests);
             let request = encode_sized(&envelope, bytes)?;
             let keys: Vec<Key> = envelope.requests.into_iter().map(|(key, _)| key).collect();
-            let response = self.post(slot, epoch, EXCHANGE_PATH, request, timeouts).await?;
+            let (head, response) = self
+                .post(slot, epoch, EXCHANGE_PATH, request, timeouts)
+                .await?
+                .into_parts();
             let reply = self.read_reply(&response)?;
+            self.compare_commit(&at_send, reply.incarnation, reply.commit);
+            self.check_commit(&at_send, &head.headers)?;
             let count = reply.replies.len();
             if count != expected {
                 return Err(PostError::sent(format!(
@@ -104,6 +115,7 @@ impl Node {
         match &result {
             Ok(reply) => self.record_response(
                 access,
+                epoch,
                 SelfReport {
                     clock: reply.clock,
                     round_trip: sent_at.elapsed(),

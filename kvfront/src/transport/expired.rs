@@ -50,7 +50,8 @@ impl ExpiredClient {
             let (body, timeouts) = (encode(&request)?, Timeouts::long(POLL_TIMEOUT));
             let body = node
                 .post(&mut slot, request.epoch, "/internal/expired", body, timeouts)
-                .await?;
+                .await?
+                .into_body();
             let reply: ExpiredReply = postcard::from_bytes(&body).map_err(unreadable)?;
             node.observe(reply.clock)?;
             Ok::<_, PostError>(reply.keys)

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
+use register::rollback::KnownCommits;
 use register::timing::{Access, NodeTiming, Speed};
 use register::{Ballot, HlcTime, Standing};
 use tokio::sync::Notify;
@@ -17,8 +18,6 @@ use crate::clocks::millis;
 
 /// After a failed connection attempt, messages fail at once for this long instead of each trying to connect.
 pub(super) const RECONNECT_PAUSE: Duration = Duration::from_millis(100);
-/// Incarnations of one node whose commits are remembered; more in one kvfront's life mean that its disk is lost over and over.
-const INCARNATIONS_MAX: usize = 8;
 
 /// The status that a node includes in each successful response.
 #[derive(Debug, Clone, Copy)]
@@ -90,8 +89,7 @@ struct State {
     clock_refusals: u64,
     error: Option<String>,
     down_until: Option<Instant>,
-    /// Per incarnation the highest commit shown while it voted, the newest incarnation last.
-    commits: Vec<(u64, u64)>,
+    commits: KnownCommits,
 }
 
 impl Health {
@@ -241,9 +239,15 @@ impl Health {
 
     /// The highest commit shown under this incarnation while it voted.
     pub(super) fn commit_shown(&self, incarnation: u64) -> Option<u64> {
-        let state = lock(&self.state);
-        let shown = state.commits.iter().find(|(of, _)| *of == incarnation);
-        shown.map(|(_, commit)| *commit)
+        self.commits().highest(incarnation)
+    }
+
+    pub(super) fn commits(&self) -> KnownCommits {
+        lock(&self.state).commits
+    }
+
+    pub(super) fn update_commits(&self, update: impl FnOnce(&mut KnownCommits)) {
+        update(&mut lock(&self.state).commits);
     }
 
     pub(super) fn status(&self) -> NodeStatus {
@@ -284,22 +288,10 @@ impl State {
         // A slow response makes a correct clock look behind, by up to the round trip.
         let round_trip_ms = i64::try_from(report.round_trip.as_millis()).unwrap_or(i64::MAX);
         self.clock_ahead_ms = Some(ahead_ms - ahead_ms.clamp(-round_trip_ms, 0));
-        if report.standing == Standing::Voting {
-            self.note_commit(report.incarnation, report.commit);
+        if report.standing == Standing::Voting && self.commits.rolled_back().is_none() {
+            self.commits.record(report.incarnation, report.commit);
         }
         before.is_none_or(|before| (before.incarnation, before.standing) != (report.incarnation, report.standing))
-    }
-}
-
-impl State {
-    fn note_commit(&mut self, incarnation: u64, commit: u64) {
-        if let Some((_, known)) = self.commits.iter_mut().find(|(of, _)| *of == incarnation) {
-            *known = commit.max(*known);
-            return;
-        }
-        self.commits.push((incarnation, commit));
-        let surplus = self.commits.len().saturating_sub(INCARNATIONS_MAX);
-        self.commits.drain(..surplus);
     }
 }
 

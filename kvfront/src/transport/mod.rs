@@ -29,6 +29,7 @@ mod node;
 mod pool;
 mod rejection;
 mod ring_call;
+mod rollback;
 mod scan;
 mod send_queue;
 #[cfg(test)]

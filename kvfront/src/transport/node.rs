@@ -7,9 +7,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::{HeaderValue, Response, StatusCode};
 use hyper::body::Body;
-use register::Epoch;
+use register::duplicates::is_rejection_final;
 use register::message::RingReply;
 use register::timing::{Access, Bottleneck, NodeTiming, SUSPECT_AFTER_MS, Window};
+use register::{Epoch, Standing};
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, timeout};
 
@@ -140,7 +141,10 @@ pub(super) struct Node {
     pub(super) newest: Arc<NewestRing>,
     pub(super) ring_calls: RingCaller,
     pub(super) confirmed: Mutex<Option<Confirmed>>,
-    updates: watch::Sender<()>,
+    /// The last ring document under which it was seen voting. It never returns to an older one.
+    voted_under: Mutex<Option<Epoch>>,
+    pub(super) rollback_found_at: Mutex<Option<Instant>>,
+    pub(super) updates: watch::Sender<()>,
     /// Requests per envelope, by kind: halved when a reply was too large to read, grown again by good replies.
     pub(super) batch_max: [AtomicUsize; MessageKind::ALL.len()],
     /// Its last poll for expired keys has not failed.
@@ -183,6 +187,8 @@ impl Node {
             metrics,
             newest,
             confirmed: Mutex::default(),
+            voted_under: Mutex::default(),
+            rollback_found_at: Mutex::default(),
             updates,
             batch_max: MessageKind::ALL.map(|_| AtomicUsize::new(ENVELOPE_MAX_REQUESTS)),
             reports_expiry: AtomicBool::new(true),
@@ -204,7 +210,7 @@ impl Node {
         self.queues.iter().map(Queue::len).sum()
     }
 
-    /// Posts a message that was made under `epoch`, and returns the body of a 200. A node that has an older ring document receives the
+    /// Posts a message that was made under `epoch`, and returns a 200. A node that has an older ring document receives the
     /// newest, and gets the message again. That is not sending twice, because it did nothing the first time.
     pub(super) async fn post(
         &self,
@@ -213,21 +219,24 @@ impl Node {
         path: &str,
         body: Bytes,
         timeouts: Timeouts,
-    ) -> Result<Bytes, PostError> {
+    ) -> Result<Response<Bytes>, PostError> {
         let addressee = self.addressee().await?;
         self.check_name().await?;
-        let mut repeats = 0;
+        // If so, any other document is a newer one.
+        let has_had_ring = *lock(&self.voted_under) == Some(epoch);
+        let (mut repeats, mut is_final) = (0, true);
         loop {
-            let response = self
-                .post_connected(slot, addressee.as_ref(), path, body.clone(), timeouts)
-                .await?;
-            let (status, response) = (response.status(), response.into_body());
-            if repeats == RING_REPEATS_MAX || !is_ring_rejection(status, &response) {
-                return self.check_status(status, &response).map(|()| response);
+            let response = self.post_connected(slot, addressee.as_ref(), path, body.clone(), timeouts);
+            let response = response.await.map_err(|error| error.final_if(is_final))?;
+            if repeats == RING_REPEATS_MAX || !is_ring_rejection(response.status(), response.body()) {
+                let checked = self.check_status(response.status(), response.body());
+                return checked.map(|()| response).map_err(|error| error.final_if(is_final));
             }
             repeats += 1;
+            is_final &= is_rejection_final(has_had_ring, RejectionBody::of(response.body()).duplicate);
             // Boxed: it is rare, and the future of every message would be larger for it.
-            Box::pin(self.reconcile(epoch, &response)).await?;
+            let reconciled = Box::pin(self.reconcile(epoch, response.body())).await;
+            reconciled.map_err(|error| error.final_if(is_final))?;
         }
     }
 
@@ -375,19 +384,25 @@ impl Node {
         if status == StatusCode::OK {
             return Ok(());
         }
-        let RejectionBody { detail, rejected } = RejectionBody::of(body);
+        let RejectionBody {
+            detail,
+            rejected,
+            duplicate,
+        } = RejectionBody::of(body);
+        let is_final = is_rejection_final(false, duplicate);
         Err(match status {
             StatusCode::CONFLICT if rejected.as_deref() == Some(REJECTED_IDENTITY) => {
                 self.own.recheck.notify_one();
-                PostError::rejected(detail)
+                PostError::rejected(detail).final_if(is_final)
             }
-            // The node rejected the whole message because of our clock or our ring, before it handled any request. It counts as never sent.
+            // The node rejected the whole message because of our clock or our ring, before it handled any request.
             StatusCode::CONFLICT => {
                 if rejected.as_deref() == Some(REJECTED_CLOCK) {
                     self.record_clock_skew(clock_rejection_ms(&detail).map(|ours_ahead_ms| -ours_ahead_ms));
                 }
-                PostError::rejected(format!("the node rejects this kvfront: {detail}"))
+                PostError::rejected(format!("the node rejects this kvfront: {detail}")).final_if(is_final)
             }
+            // Every copy of the message gets these.
             StatusCode::BAD_REQUEST
             | StatusCode::UNAUTHORIZED
             | StatusCode::FORBIDDEN
@@ -395,10 +410,6 @@ impl Node {
             | StatusCode::NOT_FOUND
             | StatusCode::METHOD_NOT_ALLOWED => {
                 PostError::rejected(format!("the node rejected the request with {status}: {detail}"))
-            }
-            // A node that is stopping also rejects the whole message.
-            StatusCode::SERVICE_UNAVAILABLE if rejected.is_some() => {
-                PostError::unsent(format!("the node answered {status}: {detail}"))
             }
             _ => PostError::sent(format!("the node answered {status}: {detail}")),
         })
@@ -418,21 +429,30 @@ impl Node {
         self.health.skewed(ahead_ms);
     }
 
-    pub(super) fn record_response(&self, access: Access, report: SelfReport) {
+    pub(super) fn record_response(&self, access: Access, epoch: Epoch, report: SelfReport) {
+        self.record_ring(epoch, report.standing);
         self.publish(self.health.record_response(access, report, self.clocks.now_unix_ms()));
     }
 
     /// Records the report of the node's writer. It does not clear a suspicion caused by envelopes that fail, or are still overdue.
-    pub(super) fn reported(&self, report: SelfReport) {
+    pub(super) fn reported(&self, epoch: Epoch, report: SelfReport) {
+        self.record_ring(epoch, report.standing);
         self.publish(self.health.reported(report, self.clocks.now_unix_ms()));
         if self.writes_in_flight.load(Ordering::Relaxed) == 0 {
             self.publish(self.health.writer_responded());
         }
     }
 
+    fn record_ring(&self, epoch: Epoch, standing: Standing) {
+        *lock(&self.voted_under) = (standing == Standing::Voting).then_some(epoch);
+    }
+
     fn publish(&self, updates: HealthChange) {
         if updates.came_back {
             tracing::info!(node = %self.backend, "node answers");
+        }
+        if updates.changed {
+            self.join_cluster();
         }
         if updates.came_back || updates.changed {
             self.updates.send_replace(());

@@ -16,6 +16,8 @@ pub(super) struct RejectionBody {
     /// The reason why no part of the message was processed; missing if some part may have been.
     #[serde(rename = "refused")]
     pub(super) rejected: Option<String>,
+    /// The node may have accepted another copy of the message.
+    pub(super) duplicate: bool,
 }
 
 impl RejectionBody {

@@ -232,17 +232,18 @@ async fn responded_with(status: &'static str, body: &'static str) -> Event {
 }
 
 #[tokio::test]
-async fn only_what_a_node_rejected_as_a_whole_is_not_delivered() {
+async fn only_a_rejection_that_every_copy_would_get_is_not_delivered() {
     for (status, body, expected) in [
-        ("409 Conflict", r#"{"detail":"clock skew","refused":"clock"}"#, false),
-        ("409 Conflict", r#"{"detail":"another ring","refused":"ring"}"#, false),
+        ("409 Conflict", r#"{"detail":"clock skew","refused":"clock"}"#, true),
+        ("409 Conflict", r#"{"detail":"another ring","refused":"ring"}"#, true),
+        ("409 Conflict", r#"{"detail":"no name","refused":"identity"}"#, true),
         ("400 Bad Request", r#"{"detail":"no postcard"}"#, false),
         ("413 Payload Too Large", r#"{"detail":"too large"}"#, false),
         ("404 Not Found", "", false),
         (
             "503 Service Unavailable",
             r#"{"detail":"the node is stopping","refused":"stopping"}"#,
-            false,
+            true,
         ),
         (
             "503 Service Unavailable",
@@ -258,6 +259,39 @@ async fn only_what_a_node_rejected_as_a_whole_is_not_delivered() {
             Event::Failed { delivered, .. } => assert_eq!(delivered, expected, "{status} {body}"),
             other => panic!("{status} {body}: {other:?}"),
         }
+    }
+}
+
+#[tokio::test]
+async fn a_node_that_has_left_a_ring_behind_rejects_for_good_unless_it_saw_another_copy() {
+    for is_duplicate in [false, true] {
+        let (listener, addr) = listener().await;
+        let serve = move |mut stream: TcpStream| async move {
+            while let Some((head, body)) = read_request(&mut stream).await {
+                let envelope = postcard::from_bytes::<Envelope>(&body).ok();
+                if let Some(probe) = envelope.filter(|own| head.contains("exchange") && own.requests.is_empty()) {
+                    response(&mut stream, &probe).await;
+                    continue;
+                }
+                let body = format!(r#"{{"refused":"ring","duplicate":{is_duplicate}}}"#);
+                let head = format!("HTTP/1.1 409 Conflict\r\ncontent-length: {}\r\n\r\n", body.len());
+                stream.write_all((head + &body).as_bytes()).await.unwrap();
+            }
+        };
+        tokio::spawn(async move {
+            while let Ok((stream, _)) = listener.accept().await {
+                tokio::spawn(serve(stream));
+            }
+        });
+        let (transport, mailbox) = (transport_to(addr), Mailbox::new());
+        transport
+            .updates()
+            .wait_for(|()| transport.is_clock_known(0))
+            .await
+            .unwrap();
+        transport.send(0, Key::data("k"), Request::Read, &mailbox, 0, 0);
+        assert!(matches!(one_event(&mailbox).await, Event::Failed { delivered, .. } if delivered == is_duplicate));
+        transport.stop().await;
     }
 }
 

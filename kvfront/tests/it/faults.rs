@@ -108,7 +108,7 @@ async fn a_change_that_only_mute_nodes_took_is_of_unknown_outcome() {
 async fn a_change_that_every_node_rejects_until_the_deadline_is_not_done() {
     let (nodes, addrs) = StandIn::three().await;
     let client = Client::ready(&addrs, &[]).await;
-    nodes.iter().for_each(|node| node.set(Behaviour::Stopping));
+    nodes.iter().for_each(|node| node.set(Behaviour::Unauthorized));
     let put = async |n: &u32| client.put_raw(&format!("/kv/k{n}"), "{\"value\":1}").await;
     let deadline = Instant::now() + DEADLINE;
     let mut asked: Vec<u32> = (0..16).collect();
@@ -127,7 +127,7 @@ async fn a_change_that_every_node_rejects_until_the_deadline_is_not_done() {
             }
             let detail = response["detail"].as_str().unwrap();
             assert!(
-                detail.contains("stopping") && detail.contains("nothing was changed"),
+                detail.contains("401") && detail.contains("nothing was changed"),
                 "{response}"
             );
         }

@@ -37,8 +37,8 @@ pub(crate) enum Behaviour {
     Mute,
     /// Rejects every envelope as skewed.
     Skewed,
-    /// Rejects every envelope, as it is about to stop.
-    Stopping,
+    /// Rejects every envelope, as it has another secret.
+    Unauthorized,
     /// Fails.
     Broken,
     /// Its clock is a minute ahead.
@@ -136,10 +136,7 @@ async fn injected_response(node: &StandIn) -> Option<Response> {
             let rejection = json!({ "detail": skew.to_string(), "refused": "clock" });
             Some((StatusCode::CONFLICT, axum::Json(rejection)).into_response())
         }
-        Behaviour::Stopping => {
-            let rejection = json!({ "detail": "the node is stopping", "refused": "stopping" });
-            Some((StatusCode::SERVICE_UNAVAILABLE, axum::Json(rejection)).into_response())
-        }
+        Behaviour::Unauthorized => Some(StatusCode::UNAUTHORIZED.into_response()),
         Behaviour::Broken => Some((StatusCode::INTERNAL_SERVER_ERROR, "no JSON").into_response()),
         Behaviour::Well | Behaviour::Held | Behaviour::Mute | Behaviour::Ahead => None,
     }

@@ -152,6 +152,18 @@ impl Store {
         }
     }
 
+    /// Restarts it on these files, and returns those that it had.
+    pub(crate) async fn restart_on(&mut self, disk: &[(PathBuf, Vec<u8>)]) -> Vec<(PathBuf, Vec<u8>)> {
+        if self.is_running() {
+            self.stop().await;
+        }
+        let before = self.disk();
+        self.lose_disk();
+        self.put_back(disk);
+        self.start_again().await;
+        before
+    }
+
     /// Runs statements on its database behind its back.
     pub(crate) fn edit(&self, sql: &str) {
         let database = rusqlite::Connection::open(self.file()).unwrap();

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use http::HeaderValue;
+use register::Standing;
 use register::identity::{Assignment, Identity, IdentityReport};
 use tokio::time::timeout;
 
@@ -31,6 +32,20 @@ impl Node {
         }
     }
 
+    /// Binds this kvfront to a new cluster as soon as the node votes. The next survey may come too late for that.
+    pub(in crate::transport) fn join_cluster(&self) {
+        let status = self.health.status();
+        if status.standing == Some(Standing::Voting)
+            && let Some(incarnation) = status.incarnation
+            && let IdentityState::Granted(Some(addressee)) = &*self.identity_state.borrow()
+        {
+            let mut report = IdentityReport::default();
+            report.status.incarnation = incarnation;
+            report.identity = addressee.to_str().ok().and_then(|text| text.parse().ok());
+            self.own.join(&report);
+        }
+    }
+
     /// Returns whether the state has changed.
     fn set_identity_state(&self, identity_state: &IdentityState) -> bool {
         self.identity_state.send_replace(identity_state.clone()) != *identity_state
@@ -43,6 +58,13 @@ impl Transport {
         // Warms the DNS cache. With slow DNS, the first new connection after a quiet time would fail otherwise.
         drop(http_client::lookup(&self.nodes[node].backend.authority, Duration::ZERO).await);
         self.nodes[node].ring_calls.identify().await
+    }
+
+    /// Whether this kvfront has seen that its cluster exists, so that it [founds no other](register::membership::may_set_up).
+    pub(crate) fn knows_cluster(&self) -> bool {
+        self.ring.document().number > 1
+            || (0..self.len()).any(|node| self.is_clock_known(node))
+            || self.own_cluster().known().iter().any(|node| node.status.has_data())
     }
 
     /// Assigns an identity. Returns false if the node has changed since its report.

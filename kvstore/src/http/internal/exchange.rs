@@ -1,16 +1,21 @@
 //! `POST /internal/exchange`: a coordinator's batch of Paxos requests. Every replicated get, put and CAS reaches the node here.
 
 use axum::response::Response;
+use register::duplicates::{MessageId, withhold_rejection};
 use register::{Envelope, EnvelopeReply, HlcTime, Reply};
 use service::http::ApiError;
 
 use super::admission::{admit, rejection, write_error};
 use super::identity::Addressed;
 use super::limits::{MAX_ENVELOPE_REQUESTS, MAX_REPLY_BYTES};
-use super::wire::{Body, check_key, encode, read};
+use super::wire::{Body, check_key, decode, encode, read_body, with_commit};
 
 pub(in crate::http) async fn exchange(Addressed(node): Addressed, body: Body) -> Result<Response, ApiError> {
-    let envelope: Envelope = read(body)?;
+    let body = read_body(body)?;
+    let envelope: Envelope = decode(&body)?;
+    let has_writes = envelope.requests.iter().any(|(_, request)| !request.is_read());
+    let id = has_writes.then(|| MessageId::new(envelope.clock, crc32fast::hash(&body)));
+    drop(body);
     let count = envelope.requests.len();
     if count > MAX_ENVELOPE_REQUESTS {
         let detail = format!("requests: {count} in one message; at most {MAX_ENVELOPE_REQUESTS} are allowed");
@@ -24,8 +29,15 @@ pub(in crate::http) async fn exchange(Addressed(node): Addressed, body: Body) ->
         .iter()
         .map(|(_, request)| request.newest())
         .fold(envelope.clock, HlcTime::max);
-    admit(&node, envelope.sender, envelope.epoch, envelope.clock, latest).await?;
     let store = node.store();
+    let before = store.progress();
+    let may_be_duplicate =
+        |is_recorded| id.is_some_and(|id| node.deliveries().may_be_duplicate(id, is_recorded, before.standing));
+    let admitted = admit(&node, envelope.sender, envelope.epoch, envelope.clock, latest).await;
+    admitted.map_err(|error| error.with("duplicate", may_be_duplicate(false)))?;
+    if let Some(id) = id {
+        node.deliveries().record(id);
+    }
 
     // Reads do not wait for the writer. `is_read` remembers where their responses belong.
     let is_read: Vec<bool> = envelope.requests.iter().map(|(_, request)| request.is_read()).collect();
@@ -46,7 +58,7 @@ pub(in crate::http) async fn exchange(Addressed(node): Addressed, body: Body) ->
         }
     };
     let (held, decided) = tokio::join!(read, write);
-    let decided = decided.map_err(|error| write_error(&node, &error))?;
+    let decided = decided.map_err(|error| write_error(&node, &error).with("duplicate", may_be_duplicate(true)))?;
     let held = match held {
         Ok(held) => held,
         Err(error) if decided.is_empty() => return Err(rejection(&node, &error.into())),
@@ -58,21 +70,29 @@ pub(in crate::http) async fn exchange(Addressed(node): Addressed, body: Body) ->
             reads.len()
         ],
     };
-    let (mut held, mut decided) = (held.into_iter(), decided.into_iter());
+    let mut held = held.into_iter();
+    let mut decided = decided
+        .into_iter()
+        .map(|reply| withhold_rejection(reply, || may_be_duplicate(true)));
     let replies = is_read
         .iter()
         .map_while(|is_read| if *is_read { held.next() } else { decided.next() });
     let replies: Vec<Reply> = limit_size(replies).collect();
     debug_assert_eq!(replies.len(), count, "one reply per request");
     let progress = store.progress();
-    encode(&EnvelopeReply {
+    let response = encode(&EnvelopeReply {
         clock: store.clock().read(),
         incarnation: progress.incarnation,
         commit: progress.commit,
         floor: progress.floor,
         standing: progress.standing,
         replies,
-    })
+    });
+    if has_writes {
+        with_commit(&before, response)
+    } else {
+        response
+    }
 }
 
 /// Replaces states by [`Reply::Failed`] once a response has grown to [`MAX_REPLY_BYTES`].

@@ -8,7 +8,7 @@
 //! read. Only `/internal/ring` is served under any ring.
 //!
 //! The field `refused` gives the reason: `identity`, `ring` or `clock`, or `stopping` with status 503. A response with this field means
-//! that nothing in the message was done.
+//! that this copy of the message has changed nothing. The field `duplicate` is true if [another one may have](register::duplicates).
 
 mod admission;
 mod damage;
@@ -47,7 +47,7 @@ use identity::Addressed;
 pub(super) use identity::assign;
 use limits::{MAX_CHANGES, MAX_CHANGES_WAIT, MAX_PEER_NAME_BYTES, page_limit};
 pub(super) use ring::ring;
-use wire::{Body, encode, encode_before, read, read_extended};
+use wire::{Body, encode, encode_before, read, read_extended, with_commit};
 
 /// `POST /internal/page`
 pub(super) async fn page(
@@ -65,6 +65,7 @@ pub(super) async fn page(
     }
     admit(&node, request.sender, request.epoch, request.clock, request.clock).await?;
     let store = node.store();
+    let before = store.progress();
     let page = match query.as_deref() {
         Some(LIST_DAMAGED) => store.page_with_damage(request.list, page_limit(request.limit)).await,
         _ => store.page(request.list, page_limit(request.limit)).await,
@@ -80,9 +81,9 @@ pub(super) async fn page(
         end: page.end,
     };
     if page.damaged.is_empty() {
-        encode(&reply)
+        with_commit(&before, encode(&reply))
     } else {
-        encode(&(reply, page.damaged))
+        with_commit(&before, encode(&(reply, page.damaged)))
     }
 }
 
@@ -95,6 +96,7 @@ pub(super) async fn scan(
     let (request, condition): (ScanRequest, Option<Condition>) = read_extended(body)?;
     admit(&node, request.sender, request.epoch, request.clock, request.clock).await?;
     let store = node.store();
+    let before = store.progress();
     let page = store
         .scan_if_changed(request.range, page_limit(request.limit), condition.as_ref())
         .await;
@@ -108,10 +110,11 @@ pub(super) async fn scan(
         end: page.end,
         records: page.count,
     };
-    match query.as_deref() {
+    let response = match query.as_deref() {
         Some(VALIDATE) => encode_before(&(head, VALIDATION_TAG, validation), &page.records),
         _ => encode_before(&head, &page.records),
-    }
+    };
+    with_commit(&before, response)
 }
 
 /// `POST /internal/node`
@@ -128,6 +131,14 @@ pub(super) async fn node(
     } = read(body)?;
     check_node_request(&node, clock, &request)?;
     admit(&node, sender, epoch, clock, clock).await?;
+    // The lost disk may have accepted any message up to then.
+    if let NodeRequest::Refill {
+        if_commit_below, above, ..
+    } = &request
+        && if_commit_below.is_none_or(|commit| node.store().progress().commit < commit)
+    {
+        node.deliveries().forget_up_to(above.time);
+    }
     let (done, status) = node
         .store()
         .node(request, epoch)
@@ -161,13 +172,14 @@ pub(super) async fn hashes(Addressed(node): Addressed, body: Body) -> Result<Res
     }
     admit(&node, request.sender, request.epoch, request.clock, request.clock).await?;
     let store = node.store();
+    let before = store.progress();
     let reply = HashReply {
         clock: store.clock().read(),
-        standing: store.progress().standing,
+        standing: before.standing,
         hashes: store.hashes(request.partitions.as_deref()),
     };
     compare_ring(&node, request.epoch)?;
-    encode(&reply)
+    with_commit(&before, encode(&reply))
 }
 
 /// `POST /internal/changes`

@@ -2,14 +2,16 @@
 
 use axum::body::Bytes;
 use axum::extract::rejection::BytesRejection;
-use axum::http::header::CONTENT_TYPE;
+use axum::http::header::{CONTENT_TYPE, HeaderName};
 use axum::response::{IntoResponse, Response};
 use register::Key;
+use register::rollback::COMMIT_HEADER;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use service::http::ApiError;
 
 use super::limits::MAX_ENVELOPE_BYTES;
+use crate::storage::Progress;
 
 /// Longest serialized [`Key`]: a one-letter namespace prefix and the name.
 const MAX_KEY_TEXT_BYTES: usize = 1 + kv_api::MAX_KEY_BYTES;
@@ -35,7 +37,7 @@ fn malformed(error: &dyn std::fmt::Display) -> ApiError {
     ApiError::malformed(format!("the body is not a postcard message: {error}"))
 }
 
-fn read_body(body: Result<Bytes, BytesRejection>) -> Result<Bytes, ApiError> {
+pub(super) fn read_body(body: Result<Bytes, BytesRejection>) -> Result<Bytes, ApiError> {
     body.map_err(|rejection| match rejection.status() {
         axum::http::StatusCode::PAYLOAD_TOO_LARGE => {
             ApiError::too_large(format!("the message is larger than {MAX_ENVELOPE_BYTES} bytes"))
@@ -44,7 +46,7 @@ fn read_body(body: Result<Bytes, BytesRejection>) -> Result<Bytes, ApiError> {
     })
 }
 
-fn decode<T: DeserializeOwned>(body: &[u8]) -> Result<T, ApiError> {
+pub(super) fn decode<T: DeserializeOwned>(body: &[u8]) -> Result<T, ApiError> {
     let (message, rest) = postcard::take_from_bytes(body).map_err(|error| malformed(&error))?;
     if rest.is_empty() {
         Ok(message)
@@ -65,6 +67,15 @@ pub(super) fn encode_before<T: Serialize>(message: &T, rest: &[u8]) -> Result<Re
     })?;
     bytes.extend_from_slice(rest);
     Ok(([(CONTENT_TYPE, "application/octet-stream")], bytes).into_response())
+}
+
+/// Adds the [`COMMIT_HEADER`], given the node's progress from before the request.
+pub(super) fn with_commit(before: &Progress, response: Result<Response, ApiError>) -> Result<Response, ApiError> {
+    let header = (
+        const { HeaderName::from_static(COMMIT_HEADER) },
+        format!("{}/{}", before.incarnation, before.commit),
+    );
+    Ok(([header], response?).into_response())
 }
 
 pub(super) fn check_key(key: &Key) -> Result<(), ApiError> {

@@ -191,3 +191,20 @@ async fn a_stop_finishes_and_closes() {
     );
     assert!(bench.node.store().probe().await.is_err(), "the store is closed");
 }
+
+#[tokio::test]
+async fn a_duplicate_of_an_accepted_write_is_not_rejected() {
+    let bench = Bench::new().await;
+    let write = |ms| envelope(vec![(Key::data("a"), accept(ballot(ms), "1"))]);
+    let reply = async |ms| bench.exchange(&write(ms)).await.replies.remove(0);
+    assert_eq!(reply(2).await, Reply::Accepted { reserved: false });
+    assert_eq!(reply(3).await, Reply::Accepted { reserved: false });
+    assert!(matches!(reply(2).await, Reply::Failed { .. }));
+    assert_eq!(reply(1).await, Reply::Refused { higher: ballot(3) });
+
+    bench.now_ms.fetch_sub(60_000, Ordering::Relaxed);
+    for (ms, is_duplicate) in [(2, true), (4, false)] {
+        let (status, body) = bench.rejection("/internal/exchange", &write(ms)).await;
+        assert_eq!((status, &body["duplicate"]), (409, &json!(is_duplicate)));
+    }
+}

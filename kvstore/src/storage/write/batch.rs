@@ -93,6 +93,8 @@ impl<'a> Batch<'a> {
         }
         match decision.change {
             acceptor::Change::Nothing => {}
+            // A client of the node's own API chooses its timestamp, and may use it again with the right fence.
+            _ if matches!((from, &decision.reply), (Origin::Local, Reply::Fenced { .. })) => {}
             acceptor::Change::Put(new) => {
                 if let Some(budget) = &mut self.budget
                     && let Err(full) = budget.spend(key, request, record, &new)

@@ -901,6 +901,8 @@ class Node(TypedDict):
     """Messages of this kvfront that wait to be sent to it."""
     read_ms: NotRequired[int]
     """The median time of its last three batches of reads; missing before the first."""
+    rollback_sec_ago: NotRequired[int]
+    """The time since this kvfront found it voting after a rollback, if it ever has. Reads before that may have been stale."""
     slow: NotRequired[Literal["disk", "link"]]
     """The part that is slow or hangs, if any."""
     standing: Literal["voting", "filling", "returned", "blank"] | None

@@ -48,6 +48,7 @@ pub(super) fn examine(cluster: &Value) -> Vec<Finding> {
         findings.extend(slowness);
         findings.extend(disk(node, name));
         findings.extend(damage(node, name));
+        findings.extend(rollback(node, name));
         let ahead_ms = node["clock_ahead_ms"].as_i64().unwrap_or(0);
         // Older kvfronts report a slow node as behind. One that really is behind rejects their messages.
         if ahead_ms > CLOCK_SKEW_MAX_MS || ahead_ms < -CLOCK_SKEW_MAX_MS && node["clock_refusals"] != 0 {
@@ -127,6 +128,18 @@ fn state(node: &Value, name: &str, role: NodeRole) -> Option<Finding> {
         format!("{name} is {standing}"),
         "it is being refilled or compared automatically: keep the other nodes up meanwhile; if a quorum of disks is lost, \
          `dronedispatch backup --from-nodes` saves the rest",
+    ))
+}
+
+fn rollback(node: &Value, name: &str) -> Option<Finding> {
+    Some(Finding::hint(
+        "cluster",
+        format!(
+            "{name} was found voting after a rollback, {} s ago",
+            node["rollback_sec_ago"].as_u64()?
+        ),
+        "reads before that may have been stale, and writes lost: check counters, fences and locks; see \"A node went back in time\" in \
+         docs/operations/operations.md",
     ))
 }
 

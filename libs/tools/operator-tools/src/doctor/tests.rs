@@ -184,6 +184,16 @@ fn only_a_clock_that_causes_rejections_is_blamed() {
     }
 }
 
+#[test]
+fn a_rollback_is_reported_after_its_refill() {
+    let node = json!({"name": "a", "up": true, "standing": "voting", "rollback_sec_ago": 7});
+    let findings = Probes::with(&all_ready_but(&[]), Vec::new(), Some(json!({"nodes": [node]}))).findings();
+    assert!(
+        format!("{findings:?}").contains("a was found voting after a rollback, 7 s ago"),
+        "{findings:?}"
+    );
+}
+
 /// What is not well, if the ring is as given and the nodes `down` do not run.
 fn complaints(change: &kv_api::RingStatus, down: &[&'static str]) -> Vec<(State, String)> {
     let node =
