@@ -17,6 +17,7 @@ use service::Shutdown;
 use super::placement::Placement;
 use super::sweep_state::{Sweep, SweepStep};
 use crate::storage::Store;
+use crate::storage::database::checksums::sum_keys;
 use crate::storage::database::rows::{self, ListedRow};
 use crate::storage::error::StoreError;
 use crate::storage::heap::{HeapChanges, LiveRecords};
@@ -160,7 +161,11 @@ impl Writer {
         }));
         self.begin().map_err(|error| not_written(error.into()))?;
         // Its heap checkpoint also deletes the last compacted segments.
-        self.commit_to_heap_with(self.node, &[], |writer| Ok(swept.write(&writer.connection)?))?;
+        self.commit_to_heap_with(self.node, &[], |writer| {
+            // A stale record that a damaged table hid from the walk would count again.
+            sum_keys(&writer.connection, |_| {})?.verify(writer.node.key_sum)?;
+            Ok(swept.write(&writer.connection)?)
+        })?;
         self.shared.tree.clear(&place.stale);
         self.placement = Arc::clone(&swept);
         self.shared.announce(&self.node, &swept);

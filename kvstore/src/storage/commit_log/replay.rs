@@ -67,10 +67,24 @@ fn check_end(connection: &Connection, end: u64) -> rusqlite::Result<()> {
         }
         None => end < SLOTS && connection.query_row("SELECT count(*) FROM log", [], |row| unsigned(row, 0))? == end,
     };
-    if is_end {
+    if is_end && !has_slot_after(connection, end)? {
         return Ok(());
     }
     Err(broken(&format!("slot {end} is damaged")))
+}
+
+/// A slot whose write was lost looks exactly like the end of the log. Only later slots show that it is not.
+fn has_slot_after(connection: &Connection, end: u64) -> rusqlite::Result<bool> {
+    let is_in_transaction = !connection.is_autocommit();
+    for position in end + 1..end + SLOTS {
+        match slot_in(connection, position % SLOTS) {
+            Ok(Some(slot)) if slot.position == position => return Ok(true),
+            // SQLite may have ended the transaction. The rebuild that follows has none, and loses nothing with an unused slot.
+            Err(error) if is_in_transaction => return Err(error),
+            _ => {}
+        }
+    }
+    Ok(false)
 }
 
 /// The records of all commits that a broken log still has, for manual recovery.

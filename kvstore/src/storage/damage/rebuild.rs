@@ -1,7 +1,8 @@
 //! Building a new database when the old one is damaged.
 //!
-//! Maximum of the database can be derived from the segments. The rest is in the memory of a running node, or in tables with checksums of
-//! their own. If all of that is intact and the keys match their checksum, nothing is lost, and the node goes on voting.
+//! Most of the database can be derived from the segments. The rest is in the memory of a running node, or in tables with checksums of
+//! their own. If all of that is intact, the keys match their checksum, and no segment contradicts its manifest, nothing is lost, and the
+//! node goes on voting.
 //!
 //! Otherwise the node cannot identify what it has lost, and is *salvaged*: it starts like a node with an empty disk, so that it is
 //! refilled. Until then it holds every record that it could read, for manual recovery. They count in no quorum, and the old files are
@@ -26,7 +27,7 @@ use crate::storage::database::node_row::{self, NodeRow};
 use crate::storage::database::open::{self, OpenError};
 use crate::storage::database::rows::{self, Stored};
 use crate::storage::database::schema;
-use crate::storage::heap::{self, Extent, Fingerprints, Heap, HeapError, Segment, manifest};
+use crate::storage::heap::{self, Extent, Fingerprints, Heap, HeapError, Segment, SegmentHash, manifest};
 use crate::storage::read::view::View;
 use crate::storage::space::reserve::Reserve;
 use crate::storage::write::writer::Writer;
@@ -73,6 +74,8 @@ pub(crate) struct RecoveredState {
     identity: Option<Identity>,
     logged: LoggedRecords,
     keys: KnownKeys,
+    /// Of the segments whose manifest is known.
+    hashes: HashMap<Extent, SegmentHash>,
 }
 
 struct NodeState {
@@ -99,7 +102,8 @@ struct Survey {
     all: HashSet<KeySum>,
     /// Those that are [known](KnownKeys) or logged.
     known: HashSet<KeySum>,
-    has_gaps: bool,
+    /// Some entry is unreadable, or has been replaced by another.
+    has_damage: bool,
 }
 
 impl RecoveredState {
@@ -111,6 +115,8 @@ impl RecoveredState {
         writer.heap.sync().ok()?;
         let unapplied = writer.shared.view.unapplied();
         let logged = unapplied.records().iter();
+        let segments = writer.heap.segments();
+        let hashes = segments.map(|(segment, bytes, hash)| ((segment.number(), bytes), hash));
         Some(Self {
             state: Some(NodeState {
                 node: writer.node,
@@ -119,7 +125,7 @@ impl RecoveredState {
                 extents: writer
                     .heap
                     .segments()
-                    .map(|(segment, bytes)| (segment.number(), bytes))
+                    .map(|(segment, bytes, _)| (segment.number(), bytes))
                     .collect(),
             }),
             identity: writer.shared.identity.get(),
@@ -127,6 +133,7 @@ impl RecoveredState {
                 .map(|(key, pending)| (key.clone(), pending.stored.as_deref().cloned()))
                 .collect(),
             keys: KnownKeys::Index(Arc::clone(&writer.shared.view)),
+            hashes: hashes.collect(),
         })
     }
 
@@ -152,7 +159,15 @@ impl RecoveredState {
         let listed = sum_keys(&old, |text| {
             keys.extend(Key::from_text(text).map(|key| (KeySum::of(text), key)))
         });
+        let extents = state.iter().flat_map(|state| &state.extents);
+        let hashes = extents.filter_map(|&(number, bytes)| {
+            let (items, mut content) = (manifest::read(&old, number, bytes).ok()??, Vec::new());
+            // The survey treats unreadable blocks as damage.
+            let _ = Segment::open(path, number).ok()?.read_surviving(bytes, &mut content);
+            Some(((number, bytes), manifest::hash(&items, &content)))
+        });
         Self {
+            hashes: hashes.collect(),
             state,
             identity: identity::read(&old).ok().flatten(),
             logged: logged.map_or_else(|| replay::read_surviving(&old), |logged| logged.records),
@@ -191,7 +206,7 @@ impl RecoveredState {
         let keys = match &self.keys {
             KnownKeys::Index(_) => &survey.known,
             // With an intact state and intact segments, it is the table that is damaged.
-            KnownKeys::Table(rows) if self.state.is_none() || survey.has_gaps => {
+            KnownKeys::Table(rows) if self.state.is_none() || survey.has_damage => {
                 for (_, key) in rows.iter().filter(|(hash, _)| !survey.all.contains(hash)) {
                     logged
                         .entry(key.clone())
@@ -227,7 +242,7 @@ impl RecoveredState {
     }
 
     fn survey(&self, path: &Path, extents: &[Extent]) -> Result<Survey, HeapError> {
-        let (mut latest, mut known, mut has_gaps) = (HashMap::new(), HashSet::new(), false);
+        let (mut latest, mut known, mut has_damage) = (HashMap::new(), HashSet::new(), false);
         let mut content = Vec::new();
         for &(number, bytes) in extents {
             let read = Segment::open(path, number)?.read_surviving(bytes, &mut content);
@@ -235,7 +250,7 @@ impl RecoveredState {
             if matches!(self.keys, KnownKeys::Index(_)) {
                 read?;
             }
-            has_gaps |= manifest::has_gaps(&manifest::survey(&content, |entry| {
+            let items = manifest::survey(&content, |entry| {
                 let hash = KeySum::of(entry.key);
                 let commit = latest.entry(hash).or_default();
                 *commit = entry.commit.max(*commit);
@@ -246,7 +261,9 @@ impl RecoveredState {
                 };
                 known.extend(is_known.then_some(hash));
                 true
-            }));
+            });
+            let differs = |expected: &SegmentHash| *expected != manifest::hash(&items, &content);
+            has_damage |= manifest::has_gaps(&items) || self.hashes.get(&(number, bytes)).is_some_and(differs);
         }
         let mut all: HashSet<KeySum> = latest.keys().copied().collect();
         for keys in [&mut all, &mut known] {
@@ -261,7 +278,7 @@ impl RecoveredState {
             latest,
             all,
             known,
-            has_gaps,
+            has_damage,
         })
     }
 
@@ -316,7 +333,7 @@ impl Survey {
         // If one row of the table is damaged, the difference is the hash of its key.
         known.extend(self.all.get(&expected.minus(sum(&known))));
         let mut candidates = [known, self.all.clone()].into_iter();
-        candidates.find(|keys| !self.has_gaps && sum(keys) == expected)
+        candidates.find(|keys| !self.has_damage && sum(keys) == expected)
     }
 }
 

@@ -43,7 +43,7 @@ impl Writer {
     pub(crate) fn repair_before_stop(&mut self) {
         self.check_names();
         let deadline = Instant::now() + STOP_TIMEOUT;
-        while self.heap.segments().any(|(segment, _)| segment.is_suspect())
+        while self.heap.segments().any(|(segment, ..)| segment.is_suspect())
             && Instant::now() < deadline
             && self.drain_segment().is_ok()
         {}
@@ -55,7 +55,7 @@ impl Writer {
             let error = damaged(format!("{path:?} was deleted or replaced while in use"));
             return self.shared.view.check_error(&error.into());
         }
-        self.heap.segments().for_each(|(segment, _)| segment.check_name());
+        self.heap.segments().for_each(|(segment, ..)| segment.check_name());
     }
 
     /// Does one step of each kind that is needed. Without damage it touches no file.

@@ -32,9 +32,9 @@ impl Store {
     pub(crate) async fn scrub(&self) -> Result<(), StoreError> {
         let segments = self.submit(|responder| Job::Scrub { responder }).await?;
         self.readers.run_on_snapshot(&self.view, check_large_tables).await?;
-        for (segment, bytes) in segments {
+        for (segment, bytes, hash) in segments {
             let Some(segment) = segment.upgrade() else { continue };
-            self.readers.in_thread(move || segment.scrub(bytes)).await?;
+            self.readers.in_thread(move || segment.scrub(bytes, hash)).await?;
             tokio::time::sleep(Duration::from_millis(bytes * 1_000 / BYTES_PER_SEC)).await;
         }
         self.metrics.scrub_passes.inc();
@@ -54,7 +54,7 @@ impl Writer {
         Ok(self
             .heap
             .segments()
-            .map(|(segment, bytes)| (Arc::downgrade(segment), bytes))
+            .map(|(segment, bytes, hash)| (Arc::downgrade(segment), bytes, hash))
             .collect())
     }
 

@@ -8,7 +8,7 @@ use prometheus_client::metrics::counter::Counter;
 use super::error::HeapError;
 use super::fingerprint::Fingerprint;
 use super::index::{IndexEntry, PackedLocation};
-use super::segment::{Segment, first_entry};
+use super::segment::{Segment, first_entry, stored_checksum};
 use super::{Compaction, Heap, MIN_SEGMENT_BYTES, SegmentState};
 
 /// Bytes read at a time. The buffer grows for a longer entry.
@@ -146,7 +146,7 @@ impl Heap {
     }
 
     /// Marks a segment as damaged, which keeps its file, if it has more live bytes than this transaction has copied. That happens when
-    /// intact entries of other keys have overwritten live ones.
+    /// other intact entries have overwritten live ones.
     fn check_copied(&mut self, at: usize, copied: u64, live: &impl LiveRecords) {
         let SegmentState {
             segment, is_damaged, ..
@@ -198,7 +198,8 @@ impl Heap {
         let keys: Vec<_> = entries.iter().map(|entry| self.fingerprints.of(entry.key)).collect();
         let indexed = live.index_entries(keys.iter().copied());
         for ((key, entry), index_entry) in keys.into_iter().zip(entries).zip(indexed) {
-            let Some(index_entry) = index_entry.filter(|index_entry| index_entry.location == entry.location) else {
+            let found = (entry.location, stored_checksum(entry.bytes));
+            let Some(index_entry) = index_entry.filter(|indexed| (indexed.location, indexed.checksum) == found) else {
                 continue;
             };
             self.make_room()?;

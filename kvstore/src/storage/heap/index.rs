@@ -1,5 +1,5 @@
-//! The heap's index: the location and a digest of every key's record. It is kept in memory and takes 33 bytes per table slot, however long
-//! keys and values are.
+//! The heap's index: the location, checksum and digest of every key's record. It is kept in memory and takes 33 bytes per table slot,
+//! however long keys and values are.
 
 use std::collections::{BTreeMap, HashMap};
 use std::hash::{BuildHasherDefault, Hasher};
@@ -72,17 +72,24 @@ impl PackedLocation {
 
 /// The index entry of a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[repr(C, packed(4))]
 pub(crate) struct IndexEntry {
     pub(crate) location: PackedLocation,
     /// The record's digest, see [`register::state::copy_digest`]; or [`DAMAGED`].
     pub(crate) digest: u64,
+    /// The checksum of the entry that was written. Unlike the digest, it covers promises, and a read computes it anyway.
+    pub(super) checksum: u32,
 }
+
+// Both are packed, because padding would cost 8 bytes per slot.
+const _: () = assert!(size_of::<(Fingerprint, IndexEntry)>() == 32);
 
 impl IndexEntry {
     /// Marks a key whose record has not been found yet, while the heap is being opened.
     const UNKNOWN: Self = Self {
         location: PackedLocation(0),
         digest: 0,
+        checksum: 0,
     };
 }
 
@@ -105,17 +112,15 @@ pub(crate) struct Segments(HashMap<u64, Arc<Segment>, BuildHasherDefault<Identit
 
 impl Segments {
     /// The location of a record from an index entry of the same moment as these segments.
-    pub(crate) fn location(
-        &self,
-        key: Fingerprint,
-        IndexEntry { location, digest }: IndexEntry,
-    ) -> Option<RecordLocation> {
+    pub(crate) fn location(&self, key: Fingerprint, entry: IndexEntry) -> Option<RecordLocation> {
+        let location = entry.location;
         Some(RecordLocation {
             key,
             segment: Arc::clone(self.0.get(&location.segment())?),
             offset: location.offset(),
             bytes: location.bytes(),
-            digest,
+            digest: entry.digest,
+            checksum: entry.checksum,
         })
     }
 }

@@ -8,7 +8,7 @@
 
 use rusqlite::Connection;
 
-use super::segment::{ENTRY_ALIGNMENT, Entry, first_entry, stored_checksum};
+use super::segment::{ENTRY_ALIGNMENT, Entry, SegmentHash, first_entry, stored_checksum};
 use crate::storage::database::checksums::{KeySum, at_position};
 
 /// An item begins with 64 bits: the key's hash, then this many for the length in units of [`ENTRY_ALIGNMENT`].
@@ -77,6 +77,23 @@ pub(crate) fn has_gaps(items: &[Item]) -> bool {
     items.iter().any(|item| item.key.is_none())
 }
 
+/// The hash of a segment with this manifest. Only the entries in gaps are taken from its `content`.
+pub(crate) fn hash(items: &[Item], content: &[u8]) -> SegmentHash {
+    let (mut hash, mut offset) = (SegmentHash::default(), 0);
+    for item in items {
+        hash = match item.key {
+            Some(_) => hash.then(item.checksum),
+            None => extend_hash(hash, &survey(&content[offset..][..item.bytes], |_| true)),
+        };
+        offset += item.bytes;
+    }
+    hash
+}
+
+pub(super) fn extend_hash(hash: SegmentHash, items: &[Item]) -> SegmentHash {
+    items.iter().fold(hash, |hash, item| hash.then(item.checksum))
+}
+
 /// Adds the entries that begin at `offset`.
 pub(crate) fn append(connection: &Connection, segment: u64, offset: u64, items: &[Item]) -> rusqlite::Result<()> {
     if items.is_empty() {
@@ -94,7 +111,7 @@ pub(crate) fn append(connection: &Connection, segment: u64, offset: u64, items: 
 }
 
 /// The entries in the first `bytes` of a segment; none unless the manifest has all of them intact.
-pub(super) fn read(connection: &Connection, segment: u64, bytes: u64) -> rusqlite::Result<Option<Vec<Item>>> {
+pub(crate) fn read(connection: &Connection, segment: u64, bytes: u64) -> rusqlite::Result<Option<Vec<Item>>> {
     let mut statement = connection.prepare_cached("SELECT items FROM manifest WHERE id >= ? AND id < ? ORDER BY id")?;
     let (mut rows, mut items, mut offset) = (statement.query(ids_of(segment))?, Vec::new(), 0);
     while let Some(row) = rows.next()? {

@@ -46,7 +46,7 @@ pub(crate) use extents::{Extent, read_extents, verify_manifest, write_extents};
 pub(crate) use fingerprint::{Fingerprint, Fingerprints};
 pub(crate) use index::{HeapChanges, Index, IndexEntry, Segments};
 pub(crate) use open::{Opened, extents_of_files, numbered_beside, segments_beside};
-pub(crate) use segment::{ReadBuffer, RecordLocation, Segment, is_replaced};
+pub(crate) use segment::{ReadBuffer, RecordLocation, Segment, SegmentHash, is_replaced};
 
 /// A new segment is begun once the last one holds 1/`TARGET_SEGMENTS` of all bytes, within limits. A segment is read in one go when the
 /// heap is opened, which limits its size; but with larger files the operating system finds a page faster.
@@ -80,6 +80,8 @@ struct SegmentState {
     segment: Arc<Segment>,
     /// Its length after the last committed transaction.
     bytes: u64,
+    /// The hash of the entries that were written to those bytes.
+    hash: SegmentHash,
     /// Its length after the open transaction.
     written: u64,
     synced: u64,
@@ -99,6 +101,7 @@ impl SegmentState {
         Self {
             segment,
             bytes,
+            hash: SegmentHash::default(),
             written: bytes,
             synced: bytes,
             checkpointed,
@@ -185,11 +188,15 @@ impl Heap {
     fn record_append(&mut self, text: &str, key: Fingerprint, digest: u64, begin: usize) {
         let (last, entry) = (self.segments.len() - 1, &self.buffer[begin..]);
         let last = &mut self.segments[last];
-        last.pending_items.push(Item::of(text, entry));
+        let item = Item::of(text, entry);
+        last.pending_items.push(item);
         let location = PackedLocation::new(last.segment.number(), last.written + begin as u64, entry.len());
-        self.heap_changes
-            .entries
-            .push((key, Some(IndexEntry { location, digest })));
+        let index_entry = IndexEntry {
+            location,
+            digest,
+            checksum: item.checksum,
+        };
+        self.heap_changes.entries.push((key, Some(index_entry)));
     }
 
     /// Limits the size of the segments that are written from now on, or lifts the limit.
@@ -304,6 +311,7 @@ impl Heap {
     pub(crate) fn commit(&mut self) -> HeapChanges {
         for state in &mut self.segments {
             state.bytes = state.written;
+            state.hash = manifest::extend_hash(state.hash, &state.pending_items[state.committed_items..]);
             if self.has_checkpoint {
                 state.checkpointed = Some(state.written);
                 state.pending_items = Vec::new();
@@ -365,9 +373,11 @@ impl Heap {
         self.cleaning = self.cleaned;
     }
 
-    /// The segments, each with its committed length.
-    pub(crate) fn segments(&self) -> impl Iterator<Item = (&Arc<Segment>, u64)> {
-        self.segments.iter().map(|state| (&state.segment, state.bytes))
+    /// The segments, each with its committed length and hash.
+    pub(crate) fn segments(&self) -> impl Iterator<Item = (&Arc<Segment>, u64, SegmentHash)> {
+        self.segments
+            .iter()
+            .map(|state| (&state.segment, state.bytes, state.hash))
     }
 
     /// Bytes of all segments.

@@ -16,7 +16,7 @@ use super::extents::{Extent, read_extents};
 use super::fingerprint::Fingerprints;
 use super::index::{Index, IndexEntry, PackedLocation};
 use super::manifest::{self, Item, KeyHash};
-use super::segment::{ENTRY_ALIGNMENT, SUFFIX, Segment, first_entry, stored_checksum};
+use super::segment::{ENTRY_ALIGNMENT, SUFFIX, Segment, expected_entry};
 use super::{Heap, HeapChanges, HeapError, SegmentState, folder_of, segment_bytes, sync_folder};
 use crate::storage::database::checksums::{KeySum, sum_keys};
 use crate::storage::database::rows::DAMAGED;
@@ -147,49 +147,47 @@ fn find_records(
     index: &mut Index,
 ) -> Result<MerkleTree, HeapError> {
     let (mut tree, mut content) = (MerkleTree::default(), Vec::new());
-    let mut damaged: HashMap<KeyHash, PackedLocation> = HashMap::new();
+    let mut damaged: HashMap<KeyHash, IndexEntry> = HashMap::new();
     for state in segments.iter_mut().rev() {
         let segment = &state.segment;
         if let Err(error) = segment.read_surviving(state.bytes, &mut content) {
             segment.suspect(&error);
         }
         let mut begin = content.len();
-        for item in manifest_of(connection, segment, &content)?.iter().rev() {
+        let items = manifest_of(connection, segment, &content)?;
+        state.hash = manifest::hash(&items, &content);
+        for item in items.iter().rev() {
             begin -= item.bytes;
             let Some(hash) = item.key else { continue };
-            let location = PackedLocation::new(segment.number(), begin as u64, item.bytes);
+            let listed = IndexEntry {
+                location: PackedLocation::new(segment.number(), begin as u64, item.bytes),
+                digest: DAMAGED,
+                checksum: item.checksum,
+            };
             let bytes = &content[begin..][..item.bytes];
-            let found = first_entry(bytes).and_then(|entry| {
-                let entry = entry.filter(|_| stored_checksum(bytes) == item.checksum);
-                let (entry, _) = entry.ok_or("it is not the entry that was written")?;
+            let found = expected_entry(bytes, item.checksum).and_then(|entry| {
                 let fingerprint = fingerprints.of(entry.key);
                 if index.expects(fingerprint) && !damaged.contains_key(&hash) {
                     let key = Key::from_text(entry.key).ok_or("its key is in no known namespace")?;
                     let digest = entry.digest()?;
-                    index.set(fingerprint, Some(IndexEntry { location, digest }));
+                    index.set(fingerprint, Some(IndexEntry { digest, ..listed }));
                     tree.change(&key, Ballot::ZERO, entry.accepted.ballot());
                 }
                 Ok(())
             });
             if let Err(what) = found {
                 segment.suspect(&segment.damaged(begin as u64, &what));
-                damaged.entry(hash).or_insert(location);
+                damaged.entry(hash).or_insert(listed);
             }
         }
         state.is_damaged = segment.is_suspect();
     }
     if !damaged.is_empty() {
         sum_keys(connection, |key| {
-            if let Some(&location) = damaged.get(&KeyHash::of(key))
+            if let Some(&listed) = damaged.get(&KeyHash::of(key))
                 && index.expects(fingerprints.of(key))
             {
-                index.set(
-                    fingerprints.of(key),
-                    Some(IndexEntry {
-                        location,
-                        digest: DAMAGED,
-                    }),
-                );
+                index.set(fingerprints.of(key), Some(listed));
             }
         })?;
     }

@@ -2,6 +2,9 @@
 //!
 //! An entry is a length, a checksum (CRC-32) of the rest, and the record as [`Entry`] in postcard encoding, followed by zeros up to a
 //! multiple of [`ENTRY_ALIGNMENT`]. An entry is never overwritten while a reader may know its location, so it can be read without a lock.
+//!
+//! A lost or misdirected write can leave an intact entry in the wrong place. So an entry counts only if its checksum is also the one that
+//! the index or the manifest has for that place.
 
 use std::fs::File;
 use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt};
@@ -9,6 +12,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use register::hash::stable_hash;
 use register::scan::BallotBytes;
 use register::state::copy_digest;
 use register::{Key, Lineage, Record, State};
@@ -176,6 +180,25 @@ pub(super) fn first_entry(bytes: &[u8]) -> Result<Option<(Entry<'_>, usize)>, St
     Ok(Some((entry, taken)))
 }
 
+/// The first entry, which has to be the one that was written with this checksum.
+pub(super) fn expected_entry(bytes: &[u8], checksum: u32) -> Result<Entry<'_>, String> {
+    match first_entry(bytes)? {
+        Some((entry, _)) if stored_checksum(bytes) == checksum => Ok(entry),
+        _ => Err("it is not the entry that was written".to_owned()),
+    }
+}
+
+/// A hash of the checksums of a segment's entries, in their order. It stands for the segment's manifest in memory, and is never stored.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct SegmentHash(u64);
+
+impl SegmentHash {
+    /// The hash after one more entry.
+    pub(super) fn then(self, checksum: u32) -> Self {
+        Self(stable_hash(&(self.0 ^ u64::from(checksum)).to_le_bytes()))
+    }
+}
+
 /// The open file of a segment.
 #[derive(Debug)]
 pub(crate) struct Segment {
@@ -255,24 +278,25 @@ impl Segment {
         result
     }
 
-    /// Verifies the entries in the first `bytes`, and marks the segment as suspect if one fails.
-    pub(crate) fn scrub(&self, bytes: u64) {
+    /// Verifies the entries in the first `bytes`, and marks the segment as suspect unless they are intact and the `expected` ones.
+    pub(crate) fn scrub(&self, bytes: u64, expected: SegmentHash) {
         // The page cache would hide what the disk has. Reading the file fills the cache again.
         #[cfg(target_os = "linux")]
         let _ = rustix::fs::fadvise(&self.file, 0, None, rustix::fs::Advice::DontNeed);
-        if let Err(error) = self.verify(bytes) {
+        if let Err(error) = self.verify(bytes, expected) {
             self.suspect(&error);
         }
     }
 
-    fn verify(&self, bytes: u64) -> Result<(), HeapError> {
-        let (mut offset, mut chunk) = (0, vec![0; SCRUB_BYTES]);
+    fn verify(&self, bytes: u64, expected: SegmentHash) -> Result<(), HeapError> {
+        let (mut offset, mut chunk, mut hash) = (0, vec![0; SCRUB_BYTES], SegmentHash::default());
         while offset < bytes {
             let left = usize::try_from(bytes - offset).unwrap_or(usize::MAX);
             chunk.truncate(left);
             self.read(offset, &mut chunk)?;
             let mut rest = &chunk[..];
             while let Some((_, length)) = first_entry(rest).map_err(|what| self.damaged(offset, &what))? {
+                hash = hash.then(stored_checksum(rest));
                 (rest, offset) = (&rest[length..], offset + length as u64);
             }
             if rest.len() == left {
@@ -280,6 +304,9 @@ impl Segment {
             } else if rest.len() == chunk.len() {
                 chunk.resize(2 * chunk.len(), 0);
             }
+        }
+        if hash != expected {
+            return Err(self.damaged(0, "its entries are intact, but not those of its manifest"));
         }
         Ok(())
     }
@@ -368,6 +395,7 @@ pub(crate) struct RecordLocation {
     pub(super) offset: u64,
     pub(super) bytes: u64,
     pub(super) digest: u64,
+    pub(super) checksum: u32,
 }
 
 impl RecordLocation {
@@ -447,10 +475,9 @@ impl ReadBuffer {
         visit: impl FnOnce(&Entry<'_>) -> Result<T, String>,
     ) -> Result<T, HeapError> {
         let damaged = |what: &str| location.segment.damaged(location.offset, what);
-        let found = match first_entry(self.bytes_of(location)?) {
-            Ok(Some((entry, _))) if entry.key == key => visit(&entry),
-            Ok(Some((entry, _))) => Err(format!("there is {:?} instead of {key:?}", entry.key)),
-            Ok(None) => Err("an entry is longer than it was".to_owned()),
+        let found = match expected_entry(self.bytes_of(location)?, location.checksum) {
+            Ok(entry) if entry.key == key => visit(&entry),
+            Ok(entry) => Err(format!("there is {:?} instead of {key:?}", entry.key)),
             Err(what) => Err(what),
         };
         found.map_err(|what| damaged(&what))

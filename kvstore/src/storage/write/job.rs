@@ -13,7 +13,7 @@ use tokio::sync::oneshot;
 
 use crate::storage::cluster::placement::RingState;
 use crate::storage::error::StoreError;
-use crate::storage::heap::{HeapError, Segment};
+use crate::storage::heap::{HeapError, Segment, SegmentHash};
 
 /// The sender of a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -24,8 +24,8 @@ pub(crate) enum Origin {
     Local,
 }
 
-/// Each segment with its length. The references are weak, so that a file deleted during the pass frees its space.
-pub(crate) type SegmentsToScrub = Vec<(Weak<Segment>, u64)>;
+/// Each segment with its length and hash. The references are weak, so that a file deleted during the pass frees its space.
+pub(crate) type SegmentsToScrub = Vec<(Weak<Segment>, u64, SegmentHash)>;
 
 /// A job for the writer.
 #[derive(Debug)]

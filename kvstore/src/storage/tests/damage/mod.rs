@@ -1,5 +1,7 @@
 //! Damaged records, segments and databases.
 
+mod misplaced;
+
 use std::collections::BTreeMap;
 use std::os::unix::fs::FileExt;
 
