@@ -13,6 +13,8 @@ use crate::system::turn;
 const STOPPED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/e2e/released/format-6.tar.gz");
 /// The same contents after `kill -9`, so its logs have to be replayed. Its nodes have identities.
 const KILLED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/e2e/released/identity-1.tar.gz");
+/// The same in format 7, also after `kill -9`.
+const WITH_CHECKSUMS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/e2e/released/format-7.tar.gz");
 
 fn start(dir: &Path, manifest: &Value, data: &str, flags: &[&str]) -> Installation {
     let (clock, made_at) = (dir.join("clock"), manifest["made_at"].as_f64().expect("a time"));
@@ -43,6 +45,12 @@ async fn its_data_folder_opens_on_other_ports_and_grows() {
 #[ignore = "long: a change of the ring"]
 async fn its_data_folder_opens_after_a_kill_and_grows() {
     opens_and_grows(KILLED).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "long: a change of the ring"]
+async fn its_data_folder_with_checksums_opens_and_grows() {
+    opens_and_grows(WITH_CHECKSUMS).await;
 }
 
 async fn opens_and_grows(archive: &str) {
