@@ -14,11 +14,11 @@ const FRAME_BYTES: usize = 24 + PAGE_BYTES;
 const SHM_HEADER_BYTES: usize = 136;
 /// A segment's entry begins with its length and checksum.
 const ENTRY_HEAD_BYTES: usize = 8;
-const ENTRY_ALIGNMENT: usize = 16;
+pub(super) const ENTRY_ALIGNMENT: usize = 16;
 /// Even the smallest commit uses this much of its slot in the log.
 const SLOT_USED_BYTES: usize = 100;
 
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Block {
     pub(super) file: PathBuf,
     pub(super) range: Range<usize>,

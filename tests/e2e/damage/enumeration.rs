@@ -19,7 +19,6 @@ use std::sync::Arc;
 use futures_util::stream::{self, StreamExt as _};
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
-use rand::seq::IndexedRandom as _;
 use rusqlite::Connection;
 use serde_json::json;
 use tempfile::TempDir;
@@ -32,7 +31,7 @@ use crate::process::{setting, wait_until};
 use crate::system::{busy_turn, ok};
 
 /// Every fault and every moment, on blocks whose damage must be noticed.
-const SAMPLE: [&str; 8] = [
+const SAMPLE: [&str; 12] = [
     "db live log slot/FlippedBit/Killed",
     "db keys leaf/Junk/Running",
     "db keys leaf/ReadError/Stopped",
@@ -41,7 +40,13 @@ const SAMPLE: [&str; 8] = [
     "segment tombstone/Zeros/Killed",
     "segment hint/FlippedBit/Stopped",
     "segment many entries/Junk/Killed",
+    "segment live/PreviousEntry/Running",
+    "segment live/PreviousEntry/Stopped",
+    "segment superseded/MisdirectedWrite/Running",
+    "db keys leaf/LostWrite/Killed",
 ];
+/// A copy of A's folder from before the second values, beside the nodes' folders.
+const EARLIER: &str = "earlier";
 const A: usize = 0;
 const B: usize = 1;
 const C: usize = 2;
@@ -68,8 +73,16 @@ struct Case {
 impl Case {
     /// A stopped node has no `-wal` and no `-shm`. `-shm` is mapped, so a read error there is a kill.
     fn is_possible(&self) -> bool {
+        if self.fault == Fault::PreviousEntry {
+            return self.kind == "segment live";
+        }
         let (is_wal, is_shm) = (self.kind.starts_with("wal"), self.kind.starts_with("shm"));
         !((is_wal || is_shm) && self.moment == Moment::Stopped || is_shm && self.fault == Fault::ReadError)
+    }
+
+    /// The exception in the guarantees: only the scrub notices that a well-formed page of the key table lacks keys.
+    fn needs_scrub(&self) -> bool {
+        self.kind.starts_with("db keys") && (self.fault, self.moment) == (Fault::LostWrite, Moment::Running)
     }
 }
 
@@ -113,6 +126,8 @@ impl Template {
         let mut cluster = Cluster::with_accounts(0).await;
         cluster.write(keys(0..50), Some("first")).await;
         cluster.settle().await;
+        cluster.checkpoint(A);
+        copy_folder(&cluster.folder(A), &cluster.dir.path().join(EARLIER));
         cluster.stores[C].stop();
         cluster.stores[C].kill();
         cluster.write(keys(0..10), None).await;
@@ -194,9 +209,9 @@ impl<'a> Trial<'a> {
         let (mut random, mut sector) = (StdRng::seed_from_u64(seed), BadSector::new());
         let cluster = template.start(&sector, case.moment).await;
         let blocks = Blocks::of(&cluster.folder(A), &MARKS).0;
-        let block = blocks.get(&case.kind).and_then(|blocks| blocks.choose(&mut random));
+        let earlier = [NAMES[A], EARLIER].map(|name| template.dir.path().join(name));
         case.fault
-            .inject(block.expect("a block of this kind"), &mut sector, &mut random);
+            .inject(&blocks[&case.kind], &earlier, &mut sector, &mut random);
         let mut trial = Self {
             case,
             cluster,
@@ -206,6 +221,9 @@ impl<'a> Trial<'a> {
         match case.moment {
             Moment::Running => trial.cluster.stores[A].signal("CONT"),
             Moment::Killed | Moment::Stopped => trial.restart().await,
+        }
+        if case.needs_scrub() {
+            trial.wait_for_scrub().await;
         }
         trial.read_without_b().await;
         trial.heal().await;
@@ -268,17 +286,25 @@ impl<'a> Trial<'a> {
         self.cluster.stores[B].start_again();
     }
 
-    /// Waits until a whole pass of the scrub has seen the files, and everything is repaired.
-    async fn heal(&mut self) {
+    /// Waits until a whole pass of the scrub has seen the files.
+    async fn wait_for_scrub(&mut self) {
         let mut before = u64::MAX;
         until_none(async || {
             self.supervise().await;
             let passes = self.cluster.scrub_passes(A).await;
             // A restart resets the count.
             before = before.min(passes.unwrap_or(before));
-            if passes.is_none_or(|passes| passes < before + 2) {
-                return Some(format!("the scrub has made {passes:?} passes"));
-            }
+            let is_early = passes.is_none_or(|passes| passes < before + 2);
+            is_early.then(|| format!("the scrub has made {passes:?} passes"))
+        })
+        .await;
+    }
+
+    /// Waits until all that the scrub finds is repaired.
+    async fn heal(&mut self) {
+        self.wait_for_scrub().await;
+        until_none(async || {
+            self.supervise().await;
             self.cluster.defect().await
         })
         .await;
