@@ -13,7 +13,7 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use service::auth::Right;
 use service::http::route::{get, post};
-use service::http::{ApiError, Json, Routes};
+use service::http::{ApiError, Effect, Json, Routes};
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
@@ -41,6 +41,7 @@ struct ScenarioRequest {
 pub(crate) fn routes() -> Routes {
     let list = get("/scenarios", Right::View, list).doc("listScenarios", "List the lessons and the protocol's rules");
     let run = post("/scenarios/run", Right::View, run)
+        .effect(Effect::Read)
         .doc("runScenario", "Run a scenario")
         .description("Changes nothing. The same request always gets the same response.")
         .response::<Trace>(200, "Every step, and the checker's verdict")

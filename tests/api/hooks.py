@@ -22,6 +22,13 @@ LOCK_WAIT_MAX_SEC = 60
 ISO_TIME = re.compile(r"(?i)\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:\d\d)")
 LEAP_YEAR = 2096  # has every day of any other year
 KV_FIELDS = set("ops ordered atomic op key request_id value old new version ttl_sec fence owner token".split())
+# The fields of the routes that reject all others, by the end of their path.
+BULK_FIELDS = {
+    "/distribution/erase": {"data_subject"},
+    "/workflows/erase": {"data_subject", "dry_run"},
+    "/workflows/cleanup": {"older_than_days", "status_filter", "dry_run"},
+    "/bulk/cancel": {"workflow_ids", "reason"},
+}
 RECEIVER = os.environ.get("RECEIVER", "")
 ADDRESSES = ("endpoint", "callback_url", "url", "API_WEBHOOK", "SLACK_INTEGRATION", "MOBILE_PUSH", "S3")  # fields with somebody whom our services call
 MASK = "********"  # stands for a stored secret; Schemathesis takes it from responses
@@ -57,6 +64,7 @@ def before_call(context, case, kwargs):
         case.body = []  # `null` counts as no body there, so another wrong type takes its place
     if case.path == "/api/v1/data-types":
         DATA_TYPES.add(str(body.get("name")))
+    drop_rejected_fields(case.path, body)
     prepare(body)
     name_receivers(body)
     replace_endpoint(body.get("configuration"))
@@ -81,6 +89,15 @@ def before_call(context, case, kwargs):
             for name in change.keys() - KV_FIELDS:
                 del change[name]
                 change["comment"] = name
+
+
+def drop_rejected_fields(path: str, body: dict[str, object]) -> None:
+    """The schemas allow further fields, but some routes reject all of them, and every change rejects a condition."""
+    known = next((fields for end, fields in BULK_FIELDS.items() if path.endswith(end)), body.keys())
+    for name in list(body):
+        has_wrong_type = name == "after" and not isinstance(body[name], str)
+        if (name not in known and not has_wrong_type) or re.match(r"(?i)[\W_]*i[\W_]*f", name):
+            del body[name]
 
 
 def arrange_times(order: dict) -> None:

@@ -208,6 +208,8 @@ def test_privacy(s: Scenario) -> None:
     s.post("/distribution/export", anna)
     s.post("/distribution/export", anna | {"after": first.rpartition("/")[2]})
     s.post("/distribution/erase", anna | {"after": "anything"})
+    s.post("/distribution/erase", anna | {"dry_run": True})
+    s.post("/distribution/erase", anna)
     s.post("/distribution/erase", anna)
     s.post("/distribution/export", anna)
     s.get(f"{first}/attempts")

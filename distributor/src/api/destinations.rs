@@ -15,12 +15,12 @@ use distributor_api::ownership::{ListQuery, TenantQuery};
 use http::Method;
 use service::auth::Right;
 use service::http::route::{delete, get, patch, post, put};
-use service::http::{Created, Json, Path, Query, Warnings};
+use service::http::{Created, Effect, Json, Path, Query, Warnings};
 
 use super::app::{AppRoute, AppState, Result};
 use super::options::Registration;
 use super::read_only::EditedDestination;
-use super::{misspelt, warnings};
+use super::warnings;
 use crate::model::destinations::destination::Destination;
 use crate::model::secrets::masking::Update;
 use crate::model::tenants::caller::Caller;
@@ -58,6 +58,7 @@ pub(super) fn routes() -> [AppRoute; 9] {
             )
             .errors(&[404, 409]),
         post("/destinations/{id}/replay", Right::ChangeOwn, replay)
+            .effect(Effect::Bulk)
             .doc("replayDestination", "Retry the deliveries that failed in a period")
             .errors(&[404, 409]),
         post("/destinations/{id}/test", Right::ChangeOwn, test)
@@ -200,12 +201,8 @@ async fn replay(
     State(app): AppState,
     caller: Caller,
     Path(id): Path<DestinationId>,
-    warnings: Warnings,
     Json(failed): Json<ReplayPeriod>,
 ) -> Result<Json<Replayed>> {
-    if failed.to.is_none() {
-        misspelt::TO.reject(&warnings)?;
-    }
     let period = period(("from", Some(&failed.from)), ("to", failed.to.as_deref()))?;
     let replayed = app
         .storage

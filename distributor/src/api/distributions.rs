@@ -12,7 +12,7 @@ use distributor_api::{BatchId, DistributionId};
 use error::Error;
 use service::auth::Right;
 use service::http::route::{get, post};
-use service::http::{Json, Path, Query, Warnings};
+use service::http::{Effect, Json, Path, Query, Warnings};
 
 use super::app::{AppRoute, AppState, Result};
 use crate::model::lists::{Kind, Selection};
@@ -36,9 +36,11 @@ pub(super) fn routes() -> [AppRoute; 8] {
             .doc("listAttempts", "List the attempts with their responses, oldest first")
             .errors(&[404]),
         post("/distribution/{id}/cancel", Right::Operate, cancel)
+            .effect(Effect::Bulk)
             .doc("cancelDistribution", "Cancel the deliveries that wait")
             .errors(&[404, 409]),
         post("/distribution/{id}/replay", Right::Operate, replay)
+            .effect(Effect::Bulk)
             .doc("replayDistribution", "Retry the deliveries that have failed")
             .errors(&[404, 409]),
     ]

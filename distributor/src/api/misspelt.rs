@@ -106,11 +106,6 @@ pub(super) const FILE_SUBSCRIPTION: LimitingField = LimitingField {
     synonyms: &["subscription", "subscriber", "subscriberid", "targetsubscriber"],
     otherwise: "everybody who wants this report_type would get the file",
 };
-pub(super) const TO: LimitingField = LimitingField {
-    field: "to",
-    synonyms: &["todate", "until", "before", "end", "enddate"],
-    otherwise: "everything up to now would be sent again",
-};
 pub(super) const SECRET: LimitingField = LimitingField {
     field: "secret",
     synonyms: &["key", "newsecret"],
@@ -203,7 +198,6 @@ mod tests {
             (CONDITIONS, "rule_type", false),
             (FILTERS, "subscriber_type", false),
             (SCHEDULE, "schedule", true),
-            (TO, "to_date", true),
         ] {
             assert_eq!(limiting.is_meant_by(path), is_meant, "{path}");
         }

@@ -99,7 +99,7 @@ mod tests {
             version: env!("CARGO_PKG_VERSION"),
             summary: "Sends order events and other programs' results to those who subscribed.",
             description: "Bodies are JSON. Times are RFC 3339. Unknown fields are ignored and named in `warnings`; \
-                a misspelling that would widen a request's effect is rejected. \
+                a misspelling that would widen a request's effect is rejected, as is an unsupported dry run or condition. \
                 A request that got 202 is stored, and is retried until it arrives, expires, or has failed more than `max_retries` times. \
                 With an `Idempotency-Key` it can be sent again safely.",
             tags: &[

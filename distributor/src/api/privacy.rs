@@ -5,7 +5,7 @@ use distributor_api::privacy::{Erased, Export, Person};
 use error::Error;
 use service::auth::Right;
 use service::http::route::post;
-use service::http::{ApiError, Json, Warnings, detached};
+use service::http::{ApiError, Effect, Json, detached};
 
 use super::app::{AppRoute, AppState, Result};
 use crate::model::messages::submission::check_person;
@@ -14,8 +14,12 @@ use crate::operations::{Storage, privacy};
 
 pub(super) fn routes() -> [AppRoute; 2] {
     [
-        post("/distribution/export", Right::Admin, export).doc("exportPerson", "Export what is stored about a person"),
-        post("/distribution/erase", Right::Admin, erase).doc("erasePerson", "Erase what is stored about a person"),
+        post("/distribution/export", Right::Admin, export)
+            .effect(Effect::Read)
+            .doc("exportPerson", "Export what is stored about a person"),
+        post("/distribution/erase", Right::Admin, erase)
+            .effect(Effect::Bulk)
+            .doc("erasePerson", "Erase what is stored about a person"),
     ]
 }
 
@@ -25,14 +29,10 @@ async fn export(State(app): AppState, caller: Caller, Json(person): Json<Person>
     Ok(Json(page.await?))
 }
 
-async fn erase(
-    State(app): AppState,
-    caller: Caller,
-    warnings: Warnings,
-    Json(mut person): Json<Person>,
-) -> Result<Json<Erased>> {
-    if person.after.take().is_some() {
-        warnings.add("after has no effect; everything about the person is erased");
+async fn erase(State(app): AppState, caller: Caller, Json(person): Json<Person>) -> Result<Json<Erased>> {
+    if let Some(after) = &person.after {
+        let issue = format!("{after:?}; expected none, because an erasure covers everything about the person");
+        return Err(Error::invalid("after", issue).into());
     }
     check_person("data_subject", &person.data_subject)?;
     let erased = detached(erase_all(app.storage.clone(), caller, person)).await?;

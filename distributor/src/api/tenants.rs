@@ -7,7 +7,7 @@ use error::Error;
 use http::request::Parts;
 use service::auth::{DEFAULT_TENANT, Principal, Right, check_tenant};
 use service::http::route::{Input, delete, get, patch};
-use service::http::{ApiError, Json, Path, Query, Warnings};
+use service::http::{ApiError, Effect, Json, Path, Query, Warnings};
 
 use super::app::{AppRoute, AppState, Result};
 use super::read_only::WithReadOnly;
@@ -23,8 +23,11 @@ pub(super) fn routes() -> [AppRoute; 4] {
         of_one(get("/tenants/{id}", Right::ReadOwn, show)).doc("getTenant", "Get a tenant's status and limits"),
         of_one(patch("/tenants/{id}", Right::Admin, change))
             .doc("changeTenant", "Suspend or resume a tenant, or set its limits")
+            .description("A request that resumes the tenant rejects unknown parameters and fields.")
             .errors(&[409]),
         of_one(delete("/tenants/{id}", Right::Admin, reset))
+            .effect(Effect::Bulk)
+            .checked_by_handler()
             .doc("resetTenant", "Return a tenant to the defaults")
             .description("This also resumes it. Its keys, destinations and messages stay."),
     ]
@@ -93,6 +96,10 @@ async fn change(
     Json(WithReadOnly(change)): Json<WithReadOnly<TenantChange>>,
 ) -> Result<Json<Tenant>> {
     check_id(&id)?;
+    if matches!(change.status, Some(None | Some(TenantStatus::Active))) {
+        warnings.set_effect(Effect::Bulk);
+        warnings.check()?;
+    }
     let has_reason = matches!(change.suspension_reason, Some(Some(_)));
     let shapes_limit = change
         .burst_limit
@@ -122,7 +129,8 @@ async fn change(
     Ok(Json(tenant))
 }
 
-async fn reset(State(app): AppState, _: Manager, Path(id): Path<TenantId>) -> Result<Json<Tenant>> {
+async fn reset(State(app): AppState, _: Manager, Path(id): Path<TenantId>, warnings: Warnings) -> Result<Json<Tenant>> {
+    warnings.check()?;
     check_id(&id)?;
     app.write_tenant(move |cx| operations::tenants::reset(cx, &id))
         .await

@@ -13,6 +13,7 @@ use std::sync::Arc;
 
 use domain::control::requests::{OutOfServiceRequest, RecallRequest};
 use service::auth::Right;
+use service::http::Effect;
 use service::http::route::{Route, delete, get, post, put};
 
 use crate::api::handler::EXAMPLE_ID;
@@ -37,6 +38,7 @@ pub(crate) fn fleet_routes() -> [Route<Arc<App>>; 7] {
     );
     [
         of_drone(put(drone, Right::Operate, out_of_service::take_drone_out))
+            .effect(Effect::Stop)
             .doc("takeDroneOutOfService", "Take a drone out of service")
             .description(
                 "An order that is not picked up waits again. A drone in the air still delivers its parcel. One on the \
@@ -57,12 +59,14 @@ pub(crate) fn fleet_routes() -> [Route<Arc<App>>; 7] {
         get(fleet, Right::View, out_of_service::show_fleet)
             .doc("getFleetService", "Get whether the fleet is out of service"),
         put(fleet, Right::Operate, out_of_service::take_fleet_out)
+            .effect(Effect::Stop)
             .doc("takeFleetOutOfService", "Take the whole fleet out of service")
             .description("This includes drones that join later. Orders are still accepted, and wait.")
             .request::<OutOfServiceRequest>()
             .optional_body()
             .errors(&[422]),
         delete(fleet, Right::Operate, out_of_service::put_fleet_back)
+            .effect(Effect::Bulk)
             .doc("putFleetInService", "Put the fleet back in service")
             .description("Drones that were taken out by themselves stay out of service."),
     ]

@@ -37,7 +37,8 @@ mod tests {
             title: "DroneDispatch",
             version: env!("CARGO_PKG_VERSION"),
             summary: "Order drone deliveries, and track them.",
-            description: "Bodies are JSON. Unknown fields are ignored and named in the header `X-Warning`. Times are Unix \
+            description: "Bodies are JSON. Unknown fields are ignored and named in the header `X-Warning`, but an \
+                unsupported dry run or condition is rejected. Times are Unix \
                 seconds, and fields that end in `_sec` are durations in seconds. An order that got 201 is stored. With an \
                 `Idempotency-Key` it is safe to retry. The load balancer responds to `/ready` and `/metrics` itself.",
             tags: &[

@@ -28,6 +28,7 @@ pub(crate) fn parse_order(body: &[u8], warnings: &Warnings) -> Result<NewOrder, 
     for end in ["origin", "destination"] {
         warnings.fields(end, &value[end], &["lat", "lon"]);
     }
+    warnings.check_json(body)?;
     if value["reference"].is_number() {
         value["reference"] = reference_as_sent(&json).into();
     }

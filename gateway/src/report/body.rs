@@ -52,6 +52,7 @@ impl Report {
         let (value, _) = read_json(body)?;
         warnings.fields("", &value, &FIELDS);
         warnings.fields("pos", &value["pos"], &["lat", "lon"]);
+        warnings.check_json(body)?;
         Self::from_value(&value).map_err(invalid)
     }
 

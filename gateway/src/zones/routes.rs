@@ -18,7 +18,7 @@ use serde::Deserialize;
 use serde_json::{Map, Value};
 use service::auth::Right;
 use service::http::route::{Route, delete, get, put};
-use service::http::{ApiError, FixedBody, Json, Query, Warnings, body_text, detached, packed};
+use service::http::{ApiError, Effect, FixedBody, Json, Query, Warnings, body_text, detached, packed};
 use tokio::time::timeout;
 
 use super::replace::{Change, blocking};
@@ -80,18 +80,19 @@ pub(crate) fn routes() -> [Route<Arc<App>>; 4] {
             .response_header(200, "ETag", "Changes with the city")
             .empty(304, "The city has not changed"),
         put("/zones", Right::Admin, set)
-            .doc("setZones", "Set the city")
+            .effect(Effect::Bulk).doc("setZones", "Set the city")
             .description(
                 "What the documents do not have, such as the area, is kept. With the document `{\"add\": true}` their zones are added \
                  to the present ones, and `{\"remove\": [NAME]}` removes single zones. The response warns if zones are removed, \
-                 or if routes can leave the region whose zones the city knows. The body may be compressed with gzip.",
+                 or if routes can leave the region whose zones the city knows. The body may be compressed with gzip. \
+                 City files may have foreign properties.",
             )
             .header::<String>("If-Match", IF_MATCH_DOC)
             .request::<CityDocuments>()
             .returns(200, "What was read, and what was ignored")
             .errors(&[409, 412, 422]),
         delete("/zones", Right::Admin, reset)
-            .doc("resetZones", "Return to the grid of the gateway's settings")
+            .effect(Effect::Bulk).doc("resetZones", "Return to the grid of the gateway's settings")
             .header::<String>("If-Match", IF_MATCH_DOC)
             .returns(200, "The city that is in use now")
             .errors(&[409, 412, 422]),
@@ -148,7 +149,6 @@ async fn set(
     headers: HeaderMap,
     body: Body,
 ) -> Result<Json<Report>, ApiError> {
-    warnings.reject_misspelt(&["dry_run"])?;
     // Rejects other compressions than gzip, which `city_file` unpacks itself.
     body_text(packed(&headers), &[], CITY_BODY.max_bytes)?;
     let options = Options {
@@ -174,7 +174,7 @@ async fn upload(app: &App, change: &Change, body: Body, options: Options) -> Res
         return Err(ApiError::unavailable(detail).retry_after_sec(UPLOAD_WAIT.as_secs()));
     };
     let bytes = CITY_BODY.read(body).await?;
-    let source = blocking(move || Source::decode("body", &bytes).map_err(|error| rejection(&error)));
+    let source = blocking(move || Source::decode(city_file::REQUEST_BODY, &bytes).map_err(|error| rejection(&error)));
     let sources = [source.await??];
     let import =
         move |current: &ZonesConfig| match city_file::read_for_fleet(&sources, current, &options, battery_per_km) {
@@ -201,10 +201,8 @@ fn rejection(error: &city_file::Error) -> ApiError {
 async fn reset(
     State(app): Shared,
     Query(query): Query<ResetQuery>,
-    warnings: Warnings,
     headers: HeaderMap,
 ) -> Result<Json<Status>, ApiError> {
-    warnings.reject_misspelt(&["dry_run"])?;
     let change = Change {
         is_dry_run: query.dry_run,
         is_reset: true,

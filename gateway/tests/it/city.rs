@@ -150,18 +150,38 @@ async fn a_partial_update_keeps_one_that_overtakes_it() {
 }
 
 #[tokio::test]
+async fn a_misplaced_or_misspelt_add_does_not_replace_the_zones() {
+    let world = World::start().await;
+    set_bern(&world, 20).await;
+    let before = world.get("/zones").await.1;
+    let mut feature = circle(7.42, 46.95, 0.004, 12);
+    feature["add"] = json!(true);
+    for (query, body, expected) in [
+        ("?add=true", json!({"no_fly": []}), 400),
+        ("", json!({"ad": true, "no_fly": []}), 422),
+        ("", feature, 422),
+        (
+            "",
+            json!({"add": true, "role": "zones", "document": {"no_fly": []}}),
+            422,
+        ),
+    ] {
+        let (status, error) = send(put(&world, query, &body)).await;
+        assert!(
+            status == expected && error.to_string().contains("add"),
+            "{status} {error}"
+        );
+    }
+    assert_eq!(world.get("/zones").await.1, before);
+}
+
+#[tokio::test]
 async fn every_request_that_removes_zones_gets_a_warning() {
     let world = World::start().await;
     let fire = circle(7.43, 46.93, 0.004, 12);
-    let mut misplaced = fire.clone();
-    misplaced["add"] = json!(true);
     for (query, body, removes) in [
         ("", fire.clone(), true),
         ("?dry_run=true", fire.clone(), true),
-        ("?add=true", fire.clone(), true),
-        ("", json!({"ad": true, "no_fly": []}), true),
-        ("", misplaced, true),
-        ("", json!({"add": true, "role": "zones", "document": fire}), true),
         ("", json!({"remove": "no_fly"}), true),
         ("", json!([{"add": true}, fire]), false),
         ("", json!([zone(), fire]), false),

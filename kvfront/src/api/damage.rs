@@ -3,10 +3,9 @@
 use std::time::Duration;
 
 use axum::extract::State;
-use axum::http::{HeaderMap, Uri};
 use kv_api::{DamageReport, DamagedKey, KeyKind, MAX_DAMAGE_REPORT_KEYS, RescueAnswer, RescueBody};
 use register::Key;
-use service::http::{ApiError, Json, detached};
+use service::http::{ApiError, Json, Warnings, detached};
 use tokio::time::Instant;
 
 use super::errors::{RETRY_AFTER_SEC, not_started, rule_error};
@@ -53,11 +52,10 @@ fn entry(coordinator: &Coordinator, damaged: &Damaged) -> DamagedKey {
 
 pub(super) async fn rescue(
     State(api): State<Api>,
-    uri: Uri,
-    headers: HeaderMap,
+    warnings: Warnings,
     Json(body): Json<RescueBody>,
 ) -> Result<Json<RescueAnswer>, ApiError> {
-    reject_options(&uri, &headers, "")?;
+    reject_options(&warnings, "")?;
     kv_api::check_key(&body.key).map_err(|e| rule_error(&e))?;
     let key = match body.kind {
         KeyKind::Data => Key::data(&body.key),

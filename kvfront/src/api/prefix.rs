@@ -1,13 +1,12 @@
 //! `GET /count` and `DELETE /kv`: all keys with a prefix.
 
-use axum::body::Bytes;
-use axum::extract::{FromRequest, Request, State};
+use axum::extract::State;
+use axum::http::HeaderMap;
 use kv_api::{
     CountAnswer, CountQuery, DeletePrefixAnswer, DeletePrefixQuery, MAX_KEY_BYTES, REQUEST_ID_HEADER, ScanQuery,
 };
 use kv_http::{Call, Checks, NoBody};
 use service::auth::Principal;
-use service::http::route::Input;
 use service::http::{ApiError, Json, Query};
 
 use super::kv::{SCAN_OPERATIONS, range_of};
@@ -17,15 +16,8 @@ use crate::model::response::OpError;
 use crate::scan::ScanRange;
 use crate::scan::prefix::{self, Interrupted};
 
-/// Headers by which a sender means to limit a delete, or to make its retry do nothing. [`Checks`] has the conditional ones.
-const UNSUPPORTED_HEADERS: [&str; 6] = [
-    REQUEST_ID_HEADER,
-    "Idempotency-Key",
-    "Range",
-    "Fence",
-    "Dry-Run",
-    "X-Dry-Run",
-];
+/// Headers by which a sender means to make a retry do nothing.
+const RETRY_HEADERS: [&str; 2] = [REQUEST_ID_HEADER, "Idempotency-Key"];
 
 pub(super) async fn count(
     State(api): State<Api>,
@@ -49,7 +41,7 @@ pub(super) async fn delete(
     principal: Principal,
     Query(DeletePrefixQuery { prefix, after }): Query<DeletePrefixQuery>,
     checks: Checks,
-    unsupported: Unsupported,
+    headers: HeaderMap,
 ) -> Result<Json<DeletePrefixAnswer>, ApiError> {
     let invalid = |problem: String| ApiError::invalid(format!("prefix: {problem}")).with_field("prefix");
     if prefix.is_empty() {
@@ -60,7 +52,11 @@ pub(super) async fn delete(
     // Every role that may list all keys with a prefix may also delete each of them.
     rights::check(&principal, &prefix, Action::List)?;
     checks.unconditional(Call::DeletePrefix)?;
-    unsupported.reject()?;
+    if let Some(name) = RETRY_HEADERS.into_iter().find(|name| headers.contains_key(*name)) {
+        let detail =
+            format!("{name}: a prefix delete takes none, because a retry deletes newer keys too; nothing was done");
+        return Err(ApiError::malformed(detail).with_field(name));
+    }
     let range = forward(prefix, after)?;
     if let Some(reserved) = prefix::reserved_prefix_of(&range.prefix) {
         return Err(invalid(format!(
@@ -103,36 +99,6 @@ impl From<Interrupted> for ApiError {
             progress.deleted
         );
         error.with_unknown_outcome()
-    }
-}
-
-/// The name of a header or of the body, if the request has one that a prefix delete would ignore.
-#[derive(Debug)]
-pub(super) struct Unsupported(Option<&'static str>);
-
-impl<S: Send + Sync> FromRequest<S> for Unsupported {
-    type Rejection = ApiError;
-
-    async fn from_request(request: Request, _: &S) -> Result<Self, ApiError> {
-        let headers = request.headers();
-        let header = UNSUPPORTED_HEADERS.into_iter().find(|name| headers.contains_key(*name));
-        let body = Bytes::from_request(request, &()).await;
-        let body = body.map_err(|rejection| ApiError::new(rejection.status(), rejection.body_text()))?;
-        let has_body = !matches!(body.trim_ascii(), b"" | b"{}" | b"null");
-        Ok(Self(header.or(has_body.then_some("body"))))
-    }
-}
-
-impl Input for Unsupported {}
-
-impl Unsupported {
-    fn reject(self) -> Result<(), ApiError> {
-        let Some(name) = self.0 else { return Ok(()) };
-        let detail = format!(
-            "{name}: a prefix delete takes none, only prefix and after in its query. Ignoring it could widen the request's effect, \
-             so nothing was done"
-        );
-        Err(ApiError::malformed(detail).with_field(name))
     }
 }
 

@@ -4,10 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::extract::State;
-use axum::http::{HeaderMap, StatusCode, Uri, header};
+use axum::http::StatusCode;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use kv_api::{ChangeEnd, RingBody, RingNode, RingStatus};
-use kv_http::NoBody;
 use register::reconfiguration::{Obstacle, Stage};
 use service::http::{ApiError, Json, Warnings, detached};
 use tokio::time::timeout;
@@ -36,45 +35,28 @@ pub(super) async fn show(State(api): State<Api>) -> Result<Json<RingStatus>, Api
 
 pub(super) async fn begin(
     State(api): State<Api>,
-    uri: Uri,
-    headers: HeaderMap,
+    warnings: Warnings,
     Json(body): Json<RingBody>,
 ) -> Result<Accepted, ApiError> {
-    reject_options(&uri, &headers, USE_IF_NUMBER)?;
+    reject_options(&warnings, USE_IF_NUMBER)?;
     run(api, async move |coordinators| {
         request::begin(&coordinators, &body).await
     })
     .await
 }
 
-pub(super) async fn abandon(
-    State(api): State<Api>,
-    uri: Uri,
-    headers: HeaderMap,
-    warnings: Warnings,
-    _: NoBody,
-) -> Result<Accepted, ApiError> {
-    reject_options(&uri, &headers, USE_IF_NUMBER)?;
-    if let Some(field) = warnings.unknown_paths().first() {
-        return Err(ApiError::invalid(format!("{field}: this route takes no fields")).with_field(field));
-    }
+pub(super) async fn abandon(State(api): State<Api>, warnings: Warnings) -> Result<Accepted, ApiError> {
+    reject_options(&warnings, USE_IF_NUMBER)?;
     run(api, async |coordinators| request::abandon(&coordinators).await).await
 }
 
-/// Ignoring `?dry_run=1` or a condition would act against the sender's will.
-pub(super) fn reject_options(uri: &Uri, headers: &HeaderMap, advice: &str) -> Result<(), ApiError> {
-    let parameter = uri
-        .query()
-        .and_then(|query| query.split(['&', '=']).find(|name| !name.is_empty()));
-    let conditions = [header::IF_MATCH, header::IF_NONE_MATCH];
-    let condition = conditions.iter().find(|name| headers.contains_key(*name));
-    match parameter.or(condition.map(header::HeaderName::as_str)) {
-        Some(name) => Err(ApiError::invalid(format!(
-            "{name}: this route takes no parameters and no conditional headers{advice}"
-        ))
-        .with_field(name)),
-        None => Ok(()),
-    }
+/// The shared check, with 422 as for an unknown field in the body of these routes.
+pub(super) fn reject_options(warnings: &Warnings, advice: &str) -> Result<(), ApiError> {
+    warnings.check().map_err(|mut error| {
+        error.status = StatusCode::UNPROCESSABLE_ENTITY;
+        error.detail += advice;
+        error
+    })
 }
 
 /// Runs a request to its end, whether or not the client waits.

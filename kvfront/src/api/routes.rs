@@ -13,7 +13,7 @@ use service::Tasks;
 use service::auth::Right;
 use service::http::openapi::SERVICE_TAG;
 use service::http::route::{self, Route, delete, get, post, put};
-use service::http::{FastPath, FastPaths, Routes, Server, Traced};
+use service::http::{Effect, FastPath, FastPaths, Routes, Server, Traced};
 use service::metrics::Metrics;
 use service::traces::Tracer;
 
@@ -143,13 +143,13 @@ fn increment() -> Route<Api> {
 
 fn by_prefix() -> [Route<Api>; 2] {
     let in_steps = "Not atomic. A request works for about 3 s at most; until it is `complete`, repeat it with `next` as `after`, and add up.";
-    let strict =
-        "Any other parameter, a body, a condition or a `Request-Id` gives 400. After an error, continue at its `next`.";
+    let strict = "A `Request-Id` gives 400. After an error, continue at its `next`.";
     [
         get("/count", Right::Kv, prefix::count)
             .doc("countKeys", "Count the keys with a prefix")
             .description(in_steps),
         delete("/kv", Right::Kv, prefix::delete)
+            .effect(Effect::Bulk)
             .doc("deletePrefix", "Delete the keys with a prefix")
             .description(&format!("{in_steps} {strict}")),
     ]
@@ -217,6 +217,8 @@ fn cluster() -> [Route<Api>; 8] {
             .doc("getRing", "Get the nodes of each partition")
             .errors(&[404]),
         put("/ring", Right::Admin, ring_change::begin)
+            .effect(Effect::Bulk)
+            .checked_by_handler()
             .doc(
                 "changeRing",
                 "Add, remove or replace nodes, or change the number of copies",
@@ -228,6 +230,8 @@ fn cluster() -> [Route<Api>; 8] {
             .doc("getRingChange", "Get the ring and the progress of its change")
             .errors(&[404]),
         delete("/ring/change", Right::Admin, ring_change::abandon)
+            .effect(Effect::Bulk)
+            .checked_by_handler()
             .doc("abandonRingChange", "Abandon the change that is under way")
             .response::<RingStatus>(202, "The old ring stays")
             .errors(&[404, 409, 422]),
@@ -236,6 +240,8 @@ fn cluster() -> [Route<Api>; 8] {
             .description("Nodes that do not respond are left out.")
             .errors(&[404]),
         post("/damage/rescue", Right::Admin, damage::rescue)
+            .effect(Effect::Bulk)
+            .checked_by_handler()
             .doc("rescueKey", "Accept the newest surviving copy of an unrestorable key")
             .description("Writes that reached only the damaged nodes are lost. All nodes of the key must respond.")
             .errors(&[404, 409, 422]),

@@ -13,9 +13,10 @@ use workflow_api::bulk::{
     AGE_MAX_DAYS, BULK_MAX, BulkResults, BulkSelection, BulkStart, Cleanup, CleanupResult, ItemResult,
 };
 
-use super::app::{AppState, JsonResult, Owner, reject_ignored_limits};
+use super::app::{AppState, JsonResult, Owner};
 use super::changes::{cancel_one, checked_reason};
 use super::deletion::delete_descendants;
+use super::document_body::reject_restrictions;
 use super::workflows::{idempotency_key, load, progress, start_one};
 use crate::model::start_request::StartRequest;
 use crate::store::deletion::Cause;
@@ -23,16 +24,6 @@ use crate::store::retention::Selection;
 
 /// Items of one request that are handled concurrently, so that they share disk syncs.
 const CONCURRENCY: usize = 64;
-/// The names with which a request may try to narrow a cleanup.
-const CLEANUP_LIMITS: &[&str] = &[
-    "status_filter",
-    "statuses",
-    "dry_run",
-    "filter",
-    "definition",
-    "workflow_definition_id",
-    "workflow_ids",
-];
 
 fn check_count(field: &str, count: usize) -> error::Result<()> {
     if (1..=BULK_MAX).contains(&count) {
@@ -58,12 +49,10 @@ where
 pub(super) async fn start(
     app: AppState,
     principal: Principal,
-    warnings: Warnings,
     headers: HeaderMap,
     Json(body): Json<BulkStart>,
 ) -> JsonResult<BulkResults> {
     app.need_room()?;
-    reject_ignored_limits(&warnings, &["dry_run"])?;
     check_count("workflows", body.workflows.len())?;
     if let Some(number) = body
         .workflows
@@ -75,6 +64,7 @@ pub(super) async fn start(
     }
     let (key, cause) = (idempotency_key(&headers)?, Chain::from_headers(&headers)?);
     each(body.workflows, async |number, workflow| {
+        reject_restrictions(&workflow)?;
         let request = StartRequest::new(workflow, format!("{key}.{number}"), cause.clone())?;
         let about_item = Warnings::default();
         let (mut started, _) = start_one(&app, &principal, request, &about_item).await?;
@@ -107,10 +97,8 @@ pub(super) async fn status(
 pub(super) async fn cancel(
     app: AppState,
     principal: Principal,
-    warnings: Warnings,
     Json(body): Json<BulkSelection>,
 ) -> JsonResult<BulkResults> {
-    reject_ignored_limits(&warnings, &["dry_run", "status_filter"])?;
     check_count("workflow_ids", body.workflow_ids.len())?;
     let reason = checked_reason(body.reason)?;
     each(body.workflow_ids, async |_, id| {
@@ -125,10 +113,8 @@ pub(super) async fn cancel(
 pub(super) async fn clean_up(
     app: AppState,
     Owner(owner): Owner,
-    warnings: Warnings,
     Json(body): Json<Cleanup>,
 ) -> JsonResult<CleanupResult> {
-    reject_ignored_limits(&warnings, CLEANUP_LIMITS)?;
     let days = body.older_than_days;
     if !(0.0..=f64::from(AGE_MAX_DAYS)).contains(&days) {
         return Err(Error::invalid("older_than_days", format!("{days}; expected 0 to {AGE_MAX_DAYS}")).into());

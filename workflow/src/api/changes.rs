@@ -14,7 +14,7 @@ use workflow_api::{StepId, WorkflowId, WorkflowStatus};
 use workflow_document::definition::{Definition, Kind};
 use workflow_document::size::{INPUT_MAX, check_size};
 
-use super::app::{App, AppState, JsonResult, actor, no_workflow, reject_ignored_limits};
+use super::app::{App, AppState, JsonResult, actor, no_workflow};
 use crate::engine::chains;
 use crate::engine::transition::LockedWorkflow;
 use crate::model::event::Event;
@@ -33,11 +33,10 @@ pub(super) async fn cancel(
     } else {
         let text = body_text(packed(&headers), &body, 0)?;
         let text = str::from_utf8(&text).map_err(|error| Error::invalid("body", error.to_string()))?;
-        warnings
-            .from_str("", text)
-            .map_err(|error| Error::invalid("body", error.to_string()))?
+        let parsed = warnings.from_str("", text);
+        warnings.check_json(text.as_bytes())?;
+        parsed.map_err(|error| Error::invalid("body", error.to_string()))?
     };
-    reject_ignored_limits(&warnings, &["dry_run"])?;
     cancel_one(&app, &principal, id, checked_reason(body.reason)?)
         .await
         .map(Json)

@@ -10,7 +10,7 @@ use workflow_api::{DefinitionId, DefinitionStatus};
 use workflow_document::definition::Source;
 use workflow_document::{Located, Review};
 
-use super::app::{AppState, JsonResult, Owner, reject_ignored_limits};
+use super::app::{AppState, JsonResult, Owner};
 use super::document_body::DocumentBody;
 use crate::engine::{definitions, schedules, trigger_log, versions};
 use crate::model::start_request::take_dry_run;
@@ -19,12 +19,10 @@ use crate::store;
 pub(super) async fn add(
     app: AppState,
     Owner(owner): Owner,
-    warnings: Warnings,
     Query(query): Query<DryRunQuery>,
     body: DocumentBody,
 ) -> Result<(StatusCode, Json<AddedDefinition>), ApiError> {
     let Located { mut json, positions } = body.object()?;
-    reject_ignored_limits(&warnings, &["dry_run"])?;
     let is_dry_run = take_dry_run(&mut json)? || query.dry_run == Some(true);
     let definition = Review::new(&json, Some(&positions), Source::Definition).accept();
     let now = app.clock.timestamp();
@@ -119,10 +117,8 @@ pub(super) async fn set_status(
 pub(super) async fn remove(
     app: AppState,
     Owner(owner): Owner,
-    warnings: Warnings,
     Path((id, version)): Path<(DefinitionId, String)>,
 ) -> JsonResult<ChangedDefinition> {
-    reject_ignored_limits(&warnings, &["dry_run"])?;
     let change = app.write(move |engine, tx, now| {
         let default = store::definitions::find(tx, &owner, &id, "")?;
         let stored = definitions::find(tx, &owner, &id, Some(&version))?;

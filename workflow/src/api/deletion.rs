@@ -6,11 +6,11 @@ use std::sync::Arc;
 use axum::extract::State;
 use db::Transaction;
 use error::Error;
-use service::http::{ApiError, Json, Path, Warnings, detached};
+use service::http::{ApiError, Json, Path, detached};
 use workflow_api::WorkflowId;
 use workflow_api::privacy::{DeletedWorkflow, EraseRequest, Erased};
 
-use super::app::{App, AppState, JsonResult, Owner, no_workflow, reject_ignored_limits};
+use super::app::{App, AppState, JsonResult, Owner, no_workflow};
 use crate::model::keys::key;
 use crate::store::deletion::{self, BATCH, Cause};
 use crate::store::privacy::{self, Person};
@@ -22,9 +22,7 @@ pub(super) async fn delete(
     State(app): AppState,
     Owner(owner): Owner,
     Path(id): Path<WorkflowId>,
-    warnings: Warnings,
 ) -> JsonResult<DeletedWorkflow> {
-    reject_ignored_limits(&warnings, &["dry_run"])?;
     let deleted = app.write(move |_, tx, _| {
         let workflow = deletion::lock(tx, &owner, &id)?.ok_or_else(|| no_workflow(&id))?;
         if let Some(root) = &workflow.root_id {
@@ -58,10 +56,8 @@ pub(super) async fn delete_descendants(app: &App, cause: Cause) -> Result<(), Ap
 pub(super) async fn erase(
     State(app): AppState,
     Owner(owner): Owner,
-    warnings: Warnings,
     Json(body): Json<EraseRequest>,
 ) -> JsonResult<Erased> {
-    reject_ignored_limits(&warnings, &["dry_run", "definition", "workflow_ids", "older_than_days"])?;
     let data_subject = key("data_subject", &body.data_subject)?;
     let erasure = Erasure {
         person: Person { owner, data_subject },

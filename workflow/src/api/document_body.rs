@@ -1,6 +1,6 @@
 //! A request body that is JSON or YAML.
 
-use api_common::{Finding, Mistakes};
+use api_common::{Finding, Mistakes, restriction};
 use axum::body::Bytes;
 use axum::extract::{FromRequest, Request};
 use error::Error;
@@ -50,7 +50,7 @@ impl Input for DocumentBody {}
 
 impl DocumentBody {
     /// # Errors
-    /// 400 unless the body is an object.
+    /// 400 unless the body is an object without unsupported conditions.
     pub(super) fn object(self) -> Result<Located, ApiError> {
         let located = self.0.map_err(|error| {
             let issue = error.message.trim_start_matches("document: ");
@@ -64,6 +64,15 @@ impl DocumentBody {
                 "the request body is not an object; a JSON or YAML object is expected",
             ));
         }
+        reject_restrictions(&located.json)?;
         Ok(located)
     }
+}
+
+/// Rejects a condition or a misspelt `dry_run` at the top of a body. The shared check does not see the fields of documents.
+pub(super) fn reject_restrictions(body: &expr::Json) -> error::Result<()> {
+    let mut names = body.as_object().into_iter().flat_map(|fields| fields.keys());
+    let issue = "unknown field; this request takes no condition, and a dry run only as \"dry_run\". Nothing was done";
+    let found = names.find(|name| *name != "dry_run" && restriction::is_field(name));
+    found.map_or(Ok(()), |name| Err(Error::invalid(name, issue)))
 }

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use distributor_api::destination::DestinationWithSecret;
 use service::auth::Right::{Admin, ChangeOwn, Operate, Public, View};
-use service::http::Routes;
 use service::http::openapi::SERVICE_TAG;
 use service::http::route::{self, Route, delete, get, post, put};
+use service::http::{Effect, Routes};
 use workflow_api::document::Document;
 use workflow_api::workflows::{Cancellation, IdempotencyKey, StartBody, Started};
 
@@ -64,6 +64,7 @@ fn workflow_routes() -> Table {
             .returns(200, "It was started before under this key, or this is a dry run")
             .errors(&[404, 422]),
         post("/workflows/validate", View, checks::validate)
+            .effect(Effect::Read)
             .doc("validateWorkflow", "Find all mistakes in a document and its input")
             .description(TAKES_YAML)
             .request::<StartBody>(),
@@ -99,8 +100,12 @@ fn workflow_routes() -> Table {
             .doc("decide", "Decide a human task"),
         get("/workflows/approvals", View, approvals::list)
             .doc("listApprovals", "List the human tasks that wait, oldest first"),
-        post("/workflows/export", Admin, export::export).doc("exportPerson", "Export what is stored about a person"),
-        post("/workflows/erase", Admin, deletion::erase).doc("erasePerson", "Erase what is stored about a person"),
+        post("/workflows/export", Admin, export::export)
+            .effect(Effect::Read)
+            .doc("exportPerson", "Export what is stored about a person"),
+        post("/workflows/erase", Admin, deletion::erase)
+            .effect(Effect::Bulk)
+            .doc("erasePerson", "Erase what is stored about a person"),
         of_workflow(get("/workflows/{id}/steps/{step}/items", View, items::list))
             .example("step", "parcels")
             .doc("listItems", "List the items of a for_each"),
@@ -109,8 +114,12 @@ fn workflow_routes() -> Table {
             "List workflows that have run for longer than 95 % of recent runs",
         ),
         with_key(post("/workflows/bulk/start", Operate, bulk::start)).doc("startMany", "Start many workflows"),
-        post("/workflows/bulk/status", View, bulk::status).doc("getManyStatuses", "Get the progress of many workflows"),
-        post("/workflows/bulk/cancel", Operate, bulk::cancel).doc("cancelMany", "Cancel many workflows"),
+        post("/workflows/bulk/status", View, bulk::status)
+            .effect(Effect::Read)
+            .doc("getManyStatuses", "Get the progress of many workflows"),
+        post("/workflows/bulk/cancel", Operate, bulk::cancel)
+            .effect(Effect::Bulk)
+            .doc("cancelMany", "Cancel many workflows"),
         post("/events", Operate, events::receive).doc("sendEvent", "Send an event to workflows"),
     ];
     Routes::new().group("workflows", routes)
@@ -185,6 +194,7 @@ fn unprefixed_routes(served: &str) -> Table {
             "Get figures about the workflows of the last day, by definition",
         ),
         post("/admin/workflows/cleanup", Admin, bulk::clean_up)
+            .effect(Effect::Bulk)
             .doc("cleanUp", "Delete workflows that ended long ago")
             .description(served),
     ];
@@ -211,7 +221,8 @@ mod tests {
             title: "DroneDispatch workflows",
             version: env!("CARGO_PKG_VERSION"),
             summary: "Calls services in order, waits, asks people, and undoes what was done when a later step fails.",
-            description: "Bodies are JSON. Unknown fields and parameters are named in `warnings`, and times are RFC 3339.",
+            description: "Bodies are JSON. Unknown fields and parameters are named in `warnings`, and times are RFC 3339. \
+                An unsupported dry run or condition is rejected.",
             tags: &[
                 ("workflows", "Starting, watching and changing them"),
                 ("definitions", "Documents in versions"),

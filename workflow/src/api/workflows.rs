@@ -24,7 +24,7 @@ use workflow_api::{StatusFilter, StepId, StepStatus, WorkflowId, WorkflowStatus}
 use workflow_document::Located;
 use workflow_document::definition::{Definition, Kind};
 
-use super::app::{App, AppState, JsonResult, Owner, actor, no_workflow, reject_ignored_limits};
+use super::app::{App, AppState, JsonResult, Owner, actor, no_workflow};
 use super::document_body::DocumentBody;
 use super::paging::{QUOTED_MAX, page_size};
 use crate::engine::attempts::Calls;
@@ -45,7 +45,6 @@ pub(super) async fn start(
     body: DocumentBody,
 ) -> Result<(StatusCode, Json<StartOutcome>), ApiError> {
     let Located { json, positions } = body.object()?;
-    reject_ignored_limits(&warnings, &["dry_run"])?;
     let (key, cause) = (idempotency_key(&headers)?, Chain::from_headers(&headers)?);
     let request = StartRequest::read(json, Some(&positions), key, cause)?;
     if let Target::Named { .. } = request.target {

@@ -14,7 +14,7 @@ pub struct Person {
     /// The person, as `metadata.data_subject` of submissions names them.
     #[schemars(with = "Line<KEY_MAX>")]
     pub data_subject: String,
-    /// For an export: the `next` of the previous page.
+    /// For an export: the `next` of the previous page. An erasure rejects it.
     pub after: Option<DistributionId>,
 }
 

@@ -10,6 +10,7 @@ pub mod checks;
 mod errors;
 mod macros;
 pub mod object;
+pub mod restriction;
 mod suggest;
 
 pub use errors::{

@@ -27,7 +27,7 @@ pub fn nearest<'a>(name: &str, known: &[&'a str]) -> Option<&'a str> {
     closest.map(|(_, candidate)| candidate)
 }
 
-fn letters(name: &str) -> String {
+pub(crate) fn letters(name: &str) -> String {
     let letters = name.chars().filter(|letter| letter.is_alphanumeric());
     letters.take(NAME_MAX_CHARS).flat_map(char::to_lowercase).collect()
 }

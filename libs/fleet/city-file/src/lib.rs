@@ -29,6 +29,9 @@ pub use reach::Reach;
 pub use report::{Note, NoteKind, Report, Warning};
 pub use source::{Choices, Source, bundle};
 
+/// The name of a [`Source`] that is the body of a request, which may have fewer unknown fields than a file.
+pub const REQUEST_BODY: &str = "body";
+
 /// Most bytes of all files together, as UTF-8.
 pub const BYTES_MAX: usize = 32 << 20;
 

@@ -7,7 +7,7 @@ use axum::http::header::{IF_MATCH, IF_MODIFIED_SINCE, IF_NONE_MATCH, IF_UNMODIFI
 use axum::http::request::Parts;
 use kv_api::{REQUEST_ID_HEADER, ReceivedBatch};
 use register::command::Precondition;
-use service::http::route::Input;
+use service::http::route::{Input, Route};
 use service::http::{ApiError, Warnings};
 
 use crate::limits::Call;
@@ -36,8 +36,10 @@ impl<S: Sync> FromRequestParts<S> for Checks {
         // One pass over the few headers of a request costs less than a look-up for each name.
         for name in parts.headers.keys() {
             if name == IF_MATCH {
+                warnings.header(MATCH);
                 precondition.one_of = Some(preconditions::if_match(&parts.headers, &warnings)?);
             } else if name == IF_NONE_MATCH {
+                warnings.header(NONE_MATCH);
                 precondition.none_of = Some(preconditions::if_none_match(&parts.headers)?);
             } else if name == IF_UNMODIFIED_SINCE || name == IF_MODIFIED_SINCE && is_change {
                 let detail = format!("{name}: values have no modification date; send {MATCH} with a version instead");
@@ -52,7 +54,11 @@ impl<S: Sync> FromRequestParts<S> for Checks {
     }
 }
 
-impl Input for Checks {}
+impl Input for Checks {
+    fn describe<S>(route: Route<S>) -> Route<S> {
+        route.checked_by_handler()
+    }
+}
 
 impl Checks {
     /// For a call that evaluates `If-Match` and `If-None-Match`. Gives their condition, if the request has one.
@@ -134,9 +140,9 @@ impl Checks {
         }
         match unknown.iter().find(|name| call.is_limit(name)) {
             Some(name) => Err(ignored_limit(name, call.usage())),
-            None if unknown.is_empty() => Ok(()),
+            None if unknown.is_empty() => self.warnings.check(),
             // The list of unknown names has a limit, and this rejects a request beyond it.
-            None => self.warnings.reject_misspelt(&[]),
+            None => self.warnings.reject_misspelt(&[]).and_then(|()| self.warnings.check()),
         }
     }
 }

@@ -1,6 +1,7 @@
 //! The names by which senders limit a call: ours, their misspellings, and those of other stores.
 
 use kv_api::Operation;
+use service::http::restriction;
 
 /// Most characters of a name that are compared.
 const NAME_MAX_CHARS: usize = 40;
@@ -26,7 +27,7 @@ const CONDITION: Limit = Limit {
     synonyms: &[
         "if", "ifmatch", "ifnone", "ifnot", "ifabsent", "ifexist", "ifversion", "onlyif", "etag", "expect", "condition", "precondition",
         "compare", "cas", "nx", "xx", "createonly", "overwrite", "prev", "prevvalue", "prevexist", "previndex", "previous", "rev",
-        "revision", "modrevision", "fencing", "dryrun",
+        "revision", "modrevision", "fencing",
     ],
 };
 
@@ -126,6 +127,7 @@ impl Call {
             Self::List => &[PREFIX],
             // No list of names could be complete, and the damage of a wrong guess has no bound.
             Self::DeletePrefix => return true,
+            _ if restriction::is_field(name) => return true,
             Self::Put | Self::Cas | Self::Delete => &[EXPIRY, CONDITION],
             Self::Incr => &[EXPIRY, CONDITION, AMOUNT],
             Self::Batch => &[EXPIRY, CONDITION, ORDER],

@@ -16,7 +16,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use service::auth::Right;
 use service::http::route::{get, post};
-use service::http::{ApiError, Json, Routes, Server, Table, health, serve_router, with_coded_errors};
+use service::http::{ApiError, Effect, Json, Routes, Server, Table, health, serve_router, with_coded_errors};
 use service::metrics::Metrics;
 use service::{Shutdown, Tasks};
 use tokio::net::TcpListener;
@@ -123,6 +123,7 @@ fn backup_routes(service: Service) -> Routes<Snapshots> {
             .doc("holdResults", "Pause the recording of job results")
             .content(200, "text/plain", "Line breaks. Closing the connection ends the hold"),
         post(&path("/snapshot"), Right::Admin, snapshot)
+            .effect(Effect::Read)
             .doc("takeSnapshot", "Read all rows as of one moment")
             .content(
                 200,
@@ -140,7 +141,10 @@ fn restore_routes(service: Service) -> Routes<Snapshots> {
         post(&path("rows"), Right::Admin, add_rows).doc("restoreRows", "Add rows to a restore"),
         post(&path("finish"), Right::Admin, finish).doc("finishRestore", "Finish a restore"),
     ];
-    Routes::new().group(TAG.0, routes.map(|route| route.errors(&[404, 409])))
+    Routes::new().group(
+        TAG.0,
+        routes.map(|route| route.effect(Effect::Bulk).errors(&[404, 409])),
+    )
 }
 
 async fn serve_restore(snapshots: Snapshots, listener: TcpListener, access: &Access, shutdown: Shutdown) {

@@ -48,9 +48,14 @@ impl<T: DeserializeOwned> Json<T> {
         let bytes = read_body(request).await?;
         // Compressed bodies are rejected, because they could be far larger than the server's limits once unpacked.
         let text = body_text(packed, &bytes, 0)?;
-        let value = parse_json(&text, &warnings)?;
-        check(&value, &text, &warnings)?;
-        Ok(Self(value))
+        let value = parse_json(&text, &warnings);
+        if let Ok(value) = &value {
+            check(value, &text, &warnings)?;
+        }
+        if warnings.is_automatic() {
+            warnings.check_json(&text)?;
+        }
+        value.map(Self)
     }
 }
 
@@ -183,8 +188,12 @@ where
     type Rejection = ApiError;
 
     async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, ApiError> {
-        if parts.uri.query().is_some() {
-            Warnings::of(&parts.extensions).parameters_of::<T>();
+        if parts.uri.query().is_some() || !parts.method.is_safe() {
+            let warnings = Warnings::of(&parts.extensions);
+            warnings.parameters_of::<T>();
+            if warnings.is_automatic() {
+                warnings.check()?;
+            }
         }
         axum::extract::Query::from_request_parts(parts, state)
             .await

@@ -130,7 +130,14 @@ impl Checks {
         let answering = self.requests.begin(method, &route, request.headers());
         let path = matched.as_ref().map(MatchedPath::as_str);
         let right = path.map_or(Right::AnyKey, |path| self.table.right_of(request.method(), path));
-        let handle = |request| -> Answer { Box::pin(next.run(request)) };
+        let checks = Arc::clone(&self);
+        let handle = |request: Request| -> Answer {
+            if request.method().is_safe() {
+                Box::pin(next.run(request))
+            } else {
+                Box::pin(checks.change(request, next))
+            }
+        };
         let guarded = |request| match self.guard.clone() {
             Some(guard) => guard.protect(right, request, Box::new(handle)),
             None => handle(request),
@@ -145,6 +152,19 @@ impl Checks {
         });
         let response = self.requests.measure(method, route, answering, answer).await;
         warnings.finish(response).await
+    }
+
+    /// Runs a request that may change something, unless it has a part that its route must not ignore.
+    async fn change(self: Arc<Self>, mut request: Request, next: Next) -> Response {
+        let path = request.extensions().get::<MatchedPath>();
+        if let Some(entry) = path.and_then(|path| self.table.entry(request.method(), path.as_str())) {
+            let warnings = Warnings::of(request.extensions());
+            request = match warnings.admit(&entry.spec, request).await {
+                Ok(request) => request,
+                Err(error) => return error.into_response(),
+            };
+        }
+        next.run(request).await
     }
 }
 

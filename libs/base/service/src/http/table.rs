@@ -165,9 +165,12 @@ impl<S: Clone + Send + Sync + 'static> Routes<S> {
 impl Table {
     /// The right of a route. Anything that was not declared is for administrators only.
     pub(super) fn right_of(&self, method: &Method, route: &str) -> Right {
+        self.entry(method, route).map_or(Right::Admin, |entry| entry.right)
+    }
+
+    pub(super) fn entry(&self, method: &Method, route: &str) -> Option<&Entry> {
         let method = if method == Method::HEAD { &Method::GET } else { method };
-        let found = self.0.iter().find(|it| it.path == route && it.method == method);
-        found.map_or(Right::Admin, |entry| entry.right)
+        self.0.iter().find(|it| it.path == route && it.method == method)
     }
 
     pub(super) fn rights(&self) -> RightList {

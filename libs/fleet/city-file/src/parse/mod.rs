@@ -6,6 +6,7 @@ mod geometry;
 mod geozone;
 mod heights;
 mod json;
+mod options;
 mod own;
 mod reader;
 mod roles;
@@ -61,6 +62,8 @@ fn unwrap(reader: &mut Reader, node: &Node<'_>, place: &Place, role: Option<Role
         });
     }
     let object = node.object().map_err(at)?;
+    // Reported last, because the errors of a format are more specific.
+    let options = options::check(&object, place).map_err(at);
     if let Some(document) = object
         .get("document")
         .filter(|_| object.has("file") || object.has("role"))
@@ -75,12 +78,13 @@ fn unwrap(reader: &mut Reader, node: &Node<'_>, place: &Place, role: Option<Role
             .get("role")
             .map(|role| role.parse::<Role>("area, zones or chargers"));
         let stated = stated.transpose().map_err(at)?;
-        return unwrap(reader, &document.rooted(), &place, role.or(stated), depth + 1);
+        return unwrap(reader, &document.rooted(), &place, role.or(stated), depth + 1).and(options);
     }
     match object.get("value").filter(Node::is_object) {
         Some(value) => unwrap(reader, &value.rooted(), place, role, depth + 1),
         None => document(reader, &object, place, role),
     }
+    .and(options)
 }
 
 fn document(reader: &mut Reader, object: &Object<'_>, place: &Place, role: Option<Role>) -> Result<(), Error> {

@@ -15,7 +15,7 @@ use crate::found::{Ceiling, Removal, Role, Settings, Surface};
 use crate::place::Place;
 
 #[rustfmt::skip]
-const FIELDS: [&str; 18] = [
+pub(super) const FIELDS: [&str; 18] = [
     "name", "bounds", "bbox", "rows", "cols", "zones", "adjacency", "area", "chargers", "no_fly", "replace", "except",
     "ceiling_m", "stay_in_area", "add", "zone_name", "remove", "no_fly_known_within",
 ];

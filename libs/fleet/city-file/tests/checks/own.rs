@@ -75,3 +75,27 @@ fn a_bundle_is_read_like_its_files() {
     let bundle = source("body", city_file::bundle(&files).unwrap());
     assert_eq!(read(&[bundle], &rome()).unwrap(), read(&files, &rome()).unwrap());
 }
+
+#[test]
+fn unknown_options_are_rejected_and_foreign_properties_are_not() {
+    let (part, whole, geojson) = (json!({"no_fly": []}), json!(bern()), square(7.41, 46.96, 0.003));
+    for (name, document, takes_foreign) in [
+        (city_file::REQUEST_BODY, &part, false),
+        (city_file::REQUEST_BODY, &whole, true),
+        (city_file::REQUEST_BODY, &geojson, true),
+        ("zones.json", &part, true),
+    ] {
+        for (member, is_accepted) in [
+            ("comment", true),
+            ("district", takes_foreign),
+            ("append", false),
+            ("dryRun", false),
+            ("if_match", false),
+        ] {
+            let mut document = document.clone();
+            document[member] = json!(true);
+            let error = read(&[source(name, &document)], &bern()).err();
+            assert_eq!(error.is_none(), is_accepted, "{name} {document}: {error:?}");
+        }
+    }
+}

@@ -2,6 +2,7 @@
 
 use axum::response::Response;
 use percent_encoding::percent_decode_str;
+use service::http::Effect;
 
 use super::request::Call;
 use super::response::{json, uncancelled};
@@ -68,9 +69,16 @@ pub(super) async fn put(mut call: Call) -> Response {
     .await
 }
 
-pub(super) async fn delete(call: Call) -> Response {
+pub(super) async fn delete(mut call: Call) -> Response {
     uncancelled(async move {
-        call.accept(&["recurse", "cas"])?;
+        let effect = if call.has("recurse") {
+            Effect::Bulk
+        } else {
+            Effect::Change
+        };
+        // Clients may add the last two to any write, and they select nothing.
+        call.accept_without_body(effect, &["recurse", "cas", "pretty", "relay-factor"])
+            .await?;
         call.at_most_one_of(&["recurse", "cas"])?;
         if call.has("recurse") {
             return call.keys().delete_tree(&prefix(&call)?).await.map(|()| json(&true));

@@ -8,7 +8,7 @@ use futures_util::StreamExt as _;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use service::auth::{Guard, Principal};
-use service::http::Warnings;
+use service::http::{Effect, Warnings};
 
 use super::auth::Credentials;
 use crate::adapter::Adapter;
@@ -92,13 +92,21 @@ impl Call {
         &self.api.adapter.keys
     }
 
-    /// Declares the route's own parameters. Others cause a warning, or an error if they resemble a condition.
+    /// Declares the route's own parameters. Others cause a warning, or an error if they must not be ignored.
     pub(super) fn accept(&self, own: &[&str]) -> Result<()> {
-        if self.parameters.is_empty() {
-            return Ok(());
+        if !self.parameters.is_empty() {
+            self.warnings.parameters(&[own, &COMMON_PARAMETERS].concat());
+            self.reject_misspelt(&["cas", "acquire", "release"])?;
         }
-        self.warnings.parameters(&[own, &COMMON_PARAMETERS].concat());
-        self.reject_misspelt(&["cas", "acquire", "release"])
+        self.warnings.check().map_err(|error| Error::Invalid(error.detail))
+    }
+
+    /// [`Self::accept`] for a change that takes no body.
+    pub(super) async fn accept_without_body(&mut self, effect: Effect, own: &[&str]) -> Result<()> {
+        self.warnings.set_effect(effect);
+        let body = self.warnings.unexpected_body(std::mem::take(&mut self.body)).await;
+        self.body = body.map_err(|error| Error::Invalid(error.detail))?;
+        self.accept(own)
     }
 
     /// Rejects an unknown parameter or field that resembles one of these.
@@ -183,6 +191,9 @@ impl Call {
         let parsed = self
             .warnings
             .deserialize("", serde_path_to_error::Deserializer::new(&value, &mut track));
+        self.warnings
+            .check_json(text)
+            .map_err(|error| Error::Invalid(error.detail))?;
         parsed.map_err(|error| invalid(format!("{}: {error}", track.path())))
     }
 }

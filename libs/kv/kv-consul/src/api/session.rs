@@ -6,6 +6,7 @@ use axum::extract::Path;
 use axum::response::Response;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use service::http::Effect;
 
 use super::request::{Call, check_default};
 use super::response::{json, uncancelled};
@@ -118,18 +119,20 @@ pub(super) async fn create(mut call: Call) -> Response {
     .await
 }
 
-pub(super) async fn renew(Path(id): Path<String>, call: Call) -> Response {
+pub(super) async fn renew(Path(id): Path<String>, mut call: Call) -> Response {
     uncancelled(async move {
         let (scope, id) = (authorize(&call)?, SessionId::parse("session", &id)?);
+        call.accept_without_body(Effect::Change, &[]).await?;
         let session = call.keys().sessions.update(id, Update::Renew, &scope).await?;
         Ok(json(&[session.ok_or(Error::SessionNotFound(id.0))?.info()]))
     })
     .await
 }
 
-pub(super) async fn destroy(Path(id): Path<String>, call: Call) -> Response {
+pub(super) async fn destroy(Path(id): Path<String>, mut call: Call) -> Response {
     uncancelled(async move {
         let (scope, id) = (authorize(&call)?, SessionId::parse("session", &id)?);
+        call.accept_without_body(Effect::Change, &[]).await?;
         call.keys().sessions.update(id, Update::Destroy, &scope).await?;
         call.keys().free_keys_of(id).await;
         Ok(json(&true))

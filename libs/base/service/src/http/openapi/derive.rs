@@ -7,6 +7,7 @@ use super::operation::Operation;
 use super::schemas::{self, Schemas};
 use crate::http::route::spec::{Content, Entry, ResponseSpec, Spec};
 use crate::http::table::Table;
+use crate::http::warnings::Effect;
 
 /// The `paths` of these routes, and the schemas that they refer to.
 ///
@@ -31,8 +32,14 @@ fn operation(entry: &Entry, schemas: &mut Schemas) -> Value {
     let (spec, route) = (&entry.spec, format!("{} {}", entry.method, entry.path));
     assert!(!spec.id.is_empty(), "{route} is not described; use `doc` or `hidden`");
     let mut operation = Operation::new(&spec.id, &spec.tag, &spec.summary);
-    if let Some(description) = &spec.description {
-        operation = operation.about(description);
+    let rule = match spec.effect {
+        Effect::Bulk => Some("An unknown parameter, field, body or condition is rejected."),
+        Effect::Stop => Some("An unknown parameter, field or condition only causes a warning, even `dry_run`."),
+        Effect::Read | Effect::Change => None,
+    };
+    let description: Vec<&str> = spec.description.as_deref().into_iter().chain(rule).collect();
+    if !description.is_empty() {
+        operation = operation.about(&description.join(" "));
     }
     operation = parameters(entry).into_iter().fold(operation, Operation::with);
     if let Some(body) = spec.body {

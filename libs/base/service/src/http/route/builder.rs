@@ -4,6 +4,7 @@ use axum::routing::MethodRouter;
 use schemars::JsonSchema;
 
 use super::spec::{Content, Entry, Header, ResponseSpec, Spec, schema_of};
+use crate::http::warnings::Effect;
 
 /// A route with its description. Texts are Markdown. A call overrides what the handler's signature implies.
 #[derive(Debug)]
@@ -22,6 +23,16 @@ impl<S> Route<S> {
     /// Adds a longer description.
     pub fn description(self, description: &str) -> Self {
         self.with(|spec| spec.description = Some(description.to_owned()))
+    }
+
+    /// Declares what the route does, if that is not the default of its method.
+    pub fn effect(self, effect: Effect) -> Self {
+        self.with(|spec| spec.effect = effect)
+    }
+
+    /// Leaves the call of [`Warnings::check`](crate::http::Warnings::check) to a handler whose own errors take precedence.
+    pub fn checked_by_handler(self) -> Self {
+        self.with(|spec| spec.is_checked_by_server = false)
     }
 
     /// Adds error statuses to those that every route may return.

@@ -14,7 +14,7 @@ use super::builder::Route;
 use super::spec::{Entry, Spec};
 use crate::auth::{Principal, Right};
 use crate::http::extract::{Json, Path, Query};
-use crate::http::warnings::Warnings;
+use crate::http::warnings::{Effect, Warnings};
 
 /// An argument of a handler.
 pub trait Input {
@@ -63,7 +63,9 @@ macro_rules! methods {
             H: Handler<T, S> + Signature<T>,
             S: Clone + Send + Sync + 'static,
         {
-            H::describe(undescribed(Method::$method, path, right, routing::$name(Boxed::new(handler))))
+            let mut route = undescribed(Method::$method, path, right, routing::$name(Boxed::new(handler)));
+            route.entry.spec.is_checked_by_server = true;
+            H::describe(route)
         }
     )*};
 }
@@ -71,11 +73,15 @@ macro_rules! methods {
 methods!(get GET, post POST, put PUT, patch PATCH, delete DELETE);
 
 pub(crate) fn undescribed<S>(method: Method, path: &str, right: Right, handler: MethodRouter<S>) -> Route<S> {
+    let spec = Spec {
+        effect: Effect::of(&method),
+        ..Spec::default()
+    };
     let entry = Entry {
         method,
         path: path.to_owned(),
         right,
-        spec: Spec::default(),
+        spec,
     };
     Route { entry, handler }
 }

@@ -6,6 +6,7 @@ use http::Method;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 
 use crate::auth::Right;
+use crate::http::warnings::Effect;
 
 /// Generates the schema of one type.
 pub(crate) type SchemaFn = fn(&mut SchemaGenerator) -> Schema;
@@ -32,6 +33,9 @@ pub(crate) struct Entry {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Spec {
     pub(crate) is_hidden: bool,
+    pub(crate) effect: Effect,
+    /// Otherwise the handler applies the effect's check.
+    pub(crate) is_checked_by_server: bool,
     pub(crate) id: String,
     pub(crate) tag: String,
     pub(crate) summary: String,

@@ -3,6 +3,8 @@
 //! [`Json`](super::Json) and [`Query`](super::Query) note unknown names by themselves, and handlers add more through
 //! [`Warnings`]. The response carries them in the header `X-Warning`, and in the field `warnings` if its body is a JSON object.
 
+mod check;
+mod effect;
 mod names;
 mod response;
 #[cfg(test)]
@@ -12,6 +14,7 @@ mod watch;
 use std::convert::Infallible;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use api_common::restriction;
 use axum::body::{Body, HttpBody};
 use axum::extract::{FromRequestParts, Request};
 use axum::response::Response;
@@ -23,6 +26,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 
+pub use self::effect::Effect;
 use self::names::{Kind, Unknown};
 pub use self::response::{FixedBody, WARNING_HEADER};
 use self::watch::Trail;
@@ -46,6 +50,8 @@ struct Notes {
     /// The query, until a handler has declared its parameters.
     query: Option<String>,
     has_unread_body: bool,
+    effect: Effect,
+    is_automatic: bool,
 }
 
 impl Warnings {
@@ -151,19 +157,16 @@ impl Warnings {
             }
             return Ok(());
         };
-        let detail = format!(
-            "{}; did you mean {:?}? Ignoring it would widen the request's effect, so nothing was done",
-            misspelt.title(),
-            misspelt.nearest.as_deref().unwrap_or_default()
-        );
-        Err(ApiError::malformed(detail).with("field", misspelt.path.as_str()))
+        Err(misspelt.rejection())
     }
 
     /// The paths of the unknown fields and parameters so far, such as `options.destinations`. A field that repeats in the items
     /// of a list is named once. The list is complete if [`reject_misspelt`](Self::reject_misspelt) succeeds.
     #[must_use]
     pub fn unknown_paths(&self) -> Vec<String> {
-        self.notes().unknown.iter().map(|name| name.path.clone()).collect()
+        let notes = self.notes();
+        let names = notes.unknown.iter().filter(|name| name.kind != Kind::Header);
+        names.map(|name| name.path.clone()).collect()
     }
 
     /// The warnings so far.
@@ -187,7 +190,17 @@ impl Warnings {
 
     /// Starts collecting for a request.
     pub(super) fn begin(request: &mut Request) -> Self {
+        let effect = Effect::of(request.method());
+        let mut unknown = Vec::new();
+        // Caches add conditions to reads by themselves.
+        if effect != Effect::Read {
+            let names = request.headers().keys().map(http::HeaderName::as_str);
+            let conditions = names.filter(|name| restriction::is_header(name));
+            unknown.extend(conditions.map(|name| Unknown::new(Kind::Header, "", name, &[])));
+        }
         let warnings = Self(Arc::new(Mutex::new(Notes {
+            unknown,
+            effect,
             query: request.uri().query().map(str::to_owned),
             ..Notes::default()
         })));

@@ -5,6 +5,8 @@ use std::fmt;
 use api_common::nearest;
 use text::shorten;
 
+use crate::http::error::ApiError;
+
 /// Most characters of an unknown name that are shown.
 const NAME_MAX_CHARS: usize = 80;
 /// Most known names that a warning lists.
@@ -15,12 +17,14 @@ const LISTED_MAX: usize = 12;
 pub(super) enum Kind {
     Field,
     Parameter,
+    /// Only headers that set a condition are noted.
+    Header,
 }
 
-/// A field or query parameter that the server does not know.
+/// A field, query parameter or header that the server does not know.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Unknown {
-    kind: Kind,
+    pub(super) kind: Kind,
     /// The path of the field, with its name at the end.
     pub(super) path: String,
     pub(super) nearest: Option<String>,
@@ -42,13 +46,26 @@ impl Unknown {
         }
     }
 
-    /// `unknown field "PATH"`
-    pub(super) fn title(&self) -> String {
-        let kind = match self.kind {
-            Kind::Field => "field",
-            Kind::Parameter => "parameter",
+    /// The error for a request in which it cannot be ignored.
+    pub(super) fn rejection(&self) -> ApiError {
+        let hint = match (&self.nearest, &self.expected) {
+            (Some(nearest), _) => format!("did you mean {nearest:?}?"),
+            (None, Some(expected)) => format!("expected one of {expected}."),
+            (None, None) => "this route does not take it here.".to_owned(),
         };
-        format!("unknown {kind} {:?}", self.path)
+        let title = self.title();
+        let detail = format!("{title}; {hint} Ignoring it would widen the request's effect, so nothing was done");
+        ApiError::malformed(detail).with_field(&self.path)
+    }
+
+    /// `unknown field "PATH"`
+    fn title(&self) -> String {
+        let kind = match self.kind {
+            Kind::Field => "unknown field",
+            Kind::Parameter => "unknown parameter",
+            Kind::Header => "unsupported header",
+        };
+        format!("{kind} {:?}", self.path)
     }
 }
 

@@ -10,11 +10,11 @@ use serde_json::value::RawValue;
 
 use super::*;
 use crate::auth::Right;
-use crate::http::{Json, Query, Routes, Server};
+use crate::http::{Json, Query, Routes, Server, route};
 use crate::metrics::Metrics;
 use crate::{Shutdown, Tasks};
 
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, schemars::JsonSchema)]
 struct Stop {
     #[serde(default, alias = "latitude")]
     lat: f64,
@@ -32,7 +32,7 @@ struct Trip {
     data: Option<Box<RawValue>>,
 }
 
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, schemars::JsonSchema)]
 struct Page {
     limit: Option<u8>,
 }
@@ -53,12 +53,29 @@ async fn trip(warnings: Warnings, Query(page): Query<Page>, Json(trip): Json<Tri
 
 /// The status, the warnings in headers, and the body.
 async fn post(target: &str, body: &str) -> (StatusCode, Vec<String>, String) {
+    send(http::Request::post(target), body).await
+}
+
+async fn send(request: http::request::Builder, body: &str) -> (StatusCode, Vec<String>, String) {
+    let described = [Effect::Read, Effect::Stop, Effect::Change, Effect::Bulk].map(|effect| {
+        let bare = route::post(&format!("/{effect:?}/bare"), Right::Public, async || Json(1));
+        let typed = route::post(
+            &format!("/{effect:?}/typed"),
+            Right::Public,
+            async |_: Query<Page>, _: Json<Stop>| Json(1),
+        );
+        [
+            bare.effect(effect),
+            typed.effect(effect).header::<String>("If-Match", ""),
+        ]
+    });
     let routes = Routes::new()
+        .group("effects", described.into_iter().flatten())
         .post("/trip", Right::Public, trip)
         .post("/list", Right::Public, async || Json([1]))
         .post("/empty", Right::Public, async || Json(json!({})));
     let router = Server::new(Tasks::new(Shutdown::new()), Metrics::new("test"), 1 << 20, None).router(routes);
-    let request = http::Request::post(target).body(Body::from(body.to_owned())).unwrap();
+    let request = request.body(Body::from(body.to_owned())).unwrap();
     let (head, body) = TowerToHyperService::new(router)
         .call(request)
         .await
@@ -144,4 +161,53 @@ async fn headers_stay_short_and_printable() {
     assert!(headers.last().unwrap().ends_with(" more warnings"));
     let body: Value = serde_json::from_str(&body).unwrap();
     assert_eq!(body["warnings"].as_array().unwrap().len(), 91);
+}
+
+#[tokio::test]
+async fn the_effect_decides_between_a_warning_and_a_rejection() {
+    let (restriction, other) = (&["Change", "Bulk"][..], &["Bulk"][..]);
+    for (query, header, body, rejecting) in [
+        ("dry_run", "accept", "{}", restriction),
+        ("dry-rnu=1", "accept", "{}", restriction),
+        ("version=3", "accept", "{}", restriction),
+        ("", "if-none-match", "{}", restriction),
+        ("", "x-dry-run", "{}", restriction),
+        ("", "accept", r#"{"isDryRun":true}"#, restriction),
+        ("", "accept", "\u{feff}{\"ifStatus\":1}", restriction),
+        ("", "accept", r#"{"a":1,"options":{"validate_only":true}}"#, restriction),
+        ("drone=1", "accept", "{}", other),
+        (
+            "",
+            "accept",
+            r#"{"version":1,"iface":1,"rerun":1,"dry_ice":1,"expected_at":1}"#,
+            other,
+        ),
+    ] {
+        for effect in ["Read", "Stop", "Change", "Bulk"] {
+            for route in ["bare", "typed"] {
+                let target = format!("/{effect}/{route}?{query}");
+                let (status, warnings, text) = send(http::Request::post(&target).header(header, "*"), body).await;
+                let is_right = if rejecting.contains(&effect) {
+                    status == 400 && text.contains("nothing was done")
+                } else {
+                    status == 200 && !warnings.is_empty()
+                };
+                assert!(is_right, "{target} {header} {body}: {status} {text}");
+            }
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_bulk_route_takes_only_what_it_declares_and_empty_bodies() {
+    let declared = http::Request::post("/Bulk/typed?limit=1").header("if-match", "*");
+    let accepted = (StatusCode::OK, vec![], "1".to_owned());
+    assert_eq!(send(declared, r#"{"lat":1}"#).await, accepted);
+    for body in ["", "\n", "{ }", "null"] {
+        assert_eq!(post("/Bulk/bare?", body).await, accepted, "{body}");
+    }
+    for body in ["7", "[]", "a=1", "{", &" ".repeat(100_000)] {
+        assert_eq!(post("/Bulk/bare", body).await.0, 400, "{body:.9}");
+    }
+    assert_eq!(post("/Change/bare", "a=1&dry_run=1").await.0, 400);
 }

@@ -1,0 +1,44 @@
+//! Rejects a member at the top of a document that is meant as an option. Ignoring it could replace all zones.
+
+use api_common::restriction;
+
+use super::json::{Object, normal};
+use super::own::FIELDS;
+use crate::REQUEST_BODY;
+use crate::error::Reason;
+use crate::place::Place;
+
+/// Members that only other formats have.
+const FOREIGN: [&str; 5] = ["value", "features", "UASZoneList", "type", "geometry"];
+/// Our options that keep zones, and other words for them.
+const EDITS: [&str; 7] = ["add", "ad", "remove", "except", "append", "merge", "mode"];
+/// The beginnings of names that describe a document.
+#[rustfmt::skip]
+const ANNOTATIONS: [&str; 10] = ["$", "_", "comment", "note", "description", "title", "source", "author", "licen", "meta"];
+
+pub(super) fn check(object: &Object<'_>, place: &Place) -> Result<(), Reason> {
+    let is_foreign = object.any(&FOREIGN).is_some();
+    let known: &[&str] = match object.get("document") {
+        Some(_) => &["file", "role", "document"],
+        None if is_foreign => &[],
+        None => &FIELDS,
+    };
+    // Files and whole cities have foreign properties. What a request says about a part of the city has none.
+    let is_strict = place.file.split('[').next() == Some(REQUEST_BODY)
+        && !is_foreign
+        && object.any(&["bounds", "bbox", "area"]).is_none();
+    for (field, _) in object.unknown(known) {
+        let expected = if restriction::is_field(&field) {
+            "a dry run as ?dry_run=true or --dry-run, and a condition as If-Match"
+        } else if EDITS.contains(&normal(&field).as_str()) {
+            r#"add, remove or except in a document of its own: [{"add": true}, ZONES]"#
+        } else if is_strict && !ANNOTATIONS.iter().any(|start| field.starts_with(start)) {
+            "a field of `GET /zones`, add, remove, except, replace or comment"
+        } else {
+            continue;
+        };
+        let got = "unknown here".to_owned();
+        return Err(Reason::Value { field, got, expected });
+    }
+    Ok(())
+}
