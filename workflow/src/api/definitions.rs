@@ -117,6 +117,7 @@ pub(super) async fn set_status(
 pub(super) async fn remove(
     app: AppState,
     Owner(owner): Owner,
+    warnings: Warnings,
     Path((id, version)): Path<(DefinitionId, String)>,
 ) -> JsonResult<ChangedDefinition> {
     let change = app.write(move |engine, tx, now| {

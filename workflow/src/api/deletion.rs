@@ -6,7 +6,7 @@ use std::sync::Arc;
 use axum::extract::State;
 use db::Transaction;
 use error::Error;
-use service::http::{ApiError, Json, Path, detached};
+use service::http::{ApiError, Json, Path, Warnings, detached};
 use workflow_api::WorkflowId;
 use workflow_api::privacy::{DeletedWorkflow, EraseRequest, Erased};
 
@@ -56,6 +56,7 @@ pub(super) async fn delete_descendants(app: &App, cause: Cause) -> Result<(), Ap
 pub(super) async fn erase(
     State(app): AppState,
     Owner(owner): Owner,
+    warnings: Warnings,
     Json(body): Json<EraseRequest>,
 ) -> JsonResult<Erased> {
     let data_subject = key("data_subject", &body.data_subject)?;

@@ -739,7 +739,7 @@ class Configuration3(TypedDict):
 
 class Person(TypedDict):
     after: NotRequired[str | None]
-    """For an export: the `next` of the previous page."""
+    """For an export: the `next` of the previous page. An erasure rejects it."""
     data_subject: str
     """The person, as `metadata.data_subject` of submissions names them."""
 
