@@ -3,11 +3,16 @@
 import re
 from typing import Any
 
+from installation import PATIENCE_SEC, wait_for
+
 # Written from docs/reference/api.md, not from the code. A route that matches none is an ordinary change.
 BULK = (
     r"\w+ /(zones|ring|ring/change|damage/rescue)|DELETE (/fleet/out-of-service|/kv|.*/tenants/x|.*recurse)"
     r"|POST .*/(erase|cleanup|replay|bulk/cancel|distribution/x/cancel)"
 )
+# A misspelt `overlap_sec` would change how long the old secret is valid.
+STRICT_QUERY = "POST /keys/x/rotate"
+SESSION = "00000000-0000-0000-0000-000000000000"
 STOP = r"PUT .*/out-of-service"
 READ = r"POST .*/(export|validate|bulk/status|snapshot|scenarios/run)"
 # Messages between our own servers, an empty key, and the parts of Consul's API that only return an error.
@@ -34,12 +39,25 @@ RESTRICTIONS = [
 OTHERS = [("query", "colour"), ("body", "colour")]
 
 
+def call(system: Any, server: str, line: str, *rest: object) -> Any:
+    """Repeats a request that gets 503, as it does while a busy machine delays the check of its key."""
+
+    def attempt() -> Any:
+        response = system.call(server, line, system.admin, *rest)
+        return response.status != 503 and response
+
+    response = wait_for(attempt, PATIENCE_SEC)
+    assert response, f"{server} stays unavailable for {line}"
+    return response
+
+
 def is_rejected(system: Any, server: str, route: str, place: str, name: str) -> bool:
     query, fields = next((valid for pattern, valid in VALID.items() if re.fullmatch(pattern, route)), ("", {}))
     line = f"{route}{'&' if '?' in route else '?'}{query}&{name if place == 'query' else ''}"
+    line = re.sub(r"(/v1/session/\w+)/x", rf"\1/{SESSION}", line)
     fields = fields | ({name: True} if place == "body" else {})
     body = [fields] if route.endswith("/txn") else fields
-    response = system.call(server, line, system.admin, body, {name: "1"} if place == "header" else {})
+    response = call(system, server, line, body, {name: "1"} if place == "header" else {})
     detail = response.body.get("detail", "") if isinstance(response.body, dict) else str(response.body)
     return response.status in (400, 422) and name.lower() in detail.lower()
 
@@ -52,12 +70,12 @@ def cases(route: str) -> list[tuple[str, str, bool]]:
         return [(place, name, True) for place, name in RESTRICTIONS + OTHERS]
     has_fields = not re.fullmatch(WITHOUT_FIELDS, route)
     rejected = [(place, name, True) for place, name in RESTRICTIONS if has_fields or place != "body"]
-    return [*rejected, ("query", "colour", False)]
+    return [*rejected, ("query", "colour", route == STRICT_QUERY)]
 
 
 def check_routes(checks: Any, system: Any) -> None:
     for server in ("gateway", "kvfront", "consul", "kvstore_a", "distributor", "workflow", "dispatcher", "drone"):
-        table = system.call(server, "GET /rights", system.admin).body["items"]
+        table = call(system, server, "GET /rights").body["items"]
         routes = [f"{route['method']} {re.sub('{.*?}', 'x', route['path'])}" for route in table]
         routes += [f"{route}?recurse" for route in routes if route.startswith("DELETE /v1/kv")]
         routes = [route for route in routes if not re.fullmatch(EXEMPT, route)]
@@ -68,12 +86,12 @@ def check_routes(checks: Any, system: Any) -> None:
             if is_rejected(system, server, route, place, name) != expected
         ]
         checks.check(f"{server}: {len(routes)} routes reject exactly what they must not ignore", not wrong, wrong)
-    stop = system.call("gateway", "GET /fleet/out-of-service", system.admin).body
+    stop = call(system, "gateway", "GET /fleet/out-of-service").body
     checks.check("the fleet was stopped, and not resumed", stop["out_of_service"] is not None, stop)
 
 
 def check_tenant(checks: Any, system: Any) -> None:
-    shown = system.call("distributor", "GET /api/v1/tenants/y", system.admin).body
+    shown = call(system, "distributor", "GET /api/v1/tenants/y").body
     bodies = [{"status": "suspended", "colour": 1}, {"status": "active", "colour": 1}, shown]
-    got = [system.call("distributor", "PATCH /api/v1/tenants/y", system.admin, body).status for body in bodies]
+    got = [call(system, "distributor", "PATCH /api/v1/tenants/y", body).status for body in bodies]
     checks.check("resuming a tenant rejects an unknown field, but not what GET returns", got == [200, 400, 200], got)
