@@ -58,7 +58,7 @@ impl Adapter {
             stop,
         ));
         let adapter = Arc::new(Self {
-            reaper: Reaper::new(Arc::clone(&keys), Arc::clone(&queries)),
+            reaper: Reaper::new(Arc::clone(&keys)),
             queries,
             keys,
             options,
@@ -71,7 +71,6 @@ impl Adapter {
                 () = stop.stopped() => {}
                 () = running.watch_on_demand() => {}
                 () = running.reaper.poll_sessions() => {}
-                () = running.reaper.alert_holders() => {}
                 () = running.reaper.sweep() => {}
             }
         });

@@ -2,6 +2,8 @@
 //!
 //! It polls the sessions whose keys this adapter has seen. A permanent watch would instead make every write of the store more expensive.
 //! While blocking queries keep a watch open anyway, that reports the end of a session at once.
+//!
+//! It slows down with the number of sessions. That only keeps locks held for longer, and no holder relies on it to learn of a loss.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,32 +12,29 @@ use futures_util::stream::{self, StreamExt as _};
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
-use crate::error::{Error, Result};
+use crate::error::Result;
 use crate::keys::{Keys, PARALLEL_KEYS};
 use crate::locked;
 use crate::model::KEY_PREFIX;
 use crate::model::record::Key;
 use crate::model::session::SessionId;
-use crate::queries::Queries;
 
 /// The precision of the times at which sessions are checked.
 const TICK: Duration = Duration::from_millis(100);
 /// The pause between two sweeps.
 const SWEEP_EVERY: Duration = Duration::from_secs(60);
-/// The pause between two pages of a sweep, between two alerts, and after an error.
+/// The pause between two pages of a sweep, and after an error.
 const PAUSE: Duration = Duration::from_secs(1);
 
 pub(crate) struct Reaper {
     keys: Arc<Keys>,
-    queries: Arc<Queries>,
     wake: Notify,
 }
 
 impl Reaper {
-    pub(crate) fn new(keys: Arc<Keys>, queries: Arc<Queries>) -> Self {
+    pub(crate) fn new(keys: Arc<Keys>) -> Self {
         Self {
             keys,
-            queries,
             wake: Notify::new(),
         }
     }
@@ -59,29 +58,11 @@ impl Reaper {
     async fn check(&self, id: SessionId) {
         let next = match self.keys.sessions.get(id).await {
             Ok(None) => return self.keys.free_keys_of(id).await,
-            Ok(Some(session)) => {
-                locked(&self.keys.held).verify(id);
-                session.time_left(self.keys.store.now_ms())
-            }
+            Ok(Some(session)) => session.time_left(self.keys.store.now_ms()),
             Err(_) => Some(PAUSE),
         };
         if let Some(delay) = next {
             locked(&self.keys.held).check_within(id, delay);
-        }
-    }
-
-    /// Fails the blocking queries of keys whose sessions cannot be checked. Never returns.
-    ///
-    /// A holder watches its key to learn when it loses the lock. Behind a network partition it would wait in silence, while its session expires
-    /// and another client takes over. This loop uses no store, so an outage does not slow it down.
-    pub(crate) async fn alert_holders(&self) {
-        let error = Error::unavailable(
-            "cannot check whether the session that holds this key is still live; nothing was changed",
-        );
-        loop {
-            sleep(PAUSE).await;
-            let keys = locked(&self.keys.held).unverified();
-            keys.iter().for_each(|key| self.queries.fail(key.stored(), &error));
         }
     }
 

@@ -11,7 +11,7 @@ use crate::error::{Error, Result};
 use crate::model::index::IndexClock;
 use crate::model::session::{Scope, Session, SessionId, SessionSpec};
 use crate::model::{SESSION_PREFIX, decode, encode};
-use crate::store::{Store, Swap, Version};
+use crate::store::{ReadFailures, Store, Swap, Version};
 
 /// The most attempts to renew or destroy a session. Only its own concurrent renewals conflict.
 const MAX_ATTEMPTS: usize = 64;
@@ -20,6 +20,7 @@ const MAX_ATTEMPTS: usize = 64;
 pub(crate) struct Sessions {
     pub(crate) store: Arc<dyn Store>,
     pub(crate) indexes: Arc<IndexClock>,
+    pub(crate) failures: Arc<ReadFailures>,
 }
 
 #[derive(Clone, Copy)]
@@ -46,9 +47,8 @@ impl Sessions {
     /// `None` if the session has ended.
     pub(crate) async fn get(&self, id: SessionId) -> Result<Option<Session>> {
         let key = id.stored();
-        self.store
-            .get(&key)
-            .await?
+        self.failures
+            .note(self.store.get(&key).await)?
             .map(|found| decode(&key, &found.json))
             .transpose()
     }
@@ -81,7 +81,7 @@ impl Sessions {
     pub(crate) async fn list(&self, scope: &Scope, max_bytes: usize) -> Result<Vec<Session>> {
         let (mut sessions, mut bytes, mut after) = (Vec::new(), 0, None);
         loop {
-            let page = self.store.scan(SESSION_PREFIX, after).await?;
+            let page = self.failures.note(self.store.scan(SESSION_PREFIX, after).await)?;
             for (key, found) in page.items {
                 let session = decode(&key, &found.json)?;
                 if scope.includes(&session) {

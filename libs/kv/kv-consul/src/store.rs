@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use tokio::sync::Notify;
 
 /// Identifies one write of a key, and is never reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -49,6 +50,21 @@ pub enum StoreError {
     /// The store does not accept a value of this size.
     #[error("{0}")]
     TooLarge(String),
+}
+
+/// Announces the failed reads of a store, so that those queued behind them need not time out one by one.
+#[derive(Default)]
+pub(crate) struct ReadFailures(Notify);
+
+impl ReadFailures {
+    pub(crate) fn note<T>(&self, result: Result<T, StoreError>) -> Result<T, StoreError> {
+        result.inspect_err(|_| self.0.notify_waiters())
+    }
+
+    /// Completes after the first failure since this call.
+    pub(crate) fn next(&self) -> impl Future<Output = ()> {
+        self.0.notified()
+    }
 }
 
 /// Receives a store's changes. It does not block.

@@ -28,7 +28,7 @@ use crate::model::session::{Holder, Scope, Session, SessionId};
 use crate::model::write::{Content, Outcome, Write};
 use crate::model::{decode, encode};
 use crate::sessions::Sessions;
-use crate::store::{Store, StoreError, Swap, Versioned};
+use crate::store::{ReadFailures, Store, StoreError, Swap, Versioned};
 
 /// An operation starts no further attempt after this time.
 pub(super) const RETRY_TIMEOUT: Duration = Duration::from_secs(5);
@@ -44,6 +44,7 @@ const PARALLEL_LISTS: usize = 4;
 pub(crate) struct Keys {
     pub(crate) store: Arc<dyn Store>,
     pub(crate) sessions: Sessions,
+    pub(crate) failures: Arc<ReadFailures>,
     pub(crate) held: Mutex<HeldKeys>,
     pub(crate) max_list_bytes: usize,
     pub(crate) list_slots: Semaphore,
@@ -62,11 +63,14 @@ impl Keys {
         metrics: &Metrics,
     ) -> Self {
         let counter = |name, help| metrics.register(name, help, Counter::default());
+        let failures = Arc::default();
         Self {
             sessions: Sessions {
                 store: Arc::clone(&store),
                 indexes: Arc::default(),
+                failures: Arc::clone(&failures),
             },
+            failures,
             store,
             held: Mutex::default(),
             max_list_bytes,
@@ -233,7 +237,7 @@ impl Keys {
     }
 
     async fn read(&self, key: &Key) -> Result<State> {
-        self.parse(key, self.store.get(key.stored()).await?)
+        self.parse(key, self.failures.note(self.store.get(key.stored()).await)?)
     }
 
     fn parse(&self, key: &Key, found: Option<Versioned>) -> Result<State> {

@@ -16,8 +16,6 @@ const MAX_KEYS: usize = 100_000;
 const CHECK_EVERY: Duration = Duration::from_secs(1);
 /// With more sessions than this, each is checked less often.
 const CHECKS_PER_SEC: usize = 200;
-/// A session counts as unverified if its check has not succeeded this long after it was due.
-const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Default)]
 pub(crate) struct HeldKeys {
@@ -29,7 +27,6 @@ pub(crate) struct HeldKeys {
 struct Holdings {
     keys: HashSet<Key>,
     check_at: Instant,
-    verified_until: Instant,
 }
 
 impl HeldKeys {
@@ -49,7 +46,6 @@ impl HeldKeys {
             let new = || Holdings {
                 keys: HashSet::new(),
                 check_at: Instant::now() + CHECK_EVERY,
-                verified_until: Instant::now() + CHECK_EVERY + CHECK_TIMEOUT,
             };
             self.sessions
                 .entry(session)
@@ -90,20 +86,6 @@ impl HeldKeys {
             }
         }
         due
-    }
-
-    /// Notes that a check has found a session live.
-    pub(crate) fn verify(&mut self, session: SessionId) {
-        if let Some(holdings) = self.sessions.get_mut(&session) {
-            holdings.verified_until = holdings.check_at.max(Instant::now()) + CHECK_TIMEOUT;
-        }
-    }
-
-    /// The keys whose sessions may have ended unseen.
-    pub(crate) fn unverified(&self) -> Vec<Key> {
-        let now = Instant::now();
-        let overdue = self.sessions.values().filter(|holdings| holdings.verified_until < now);
-        overdue.flat_map(|holdings| &holdings.keys).cloned().collect()
     }
 
     /// Brings a session's next check forward.

@@ -106,7 +106,7 @@ impl Keys {
     async fn scan(&self, prefix: &Key, detail: Detail, deadline: Instant) -> Result<Vec<(Key, Record)>> {
         let (mut records, mut bytes, mut after) = (Vec::new(), 0, None);
         loop {
-            let page = self.store.scan(prefix.stored(), after).await?;
+            let page = self.failures.note(self.store.scan(prefix.stored(), after).await)?;
             for (key, found) in page.items {
                 let key = Key::from_stored(&key);
                 let record = self.observe(&key, &found)?;

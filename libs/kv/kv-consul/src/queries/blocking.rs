@@ -3,22 +3,28 @@
 //! Requests with the same query form a topic, and share its reads and response bodies. A topic reads again when a request joins, when the
 //! store reports a change of its keys, and when the watch starts or has a gap. So every change is followed by a read, and none is missed.
 //! A request gets only the result of a read that began after it joined, which keeps it linearizable. No result is kept between reads.
+//!
+//! A holder watches its key to learn when it loses the lock. Behind a network partition it would wait in silence, while its session expires
+//! and another client takes over. So each topic checks the holders in its result, and fails its requests if it cannot. The deadlines of
+//! checks and reads include their wait for a slot, so other keys and queries cannot postpone them.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
 use prometheus_client::metrics::gauge::Gauge;
 use service::Shutdown;
 use service::metrics::Metrics;
-use tokio::sync::{Notify, Semaphore, oneshot};
-use tokio::time::{Instant, sleep};
+use tokio::sync::{Notify, Semaphore, SemaphorePermit, oneshot};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::query::{Query, View};
 use crate::error::{Error, Result};
-use crate::keys::Keys;
+use crate::keys::{Keys, PARALLEL_KEYS};
 use crate::locked;
 use crate::model::index::Fingerprint;
+use crate::model::session::SessionId;
 
 /// Topics of single keys that read at a time. A gap makes all of them read.
 const PARALLEL_READS: usize = 128;
@@ -30,6 +36,14 @@ const WAKE_BATCH: usize = 16;
 const RETRY_FOR: Duration = Duration::from_secs(3);
 /// The pause before such a retry.
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
+/// The pause between two checks of a topic's holders.
+const CHECK_EVERY: Duration = Duration::from_secs(2);
+/// A topic fails its requests if a holder cannot be checked for this long.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
+/// The holders in one check. Those of a longer list take turns, and an outage fails any turn.
+const HOLDERS_PER_CHECK: usize = 400;
+/// The holders that all topics together check at a time.
+const PARALLEL_CHECKS: usize = 128;
 /// The watch stays open for at least this long after the last blocking query began.
 const LINGER: Duration = Duration::from_secs(10);
 
@@ -39,6 +53,7 @@ pub(crate) struct Queries {
     topics: Mutex<HashMap<String, HashMap<Query, Arc<Topic>>>>,
     reads: Semaphore,
     lists: Semaphore,
+    checks: Semaphore,
     blocked: Gauge,
     max_blocked: usize,
     arrived: Notify,
@@ -57,6 +72,9 @@ struct TopicState {
     next_number: u64,
     needs_read: bool,
     has_reader: bool,
+    /// Those of the last successful read.
+    holders: Arc<[SessionId]>,
+    has_checker: bool,
     /// The last result, and the first waiter that was not compared with it.
     compared: Option<(Fingerprint, u64)>,
 }
@@ -89,6 +107,7 @@ impl Queries {
             topics: Mutex::default(),
             reads: Semaphore::new(PARALLEL_READS),
             lists: Semaphore::new(PARALLEL_LISTS),
+            checks: Semaphore::new(PARALLEL_CHECKS),
             blocked: metrics.register(
                 "consul_blocking_queries",
                 "Blocking queries that are waiting",
@@ -144,27 +163,11 @@ impl Queries {
 
     /// Makes the topics that cover a key of the store read again.
     pub(crate) fn changed(self: &Arc<Self>, key: &str) {
-        self.for_topics_of(key, |topic| self.schedule_read(topic));
-    }
-
-    /// Ends the blocking queries that cover a key of the store.
-    pub(crate) fn fail(&self, key: &str, error: &Error) {
-        self.for_topics_of(key, |topic| {
-            for (_, waiter) in locked(&topic.state)
-                .waiters
-                .extract_if(.., |_, waiter| waiter.is_blocking())
-            {
-                let _ = waiter.result.send(Err(error.clone()));
-            }
-        });
-    }
-
-    fn for_topics_of(&self, key: &str, visit: impl Fn(&Arc<Topic>)) {
         let topics = locked(&self.topics);
         for target in (1..=key.len()).filter_map(|end| key.get(..end)) {
             for topic in topics.get(target).into_iter().flat_map(HashMap::values) {
                 if topic.query.is_list() || target == key {
-                    visit(topic);
+                    self.schedule_read(topic);
                 }
             }
         }
@@ -220,42 +223,133 @@ impl Queries {
     }
 
     async fn read_while_needed(self: Arc<Self>, topic: Arc<Topic>) {
+        while locked(&topic.state).keeps_reader() {
+            let (deadline, failure) = (Instant::now() + RETRY_FOR, self.keys.failures.next());
+            let outage = async {
+                sleep_until(deadline).await;
+                failure.await;
+            };
+            let (result, first_late, _slot) = tokio::select! {
+                biased;
+                read = self.read_in_turn(&topic, deadline) => match read {
+                    Some(read) => read,
+                    None => continue,
+                },
+                () = outage => {
+                    topic.fail("timed out while reads of the KV were failing").await;
+                    continue;
+                }
+            };
+            let outdated = locked(&topic.state).take_outdated(&result, first_late);
+            if let Ok(view) = &result {
+                self.schedule_checks(&topic, view);
+            }
+            respond(outdated, &result).await;
+        }
+    }
+
+    /// Returns the result, the first waiter that came too late for it, and the slot. `None` if all waiters have left the queue.
+    async fn read_in_turn(
+        &self,
+        topic: &Topic,
+        retry_until: Instant,
+    ) -> Option<(Result<View>, u64, SemaphorePermit<'_>)> {
         let slots = if topic.query.is_list() {
             &self.lists
         } else {
             &self.reads
         };
+        let slot = slots.acquire().await.expect("it is never closed");
+        let first_late = locked(&topic.state).begin_read()?;
+        let has_blocking = || locked(&topic.state).waiters.values().any(Waiter::is_blocking);
         loop {
-            // The wait for a slot counts, so that an outage fails thousands of topics without retries for each.
-            let retry_until = Instant::now() + RETRY_FOR;
-            let _slot = slots.acquire().await;
-            let Some(first_late) = locked(&topic.state).begin_read() else {
+            match Box::pin(topic.query.run(&self.keys)).await {
+                Err(Error::Store(_)) if Instant::now() < retry_until && has_blocking() => {}
+                result => return Some((result, first_late, slot)),
+            }
+            sleep(RETRY_PAUSE).await;
+        }
+    }
+
+    fn schedule_checks(self: &Arc<Self>, topic: &Arc<Topic>, view: &View) {
+        let mut state = locked(&topic.state);
+        state.holders = Arc::clone(&view.holders);
+        if !state.has_checker && state.keeps_checker() {
+            tokio::spawn(Arc::clone(self).check_while_needed(Arc::clone(topic)));
+        }
+    }
+
+    async fn check_while_needed(self: Arc<Self>, topic: Arc<Topic>) {
+        for turn in 0.. {
+            sleep(CHECK_EVERY).await;
+            let Some(holders) = locked(&topic.state).holders_to_check(turn) else {
                 return;
             };
-            let has_blocking = || locked(&topic.state).waiters.values().any(Waiter::is_blocking);
-            let result = loop {
-                match Box::pin(topic.query.run(&self.keys)).await {
-                    Err(Error::Store(_)) if Instant::now() < retry_until && has_blocking() => {}
-                    result => break result,
-                }
-                sleep(RETRY_PAUSE).await;
-            };
-            let outdated = locked(&topic.state).take_outdated(&result, first_late);
-            for (woken, waiter) in (1..).zip(outdated) {
-                let _ = waiter.result.send(result.clone());
-                if woken % WAKE_BATCH == 0 {
-                    tokio::task::yield_now().await;
-                }
+            let check = |holder| timeout(CHECK_TIMEOUT, self.confirm(&topic, holder));
+            let checks = stream::iter(holders)
+                .map(Ok)
+                .try_for_each_concurrent(PARALLEL_KEYS, check);
+            if checks.await.is_err() {
+                topic
+                    .fail("cannot check whether the session that holds this key is still live")
+                    .await;
             }
+        }
+    }
+
+    /// Returns once the session was found live, or the topic has read a result without it.
+    async fn confirm(self: &Arc<Self>, topic: &Arc<Topic>, holder: SessionId) {
+        loop {
+            let slot = self.checks.acquire().await;
+            match self.keys.sessions.get(holder).await {
+                Ok(Some(_)) => return,
+                _ if locked(&topic.state).holders.binary_search(&holder).is_err() => return,
+                Ok(None) => self.schedule_read(topic),
+                Err(error) => tracing::debug!(%error, "cannot check a holder's session"),
+            }
+            drop(slot);
+            sleep(RETRY_PAUSE).await;
         }
     }
 }
 
+async fn respond(waiters: impl IntoIterator<Item = Waiter>, result: &Result<View>) {
+    for (woken, waiter) in (1..).zip(waiters) {
+        let _ = waiter.result.send(result.clone());
+        if woken % WAKE_BATCH == 0 {
+            tokio::task::yield_now().await;
+        }
+    }
+}
+
+impl Topic {
+    async fn fail(&self, reason: &str) {
+        let waiters = std::mem::take(&mut locked(&self.state).waiters);
+        let error = Error::unavailable(format!("{reason}; nothing was changed"));
+        respond(waiters.into_values(), &Err(error)).await;
+    }
+}
+
 impl TopicState {
-    /// Returns the number of the first waiter that comes too late for this read, or `None` if no read is needed.
+    fn keeps_reader(&mut self) -> bool {
+        self.has_reader = self.needs_read && !self.waiters.is_empty();
+        self.has_reader
+    }
+
+    fn keeps_checker(&mut self) -> bool {
+        self.has_checker = !self.holders.is_empty() && !self.waiters.is_empty();
+        self.has_checker
+    }
+
+    fn holders_to_check(&mut self, turn: usize) -> Option<Vec<SessionId>> {
+        let mut turns = self.keeps_checker().then(|| self.holders.chunks(HOLDERS_PER_CHECK))?;
+        turns.nth(turn % turns.len()).map(<[_]>::to_vec)
+    }
+
+    /// Returns the number of the first waiter that comes too late for this read, or `None` if nobody waits.
     fn begin_read(&mut self) -> Option<u64> {
-        self.has_reader = std::mem::take(&mut self.needs_read) && !self.waiters.is_empty();
-        self.has_reader.then_some(self.next_number)
+        self.needs_read = false;
+        (!self.waiters.is_empty()).then_some(self.next_number)
     }
 
     /// Removes the waiters that get this result.

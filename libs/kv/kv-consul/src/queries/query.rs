@@ -1,5 +1,8 @@
 //! The kinds of reads, and their results as response bodies.
 
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use bytes::Bytes;
 
@@ -31,6 +34,8 @@ pub(crate) struct View {
     pub(crate) fingerprint: Fingerprint,
     /// `None` if nothing was found.
     pub(crate) body: Option<Bytes>,
+    /// The sessions that hold its keys, or the one session that it shows. Sorted.
+    pub(super) holders: Arc<[SessionId]>,
 }
 
 impl Query {
@@ -90,6 +95,7 @@ impl Query {
                 let session = keys.sessions.get(*id).await?.filter(|session| scope.includes(session));
                 View {
                     fingerprint: Fingerprint::Key(session.as_ref().map_or(0, |session| session.index)),
+                    holders: session.iter().map(|session| session.id).collect(),
                     ..View::of_sessions(session.as_slice())
                 }
             }
@@ -106,6 +112,7 @@ impl View {
         Self {
             fingerprint: Fingerprint::Key(record.modify_index),
             body,
+            holders: record.holder().iter().map(|holder| holder.session).collect(),
         }
     }
 
@@ -113,9 +120,11 @@ impl View {
         // Delete markers stay out of the digest, or their expiry would look like a change.
         let items = existing(records).map(|(key, record)| (key.name().as_bytes(), record.modify_index));
         let newest = records.iter().map(|(_, record)| record.modify_index).max();
+        let holders = records.iter().filter_map(|(_, record)| Some(record.holder()?.session));
         Self {
             fingerprint: Fingerprint::of_list(items, newest.unwrap_or(0)),
             body,
+            holders: BTreeSet::from_iter(holders).into_iter().collect(),
         }
     }
 
@@ -127,6 +136,7 @@ impl View {
         Self {
             fingerprint: Fingerprint::of_list(items, newest.unwrap_or(0)),
             body: Some(encode(&sessions.iter().map(Session::info).collect::<Vec<_>>()).into()),
+            holders: Arc::default(),
         }
     }
 }

@@ -23,6 +23,8 @@ pub(super) struct Memory {
     pub(super) fault_rate: f64,
     /// Reads of keys with this prefix fail.
     pub(super) unreadable: Option<&'static str>,
+    /// Gets and scans with this prefix fail only after a timeout, as behind a partition.
+    pub(super) unreachable: Option<String>,
     pub(super) gets: usize,
     rng: StdRng,
     started: Instant,
@@ -36,6 +38,7 @@ impl Memory {
             changes: broadcast::Sender::new(8),
             fault_rate: 0.0,
             unreadable: None,
+            unreachable: None,
             gets: 0,
             rng: StdRng::seed_from_u64(seed),
             started: Instant::now(),
@@ -89,6 +92,18 @@ impl Connection {
         }
     }
 
+    async fn reach(&self, key: &str) -> Result<(), StoreError> {
+        if locked(&self.memory)
+            .unreachable
+            .as_ref()
+            .is_some_and(|prefix| key.starts_with(prefix))
+        {
+            sleep(Duration::from_secs(2)).await;
+            return Err(StoreError::Unavailable("timed out".to_owned()));
+        }
+        self.travel().await
+    }
+
     async fn apply(
         self,
         key: String,
@@ -111,7 +126,7 @@ impl Connection {
 #[async_trait]
 impl Store for Connection {
     async fn get(&self, key: &str) -> Result<Option<Versioned>, StoreError> {
-        self.travel().await?;
+        self.reach(key).await?;
         let found = {
             let mut memory = locked(&self.memory);
             if memory.unreadable.is_some_and(|prefix| key.starts_with(prefix)) {
@@ -142,12 +157,13 @@ impl Store for Connection {
 
     /// One key a page, so that every scan can be torn.
     async fn scan(&self, prefix: &str, after: Option<String>) -> Result<Page, StoreError> {
-        self.travel().await?;
+        self.reach(prefix).await?;
         let memory = locked(&self.memory);
         let found = memory
             .values
-            .iter()
-            .find(|(key, _)| key.starts_with(prefix) && Some(*key) > after.as_ref());
+            .range(after.clone().unwrap_or_else(|| prefix.to_owned())..)
+            .find(|(key, _)| Some(*key) > after.as_ref())
+            .filter(|(key, _)| key.starts_with(prefix));
         Ok(Page {
             items: Vec::from_iter(found.map(|(key, value)| (key.clone(), value.clone()))),
             next: found.map(|(key, _)| key.clone()),
