@@ -22,6 +22,8 @@ use crate::secret::Secret;
 use crate::store::Store;
 use crate::token::{self, DERIVED, LINK};
 
+const UNKNOWN_KEY: &str = "the key is unknown, revoked or expired";
+
 /// The state with which a server checks credentials under `SECURE=1`.
 pub(crate) struct Authenticator {
     pub(crate) secret: Secret,
@@ -172,25 +174,28 @@ impl KvParts {
             if !self.mirror.is_fresh(now) {
                 return Err(cannot_check("the KV does not answer"));
             }
-            let entry = self.mirror.find(id, sha256, now);
-            let entry = entry.ok_or_else(|| {
+            self.mirror.find(id, sha256, now).ok_or_else(|| {
                 unauthorized(if self.mirror.is_foreign(id) {
                     "the key was made with another SECRET than this server has; after a restore, start with the SECRET of the saved installation"
                 } else {
-                    "the key is unknown, revoked or expired"
+                    UNKNOWN_KEY
                 })
-            })?;
-            Ok(Authentication {
-                principal: entry.principal.clone(),
-                expires_at: entry.record.expires_at,
             })
         };
-        if let Ok(accepted) = look_up() {
-            return Ok(accepted);
+        let mut found = look_up();
+        if found.is_err() {
+            // Another server may have made the key a moment ago.
+            drop(Box::pin(self.mirror.catch_up()).await);
+            found = look_up();
         }
-        // Another server may have made the key a moment ago.
-        drop(Box::pin(self.mirror.catch_up()).await);
-        look_up()
+        let entry = found?;
+        if self.mirror.lags() && Box::pin(self.mirror.is_revoked(id, sha256, &entry)).await {
+            return Err(unauthorized(UNKNOWN_KEY));
+        }
+        Ok(Authentication {
+            principal: entry.principal.clone(),
+            expires_at: entry.record.expires_at,
+        })
     }
 }
 

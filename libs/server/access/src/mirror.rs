@@ -3,9 +3,12 @@
 //! Whoever changes a record then writes `auth:revision`. The mirror reads that one key twice a second, and all records when it has
 //! changed. It does not use `GET /watch`, because a single watcher makes kvfront follow every write of every node. A read also proves
 //! that a quorum was reached, which a quiet stream does not.
+//!
+//! Reading all records takes longer the more there are. While the copy lags, a credential's own records are read directly, so a
+//! revocation does not wait for the others.
 
 use std::collections::{HashMap, HashSet};
-use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
+use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard};
 use std::time::Duration;
 
 use kv_client::{KvError, RawValue, Version, Versioned};
@@ -31,6 +34,10 @@ const READ_GAP: Duration = Duration::from_millis(25);
 const SCAN_EVERY: Duration = Duration::from_secs(20);
 /// Longest wait of a request for such a read.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
+/// A record is read directly if it was not confirmed for this long. With a stream's recheck, a revocation then applies within 2 s.
+const LAG_MAX: Duration = Duration::from_millis(1_250);
+/// Longest wait for a direct read. After it, the server counts as cut off, and the copy decides.
+const DIRECT_READ_TIMEOUT: Duration = Duration::from_millis(500);
 /// Records that are read at a time.
 const PAGE: usize = 1_000;
 
@@ -38,6 +45,8 @@ pub(crate) struct Entry {
     pub(crate) record: Record,
     pub(crate) principal: Principal,
     version: Version,
+    /// The start of the last direct read that found this version.
+    confirmed_at: Mutex<Option<Instant>>,
 }
 
 pub(crate) struct Mirror {
@@ -93,6 +102,37 @@ impl Mirror {
             accepting(&entry.principal.id, key_sha256)?;
         }
         Some(Arc::clone(entry))
+    }
+
+    /// Whether the copy is behind although the KV responds.
+    pub(crate) fn lags(&self) -> bool {
+        matches!(*self.last_read.borrow(), (begun, Ok(())) if begun.elapsed() > LAG_MAX)
+    }
+
+    /// Whether the KV shows that a token which [`Self::find`] has accepted is revoked, or else the key of its session.
+    pub(crate) async fn is_revoked(&self, id: &str, sha256: &str, entry: &Entry) -> bool {
+        let confirmed_at = || entry.confirmed_at.lock().unwrap_or_else(PoisonError::into_inner);
+        if confirmed_at().is_some_and(|at| at.elapsed() <= LAG_MAX) {
+            return false;
+        }
+        let (begun, mut is_unchanged) = (Instant::now(), false);
+        let key = entry
+            .record
+            .key_sha256
+            .as_deref()
+            .map(|sha256| (entry.principal.id.as_str(), sha256));
+        for (id, sha256) in std::iter::once((id, sha256)).chain(key) {
+            match timeout(DIRECT_READ_TIMEOUT, self.store.get::<Record>(&key_of(id))).await {
+                Ok(Ok(Some((record, version)))) if record.accepts(sha256, self.store.now()) => {
+                    is_unchanged |= version == entry.version;
+                }
+                Ok(Ok(_)) => return true,
+                Ok(Err(_)) | Err(_) => return false,
+            }
+        }
+        // After a rotation, the verdict on one secret says nothing about the other.
+        *confirmed_at() = is_unchanged.then_some(begun);
+        false
     }
 
     /// Whether the API key with this id is stored, but not sealed with this server's secret.
@@ -193,6 +233,7 @@ impl Mirror {
             principal: record.identity.clone().into(),
             record,
             version: item.version,
+            confirmed_at: Mutex::default(),
         }))
     }
 

@@ -174,6 +174,27 @@ async fn a_mirror_without_news_for_thirty_seconds_answers_503() {
 }
 
 #[tokio::test]
+async fn a_revocation_does_not_wait_for_the_scan_of_other_records() {
+    let kv = FakeKv::start().await;
+    let server = Installation::start(&kv, None).await;
+    let ([id, key], [_, other]) = (server.key(None).await, server.key(None).await);
+    let session = server.log_in(&key).await.unwrap();
+    assert_eq!(server.status(&session).await, 200);
+    // No scan ends during this test.
+    (0..5_000).for_each(|number| kv.set(&format!("auth:other:{number}"), &0));
+    kv.shorten_pages(1);
+    kv.delay(std::time::Duration::from_millis(50));
+    server.admin(Method::DELETE, &format!("/keys/{id}"), &Value::Null).await;
+    for revoked in [key, session] {
+        eventually("it is rejected", async || {
+            (server.status(&revoked).await == 401).then_some(())
+        })
+        .await;
+    }
+    assert_eq!(server.status(&other).await, 200);
+}
+
+#[tokio::test]
 async fn the_audit_log_is_read_in_pages_without_gaps() {
     let kv = FakeKv::start().await;
     let server = Installation::start(&kv, None).await;
