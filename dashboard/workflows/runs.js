@@ -6,7 +6,7 @@ import { el, setAttribute, setText } from "/dashboard/dom.js";
 import { get } from "/dashboard/view-api.js";
 import { setLine } from "/dashboard/view-parts.js";
 import { makeRow, PagedList } from "/dashboard/workflows/list.js";
-import { catchFocus, go, panel, runAddress, runState, showState, worded } from "/dashboard/workflows/parts.js";
+import { catchFocus, go, panel, runAddress, runState, showState, word, worded } from "/dashboard/workflows/parts.js";
 import { RunPane } from "/dashboard/workflows/run.js";
 
 const PAGE_ROWS = 50;
@@ -83,7 +83,8 @@ export class Runs {
   showRow({ control, name, badge, note, time }, run) {
     setText(name, run.definition);
     showState(badge, runState(run));
-    setText(note, run.business_key ?? "");
+    setText(note, [run.warning && word("effectMayRemain"), run.business_key].filter(Boolean).join(" · "));
+    note.classList.toggle("flow-error", Boolean(run.warning));
     setText(time, timeOf(run.started_at));
     setAttribute(control, "aria-current", run.workflow_id === this.run.id);
     setAttribute(control, "data-gone", Boolean(run.isGone));

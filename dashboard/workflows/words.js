@@ -57,6 +57,7 @@ addViewWords({
   started: ["Started", "Inizio"],
   ended: ["Ended", "Fine"],
   id: ["Run ID", "ID dell’esecuzione"],
+  effectMayRemain: ["An effect may remain", "Un effetto può rimanere"],
   warnings: ["Warnings", "Avvisi"],
   data: ["Input and output", "Dati in ingresso e in uscita"],
   input: ["Input", "Dati in ingresso"],

@@ -118,6 +118,16 @@ def test_an_approver_notices_the_heavy_parcel_and_approves_it(page: Page, system
     expect(link(page, "Workflows")).not_to_have_attribute("data-waiting", "1")
 
 
+def test_a_run_warns_that_an_effect_may_remain(page: Page, system: System) -> None:
+    start(system, "unsure", call("pay", 500, retry={"max_attempts": 1}, compensate={"action": "POST 204"}))
+    visit(page, system, "")
+    field(page, "Definition").fill("unsure")
+    rows = page.get_by_test_id("workflow")
+    expect(rows).to_have_text([re.compile("An effect may remain")])
+    rows.click()
+    expect(page.locator(".flow-summary").first).to_contain_text('the effect of step "pay" may remain')
+
+
 def test_a_step_says_why_it_hangs_and_its_link_can_be_shared(page: Page, system: System) -> None:
     slow = {"max_attempts": 5, "delays": ["1h"]}
     pay = call("pay", 500, "reserve", retry=slow, parameters={"account": LONG_NUMBER}, headers={"X-Order": "B-7"})

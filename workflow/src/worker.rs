@@ -14,6 +14,7 @@ use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 use jobs::queue::{self, settle, settle_with_lane};
 use jobs::{Job, LaneHealth, Next, Outcome, SettleError, Settled, TaskHandler};
 use outbound::Reply;
+use outbound::meaning::Meaning;
 use workflow_api::WorkflowId;
 use workflow_api::progress::ProgressBatch;
 
@@ -49,6 +50,8 @@ pub(crate) struct Worker {
 pub(crate) struct Attempt {
     result: AttemptResult,
     reply: Option<Reply>,
+    /// The status, if it may hide an effect.
+    server_error: Option<u16>,
     /// When a step's request began, and how long it took.
     timing: Option<(Timestamp, Duration)>,
 }
@@ -58,6 +61,7 @@ impl From<AttemptResult> for Attempt {
         Self {
             result,
             reply: None,
+            server_error: None,
             timing: None,
         }
     }
@@ -252,7 +256,16 @@ impl Worker {
         } else {
             classify(&method, &reply, &end)
         };
+        // Our own services say so when an outcome is unknown.
+        let is_internal = |service| self.client.is_internal(&request.service, &service);
+        let may_hide_effect = Meaning::of(&method, reply.status).may_hide_effect
+            && !self
+                .client
+                .find(&call.owner, &request.service)
+                .await
+                .is_ok_and(|found| found.is_some_and(is_internal));
         Ok(Attempt {
+            server_error: may_hide_effect.then_some(reply.status.as_u16()),
             reply: Some(reply),
             ..result.into()
         })
@@ -351,6 +364,11 @@ impl Worker {
             .flat_map(warnings)
             .filter(|text| step.run == key.run && step.takes_warning(text));
         events.extend(unseen.map(|text| Event::StepWarned(key.step, text)));
+        let has_undo =
+            key.purpose == Purpose::Call && workflow.definition.steps[key.step].kind.compensation().is_some();
+        if let Some(status) = attempt.server_error.filter(|_| has_undo && step.server_error.is_none()) {
+            events.insert(0, Event::ServerFailed(key, status));
+        }
         if events.is_empty() {
             return Ok((settled, Next::default()));
         }

@@ -102,7 +102,7 @@ pub(super) async fn cancel(
     check_count("workflow_ids", body.workflow_ids.len())?;
     let reason = checked_reason(body.reason)?;
     each(body.workflow_ids, async |_, id| {
-        cancel_one(&app, &principal, id, reason.clone())
+        cancel_one(&app, &principal, &warnings, id, reason.clone())
             .await
             .map(ItemResult::Cancelled)
     })

@@ -16,7 +16,7 @@ use workflow_document::size::{INPUT_MAX, check_size};
 
 use super::app::{App, AppState, JsonResult, actor, no_workflow};
 use crate::engine::chains;
-use crate::engine::transition::LockedWorkflow;
+use crate::engine::transition::{LockedWorkflow, Transition};
 use crate::model::event::Event;
 use crate::store;
 
@@ -37,7 +37,7 @@ pub(super) async fn cancel(
         warnings.check_json(text.as_bytes())?;
         parsed.map_err(|error| Error::invalid("body", error.to_string()))?
     };
-    cancel_one(&app, &principal, id, checked_reason(body.reason)?)
+    cancel_one(&app, &principal, &warnings, id, checked_reason(body.reason)?)
         .await
         .map(Json)
 }
@@ -56,20 +56,25 @@ pub(super) fn checked_reason(given: Option<String>) -> Result<String> {
 pub(super) async fn cancel_one(
     app: &App,
     principal: &Principal,
+    warnings: &Warnings,
     id: WorkflowId,
     reason: String,
 ) -> Result<Changed, ApiError> {
-    change(app, principal, id, None, move |_| Ok(Event::Cancelled(reason.clone()))).await
+    change(app, principal, warnings, id, None, move |_| {
+        Ok(Event::Cancelled(reason.clone()))
+    })
+    .await
 }
 
 pub(super) async fn retry(
     app: AppState,
     principal: Principal,
+    warnings: Warnings,
     Path(id): Path<WorkflowId>,
     headers: HeaderMap,
 ) -> JsonResult<Changed> {
     let cause = Some(Chain::from_headers(&headers)?);
-    change(&app, &principal, id, cause, |_| Ok(Event::Retried(None)))
+    change(&app, &principal, &warnings, id, cause, |_| Ok(Event::Retried(None)))
         .await
         .map(Json)
 }
@@ -77,26 +82,29 @@ pub(super) async fn retry(
 pub(super) async fn retry_step(
     app: AppState,
     principal: Principal,
+    warnings: Warnings,
     Path((id, step)): Path<(WorkflowId, StepId)>,
     headers: HeaderMap,
 ) -> JsonResult<Changed> {
     let cause = Some(Chain::from_headers(&headers)?);
     let event = move |definition: &Definition| Ok(Event::Retried(Some(step_index(definition, &step)?)));
-    change(&app, &principal, id, cause, event).await.map(Json)
+    change(&app, &principal, &warnings, id, cause, event).await.map(Json)
 }
 
 pub(super) async fn skip_step(
     app: AppState,
     principal: Principal,
+    warnings: Warnings,
     Path((id, step)): Path<(WorkflowId, StepId)>,
 ) -> JsonResult<Changed> {
     let event = move |definition: &Definition| step_index(definition, &step).map(Event::Skipped);
-    change(&app, &principal, id, None, event).await.map(Json)
+    change(&app, &principal, &warnings, id, None, event).await.map(Json)
 }
 
 pub(super) async fn decide(
     app: AppState,
     principal: Principal,
+    warnings: Warnings,
     Path((id, step)): Path<(WorkflowId, StepId)>,
     Json(body): Json<Decision>,
 ) -> JsonResult<Changed> {
@@ -120,7 +128,7 @@ pub(super) async fn decide(
     check_size("data", &body.data, INPUT_MAX)?;
     let (option, by, data) = (body.decision, principal.name.clone(), body.data);
     let event = Event::Decided { step, option, by, data };
-    change(&app, &principal, id, None, move |_| Ok(event.clone()))
+    change(&app, &principal, &warnings, id, None, move |_| Ok(event.clone()))
         .await
         .map(Json)
 }
@@ -145,12 +153,14 @@ pub(super) fn step_index(definition: &Definition, id: &StepId) -> Result<usize> 
 async fn change(
     app: &App,
     principal: &Principal,
+    warnings: &Warnings,
     id: WorkflowId,
     cause: Option<Chain>,
     event: impl Fn(&Definition) -> Result<Event> + Send + 'static,
 ) -> Result<Changed, ApiError> {
     let (owner, actor) = (TenantId::new(&principal.tenant), actor(principal));
-    app.write(move |engine, tx, now| {
+    let workflow_id = id.clone();
+    let applied = app.write(move |engine, tx, now| {
         let workflow = LockedWorkflow::lock(engine, tx, &id)?.filter(|workflow| workflow.row.owner == owner);
         let mut workflow = workflow.ok_or_else(|| no_workflow(&id))?;
         workflow.actor.clone_from(&actor);
@@ -158,8 +168,12 @@ async fn change(
             chains::relink(tx, &mut workflow.row, cause, now)?;
         }
         let event = event(&workflow.definition)?;
-        let (workflow_id, status) = (id.clone(), workflow.apply_events(tx, [event], now)?.status);
-        Ok(Changed { workflow_id, status })
-    })
-    .await
+        workflow.apply_events(tx, [event], now)
+    });
+    let Transition { status, warning, .. } = applied.await?;
+    // A customer learns nothing about other steps.
+    if let Some(warning) = warning.filter(|_| !principal.is_customer()) {
+        warnings.add(format!("workflow {workflow_id}: {warning}"));
+    }
+    Ok(Changed { workflow_id, status })
 }

@@ -67,6 +67,11 @@ impl ServiceClient {
         Ok(found)
     }
 
+    /// Whether it is one of the platform's own services, and not a tenant's under the same name.
+    pub(crate) fn is_internal(&self, name: &str, service: &Endpoint) -> bool {
+        internal::NAMES.contains(&name) && self.configured.get(name) == Some(service)
+    }
+
     pub(crate) fn db(&self) -> &Database {
         &self.db
     }
@@ -87,8 +92,7 @@ impl ServiceClient {
         let has_body = sent.method != Method::GET;
         let url = url(&service, sent.path, sent.parameters.filter(|_| !has_body))?;
         let parameters = sent.parameters.filter(|_| has_body);
-        let is_internal =
-            internal::NAMES.contains(&sent.service) && self.configured.get(sent.service) == Some(&service);
+        let is_internal = self.is_internal(sent.service, &service);
         let mut headers = sent.headers;
         if is_internal && self.internal.is_some() {
             reject_credentials(&headers, &["authorization", "x-api-key"], sent.service)?;

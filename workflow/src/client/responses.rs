@@ -63,7 +63,8 @@ pub(crate) fn classify(method: &Method, reply: &Reply, end: &BodyEnd) -> Attempt
             None => result(reply).map_or_else(|error| AttemptResult::Unusable(error.to_string()), AttemptResult::Done),
         },
         Class::SeeOther => AttemptResult::Redirected(reply.status_text()),
-        Class::Blocked | Class::NotFound | Class::SlowRequest => AttemptResult::MaybeRejected(error()),
+        Class::Blocked | Class::NotFound => AttemptResult::MaybeRejected(error()),
+        Class::SlowRequest => AttemptResult::Failed(error()),
         Class::Conflict => AttemptResult::Conflict(error()),
         Class::Gone | Class::Rejected => AttemptResult::Rejected(error()),
         Class::Outage => AttemptResult::Unavailable {

@@ -249,7 +249,8 @@ impl Family<'_> {
         let parent = state.parent.as_ref();
         let parent = parent.ok_or_else(|| Error::internal("a workflow without a parent has a report"))?;
         if !matches!(report.standing, ChildState::Open { .. }) {
-            children::put_outcome(tx, vault, &state.id, result, &state.reason)?;
+            let reason = state.possible_effects.before(state.reason.as_deref());
+            children::put_outcome(tx, vault, &state.id, result, &reason)?;
         }
         let (id, workflow) = (format!("{}.report", state.id), parent.workflow.clone());
         Task::Report(db::Json(ReportTask { workflow, report })).enqueue(tx, vault, &id, self.now)?;

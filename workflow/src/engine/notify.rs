@@ -77,12 +77,13 @@ pub(super) fn notify(
     let changes = before.changes(definition, state);
     let has_changes = !changes.is_empty();
     for (index, (name, step)) in changes.into_iter().enumerate() {
+        let reason = step.map_or(&state.reason, |step| &state.steps[step].needs);
         let notification = Notification {
             id: state.id.clone(),
             workflow: workflow.definition_id.clone(),
             status: state.status,
             step: step.map(|step| definition.steps[step].id.clone()),
-            reason: step.map_or(&state.reason, |step| &state.steps[step].needs).clone(),
+            reason: state.possible_effects.before(reason.as_deref()),
             business_key: state.keys.business_key.clone(),
             task: step.and_then(|step| human_task(definition, state, step)),
         };

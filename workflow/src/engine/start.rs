@@ -60,6 +60,7 @@ pub(crate) fn requested(
         if !request.has_body(&existing.body_hash) {
             return Err(Error::key_reused(format!("workflow {}", existing.id)));
         }
+        warnings.extend(existing.warning);
         let (workflow_id, status) = (existing.id, existing.status);
         return Ok((
             Started {

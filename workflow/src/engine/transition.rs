@@ -43,6 +43,8 @@ pub(crate) struct LockedWorkflow<'a> {
 #[derive(Debug)]
 pub(crate) struct Transition {
     pub(crate) status: WorkflowStatus,
+    /// Present if the effect of a step may remain.
+    pub(crate) warning: Option<String>,
     /// The jobs that follow.
     pub(crate) next: Next,
 }
@@ -118,6 +120,7 @@ impl<'a> LockedWorkflow<'a> {
         self.engine.metrics.count_end(tx, &self.row.state, now);
         Ok(Transition {
             status,
+            warning: self.row.state.possible_effects.warning(),
             next: std::mem::take(&mut self.next),
         })
     }

@@ -41,6 +41,11 @@ impl Machine<'_> {
                     state.unclear_since.get_or_insert(since);
                 }
             }
+            Event::ServerFailed(job, status) => {
+                if self.is_current(job) {
+                    self.state.steps[job.step].server_error = Some(status);
+                }
+            }
             Event::AttemptsExhausted(job, error) => {
                 if self.is_current(job) {
                     let state = &mut self.state.steps[job.step];

@@ -43,7 +43,7 @@ pub(crate) enum AttemptResult {
     MaybeRejected(String),
     /// The service reports a conflict, possibly with an earlier attempt that is still running.
     Conflict(String),
-    /// The attempt did nothing.
+    /// The attempt counts as not done.
     Failed(String),
     /// The attempt may have taken effect.
     Unclear(String),

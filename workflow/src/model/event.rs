@@ -24,6 +24,8 @@ pub(crate) enum Event {
         job: JobKey,
         since: Timestamp,
     },
+    /// An attempt of a call that has an undo got this 5xx, which may hide an effect.
+    ServerFailed(JobKey, u16),
     /// The attempts of a call are exhausted, and one of them may have taken effect. The call is repeated only to learn that.
     AttemptsExhausted(JobKey, String),
     /// A poll has not met its condition. It is reported only if its error or warnings have changed.
@@ -112,7 +114,7 @@ pub(crate) enum CallResult {
     WithoutResult(String),
     /// The service rejected the call permanently and did nothing.
     Rejected(String),
-    /// No attempt has done anything.
+    /// Every attempt counts as not done.
     Failed(String),
     /// An attempt may have taken effect, and nobody will find out.
     Unclear(String),

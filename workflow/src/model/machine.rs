@@ -69,7 +69,7 @@ impl<'a> Machine<'a> {
         let last = self.summary().ordered.last();
         let order = last.map_or(0, |last| self.state.steps[last].order) + 1;
         let state = &mut self.state.steps[step];
-        (state.order, state.error) = (order, None);
+        (state.order, state.error, state.server_error) = (order, None, None);
         if fits {
             state.result = result;
             self.end_step(step, StepStatus::Completed);
@@ -97,6 +97,13 @@ impl<'a> Machine<'a> {
         (state.status, state.ended_at) = (status, Some(self.now));
         (state.unclear_since, state.seeks_outcome, state.needs) = (None, false, None);
         self.values = None;
+        if let Some(code) = state.server_error.take() {
+            // Other warnings must not crowd this one out, so their limit does not apply.
+            let text = format!("its effect may remain: an attempt got {code}, and the step is not compensated");
+            state.warnings.insert(0, text.clone());
+            self.commands.push(Command::Warn { step, text });
+            self.state.possible_effects.add(&self.definition.steps[step].id);
+        }
     }
 
     /// Cancels a step that has not started or that waits. One that has ended stays as it is.

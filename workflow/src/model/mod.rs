@@ -27,6 +27,7 @@ pub(crate) mod key_prefix;
 pub(crate) mod keys;
 pub(crate) mod log;
 mod machine;
+mod possible_effects;
 pub(crate) mod progress;
 mod race;
 #[cfg(test)]

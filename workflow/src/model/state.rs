@@ -15,6 +15,7 @@ use super::children::messages::ParentLink;
 use super::children::scope::{Outer, workflow_values};
 use super::key_prefix::KeyPrefix;
 use super::keys::Keys;
+use super::possible_effects::PossibleEffects;
 use super::step_state::is_zero;
 pub(crate) use super::step_state::{StepState, WARNINGS_MAX};
 use super::steps::Steps;
@@ -48,6 +49,8 @@ pub(crate) struct State {
     pub(crate) ends_as: Option<WorkflowStatus>,
     /// Why it failed or was cancelled.
     pub(crate) reason: Option<String>,
+    #[serde(default, skip_serializing_if = "PossibleEffects::is_empty")]
+    pub(crate) possible_effects: PossibleEffects,
     input: Input,
     /// The step that started it, if it is an item or a child workflow.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -120,6 +123,7 @@ impl State {
             is_over_limit: false,
             ends_as: None,
             reason: None,
+            possible_effects: PossibleEffects::default(),
             input: Input {
                 json: input,
                 values: OnceCell::new(),

@@ -48,6 +48,9 @@ pub(crate) struct StepState {
     /// Since when a call may have taken effect although there was no clear answer.
     #[serde(skip_serializing_if = "Option::is_none", with = "clock::millis::option")]
     pub(crate) unclear_since: Option<Timestamp>,
+    /// The status of an attempt that may have hidden an effect, until the step ends.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) server_error: Option<u16>,
     /// The step has failed, and its call is repeated only to learn whether it took effect, or it waits for its children to end.
     #[serde(skip_serializing_if = "Not::not")]
     pub(crate) seeks_outcome: bool,

@@ -93,11 +93,12 @@ impl Siblings<'_> {
             status: WorkflowStatus,
             needs_decision: bool,
             reason: Option<StoredJson<Option<String>>>,
+            warning: Option<String>,
         }
         let status = filter.status.map_or("", WorkflowStatus::name);
         let (only_deciding, from, limit) = (filter.only_deciding, filter.from, filter.limit);
         let rows: Vec<Row> = tx.query_as(
-            "SELECT id, item, status, needs_decision, reason
+            "SELECT id, item, status, needs_decision, reason, warning
              FROM workflows LEFT JOIN workflow_outcomes ON workflow_id = id AND ended_at IS NOT NULL
              WHERE parent_id = $1 AND parent_step = $2 AND parent_run = $3 AND item >= $4
                  AND ($5 = '' OR status = $5) AND needs_decision >= $6
@@ -110,7 +111,12 @@ impl Siblings<'_> {
                 workflow_id: row.id,
                 status: row.status,
                 needs_decision: row.needs_decision,
-                reason: row.reason.map(|reason| vault.open_json(reason)).transpose()?.flatten(),
+                reason: row
+                    .reason
+                    .map(|reason| vault.open_json(reason))
+                    .transpose()?
+                    .flatten()
+                    .or(row.warning),
             })
         };
         rows.into_iter().map(summary).collect()

@@ -7,7 +7,8 @@ use std::time::Duration;
 use api_common::TenantId;
 use clock::Timestamp;
 use db::{DbError, Transaction, Value, params, to_value};
-use serde::Deserialize;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 use workflow_api::children::Parent;
 use workflow_api::workflows::{ListQuery, WorkflowSummary};
 use workflow_api::{DefinitionId, StatusFilter, StepId, WorkflowId, WorkflowStatus};
@@ -34,11 +35,23 @@ struct SummaryRow {
     parent_id: Option<WorkflowId>,
     parent_step: Option<StepId>,
     item: Option<usize>,
+    warning: Option<String>,
 }
 
-impl From<SummaryRow> for WorkflowSummary {
+// A further field in `WorkflowSummary` itself would break the Rust programs that construct it.
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "WorkflowSummary")]
+pub(crate) struct ListedWorkflow {
+    #[serde(flatten)]
+    pub(crate) summary: WorkflowSummary,
+    /// Present if the effect of a step may remain.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    warning: Option<String>,
+}
+
+impl From<SummaryRow> for ListedWorkflow {
     fn from(row: SummaryRow) -> Self {
-        Self {
+        let summary = WorkflowSummary {
             workflow_id: row.id,
             definition: row.definition_id,
             version: row.version,
@@ -48,6 +61,10 @@ impl From<SummaryRow> for WorkflowSummary {
             completed_at: row.ended_at,
             business_key: row.business_key,
             parent: parent(row.parent_id, row.parent_step, row.item),
+        };
+        Self {
+            summary,
+            warning: row.warning,
         }
     }
 }
@@ -69,7 +86,7 @@ pub(crate) fn workflows(
     status: Option<StatusFilter>,
     limit: usize,
     now: Timestamp,
-) -> Result<Vec<WorkflowSummary>, DbError> {
+) -> Result<Vec<ListedWorkflow>, DbError> {
     let mut values = params![owner, limit].to_vec();
     // The index of children has no owner. The outer query checks it.
     let mut filters = vec![if query.parent.is_some() { "TRUE" } else { "owner = $1" }.to_owned()];
@@ -105,7 +122,7 @@ pub(crate) fn workflows(
     );
     prefer_indexes(tx)?;
     let rows: Vec<SummaryRow> = tx.query_as(&sql, &values)?;
-    Ok(rows.into_iter().map(WorkflowSummary::from).collect())
+    Ok(rows.into_iter().map(ListedWorkflow::from).collect())
 }
 
 /// The index and the condition of each range. No workflow is in two of them. The migration explains the conditions on `id`.

@@ -36,4 +36,5 @@ pub(crate) const MIGRATIONS: Migrations = Migrations(&[
     include_str!("../../migrations/0007_attempts.sql"),
     include_str!("../../migrations/0008_triggers.sql"),
     include_str!("../../migrations/0009_restores_limits.sql"),
+    include_str!("../../migrations/0010_warnings.sql"),
 ]);

@@ -69,6 +69,7 @@ pub(crate) struct KeyedWorkflow {
     pub(crate) id: WorkflowId,
     pub(crate) status: WorkflowStatus,
     pub(crate) body_hash: String,
+    pub(crate) warning: Option<String>,
 }
 
 #[derive(Debug, Serialize)]
@@ -165,6 +166,7 @@ pub(crate) fn update(
         log_length: i64,
         state: StoredPayload,
         parts_sum: Option<i64>,
+        warning: Option<String>,
     }
     let stored = workflow.parts.write(tx, vault, &mut workflow.state)?;
     let state = &workflow.state;
@@ -179,6 +181,7 @@ pub(crate) fn update(
         log_length: workflow.log_length,
         state: stored,
         parts_sum: workflow.parts.sum(),
+        warning: state.possible_effects.warning(),
     };
     tx.update("workflows", &["id"], &row)?;
     Ok(workflow.state.steps.take_changes())

@@ -20,6 +20,7 @@ mod many;
 mod program;
 mod requests;
 mod responses;
+mod server_errors;
 mod settings;
 mod shop;
 mod stories;

@@ -115,7 +115,10 @@ class Workflows(Service):
         return cast(StepDetails, self._get(_step(workflow_id, step)))
 
     def wait(self, workflow_id: str, *, timeout: float = WAIT_SEC) -> Status:
-        """The run once it is `completed`, `failed` or `cancelled`. Raises `WaitTimeout` after `timeout` seconds."""
+        """The run once it is `completed`, `failed` or `cancelled`. Raises `WaitTimeout` after `timeout` seconds.
+
+        If the effect of a step may remain, its `reason` says so, even if it has completed.
+        """
         states = self._poll(f"{_run(workflow_id)}/status", _has_ended, timeout)
         return cast(Status, next(filter(_has_ended, states)))
 

@@ -103,7 +103,7 @@ pub struct Progress {
     pub completed_at: Option<Timestamp>,
     /// Estimated from recent runs of the same definition.
     pub estimated_completion: Option<Timestamp>,
-    /// Why it failed or was cancelled.
+    /// Why it failed or was cancelled. In any status, it begins with a warning if the effect of a step may remain.
     pub reason: Option<String>,
     /// The steps that are being retried, or wait for their service.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]

@@ -13,7 +13,7 @@ const LOCATION_MAX: usize = 300;
 pub enum Effect {
     /// It has, so the request must not be repeated.
     Done,
-    /// It has not.
+    /// It counts as not done, but see [`Meaning::may_hide_effect`].
     NotDone,
     /// It may have, or may still do so.
     Unknown,
@@ -56,6 +56,8 @@ pub struct Meaning {
     pub effect: Effect,
     /// Decides whether and when to retry.
     pub class: Class,
+    /// A 5xx that may have followed the effect. RFC 9110 does not rule that out for any of its own, not even for 503.
+    pub may_hide_effect: bool,
 }
 
 impl Meaning {
@@ -68,6 +70,8 @@ impl Meaning {
     /// The meaning of a status in response to this method. 520 to 530 are Cloudflare's.
     #[must_use]
     pub fn of(method: &Method, status: StatusCode) -> Self {
+        // Cloudflare got no connection: it was refused, or routing, TLS, the certificate or DNS failed.
+        let is_unreached = matches!(status.as_u16(), 521 | 523 | 525 | 526 | 530);
         let (effect, class) = match status.as_u16() {
             200..=299 => (Effect::Done, Class::Success),
             303 if !method.is_safe() => (Effect::Done, Class::SeeOther),
@@ -76,8 +80,8 @@ impl Meaning {
             408 => (Effect::NotDone, Class::SlowRequest),
             409 => (Effect::NotDone, Class::Conflict),
             410 => (Effect::NotDone, Class::Gone),
-            // Cloudflare got no connection: it was refused, or routing, TLS, the certificate or DNS failed.
-            429 | 503 | 521 | 523 | 525 | 526 | 530 => (Effect::NotDone, Class::Outage),
+            429 | 503 => (Effect::NotDone, Class::Outage),
+            _ if is_unreached => (Effect::NotDone, Class::Outage),
             // A proxy sends these while its server is down, and also if that fails in the middle of a request.
             502 | 522 => (Effect::Unknown, Class::Outage),
             504 => (Effect::Unknown, Class::GatewayTimeout),
@@ -87,7 +91,11 @@ impl Meaning {
             500.. => (Effect::NotDone, Class::ServerError),
             _ => (Effect::NotDone, Class::Rejected),
         };
-        Self { effect, class }
+        Self {
+            effect,
+            class,
+            may_hide_effect: status.as_u16() >= 500 && !is_unreached,
+        }
     }
 }
 
@@ -122,6 +130,7 @@ mod tests {
             let (row, meaning) = (row.unwrap(), Meaning::of_write(status.try_into().unwrap()));
             let effect = match meaning.effect {
                 Effect::Done => "done",
+                Effect::NotDone if meaning.may_hide_effect => "perhaps done",
                 Effect::NotDone => "not done",
                 Effect::Unknown => "unknown",
             };

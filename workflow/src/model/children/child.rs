@@ -200,6 +200,7 @@ impl Machine<'_> {
             turn: parent.turn,
             standing,
             is_over_limit: self.state.is_over_limit,
+            has_possible_effects: !self.state.possible_effects.is_empty(),
             warnings: self.first_warnings(),
         };
         let result = self.state.output.clone();

@@ -74,6 +74,9 @@ pub(crate) struct Report {
     /// It fails because the tree has reached a limit.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub(crate) is_over_limit: bool,
+    /// The effect of one of its steps may remain.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub(crate) has_possible_effects: bool,
     /// The first warnings of its steps.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) warnings: Vec<String>,

@@ -160,6 +160,9 @@ impl Machine<'_> {
         if state.run != report.run || !state.children.as_deref().is_some_and(is_awaited) {
             return;
         }
+        if report.has_possible_effects {
+            self.state.possible_effects.add(&self.definition.steps[step].id);
+        }
         let name = self.child_name(step, index, &report.child);
         for text in report.warnings.iter().map(|text| shortened(text)) {
             // Items share their mistakes, so only the first one with each is named.

@@ -603,6 +603,8 @@ class WorkflowSummary(TypedDict):
     started_at: str
     status: WorkflowStatus
     version: str
+    warning: NotRequired[str | None]
+    """Present if the effect of a step may remain."""
     workflow_id: str
 
 
@@ -771,7 +773,7 @@ class Progress(TypedDict):
     progress: float
     """The share of the steps that have ended."""
     reason: str | None
-    """Why it failed or was cancelled."""
+    """Why it failed or was cancelled. In any status, it begins with a warning if the effect of a step may remain."""
     retries: NotRequired[dict[str, RetryProgress]]
     """The steps that are being retried, or wait for their service."""
     scheduled_at: NotRequired[str | None]
@@ -962,7 +964,7 @@ class Details(TypedDict):
     progress: float
     """The share of the steps that have ended."""
     reason: str | None
-    """Why it failed or was cancelled."""
+    """Why it failed or was cancelled. In any status, it begins with a warning if the effect of a step may remain."""
     retries: NotRequired[dict[str, RetryProgress]]
     """The steps that are being retried, or wait for their service."""
     scheduled_at: NotRequired[str | None]
@@ -1007,7 +1009,7 @@ class Status(TypedDict):
     progress: float
     """The share of the steps that have ended."""
     reason: str | None
-    """Why it failed or was cancelled."""
+    """Why it failed or was cancelled. In any status, it begins with a warning if the effect of a step may remain."""
     retries: NotRequired[dict[str, RetryProgress]]
     """The steps that are being retried, or wait for their service."""
     scheduled_at: NotRequired[str | None]

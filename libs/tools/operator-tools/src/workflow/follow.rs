@@ -128,7 +128,11 @@ impl Action {
                 ];
                 let page = page.get(api, "/workflows", &filters).await?;
                 let WorkflowList { items, .. } = page.deserialize_into()?;
-                Page::print(output, &page, &items.iter().map(summary).collect::<String>())
+                let lines = items
+                    .iter()
+                    .zip(elements(&page["items"]))
+                    .map(|(run, listed)| summary(run, listed["warning"].as_str()));
+                Page::print(output, &page, &lines.collect::<String>())
             }
             Self::Status { id } => progress::status(api, output, id).await,
             Self::Step(target) => {
@@ -157,14 +161,15 @@ impl Action {
     }
 }
 
-fn summary(run: &WorkflowSummary) -> String {
+fn summary(run: &WorkflowSummary, warning: Option<&str>) -> String {
     let (id, status, started_at, name) = (&run.workflow_id, run.status, run.started_at, &run.definition);
     let key = run
         .business_key
         .as_ref()
         .map(|key| format!("  {key}"))
         .unwrap_or_default();
-    visible_in_line(&format!("{id}  {status:<12}  {started_at}  {name}{key}")).into_owned() + "\n"
+    let warning = warning.map(|text| format!("  warning: {text}")).unwrap_or_default();
+    visible_in_line(&format!("{id}  {status:<12}  {started_at}  {name}{key}{warning}")).into_owned() + "\n"
 }
 
 /// A step's request: one line for its target, and one for each header and each field of its body.
