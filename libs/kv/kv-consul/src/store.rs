@@ -6,6 +6,9 @@ use std::time::Duration;
 use async_trait::async_trait;
 use tokio::sync::Notify;
 
+/// Two failed reads show an outage if they are this far apart.
+const OUTAGE_MIN: Duration = Duration::from_millis(1_500);
+
 /// Identifies one write of a key, and is never reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Version(pub [u8; 16]);
@@ -61,9 +64,11 @@ impl ReadFailures {
         result.inspect_err(|_| self.0.notify_waiters())
     }
 
-    /// Completes after the first failure since this call.
-    pub(crate) fn next(&self) -> impl Future<Output = ()> {
-        self.0.notified()
+    /// Completes once reads have kept failing. A single stall of a busy machine fails many, but at one moment.
+    pub(crate) async fn persist(&self) {
+        self.0.notified().await;
+        tokio::time::sleep(OUTAGE_MIN).await;
+        self.0.notified().await;
     }
 }
 

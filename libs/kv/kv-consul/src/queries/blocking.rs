@@ -224,10 +224,10 @@ impl Queries {
 
     async fn read_while_needed(self: Arc<Self>, topic: Arc<Topic>) {
         while locked(&topic.state).keeps_reader() {
-            let (deadline, failure) = (Instant::now() + RETRY_FOR, self.keys.failures.next());
+            let deadline = Instant::now() + RETRY_FOR;
             let outage = async {
+                self.keys.failures.persist().await;
                 sleep_until(deadline).await;
-                failure.await;
             };
             let (result, first_late, _slot) = tokio::select! {
                 biased;

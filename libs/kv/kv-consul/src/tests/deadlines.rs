@@ -40,13 +40,22 @@ async fn other_queries_do_not_delay_the_failure_of_a_read() {
     let queries: Vec<_> = (0..4_000).map(|n| list(&format!("{n}/"))).collect();
     let read_all = || join_all(queries.iter().map(|query| fast.queries.read(query)));
     let mut healthy = read_all();
-    timeout(3 * SEC + SEC / 10, &mut healthy).await.unwrap_err();
+    timeout(SEC, &mut healthy).await.unwrap_err();
+    locked(&memory).unreadable = Some("");
+    fast.keys.get(&key("k")).await.unwrap_err();
+    timeout(2 * SEC + SEC / 10, &mut healthy).await.unwrap_err();
     assert!(
         healthy.await.iter().all(Result::is_ok),
-        "a long queue alone is no outage"
+        "a long queue and one failure are no outage"
     );
     locked(&memory).unreachable = Some(String::new());
-    assert!(timeout(4 * SEC, read_all()).await.unwrap().iter().all(Result::is_err));
+    assert!(
+        timeout(4 * SEC + SEC / 10, read_all())
+            .await
+            .unwrap()
+            .iter()
+            .all(Result::is_err)
+    );
 }
 
 #[tokio::test(start_paused = true)]
