@@ -3,7 +3,8 @@
 import re
 from typing import Any
 
-from installation import PATIENCE_SEC, wait_for
+from installation import Installation
+from one_process import PATIENCE_SEC, wait_for
 
 # Written from docs/reference/api.md, not from the code. A route that matches none is an ordinary change.
 BULK = (
@@ -39,7 +40,7 @@ RESTRICTIONS = [
 OTHERS = [("query", "colour"), ("body", "colour")]
 
 
-def call(system: Any, server: str, line: str, *rest: object) -> Any:
+def call(system: Installation, server: str, line: str, *rest: object) -> Any:
     """Repeats a request that gets 503, as it does while a busy machine delays the check of its key."""
 
     def attempt() -> Any:
@@ -51,7 +52,7 @@ def call(system: Any, server: str, line: str, *rest: object) -> Any:
     return response
 
 
-def is_rejected(system: Any, server: str, route: str, place: str, name: str) -> bool:
+def is_rejected(system: Installation, server: str, route: str, place: str, name: str) -> bool:
     query, fields = next((valid for pattern, valid in VALID.items() if re.fullmatch(pattern, route)), ("", {}))
     line = f"{route}{'&' if '?' in route else '?'}{query}&{name if place == 'query' else ''}"
     line = re.sub(r"(/v1/session/\w+)/x", rf"\1/{SESSION}", line)
@@ -73,7 +74,7 @@ def cases(route: str) -> list[tuple[str, str, bool]]:
     return [*rejected, ("query", "colour", route == STRICT_QUERY)]
 
 
-def check_routes(checks: Any, system: Any) -> None:
+def check_routes(checks: Any, system: Installation) -> None:
     for server in ("gateway", "kvfront", "consul", "kvstore_a", "distributor", "workflow", "dispatcher", "drone"):
         table = call(system, server, "GET /rights").body["items"]
         routes = [f"{route['method']} {re.sub('{.*?}', 'x', route['path'])}" for route in table]
@@ -90,7 +91,7 @@ def check_routes(checks: Any, system: Any) -> None:
     checks.check("the fleet was stopped, and not resumed", stop["out_of_service"] is not None, stop)
 
 
-def check_tenant(checks: Any, system: Any) -> None:
+def check_tenant(checks: Any, system: Installation) -> None:
     shown = call(system, "distributor", "GET /api/v1/tenants/y").body
     bodies = [{"status": "suspended", "colour": 1}, {"status": "active", "colour": 1}, shown]
     got = [call(system, "distributor", "PATCH /api/v1/tenants/y", body).status for body in bodies]
