@@ -97,6 +97,7 @@ pub(super) async fn status(
 pub(super) async fn cancel(
     app: AppState,
     principal: Principal,
+    warnings: Warnings,
     Json(body): Json<BulkSelection>,
 ) -> JsonResult<BulkResults> {
     check_count("workflow_ids", body.workflow_ids.len())?;
