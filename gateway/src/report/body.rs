@@ -13,6 +13,9 @@ use crate::orders::order_body::read_json;
 
 const FIELDS: [&str; 7] = ["pos", "battery", "landed", "type", "confirms", "loaded", "unloaded"];
 
+/// In a report these describe the drone or the weather, and restrict nothing. A drone whose reports were rejected would count as lost.
+const DESCRIPTIONS: [&str; 2] = ["condition", "conditions"];
+
 /// Longest delivery id in a confirmation, bytes; ours have 36.
 const DELIVERY_ID_MAX_BYTES: usize = 200;
 
@@ -50,9 +53,12 @@ impl Report {
     /// 400 for what is no JSON, 422 naming the field for everything else.
     pub(super) fn parse(body: &[u8], warnings: &Warnings) -> Result<Self, ApiError> {
         let (value, _) = read_json(body)?;
-        warnings.fields("", &value, &FIELDS);
+        warnings.fields("", &value, &[&FIELDS[..], &DESCRIPTIONS].concat());
         warnings.fields("pos", &value["pos"], &["lat", "lon"]);
         warnings.check_json(body)?;
+        for name in DESCRIPTIONS.into_iter().filter(|name| value.get(name).is_some()) {
+            warnings.unknown("", name, &FIELDS);
+        }
         Self::from_value(&value).map_err(invalid)
     }
 
