@@ -362,7 +362,7 @@ impl Node {
             self.observe(reply.clock())?;
             match reply.status() {
                 // Never discarded, because the refill begins with it.
-                Some(status) => self.compare_commit(&at_send, status.incarnation, status.commit),
+                Some(status) => self.compare_status(&at_send, status),
                 None => self.check_commit(&at_send, &head.headers)?,
             }
             Ok(Timed { reply, bytes, took })

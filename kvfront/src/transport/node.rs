@@ -143,6 +143,8 @@ pub(super) struct Node {
     pub(super) confirmed: Mutex<Option<Confirmed>>,
     /// The last ring document under which it was seen voting. It never returns to an older one.
     voted_under: Mutex<Option<Epoch>>,
+    /// The generation and incarnation with which it was last seen voting.
+    pub(super) voted_as: Mutex<Option<(u64, u64)>>,
     pub(super) rollback_found_at: Mutex<Option<Instant>>,
     pub(super) updates: watch::Sender<()>,
     /// Requests per envelope, by kind: halved when a reply was too large to read, grown again by good replies.
@@ -188,6 +190,7 @@ impl Node {
             newest,
             confirmed: Mutex::default(),
             voted_under: Mutex::default(),
+            voted_as: Mutex::default(),
             rollback_found_at: Mutex::default(),
             updates,
             batch_max: MessageKind::ALL.map(|_| AtomicUsize::new(ENVELOPE_MAX_REQUESTS)),

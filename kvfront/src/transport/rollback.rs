@@ -3,6 +3,8 @@
 use std::time::Duration;
 
 use http::HeaderMap;
+use register::Standing;
+use register::membership::NodeStatus;
 use register::rollback::{COMMIT_HEADER, KnownCommits};
 use tokio::time::Instant;
 
@@ -27,6 +29,18 @@ impl Node {
             if at_send.rolled_back().is_none() {
                 self.updates.send_replace(());
             }
+        }
+    }
+
+    /// The same for a status. Once a refilled disk votes, the one that it has replaced is behind, whatever its commit number.
+    pub(super) fn compare_status(&self, at_send: &KnownCommits, status: &NodeStatus) {
+        self.compare_commit(at_send, status.incarnation, status.commit);
+        if status.standing != Standing::Voting {
+            return;
+        }
+        let before = lock(&self.voted_as).replace((status.generation, status.incarnation));
+        if let Some((_, replaced)) = before.filter(|(generation, _)| *generation < status.generation) {
+            self.health.update_commits(|known| known.record(replaced, u64::MAX));
         }
     }
 

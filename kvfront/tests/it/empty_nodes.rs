@@ -115,3 +115,29 @@ async fn a_disk_that_returns_during_the_refill_of_its_node_is_an_old_copy() {
     cluster.stores[0].restart_on(&disk).await;
     until("it is refilled", async || cluster.report_of(0).await["generation"] == 3).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn disks_that_this_kvfront_saw_replaced_do_not_vouch_for_each_other() {
+    let mut cluster = Cluster::start().await;
+    cluster.whole().await;
+    let mut disks = Vec::new();
+    for store in 0..2 {
+        disks.push(cluster.stores[store].restart_on(&[]).await);
+        until("it is refilled", async || {
+            cluster.report_of(store).await["generation"] == 2
+        })
+        .await;
+        cluster.whole().await;
+    }
+    cluster.client.put("k", json!(1)).await;
+    stop_all(&mut cluster).await;
+    for (store, disk) in cluster.stores.iter_mut().zip(&disks) {
+        store.restart_on(disk).await;
+    }
+    for store in 0..2 {
+        until("it counts as old", async || {
+            cluster.report_of(store).await["standing"] == "filling"
+        })
+        .await;
+    }
+}
