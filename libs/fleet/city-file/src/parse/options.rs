@@ -28,7 +28,7 @@ pub(super) fn check(object: &Object<'_>, place: &Place) -> Result<(), Reason> {
         && !is_foreign
         && object.any(&["bounds", "bbox", "area"]).is_none();
     for (field, _) in object.unknown(known) {
-        let expected = if restriction::is_field(&field) {
+        let expected = if restriction::is_field(&field) || asks_for_dry_run(object, &field) {
             "a dry run as ?dry_run=true or --dry-run, and a condition as If-Match"
         } else if EDITS.contains(&normal(&field).as_str()) {
             r#"add, remove or except in a document of its own: [{"add": true}, ZONES]"#
@@ -41,4 +41,18 @@ pub(super) fn check(object: &Object<'_>, place: &Place) -> Result<(), Reason> {
         return Err(Reason::Value { field, got, expected });
     }
     Ok(())
+}
+
+/// Finds `"preview": true` and `"options": {"dry_run": …}`. With other values, such members are foreign properties.
+fn asks_for_dry_run(object: &Object<'_>, field: &str) -> bool {
+    let has_dry_run = |options: Object<'_>| {
+        options
+            .unknown(&[])
+            .iter()
+            .any(|(name, _)| restriction::is_dry_run(name))
+    };
+    object.get(field).is_some_and(|value| {
+        value.is_true() && restriction::is_parameter(field)
+            || normal(field) == "options" && value.object().is_ok_and(has_dry_run)
+    })
 }

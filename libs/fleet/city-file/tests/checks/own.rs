@@ -90,10 +90,16 @@ fn unknown_options_are_rejected_and_foreign_properties_are_not() {
             ("district", takes_foreign),
             ("append", false),
             ("dryRun", false),
+            ("preview", false),
+            ("options", false),
             ("if_match", false),
         ] {
             let mut document = document.clone();
-            document[member] = json!(true);
+            document[member] = if member == "options" {
+                json!({"dry_run": true})
+            } else {
+                json!(true)
+            };
             let error = read(&[source(name, &document)], &bern()).err();
             assert_eq!(error.is_none(), is_accepted, "{name} {document}: {error:?}");
         }
