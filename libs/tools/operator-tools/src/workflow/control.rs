@@ -13,7 +13,7 @@ use super::requests::{elements, run_path, step_path};
 use super::source::Input;
 use crate::connection::Effect;
 use crate::gateway::Gateway;
-use crate::output::Output;
+use crate::output::{Output, warn};
 use crate::paths::name;
 
 /// Most pages of an export.
@@ -108,6 +108,7 @@ impl Action {
         };
         let response: Json = api.send(Method::POST, &path, &body).await?;
         let Changed { status, .. } = response.deserialize_into()?;
+        warn(&response["warnings"]);
         output.print(&response, status.name())
     }
 }
