@@ -104,7 +104,7 @@ fn missing(coordinator: &Coordinator) -> Option<String> {
         .count();
     if coordinator.transport.has_lost_too_many(lost) {
         return Some(format!(
-            "{lost} disks are lost, too many for a refill; save the surviving nodes with `dronedispatch backup --from-nodes`; unavailable: {names}"
+            "{lost} disks are lost, too many for a refill; start those nodes on their newest files, or else save the surviving nodes with `dronedispatch backup --from-nodes`; unavailable: {names}"
         ));
     }
     let clock_error = match coordinator.clocks.ahead_of_wall_ms() {

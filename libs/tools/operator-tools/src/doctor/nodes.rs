@@ -36,6 +36,7 @@ pub(super) fn examine(cluster: &Value) -> Vec<Finding> {
         return Vec::new();
     };
     let ring = ring_of(cluster);
+    let down = nodes.iter().filter(|node| node["up"] == false).count();
     let mut findings = Vec::new();
     for node in nodes {
         let name = node["name"].as_str().unwrap_or("?");
@@ -43,7 +44,12 @@ pub(super) fn examine(cluster: &Value) -> Vec<Finding> {
         let slowness = slowness(node, name);
         // A node that is suspected for being slow needs neither a start nor a replacement.
         if slowness.is_none() || node["up"] != false {
-            findings.extend(state(node, name, in_ring.map_or(NodeRole::Member, |node| node.role)));
+            findings.extend(state(
+                node,
+                name,
+                in_ring.map_or(NodeRole::Member, |node| node.role),
+                down <= 1,
+            ));
         }
         findings.extend(slowness);
         findings.extend(disk(node, name));
@@ -100,11 +106,16 @@ fn ring_of(cluster: &Value) -> Option<RingStatus> {
     RingStatus::deserialize(&cluster["change"]).ok()
 }
 
-fn state(node: &Value, name: &str, role: NodeRole) -> Option<Finding> {
+fn state(node: &Value, name: &str, role: NodeRole, is_alone: bool) -> Option<Finding> {
     if node["up"] == false {
         let error = node["error"].as_str().unwrap_or("it does not answer");
         let found = format!("kvfront suspects {name}: {error}");
         return Some(match role {
+            NodeRole::Member if !is_alone => Finding::ill(
+                "cluster",
+                found,
+                "several nodes are affected: start them on their newest files, and wipe or replace none",
+            ),
             NodeRole::Member => Finding::ill(
                 "cluster",
                 found,
@@ -126,8 +137,8 @@ fn state(node: &Value, name: &str, role: NodeRole) -> Option<Finding> {
     Some(Finding::hint(
         "cluster",
         format!("{name} is {standing}"),
-        "it is being refilled or compared automatically: keep the other nodes up meanwhile; if a quorum of disks is lost, \
-         `dronedispatch backup --from-nodes` saves the rest",
+        "a single node is refilled or compared automatically: keep the others up meanwhile; if a quorum of disks is lost or old, start \
+         those nodes on their newest files, or else `dronedispatch backup --from-nodes` saves the rest",
     ))
 }
 
