@@ -6,37 +6,28 @@
 //! 2. [`policy`] chooses its drone, and the engine writes both records by compare-and-swap.
 //! 3. [`advance`] follows the drone. Each transition is published on the bus.
 //!
-//! [`charging`] and [`scale`] keep enough charged drones available, and [`control`] plans for those that an operator withholds. Decisions
-//! are pure functions, the engine carries them out, and this file connects it to the network.
+//! [`charging`] and [`scale`] keep enough charged drones available, and [`control`] plans for those that an operator withholds. These are
+//! the pure rules of a round's steps. Each step has a folder in `steps/`, and `state/` holds what they share. [`Engine::round`] runs the
+//! steps, and this file connects it to the network.
 
-pub mod advance;
 mod bus_loops;
-pub mod chargers;
-pub mod charging;
 pub mod clock;
 mod compat;
 pub mod config;
-pub mod control;
 pub mod engine;
 pub mod fleet;
-mod invalid;
 pub mod limits;
 pub mod metrics;
-mod mirror;
 pub mod notifications;
-pub mod outlook;
 pub mod policy;
 mod presence;
-mod reposition;
 pub mod rules;
-pub mod scale;
-mod scheduled;
-pub mod silence;
+mod state;
+mod steps;
 pub mod store;
 #[cfg(test)]
 mod testing;
 mod traces;
-mod watchdog;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -53,6 +44,13 @@ use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 
 pub use config::Config;
+pub use steps::advance::rule as advance;
+pub use steps::charge::queues as chargers;
+pub use steps::charge::rule as charging;
+pub use steps::control::rule as control;
+pub use steps::faults::silence;
+pub use steps::outlook::rule as outlook;
+pub use steps::scale::rule as scale;
 
 use crate::bus_loops::{Source, Topics, consume_orders, consume_updates, publish_status};
 use crate::clock::SystemClock;

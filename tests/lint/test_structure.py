@@ -142,6 +142,14 @@ def test_all_sql_is_in_the_store(pytestconfig: pytest.Config, service: str) -> N
     assert not found, "\n".join(found)
 
 
+def test_the_dispatchers_steps_do_not_see_the_engine_and_their_rules_do_no_io() -> None:
+    for path, module in modules_of(ROOT / "dispatcher/src").items():
+        if path[:1] in {("steps",), ("state",)}:
+            assert not re.search(r"\bEngine\b", module.code), module.file
+        if path[:1] == ("policy",) or path[-1:] == ("rule",):
+            assert not re.search(r"\b(async|State|Clock)\b", module.code), module.file
+
+
 @pytest.mark.parametrize("crate", CRATES)
 def test_no_import_circles(crate: str) -> None:
     manifest = tomllib.loads((ROOT / crate / "Cargo.toml").read_text())

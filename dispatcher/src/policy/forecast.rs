@@ -6,8 +6,8 @@ use domain::geo::Point;
 use domain::zones::ZonesConfig;
 
 use super::{Snapshot, is_free};
-use crate::chargers::Chargers;
 use crate::rules::Rules;
+use crate::steps::charge::queues::Chargers;
 
 /// A drone as it is when it can next be sent to an order.
 #[derive(Debug, Clone)]

@@ -7,7 +7,7 @@
 //! - An order matched with a drone that still flies or charges stays pending. Nothing is written, and the next plan decides anew.
 //! - An order whose drone is on its way to the pick-up takes part, and so does the drone from where it is. It keeps the order unless a swap saves
 //!   `SWAP_GAIN_MIN`.
-//! - Waiting places for idle drones are planned afterwards, in `reposition.rs`.
+//! - Waiting places for idle drones are planned afterwards, in `steps/reposition`.
 
 use std::collections::HashMap;
 
@@ -23,8 +23,8 @@ use domain::zones::ZonesConfig;
 use super::forecast::Forecast;
 use super::plane::Plane;
 use super::{Assignment, Plan, Promise, Snapshot, Unfit, check, greedy};
-use crate::chargers::Chargers;
 use crate::rules::Rules;
+use crate::steps::charge::queues::Chargers;
 
 /// Minutes added to the cost of a drone that is not free yet, per minute that the order has waited. A forecast can stay wrong for ever, for
 /// example if the drone does not move. An order must not keep waiting for that drone while another is free.

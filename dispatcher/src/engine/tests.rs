@@ -1,0 +1,111 @@
+//! Rounds that skip their scans still meet every deadline.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
+
+use domain::drone::Drone;
+use domain::geo::Point;
+use domain::keys;
+use kv_client::testing::{Call, FakeKv};
+use serde_json::json;
+use service::metrics::Metrics;
+use test_support::until;
+
+use super::Engine;
+use crate::clock::Clock;
+use crate::engine::Parts;
+use crate::metrics::DispatchMetrics;
+use crate::notifications::Notifications;
+use crate::policy::Policy;
+use crate::testing;
+
+const PLACE: Point = Point::new(41.9, 12.5);
+
+#[derive(Default)]
+struct Ticks(AtomicU32);
+
+impl Clock for Ticks {
+    fn now_unix_sec(&self) -> f64 {
+        f64::from(self.0.load(Ordering::Relaxed)) * 0.2
+    }
+}
+
+struct World {
+    kv: FakeKv,
+    engine: Engine,
+    ticks: Arc<Ticks>,
+}
+
+impl World {
+    async fn at_rest() -> Self {
+        let (kv, ticks) = (FakeKv::start().await, Arc::<Ticks>::default());
+        kv.set(keys::ZONES_CONFIG, &testing::zones());
+        let engine = Engine::new(Parts {
+            store: Arc::new(kv.client()),
+            clock: Arc::<Ticks>::clone(&ticks),
+            rules: testing::rules(),
+            policy: Policy::Greedy,
+            owner: "test".to_owned(),
+            outbox: tokio::sync::mpsc::channel(1).0,
+            metrics: DispatchMetrics::new(&Metrics::new("test")),
+        })
+        .gated(&kv.client());
+        let mut world = Self { kv, engine, ticks };
+        // One round alone may come before the next scan is due.
+        until("rounds scan nothing", async || {
+            world.round().await + world.round().await == 0
+        })
+        .await;
+        world
+    }
+
+    /// Returns the number of its scans.
+    async fn round(&mut self) -> usize {
+        let before = self.kv.count(Call::Scan);
+        self.ticks.0.fetch_add(1, Ordering::Relaxed);
+        self.engine.prepare_gates(false);
+        self.engine.round(Notifications::default()).await.unwrap();
+        self.kv.count(Call::Scan) - before
+    }
+}
+
+#[tokio::test]
+async fn a_late_record_and_a_stop_that_affects_it_need_no_event() {
+    let mut world = World::at_rest().await;
+    world.kv.set(&keys::open("a"), &json!({}));
+    until("the entry is seen", async || {
+        world.round().await > 0 && world.engine.refresh.has_orphans()
+    })
+    .await;
+    world.kv.set(&keys::delivery("a"), &testing::order("a", PLACE, 1.0));
+    world.round().await;
+    assert!(world.engine.has_queued("a"));
+
+    world.kv.set(keys::FLEET_OUT_OF_SERVICE, &json!({}));
+    world.round().await;
+    assert!(world.engine.state.fleet_stop.is_some());
+}
+
+#[tokio::test]
+async fn a_drone_becomes_overdue_without_a_scan() {
+    let mut world = World::at_rest().await;
+    let drone = Drone {
+        seen_at: Some(0.0),
+        ..testing::drone(1, PLACE, 100.0)
+    };
+    world.kv.set(&keys::drone(&drone.id), &drone);
+    until("it is known", async || {
+        world.round().await == 0 && !world.engine.state.mirror.drones.is_empty()
+    })
+    .await;
+    world.ticks.0.fetch_add(100, Ordering::Relaxed);
+    world.round().await;
+    assert!(world.engine.state.watchdog.is_overdue(&drone));
+}
+
+#[tokio::test]
+async fn after_a_failure_no_scan_is_skipped() {
+    let mut world = World::at_rest().await;
+    world.engine.prepare_gates(true);
+    assert_eq!((world.round().await, world.round().await), (2, 2));
+}

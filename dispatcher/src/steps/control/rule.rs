@@ -1,0 +1,66 @@
+//! What becomes of drones that an operator withholds ([`domain::control`]): pure functions of their records.
+//!
+//! Policies, charging and fleet sizing do not see these drones, so their charging is planned here. A recalled drone flies to its charger
+//! as soon as it is free. A drone that is out of service stays where it is, unless it is in the air with a critical battery.
+
+use std::collections::HashMap;
+
+use domain::delivery::{Delivery, Outlook};
+use domain::drone::{Drone, DroneStatus};
+use domain::geo::Point;
+use domain::zones::ZonesConfig;
+
+use crate::fleet::{Change, DroneChange};
+use crate::limits::OUTLOOK_ORDERS_MAX;
+use crate::rules::Rules;
+use crate::steps::charge::queues::reaches;
+
+/// The next change of a withheld drone, if it needs one.
+#[must_use]
+pub fn plan(drone: &Drone, zones: &ZonesConfig, rules: &Rules) -> Option<DroneChange> {
+    let full_after_pct = rules.full_after_pct;
+    let recall = drone.recall;
+    let may_go = |at: &Point| drone.pos.is_at_charge(*at) || !drone.is_grounded(zones);
+    let send_home = || {
+        home_of(drone, zones, rules)
+            .filter(may_go)
+            .map(|at| Change::SendHome { at, recall })
+    };
+    let (change, why) = match drone.status {
+        DroneStatus::Busy | DroneStatus::Lost => return None,
+        _ if drone.keeps_parcel() => return None,
+        _ if drone.arrived_home().is_some() => (Change::ArriveHome, "it is at the charger"),
+        _ if drone.recall.is_some() && drone.home().is_some() => return None,
+        _ if drone.recall.is_some() => (send_home()?, "recalled"),
+        DroneStatus::Idle if drone.battery <= rules.critical_battery_pct => (send_home()?, "critical battery"),
+        DroneStatus::Charging if drone.is_charged(full_after_pct) => (Change::Charged { full_after_pct }, "charged"),
+        DroneStatus::Retiring if drone.is_charged(full_after_pct) => {
+            (Change::Retired { full_after_pct }, "charged after retiring")
+        }
+        _ => return None,
+    };
+    Some(DroneChange::new(drone, change, why))
+}
+
+/// The charger of the drone's recall, or the nearest if it has none, that one is gone, or the battery is too low for it. `None` if it
+/// reaches neither.
+#[must_use]
+pub fn home_of(drone: &Drone, zones: &ZonesConfig, rules: &Rules) -> Option<Point> {
+    let exists = |chosen: &Point| zones.charge_points().any(|charge| charge == *chosen);
+    let chosen = drone.recall.and_then(|recall| recall.charger).filter(exists);
+    let nearest = zones.nearest_charge(drone.pos).map(|(charge, _)| charge);
+    let mut candidates = chosen.into_iter().chain(nearest);
+    candidates.find(|at| reaches(drone, *at, zones, rules))
+}
+
+/// The outlook of waiting orders while the whole fleet is out of service, by id. Customers read it, so it omits the operator's reason.
+#[must_use]
+pub fn outlooks_while_stopped(pending: &[&Delivery]) -> HashMap<String, Outlook> {
+    let outlook = Outlook {
+        waits_for: Some("the fleet is out of service".to_owned()),
+        ..Outlook::default()
+    };
+    // No more than are forecast afterwards, so that none keeps this text for long.
+    let first = pending.iter().take(OUTLOOK_ORDERS_MAX);
+    first.map(|order| (order.id.clone(), outlook.clone())).collect()
+}

@@ -1,0 +1,88 @@
+//! Writes into open orders when they will be picked up and delivered, and why they wait.
+
+pub mod rule;
+
+use std::collections::HashMap;
+
+use domain::delivery::{Delivery, DeliveryStatus, Outlook};
+use kv_client::KvError;
+
+use crate::limits::{OUTLOOK_AFTER_SEC, OUTLOOK_EVERY_SEC, OUTLOOK_ORDERS_MAX, OUTLOOK_WRITES_MAX};
+use crate::policy::{Plan, Snapshot};
+use crate::state::State;
+use crate::state::mirror::Screening;
+use crate::state::orders::Transition;
+use crate::state::timer::Timer;
+use crate::steps::control;
+
+#[derive(Default)]
+pub(crate) struct Outlooks {
+    due: Timer,
+}
+
+impl Outlooks {
+    pub(crate) fn is_due(&self, now: f64) -> bool {
+        self.due.is_due(now, OUTLOOK_EVERY_SEC)
+    }
+
+    /// The outlooks of the orders that `plan` leaves waiting, by id; `None` until an update is due.
+    pub(crate) fn plan(
+        &self,
+        state: &State,
+        snapshot: &Snapshot<'_>,
+        plan: &Plan<'_>,
+    ) -> Option<HashMap<String, Outlook>> {
+        self.is_due(snapshot.now).then(|| match state.fleet_stop {
+            Some(_) => control::rule::outlooks_while_stopped(&snapshot.pending),
+            None => rule::waiting(snapshot, plan, &state.parts.rules),
+        })
+    }
+
+    /// Writes the outlooks that have changed enough, at most [`OUTLOOK_WRITES_MAX`], the least recently written first. An outlook is not a
+    /// state transition: nothing is published, and a write that loses a race is dropped as outdated.
+    pub(crate) async fn apply(
+        &mut self,
+        state: &mut State,
+        waiting: Option<HashMap<String, Outlook>>,
+    ) -> Result<(), KvError> {
+        let Some(waiting) = waiting else {
+            return Ok(());
+        };
+        let now = state.now();
+        self.due.done(now);
+        let (zones, rules) = (&state.zones, &state.parts.rules);
+        let flying = (state.mirror.flights())
+            .map(|(stored, drone)| (&stored.record, rule::flying(&stored.record, drone, now, zones, rules)));
+        let interrupted =
+            (state.mirror.carriers()).filter_map(|(drone, order)| Some((order, rule::interrupted(drone)?)));
+        let waiting = waiting.into_iter().filter_map(|(id, outlook)| {
+            let record = &state.mirror.orders.get(&id)?.stored.record;
+            let is_due = record.status == DeliveryStatus::Pending && now - record.due_at() >= OUTLOOK_AFTER_SEC;
+            is_due.then_some((record, outlook))
+        });
+        // No more than are forecast afterwards, so that none keeps this text for long.
+        let blocked = state.mirror.waiting(Screening::Blocked).take(OUTLOOK_ORDERS_MAX);
+        let told_at = |record: &Delivery| state.mirror.orders.get(&record.id).map_or(0.0, |order| order.told_at);
+        let mut news: Vec<(f64, Delivery)> = flying
+            .chain(interrupted)
+            .chain(waiting)
+            .chain(blocked.map(|record| (record, rule::blocked())))
+            .map(|(record, outlook)| (told_at(record), record, outlook))
+            .filter(|(told_at, record, outlook)| rule::is_news(record, outlook, now, now - told_at))
+            .map(|(told_at, record, outlook)| (told_at, record.clone().expecting(outlook)))
+            .collect();
+        news.sort_by(|a, b| a.0.total_cmp(&b.0).then_with(|| a.1.id.cmp(&b.1.id)));
+        news.truncate(OUTLOOK_WRITES_MAX);
+        let changes = news.into_iter().map(|(_, next)| Transition {
+            next,
+            events: Vec::new(),
+        });
+        let told = state.change_deliveries(changes.collect()).await?;
+        for id in told {
+            if let Some(order) = state.mirror.orders.get_mut(&id) {
+                order.told_at = now;
+            }
+        }
+        Ok(())
+    }
+}
