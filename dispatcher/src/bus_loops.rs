@@ -51,7 +51,7 @@ impl Source {
     }
 
     /// Runs `note` in a consumer span of the publisher's trace.
-    fn on_behalf(&self, context: &Context, note: impl FnOnce()) {
+    fn in_consumer_span(&self, context: &Context, note: impl FnOnce()) {
         let scope = Scope::new(context.clone(), &self.tracer);
         let mut span = scope.span(Kind::Consumer, || format!("process {}", self.topic));
         span.set_with("messaging.destination.name", || self.topic.name.clone());
@@ -100,7 +100,7 @@ async fn consume<T: DeserializeOwned>(source: Source, beat: Heartbeat, shutdown:
         };
         let Some(message) = message else {
             // The bus was shut down, which only happens at the end; sweeps still do without it.
-            keep_beating(&beat, &shutdown).await;
+            beat_until_shutdown(&beat, &shutdown).await;
             return;
         };
         match serde_json::from_slice::<T>(&message.body) {
@@ -108,7 +108,7 @@ async fn consume<T: DeserializeOwned>(source: Source, beat: Heartbeat, shutdown:
                 if message.context.is_empty() {
                     note(notification);
                 } else {
-                    source.on_behalf(&message.context, || note(notification));
+                    source.in_consumer_span(&message.context, || note(notification));
                 }
                 message.ack().await;
             }
@@ -140,7 +140,7 @@ pub(crate) async fn publish_status(
                 received = messages.recv_many(&mut waiting, PUBLISH_CONCURRENCY) => received,
             };
             if received == 0 {
-                keep_beating(&beat, &shutdown).await;
+                beat_until_shutdown(&beat, &shutdown).await;
                 return;
             }
         }
@@ -179,7 +179,7 @@ fn unrelated(messages: &[DeliveryStatusChanged]) -> usize {
         .count()
 }
 
-async fn keep_beating(beat: &Heartbeat, shutdown: &Shutdown) {
+async fn beat_until_shutdown(beat: &Heartbeat, shutdown: &Shutdown) {
     while shutdown.sleep(BEAT_EVERY).await {
         beat.ok();
     }

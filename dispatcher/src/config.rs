@@ -373,7 +373,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_tops_up_under_greedy_or_beyond_what_counts_as_full() {
+    fn top_ups_are_off_under_greedy_and_capped_at_full_after() {
         let top_up = |args: &[&str]| {
             let args = ["dispatcher"].iter().chain(args);
             try_parse_from::<Config>(args).unwrap().rules().top_up_below_pct

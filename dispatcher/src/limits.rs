@@ -56,7 +56,7 @@ pub const ASSIGN_CONCURRENCY: usize = 100;
 /// Fewest assignments that share their requests. Together they take seven, and alone three each.
 pub(crate) const STAGED_PAIRS_MIN: usize = 3;
 
-/// How often a change of a drone is tried anew after losing the race against the simulator.
+/// How often a change of a drone is tried again after losing the race against the simulator.
 pub const CAS_ATTEMPTS: usize = 6;
 
 /// Seconds between two searches for swaps, per order whose drone is flying to the pick-up. A small fleet searches almost at once. With 400
@@ -99,10 +99,10 @@ pub const OUTLOOK_SLACK_SHARE: f64 = 0.25;
 /// A reason in which only the number changed is written again after this many seconds.
 pub const OUTLOOK_REWORD_SEC: f64 = 10.0;
 
-/// How often the same complaint about the same record is logged, in seconds.
+/// How often the same warning about the same record is logged, in seconds.
 pub const COMPLAIN_EVERY_SEC: f64 = 60.0;
 
-/// Complaints remembered.
+/// Subjects of recent warnings that are remembered.
 pub const COMPLAINTS_MAX: usize = 1_000;
 
 /// Status messages waiting to be published; beyond, they are dropped and counted.

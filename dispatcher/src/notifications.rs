@@ -124,7 +124,7 @@ mod tests {
     use crate::testing::drone;
 
     #[test]
-    fn only_news_wakes_the_rounds() {
+    fn only_a_start_or_an_arrival_triggers_a_round() {
         let (from, target) = (Point::new(41.9, 12.5), Point::new(41.92, 12.5));
         let inbox = Inbox::default();
         let flying = drone(1, from, 90.0).take("a").unwrap();

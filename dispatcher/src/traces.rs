@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn a_step_belongs_to_the_one_before_it_or_to_the_flight_that_brought_it() {
+    fn the_parent_span_is_the_previous_step_or_the_flight() {
         let (mut traces, kept) = traces();
         let assigned = ordered().assign("drone-1", 1.0).unwrap();
         let span = traces.pairing(&assigned, "drone-1", "assign");
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_step_or_no_trace_is_no_span() {
+    fn a_span_needs_an_event_and_a_trace() {
         let (traces, kept) = traces();
         for events in [&[][..], &[DeliveryEvent::DeliveryInFlight]] {
             drop(traces.step(&ordered(), events));

@@ -50,7 +50,7 @@ fn store_order(kv: &FakeKv, id: &str) -> Delivery {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_announced_order_is_assigned_and_told() {
+async fn an_announced_order_is_assigned_and_its_status_published() {
     let kv = FakeKv::start().await;
     let zones = ZonesConfig::rome(2, 2).unwrap();
     kv.set(keys::ZONES_CONFIG, &zones);

@@ -225,7 +225,7 @@ pub(crate) fn run(rules: &Rules) {
                 &with_zones(city),
             );
             let (_, plain_ms) = fleet.clone().rounds_ms(city, rules);
-            // Loaded anew, so that the first round finds nothing cached.
+            // Loaded again, so that the first round finds nothing cached.
             let (first_ms, zones_ms) = fleet.rounds_ms(&with_zones(city), rules);
             let case = format!("{name}: {drones} drones, {} fly, {waiting} wait", fetching + loaded);
             println!(

@@ -4,7 +4,7 @@
 //! the dispatcher's records into its terms: a plane in km, minutes of flight, and for each pair of order and drone whether it is allowed and what it costs
 //! beside the flight ([`Costs`]).
 //!
-//! - An order matched with a drone that still flies or charges stays pending. Nothing is written, and the next plan decides anew.
+//! - An order matched with a drone that still flies or charges stays pending. Nothing is written, and the next plan decides again.
 //! - An order whose drone is on its way to the pick-up takes part, and so does the drone from where it is. It keeps the order unless a swap saves
 //!   `SWAP_GAIN_MIN`.
 //! - Waiting places for idle drones are planned afterwards, in `steps/reposition`.
@@ -120,7 +120,7 @@ fn decide<'a>(
 struct Waiting<'a> {
     record: &'a Delivery,
     /// The drone that flies to it, an index in the fleet.
-    keeper: Option<usize>,
+    current_drone: Option<usize>,
     kind: DroneType,
     /// From the origin to the destination and on to the charge point nearest to it.
     loaded_and_home_km: f64,
@@ -147,7 +147,7 @@ impl<'a> City<'a> {
         let plane = Plane::new(&snapshot.zones.bounds);
         let chargers = Chargers::new(&snapshot.drones, snapshot.zones, rules);
         let mut fleet = Forecast::of_fleet(snapshot, &chargers, rules);
-        let mut open: Vec<(&'a Delivery, f64, Option<usize>)> = looked_at(snapshot, rules)
+        let mut open: Vec<(&'a Delivery, f64, Option<usize>)> = most_urgent(snapshot, rules)
             .into_iter()
             .map(|(record, weight)| (record, weight, None))
             .collect();
@@ -157,12 +157,12 @@ impl<'a> City<'a> {
         }
         let waiting: Vec<Waiting<'a>> = open
             .into_iter()
-            .map(|(record, weight, keeper)| {
+            .map(|(record, weight, current_drone)| {
                 let loaded_and_home_km = loaded_and_home_km(record.origin, record.destination, snapshot.zones);
                 let home_km = loaded_and_home_km - snapshot.zones.way_km(record.origin, record.destination);
                 Waiting {
                     record,
-                    keeper,
+                    current_drone,
                     kind: record.drone_type(),
                     loaded_and_home_km,
                     home_km,
@@ -174,7 +174,7 @@ impl<'a> City<'a> {
             .collect();
         let mut headings = vec![Heading::Nowhere; fleet.len()];
         for (row, order) in waiting.iter().enumerate() {
-            if let Some(drone) = order.keeper {
+            if let Some(drone) = order.current_drone {
                 headings[drone] = Heading::Pickup(row);
             }
         }
@@ -220,7 +220,7 @@ impl<'a> City<'a> {
         // Both lists are sorted by order, oldest first.
         for &(order, drone) in &decided.pickups {
             (is_served[order], is_taken[drone]) = (true, true);
-            let is_kept = self.waiting[order].keeper == Some(drone);
+            let is_kept = self.waiting[order].current_drone == Some(drone);
             if !is_kept && plan.assignments.len() < rules.max_assign_per_round {
                 plan.assignments.push(pair(order, drone));
                 (is_moved[order], is_redirected[drone]) = (true, true);
@@ -230,7 +230,7 @@ impl<'a> City<'a> {
             is_served[order] = true;
             // An order under way keeps its drone even if waiting for another looks better, because the forecast may be wrong. It loses the
             // drone only if that is needed elsewhere.
-            if self.waiting[order].keeper.is_none() {
+            if self.waiting[order].current_drone.is_none() {
                 plan.promised.push(Promise {
                     pair: pair(order, drone),
                     free_in_sec: rules.pace.clock_sec(self.fleet[drone].free_in_min),
@@ -239,12 +239,12 @@ impl<'a> City<'a> {
         }
         let mut missable: HashMap<DroneType, Vec<&Waiting<'a>>> = HashMap::new();
         for (order, waiting) in self.waiting.iter().enumerate() {
-            match waiting.keeper {
+            match waiting.current_drone {
                 Some(drone) if is_moved[order] || is_redirected[drone] => plan.taken_back.push(pair(order, drone)),
                 None if !is_served[order] => plan.unserved.push(waiting.record),
                 _ => {}
             }
-            if waiting.keeper.is_none() && (!is_served[order] || self.fleet.len() <= SMALL_FLEET_MAX) {
+            if waiting.current_drone.is_none() && (!is_served[order] || self.fleet.len() <= SMALL_FLEET_MAX) {
                 missable.entry(waiting.kind).or_default().push(waiting);
             }
         }
@@ -253,9 +253,9 @@ impl<'a> City<'a> {
             let km = drone.at.distance_km(order.record.origin) + order.loaded_and_home_km;
             !rules.energy.feasible(drone.battery_pct, km)
         };
-        let stands_by = |drone: &Forecast<'_>, taken: bool| drone.record.is_available() && drone.is_free() && !taken;
+        let is_unused = |drone: &Forecast<'_>, taken: bool| drone.record.is_available() && drone.is_free() && !taken;
         let idle = self.fleet.iter().zip(&is_taken);
-        for (drone, _) in idle.filter(|(drone, taken)| stands_by(drone, **taken)) {
+        for (drone, _) in idle.filter(|(drone, taken)| is_unused(drone, **taken)) {
             let missed: Vec<&str> = (missable.get(&drone.record.kind).into_iter().flatten())
                 .take(FEAS_MISS_SET_MAX)
                 .filter(|order| misses(drone, order))
@@ -287,10 +287,14 @@ fn flown<'a>(
             || loaded_and_home_km(order.origin, order.destination, snapshot.zones).is_finite()
     };
     for &order in swappable.iter().filter(has_way) {
-        let keeper = order.drone_id.as_deref().and_then(|id| places.get(id)).copied();
-        if let Some(keeper) = keeper {
-            fleet[keeper] = Forecast::now(fleet[keeper].record);
-            found.push((order, weight(order, snapshot.now, snapshot.zones, rules), Some(keeper)));
+        let current_drone = order.drone_id.as_deref().and_then(|id| places.get(id)).copied();
+        if let Some(current_drone) = current_drone {
+            fleet[current_drone] = Forecast::now(fleet[current_drone].record);
+            found.push((
+                order,
+                weight(order, snapshot.now, snapshot.zones, rules),
+                Some(current_drone),
+            ));
         }
     }
     found
@@ -299,23 +303,23 @@ fn flown<'a>(
 /// How much a minute until the pick-up of `order` counts, at `now` (Unix seconds).
 fn weight(order: &Delivery, now: f64, zones: &ZonesConfig, rules: &Rules) -> f64 {
     let [low, normal, high, critical] = PRIORITY_WEIGHTS;
-    let wished = match order.priority.unwrap_or_default() {
+    let by_priority = match order.priority.unwrap_or_default() {
         Priority::Low => low,
         Priority::Normal => normal,
         Priority::High => high,
         Priority::Critical => critical,
     };
-    let pressing = order.deadline.map_or(0.0, |deadline| {
+    let by_deadline = order.deadline.map_or(0.0, |deadline| {
         let loaded_km = zones.way_km(order.origin, order.destination);
         let slack_min = rules.pace.minutes(deadline - now) - loaded_km / rules.pace.km_per_min(order.drone_type());
         (1.0 - slack_min / DEADLINE_AHEAD_MIN).clamp(0.0, 1.0)
     });
-    wished + DEADLINE_WEIGHT * pressing
+    by_priority + DEADLINE_WEIGHT * by_deadline
 }
 
 /// The orders that take part, oldest first, with their weights. Each class has at most `PENDING_SCAN_LIMIT`, chosen by highest weight and
 /// then by age.
-fn looked_at<'a>(snapshot: &Snapshot<'a>, rules: &Rules) -> Vec<(&'a Delivery, f64)> {
+fn most_urgent<'a>(snapshot: &Snapshot<'a>, rules: &Rules) -> Vec<(&'a Delivery, f64)> {
     let weighed = snapshot
         .pending
         .iter()
@@ -415,7 +419,8 @@ impl Costs<'_> {
         let order = self.city.waiting.get(usize::try_from(order.id).ok()?)?;
         let place = usize::try_from(drone.id).ok()?;
         let drone = self.city.fleet.get(place)?;
-        self.charge(order, drone, order.keeper == Some(place), pickup).ok()
+        self.charge(order, drone, order.current_drone == Some(place), pickup)
+            .ok()
     }
 }
 

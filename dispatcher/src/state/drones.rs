@@ -81,7 +81,7 @@ impl State {
             Change::SendHome { at, .. } => drone.pos.is_at_charge(*at),
             _ => false,
         };
-        change.steers() && (self.is_left_to_rule(drone, self.now()) || (!stays && drone.is_grounded(&self.zones)))
+        change.steers() && (self.is_under_mission_rule(drone, self.now()) || (!stays && drone.is_grounded(&self.zones)))
     }
 
     fn note_drone_change(&self, change: &DroneChange, next: &Drone) {
@@ -176,7 +176,7 @@ impl State {
                 if known.is_none_or(|known| known.version != found.version) {
                     self.parts.metrics.invalid_reports.inc();
                 }
-                self.complain(&found.key, &error);
+                self.warn_unreadable(&found.key, &error);
                 self.mirror.put_invalid(id, InvalidDrone { stored: Some(found) });
             }
         }
@@ -184,7 +184,7 @@ impl State {
 
     /// Notes that the record of the drone `id` cannot be read as JSON.
     pub(crate) fn take_unreadable(&mut self, id: &str, error: &dyn Display) {
-        self.complain(&keys::drone(id), error);
+        self.warn_unreadable(&keys::drone(id), error);
         self.mirror.put_invalid(id, InvalidDrone::default());
     }
 }

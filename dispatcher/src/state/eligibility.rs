@@ -20,7 +20,7 @@ impl State {
     }
 
     /// Whether the rule alone moves `drone`: it keeps a parcel, shelters from a zone, or may not start anything where it is.
-    pub(crate) fn is_left_to_rule(&self, drone: &Drone, now: f64) -> bool {
+    pub(crate) fn is_under_mission_rule(&self, drone: &Drone, now: f64) -> bool {
         drone.status != DroneStatus::Busy
             && (drone.keeps_parcel()
                 || drone.is_sheltering()
@@ -43,7 +43,7 @@ impl State {
     }
 
     /// The ids of the drones that the next plan leaves out.
-    pub(crate) fn sidelined(&self, now: f64) -> HashSet<&str> {
+    pub(crate) fn excluded_drones(&self, now: f64) -> HashSet<&str> {
         let drones = self.mirror.drones.values().map(|stored| &stored.record);
         let unreliable: Vec<&Drone> = drones
             .filter(|drone| drone.status.is_active() && self.is_unreliable(drone))
@@ -88,7 +88,7 @@ impl State {
                 && !self.is_faulty(drone)
                 && !self.watchdog.is_overdue(drone)
                 && !self.withholds(drone)
-                && !self.is_left_to_rule(drone, now)
+                && !self.is_under_mission_rule(drone, now)
         })
     }
 

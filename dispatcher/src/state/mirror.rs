@@ -46,7 +46,7 @@ pub(crate) struct Order {
     pub(crate) read_at: f64,
     pub(crate) screening: Screening,
     /// When its outlook was last written by this dispatcher, Unix seconds.
-    pub(crate) told_at: f64,
+    pub(crate) outlook_written_at: f64,
 }
 
 /// Open orders and all drones, by id. Order ids sort by age.
@@ -77,7 +77,7 @@ impl Mirror {
         let state = |record: &Delivery| (record.status, record.leg);
         let is_news = known.is_none_or(|known| state(&known.stored.record) != state(&stored.record));
         self.changes += u64::from(is_news);
-        let told_at = known.map_or(0.0, |order| order.told_at);
+        let outlook_written_at = known.map_or(0.0, |order| order.outlook_written_at);
         let screening = known.map_or(Screening::Due, |order| order.screening);
         self.orders.insert(
             id,
@@ -85,7 +85,7 @@ impl Mirror {
                 stored,
                 read_at: now,
                 screening,
-                told_at,
+                outlook_written_at,
             }),
         );
     }

@@ -29,7 +29,7 @@ use crate::metrics::DispatchMetrics;
 use crate::policy::Policy;
 use crate::rules::Rules;
 use crate::state::mirror::{Mirror, Stored};
-use crate::state::timer::{Complaints, Timer};
+use crate::state::timer::{LogLimiter, Timer};
 use crate::steps::faults::watchdog::Watchdog;
 use crate::store::{CitySource, Store};
 use crate::traces::Traces;
@@ -64,7 +64,7 @@ pub(crate) struct State {
     pub(crate) watchdog: Watchdog,
     /// The stop of the whole fleet, as this round has read it.
     pub(crate) fleet_stop: Option<OutOfService>,
-    pub(crate) complaints: Complaints,
+    pub(crate) log_limiter: LogLimiter,
     pub(crate) traces: Traces,
 }
 
@@ -92,7 +92,7 @@ impl State {
             zones_due: Timer::default(),
             outdated: Outdated::default(),
             fleet_stop: None,
-            complaints: Complaints::default(),
+            log_limiter: LogLimiter::default(),
             traces: Traces::default(),
         }
     }
@@ -155,16 +155,16 @@ impl State {
     /// Logs a failed KV operation. Only an occasional one is a warning, because an outage fails many at once and every round retries them.
     pub(crate) fn note_failure(&mut self, what: &str, id: &str, error: &KvError) {
         let now = self.now();
-        if self.complaints.may(what, now) {
+        if self.log_limiter.allows(what, now) {
             tracing::warn!(id, %error, "{what}; retrying");
         } else {
             tracing::debug!(id, %error, "{what}");
         }
     }
 
-    fn complain(&mut self, key: &str, error: &dyn std::fmt::Display) {
+    fn warn_unreadable(&mut self, key: &str, error: &dyn std::fmt::Display) {
         let now = self.now();
-        if self.complaints.may(key, now) {
+        if self.log_limiter.allows(key, now) {
             tracing::warn!(key, %error, "skipping an unreadable record");
         }
     }

@@ -86,11 +86,11 @@ impl State {
                     }
                     Ok(stored) => {
                         let error = format!("id: got {:?}; expected {id:?}, as in its key", stored.record.id);
-                        self.complain(&keys::delivery(id), &error);
+                        self.warn_unreadable(&keys::delivery(id), &error);
                         self.mirror.orders.remove(id);
                     }
                     Err(error) => {
-                        self.complain(&keys::delivery(id), &error);
+                        self.warn_unreadable(&keys::delivery(id), &error);
                         self.mirror.orders.remove(id);
                     }
                 },
@@ -204,7 +204,7 @@ impl State {
             Ok(Some(found)) => self.mirror.put_order(Stored::from(found), now),
             Ok(None) => drop(self.mirror.orders.remove(id)),
             Err(error) => {
-                self.complain(&keys::delivery(id), &error);
+                self.warn_unreadable(&keys::delivery(id), &error);
                 self.mirror.orders.remove(id);
             }
         }

@@ -29,14 +29,14 @@ impl Timer {
     }
 }
 
-/// Limits how often the same complaint is logged.
+/// Limits how often the same warning is logged.
 #[derive(Debug, Default)]
-pub(crate) struct Complaints {
+pub(crate) struct LogLimiter {
     last: HashMap<String, f64>,
 }
 
-impl Complaints {
-    pub(crate) fn may(&mut self, about: &str, now: f64) -> bool {
+impl LogLimiter {
+    pub(crate) fn allows(&mut self, about: &str, now: f64) -> bool {
         if self
             .last
             .get(about)

@@ -134,7 +134,7 @@ async fn a_drone_that_no_order_needs_tops_up_and_leaves_for_the_first_that_does(
 }
 
 #[tokio::test]
-async fn who_tops_up_charges_for_a_long_order_that_needs_it_and_flies_it() {
+async fn a_top_up_continues_until_a_long_order_is_feasible() {
     let mut world = World::under(Policy::Optimal, 1, rules());
     world.rules.top_up_below_pct = 80.0;
     world.restart();

@@ -72,7 +72,7 @@ async fn a_crash_at_any_operation_loses_nothing_and_doubles_nothing() {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(60))]
     #[test]
-    fn a_dispatcher_that_keeps_crashing_gets_there_all_the_same(optimal in any::<bool>(), crashes in prop::collection::vec((0..40_usize, any::<bool>()), 1..12)) {
+    fn orders_are_delivered_despite_repeated_crashes(optimal in any::<bool>(), crashes in prop::collection::vec((0..40_usize, any::<bool>()), 1..12)) {
         let mode = |after| if after { CrashMode::After } else { CrashMode::Before };
         let mut crashes = crashes.into_iter().map(move |(at, after)| (at, mode(after)));
         let first = crashes.next();
@@ -100,7 +100,7 @@ async fn take_over(policy: Policy, at: usize, mode: CrashMode) -> Option<f64> {
 }
 
 #[tokio::test]
-async fn what_a_killed_dispatcher_was_at_is_taken_over_within_two_seconds() {
+async fn the_work_of_a_killed_dispatcher_is_taken_over_within_two_seconds() {
     for policy in Policy::value_variants() {
         for mode in [CrashMode::Before, CrashMode::After] {
             let mut at = 0;

@@ -171,7 +171,7 @@ proptest! {
 }
 
 #[tokio::test]
-async fn tight_batteries_and_single_slots_fly_every_order_and_nobody_gets_empty() {
+async fn tight_batteries_and_single_slots_deliver_every_order_safely() {
     for (seed, policy, walls) in [
         (1, Policy::Optimal, false),
         (2, Policy::Greedy, false),

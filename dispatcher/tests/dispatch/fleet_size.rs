@@ -58,7 +58,7 @@ async fn a_clock_that_jumps_back_does_not_keep_a_surplus_flying() {
 }
 
 #[tokio::test]
-async fn what_cannot_be_flown_does_not_inflate_the_fleet() {
+async fn infeasible_orders_do_not_grow_the_fleet() {
     let mut world = World::new(18, rules());
     world.rules.autoscale = Some(autoscale(3));
     world.restart();

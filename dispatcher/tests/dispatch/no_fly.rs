@@ -13,7 +13,7 @@ use crate::support::{NEAR_A, NEAR_B, World, delivered, rules};
 const WALL: &str = "41.805,12.47 41.805,12.48 41.975,12.48 41.975,12.47";
 
 #[tokio::test]
-async fn who_is_nearest_is_decided_by_the_way_round_no_fly_zones() {
+async fn the_nearest_drone_is_chosen_by_route_around_no_fly_zones() {
     for policy in [Policy::Greedy, Policy::Optimal] {
         let mut world = World::under(policy, 4, rules());
         world.draw(WALL);

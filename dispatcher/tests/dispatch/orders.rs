@@ -11,7 +11,7 @@ use domain::keys;
 use crate::support::{NEAR_A, NEAR_B, NORTH_WEST, SOUTH_EAST, World, delivered, rules};
 
 #[tokio::test]
-async fn an_order_lives_to_be_delivered() {
+async fn an_order_passes_every_status_until_delivery() {
     for policy in Policy::value_variants() {
         let mut world = World::under(*policy, 3, rules());
         let id = world.order(NEAR_A, NEAR_B, 1.0);
@@ -45,7 +45,7 @@ async fn an_order_lives_to_be_delivered() {
 }
 
 #[tokio::test]
-async fn what_nobody_can_fly_fails_with_its_reason() {
+async fn an_infeasible_order_fails_with_its_reason() {
     let mut world = World::new(3, rules());
     let paris = world.order(NEAR_A, Point::new(48.85, 2.35), 1.0);
     world.rules.energy.battery_per_km = 4.0;

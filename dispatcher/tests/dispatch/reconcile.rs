@@ -236,7 +236,7 @@ async fn mend_everything(policy: Policy, crash: Option<(usize, CrashMode)>) -> u
 }
 
 #[tokio::test]
-async fn a_crash_at_any_operation_of_mending_what_crashes_left_leaves_nothing_unmended() {
+async fn a_repair_survives_a_crash_at_any_operation() {
     for policy in Policy::value_variants() {
         let ops = mend_everything(*policy, None).await;
         assert!(ops > 30, "{ops}");
@@ -249,7 +249,7 @@ async fn a_crash_at_any_operation_of_mending_what_crashes_left_leaves_nothing_un
 }
 
 #[tokio::test]
-async fn entries_left_behind_are_removed_and_young_ones_are_not() {
+async fn orphaned_entries_are_removed_unless_recent() {
     let mut world = World::new(1, rules());
     let old = OpenEntry {
         id: "0000-old".to_owned(),

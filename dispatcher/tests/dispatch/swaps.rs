@@ -153,7 +153,7 @@ async fn two_drones_exchange_their_orders_whatever_crashes_on_the_way() {
 }
 
 #[tokio::test]
-async fn an_exchange_of_which_half_cannot_be_is_undone_and_costs_no_swap() {
+async fn a_half_failed_exchange_is_undone_and_counts_as_no_swap() {
     let (mut world, [a, b]) = crossing();
     world.kv.hold_lock(&keys::delivery_lock(&b), 1.0);
     world.step().await;
@@ -334,7 +334,7 @@ async fn made_good(at: usize, mode: CrashMode) -> Option<f64> {
 }
 
 #[tokio::test]
-async fn a_killed_swap_is_made_good_within_three_seconds() {
+async fn an_interrupted_swap_is_repaired_within_three_seconds() {
     for mode in [CrashMode::Before, CrashMode::After] {
         let mut at = 0;
         while let Some(took_sec) = made_good(at, mode).await {

@@ -157,7 +157,7 @@ fn north(km: f64) -> Point {
 }
 
 #[test]
-fn the_sum_counts_not_the_oldest() {
+fn total_cost_counts_before_age() {
     // drone-1 is nearest to both orders; greedy gives it to the older one, and the other flies 9 km.
     let fleet = vec![drone(1, north(1.0), 90.0), drone(4, north(-4.0), 90.0)];
     let orders = vec![order("a", north(0.0), 1.0), order("b", north(5.0), 1.0)];
@@ -179,7 +179,7 @@ fn an_order_waits_for_a_drone_that_is_soon_free_next_door() {
 }
 
 #[test]
-fn guesses_are_not_believed_for_ever() {
+fn a_forecast_is_discounted_as_the_order_waits() {
     // drone-4 never moves, so each plan expects it to arrive soon.
     let fleet = vec![drone(1, north(-8.0), 100.0), drone(4, north(1.0), 90.0)];
     let mut case = Case::new(fleet, vec![order("a", ORIGIN, 1.0)]).flies(1, north(0.1));
@@ -206,7 +206,7 @@ fn a_charging_drone_is_counted_in_with_the_battery_it_will_have() {
 }
 
 #[test]
-fn heavier_classes_help_out_but_not_gladly() {
+fn heavier_classes_carry_light_parcels_at_a_penalty() {
     let light_near = drone(1, north(1.5), 90.0);
     let heavy = drone(3, ORIGIN, 90.0);
     let small = || vec![order("a", ORIGIN, 1.0)];
@@ -223,7 +223,7 @@ fn heavier_classes_help_out_but_not_gladly() {
 }
 
 #[test]
-fn with_too_much_to_do_greedy_decides() {
+fn greedy_decides_beyond_the_work_limit() {
     let fleet = vec![drone(1, north(1.0), 90.0), drone(4, north(-4.0), 90.0)];
     let orders = vec![order("a", north(0.0), 1.0), order("b", north(5.0), 1.0)];
     Case::new(fleet, orders).ask(|snapshot| {
@@ -347,7 +347,7 @@ fn the_urgent_one_is_served_first_and_nearest() {
 }
 
 #[test]
-fn a_deadline_presses_as_it_comes_near() {
+fn an_approaching_deadline_raises_urgency() {
     let near = drone(1, Point::new(41.90, 12.50), 90.0);
     let with = |deadline| {
         let orders = vec![
@@ -365,7 +365,7 @@ fn a_deadline_presses_as_it_comes_near() {
 }
 
 #[test]
-fn of_more_than_are_looked_at_the_urgent_take_part() {
+fn the_scan_limit_keeps_the_most_urgent_orders() {
     let mut orders: Vec<Delivery> = (0..9).map(|number| order(&number.to_string(), ORIGIN, 1.0)).collect();
     orders[8].priority = Some(Priority::High);
     let rules = Rules {
@@ -440,15 +440,15 @@ fn documented_cost(case: &Case, order: &Delivery, drone: &Drone, onward_km: f64)
 
 /// How much a minute until pick-up counts at time 0, as docs/fleet/dispatch.md has it.
 fn documented_weight(order: &Delivery) -> f64 {
-    let wished = match order.priority {
+    let by_priority = match order.priority {
         Some(Priority::Low) => 0.5,
         None | Some(Priority::Normal) => 1.0,
         Some(Priority::High) => 2.0,
         Some(Priority::Critical) => 4.0,
     };
     let loaded_min = order.origin.distance_km(order.destination) / (2.0 * order.drone_type().cruise_scale());
-    let pressing = |deadline: f64| (1.0 - (deadline * 28.0 / 60.0 - loaded_min) / 60.0).clamp(0.0, 1.0);
-    wished + 2.0 * order.deadline.map_or(0.0, pressing)
+    let by_deadline = |deadline: f64| (1.0 - (deadline * 28.0 / 60.0 - loaded_min) / 60.0).clamp(0.0, 1.0);
+    by_priority + 2.0 * order.deadline.map_or(0.0, by_deadline)
 }
 
 /// Cost of the best way to match the orders from `from` on with drones not in `used`, by trying all. Minutes.
@@ -468,7 +468,7 @@ fn try_all(costs: &[(f64, Vec<Option<f64>>)], from: usize, used: u32) -> f64 {
 proptest! {
     /// The plan costs as little as the best matching found by brute force with the documented formula.
     #[test]
-    fn it_is_the_best_of_all(
+    fn the_matching_equals_brute_force(
         fleet in prop::collection::vec(drone_spec(), 0..5),
         orders in prop::collection::vec((place(), place(), 0.1..12.0_f64, 0.0..100.0_f64), 0..5),
     ) {

@@ -219,7 +219,7 @@ pub(crate) fn note_fallback(state: &mut State, fell_back: Option<Stopped>) {
     let now = state.now();
     if let Some(stopped) = fell_back {
         state.parts.metrics.fallbacks.inc();
-        if state.complaints.may("policy", now) {
+        if state.log_limiter.allows("policy", now) {
             tracing::warn!(%stopped, "round too large; falling back to the greedy policy");
         }
     }

@@ -15,22 +15,22 @@ impl Assign {
     ///
     /// - Orders and drones that are held off for a while, and stranded drones without an order.
     /// - Drones that an operator withholds, that stand in a no-fly zone, or that keep a parcel.
-    /// - Unreliable drones, unless an order has no other: see [`State::sidelined`].
+    /// - Unreliable drones, unless an order has no other: see [`State::excluded_drones`].
     /// - Pending orders that a drone is already busy with. Reconciling finishes these half-made assignments.
     /// - Drones that an order names but that do not hold it. Reconciling decides whether they resume it or charge for it.
     pub(crate) fn snapshot<'a>(&self, state: &'a State, now: f64, wants_swaps: bool) -> Snapshot<'a> {
         let (mirror, rules) = (&state.mirror, &state.parts.rules);
-        let sidelined = state.sidelined(now);
-        let free_to_touch = |id: &str| !self.hold_off.contains_key(id) && !sidelined.contains(id);
+        let excluded_drones = state.excluded_drones(now);
+        let is_usable = |id: &str| !self.hold_off.contains_key(id) && !excluded_drones.contains(id);
         let claimed = mirror.claimed();
         let all = mirror.drones.values().map(|stored| &stored.record);
         let fleet = all
             .clone()
-            .filter(|drone| !state.withholds(drone) && !state.is_left_to_rule(drone, now));
+            .filter(|drone| !state.withholds(drone) && !state.is_under_mission_rule(drone, now));
         let busy = all.filter(|drone| drone.status == DroneStatus::Busy);
         let held: HashSet<&str> = busy.filter_map(|drone| drone.current_delivery.as_deref()).collect();
         let mut pending: Vec<_> = (mirror.pending())
-            .filter(|order| free_to_touch(&order.id) && !held.contains(order.id.as_str()))
+            .filter(|order| is_usable(&order.id) && !held.contains(order.id.as_str()))
             .collect();
         // An order that was placed ahead of its time queues from that time.
         if pending.iter().any(|order| order.not_before.is_some()) {
@@ -41,8 +41,8 @@ impl Assign {
         let swappable = to_fetch
             .map(|(stored, drone)| (&stored.record, drone))
             .filter(|(order, drone)| {
-                free_to_touch(&order.id)
-                    && free_to_touch(&drone.id)
+                is_usable(&order.id)
+                    && is_usable(&drone.id)
                     && !state.withholds(drone)
                     && may_be_taken_back(order, drone, now, rules)
             });
@@ -52,7 +52,7 @@ impl Assign {
             pending,
             drones: fleet
                 .filter(|drone| !drone.stranded || drone.status == DroneStatus::Busy)
-                .filter(|drone| free_to_touch(&drone.id) && !claimed.contains(drone.id.as_str()))
+                .filter(|drone| is_usable(&drone.id) && !claimed.contains(drone.id.as_str()))
                 .collect(),
             flights: flights.map(|(order, drone)| (drone.id.as_str(), order)).collect(),
             swappable: farthest(swappable),

@@ -80,12 +80,12 @@ impl<'a> Chargers<'a> {
         if zones.has_queues(default) {
             let slots = (0..zones.charge_points().len()).map(|index| zones.slots_at(index, default));
             chargers.queues = slots.map(Queue::new).collect();
-            chargers.play(drones);
+            chargers.book_all(drones);
         }
         chargers
     }
 
-    fn play(&mut self, drones: &[&'a Drone]) {
+    fn book_all(&mut self, drones: &[&'a Drone]) {
         let mut coming: Vec<(&Drone, Point, f64)> = (drones.iter().filter(|drone| drone.is_sent_to_charge()))
             .map(|&drone| {
                 let at = drone.charge_target(self.zones);
@@ -251,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn who_waits_waits_for_those_before_it() {
+    fn a_queued_drone_waits_for_those_ahead() {
         let (zones, rules) = (zones(), with_slots(1));
         let fleet = [standing(1, 45.0, 9.0), standing(4, 75.0, 5.0)];
         let fleet: Vec<&Drone> = fleet.iter().collect();
@@ -271,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn who_only_tops_up_holds_nobody_up_and_goes_only_where_there_is_room() {
+    fn a_top_up_needs_a_free_slot_and_delays_no_other_drone() {
         let (zones, rules) = (zones(), with_slots(2));
         let at = zones.zones[0].charge;
         let topping = |number| drone(number, at, 50.0).top_up().unwrap();

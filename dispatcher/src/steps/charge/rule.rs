@@ -62,7 +62,7 @@ pub(crate) fn line(drone: &Drone, why: &str, rules: &Rules) -> String {
 pub fn plan(snapshot: &Snapshot<'_>, plan: &Plan<'_>, rules: &Rules) -> Vec<DroneChange> {
     let assigned: HashSet<&str> = plan.assignments.iter().map(|pair| pair.drone_id.as_str()).collect();
     let mut idle: Vec<&Drone> = Vec::new();
-    let mut needy: Vec<(&Drone, &'static str)> = Vec::new();
+    let mut low_battery: Vec<(&Drone, &'static str)> = Vec::new();
     let mut charging: Vec<(&Drone, Point)> = Vec::new();
     let mut changes = Vec::new();
     for drone in &snapshot.drones {
@@ -71,7 +71,7 @@ pub fn plan(snapshot: &Snapshot<'_>, plan: &Plan<'_>, rules: &Rules) -> Vec<Dron
             // Its battery takes no more, so it neither tops up nor helps an order.
             DroneStatus::Idle if drone.faults().charge_ended => {}
             _ if drone.is_available() => match must_charge(drone, rules) {
-                Some(why) => needy.push((drone, why)),
+                Some(why) => low_battery.push((drone, why)),
                 None => idle.push(drone),
             },
             DroneStatus::Charging => charging.push((drone, drone.charge_target(snapshot.zones))),
@@ -87,7 +87,7 @@ pub fn plan(snapshot: &Snapshot<'_>, plan: &Plan<'_>, rules: &Rules) -> Vec<Dron
     let mut free: Vec<&Drone> = idle
         .iter()
         .copied()
-        .chain(needy.iter().map(|(drone, _)| *drone))
+        .chain(low_battery.iter().map(|(drone, _)| *drone))
         .collect();
     let mut chargers = Chargers::new(&snapshot.drones, snapshot.zones, rules);
     let wanted_pct = find_helpers(
@@ -101,12 +101,12 @@ pub fn plan(snapshot: &Snapshot<'_>, plan: &Plan<'_>, rules: &Rules) -> Vec<Dron
     );
     // Drones that must charge and are no helpers go where they are charged soonest: to the nearest charge point, unless they would wait there.
     let helps: HashSet<String> = changes.iter().map(|change| change.drone_id.clone()).collect();
-    let unhelpful: Vec<_> = needy
+    let unreserved: Vec<_> = low_battery
         .into_iter()
         .filter(|(drone, _)| !helps.contains(drone.id.as_str()))
         .collect();
     idle.retain(|drone| !helps.contains(drone.id.as_str()));
-    for (drone, why) in unhelpful {
+    for (drone, why) in unreserved {
         let at = chargers.send(drone);
         changes.push(DroneChange::new(drone, Change::Charge { at }, why));
     }
@@ -494,7 +494,7 @@ mod tests {
     }
 
     #[test]
-    fn full_ones_are_done() {
+    fn charging_ends_at_full_after() {
         let charge = zones().zones[0].charge;
         let charging = drone(1, charge, 95.0).charge(None).unwrap();
         assert_eq!(planned(&[charging.moved(charge, 94.9, true)], &[]), []);
@@ -505,7 +505,7 @@ mod tests {
     }
 
     #[test]
-    fn an_order_nobody_has_battery_for_sends_one_drone_at_once() {
+    fn an_order_beyond_all_batteries_sends_one_drone_to_charge() {
         let order = across("a", NORTH_WEST, SOUTH_EAST);
         let zones = zones();
         let fleet = [
@@ -561,7 +561,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_is_sent_to_a_charge_point_beyond_its_battery() {
+    fn no_drone_is_sent_to_a_charger_out_of_range() {
         let order = across("a", NORTH_WEST, SOUTH_EAST);
         // Only from the north-west can it be flown, and from here that is 15 km at 2% each.
         let low = drone(1, Point::new(41.83, 12.55), 34.0);
@@ -608,7 +608,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_is_called_away_from_where_an_older_order_was_promised_it() {
+    fn a_drone_promised_to_an_older_order_is_not_diverted() {
         let (zones, rules) = (zones(), rules());
         let waits = across("b", NORTH_WEST, SOUTH_EAST);
         let there = zones.zones[1].charge;
@@ -632,7 +632,7 @@ mod tests {
     }
 
     #[test]
-    fn who_has_flown_on_is_not_sent_beyond_its_battery_after_all() {
+    fn range_is_checked_again_when_a_change_is_applied() {
         let (zones, rules) = (zones(), rules());
         let far = zones.zones[3].charge;
         let reached = |battery| {
@@ -675,7 +675,7 @@ mod tests {
     }
 
     #[test]
-    fn a_drone_that_is_only_too_far_yet_is_not_sent_to_charge() {
+    fn the_pickup_distance_limit_sends_no_drone_to_charge() {
         let mut rules = rules();
         rules.max_pickup_km = 1.0;
         let zones = zones();

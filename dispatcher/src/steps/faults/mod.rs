@@ -19,7 +19,7 @@ use crate::state::State;
 use crate::state::invalid::InvalidDrone;
 use crate::state::orders::Transition;
 use crate::steps::control;
-use crate::steps::faults::silence::{is_excused, is_swapping_battery};
+use crate::steps::faults::silence::{is_swapping_battery, may_be_silent};
 
 /// Updates the drones' faults after a complete scan of the fleet.
 pub(crate) async fn watch_fleet(state: &mut State, now: f64) -> Result<(), KvError> {
@@ -36,7 +36,7 @@ pub(crate) async fn watch_fleet(state: &mut State, now: f64) -> Result<(), KvErr
         // It does not become lost, which would free its slot.
         if drone.self_reporting
             && drone.charge_since.is_some()
-            && (is_excused(drone) || is_swapping_battery(drone))
+            && (may_be_silent(drone) || is_swapping_battery(drone))
             && state.watchdog.quiet_sec(drone) > rules.drone_lost_sec
         {
             switched_off.push((drone.id.clone(), drone.sign()));
@@ -147,8 +147,8 @@ pub(crate) async fn relieve_faulty(state: &mut State) -> Result<(), KvError> {
     });
     let mut changes: Vec<DroneChange> = withdrawals.collect();
     if faulty(state).next().is_some() {
-        let sidelined = state.sidelined(now);
-        let unplanned = faulty(state).filter(|drone| sidelined.contains(drone.id.as_str()));
+        let excluded_drones = state.excluded_drones(now);
+        let unplanned = faulty(state).filter(|drone| excluded_drones.contains(drone.id.as_str()));
         changes.extend(unplanned.filter_map(|drone| control::rule::plan(drone, zones, rules)));
     }
     state.withdraw(changes, now).await

@@ -37,7 +37,7 @@ pub struct Silence {
     /// The clock that silence is measured on, in seconds. It advances only when some drone is heard of.
     clock_sec: f64,
     /// When any drone was last heard of, Unix seconds.
-    voice_at: Option<f64>,
+    last_report_at: Option<f64>,
     heard: HashMap<String, Contact>,
 }
 
@@ -72,7 +72,7 @@ impl Silence {
             let since = heard.busy_at_sec.unwrap_or(self.clock_sec);
             heard.busy_at_sec = (drone.status == DroneStatus::Busy).then_some(since);
             heard.has_heartbeats = drone.seen_at.is_some();
-            if is_excused(drone) {
+            if may_be_silent(drone) {
                 // Once resumed, it has the whole limit to start up.
                 heard.at_sec = self.clock_sec;
             }
@@ -113,9 +113,9 @@ impl Silence {
         if !self.heard.values().any(|heard| heard.is_new) {
             return;
         }
-        let gap_sec = self.voice_at.map_or(0.0, |before| now - before);
+        let gap_sec = self.last_report_at.map_or(0.0, |before| now - before);
         self.clock_sec += gap_sec.clamp(0.0, GAP_SHARE * lost_sec);
-        self.voice_at = Some(now);
+        self.last_report_at = Some(now);
         for heard in self.heard.values_mut().filter(|heard| heard.is_new) {
             heard.is_new = false;
             heard.at_sec = self.clock_sec;
@@ -167,7 +167,7 @@ impl Silence {
 }
 
 /// Whether `drone` may be switched off. A recall ends that only with its next report, because until then it knows of none.
-pub(crate) fn is_excused(drone: &Drone) -> bool {
+pub(crate) fn may_be_silent(drone: &Drone) -> bool {
     let has_missed_recall = (drone.recall.zip(drone.seen_at)).is_some_and(|(recall, seen_at)| seen_at < recall.since);
     drone.may_be_switched_off() || (has_missed_recall && drone.recall_cancelled().may_be_switched_off())
 }
@@ -262,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn the_one_that_is_silent_among_others_is_lost() {
+    fn a_drone_is_lost_if_it_is_silent_while_others_report() {
         let mut watched = Watched::new(fleet());
         watched.pass(29.0, &[1, 2]);
         assert_eq!(watched.planned(), []);
@@ -303,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn who_stands_is_given_time_and_a_scripts_drone_all_of_it() {
+    fn an_idle_drone_has_a_longer_timeout_and_none_without_heartbeats() {
         let mut drones = fleet();
         drones[2].seen_at = None;
         let mut watched = Watched::new(drones);
@@ -362,7 +362,7 @@ mod tests {
     }
 
     #[test]
-    fn what_nobody_watched_does_not_count() {
+    fn unobserved_time_is_not_silence() {
         let mut watched = Watched::new(fleet());
         watched.pass(5.0, &[0, 1, 2]);
         watched.now += 3_600.0;
@@ -376,7 +376,7 @@ mod tests {
     }
 
     #[test]
-    fn found_when_heard_of_after_it_was_lost() {
+    fn a_lost_drone_is_found_when_it_reports() {
         let mut watched = Watched::new(fleet());
         let last = watched.fleet[0].sign();
         watched.fleet[0] = watched.fleet[0].lose(&last).unwrap();

@@ -131,7 +131,7 @@ impl Track {
         (now - std::mem::replace(&mut self.heard_at, now)).max(0.0)
     }
 
-    /// Counts anew when a fault was set or cleared, so that this dispatcher undoes neither another's decision nor an operator's.
+    /// Restarts the counts when a fault was set or cleared, so that this dispatcher undoes neither another's decision nor an operator's.
     fn follow_record(&mut self, drone: &Drone, faults: &Faults) {
         if faults.not_moving != self.faults.not_moving {
             (self.anchor, self.still_sec) = (drone.pos, 0.0);

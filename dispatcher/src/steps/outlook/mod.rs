@@ -62,14 +62,22 @@ impl Outlooks {
         });
         // No more than are forecast afterwards, so that none keeps this text for long.
         let blocked = state.mirror.waiting(Screening::Blocked).take(OUTLOOK_ORDERS_MAX);
-        let told_at = |record: &Delivery| state.mirror.orders.get(&record.id).map_or(0.0, |order| order.told_at);
+        let outlook_written_at = |record: &Delivery| {
+            state
+                .mirror
+                .orders
+                .get(&record.id)
+                .map_or(0.0, |order| order.outlook_written_at)
+        };
         let mut news: Vec<(f64, Delivery)> = flying
             .chain(interrupted)
             .chain(waiting)
             .chain(blocked.map(|record| (record, rule::blocked())))
-            .map(|(record, outlook)| (told_at(record), record, outlook))
-            .filter(|(told_at, record, outlook)| rule::is_news(record, outlook, now, now - told_at))
-            .map(|(told_at, record, outlook)| (told_at, record.clone().expecting(outlook)))
+            .map(|(record, outlook)| (outlook_written_at(record), record, outlook))
+            .filter(|(outlook_written_at, record, outlook)| {
+                rule::is_news(record, outlook, now, now - outlook_written_at)
+            })
+            .map(|(outlook_written_at, record, outlook)| (outlook_written_at, record.clone().expecting(outlook)))
             .collect();
         news.sort_by(|a, b| a.0.total_cmp(&b.0).then_with(|| a.1.id.cmp(&b.1.id)));
         news.truncate(OUTLOOK_WRITES_MAX);
@@ -77,10 +85,10 @@ impl Outlooks {
             next,
             events: Vec::new(),
         });
-        let told = state.change_deliveries(changes.collect()).await?;
-        for id in told {
+        let written = state.change_deliveries(changes.collect()).await?;
+        for id in written {
             if let Some(order) = state.mirror.orders.get_mut(&id) {
-                order.told_at = now;
+                order.outlook_written_at = now;
             }
         }
         Ok(())

@@ -257,10 +257,10 @@ impl<'a> Schedule<'a> {
     }
 }
 
-/// Whether `new` differs from what the record of `order` says by enough to be written; `told_sec` is how long ago it was
+/// Whether `new` differs from what the record of `order` says by enough to be written; `written_ago_sec` is how long ago it was
 /// last written.
 #[must_use]
-pub fn is_news(order: &Delivery, new: &Outlook, now: f64, told_sec: f64) -> bool {
+pub fn is_news(order: &Delivery, new: &Outlook, now: f64, written_ago_sec: f64) -> bool {
     let moved = |old: Option<f64>, new: Option<f64>| match (old, new) {
         (Some(old), Some(new)) => (old - new).abs() > OUTLOOK_SLACK_SEC.max(OUTLOOK_SLACK_SHARE * (new - now).max(0.0)),
         (old, new) => old.is_some() != new.is_some(),
@@ -270,7 +270,7 @@ pub fn is_news(order: &Delivery, new: &Outlook, now: f64, told_sec: f64) -> bool
     moved(order.pickup_eta, new.pickup_at)
         || moved(order.delivery_eta, new.delivery_at)
         || reason(&order.waits_for) != reason(&new.waits_for)
-        || (order.waits_for != new.waits_for && told_sec >= OUTLOOK_REWORD_SEC)
+        || (order.waits_for != new.waits_for && written_ago_sec >= OUTLOOK_REWORD_SEC)
 }
 
 #[cfg(test)]
@@ -323,7 +323,7 @@ mod tests {
     }
 
     #[test]
-    fn who_flies_is_measured_from_where_the_drone_is() {
+    fn a_flight_is_estimated_from_the_position_of_its_drone() {
         let flown = order("a", THERE, 1.0).assign("drone-1", 0.0).unwrap();
         let at = drone(1, HERE, 90.0);
         let (empty_km, loaded_km) = (HERE.distance_km(THERE), THERE.distance_km(flown.destination));
@@ -342,7 +342,7 @@ mod tests {
     }
 
     #[test]
-    fn who_waits_is_told_for_what_and_how_long() {
+    fn a_waiting_order_gets_a_reason_and_an_estimate() {
         for policy in [Policy::Optimal, Policy::Greedy] {
             let flown = order("f", HERE, 1.0).assign("drone-1", 0.0).unwrap();
             let flown = flown.first_movement(0.0).unwrap().at_origin(0.0).unwrap();
@@ -370,7 +370,7 @@ mod tests {
     }
 
     #[test]
-    fn a_battery_that_is_missing_is_named_and_its_charging_counted() {
+    fn a_low_battery_is_the_reason_and_charging_time_counts() {
         let low = Drone {
             status: DroneStatus::Idle,
             ..drone(1, HERE, 20.0)
@@ -390,14 +390,14 @@ mod tests {
     }
 
     #[test]
-    fn only_news_is_written() {
+    fn only_significant_changes_are_written() {
         let outlook = |pickup_at, waits_for: &str| Outlook {
             pickup_at: Some(pickup_at),
             delivery_at: Some(200.0),
             waits_for: Some(waits_for.to_owned()),
         };
         let told = order("a", HERE, 1.0).expecting(outlook(140.0, "no light drone free; next in 40 s"));
-        let news = |new: &Outlook, told_sec| is_news(&told, new, 100.0, told_sec);
+        let news = |new: &Outlook, written_ago_sec| is_news(&told, new, 100.0, written_ago_sec);
         assert!(!news(&told.outlook(), 1e9));
         assert!(
             !news(&outlook(144.0, "no light drone free; next in 40 s"), 1e9),

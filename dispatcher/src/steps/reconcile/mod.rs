@@ -9,7 +9,7 @@
 //! | a delivery's drone is lost | the delivery waits again, or fails if the parcel is on board |
 //!
 //! An assignment under way looks like a contradiction for an instant. So only those that last for [`RECONCILE_GRACE_SEC`] are repaired, by CAS from
-//! records read afresh. Repairing twice, or while another dispatcher repairs, does no harm.
+//! records read again. Repairing twice, or while another dispatcher repairs, does no harm.
 
 mod rule;
 
@@ -53,17 +53,17 @@ impl Reconcile {
                 .unwrap_or(now);
             suspects.insert(suspect, since);
         }
-        let mut ripe: Vec<Suspect> = suspects
+        let mut overdue: Vec<Suspect> = suspects
             .iter()
             .filter(|(_, since)| now - **since >= RECONCILE_GRACE_SEC)
             .map(|(suspect, _)| suspect.clone())
             .collect();
-        ripe.sort();
+        overdue.sort();
         self.suspects = suspects;
-        if ripe.is_empty() {
+        if overdue.is_empty() {
             Ok(())
         } else {
-            repair_all(state, ripe, now).await
+            repair_all(state, overdue, now).await
         }
     }
 }
@@ -106,9 +106,9 @@ fn suspicious(state: &State) -> Vec<Suspect> {
     found
 }
 
-async fn repair_all(state: &mut State, ripe: Vec<Suspect>, now: f64) -> Result<(), KvError> {
+async fn repair_all(state: &mut State, overdue: Vec<Suspect>, now: f64) -> Result<(), KvError> {
     let mut ops = Vec::new();
-    for suspect in &ripe {
+    for suspect in &overdue {
         ops.push(op::get(keys::drone(&suspect.drone_id)));
         // A suspect without a delivery reads its drone twice, which keeps the answers in pairs.
         let second = suspect.delivery_key().unwrap_or_else(|| keys::drone(&suspect.drone_id));
@@ -117,7 +117,7 @@ async fn repair_all(state: &mut State, ripe: Vec<Suspect>, now: f64) -> Result<(
     let mut results = state.batch(ops).await?.into_iter();
     let mut changes = Vec::new();
     let mut transitions = Vec::new();
-    for suspect in ripe {
+    for suspect in overdue {
         let (Some(drone), Some(delivery)) = (results.next(), results.next()) else {
             break;
         };

@@ -75,7 +75,7 @@ pub(super) fn repair(
             Some(drone) if keeps_parcel_of(drone, delivery) => Repair::None,
             // It has the parcel on board, unless it flies another one by now or is lost.
             Some(drone) if !matches!(drone.status, DroneStatus::Busy | DroneStatus::Lost) => {
-                carry_on(drone, delivery, zones, rules)
+                resume_or_fail(drone, delivery, zones, rules)
             }
             _ => Repair::DroneLost,
         },
@@ -91,7 +91,7 @@ pub(super) fn keeps_parcel_of(drone: &Drone, delivery: &Delivery) -> bool {
 
 /// The drone resumes the delivery if its battery is enough. Otherwise it must charge first, which [`crate::charging::with_parcels`] arranges. If
 /// even a full battery at its charge point is not enough, the delivery fails.
-fn carry_on(drone: &Drone, delivery: &Delivery, zones: &ZonesConfig, rules: &Rules) -> Repair {
+fn resume_or_fail(drone: &Drone, delivery: &Delivery, zones: &ZonesConfig, rules: &Rules) -> Repair {
     if can_carry_on(drone, delivery.destination, zones, rules) {
         let resume = Change::Resume {
             delivery_id: delivery.id.clone(),

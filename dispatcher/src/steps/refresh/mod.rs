@@ -156,7 +156,7 @@ impl Refresh {
         if has_listed_all && listed.keys().all(is_known) {
             self.gates.open_orders.done();
         }
-        self.drop_left_behind(state, &absent, &ended, &listed, now).await
+        self.remove_stale_entries(state, &absent, &ended, &listed, now).await
     }
 
     /// Reads one page of open entries and forgets orders of its range that are no longer listed.
@@ -200,7 +200,7 @@ impl Refresh {
     }
 
     /// Removes the open entries of orders that have ended, and entries that never got a record.
-    async fn drop_left_behind(
+    async fn remove_stale_entries(
         &mut self,
         state: &mut State,
         absent: &[String],

@@ -126,13 +126,13 @@ pub(crate) fn plan(snapshot: &Snapshot<'_>, promised: &[Promise], demand: &Deman
         demand,
     });
     let shift_km = |&(drone, place): &(&Drone, Point)| drone.wait_at().unwrap_or(drone.pos).distance_km(place);
-    let mut wishes: Vec<(&Drone, Point)> = (decided.moves.iter())
+    let mut targets: Vec<(&Drone, Point)> = (decided.moves.iter())
         .map(|&(drone, place)| (fleet[drone].record, plane.place(place)))
         .filter(|wish| shift_km(wish) > SHIFT_MIN_KM)
         .filter(|(drone, _)| range_km(drone, rules) > SHIFT_MIN_KM && is_movable(drone, zones))
         .collect();
-    wishes.sort_by(|a, b| shift_km(b).total_cmp(&shift_km(a)));
-    (wishes.into_iter().take(MOVES_MAX))
+    targets.sort_by(|a, b| shift_km(b).total_cmp(&shift_km(a)));
+    (targets.into_iter().take(MOVES_MAX))
         .filter_map(|(drone, wish)| Some((drone, place_towards(drone, wish, zones, rules)?)))
         .filter(|allowed| shift_km(allowed) > SHIFT_MIN_KM)
         .map(|(drone, place)| Move::new(drone, Some(place)))

@@ -57,6 +57,6 @@ fn scalable(state: &State) -> Vec<&Drone> {
     let drones = state.mirror.drones.values().map(|stored| &stored.record);
     let now = state.now();
     drones
-        .filter(|drone| !state.withholds(drone) && !state.is_faulty(drone) && !state.is_left_to_rule(drone, now))
+        .filter(|drone| !state.withholds(drone) && !state.is_faulty(drone) && !state.is_under_mission_rule(drone, now))
         .collect()
 }

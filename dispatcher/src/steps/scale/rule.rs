@@ -230,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn evenly_at_rest_by_share_under_load() {
+    fn targets_are_even_when_idle_and_proportional_under_load() {
         assert_eq!(split([6, 6, 6], [0, 0, 0], SCALE), [2, 2, 2]);
         assert_eq!(
             split(
@@ -260,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_starves() {
+    fn no_class_starves() {
         // One heavy order among many light ones.
         assert!(split([6, 6, 6], [99, 0, 1], SCALE)[2] >= 1);
         assert_eq!(split([20, 6, 6], [99, 0, 1], SCALE), [16, 1, 1]);
@@ -318,7 +318,7 @@ mod tests {
     }
 
     #[test]
-    fn sleeping_ones_wake_parked_first() {
+    fn parked_drones_wake_before_retiring_ones() {
         use DroneStatus::{Idle, Inactive, Retiring};
         // Light: 1 retiring, 4 inactive, 7 retiring.
         let fleet = fleet(&[Retiring, Idle, Idle, Inactive, Idle, Idle, Retiring, Idle, Idle]);
@@ -342,7 +342,7 @@ mod tests {
     }
 
     #[test]
-    fn too_many_retire_but_not_while_an_order_of_theirs_waits() {
+    fn a_surplus_retires_unless_its_class_has_waiting_orders() {
         use DroneStatus::{Charging, Idle};
         let mut fleet = fleet(&[Idle, Idle, Idle, Charging, Idle, Idle, Idle, Idle, Idle]);
         fleet[0] = fleet[0].take("d").unwrap();
@@ -382,9 +382,9 @@ mod tests {
             let all_pending: usize = pending.iter().sum();
             #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, clippy::cast_precision_loss, reason = "small")]
             let wanted = ((all_pending as f64 * ratio).ceil() as usize).max(base).min(pool);
-            let needy = fleet.iter().zip(pending).filter(|(fleet, pending)| **fleet > 0 && *pending > 0).count();
+            let low_battery = fleet.iter().zip(pending).filter(|(fleet, pending)| **fleet > 0 && *pending > 0).count();
             let sum: usize = got.iter().sum();
-            prop_assert_eq!(sum, wanted.max(needy).min(fleet.iter().sum()));
+            prop_assert_eq!(sum, wanted.max(low_battery).min(fleet.iter().sum()));
         }
     }
 }

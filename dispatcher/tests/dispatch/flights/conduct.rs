@@ -46,7 +46,7 @@ impl Conduct {
         self.loaded.extend(shown.map(|drone| drone.id));
     }
 
-    /// A new dispatcher watches the drones anew.
+    /// A new dispatcher has no history of the drones.
     pub(super) fn note_restart(&mut self) {
         self.failing.clear();
     }

@@ -111,9 +111,9 @@ impl Judge {
         log.depends_on_notice = log.reach != Reach::Kept && !craft.is_landed && closures::notice_suffices(craft, world);
         let is_left = !craft.is_under_way() && matches!(craft.response.action, GoalAction::Stay | GoalAction::Hold);
         // A busy drone without a goal waits a moment for the records to agree, and holding costs a simulated one nothing.
-        let is_excused =
+        let may_be_silent =
             craft.pilot == Pilot::Simulated || (drone.current_delivery.is_some() && drone.trouble().is_none());
-        Breach::NoticeUnused.unless(!(log.depends_on_notice && is_left) || is_excused, evidence)?;
+        Breach::NoticeUnused.unless(!(log.depends_on_notice && is_left) || may_be_silent, evidence)?;
         Breach::Stranded.unless(
             !(log.reach == Reach::Wasted && craft.is_landed && drone.stranded),
             evidence,

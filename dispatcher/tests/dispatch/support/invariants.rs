@@ -73,7 +73,7 @@ impl World {
             let for_sec = self.now() - since;
             assert!(
                 for_sec <= UNBOUND_MAX_SEC,
-                "for {for_sec} s nobody minds {record:?}: {fleet:?}"
+                "for {for_sec} s nothing handles {record:?}: {fleet:?}"
             );
             now_unbound.insert(record.id.clone(), since);
         }

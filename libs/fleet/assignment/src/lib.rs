@@ -18,7 +18,7 @@
 //! assert_eq!(solver.solve().cost, 20 + 15);
 //! assert_eq!(solver.column_of(first), Some(far));
 //!
-//! // The next tick: a drone is gone, an order waits for longer. Only what this changes is computed anew.
+//! // The next tick: a drone is gone, an order waits for longer. Only what this changes is computed again.
 //! solver.remove_column(far)?;
 //! solver.set_unserved(first, 700)?;
 //! let summary = solver.solve_within(1_000_000)?;
@@ -33,7 +33,7 @@
 //! Imagine a market. Each column has a *price*, from 0 up, and each row wants the candidate with the least cost + price; that sum, or the
 //! unserved cost if it is less, is the row's *value*. If every row gets the column that it wants, no two rows share a column, and every
 //! untaken column has price 0, then the matching is optimal ([`certificate`] shows why, and checks it). So the solver looks for prices.
-//! Between any two steps its state is *proper*:
+//! Between any two steps its state is *dual-feasible*:
 //!
 //! - cost + price − value, the *reduced cost*, is negative for no candidate, and 0 for every match;
 //! - no price is below 0, no value above the unserved cost.
@@ -43,7 +43,7 @@
 //! *potential* and a *floor* (minus the unserved cost, or 0), and its potential must equal the floor while it is unmatched. So all steps
 //! are written once, for a *near* and a *far* side:
 //!
-//! 1. `repair` makes the state proper after changes, and spoils as few matches as it can.
+//! 1. `repair` makes the state dual-feasible after changes, and breaks as few matches as it can.
 //! 2. `scaling`, only if nothing is known yet: auctions with ever smaller ε find prices that are nearly right.
 //! 3. `bidding`: active vertices bid for their best partners, which settles most of them cheaply.
 //! 4. `search`: from each active vertex left, the shortest augmenting path by Dijkstra's algorithm on reduced costs, as in R. Jonker and A.

@@ -49,13 +49,13 @@ impl<'a> Meter<'a> {
     pub(crate) fn add(&mut self, work: u64) -> Result<(), LimitReached> {
         self.work += work;
         if self.work >= self.look_at {
-            return self.look();
+            return self.check_limit();
         }
         Ok(())
     }
 
     #[cold]
-    fn look(&mut self) -> Result<(), LimitReached> {
+    fn check_limit(&mut self) -> Result<(), LimitReached> {
         if self.work >= self.limit || !(self.keep_going)(self.work) {
             // Stopping is permanent: every later `add` fails too.
             self.limit = 0;

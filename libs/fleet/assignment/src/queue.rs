@@ -76,7 +76,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_comes_out_is_the_least(steps in prop::collection::vec(prop::option::of(0..1_i64 << 32), 0..300), small in 0..32_u32) {
+        fn pop_returns_the_minimum(steps in prop::collection::vec(prop::option::of(0..1_i64 << 32), 0..300), small in 0..32_u32) {
             let mut queue = Queue::default();
             for round in 0..2 {
                 queue.clear();

@@ -1,6 +1,6 @@
 //! Makes a state valid again after the problem has changed, and keeps as many matches as it can.
 //!
-//! A state is *proper* if no reduced cost is negative, matched edges have reduced cost 0, and no potential is below its floor. Only candidates that are new
+//! A state is *dual-feasible* if no reduced cost is negative, matched edges have reduced cost 0, and no potential is below its floor. Only candidates that are new
 //! or became cheaper break the first condition. Such an edge can be mended at either end: lower the row's value, or raise the column's price. Either may
 //! cost that vertex its match. A drone that has moved breaks edges of many rows, an order with new candidates breaks edges to many columns. So each edge is
 //! mended at the end with more broken edges, which leaves few vertices to search for.
@@ -8,11 +8,11 @@
 use crate::graph::{FAR, NONE, Packed, Side, Vertex};
 use crate::limit::Meter;
 
-/// What has happened to a row since it was last proper.
+/// What has happened to a row since it was last dual-feasible.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum RowState {
     /// Nothing.
-    Proper,
+    Feasible,
     /// It has other candidates or another unserved cost.
     Changed,
     /// It is new: its value means nothing yet.
@@ -28,7 +28,7 @@ pub(crate) enum Start {
     Columns,
 }
 
-/// Makes the state proper.
+/// Makes the state dual-feasible.
 pub(crate) fn repair(
     rows: &mut Side,
     columns: &mut Side,
@@ -38,7 +38,7 @@ pub(crate) fn repair(
 ) {
     let mut changed: Vec<u32> = rows
         .numbers()
-        .filter(|&row| states[row as usize] != RowState::Proper)
+        .filter(|&row| states[row as usize] != RowState::Feasible)
         .collect();
     if start == Start::Columns {
         for &row in &changed {
@@ -48,17 +48,17 @@ pub(crate) fn repair(
             }
         }
     } else {
-        mend(rows, columns, states, &mut changed);
+        restore_feasibility(rows, columns, states, &mut changed);
     }
     for row in changed {
-        states[row as usize] = RowState::Proper;
+        states[row as usize] = RowState::Feasible;
         meter.spend(rows.edges(row).len() + 1);
         settle(rows, columns, row);
     }
 }
 
 /// Raises the prices of those columns where more edges are broken than at the rows, and adds their rows to the changed ones.
-fn mend(rows: &Side, columns: &mut Side, states: &mut [RowState], changed: &mut Vec<u32>) {
+fn restore_feasibility(rows: &Side, columns: &mut Side, states: &mut [RowState], changed: &mut Vec<u32>) {
     let mut broken: Vec<(u32, Packed)> = Vec::new();
     let mut at_row = vec![0_u32; rows.vertices.len()];
     let mut at_column = vec![0_u32; columns.vertices.len()];
@@ -86,7 +86,7 @@ fn mend(rows: &Side, columns: &mut Side, states: &mut [RowState], changed: &mut 
             continue;
         }
         column.potential = column.potential.max(-rows.vertex(row).potential - edge.number());
-        if column.mate != NONE && states[column.mate as usize] == RowState::Proper {
+        if column.mate != NONE && states[column.mate as usize] == RowState::Feasible {
             states[column.mate as usize] = RowState::Changed;
             changed.push(column.mate);
         }

@@ -36,7 +36,7 @@ pub(crate) struct Spread {
     pub(crate) typical: i64,
 }
 
-/// Finds prices from a proper state; the new one is proper too, also when stopped.
+/// Finds prices from a dual-feasible state; the new one is dual-feasible too, also when stopped.
 pub(crate) fn scale(
     near: &mut Side,
     far: &mut Side,

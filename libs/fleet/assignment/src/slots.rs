@@ -71,7 +71,7 @@ impl Slots {
         Some((slot, *generation))
     }
 
-    pub(crate) fn give_back(&mut self, slot: u32) {
+    pub(crate) fn release(&mut self, slot: u32) {
         let generation = &mut self.generations[slot as usize];
         *generation = generation.wrapping_add(1);
         self.vacant.push(slot);

@@ -92,7 +92,7 @@ impl Solver {
         }
     }
 
-    /// Forgets prices and matching, not the problem: the next call of [`solve`](Self::solve) starts anew. Faster than going on when most
+    /// Forgets prices and matching, not the problem: the next call of [`solve`](Self::solve) starts cold. Faster than going on when most
     /// of the problem has changed.
     pub fn chill(&mut self) {
         for side in [&mut self.rows, &mut self.columns] {
@@ -144,7 +144,7 @@ impl Solver {
             self.touch(mate);
         }
         *self.columns.vertex_mut(slot) = Vertex::new(0);
-        self.column_slots.give_back(slot);
+        self.column_slots.release(slot);
         Ok(())
     }
 
@@ -231,8 +231,8 @@ impl Solver {
         self.replace_edges(slot, Vec::new());
         *self.rows.vertex_mut(slot) = Vertex::new(0);
         self.mirrored_floors[slot as usize] = 0;
-        self.states[slot as usize] = RowState::Proper;
-        self.row_slots.give_back(slot);
+        self.states[slot as usize] = RowState::Feasible;
+        self.row_slots.release(slot);
         Ok(())
     }
 
@@ -265,7 +265,7 @@ impl Solver {
         let mut searches = 0;
         match self.settle_all(&mut meter, &mut searches) {
             Ok(()) => {
-                let (cost, matched) = self.tally();
+                let (cost, matched) = self.totals();
                 Ok(Summary {
                     cost,
                     matched,
@@ -345,7 +345,7 @@ impl Solver {
         };
         let mut solution = Solution {
             prices,
-            cost: self.tally().0,
+            cost: self.totals().0,
             ..Solution::default()
         };
         for row in self.rows() {
@@ -448,7 +448,7 @@ impl Solver {
     }
 
     /// Cost and number of matched rows, as of now.
-    fn tally(&self) -> (i64, usize) {
+    fn totals(&self) -> (i64, usize) {
         let (mut cost, mut matched) = (0, 0);
         for row in self.rows() {
             let vertex = self.rows.vertex(row.vertex());
@@ -465,7 +465,7 @@ impl Solver {
 
     fn touch(&mut self, row: u32) {
         let state = &mut self.states[row as usize];
-        if *state == RowState::Proper {
+        if *state == RowState::Feasible {
             *state = RowState::Changed;
         }
     }

@@ -60,7 +60,7 @@ fn place() -> impl Strategy<Value = Point> {
 proptest! {
     /// Matching is the best of all ways, look-ahead, forbidden pairs and the gain for keeping on included.
     #[test]
-    fn matching_is_the_best_of_all(
+    fn matching_equals_brute_force(
         origins in prop::collection::vec(place(), 0..6),
         fleet in prop::collection::vec((place(), prop::option::of(0.1..80.0_f64), 0..8_usize), 0..6),
         forbidden in any::<u64>(),
@@ -126,7 +126,7 @@ fn greedy_takes_the_oldest_first_and_the_nearest() {
 
 /// One that is free in a minute next door is waited for.
 #[test]
-fn matching_waits_for_who_is_sooner() {
+fn matching_waits_for_a_busy_drone_that_arrives_sooner() {
     let orders = [order(0, Point::new(10.0, 0.0), 99.0)];
     let drones = [drone(0, Point::default(), 0.0), drone(1, Point::new(10.0, 1.0), 1.0)];
     let plan = plan(&Matching::default(), &orders, &drones, &Demand::unknown());
@@ -261,7 +261,7 @@ proptest! {
 }
 
 #[test]
-fn optimal_spreads_who_has_nothing_to_do() {
+fn optimal_spreads_idle_drones() {
     let drones: Vec<Drone> = (0..4)
         .map(|id| drone(id, Point::new(9.0 + f64::from(u32::try_from(id).unwrap()), 10.0), 0.0))
         .collect();
@@ -287,7 +287,7 @@ fn optimal_spreads_who_has_nothing_to_do() {
 
 /// Two orders for one drone: a tie is decided by age, and so are a few minutes of distance after hours.
 #[test]
-fn optimal_lets_nobody_wait_for_ever() {
+fn optimal_starves_no_order() {
     let near = order(0, Point::new(2.0, 0.0), 99.0);
     let old = |placed_min| order(1, Point::new(0.0, 6.0), placed_min);
     let drones = [drone(0, Point::default(), 0.0)];

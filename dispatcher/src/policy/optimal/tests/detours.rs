@@ -17,7 +17,7 @@ proptest! {
     /// In a fleet of more than 256 drones, each order considers only some candidates. Suppose they are its nearest by route, and at least
     /// as many as there are orders. Then one of them is always left for it, so the plan costs no more than a plan over all drones.
     #[test]
-    fn who_is_behind_a_wall_is_no_nearest_drone(
+    fn candidates_are_the_nearest_drones_by_route(
         origins in prop::collection::vec((41.82..41.90_f64, prop_oneof![12.475..12.479_f64, 12.486..12.490_f64]), 1..24),
         fleet in prop::collection::vec((41.80..41.97_f64, prop_oneof![9 => 12.40..12.479_f64, 1 => 12.486..12.57_f64]), 280..360),
     ) {

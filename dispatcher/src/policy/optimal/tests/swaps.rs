@@ -30,7 +30,7 @@ fn a_drone_that_is_free_nearer_by_gets_the_order() {
 }
 
 #[test]
-fn what_is_on_board_or_nearly_or_was_swapped_often_enough_or_stands_still_stays_with_its_drone() {
+fn no_swap_at_or_after_pickup_at_the_swap_limit_or_when_frozen() {
     let mut case = Case::new(
         vec![drone(1, north(6.0), 90.0), drone(4, north(-1.0), 90.0)],
         Vec::new(),
@@ -53,7 +53,7 @@ fn what_is_on_board_or_nearly_or_was_swapped_often_enough_or_stands_still_stays_
 }
 
 #[test]
-fn with_too_much_to_decide_swaps_are_what_is_left_out_first() {
+fn swaps_are_dropped_first_at_the_work_limit() {
     let under_way: Vec<Delivery> = (0..6)
         .map(|number| order(&number.to_string(), north(5.0), 1.0))
         .collect();
@@ -200,7 +200,7 @@ fn made(fleet: &[(Point, f64)], orders: &[(Point, Point, f64)], under_way: usize
 proptest! {
     /// Swaps do not oscillate: as long as drones only fly on, the plan stays the same.
     #[test]
-    fn without_news_nothing_is_swapped(
+    fn nothing_is_swapped_without_a_change(
         fleet in prop::collection::vec((place(), 40.0..100.0_f64), 1..9),
         orders in prop::collection::vec((place(), place(), 0.1..12.0_f64), 1..9),
         under_way in 0..6_usize,

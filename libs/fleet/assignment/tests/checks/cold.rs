@@ -10,7 +10,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(2_000))]
 
     #[test]
-    fn small_ones_are_as_good_as_the_best_of_all(instance in problems(6, 6)) {
+    fn small_problems_match_brute_force(instance in problems(6, 6)) {
         let (mut solver, ..) = told(&instance);
         let summary = solver.solve();
         prop_assert_eq!(summary.cost, least_of_all(&instance));
@@ -23,7 +23,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(150))]
 
     #[test]
-    fn larger_ones_are_as_good_as_the_hungarian_method(instance in problems(70, 70)) {
+    fn larger_problems_match_the_hungarian_method(instance in problems(70, 70)) {
         let (mut solver, ..) = told(&instance);
         let summary = solver.solve();
         prop_assert_eq!(summary.cost, least_cost(&instance));
@@ -39,7 +39,7 @@ proptest! {
     }
 
     #[test]
-    fn the_order_of_candidates_and_dearer_doubles_change_nothing(instance in problems(20, 20)) {
+    fn candidate_order_and_costlier_duplicates_change_nothing(instance in problems(20, 20)) {
         let mut turned = instance.clone();
         for row in &mut turned.rows {
             row.candidates.reverse();
@@ -54,7 +54,7 @@ proptest! {
     }
 
     #[test]
-    fn a_limit_stops_and_going_on_gets_there(
+    fn a_solve_resumes_after_its_work_limit(
         kind in costs(), rows in 1..40_usize, columns in 1..40_usize, limit in 1..3_000_u64, seed in any::<u64>(),
     ) {
         let instance = problem(kind, rows, columns, 0.4, seed);
@@ -79,7 +79,7 @@ proptest! {
 }
 
 #[test]
-fn many_of_every_kind_prove_themselves() {
+fn every_kind_of_problem_gets_a_valid_certificate() {
     for kind in [
         Costs::AllEqual,
         Costs::Few,
@@ -98,7 +98,7 @@ fn many_of_every_kind_prove_themselves() {
 }
 
 #[test]
-fn nothing_is_solved_too() {
+fn an_empty_problem_is_solved() {
     let mut solver = Solver::new();
     assert_eq!(
         solver.solve(),
@@ -133,7 +133,7 @@ fn a_caller_may_stop_it() {
 }
 
 #[test]
-fn what_cannot_be_is_refused_and_changes_nothing() {
+fn invalid_input_is_rejected_and_changes_nothing() {
     let mut solver = Solver::new();
     let (gone, column) = (solver.add_column().unwrap(), solver.add_column().unwrap());
     let row = solver.add_row(10, &[(column, 3), (gone, 1)]).unwrap();

@@ -43,7 +43,7 @@ proptest! {
     }
 
     #[test]
-    fn on_a_line_too(line in prop::collection::vec(-1e6..1e6_f64, 1..200), at in -2e6..2e6_f64) {
+    fn the_order_is_exact_for_collinear_points(line in prop::collection::vec(-1e6..1e6_f64, 1..200), at in -2e6..2e6_f64) {
         for points in [line.iter().map(|&x| (x, 3.0)).collect::<Vec<_>>(), line.iter().map(|&y| (3.0, y)).collect()] {
             let grid = Grid::new(&points).unwrap();
             for (x, y) in [(at, 3.0), (3.0, at)] {
@@ -55,7 +55,7 @@ proptest! {
 }
 
 #[test]
-fn distances_are_told() {
+fn distances_are_returned() {
     let grid = Grid::new(&[(0.0, 0.0), (3.0, 4.0)]).unwrap();
     let told: Vec<(usize, String)> = grid
         .nearest(0.0, 0.0)

@@ -73,7 +73,7 @@ fn with_a_grid() {
 }
 
 #[test]
-fn limits_and_mistakes_come_through() {
+fn limits_and_errors_are_propagated() {
     let all = problem(crate::problems::Costs::Distances, 40, 40, 1.0, 1);
     let (mut solver, _, columns) = told(&all);
     assert!(

@@ -191,7 +191,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(600))]
 
     #[test]
-    fn warm_costs_what_cold_costs(
+    fn warm_and_cold_starts_reach_the_same_cost(
         instance in problems(25, 25),
         changes in prop::collection::vec(change(), 0..60),
     ) {
@@ -221,7 +221,7 @@ proptest! {
     }
 
     #[test]
-    fn telling_the_same_again_costs_nothing(kind in costs(), seed in any::<u64>()) {
+    fn an_unchanged_update_costs_no_work(kind in costs(), seed in any::<u64>()) {
         let instance = problem(kind, 30, 20, 0.5, seed);
         let (mut solver, rows, columns) = told(&instance);
         let first = solver.solve();

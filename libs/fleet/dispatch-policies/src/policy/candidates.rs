@@ -63,32 +63,32 @@ pub(super) struct Nearest {
     /// Per order, the place of the drone that is on its way to it.
     coming: Vec<Option<usize>>,
     /// How many take part.
-    taking: usize,
+    eligible: usize,
     count: usize,
 }
 
 impl Nearest {
-    pub(super) fn new(snapshot: &Snapshot<'_>, taking: &[usize], count: usize) -> Self {
+    pub(super) fn new(snapshot: &Snapshot<'_>, eligible: &[usize], count: usize) -> Self {
         let mut coming = vec![None; snapshot.orders.len()];
-        for (place, &drone) in taking.iter().enumerate() {
+        for (place, &drone) in eligible.iter().enumerate() {
             if let Heading::Pickup(order) = snapshot.drones[drone].heading {
                 coming[order] = Some(place);
             }
         }
         let grid = |is_ready: bool| {
-            let drones: Vec<(usize, Point)> = (taking.iter().map(|&drone| &snapshot.drones[drone]).enumerate())
+            let drones: Vec<(usize, Point)> = (eligible.iter().map(|&drone| &snapshot.drones[drone]).enumerate())
                 .filter(|(_, drone)| drone.is_ready() == is_ready)
                 .map(|(place, drone)| (place, drone.at))
                 .collect();
             Sites::new(&drones, count)
         };
-        let is_small = taking.len() <= DENSE_MAX;
+        let is_small = eligible.len() <= DENSE_MAX;
         // If a grid rejects a coordinate (not finite), every drone is a candidate for every order, as in a small fleet.
         let grids = (!is_small).then(|| Some([grid(true)?, grid(false)?])).flatten();
         Self {
             grids,
             coming,
-            taking: taking.len(),
+            eligible: eligible.len(),
             count,
         }
     }
@@ -108,8 +108,8 @@ impl Nearest {
     ) -> usize {
         listed.clear();
         let Some(grids) = &self.grids else {
-            listed.extend((0..self.taking).filter_map(one));
-            return self.taking;
+            listed.extend((0..self.eligible).filter_map(one));
+            return self.eligible;
         };
         let origin = snapshot.orders[order].origin;
         let mut looked_at = 0;

@@ -23,7 +23,7 @@ use assignment::{COST_MAX, ColumnId, RowId, Solver, Stopped};
 use super::candidates::{Candidate, Nearest, Precision, candidate};
 use crate::snapshot::{Drone, Plan, Policy, Snapshot};
 
-/// An order lists its candidates anew, by their real ways, once this many of the nearest by the straight line have a detour.
+/// An order lists its candidates again, by their real ways, once this many of the nearest by the straight line have a detour.
 const DETOURED_MAX: usize = 8;
 
 /// Settings of [`Matching`].
@@ -105,18 +105,18 @@ pub(super) fn least_cost(
     patience: impl Fn(usize) -> f64,
 ) -> Result<Vec<(usize, usize)>, Stopped> {
     let mut solver = Solver::new();
-    let taking: Vec<usize> = (0..snapshot.drones.len())
+    let eligible: Vec<usize> = (0..snapshot.drones.len())
         .filter(|&drone| snapshot.drones[drone].ready_in_min <= settings.look_ahead_min)
         .collect();
-    let columns: Vec<ColumnId> = taking
+    let columns: Vec<ColumnId> = eligible
         .iter()
         .map(|_| solver.add_column().expect("fleets are below 2^22 drones"))
         .collect();
     let problem = Problem {
-        near: Nearest::new(snapshot, &taking, settings.candidates),
+        near: Nearest::new(snapshot, &eligible, settings.candidates),
         snapshot,
         settings,
-        taking,
+        eligible,
         columns,
         terms,
         patience,
@@ -127,7 +127,7 @@ pub(super) fn least_cost(
         left = left.saturating_sub(solver.solve_within(left)?.work);
     }
     // In a solver that is new, the slots of columns are 0, 1, 2, … as they were added.
-    let pair = |row: &Row| Some((row.order, problem.taking[solver.column_of(row.id)?.slot()]));
+    let pair = |row: &Row| Some((row.order, problem.eligible[solver.column_of(row.id)?.slot()]));
     Ok(rows.iter().filter_map(pair).collect())
 }
 
@@ -146,7 +146,7 @@ struct Problem<'a, T, P> {
     snapshot: &'a Snapshot<'a>,
     settings: &'a MatchingSettings,
     /// The drones that take part, and their columns.
-    taking: Vec<usize>,
+    eligible: Vec<usize>,
     columns: Vec<ColumnId>,
     near: Nearest,
     terms: T,
@@ -251,7 +251,7 @@ impl<T: Fn(usize, &Drone) -> f64, P: Fn(usize) -> f64> Problem<'_, T, P> {
     }
 
     fn candidate(&self, order: usize, place: usize, precision: Precision) -> Option<Candidate> {
-        let drone = self.taking[place];
+        let drone = self.eligible[place];
         let mut found = candidate(
             self.snapshot,
             order,

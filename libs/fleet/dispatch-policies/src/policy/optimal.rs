@@ -114,8 +114,8 @@ impl Optimal {
             |order| {
                 let waited_min = (snapshot.now_min - snapshot.orders[order].placed_min).max(0.0);
                 let aside_min = (aside_km[order] / fastest).min(settings.aside_max_min);
-                let wished_min = snapshot.pairs.patience_min(&snapshot.orders[order]);
-                settings.ageing * waited_min + settings.aside * aside_min + wished_min
+                let urgency_min = snapshot.pairs.patience_min(&snapshot.orders[order]);
+                settings.ageing * waited_min + settings.aside * aside_min + urgency_min
             },
         )?;
         let mut plan = plan_of(snapshot, pairs);
