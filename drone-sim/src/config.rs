@@ -130,7 +130,7 @@ pub struct Config {
 /// Value parser: how many drones there are.
 ///
 /// # Errors
-/// What was expected, for the user.
+/// A description of the expected value.
 pub fn pool(text: &str) -> Result<u32, String> {
     match text.trim().parse() {
         Ok(drones) if (1..=DRONE_POOL_LIMIT).contains(&drones) => Ok(drones),

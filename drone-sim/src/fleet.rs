@@ -27,7 +27,7 @@ const INDEX_ATTEMPTS: u32 = 5;
 /// grid.
 const ZONES_WAIT: Duration = Duration::from_secs(3);
 
-/// Pause between two looks for the zones.
+/// The interval for polling the zones.
 const ZONES_POLL: Duration = Duration::from_millis(200);
 
 /// The grid used while there is none in the KV.
@@ -39,7 +39,7 @@ pub fn default_zones() -> ZonesConfig {
 /// The city in the KV, or else the last good one; `None` when there is neither.
 ///
 /// # Errors
-/// When the KV does not answer.
+/// When the KV does not respond.
 pub async fn read_zones(kv: &Kv) -> Result<Option<ZonesConfig>, KvError> {
     let mut city = Follower::new(default_zones());
     city.refresh(kv, unix_sec()).await?;
@@ -50,7 +50,7 @@ pub async fn read_zones(kv: &Kv) -> Result<Option<ZonesConfig>, KvError> {
 /// The whole city of [`await_city`].
 ///
 /// # Errors
-/// When the KV does not answer.
+/// When the KV does not respond.
 pub async fn await_zones(kv: &Kv, shutdown: &Shutdown) -> Result<ZonesConfig, KvError> {
     let mut city = Follower::new(default_zones());
     await_city(kv, &mut city, shutdown).await?;
@@ -60,7 +60,7 @@ pub async fn await_zones(kv: &Kv, shutdown: &Shutdown) -> Result<ZonesConfig, Kv
 /// Refreshes `city` until it has the city of the KV. If the KV has none, it waits a little and then settles for the default.
 ///
 /// # Errors
-/// When the KV does not answer, or has a city that cannot be read yet.
+/// When the KV does not respond, or has a city that cannot be read yet.
 pub async fn await_city(kv: &Kv, city: &mut Follower, shutdown: &Shutdown) -> Result<(), KvError> {
     let until = tokio::time::Instant::now() + ZONES_WAIT;
     loop {
@@ -78,9 +78,9 @@ pub async fn await_city(kv: &Kv, city: &mut Follower, shutdown: &Shutdown) -> Re
 /// created. It may be repeated.
 ///
 /// # Errors
-/// When the KV does not answer. The records created so far stay, and a repetition creates the rest.
+/// When the KV does not respond. The records created so far stay, and a repetition creates the rest.
 pub async fn register(kv: &Kv, numbers: &[u32], zones: &ZonesConfig) -> Result<usize, KvError> {
-    let mut made = 0;
+    let mut created = 0;
     for chunk in numbers.chunks(MAX_BATCH_OPS) {
         let ops = chunk
             .iter()
@@ -90,12 +90,12 @@ pub async fn register(kv: &Kv, numbers: &[u32], zones: &ZonesConfig) -> Result<u
         for result in kv.batch(ops, false).await? {
             match result {
                 OpResult::Failed(error) => return Err(error),
-                done => made += usize::from(done.is_done()),
+                done => created += usize::from(done.is_done()),
             }
         }
     }
     complete_index(kv, numbers).await?;
-    Ok(made)
+    Ok(created)
 }
 
 async fn complete_index(kv: &Kv, numbers: &[u32]) -> Result<(), KvError> {

@@ -29,7 +29,7 @@ pub struct Way {
 #[derive(Debug, Default)]
 pub struct Flights {
     tracer: Tracer,
-    under_way: BTreeMap<String, Flight>,
+    active: BTreeMap<String, Flight>,
 }
 
 #[derive(Debug)]
@@ -47,7 +47,7 @@ impl Flights {
     pub fn new(tracer: Tracer) -> Self {
         Self {
             tracer,
-            under_way: BTreeMap::new(),
+            active: BTreeMap::new(),
         }
     }
 
@@ -57,7 +57,7 @@ impl Flights {
         self.tracer.is_on()
     }
 
-    /// Updates the flights: `way_of` gives each drone's current one. A flight that is missing was broken off,
+    /// Updates the flights: `way_of` gives each drone's current one. A missing flight was aborted,
     /// and its span ends with an error.
     pub fn follow<'a>(
         &mut self,
@@ -65,14 +65,14 @@ impl Flights {
         zones: &ZonesConfig,
         way_of: impl Fn(&Drone) -> Option<Way>,
     ) {
-        let mut before = std::mem::take(&mut self.under_way);
+        let mut before = std::mem::take(&mut self.active);
         for drone in drones {
             let Some(way) = way_of(drone).filter(|way| way.context.span.is_some_and(|span| span.sampled)) else {
                 continue;
             };
             let flight = before.remove(&drone.id).filter(|flight| flight.is(&way));
             let flight = flight.unwrap_or_else(|| self.begin(drone, zones, way));
-            self.under_way.insert(drone.id.clone(), flight);
+            self.active.insert(drone.id.clone(), flight);
         }
         for mut span in before.into_values().filter_map(|flight| flight.span) {
             span.failed("broken off");
@@ -81,7 +81,7 @@ impl Flights {
 
     /// Ends the span when a drone reports its arrival for the first time. Returns the scope for that event.
     pub fn arrived(&mut self, drone: &Drone) -> Option<Scope> {
-        let flight = self.under_way.get_mut(&drone.id)?;
+        let flight = self.active.get_mut(&drone.id)?;
         if flight.target != drone.pos || drone.current_delivery.as_deref() != Some(flight.delivery_id.as_str()) {
             return None;
         }
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn a_flight_is_a_span_until_the_drone_tells_that_it_is_there() {
+    fn a_flight_span_ends_when_the_drone_reports_its_arrival() {
         let kept = Kept::default();
         let number = std::sync::atomic::AtomicU64::new(1);
         let random = move || number.fetch_add(1, std::sync::atomic::Ordering::Relaxed);

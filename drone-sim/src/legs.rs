@@ -39,7 +39,7 @@ impl Legs {
     /// `changed` says whether another process changed the drone's record since the last tick.
     ///
     /// # Errors
-    /// When the KV does not answer. The known targets stay.
+    /// When the KV does not respond. The known targets stay.
     pub async fn refresh<'a>(
         &mut self,
         kv: &Kv,

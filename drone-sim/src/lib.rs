@@ -64,10 +64,10 @@ pub mod telemetry;
 /// The fleet counts as not ready when no tick has succeeded for this long, or ten ticks if that is longer.
 const TICK_SILENCE: Duration = Duration::from_secs(5);
 
-/// First pause after the KV did not answer; doubles up to [`KV_BACKOFF_MAX`], each with ±50 % of jitter.
+/// First pause after the KV did not respond; doubles up to [`KV_BACKOFF_MAX`], each with ±50 % of jitter.
 const KV_BACKOFF_MIN: Duration = Duration::from_millis(100);
 
-/// Longest pause (before jitter) after the KV did not answer.
+/// Longest pause (before jitter) after the KV did not respond.
 const KV_BACKOFF_MAX: Duration = Duration::from_secs(2);
 
 /// Largest request body, bytes: nothing here takes one.
@@ -161,13 +161,13 @@ impl Ticker {
         let city = self.await_city(beat, shutdown).await;
         let zones = ZonesConfig::clone(&city.snapshot().in_force);
         let part = self.config.part();
-        let made = self
+        let created = self
             .retry_until_done(beat, "registration", async || {
                 fleet::register(&kv, part.numbers(), &zones).await
             })
             .await;
         let (shard, drones) = (self.config.shard, part.numbers().len());
-        tracing::info!(%shard, drones, new = made, "the fleet is registered");
+        tracing::info!(%shard, drones, new = created, "the fleet is registered");
 
         let flight = self.config.flight();
         let (telemetry, metrics) = (Arc::clone(&self.telemetry), self.metrics.clone());

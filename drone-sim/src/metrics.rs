@@ -38,13 +38,13 @@ pub struct FleetMetrics {
     pub ticks_failed: Counter,
     /// Drone records written.
     pub writes: Counter,
-    /// Writes refused because another process had changed the record; merged and tried again.
+    /// Writes rejected because another process had changed the record; merged and tried again.
     pub conflicts: Counter,
-    /// Writes given up in their tick: refused too often, failed, or of unknown outcome.
+    /// Writes given up in their tick: rejected too often, failed, or of unknown outcome.
     pub writes_lost: Counter,
     /// Events confirmed by the bus.
     pub events_published: Counter,
-    /// Events dropped: queue full, or refused by the bus.
+    /// Events dropped: queue full, or rejected by the bus.
     pub events_dropped: Counter,
     /// Events waiting.
     pub events_waiting: Gauge,
@@ -121,7 +121,7 @@ impl FleetMetrics {
     }
 
     /// Counts a report that was stored `lag_sec` after it was due. It is late beyond the delay that a drone catches up.
-    pub(crate) fn note_report(&self, lag_sec: f64, tick_sec: f64) {
+    pub(crate) fn record_report(&self, lag_sec: f64, tick_sec: f64) {
         self.report_lag_seconds.observe(lag_sec);
         self.reports_late
             .inc_by(u64::from(lag_sec > catch_up_ticks(tick_sec) * tick_sec));

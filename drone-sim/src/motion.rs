@@ -33,13 +33,13 @@ pub const SNAP_KM: f64 = 0.001;
 /// Covers what the mission rule allows for rounding, which would otherwise end a flight some metres before the charger. Percent.
 const STEERING_MARGIN_PCT: f64 = 0.1;
 
-/// The least cost of flying that [`Flight::relocated`] reckons with, percent of battery per kilometre.
+/// The minimum consumption that [`Flight::relocated`] assumes, percent of battery per kilometre.
 const RELOCATION_PCT_PER_KM: f64 = 1.0;
 
 /// A [`Course`] at a charger ends after this gain, because the dispatcher may take the drone with the battery of its record. Percent.
 const CHARGE_STEP_PCT: f64 = 20.0;
 
-/// A stretch in which a drone changes steadily: a straight flight, or charging.
+/// A period in which a drone changes steadily: a straight flight, or charging.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Course {
     from: Point,
@@ -112,7 +112,7 @@ pub fn ran_out(from: &Drone, to: &Drone) -> bool {
 impl Flight {
     /// Where `drone` flies under [`domain::mission`], and its next record if that takes it off `order`.
     ///
-    /// The simulator knows its consumption exactly and keeps next to no margin, so it interrupts only a mission that would empty
+    /// The simulator knows its consumption exactly and keeps almost no margin, so it interrupts only a mission that would empty
     /// the battery. It leaves resuming to the dispatcher, whose settings may ask for more.
     #[must_use]
     pub fn steer(
@@ -173,7 +173,7 @@ impl Flight {
         (next != *drone).then_some(next)
     }
 
-    /// What `drone` does next on the way to `target`; `None` if it rests.
+    /// The next course of `drone` towards `target`; `None` if it is at rest.
     #[must_use]
     pub fn course(&self, drone: &Drone, target: Option<Point>, zones: &ZonesConfig) -> Option<Course> {
         let (from, battery) = (drone.pos, drone.battery);
@@ -244,7 +244,7 @@ impl Flight {
 
     fn stand(&self, drone: &Drone, zones: &ZonesConfig, ticks: f64) -> Drone {
         let at_charge = at_charge(drone, drone.pos, zones);
-        let gain_pct = if at_charge && self.is_plugged(drone, zones) {
+        let gain_pct = if at_charge && self.is_charging_allowed(drone, zones) {
             self.charge_per_tick_pct * ticks
         } else {
             0.0
@@ -253,7 +253,7 @@ impl Flight {
     }
 
     /// Whether a drone that stands at a charge point charges there.
-    fn is_plugged(&self, drone: &Drone, zones: &ZonesConfig) -> bool {
+    fn is_charging_allowed(&self, drone: &Drone, zones: &ZonesConfig) -> bool {
         match drone.status {
             // A busy drone at a charge point hovers there for its order.
             DroneStatus::Busy => false,
@@ -351,7 +351,7 @@ mod tests {
 
     proptest! {
             #[test]
-            fn a_step_never_overshoots_and_pays_for_its_way(
+            fn a_step_never_overshoots_and_drains_the_battery_by_distance(
                 flight in flights(), drone in drones(), to in place(), ticks in 0.01..5.0_f64,
             ) {
                 let next = flight.step(&drone, Some(to), &zones(), ticks, 0.0);
@@ -376,7 +376,7 @@ mod tests {
                         prop_assert!((flown_km - step_km).abs() < step_km * 2e-3 + 1e-6, "{flown_km} of {step_km} km");
                     }
                 }
-                // Nothing but its own fields.
+                // Only the simulator's fields change.
                 prop_assert_eq!(next.moved(drone.pos, drone.battery, drone.at_charge), drone);
             }
 
@@ -504,7 +504,7 @@ mod tests {
     }
 
     #[test]
-    fn where_slots_are_scarce_only_who_has_one_charges() {
+    fn with_limited_slots_only_a_drone_with_a_slot_charges() {
         let grid = zones();
         let flight = Flight {
             charger_slots: 1,
@@ -533,7 +533,7 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_drone_creeps_on_its_reserve() {
+    fn an_empty_drone_flies_slowly_on_its_reserve() {
         let (from, to) = (Point::new(41.90, 12.50), Point::new(41.95, 12.50));
         let nearly = busy(from, 0.5);
         let stranded = cruise().step(&nearly, Some(to), &zones(), 1.0, 0.0).unwrap();

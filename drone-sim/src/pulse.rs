@@ -1,4 +1,4 @@
-//! Keeps a standing fleet audible, so that gateways notice a stopped simulator within seconds.
+//! A heartbeat for the whole process, so that gateways notice a stopped simulator within seconds even if no drone moves.
 //!
 //! Each standing drone reports only every [`HEARTBEAT_SEC`](domain::drone::HEARTBEAT_SEC). When the whole process has written nothing for
 //! [`PULSE_SEC`], one drone reports early, and every report announces that in `next_report_at`. This costs at most one write per pulse,
@@ -44,7 +44,7 @@ impl Pulse {
         now.unix_sec + PULSE_SEC + self.tick_sec
     }
 
-    pub(crate) fn note_write(&mut self, now: Now) {
+    pub(crate) fn record_write(&mut self, now: Now) {
         self.written_sec = Some(now.steady_sec);
     }
 }

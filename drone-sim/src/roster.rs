@@ -1,4 +1,4 @@
-//! The records of this process's drones, scanned when another process may have changed one, or followed by a watch.
+//! A cache of the records of this process's drones, scanned when another process may have changed one, or followed by a watch.
 //!
 //! A watched copy may lag behind the KV, but never behind this process's confirmed writes. A write from an outdated copy loses its CAS.
 
@@ -22,11 +22,11 @@ const SCAN_EVERY_SEC: f64 = 1.0;
 pub(crate) struct Roster {
     part: Part,
     drones: BTreeMap<String, Versioned<Drone>>,
-    /// Keys whose records are no drones.
+    /// Keys whose records are not valid drones.
     unreadable: BTreeSet<String>,
     events: Option<mpsc::Receiver<Result<WatchEvent, KvError>>>,
     feed: Feed,
-    /// Decides on the scans while there are no `events`.
+    /// Decides when to scan if there is no watch.
     pub(crate) gate: ReadGate,
     pub(crate) scanned_sec: f64,
 }
@@ -70,7 +70,9 @@ impl Roster {
     pub(crate) async fn refresh(&mut self, kv: &Kv, steady_sec: f64) -> Result<(), KvError> {
         self.take_events();
         let is_due = match self.feed {
-            _ if self.events.is_none() => self.gate.is_due_for(|change| is_news(change, &self.part, &self.drones)),
+            _ if self.events.is_none() => self
+                .gate
+                .is_due_for(|change| is_newer(change, &self.part, &self.drones)),
             Feed::Closed | Feed::Broken => steady_sec - self.scanned_sec >= SCAN_EVERY_SEC,
             Feed::AfterGap => true,
             Feed::Complete => false,
@@ -105,7 +107,7 @@ impl Roster {
     }
 
     fn apply(&mut self, change: Change) {
-        if !is_news(&change, &self.part, &self.drones) {
+        if !is_newer(&change, &self.part, &self.drones) {
             return;
         }
         let Change { key, value, version } = change;
@@ -139,7 +141,7 @@ impl Roster {
         Ok(())
     }
 
-    /// Takes a record that the KV has just returned or confirmed.
+    /// Caches a record that the KV has just returned or confirmed.
     pub(crate) fn put(&mut self, found: Versioned<Drone>) {
         let id = &found.value.id;
         if keys::drone_id(&found.key) != Some(id) {
@@ -185,7 +187,7 @@ impl Roster {
 }
 
 /// Whether `change` concerns `part`, and is newer than the record in `drones`.
-fn is_news(change: &Change, part: &Part, drones: &BTreeMap<String, Versioned<Drone>>) -> bool {
+fn is_newer(change: &Change, part: &Part, drones: &BTreeMap<String, Versioned<Drone>>) -> bool {
     let known = keys::drone_id(&change.key).and_then(|id| drones.get(id));
     part.range().contains(&change.key) && known.is_none_or(|known| known.version.0 < change.version.0)
 }

@@ -1,7 +1,7 @@
 //! When a drone is written, and for how long it has moved by then. Pure, so that the flight simulation runs it too.
 //!
 //! With a report interval, a drone is written when it begins a [`Course`], when that ends, and once per interval in between. Its record
-//! remains the only truth: a course that is broken off loses its unwritten distance and battery use together, so whatever another
+//! remains the source of truth: an aborted course loses its unwritten distance and battery use together, so whatever another
 //! process has decided from the record still holds.
 
 use domain::drone::number_of;
@@ -44,11 +44,11 @@ impl Schedule {
         }
     }
 
-    /// Notes that the record is current at `now_sec`, and that the drone goes on with `course`, or rests.
+    /// Marks the record as current at `now_sec`. The drone continues with `course`, or is at rest.
     pub fn begin(&mut self, course: Option<Course>, now_sec: f64) {
         (self.course, self.moved_sec) = (course, now_sec);
         self.due_sec = course.zip(self.interval_sec).map_or(now_sec, |(course, interval_sec)| {
-            (now_sec + course.ticks * self.tick_sec).min(self.next_turn(now_sec, interval_sec))
+            (now_sec + course.ticks * self.tick_sec).min(self.next_due_sec(now_sec, interval_sec))
         });
     }
 
@@ -64,17 +64,17 @@ impl Schedule {
     }
 
     /// Makes the next report due by `now_sec`.
-    pub(crate) fn hasten(&mut self, now_sec: f64) {
+    pub(crate) fn make_due(&mut self, now_sec: f64) {
         self.due_sec = self.due_sec.min(now_sec);
     }
 
-    /// When the next report is due. For a drone at rest, that is when it was last found so.
+    /// The time of the next report. For a drone at rest, the time of its last check.
     pub(crate) const fn due_sec(&self) -> f64 {
         self.due_sec
     }
 
     /// When something that is done `every_sec` is next due after `last_sec`.
-    pub(crate) fn next_turn(&self, last_sec: f64, every_sec: f64) -> f64 {
+    pub(crate) fn next_due_sec(&self, last_sec: f64, every_sec: f64) -> f64 {
         match self.interval_sec {
             Some(_) => ((last_sec / every_sec - self.phase).floor() + 1.0 + self.phase) * every_sec,
             None => last_sec + every_sec,

@@ -165,14 +165,14 @@ mod tests {
     }
 
     #[test]
-    fn one_shard_flies_everybody() {
+    fn a_single_shard_owns_all_drones() {
         let part = Part::whole(20);
         assert!(part.is_whole() && part.holds("") && part.holds("x") && part.holds("drone-99999"));
         assert_eq!((part.numbers().len(), part.range()), (20, &KeyRange::default()));
     }
 
     #[test]
-    fn parts_are_stretches_of_the_keys_in_their_order() {
+    fn parts_are_contiguous_key_ranges() {
         let [first, second] = &parts(2, 11)[..] else {
             panic!("two")
         };

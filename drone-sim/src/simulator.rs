@@ -3,11 +3,11 @@
 //!
 //! Promises:
 //! - Each tick needs at most one scan, one batch of reads, and one batch of writes (plus one per merge
-//!   round). For a drone that does not change, only its sign of life is written. Limited charging slots that
+//!   round). For a drone that does not change, only its heartbeat is written. Limited charging slots that
 //!   are shared with other processes need the additional requests of [`crate::slots`].
-//! - With a report interval, a watch replaces the scan. A drone is looked at only when its [`Schedule`] says so, or when its record, its
+//! - With a report interval, a watch replaces the scan. A drone is checked only when its [`Schedule`] says so, or when its record, its
 //!   place at a charger or the city has changed.
-//! - A drone that stands still shows now and then that it is alive, in its record (`seen_at`) and on the bus.
+//! - A drone that stands still shows periodically that it is alive, in its record (`seen_at`) and on the bus.
 //!   A frozen one does not.
 //! - A drone that reports by itself, or whose telemetry is invalid, is never written.
 //! - A drone flies where [`domain::mission`] says. Its status changes only if that takes it off its order.
@@ -61,20 +61,20 @@ const REGISTER_AGAIN_SEC: f64 = 5.0;
 /// its event. With a longer report interval it repeats only the event that often. Other drones do so every [`HEARTBEAT_SEC`].
 const BUSY_REPEAT_SEC: f64 = 1.0;
 
-/// A drone that rests without an order is looked at this often, seconds, because time alone can end a freeze or close a zone.
-const REST_SEC: f64 = 1.0;
+/// A drone that rests without an order is checked this often, seconds, because time alone can end a freeze or close a zone.
+const IDLE_CHECK_SEC: f64 = 1.0;
 
 /// The field of a record that tells the dashboard the report interval.
 const REPORT_SEC_FIELD: &str = "report_sec";
 
-/// What a tick did.
+/// The statistics of one tick.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct TickReport {
     /// Drones seen.
     pub drones: usize,
     /// Records written.
     pub written: usize,
-    /// Writes refused and merged.
+    /// Writes rejected and merged.
     pub conflicts: usize,
     /// Writes given up.
     pub lost: usize,
@@ -99,7 +99,7 @@ pub struct Simulator {
     tracks: HashMap<String, Track>,
     /// When each report that the last tick stored was due, steady seconds.
     stored_due_sec: Vec<f64>,
-    /// Places at charge points in this tick, by drone.
+    /// Queue positions at charge points in this tick, by drone.
     places: BTreeMap<String, Place>,
     /// Set when charging slots are shared with other processes.
     slots: Option<Slots>,
@@ -108,12 +108,12 @@ pub struct Simulator {
     metrics: FleetMetrics,
 }
 
-/// State of a drone between ticks.
+/// The state that the simulator keeps for a drone between ticks.
 #[derive(Debug)]
 struct Track {
     schedule: Schedule,
-    /// When it is looked at again even if nothing changes, steady seconds.
-    look_sec: f64,
+    /// When it is checked again even if nothing changes, steady seconds.
+    next_check_sec: f64,
     /// When its last event was published, steady seconds.
     published_sec: Option<f64>,
     /// When that event was last repeated without a write, steady seconds.
@@ -122,7 +122,7 @@ struct Track {
     version: Option<Version>,
 }
 
-/// What has become of a drone since it was last written.
+/// A drone's progress since its last write.
 enum Progress {
     Changed(Box<Drone>),
     AtRest,
@@ -170,14 +170,14 @@ impl Simulator {
         }
     }
 
-    /// The same in the city that `city` has read, so that a large one is not prepared twice.
+    /// Reuses the city that `city` has read, so that a large one is not prepared twice.
     #[must_use]
     pub fn following(self, city: Follower) -> Self {
         let zones = Arc::clone(&city.snapshot().in_force);
         Self { city, zones, ..self }
     }
 
-    /// The same, recording the flights of orders that are traced.
+    /// Records trace spans for the flights of traced orders.
     #[must_use]
     pub fn traced(self, tracer: Tracer) -> Self {
         Self {
@@ -186,7 +186,7 @@ impl Simulator {
         }
     }
 
-    /// The same, reporting for some drone every few seconds even while all stand.
+    /// Reports for some drone every few seconds, even while none moves.
     #[must_use]
     pub fn with_pulse(self) -> Self {
         Self {
@@ -195,7 +195,7 @@ impl Simulator {
         }
     }
 
-    /// The same, writing a drone in straight flight only every `report_sec` seconds. An interval of at most a tick changes nothing.
+    /// Writes a drone in straight flight only every `report_sec` seconds. An interval of at most a tick changes nothing.
     ///
     /// # Panics
     /// Outside a Tokio runtime.
@@ -209,7 +209,7 @@ impl Simulator {
         self
     }
 
-    /// The same, skipping the scan of a tick while only this process changes its drones.
+    /// Skips the scan of a tick while only this process changes its drones.
     pub(crate) fn gated(mut self) -> Self {
         self.roster.gate = self.kv.read_gate(DRONE_PREFIX);
         self
@@ -228,12 +228,12 @@ impl Simulator {
     /// One tick at the time `now`.
     ///
     /// # Errors
-    /// When the KV does not answer. The next tick continues from the KV's state.
+    /// When the KV does not respond. The next tick continues from the KV's state.
     pub async fn tick(&mut self, now: Now) -> Result<TickReport, KvError> {
         self.stored_due_sec.clear();
         self.refresh_zones(now).await?;
         self.read_fleet(now).await?;
-        self.allot_places(now).await?;
+        self.assign_queue_positions(now).await?;
         let due = self.due_drones(now);
         self.read_orders(&due, now).await?;
 
@@ -241,7 +241,7 @@ impl Simulator {
             drones: self.roster.drones().len(),
             ..TickReport::default()
         };
-        let mut steps: Vec<Step> = due.into_iter().filter_map(|found| self.look_at(found, now)).collect();
+        let mut steps: Vec<Step> = due.into_iter().filter_map(|found| self.plan_step(found, now)).collect();
         if steps.is_empty() {
             steps.extend(self.early_report(now).await?);
         }
@@ -259,11 +259,11 @@ impl Simulator {
     /// Records in the metrics how late the reports of the last tick were, which ended at `ended_sec` of the steady clock.
     pub fn measure_reports(&mut self, ended_sec: f64) {
         for due_sec in self.stored_due_sec.drain(..) {
-            self.metrics.note_report(ended_sec - due_sec, self.flight.tick_sec);
+            self.metrics.record_report(ended_sec - due_sec, self.flight.tick_sec);
         }
     }
 
-    async fn allot_places(&mut self, now: Now) -> Result<(), KvError> {
+    async fn assign_queue_positions(&mut self, now: Now) -> Result<(), KvError> {
         // Once set, it stays, so that slots are given back when a city no longer has queues.
         if self.slots.is_none() && !self.part.is_whole() && self.zones.has_queues(self.flight.charger_slots) {
             self.slots = Some(Slots::new(self.part.clone(), self.flight.charger_slots));
@@ -281,12 +281,12 @@ impl Simulator {
         Ok(())
     }
 
-    /// The drones to look at in this tick.
+    /// The drones to check in this tick.
     fn due_drones(&self, now: Now) -> Vec<Versioned<Drone>> {
         let may_wait = |found: &Versioned<Drone>| {
             let drone = &found.value;
             let is_quiet =
-                |track: &Track| now.steady_sec < track.look_sec && track.version.as_ref() == Some(&found.version);
+                |track: &Track| now.steady_sec < track.next_check_sec && track.version.as_ref() == Some(&found.version);
             self.report_sec.is_some()
                 && self.tracks.get(&drone.id).is_some_and(is_quiet)
                 && self.places.get(&drone.id).map(|place| place.queue) == drone.charge_queue
@@ -325,7 +325,7 @@ impl Simulator {
         if !Arc::ptr_eq(&self.zones, &self.city.snapshot().in_force) {
             self.zones = Arc::clone(&self.city.snapshot().in_force);
             for track in self.tracks.values_mut() {
-                track.look_sec = track.look_sec.min(now.steady_sec);
+                track.next_check_sec = track.next_check_sec.min(now.steady_sec);
             }
         }
         self.zones_read_sec = now.steady_sec;
@@ -349,14 +349,14 @@ impl Simulator {
         Ok(())
     }
 
-    /// What has to be written for a drone now, if anything.
-    fn look_at(&mut self, found: Versioned<Drone>, now: Now) -> Option<Step> {
+    /// The write that is due for a drone, if any.
+    fn plan_step(&mut self, found: Versioned<Drone>, now: Now) -> Option<Step> {
         match self.progress(&found.value, now) {
             Progress::Changed(to) => Some(Step { from: found, to: *to }),
-            Progress::AtRest => self.unmoved(found, now),
+            Progress::AtRest => self.heartbeat_step(found, now),
             Progress::NotDue => {
                 let track = self.track(&found.value.id, now);
-                (track.version, track.look_sec) = (Some(found.version), track.schedule.due_sec());
+                (track.version, track.next_check_sec) = (Some(found.version), track.schedule.due_sec());
                 None
             }
         }
@@ -367,15 +367,15 @@ impl Simulator {
             return Progress::AtRest;
         }
         if let Some(relocated) = self.flight.relocated(drone, &self.zones) {
-            return Progress::Changed(Box::new(self.stamped(relocated, now)));
+            return Progress::Changed(Box::new(self.with_report_times(relocated, now)));
         }
-        let (steered, target, decision) = self.steered(drone, now);
+        let (steered, target, decision) = self.apply_mission_rule(drone, now);
         let course = self
             .report_sec
             .and_then(|_| self.flight.course(&steered, target, decision.airspace(&self.zones)));
         let schedule = &mut self.track(&drone.id, now).schedule;
         if steered != *drone {
-            schedule.hasten(now.steady_sec);
+            schedule.make_due(now.steady_sec);
         }
         let Some(ticks) = schedule.ticks(course, now.steady_sec) else {
             return Progress::NotDue;
@@ -388,20 +388,20 @@ impl Simulator {
         if next == *drone {
             return Progress::AtRest;
         }
-        Progress::Changed(Box::new(self.stamped(next, now)))
+        Progress::Changed(Box::new(self.with_report_times(next, now)))
     }
 
-    /// What a drone goes on with after it was written; `None` if the next tick has to look at it.
-    fn onward_course(&self, drone: &Drone, now: Now) -> Option<Course> {
+    /// A drone's course after a write; `None` if the next tick has to check it.
+    fn next_course(&self, drone: &Drone, now: Now) -> Option<Course> {
         self.report_sec?;
-        let (steered, target, decision) = self.steered(drone, now);
+        let (steered, target, decision) = self.apply_mission_rule(drone, now);
         self.flight
             .course(drone, target, decision.airspace(&self.zones))
             .filter(|_| steered == *drone)
     }
 
     /// The record after the mission rule and the queue at its charger, where the drone flies, and why.
-    fn steered(&self, drone: &Drone, now: Now) -> (Drone, Option<Point>, Decision) {
+    fn apply_mission_rule(&self, drone: &Drone, now: Now) -> (Drone, Option<Point>, Decision) {
         // Checked again below, because the drone may have been sent elsewhere since.
         let place = self.places.get(&drone.id).copied();
         // A shared slot belongs to one stay of a drone at the point. A drone that was sent elsewhere or came
@@ -429,9 +429,9 @@ impl Simulator {
         self.metrics.set_chargers(charging, waiting, coming);
     }
 
-    /// Writes the steps. Returns those to try again, because another process was faster.
+    /// Writes the steps. Returns those to retry after a CAS conflict.
     async fn write(&mut self, steps: Vec<Step>, now: Now, report: &mut TickReport) -> Result<Vec<Step>, KvError> {
-        let mut again = Vec::new();
+        let mut retries = Vec::new();
         let mut left = steps.into_iter().peekable();
         while left.peek().is_some() {
             let chunk: Vec<Step> = left.by_ref().take(MAX_BATCH_OPS).collect();
@@ -444,21 +444,21 @@ impl Simulator {
                 Err(error) => {
                     if error.is_outcome_unknown() {
                         for step in &chunk {
-                            self.note_unknown(step, now);
+                            self.record_unknown_outcome(step, now);
                         }
                     }
                     return Err(error);
                 }
             };
             for (step, result) in chunk.into_iter().zip(results) {
-                again.extend(self.settle(step, result, now, report));
+                retries.extend(self.handle_write_result(step, result, now, report));
             }
         }
-        Ok(again)
+        Ok(retries)
     }
 
     /// Processes the result of one write. Returns the step to try again after a conflict.
-    fn settle(&mut self, step: Step, result: OpResult, now: Now, report: &mut TickReport) -> Option<Step> {
+    fn handle_write_result(&mut self, step: Step, result: OpResult, now: Now, report: &mut TickReport) -> Option<Step> {
         let swap = match result.into_swap() {
             Ok(swap) => swap,
             Err(error) => {
@@ -466,14 +466,14 @@ impl Simulator {
                 report.lost += 1;
                 self.metrics.writes_lost.inc();
                 if error.is_outcome_unknown() {
-                    self.note_unknown(&step, now);
+                    self.record_unknown_outcome(&step, now);
                 }
                 return None;
             }
         };
         if let Swap::Done(version) = swap {
             report.written += 1;
-            self.note_written(step, version, now);
+            self.record_written(step, version, now);
             return None;
         }
         report.conflicts += 1;
@@ -493,20 +493,20 @@ impl Simulator {
         }
     }
 
-    fn note_written(&mut self, step: Step, version: Version, now: Now) {
+    fn record_written(&mut self, step: Step, version: Version, now: Now) {
         self.metrics.writes.inc();
         if let Some(pulse) = &mut self.pulse {
-            pulse.note_write(now);
+            pulse.record_write(now);
         }
-        self.note_slot(&step, now);
-        self.note_empty(&step);
-        let (course, tick_sec) = (self.onward_course(&step.to, now), self.flight.tick_sec);
+        self.record_slot_wait(&step, now);
+        self.record_empty_battery(&step);
+        let (course, tick_sec) = (self.next_course(&step.to, now), self.flight.tick_sec);
         let track = self.track(&step.to.id, now);
         // No report is due before the tick that follows the last one.
         let earliest_sec = track.published_sec.map_or(now.steady_sec, |sec| sec + tick_sec);
-        let due_sec = track.look_sec.max(earliest_sec).min(now.steady_sec);
+        let due_sec = track.next_check_sec.max(earliest_sec).min(now.steady_sec);
         track.schedule.begin(course, now.steady_sec);
-        (track.version, track.look_sec) = (Some(version.clone()), track.schedule.due_sec());
+        (track.version, track.next_check_sec) = (Some(version.clone()), track.schedule.due_sec());
         self.stored_due_sec.push(due_sec);
         self.publish(&step.to, now);
         self.roster.put(Versioned {
@@ -517,24 +517,24 @@ impl Simulator {
     }
 
     /// Records a write of unknown outcome.
-    fn note_unknown(&mut self, step: &Step, now: Now) {
+    fn record_unknown_outcome(&mut self, step: &Step, now: Now) {
         let track = self.track(&step.to.id, now);
         track.schedule.begin(None, now.steady_sec);
-        track.look_sec = track.look_sec.min(now.steady_sec);
+        track.next_check_sec = track.next_check_sec.min(now.steady_sec);
         if let Some(slots) = self.slots.as_mut().filter(|_| step.to.charge_queue == Some(0)) {
             slots.doubt(&step.to.id, &step.from.version);
         }
     }
 
-    /// Handles a drone that does not change. Returns a step that writes its sign of life, if one is due.
-    fn unmoved(&mut self, found: Versioned<Drone>, now: Now) -> Option<Step> {
+    /// Handles a drone that does not change. Returns a step that writes its heartbeat, if one is due.
+    fn heartbeat_step(&mut self, found: Versioned<Drone>, now: Now) -> Option<Step> {
         let drone = &found.value;
         let is_simulated = drone.is_simulated(now.unix_sec);
         let busy = drone.status == DroneStatus::Busy;
         let (repeat_sec, rest_sec) = if busy {
             (self.report_sec.unwrap_or(0.0).max(BUSY_REPEAT_SEC), 0.0)
         } else {
-            (HEARTBEAT_SEC, REST_SEC)
+            (HEARTBEAT_SEC, IDLE_CHECK_SEC)
         };
         let track = self.track(&drone.id, now);
         track.schedule.begin(None, now.steady_sec);
@@ -543,18 +543,20 @@ impl Simulator {
         let new_order = busy && track.version.as_ref() != Some(&found.version);
         track.version = Some(found.version.clone());
         if !is_simulated {
-            track.look_sec = now.steady_sec + REST_SEC;
+            track.next_check_sec = now.steady_sec + IDLE_CHECK_SEC;
             return None;
         }
         let published_sec = track.published_sec;
         // After a restart, the record says when the drone was last seen.
         let seen_sec = published_sec.or_else(|| Some(now.steady_sec - (now.unix_sec - drone.seen_at?).abs()));
-        let beat_sec = track.schedule.next_turn(seen_sec.unwrap_or(now.steady_sec), repeat_sec);
-        if now.steady_sec >= beat_sec {
-            let to = self.stamped(drone.clone(), now);
+        let heartbeat_sec = track
+            .schedule
+            .next_due_sec(seen_sec.unwrap_or(now.steady_sec), repeat_sec);
+        if now.steady_sec >= heartbeat_sec {
+            let to = self.with_report_times(drone.clone(), now);
             return Some(Step { from: found, to });
         }
-        track.look_sec = beat_sec.min(now.steady_sec + rest_sec);
+        track.next_check_sec = heartbeat_sec.min(now.steady_sec + rest_sec);
         if new_order || published_sec.is_none() {
             self.publish(drone, now);
         } else if busy
@@ -567,7 +569,7 @@ impl Simulator {
     }
 
     /// Measures how long a drone waited for its slot.
-    fn note_slot(&self, step: &Step, now: Now) {
+    fn record_slot_wait(&self, step: &Step, now: Now) {
         let had_slot = step.from.value.charge_queue == Some(0);
         if let (Some(0), Some(since), false) = (step.to.charge_queue, step.to.charge_since, had_slot) {
             self.metrics
@@ -577,7 +579,7 @@ impl Simulator {
     }
 
     /// Counts a battery that ran out in the air. This must not happen, so each case is logged.
-    fn note_empty(&self, step: &Step) {
+    fn record_empty_battery(&self, step: &Step) {
         if motion::ran_out(&step.from.value, &step.to) {
             self.metrics.empty_in_air.inc();
             let (drone, status) = (&step.to.id, step.to.status.name());
@@ -599,7 +601,7 @@ impl Simulator {
         self.tracks.entry(id.to_owned()).or_insert_with(|| Track {
             // A new drone moves for one tick.
             schedule: Schedule::new(id, tick_sec, self.report_sec, now.steady_sec - tick_sec),
-            look_sec: now.steady_sec,
+            next_check_sec: now.steady_sec,
             published_sec: None,
             repeated_sec: now.steady_sec,
             version: None,
@@ -619,16 +621,16 @@ impl Simulator {
         if self.report_sec.is_some() {
             self.read_orders(std::slice::from_ref(&from), now).await?;
         }
-        self.track(&from.value.id, now).schedule.hasten(now.steady_sec);
+        self.track(&from.value.id, now).schedule.make_due(now.steady_sec);
         let to = match self.progress(&from.value, now) {
             Progress::Changed(to) => *to,
-            Progress::AtRest | Progress::NotDue => self.stamped(from.value.clone(), now),
+            Progress::AtRest | Progress::NotDue => self.with_report_times(from.value.clone(), now),
         };
         Ok(Some(Step { from, to }))
     }
 
     /// The record as it is written at `now`.
-    fn stamped(&self, mut drone: Drone, now: Now) -> Drone {
+    fn with_report_times(&self, mut drone: Drone, now: Now) -> Drone {
         match self.report_sec {
             Some(sec) => drone.extra.insert(REPORT_SEC_FIELD.to_owned(), sec.into()),
             None => drone.extra.remove(REPORT_SEC_FIELD),

@@ -48,7 +48,7 @@ mod tests;
 /// Most lists read: the charge points of the largest grid, and some from earlier grids.
 const BOARDS_MAX: usize = 10_000;
 
-/// How often the records of other processes' drones are checked while own drones wait, seconds. Those drones
+/// How often the records of other processes' drones are checked while local drones wait, seconds. Those drones
 /// may have left.
 const LOOK_UP_SEC: f64 = 1.0;
 
@@ -66,7 +66,7 @@ pub struct Board {
 /// A drone on a [`Board`].
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct BoardEntry {
-    /// Which drone.
+    /// The drone's id.
     pub drone: String,
     /// Its time of arrival in its record, Unix seconds.
     pub since: f64,
@@ -111,7 +111,7 @@ pub struct Change {
     pub to: Board,
 }
 
-/// An own drone that stands at a charge point.
+/// A local drone, one that this process simulates, at a charge point.
 #[derive(Debug, Clone)]
 struct LocalDrone {
     /// The key of the point's board.
@@ -124,7 +124,7 @@ struct LocalDrone {
     /// It is full, or the point has any number of slots.
     needs_no_slot: bool,
     /// Whether its record shows a slot.
-    is_shown: bool,
+    has_slot_in_record: bool,
     version: Version,
 }
 
@@ -138,11 +138,11 @@ pub struct Slots {
     /// Slots that this process took and has not tried to give back since: drone and time of arrival.
     held: BTreeMap<String, f64>,
     /// Drones whose write of a slot had an unknown outcome, with the version that it would have replaced.
-    doubts: BTreeMap<String, Version>,
-    /// Whether an own drone may be on a list.
+    unknown_writes: BTreeMap<String, Version>,
+    /// Whether a local drone may be on a list.
     is_listed: bool,
     /// Whether this process has read the lists before.
-    has_looked: bool,
+    has_read_boards: bool,
     looked_up_sec: f64,
 }
 
@@ -155,9 +155,9 @@ impl Slots {
             default_slots: slots,
             locals: BTreeMap::new(),
             held: BTreeMap::new(),
-            doubts: BTreeMap::new(),
+            unknown_writes: BTreeMap::new(),
             is_listed: true,
-            has_looked: false,
+            has_read_boards: false,
             looked_up_sec: f64::NEG_INFINITY,
         }
     }
@@ -166,7 +166,7 @@ impl Slots {
     /// Takes and gives back slots as needed.
     ///
     /// # Errors
-    /// When the KV does not answer. The next call continues from the KV's state.
+    /// When the KV does not respond. The next call continues from the KV's state.
     pub async fn settle<'a>(
         &mut self,
         kv: &Kv,
@@ -176,7 +176,7 @@ impl Slots {
     ) -> Result<BTreeMap<String, Place>, KvError> {
         self.see(fleet, zones, now.unix_sec);
         let mut boards = Boards::new();
-        if self.is_concerned() {
+        if self.needs_boards() {
             boards = read_boards(kv).await?;
             let gone = self.gone(kv, &boards, now.steady_sec).await?;
             let changes = self.changes(&boards, &gone);
@@ -188,13 +188,13 @@ impl Slots {
     /// Records where this part's drones stand, as just read.
     pub fn see<'a>(&mut self, fleet: impl Iterator<Item = &'a Versioned<Drone>>, zones: &ZonesConfig, unix_sec: f64) {
         self.locals.clear();
-        let mut doubts = std::mem::take(&mut self.doubts);
+        let mut unknown_writes = std::mem::take(&mut self.unknown_writes);
         for Versioned {
             value: drone, version, ..
         } in fleet
         {
-            if let Some(doubted) = doubts.remove(&drone.id).filter(|doubted| doubted == version) {
-                self.doubts.insert(drone.id.clone(), doubted);
+            if let Some(replaced) = unknown_writes.remove(&drone.id).filter(|replaced| replaced == version) {
+                self.unknown_writes.insert(drone.id.clone(), replaced);
             }
             if drone.is_frozen(unix_sec) || !chargers::stands_at_charger(drone, zones) {
                 continue;
@@ -206,7 +206,7 @@ impl Slots {
                 can_wait: chargers::can_wait(drone),
                 slots,
                 needs_no_slot: slots == 0 || drone.battery >= FULL_PCT,
-                is_shown: drone.charge_queue == Some(0),
+                has_slot_in_record: drone.charge_queue == Some(0),
                 version: version.clone(),
             };
             self.locals.insert(drone.id.clone(), local);
@@ -215,32 +215,32 @@ impl Slots {
 
     /// Records that a write from the version `from`, which shows a slot, had an unknown outcome.
     pub fn doubt(&mut self, id: &str, from: &Version) {
-        self.doubts.insert(id.to_owned(), from.clone());
+        self.unknown_writes.insert(id.to_owned(), from.clone());
     }
 
-    /// Whether the lists must be read: an own drone needs a slot, or may still be on a list.
-    fn is_concerned(&self) -> bool {
+    /// Whether the lists must be read: a local drone needs a slot, or may still be on a list.
+    fn needs_boards(&self) -> bool {
         self.is_listed || self.locals.values().any(|local| !local.needs_no_slot)
     }
 
-    /// Drones of other processes on the lists where own drones wait. Their records show whether they are
+    /// Drones of other processes on the lists where local drones wait. Their records show whether they are
     /// still there.
     #[must_use]
     pub fn strangers(&self, boards: &Boards) -> BTreeSet<String> {
-        let waits = |local: &&LocalDrone| !local.needs_no_slot && !local.is_shown;
+        let waits = |local: &&LocalDrone| !local.needs_no_slot && !local.has_slot_in_record;
         let wanted: BTreeSet<&String> = self.locals.values().filter(waits).map(|local| &local.board).collect();
         let wanted = boards.iter().filter(|(key, _)| wanted.contains(key));
         wanted
             .flat_map(|(_, (_, board))| &board.standing)
-            .filter(|standing| !self.part.holds(&standing.drone))
-            .map(|standing| standing.drone.clone())
+            .filter(|entry| !self.part.holds(&entry.drone))
+            .map(|entry| entry.drone.clone())
             .collect()
     }
 
     /// The swaps that bring the lists up to date with this part's drones, including their slots. `gone` has
     /// the drones of other processes that have left, with their times of arrival.
     pub fn changes(&mut self, boards: &Boards, gone: &[(String, f64)]) -> Vec<Change> {
-        self.note_unshown(boards);
+        self.mark_unrecorded_slots_unknown(boards);
         let ours = self
             .locals
             .values()
@@ -254,11 +254,11 @@ impl Slots {
         let mut changes = Vec::new();
         for key in keys {
             let (version, board) = boards.get(&key).unwrap_or(&none);
-            let standing = self.brought_up_to_date(&key, board, gone);
-            let is_unsure = |standing: &BoardEntry| {
-                standing.slot && self.part.holds(&standing.drone) && !self.is_held(&standing.drone, standing.since)
+            let standing = self.updated_entries(&key, board, gone);
+            let is_unconfirmed = |entry: &BoardEntry| {
+                entry.slot && self.part.holds(&entry.drone) && !self.is_held(&entry.drone, entry.since)
             };
-            if standing == board.standing && !standing.iter().any(is_unsure) {
+            if standing == board.standing && !standing.iter().any(is_unconfirmed) {
                 continue;
             }
             // From here on the swap may take effect, whatever its reported outcome.
@@ -283,31 +283,31 @@ impl Slots {
     }
 
     /// At this process's first read, the last writes of its predecessor may still be pending. So slots that
-    /// records do not show yet are treated as doubtful.
-    fn note_unshown(&mut self, boards: &Boards) {
-        if std::mem::replace(&mut self.has_looked, true) {
+    /// records do not show yet are treated as writes of unknown outcome.
+    fn mark_unrecorded_slots_unknown(&mut self, boards: &Boards) {
+        if std::mem::replace(&mut self.has_read_boards, true) {
             return;
         }
         let given = boards
             .values()
             .flat_map(|(_, board)| &board.standing)
-            .filter(|standing| standing.slot);
-        for standing in given {
-            if let Some(local) = self.locals.get(&standing.drone).filter(|local| !local.is_shown) {
-                self.doubts.insert(standing.drone.clone(), local.version.clone());
+            .filter(|entry| entry.slot);
+        for entry in given {
+            if let Some(local) = self.locals.get(&entry.drone).filter(|local| !local.has_slot_in_record) {
+                self.unknown_writes.insert(entry.drone.clone(), local.version.clone());
             }
         }
     }
 
-    /// The new content of the board `key`: the drones by turn, and the slots of own drones.
-    fn brought_up_to_date(&self, key: &str, board: &Board, gone: &[(String, f64)]) -> Vec<BoardEntry> {
+    /// The new content of the board `key`: the drones by turn, and the slots of local drones.
+    fn updated_entries(&self, key: &str, board: &Board, gone: &[(String, f64)]) -> Vec<BoardEntry> {
         let mut standing = board.standing.clone();
-        standing.retain(|standing| {
-            if self.part.holds(&standing.drone) {
-                self.local(key, &standing.drone)
-                    .is_some_and(|local| local.since == Some(standing.since))
+        standing.retain(|entry| {
+            if self.part.holds(&entry.drone) {
+                self.local(key, &entry.drone)
+                    .is_some_and(|local| local.since == Some(entry.since))
             } else {
-                !gone.iter().any(|(drone, since)| standing.is(drone, *since))
+                !gone.iter().any(|(drone, since)| entry.is(drone, *since))
             }
         });
         for (drone, local) in self
@@ -316,8 +316,8 @@ impl Slots {
             .filter(|(_, local)| local.board == key && !local.needs_no_slot)
         {
             let Some(since) = local.since else { continue };
-            match standing.iter_mut().find(|standing| standing.drone == *drone) {
-                Some(standing) => standing.can_wait = local.can_wait,
+            match standing.iter_mut().find(|entry| entry.drone == *drone) {
+                Some(entry) => entry.can_wait = local.can_wait,
                 None => standing.push(BoardEntry {
                     drone: drone.clone(),
                     since,
@@ -327,27 +327,28 @@ impl Slots {
             }
         }
         standing.sort_by(|a, b| a.turn().compare(&b.turn()));
-        let ours = |standing: &BoardEntry| self.local(key, &standing.drone);
-        // Only own drones change below, so a board without any needs no number.
+        let ours = |entry: &BoardEntry| self.local(key, &entry.drone);
+        // Only local drones change below, so a board without any needs no number.
         let local = self.locals.values().find(|local| local.board == key);
         let slots = local.map_or(0, |local| local.slots);
-        for standing in standing.iter_mut().skip(slots) {
+        for entry in standing.iter_mut().skip(slots) {
             // This drone is no longer among the first in the queue. Its slot is given back once its record does not
             // show it.
-            let is_free = |local: &LocalDrone| !local.is_shown && !self.doubts.contains_key(&standing.drone);
-            standing.slot &= !ours(standing).is_some_and(is_free);
+            let is_free =
+                |local: &LocalDrone| !local.has_slot_in_record && !self.unknown_writes.contains_key(&entry.drone);
+            entry.slot &= !ours(entry).is_some_and(is_free);
         }
-        let mut given = standing.iter().filter(|standing| standing.slot).count();
-        for standing in standing.iter_mut().take(slots) {
-            if given < slots && !standing.slot && ours(standing).is_some() {
-                standing.slot = true;
+        let mut given = standing.iter().filter(|entry| entry.slot).count();
+        for entry in standing.iter_mut().take(slots) {
+            if given < slots && !entry.slot && ours(entry).is_some() {
+                entry.slot = true;
                 given += 1;
             }
         }
         standing
     }
 
-    /// The own drone `id`, if it stands at the charge point of `key` and needs to charge.
+    /// The local drone `id`, if it stands at the charge point of `key` and needs to charge.
     fn local(&self, key: &str, id: &str) -> Option<&LocalDrone> {
         self.locals
             .get(id)
@@ -356,9 +357,9 @@ impl Slots {
 
     /// Records a successful swap.
     pub fn swapped(&mut self, change: &Change) {
-        for standing in change.to.standing.iter().filter(|standing| standing.slot) {
-            if self.part.holds(&standing.drone) {
-                self.held.insert(standing.drone.clone(), standing.since);
+        for entry in change.to.standing.iter().filter(|entry| entry.slot) {
+            if self.part.holds(&entry.drone) {
+                self.held.insert(entry.drone.clone(), entry.since);
             }
         }
     }
@@ -367,10 +368,10 @@ impl Slots {
         self.held.get(drone) == Some(&since)
     }
 
-    /// The places of own drones at charge points after the swaps, by id.
+    /// The places of local drones at charge points after the swaps, by id.
     pub fn places(&mut self, boards: &Boards, unix_sec: f64) -> BTreeMap<String, Place> {
         let all = boards.values().flat_map(|(_, board)| &board.standing);
-        self.is_listed = all.clone().any(|standing| self.part.holds(&standing.drone));
+        self.is_listed = all.clone().any(|entry| self.part.holds(&entry.drone));
         self.held.retain(|drone, since| {
             let local = self.locals.get(drone);
             local.is_some_and(|local| local.since == Some(*since) && !local.needs_no_slot)
@@ -396,18 +397,16 @@ impl Slots {
         };
         let before = standing
             .iter()
-            .filter(|standing| standing.turn().compare(&turn).is_lt())
+            .filter(|entry| entry.turn().compare(&turn).is_lt())
             .count();
-        let has_slot = standing
-            .iter()
-            .any(|standing| standing.slot && standing.is(drone, since));
+        let has_slot = standing.iter().any(|entry| entry.slot && entry.is(drone, since));
         if before < local.slots && has_slot && self.is_held(drone, since) {
             return 0;
         }
         u32::try_from((before + 1).saturating_sub(local.slots).max(1)).unwrap_or(u32::MAX)
     }
 
-    /// Finds drones of other processes that have left the lists where own drones wait, with their times of
+    /// Finds drones of other processes that have left the lists where local drones wait, with their times of
     /// arrival.
     async fn gone(&mut self, kv: &Kv, boards: &Boards, steady_sec: f64) -> Result<Vec<(String, f64)>, KvError> {
         if steady_sec - self.looked_up_sec < LOOK_UP_SEC {
@@ -458,12 +457,8 @@ impl Slots {
 #[must_use]
 pub fn gone(boards: &Boards, since: &BTreeMap<String, Option<f64>>) -> Vec<(String, f64)> {
     let all = boards.values().flat_map(|(_, board)| &board.standing);
-    let left = all.filter(|standing| {
-        since
-            .get(&standing.drone)
-            .is_some_and(|since| *since != Some(standing.since))
-    });
-    left.map(|standing| (standing.drone.clone(), standing.since)).collect()
+    let left = all.filter(|entry| since.get(&entry.drone).is_some_and(|since| *since != Some(entry.since)));
+    left.map(|entry| (entry.drone.clone(), entry.since)).collect()
 }
 
 async fn read_boards(kv: &Kv) -> Result<Boards, KvError> {

@@ -27,7 +27,7 @@ use crate::metrics::FleetMetrics;
 const BATCH_MAX: usize = 64;
 
 /// When more events wait than this, several go in one message.
-const SINGLY_MAX: usize = 64;
+const UNBATCHED_MAX: usize = 64;
 
 /// Most events of one message.
 const MESSAGE_MAX: usize = 128;
@@ -36,14 +36,14 @@ const MESSAGE_MAX: usize = 128;
 /// smaller than the other half.
 const MESSAGE_BYTES: usize = 32 * 1024;
 
-/// First wait after the bus refused events; doubles up to [`BACKOFF_MAX`], each with ±50 % of jitter.
+/// First wait after the bus rejected events; doubles up to [`BACKOFF_MAX`], each with ±50 % of jitter.
 const BACKOFF_MIN: Duration = Duration::from_millis(100);
 
-/// Longest wait (before jitter) after the bus refused events.
+/// Longest wait (before jitter) after the bus rejected events.
 const BACKOFF_MAX: Duration = Duration::from_secs(5);
 
 /// How often the idle loop runs, to report that it is healthy.
-const IDLE_ROUND: Duration = Duration::from_secs(1);
+const IDLE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The loop counts as stuck when it has not reported for this long.
 pub const MAX_SILENCE: Duration = Duration::from_secs(30);
@@ -134,7 +134,7 @@ impl Telemetry {
         self.len() == 0
     }
 
-    /// Publishes what comes, until `shutdown`.
+    /// Publishes queued events until `shutdown`.
     pub async fn publish(
         self: Arc<Self>,
         bus: Arc<dyn Bus>,
@@ -152,7 +152,7 @@ impl Telemetry {
             if batch.is_empty() {
                 tokio::select! {
                     () = self.added.notified() => {}
-                    () = tokio::time::sleep(IDLE_ROUND) => {}
+                    () = tokio::time::sleep(IDLE_INTERVAL) => {}
                     () = shutdown.stopped() => {}
                 }
                 continue;
@@ -195,7 +195,7 @@ impl Telemetry {
             if backoff.failures() == 0 {
                 tracing::warn!(waiting = self.len() + again.len(), "cannot publish events; retrying");
             }
-            self.give_back(again);
+            self.requeue(again);
             shutdown
                 .sleep(backoff.next_delay().mul_f64(rng.random_range(0.5..1.5)))
                 .await;
@@ -204,11 +204,11 @@ impl Telemetry {
 
     fn take(&self) -> Vec<Message> {
         let mut queue = self.queue();
-        let singly = queue.len() <= SINGLY_MAX;
+        let unbatched = queue.len() <= UNBATCHED_MAX;
         let mut batch: Vec<Message> = Vec::new();
         while let Some(event) = queue.pop_front() {
             let added = match batch.last_mut() {
-                Some(last) if !singly => last.add(event),
+                Some(last) if !unbatched => last.add(event),
                 _ => Err(event),
             };
             let Err(event) = added else { continue };
@@ -218,11 +218,11 @@ impl Telemetry {
             }
             batch.push(Message::of(event));
         }
-        self.show(&queue);
+        self.update_gauge(&queue);
         batch
     }
 
-    fn give_back(&self, events: Vec<Event>) {
+    fn requeue(&self, events: Vec<Event>) {
         let mut queue = self.queue();
         for event in events.into_iter().rev() {
             queue.push_front(event);
@@ -234,10 +234,10 @@ impl Telemetry {
         let surplus = queue.len().saturating_sub(self.max);
         queue.drain(..surplus);
         self.metrics.events_dropped.inc_by(surplus as u64);
-        self.show(queue);
+        self.update_gauge(queue);
     }
 
-    fn show(&self, queue: &VecDeque<Event>) {
+    fn update_gauge(&self, queue: &VecDeque<Event>) {
         self.metrics
             .events_waiting
             .set(i64::try_from(queue.len()).unwrap_or(i64::MAX));
@@ -265,7 +265,7 @@ mod tests {
 
     use super::*;
 
-    /// A bus whose broker is away until `up`.
+    /// A bus whose broker is unreachable until `up`.
     struct Flaky {
         bus: Arc<InProcess>,
         up: AtomicBool,

@@ -18,7 +18,7 @@ const STEPS: u32 = 600;
 /// Shortest duration of a step, seconds.
 const STEP_SEC: f64 = 0.001;
 /// Every record is written again after this many steps.
-const SIGN_OF_LIFE_STEPS: u32 = 350;
+const HEARTBEAT_STEPS: u32 = 350;
 /// Steps without events, after which the slots must be assigned as by one process.
 const QUIET_STEPS: u32 = 700;
 
@@ -46,7 +46,7 @@ enum Write {
 #[derive(PartialEq)]
 enum Outcome {
     Done,
-    Refused,
+    Rejected,
     Nothing,
 }
 
@@ -70,17 +70,17 @@ impl Store {
     }
 
     /// Applies a write, if it still finds the version that it expects.
-    fn carry_out(&mut self, write: &Write) -> Outcome {
+    fn apply_write(&mut self, write: &Write) -> Outcome {
         match write {
             Write::Drone { from, to } => {
                 if self.drones.get(&to.id).is_none_or(|found| found.version != *from) {
-                    return Outcome::Refused;
+                    return Outcome::Rejected;
                 }
                 self.set(to.clone());
             }
             Write::Board(change) => {
                 if self.boards.get(&change.key).and_then(|(version, _)| version.clone()) != change.from {
-                    return Outcome::Refused;
+                    return Outcome::Rejected;
                 }
                 let version = self.version();
                 self.boards
@@ -178,15 +178,15 @@ impl World {
         points
     }
 
-    /// Sends a write. Its sender may get no answer.
+    /// Sends a write. Its sender may get no response.
     fn send(&mut self, write: Write) -> Outcome {
         if !self.random.random_bool(self.faults) {
-            return self.store.carry_out(&write);
+            return self.store.apply_write(&write);
         }
         match self.random.random_range(0..3) {
             0 => {}
             1 => {
-                self.store.carry_out(&write);
+                self.store.apply_write(&write);
             }
             _ => self.store.late.push(write),
         }
@@ -213,7 +213,7 @@ impl World {
                 process.slots.see(process.fleet.iter(), &self.zones, self.now);
                 Phase::ReadBoards
             }
-            Phase::ReadBoards if !process.slots.is_concerned() => {
+            Phase::ReadBoards if !process.slots.needs_boards() => {
                 let places = process.slots.places(&Boards::new(), self.now);
                 Phase::Write(places, self.now, std::mem::take(&mut process.fleet))
             }
@@ -256,7 +256,7 @@ impl World {
                             self.charged += u32::from(to.battery > found.value.battery);
                             self.dormant.remove(&to.id);
                         }
-                        Outcome::Refused => fleet.extend(self.store.drones.get(&to.id).cloned()),
+                        Outcome::Rejected => fleet.extend(self.store.drones.get(&to.id).cloned()),
                         Outcome::Nothing if to.charge_queue == Some(0) => process.slots.doubt(&to.id, &found.version),
                         Outcome::Nothing => {}
                     }
@@ -286,7 +286,7 @@ impl World {
     }
 
     /// A random event: an action of the dispatcher or an operator, or a failure.
-    fn happens(&mut self) {
+    fn inject_event(&mut self) {
         match self.random.random_range(0..20) {
             0 => {
                 let index = self.random.random_range(0..self.processes.len());
@@ -297,15 +297,15 @@ impl World {
             1..=5 if !self.store.late.is_empty() => {
                 let index = self.random.random_range(0..self.store.late.len());
                 let write = self.store.late.swap_remove(index);
-                self.store.carry_out(&write);
+                self.store.apply_write(&write);
             }
             6..=9 => self.now += self.random.random_range(0.0..0.6),
-            _ => self.meddle(),
+            _ => self.edit_concurrently(),
         }
     }
 
     /// Another service changes a drone's record.
-    fn meddle(&mut self) {
+    fn edit_concurrently(&mut self) {
         let index = self.random.random_range(0..self.store.drones.len());
         let drone = self.store.drones.values().nth(index).unwrap().value.clone();
         let point = self.zones.zones[usize::from(self.random.random_bool(0.2))].charge;
@@ -336,7 +336,7 @@ impl World {
         }
     }
 
-    fn be_quiet(&mut self, the_first_stays_away: bool) {
+    fn run_without_faults(&mut self, the_first_stays_away: bool) {
         self.faults = 0.0;
         self.flight.charge_per_tick_pct = 0.0;
         self.now += 10.0;
@@ -349,7 +349,7 @@ impl World {
         }
     }
 
-    fn give_signs_of_life(&mut self) {
+    fn write_heartbeats(&mut self) {
         for drone in self.fleet() {
             self.store.set(drone);
         }
@@ -371,7 +371,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(CASES))]
 
     #[test]
-    fn never_more_charge_than_there_are_slots_and_in_the_end_those_whose_turn_it_is(
+    fn slots_are_never_overbooked_and_converge_to_queue_order(
         processes in 2..=3_u32, drones in 4..=9_u32, slots in 1..=3_u32, faults in 0.0..0.6_f64,
             seed in any::<u64>(), a_process_stays_away in any::<bool>(),
     ) {
@@ -379,7 +379,7 @@ proptest! {
             world.faults = faults;
         for step in 0..STEPS {
             if world.random.random_bool(0.25) {
-                world.happens();
+                world.inject_event();
             } else {
                 let index = world.random.random_range(0..world.processes.len());
                 world.step(index);
@@ -387,10 +387,10 @@ proptest! {
             prop_assert!(world.is_within_limits(), "step {step}: {:#?}", world.charging());
         }
         // No more events, except that the drones of dead processes are marked as lost.
-        world.be_quiet(a_process_stays_away);
+        world.run_without_faults(a_process_stays_away);
         for step in 0..QUIET_STEPS {
-            if step % SIGN_OF_LIFE_STEPS == 0 {
-                world.give_signs_of_life();
+            if step % HEARTBEAT_STEPS == 0 {
+                world.write_heartbeats();
             }
             let index = world.random.random_range(usize::from(a_process_stays_away)..world.processes.len());
             world.step(index);

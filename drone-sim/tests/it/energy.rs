@@ -97,7 +97,7 @@ impl Fleet {
                     }
                 });
                 let target = motion::target(&placed, goal, &self.zones);
-                // Ticks are late now and then.
+                // Ticks are sometimes late.
                 let ticks = self.random.random_range(0.5..2.5);
                 let next = self.flight.step(&placed, target, &self.zones, ticks, now);
                 let next = next.unwrap_or_else(|| placed.clone());
@@ -130,7 +130,7 @@ impl Fleet {
             }
             // An order may be cancelled anywhere, even with the parcel on board.
             (DroneStatus::Busy, Some(_)) if chance < 0.01 => (drone.release("d").unwrap(), None),
-            (DroneStatus::Idle, _) => self.employ(drone, chance),
+            (DroneStatus::Idle, _) => self.assign_task(drone, chance),
             (DroneStatus::Charging, _) if drone.is_charged(95.0) => (drone.charged(95.0).unwrap(), None),
             (DroneStatus::Charging, _) if chance < 0.01 => {
                 let at = self.random.random_range(0..self.zones.zones.len());
@@ -151,7 +151,7 @@ impl Fleet {
         }
     }
 
-    fn employ(&mut self, drone: Drone, chance: f64) -> (Drone, Option<Mission>) {
+    fn assign_task(&mut self, drone: Drone, chance: f64) -> (Drone, Option<Mission>) {
         let (origin, destination) = (self.place(), self.place());
         let km = mission_km(drone.pos, origin, destination, &self.known);
         if chance < 0.5 && self.energy.feasible(drone.battery, km) {
@@ -195,7 +195,7 @@ fn models() -> impl Strategy<Value = Model> {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
     #[test]
-    fn no_drone_gets_empty_in_the_air(
+    fn no_battery_runs_out_in_flight(
         model in models(), tick_sec in 0.05..0.5_f64, battery_per_km in 0.1..4.0_f64, safety_margin_pct in 0.5..10.0_f64,
         charge_per_tick_pct in 0.2..10.0_f64, charger_slots in 0..4_u32, drones in 1..16_u32, zones in cities(), seed in any::<u64>(),
     ) {
@@ -207,7 +207,7 @@ proptest! {
 }
 
 #[test]
-fn the_runs_are_hard() {
+fn the_test_detects_empty_batteries_and_zone_violations() {
     let flight = |battery_per_km| Flight {
         model: Model::Cruise { base_km_per_sec: 1.0 },
         tick_sec: 0.375,

@@ -145,7 +145,7 @@ fn sent(number: u32, km: f64) -> Drone {
 }
 
 #[tokio::test]
-async fn everybody_is_flown_by_exactly_one() {
+async fn each_drone_is_simulated_by_exactly_one_shard() {
     // Only medium drones, so that all are equally fast.
     let fleet: Vec<Drone> = (1..=14)
         .map(|number| Drone {
@@ -215,7 +215,7 @@ async fn a_missing_drone_is_registered_again_by_its_own_shard() {
 }
 
 #[tokio::test]
-async fn who_arrives_at_the_same_time_in_different_shards_shares_the_slots() {
+async fn simultaneous_arrivals_in_different_shards_share_the_slots() {
     for (shards, slots) in [(2, 1), (3, 1), (3, 2)] {
         // First all tick at the same time, then one by one. drone-1 to -3 belong to the first shard, -4 to -6
         // to others.
@@ -254,17 +254,17 @@ async fn who_arrives_at_the_same_time_in_different_shards_shares_the_slots() {
                     .unwrap()
                     .charge_since
             };
-            let came: Vec<_> = left.iter().map(since).collect();
+            let arrived: Vec<_> = left.iter().map(since).collect();
             assert_eq!(left.len(), 6, "{shards} shards, {slots} slots, {apart_km} km");
             if slots == 1 {
-                assert!(came.is_sorted(), "by their arrival: {left:?} {came:?}");
+                assert!(arrived.is_sorted(), "by their arrival: {left:?} {arrived:?}");
             }
         }
     }
 }
 
 #[tokio::test]
-async fn who_needs_the_charge_gets_the_slot_of_another_shard_that_only_tops_up() {
+async fn a_required_charge_preempts_a_top_up_in_another_shard() {
     let topping = Drone::new(1, &zones());
     let topping = topping.moved(topping.pos, 5.0, true).top_up().unwrap();
     let far = Drone::new(2, &zones());
@@ -353,7 +353,7 @@ async fn a_slot_of_unknown_outcome_is_not_relied_upon() {
 }
 
 #[tokio::test]
-async fn who_comes_anew_while_its_tick_is_written_does_not_keep_its_old_place() {
+async fn a_drone_that_arrives_again_during_a_write_loses_its_queue_position() {
     let far = Drone::new(2, &zones());
     let mut world = World::start(&[sent(1, 0.0), far], 2, 1).await;
     while world.charging(0).is_empty() {
@@ -361,18 +361,18 @@ async fn who_comes_anew_while_its_tick_is_written_does_not_keep_its_old_place() 
     }
     let before = world.drone(1);
     world.kv.before_next(Call::Batch, {
-        let anew = before.charged(0.0).unwrap().charge(None).unwrap();
+        let rearrived = before.charged(0.0).unwrap().charge(None).unwrap();
         move |store| {
-            store.set("drone:drone-1", &anew);
+            store.set("drone:drone-1", &rearrived);
         }
     });
     world.tick().await;
-    let anew = world.drone(1);
+    let rearrived = world.drone(1);
     assert_ne!(
-        anew.charge_since, before.charge_since,
+        rearrived.charge_since, before.charge_since,
         "anybody may have taken its slot as gone"
     );
-    assert_ne!(anew.charge_queue, Some(0));
+    assert_ne!(rearrived.charge_queue, Some(0));
     while world.charging(0).is_empty() {
         world.tick().await;
     }
@@ -416,7 +416,7 @@ async fn lists_of_slots_are_kept_only_where_slots_are_shared() {
 }
 
 #[tokio::test]
-async fn the_index_is_whole_in_whatever_order_shards_register() {
+async fn the_index_is_complete_for_any_registration_order() {
     let whole: Vec<String> = (1..=9).map(|number| format!("drone-{number}")).collect();
     let parts: Vec<Part> = (1..=3).map(|index| part(index, 3, 9)).collect();
     for order in [[0, 1, 2], [2, 0, 1], [1, 2, 0]] {

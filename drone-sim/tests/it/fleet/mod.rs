@@ -83,13 +83,13 @@ impl World {
         )
         .unwrap();
         let pool = u32::try_from(drones.len()).unwrap();
-        let told = Arc::clone(&telemetry);
+        let reported = Arc::clone(&telemetry);
         let simulator = Simulator::new(
             client,
             Part::whole(pool),
             flight,
             zones(),
-            told,
+            reported,
             metrics.clone(),
             start(),
         );
@@ -213,7 +213,7 @@ async fn a_drone_flies_to_the_origin_and_then_to_the_destination() {
 }
 
 #[tokio::test]
-async fn deliveries_are_read_seldom_and_foreign_ones_not_flown() {
+async fn deliveries_are_cached_and_those_of_other_drones_are_ignored() {
     let (from, far) = (Point::new(41.81, 12.38), Point::new(41.97, 12.59));
     let delivery = Delivery::new("d".to_owned(), &order(far, from), &zones(), 1.0);
     let mut world = World::with(&[medium(from).take("d").unwrap()]).await;
@@ -235,7 +235,7 @@ async fn deliveries_are_read_seldom_and_foreign_ones_not_flown() {
 }
 
 #[tokio::test]
-async fn who_was_taken_off_an_order_flies_to_its_pick_up_no_more() {
+async fn an_unassigned_drone_stops_flying_to_the_pickup() {
     let (from, far) = (Point::new(41.81, 12.38), Point::new(41.97, 12.59));
     let delivery = Delivery::new("d".to_owned(), &order(far, from), &zones(), 1.0);
     let assigned = delivery.assign("drone-1", 2.0).unwrap();
@@ -296,7 +296,7 @@ async fn a_move_and_a_concurrent_change_of_status_both_survive() {
 }
 
 #[tokio::test]
-async fn who_is_frozen_moved_or_deleted_meanwhile_is_left_as_it_is() {
+async fn a_concurrent_freeze_move_or_deletion_is_not_overwritten() {
     let charging = Drone {
         status: DroneStatus::Charging,
         ..medium(Point::new(41.90, 12.45))
@@ -342,7 +342,7 @@ async fn who_is_frozen_moved_or_deleted_meanwhile_is_left_as_it_is() {
 }
 
 #[tokio::test]
-async fn idle_full_drones_are_not_written_and_tell_now_and_then() {
+async fn idle_full_drones_only_send_periodic_heartbeats() {
     let mut world = World::with(&[Drone::new(1, &zones()), Drone::new(2, &zones())]).await;
     for _ in 0..50 {
         assert_eq!(world.tick().await.written, 0);
@@ -354,7 +354,7 @@ async fn idle_full_drones_are_not_written_and_tell_now_and_then() {
 }
 
 #[tokio::test]
-async fn who_stands_gives_signs_of_life_and_who_is_frozen_does_not() {
+async fn stationary_drones_send_heartbeats_unless_frozen() {
     let frozen = Drone {
         freeze_until: Some(start().unix_sec + 30.0),
         ..Drone::new(2, &zones())
@@ -379,7 +379,7 @@ async fn who_stands_gives_signs_of_life_and_who_is_frozen_does_not() {
 }
 
 #[tokio::test]
-async fn a_standing_fleet_keeps_its_announcements_with_one_write_each() {
+async fn a_stationary_fleet_meets_each_announced_report_time_with_one_write() {
     let parked = Drone {
         status: DroneStatus::Inactive,
         ..Drone::new(1, &zones())
@@ -525,7 +525,7 @@ async fn a_write_of_unknown_outcome_is_never_flown_twice() {
 }
 
 #[tokio::test]
-async fn registration_keeps_what_is_there_and_names_everybody() {
+async fn registration_keeps_existing_records_and_indexes_all_drones() {
     let kv = FakeKv::start().await;
     let old = Drone::new(2, &zones()).moved(Point::new(41.9, 12.5), 37.0, false);
     kv.set("drone:drone-2", &old);
@@ -566,7 +566,7 @@ async fn lost_records_are_registered_again_and_foreign_ones_left_alone() {
 }
 
 #[tokio::test]
-async fn the_zones_of_the_gateway_count() {
+async fn the_zones_stored_by_the_gateway_are_used() {
     let kv = FakeKv::start().await;
     let client = kv.client();
     assert_eq!(fleet::read_zones(&client).await.unwrap(), None);
@@ -591,7 +591,7 @@ async fn the_zones_of_the_gateway_count() {
 }
 
 #[tokio::test]
-async fn the_service_starts_flies_tells_and_stops() {
+async fn the_service_starts_flies_publishes_and_stops() {
     let kv = FakeKv::start().await;
     kv.set(keys::ZONES_CONFIG, &zones());
     kv.outage(Some(Fault::Unavailable));
@@ -665,7 +665,7 @@ async fn the_service_starts_flies_tells_and_stops() {
 }
 
 #[tokio::test]
-async fn a_drone_that_stands_at_its_origin_says_so_at_once() {
+async fn a_drone_already_at_the_origin_reports_immediately() {
     let origin = Point::new(41.90, 12.45);
     let drone = medium(origin);
     let mut world = World::with(std::slice::from_ref(&drone)).await;

@@ -163,7 +163,7 @@ async fn without_a_watch_the_fleet_is_scanned() {
 }
 
 #[tokio::test]
-async fn drones_that_start_together_report_apart() {
+async fn drones_that_start_together_stagger_their_reports() {
     let fleet: Vec<Drone> = (1..=100).map(|number| Drone::new(number, &zones())).collect();
     let mut world = World::with(&fleet).await.reporting().await;
     for _ in 0..20 {
