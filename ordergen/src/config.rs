@@ -99,7 +99,8 @@ pub struct Config {
     pub rate: Option<f64>,
 
     /// Replay orders from a JSON lines or CSV file, such as the dashboard's export; - is standard input. Without
-    /// --rate, each needs "at_sec", "timestamp" or "time", in seconds or as an ISO time
+    /// --rate, each needs "at_sec", "timestamp" or "time", in seconds, as an ISO time or as a spreadsheet's day number.
+    /// At most 512 MiB and 1000000 orders
     #[arg(long, env = "REPLAY", value_name = "FILE")]
     pub replay: Option<PathBuf>,
 

@@ -2,12 +2,13 @@
 
 use std::fs::File;
 use std::io::{self, IsTerminal};
+use std::os::fd::AsFd;
 use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use domain::order::{NewOrder, Problem, REFERENCE_MAX_BYTES};
-use order_file::{BadLine, EXPECTED_TIME, FILE_MAX_BYTES, Notes, SEC_MAX};
+use order_file::{BadLine, EXPECTED_TIME, Notes, SEC_MAX};
 use serde_json::Value;
 
 /// Most orders in a file. All are held in memory.
@@ -50,19 +51,19 @@ pub(crate) struct RecordedOrder {
 /// If the file cannot be used. The text names the file, the line, and what was expected there.
 pub(crate) fn read(path: &Path, needed: bool) -> anyhow::Result<(Vec<RecordedOrder>, Notes)> {
     let what = || format!("REPLAY (--replay): {}", path.display());
-    let bytes = if path == Path::new("-") {
+    let file = if path == Path::new("-") {
         // Ctrl-C could not interrupt the read.
         ensure!(
             !io::stdin().is_terminal(),
             "{}: standard input is a terminal; expected a pipe or a file",
             what()
         );
-        text::read_all(io::stdin(), FILE_MAX_BYTES)
+        io::stdin().as_fd().try_clone_to_owned().map(File::from)
     } else {
-        let file = File::open(path).with_context(|| format!("{} cannot be read", what()))?;
-        text::read_all(file, FILE_MAX_BYTES)
+        File::open(path)
     };
-    let bytes = bytes.with_context(what)?;
+    let file = file.with_context(|| format!("{} cannot be read", what()))?;
+    let bytes = order_file::load(&file).with_context(what)?;
     let mut first_bad_reference = None;
     let mut timed = Vec::new();
     let wanted = if needed { &FIELDS[..] } else { &FIELDS[TIMES.len()..] };
@@ -183,6 +184,24 @@ mod tests {
             .collect();
         assert_eq!(seen, [(0.0, Some("k")), (2.5, None)]);
         assert_eq!(read(file(&["{ORDER}", "{ORDER}"]).path(), false).unwrap().0.len(), 2);
+    }
+
+    #[test]
+    fn day_numbers_keep_their_intervals() {
+        let lines = [r#"{"time":46388.375,ORDER}"#, r#"{"time":46388.4583333333,ORDER}"#];
+        let (orders, _) = read(file(&lines).path(), true).unwrap();
+        assert_eq!(orders[1].at, Duration::from_hours(2));
+    }
+
+    #[test]
+    fn the_size_is_checked_before_the_content() {
+        let sparse = file(&["%PDF-"]);
+        sparse.as_file().set_len(order_file::FILE_MAX_BYTES as u64 + 1).unwrap();
+        let error = format!("{:#}", read(sparse.path(), true).unwrap_err());
+        assert!(
+            error.contains("536870913 bytes") && error.contains("512 MiB"),
+            "{error}"
+        );
     }
 
     #[test]

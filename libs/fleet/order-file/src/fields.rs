@@ -5,7 +5,7 @@ use std::collections::{BTreeSet, HashMap};
 use serde_json::{Map, Value};
 
 use crate::BadLine;
-use crate::names::{Field, Meaning, end_of, meaning};
+use crate::names::{Field, Meaning, end_of, meaning, mentions_seconds};
 
 /// The fields for the time at which an order is placed.
 pub(crate) const TIMES: [Field; 3] = ["time", "at_sec", "timestamp"];
@@ -25,7 +25,7 @@ const KNOWN_MAX: usize = 10_000;
 
 /// Finds the fields that the caller wants.
 pub(crate) struct Fields<'a> {
-    wanted: &'a [Field],
+    pub(crate) wanted: &'a [Field],
     known: HashMap<String, Meaning>,
     ends: HashMap<String, Option<Field>>,
     /// Names that were not used.
@@ -68,6 +68,15 @@ impl<'a> Fields<'a> {
             self.ends.insert(name.to_owned(), end);
         }
         end
+    }
+
+    /// Whether the file's name for `field` states the unit seconds, as `at_sec` and `Time (s)` do.
+    pub(crate) fn is_named_seconds(&self, field: Field) -> bool {
+        self.known.iter().any(|(name, meaning)| {
+            [Meaning::Exact(field), Meaning::Usual(field)].contains(meaning)
+                && !self.unused.contains(name)
+                && mentions_seconds(name)
+        })
     }
 
     /// How many of the names are fields.

@@ -78,10 +78,9 @@ impl<'a> Cursor<'a> {
 
 pub(crate) fn read(
     text: &str,
-    wanted: &[&'static str],
+    fields: &mut Fields<'_>,
     each: &mut impl FnMut(u64, Value) -> Result<(), BadLine>,
 ) -> Result<Notes, BadLine> {
-    let mut fields = Fields::new(wanted);
     let mut cursor = Cursor::new(text);
     let mut in_array = false;
     while let Some(first) = cursor.next_char() {
@@ -95,10 +94,10 @@ pub(crate) fn read(
                     Value::Object(order) => match order.get("items") {
                         Some(Value::Array(items)) => {
                             for item in items {
-                                each(line, canonical(&mut fields, line, item)?)?;
+                                each(line, canonical(fields, line, item)?)?;
                             }
                         }
-                        _ => each(line, canonical(&mut fields, line, &Value::Object(order))?)?,
+                        _ => each(line, canonical(fields, line, &Value::Object(order))?)?,
                     },
                     other => return Err(BadLine::new(line, "order", &other.to_string(), "an object in JSON")),
                 }
@@ -116,7 +115,7 @@ pub(crate) fn read(
         ));
     }
     Ok(Notes {
-        fields: fields.unused,
+        fields: fields.unused.clone(),
         above: Vec::new(),
     })
 }

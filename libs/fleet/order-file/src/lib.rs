@@ -9,8 +9,9 @@
 //! line and the way to correct it. [`Notes`] lists everything that was not read.
 //!
 //! - `names`: the names that people use for fields. `fields`: the fields that a file has. `json`, `table`, `numbers`,
-//!   `times`: the formats.
+//!   `times`, `day_numbers`: the formats.
 
+mod day_numbers;
 mod fields;
 mod json;
 mod names;
@@ -19,10 +20,14 @@ mod table;
 mod times;
 
 use std::collections::BTreeSet;
-use std::fmt;
+use std::fs::File;
+use std::{fmt, io};
 
 use serde_json::Value;
 use text::TextError;
+
+use crate::fields::Fields;
+use crate::times::{NumericColumns, Times};
 
 /// The latest accepted time, in Unix seconds or in seconds from the file's own start. A larger number is not in
 /// seconds, but for example in milliseconds.
@@ -31,7 +36,7 @@ pub const SEC_MAX: f64 = 1e11;
 /// The accepted forms of the time at which an order is placed, for error messages.
 pub const EXPECTED_TIME: &str = "seconds, at most 1e11 (not milliseconds), or an ISO time such as 2030-05-17T14:30:00Z";
 
-/// Largest file, bytes, unpacked.
+/// Largest file, in bytes, both as stored and unpacked.
 pub const FILE_MAX_BYTES: usize = 512 << 20;
 
 /// Most unread names and lines that are shown.
@@ -96,6 +101,21 @@ impl fmt::Display for Notes {
     }
 }
 
+/// Loads a file or a pipe for [`read`], unpacked and without a byte-order mark.
+///
+/// # Errors
+/// If it is unreadable, not text, or larger than [`FILE_MAX_BYTES`]. The stored size is checked before reading. A pipe or gzip data
+/// is read up to the limit.
+pub fn load(file: &File) -> io::Result<Vec<u8>> {
+    let bytes = file.metadata()?.len();
+    if bytes > FILE_MAX_BYTES as u64 {
+        let max_mib = FILE_MAX_BYTES >> 20;
+        let message = format!("{bytes} bytes; expected at most {FILE_MAX_BYTES} ({max_mib} MiB): split the file");
+        return Err(io::Error::new(io::ErrorKind::FileTooLarge, message));
+    }
+    text::read_all(file, FILE_MAX_BYTES)
+}
+
 /// Reads orders and passes each to `each`, with its line. `wanted` are the fields that the caller uses, such as
 /// `origin.lat`. Only these are returned.
 ///
@@ -112,7 +132,7 @@ pub fn read(
     let is_utf8 = matches!(letters, std::borrow::Cow::Borrowed(_));
     // Lines are counted as in editors.
     let text = text::with_line_feeds(&letters);
-    let mut times = times::Times::default();
+    let mut times = detect_time_units(&text, wanted)?;
     let mut checked = |line: u64, mut order: Value| {
         if !is_utf8 {
             key_is_readable(line, &order)?;
@@ -120,10 +140,35 @@ pub fn read(
         times.convert(line, &mut order)?;
         each(line, &order)
     };
-    if json::is_json(&text) {
-        json::read(&text, wanted, &mut checked)
+    parse(&text, &mut Fields::new(wanted), &mut checked)
+}
+
+fn parse(
+    text: &str,
+    fields: &mut Fields<'_>,
+    each: &mut impl FnMut(u64, Value) -> Result<(), BadLine>,
+) -> Result<Notes, BadLine> {
+    if json::is_json(text) {
+        json::read(text, fields, each)
     } else {
-        table::read(&text, wanted, &mut checked)
+        table::read(text, fields, each)
+    }
+}
+
+/// A first pass that looks for day numbers. In most files it stops at the first order.
+fn detect_time_units(text: &str, wanted: &[&'static str]) -> Result<Times, BadLine> {
+    let mut fields = Fields::new(wanted);
+    let mut columns = NumericColumns::default();
+    let pass = parse(text, &mut fields, &mut |line, order| {
+        let may_be_days = columns.add(line, &order);
+        may_be_days
+            .then_some(())
+            .ok_or_else(|| BadLine::new(line, "time", "another form", "a day number"))
+    });
+    match pass {
+        Ok(_) => columns.into_times(&fields),
+        // There are no day numbers, or the second pass reports the same error.
+        Err(_) => Ok(Times::default()),
     }
 }
 

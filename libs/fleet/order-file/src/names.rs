@@ -273,6 +273,11 @@ pub(crate) fn end_of(name: &str) -> Option<Field> {
     }
 }
 
+/// Whether a word of `name` means seconds.
+pub(crate) fn mentions_seconds(name: &str) -> bool {
+    (words(name).iter().filter_map(|word| senses_of(word))).any(|senses| senses.contains(&Some(WordMeaning::Seconds)))
+}
+
 /// The field that all words together describe.
 fn field(senses: &[WordMeaning], is_sure: bool) -> Meaning {
     let has = |sense| senses.contains(&sense);

@@ -124,11 +124,10 @@ impl Header {
 
 pub(crate) fn read(
     text: &str,
-    wanted: &[&'static str],
+    fields: &mut Fields<'_>,
     each: &mut impl FnMut(u64, Value) -> Result<(), BadLine>,
 ) -> Result<Notes, BadLine> {
-    let mut fields = Fields::new(wanted);
-    let Some(header) = Header::find(text, &mut fields)? else {
+    let Some(header) = Header::find(text, fields)? else {
         return Ok(Notes::default());
     };
     let mut rows = Rows::new(text, header.delimiter, (0, 1));
@@ -171,22 +170,26 @@ pub(crate) fn read(
         }
         if let Err(error) = each(line, Value::Object(order)) {
             let has_column = |field: Field| columns.iter().flatten().any(|other| is_same_need(field, other));
-            if wanted.iter().any(|field| *field == error.field && !has_column(field)) {
+            if fields
+                .wanted
+                .iter()
+                .any(|field| *field == error.field && !has_column(field))
+            {
                 return Err(missing_column(header_line, error, fields));
             }
             return Err(error);
         }
     }
     Ok(Notes {
-        fields: fields.unused,
+        fields: fields.unused.clone(),
         above,
     })
 }
 
 /// Blames the header for a field that no row can have, and lists the columns that may have been meant.
-fn missing_column(line: u64, error: BadLine, fields: Fields<'_>) -> BadLine {
+fn missing_column(line: u64, error: BadLine, fields: &Fields<'_>) -> BadLine {
     let notes = Notes {
-        fields: fields.unused,
+        fields: fields.unused.clone(),
         above: Vec::new(),
     };
     let unused = if notes.fields.is_empty() {

@@ -279,6 +279,62 @@ fn iso_times_become_seconds_unless_their_forms_are_mixed() {
     }
 }
 
+/// The seconds from the first to the last of the space-separated `times`, in a column with this name.
+fn span_sec(name: &str, times: &str) -> Result<f64, BadLine> {
+    let (orders, _) = all(format!("{name};weight\n{};1\n", times.replace(' ', ";1\n")))?;
+    let sec = |order: &Value| WANTED[..3].iter().find_map(|field| order[field].as_f64()).unwrap();
+    Ok((sec(&orders[orders.len() - 1].1) - sec(&orders[0].1)).round())
+}
+
+#[test]
+fn day_numbers_are_read_as_dates() {
+    for (times, sec) in [
+        ("46388.375 46388.4583333333", 7_200.0),
+        ("46388,375 46388,45833", 7_200.0),
+        ("46388.95833 46389 46389.04167", 7_201.0),
+        ("46388 46398.0416666667", 867_600.0),
+    ] {
+        for name in ["time", "timestamp", "Created at"] {
+            assert_eq!(span_sec(name, times), Ok(sec), "{name}: {times}");
+        }
+    }
+    assert_eq!(
+        orders(r#"[{"time":46388.375},{"time":46388.4583333333}]"#),
+        orders(r#"[{"time":"2027-01-01 09:00"},{"time":"2027-01-01 11:00"}]"#)
+    );
+}
+
+#[test]
+fn seconds_that_resemble_day_numbers_stay_seconds() {
+    for (name, times, sec) in [
+        ("time", "46388.375 46388.45833 50000", 3_612.0),
+        ("time", "46388 46388", 0.0),
+        ("time", "0.1 0.9", 1.0),
+        ("time", "0 0.6666666667", 1.0),
+        ("at_sec", "46388 46390", 2.0),
+        ("Time (s)", "46388 46390", 2.0),
+    ] {
+        assert_eq!(span_sec(name, times), Ok(sec), "{name}: {times}");
+    }
+}
+
+#[test]
+fn ambiguous_day_numbers_are_rejected_with_the_cause() {
+    for (name, times) in [
+        ("time", "46388 46390"),
+        ("time", "46388.25 46388.5"),
+        ("time", "46388.123456 46395.654321"),
+        ("time", "0.375 0.458333333"),
+        ("at_sec", "46388.375 46388.45833"),
+    ] {
+        let error = span_sec(name, times).unwrap_err();
+        assert_eq!((error.line, &*error.field), (2, name));
+        assert!(error.found.contains("day number"), "{error}");
+    }
+    let error = read(br#"{"deadline":46388.5}"#, &["deadline"], |_, _| Ok(())).unwrap_err();
+    assert!(error.expected.contains("day number has no time zone"), "{error}");
+}
+
 proptest! {
     #[test]
     fn any_bytes_are_an_answer(bytes in any::<Vec<u8>>()) {

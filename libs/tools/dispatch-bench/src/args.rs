@@ -125,7 +125,7 @@ pub struct Args {
 
     /// Source of orders: a count, poisson, bursty, burst or a file. A count (1 to 1000000) has Poisson arrivals; bursty
     /// is a 56-minute cycle of calm, peak, calm and silence; burst places all at once. A file is JSON lines or CSV with
-    /// time, origin, destination and weight or class, or a Li and Lim benchmark
+    /// time, origin, destination and weight or class, or a Li and Lim benchmark, of at most 512 MiB
     #[arg(long, default_value = "poisson", value_parser = orders, value_name = "poisson|bursty|burst|N|FILE")]
     pub orders: Orders,
 

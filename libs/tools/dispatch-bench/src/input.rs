@@ -4,7 +4,7 @@
 //!
 //! | field | |
 //! |---|---|
-//! | `time`, `at_sec` or `timestamp` | seconds or an ISO time; only differences count |
+//! | `time`, `at_sec` or `timestamp` | seconds, an ISO time or a spreadsheet's day number; only differences count |
 //! | `origin`, `destination` | `lat` and `lon` in degrees, or km east (`x`) and north (`y`) |
 //! | `weight` or `class` | kg, or a weight class; without both the parcel is light |
 
@@ -15,7 +15,7 @@ use anyhow::Context;
 use dispatch_sim::{Order, Point};
 use domain::drone::DroneType;
 use domain::geo;
-use order_file::{BadLine, EXPECTED_TIME, FILE_MAX_BYTES, Notes, SEC_MAX};
+use order_file::{BadLine, EXPECTED_TIME, Notes, SEC_MAX};
 use serde_json::Value;
 
 use crate::args::ORDERS_MAX;
@@ -62,7 +62,7 @@ pub(crate) struct FileOrders {
 pub(crate) fn bytes(flag: &str, path: &Path) -> anyhow::Result<Vec<u8>> {
     let what = || format!("{flag} {}", path.display());
     let file = File::open(path).with_context(what)?;
-    text::read_all(file, FILE_MAX_BYTES).with_context(what)
+    order_file::load(&file).with_context(what)
 }
 
 /// Decodes a file in which only the numbers matter. Invalid UTF-8 is replaced, and all line ends become line feeds.
