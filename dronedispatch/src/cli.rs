@@ -93,6 +93,7 @@ pub enum Command {
     /// Run the whole system in this process (the default)
     Up(UpArgs),
     #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
+    #[cfg_attr(feature = "full", command(arg = extras::dispatch_bench::Origins::flag()))]
     Simulate(Box<extras::dispatch_bench::Args>),
     /// Save the KV, webhooks and workflows of a running installation to a file
     #[cfg_attr(not(feature = "full"), command(about = "Not in this demo build"))]

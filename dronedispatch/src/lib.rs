@@ -34,21 +34,47 @@ pub mod system;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use clap::CommandFactory as _;
+use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser};
 use service::Shutdown;
 use service::settings::{CommonArgs, exit_with};
 
 use crate::cli::up::UpArgs;
 use crate::cli::{Bench, Cli, Command};
 
+/// The command line with its matches, which also hold the flags that have no field in [`Cli`].
+struct Invocation(Cli, ArgMatches);
+
+impl Parser for Invocation {}
+
+impl CommandFactory for Invocation {
+    fn command() -> clap::Command {
+        Cli::command()
+    }
+
+    fn command_for_update() -> clap::Command {
+        Cli::command_for_update()
+    }
+}
+
+impl FromArgMatches for Invocation {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
+        Ok(Self(Cli::from_arg_matches(matches)?, matches.clone()))
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        self.1.clone_from(matches);
+        self.0.update_from_arg_matches(matches)
+    }
+}
+
 /// The program.
 #[must_use]
 pub fn main() -> ExitCode {
-    let Cli { command, up } = service::settings::parse_with_groups(cli::COMMAND_GROUPS);
+    let Invocation(Cli { command, up }, matches) = service::settings::parse_with_groups(cli::COMMAND_GROUPS);
     let result = match command.unwrap_or(Command::Up(up)) {
         Command::Up(args) => run_up(&args),
         Command::NewClusterId(args) => new_cluster_id::main(&args),
-        Command::Simulate(args) => extras::dispatch_bench::main(&args),
+        Command::Simulate(args) => extras::simulate(&args, &matches),
         Command::Bench(Bench::Kv(args)) => extras::kv_bench::main(&args),
         Command::Backup(args) => return extras::backup::backup(&args),
         Command::Restore(args) => return extras::backup::restore(&args),
@@ -113,8 +139,6 @@ fn run_up(args: &UpArgs) -> anyhow::Result<()> {
 /// Checks that the flags of the two spellings (`dronedispatch --x` and `dronedispatch up --x`) are the same.
 #[cfg(all(test, feature = "full"))]
 mod tests {
-    use clap::FromArgMatches as _;
-
     use super::*;
 
     #[test]

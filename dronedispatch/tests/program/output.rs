@@ -83,3 +83,14 @@ async fn a_terminal_obeys_nothing_that_was_stored() {
     let (said, ..) = run(&mut program(&["kv", "--url", &fake.url, "scan", "--keys"]));
     assert_eq!(said, format!("{EVIL}\nline\nbreak\n"), "a pipe gets every byte");
 }
+
+#[test]
+fn simulate_reports_its_depots() {
+    let output = program(&["simulate", "--orders", "20", "--depots", "3"])
+        .output()
+        .unwrap();
+    assert!(
+        String::from_utf8_lossy(&output.stdout).contains(", 3 depots, "),
+        "{output:?}"
+    );
+}

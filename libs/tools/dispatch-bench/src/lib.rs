@@ -6,6 +6,7 @@
 //! |---|---|
 //! | `args` | the settings |
 //! | `input` | orders from files |
+//! | `origins` | depots as the origins of random orders |
 //! | `scenario`, `routes` | the world that the settings and a seed make, with its no-fly zones |
 //! | `benchmark` | the files of Li and Lim |
 //! | `report`, [`files`], [`svg`] | results as a table, as JSON and CSV, and as a picture |
@@ -15,6 +16,7 @@ mod args;
 mod benchmark;
 pub mod files;
 mod input;
+mod origins;
 mod progress;
 mod report;
 mod routes;
@@ -35,11 +37,13 @@ use dispatch_sim::pdptw::Instance;
 use dispatch_sim::{Bounds, Greedy, Matching, MatchingSettings, Optimal, OptimalSettings, Policy, world};
 
 pub use self::args::{Args, Battery, Classes, Orders, PolicyChoice};
+pub use self::origins::Origins;
 pub use self::report::{Outcome, Run, Spread, Summary, summaries, table};
 pub use self::scenario::Scenario;
 
 use self::input::FileOrders;
 use self::progress::Bar;
+use self::scenario::OrderSource;
 
 /// A thread reports its progress after this many deliveries.
 const TELL_EVERY: usize = 64;
@@ -53,16 +57,30 @@ const DRAW_EVERY: Duration = Duration::from_millis(200);
 /// # Errors
 /// If a policy made an infeasible plan or never served an order, or if a file cannot be read or written.
 pub fn main(args: &Args) -> anyhow::Result<()> {
-    let text = output(args)?;
+    main_with_origins(args, Origins::Uniform)
+}
+
+/// Like [`main`], with random orders that start at `origins`.
+///
+/// # Errors
+/// Like [`main`]. Also if depots are combined with an order file.
+pub fn main_with_origins(args: &Args, origins: Origins) -> anyhow::Result<()> {
+    let text = output(args, origins)?;
     // The reader of a pipe may stop early, which is no error.
     let _ = std::io::stdout().write_all(text.as_bytes());
     Ok(())
 }
 
 /// Runs the command and returns what it prints.
-fn output(args: &Args) -> anyhow::Result<String> {
+fn output(args: &Args, origins: Origins) -> anyhow::Result<String> {
     let listed = match &args.orders {
         Orders::Random(..) => None,
+        Orders::File(path) if origins != Origins::Uniform => {
+            bail!(
+                "--depots: --orders {} has its own origins; expected poisson, bursty, burst or a count",
+                path.display()
+            )
+        }
         Orders::File(path) => {
             let (bytes, what) = (input::bytes("--orders", path)?, || {
                 format!("--orders {}", path.display())
@@ -78,7 +96,8 @@ fn output(args: &Args) -> anyhow::Result<String> {
         }
     };
     args.validate(false)?;
-    let first = Scenario::new(args, listed.as_ref(), args.seed)?;
+    let source = listed.as_ref().map_or(OrderSource::Random(origins), OrderSource::File);
+    let first = Scenario::new(args, source, args.seed)?;
     if let Some(path) = &args.write_orders {
         let instance = Instance::of_orders(
             &first.orders,
@@ -92,7 +111,7 @@ fn output(args: &Args) -> anyhow::Result<String> {
     let policies = policies(args);
     let seeds = usize::try_from(args.seeds).unwrap_or(usize::MAX);
     let mut bar = Bar::new(first.orders.len().saturating_mul(policies.len()).saturating_mul(seeds));
-    let runs = run(args, listed.as_ref(), &policies, |delivered| bar.show(delivered));
+    let runs = run(args, source, &policies, |delivered| bar.show(delivered));
     bar.clear();
     let summaries = summaries(&runs?);
     let about = report::about(args, &first);
@@ -194,7 +213,7 @@ enum Progress {
 /// If a policy made an infeasible plan or never served an order. Both are bugs in the policy.
 pub(crate) fn run(
     args: &Args,
-    listed: Option<&FileOrders>,
+    source: OrderSource<'_>,
     policies: &[NamedPolicy],
     mut progress: impl FnMut(usize),
 ) -> anyhow::Result<Vec<Run>> {
@@ -210,7 +229,7 @@ pub(crate) fn run(
             let (tell, jobs, next) = (tell.clone(), &jobs, &next);
             scope.spawn(move || {
                 while let Some((number, &(policy, seed))) = take(jobs, next) {
-                    let run = play(args, listed, policy, seed, &tell);
+                    let run = play(args, source, policy, seed, &tell);
                     // The receiver is gone only if another run has failed. This result is then not needed.
                     if tell.send(Progress::Done(number, run)).is_err() {
                         return;
@@ -249,12 +268,12 @@ fn collect(news: &Receiver<Progress>, count: usize, progress: &mut dyn FnMut(usi
 
 fn play(
     args: &Args,
-    listed: Option<&FileOrders>,
+    source: OrderSource<'_>,
     (name, policy): &NamedPolicy,
     seed: u64,
     tell: &Sender<Progress>,
 ) -> anyhow::Result<Box<Run>> {
-    let mut scenario = Scenario::new(args, listed, seed)?;
+    let mut scenario = Scenario::new(args, source, seed)?;
     let bound_min = Bounds::of_world(&scenario.orders, scenario.starts.len(), &scenario.settings()).best_min();
     if *name == "greedy" {
         scenario = scenario.own_class_only();

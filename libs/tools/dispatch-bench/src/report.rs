@@ -7,6 +7,7 @@ use dispatch_sim::{Report, Times};
 use serde::Serialize;
 
 use crate::args::{Args, Battery, Classes, Orders, TOP_UP_BELOW_PCT};
+use crate::origins::Origins;
 use crate::scenario::Scenario;
 
 /// Points of the curve of delivery times that are kept, for drawing.
@@ -205,6 +206,9 @@ pub(crate) fn about(args: &Args, scenario: &Scenario) -> String {
     }
     if text.ends_with('.') {
         text.push('0');
+    }
+    if let Origins::Depots(count) = scenario.origins {
+        let _ = write!(text, ", {count} depot{}", if count.get() == 1 { "" } else { "s" });
     }
     if args.classes == Classes::Three {
         text.push_str(", three classes");

@@ -8,10 +8,12 @@ use dispatch_sim::{Charger, Classes as Ranks, Demand, Drone, Energy, Order, Pair
 use domain::drone::DroneType;
 use domain::zones::ROME;
 use rand::rngs::StdRng;
+use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 
 use crate::args::{Args, Battery, Classes, Orders};
 use crate::input::{FileOrder, FileOrders};
+use crate::origins::{Origins, distance_factor};
 use crate::routes::{Frame, Routes};
 
 /// Chargers per side of the area: those of the product, one in each of 2 × 2 zones.
@@ -26,7 +28,7 @@ const FULL_PCT: f64 = 95.0;
 /// The range of random weights in kg, the same as in the order generator.
 const WEIGHTS_KG: std::ops::Range<f64> = 0.2..10.0;
 
-/// Added to the seed for a second generator, which draws parcel weights and, for orders from a file, the drones' starting places. These
+/// Added to the seed for a second generator, which draws parcel weights, each order's depot and, for orders from a file, the drones' starting places. These
 /// draws then do not affect the places and times of the orders.
 const OTHER_DRAWS: u64 = 0x5EED_0F0D_DBA1_1A57;
 
@@ -45,6 +47,13 @@ impl Pairs for Quarters {
     }
 }
 
+/// The source of a scenario's orders.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum OrderSource<'a> {
+    Random(Origins),
+    File(&'a FileOrders),
+}
+
 /// A world to simulate.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Scenario {
@@ -54,6 +63,7 @@ pub struct Scenario {
     pub starts: Vec<Point>,
     /// Arrival rate × mean direct flight × 1.25 ÷ drones.
     pub utilisation: f64,
+    pub(crate) origins: Origins,
     km_per_min: f64,
     /// South-west and north-east corner.
     area: (Point, Point),
@@ -65,12 +75,16 @@ pub struct Scenario {
 }
 
 impl Scenario {
-    /// The scenario of one seed; `listed` are the orders of a file, if they come from one.
+    /// The scenario of one seed.
     ///
     /// # Errors
     /// If a file has orders that no drone can fly, or no-fly zones leave no room.
-    pub(crate) fn new(args: &Args, listed: Option<&FileOrders>, seed: u64) -> anyhow::Result<Self> {
-        let reference = args.reference(seed);
+    pub(crate) fn new(args: &Args, source: OrderSource<'_>, seed: u64) -> anyhow::Result<Self> {
+        let (listed, origins) = match source {
+            OrderSource::Random(origins) => (None, origins),
+            OrderSource::File(orders) => (Some(orders), Origins::Uniform),
+        };
+        let mut reference = args.reference(seed);
         let mut other = StdRng::seed_from_u64(seed.wrapping_add(OTHER_DRAWS));
         let frame = listed.map_or_else(Frame::of_rome, |book| book.frame);
         let routes = Routes::new(args.no_fly.no_fly_zones.clone(), frame);
@@ -80,7 +94,10 @@ impl Scenario {
                 "--no-fly-zones: of {TRIES} places none is outside the zones; expected zones that leave room for orders and drones"
             )
         };
-        let (orders, starts, area, weights);
+        let depots = origins.depots(reference.square_km, is_free).ok_or_else(no_room)?;
+        // The reference derives its arrival rate from the flights of uniform origins.
+        reference.utilisation /= distance_factor(&depots, reference.square_km);
+        let (mut orders, starts, area, weights);
         if let Some(listed) = listed {
             let listed: Vec<&FileOrder> = (listed.orders)
                 .iter()
@@ -102,6 +119,9 @@ impl Scenario {
                 .iter()
                 .map(|_| DroneType::for_weight(other.random_range(WEIGHTS_KG)))
                 .collect();
+            for order in &mut orders {
+                order.origin = depots.choose(&mut other).copied().unwrap_or(order.origin);
+            }
             area = (Point::default(), Point::new(reference.square_km, reference.square_km));
         }
         let no_fly = &args.no_fly.no_fly_zones;
@@ -139,7 +159,11 @@ impl Scenario {
         }
         let mut demand = Demand::even(area, LATTICE, per_min);
         demand.points.retain(|(place, _)| is_free(place));
+        if !depots.is_empty() {
+            demand.points = depots.iter().map(|depot| (*depot, 1.0)).collect();
+        }
         Ok(Self {
+            origins,
             utilisation: utilisation(
                 &orders,
                 &starts,

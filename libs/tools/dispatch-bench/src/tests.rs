@@ -10,9 +10,11 @@ use dispatch_sim::{Arrivals, Bounds, world};
 use super::report::about;
 
 use super::{
-    Args, Orders, PolicyChoice, Run, Scenario, Summary, benchmark, files, input, output, policies, summaries, svg,
-    table,
+    Args, OrderSource, Orders, Origins, PolicyChoice, Run, Scenario, Summary, benchmark, files, input, policies,
+    summaries, svg, table,
 };
+
+const UNIFORM: OrderSource<'_> = OrderSource::Random(Origins::Uniform);
 
 #[derive(Parser)]
 struct Cli {
@@ -32,7 +34,18 @@ fn args(flags: &str) -> Args {
 }
 
 fn run(args: &Args) -> Vec<Run> {
-    super::run(args, None, &policies(args), |_| {}).unwrap()
+    super::run(args, UNIFORM, &policies(args), |_| {}).unwrap()
+}
+
+fn output(args: &Args) -> anyhow::Result<String> {
+    super::output(args, Origins::Uniform)
+}
+
+fn depots(count: &str) -> Result<Origins, clap::Error> {
+    let command = clap::Command::new("simulate").arg(Origins::flag());
+    Ok(Origins::from_matches(
+        &command.try_get_matches_from(["simulate", "--depots", count])?,
+    ))
 }
 
 fn file(text: &str) -> tempfile::NamedTempFile {
@@ -128,7 +141,7 @@ fn what_cannot_be_had_is_refused_by_name() {
 fn json_has_exactly_the_promised_fields_and_sane_figures() {
     let args = args("--orders 400 --utilisation 0.5 --policy all");
     let mut told = Vec::new();
-    let runs = super::run(&args, None, &policies(&args), |delivered| told.push(delivered)).unwrap();
+    let runs = super::run(&args, UNIFORM, &policies(&args), |delivered| told.push(delivered)).unwrap();
     let summaries = summaries(&runs);
     let outcomes: Vec<_> = summaries.iter().map(|summary| summary.outcome).collect();
     let names: Vec<&str> = outcomes.iter().map(|outcome| outcome.policy).collect();
@@ -159,7 +172,7 @@ fn json_has_exactly_the_promised_fields_and_sane_figures() {
         assert!(outcome.p95_delivery_min <= outcome.max_delivery_min, "{outcome:?}");
         assert!((outcome.lower_bound_min - outcomes[0].lower_bound_min).abs() < 1e-12);
     }
-    let scenario = Scenario::new(&args, None, 1).unwrap();
+    let scenario = Scenario::new(&args, UNIFORM, 1).unwrap();
     let text = table(&about(&args, &scenario), &summaries);
     assert!(names.iter().all(|name| text.contains(name)), "{text}");
     // The same seed gives the same figures.
@@ -249,7 +262,7 @@ fn batteries() -> (String, Vec<Summary>) {
     let args = args(
         "--orders 300 --classes three --battery on --charger-slots 1 --charge-per-min 5 --utilisation 0.6 --policy greedy,optimal",
     );
-    let scenario = Scenario::new(&args, None, 1).unwrap();
+    let scenario = Scenario::new(&args, UNIFORM, 1).unwrap();
     (about(&args, &scenario), summaries(&run(&args)))
 }
 
@@ -329,7 +342,13 @@ fn a_file_of_orders_is_played_and_its_faults_are_named() {
         ..args.clone()
     };
     let listed = input::read(text.as_bytes()).unwrap();
-    assert_eq!(Scenario::new(&half, Some(&listed), 1).unwrap().orders.len(), 21);
+    assert_eq!(
+        Scenario::new(&half, OrderSource::File(&listed), 1)
+            .unwrap()
+            .orders
+            .len(),
+        21
+    );
     let bad = file(&text.replacen("12.5,heavy", "12.5,huge", 1));
     let told = format!(
         "{:#}",
@@ -407,7 +426,7 @@ fn no_fly_zones_are_flown_round_and_the_bounds_hold() {
     let flags = ["--no-fly-zones", WALL, "--orders", "400", "--utilisation", "0.3"];
     for more in [&[][..], &["--classes", "three", "--battery", "on"]] {
         let args = parse(&[&flags, more].concat()).unwrap();
-        let scenario = Scenario::new(&args, None, 1).unwrap();
+        let scenario = Scenario::new(&args, UNIFORM, 1).unwrap();
         assert!(about(&args, &scenario).contains(", 1 no-fly zone, "));
         let settings = scenario.settings();
         let bound_min = Bounds::of_world(&scenario.orders, scenario.starts.len(), &settings).best_min();
@@ -442,7 +461,7 @@ fn no_fly_zones_are_flown_round_and_the_bounds_hold() {
 fn no_fly_zones_that_do_not_fit_are_named() {
     let error = |flags: &[&str]| {
         let args = parse(flags).unwrap();
-        Scenario::new(&args, None, 1).unwrap_err().to_string()
+        Scenario::new(&args, UNIFORM, 1).unwrap_err().to_string()
     };
     let everywhere = "41,12 41,13 43,13 43,12";
     let text = error(&["--no-fly-zones", everywhere]);
@@ -451,9 +470,9 @@ fn no_fly_zones_that_do_not_fit_are_named() {
         "{text}"
     );
     let charger = "41.84,12.42 41.84,12.44 41.85,12.44 41.85,12.42";
-    assert!(Scenario::new(&parse(&["--no-fly-zones", charger]).unwrap(), None, 1).is_ok());
+    assert!(Scenario::new(&parse(&["--no-fly-zones", charger]).unwrap(), UNIFORM, 1).is_ok());
     let closing = parse(&["--no-fly-zones", charger, "--battery", "on", "--orders", "5"]).unwrap();
-    Scenario::new(&closing, None, 1).unwrap();
+    Scenario::new(&closing, UNIFORM, 1).unwrap();
     let text = error(&[
         "--no-fly-zones",
         "41.83,12.41 41.83,12.57 41.95,12.57 41.95,12.41",
@@ -470,11 +489,23 @@ fn no_fly_zones_that_do_not_fit_are_named() {
     );
     let header = "time,origin_lat,origin_lon,destination_lat,destination_lon";
     let file = |row: &str| input::read(format!("{header}\n0,{row}").as_bytes()).unwrap();
-    let in_rome = Scenario::new(&parse(&exchanged).unwrap(), Some(&file("41.8,12.4,41.95,12.5")), 1).unwrap_err();
+    let in_rome = Scenario::new(
+        &parse(&exchanged).unwrap(),
+        OrderSource::File(&file("41.8,12.4,41.95,12.5")),
+        1,
+    )
+    .unwrap_err();
     assert!(in_rome.to_string().contains("latitude first"), "{in_rome}");
     let paris = ["--no-fly-zones", "48.85,2.35 48.85,2.36 48.86,2.35"];
-    assert!(Scenario::new(&parse(&paris).unwrap(), Some(&file("48.8,2.3,48.9,2.4")), 1).is_ok());
-    let text = Scenario::new(&parse(&[]).unwrap(), Some(&file("12.4,41.9,12.5,41.9")), 1)
+    assert!(
+        Scenario::new(
+            &parse(&paris).unwrap(),
+            OrderSource::File(&file("48.8,2.3,48.9,2.4")),
+            1
+        )
+        .is_ok()
+    );
+    let text = Scenario::new(&parse(&[]).unwrap(), OrderSource::File(&file("12.4,41.9,12.5,41.9")), 1)
         .unwrap_err()
         .to_string();
     assert!(
@@ -489,7 +520,9 @@ fn no_fly_zones_that_do_not_fit_are_named() {
     let book =
         input::read(b"time,origin_lat,origin_lon,destination_lat,destination_lon\n0,41.9,12.4,41.9,12.485").unwrap();
     let args = parse(&["--no-fly-zones", WALL]).unwrap();
-    let text = Scenario::new(&args, Some(&book), 1).unwrap_err().to_string();
+    let text = Scenario::new(&args, OrderSource::File(&book), 1)
+        .unwrap_err()
+        .to_string();
     assert!(
         text.contains("--orders: the destination of order 0, by time from 0, is inside no_fly[0]; expected"),
         "{text}"
@@ -505,7 +538,7 @@ fn orders_on_both_sides_of_the_date_line_are_neighbours() {
     let km: Vec<f64> = book.orders.iter().map(|listed| listed.order.direct_km()).collect();
     assert!((km[0] - 10.64).abs() < 0.01 && (km[1] - 24.0).abs() < 0.1, "{km:?}");
     // Drones begin within the rectangle around the orders, which is small.
-    let scenario = Scenario::new(&args("--drones 20"), Some(&book), 1).unwrap();
+    let scenario = Scenario::new(&args("--drones 20"), OrderSource::File(&book), 1).unwrap();
     let far = |start: &dispatch_sim::Point| start.km_to(book.orders[0].order.origin);
     assert!(
         scenario.starts.iter().all(|start| far(start) < 30.0),
@@ -530,4 +563,52 @@ fn a_weight_by_another_name_is_no_light_parcel() {
     }
     let error = input::read(text.replace("WEIGHT", "weight_lb").as_bytes()).unwrap_err();
     assert!(error.to_string().contains("line 1, weight_lb"), "{error}");
+}
+
+#[test]
+fn uniform_origins_are_those_of_the_reference_world() {
+    let args = args("--orders 50");
+    let scenario = Scenario::new(&args, UNIFORM, 7).unwrap();
+    assert_eq!((scenario.orders, scenario.starts), args.reference(7).draw());
+}
+
+#[test]
+fn orders_start_at_depots_and_keep_the_utilisation() {
+    for count in [1, 3] {
+        let source = OrderSource::Random(depots(&count.to_string()).unwrap());
+        let [first, second] = [1, 2].map(|seed| Scenario::new(&args(""), source, seed).unwrap());
+        // Policies know the depots, which are the same for each seed.
+        let from = |depot| second.orders.iter().filter(|order| order.origin == depot).count();
+        let counts: Vec<_> = first
+            .settings()
+            .demand
+            .points
+            .iter()
+            .map(|(depot, _)| from(*depot))
+            .collect();
+        assert_eq!((counts.len(), counts.iter().sum()), (count, 12_000_usize));
+        assert!(counts.iter().all(|orders| orders * count > 11_000), "{counts:?}");
+        let loaded_min: f64 = first.orders.iter().map(dispatch_sim::Order::direct_km).sum();
+        let utilisation = loaded_min * 1.25 / 18.0 / first.orders.last().unwrap().placed_min;
+        assert!((utilisation - 0.7).abs() < 0.02, "{utilisation}");
+    }
+}
+
+#[test]
+fn depots_avoid_no_fly_zones() {
+    let args = parse(&["--no-fly-zones", WALL, "--orders", "1000"]).unwrap();
+    // An origin in a zone would be an error.
+    let scenario = Scenario::new(&args, OrderSource::Random(depots("100").unwrap()), 1).unwrap();
+    assert!(about(&args, &scenario).contains(", 100 depots, "));
+}
+
+#[test]
+fn depots_need_a_valid_count_and_random_orders() {
+    for count in ["0", "1001"] {
+        assert!(depots(count).unwrap_err().to_string().contains("1..=1000"));
+    }
+    let orders = file("");
+    let args = parse(&["--orders", orders.path().to_str().unwrap()]).unwrap();
+    let error = super::output(&args, depots("3").unwrap()).unwrap_err();
+    assert!(error.to_string().starts_with("--depots: "), "{error}");
 }
