@@ -295,3 +295,14 @@ fn optimal_starves_no_order() {
     assert_eq!(taken(&[old(98.0), near]), 1);
     assert_eq!(taken(&[old(-200.0), near]), 0);
 }
+
+#[test]
+fn orders_from_one_shop_get_more_drones_than_each_lists() {
+    let orders: Vec<Order> = (0..150).map(|id| order(id, Point::new(0.0, 0.0), 0.0)).collect();
+    let drones: Vec<Drone> = (0..300_u32)
+        .map(|index| drone(index.into(), Point::new(0.05 * f64::from(index), 0.0), 0.0))
+        .collect();
+    let plan = plan(&Optimal::default(), &orders, &drones, &Demand::unknown());
+    assert_eq!(plan.pickups.len(), 150);
+    assert!(plan.pickups.iter().all(|&(_, by)| by < 150), "the nearest fly");
+}

@@ -13,6 +13,8 @@
 //!   seconds.
 //! - *Lazy ways*: where ways round no-fly zones must be searched, pairs start at the cost of the straight line. The chosen pairs get their real
 //!   costs, and the matching is repaired, until all chosen pairs have them. Real costs are never lower, so that matching is the best one.
+//! - *More candidates*: in a large fleet, orders from one shop all list the same nearest drones. An order that gets none of them also lists
+//!   the nearest unused one, and the matching is repaired (column generation).
 //! - U is so large that as many orders as possible are matched. Costs decide which of them wait.
 //!
 //! Repeated matching of all idle drones with all waiting orders is the policy MYOPT of J. Yang, P. Jaillet, H. Mahmassani, *Real-time multivehicle truckload
@@ -21,6 +23,7 @@
 use assignment::{COST_MAX, ColumnId, RowId, Solver, Stopped};
 
 use super::candidates::{Candidate, Nearest, Precision, candidate};
+use super::sites::Sites;
 use crate::snapshot::{Drone, Plan, Policy, Snapshot};
 
 /// An order lists its candidates again, by their real ways, once this many of the nearest by the straight line have a detour.
@@ -123,7 +126,8 @@ pub(super) fn least_cost(
     };
     let (mut rows, left) = problem.add_rows(&mut solver, limit)?;
     let mut left = left.saturating_sub(solver.solve_within(left)?.work);
-    while snapshot.pairs.is_slow() && problem.correct(&mut solver, &mut rows) {
+    while (snapshot.pairs.is_slow() && problem.correct(&mut solver, &mut rows)) || problem.widen(&mut solver, &mut rows)
+    {
         left = left.saturating_sub(solver.solve_within(left)?.work);
     }
     // In a solver that is new, the slots of columns are 0, 1, 2, … as they were added.
@@ -135,7 +139,7 @@ pub(super) fn least_cost(
 struct Row {
     order: usize,
     id: RowId,
-    /// Its candidates. They are kept only while some may have too low a cost.
+    /// Its candidates. They are kept only while some may have too low a cost, or more may be added.
     listed: Vec<Candidate>,
     /// How many of them turned out to have a detour.
     detoured: usize,
@@ -179,12 +183,67 @@ impl<T: Fn(usize, &Drone) -> f64, P: Fn(usize) -> f64> Problem<'_, T, P> {
             Ok(Row {
                 order,
                 id,
-                listed: if is_lazy { listed.clone() } else { Vec::new() },
+                listed: if is_lazy || self.near.is_selective() {
+                    listed.clone()
+                } else {
+                    Vec::new()
+                },
                 detoured: 0,
             })
         };
         let rows = (0..orders).map(add).collect::<Result<_, _>>()?;
         Ok((rows, left))
+    }
+
+    /// Adds a different unused drone to each row whose ready candidates all went to other rows. Returns whether any was added.
+    fn widen(&self, solver: &mut Solver, rows: &mut [Row]) -> bool {
+        if !self.near.is_selective() {
+            return false;
+        }
+        let drone = |place: usize| &self.snapshot.drones[self.eligible[place]];
+        let mut is_used = vec![false; self.eligible.len()];
+        for column in rows.iter().filter_map(|row| solver.column_of(row.id)) {
+            is_used[column.slot()] = true;
+        }
+        let is_crowded_out = |row: &Row| {
+            let mut ready = row.listed.iter().filter(|listed| drone(listed.place).is_ready());
+            solver.column_of(row.id).is_none_or(|column| !drone(column.slot()).is_ready())
+// A shorter list has all feasible drones already.
+&& ready.clone().count() + row.detoured >= self.settings.candidates
+&& ready.all(|listed| is_used[listed.place])
+        };
+        let crowded_out: Vec<_> = (rows.iter_mut().filter(|row| is_crowded_out(row)))
+            .map(|row| (solver.value(row.id), row))
+            .collect();
+        if crowded_out.is_empty() {
+            return false;
+        }
+        let unused: Vec<_> = (0..is_used.len())
+            .filter(|&place| !is_used[place] && drone(place).is_ready())
+            .map(|place| (place, drone(place).at))
+            .collect();
+        let Some(sites) = Sites::new(&unused, self.settings.candidates) else {
+            return false;
+        };
+        let mut added = 0;
+        for (value, row) in crowded_out {
+            if added == unused.len() {
+                break;
+            }
+            let nearest = (sites.nearest(self.snapshot.orders[row.order].origin, row.order))
+                .filter(|&(_, place)| !is_used[place])
+                .find_map(|(_, place)| self.candidate(row.order, place, Precision::Exact));
+            if let Some(found) = nearest.filter(|found| milliseconds(found.minutes) < value) {
+                let edge = (self.columns[found.place], milliseconds(found.minutes));
+                solver
+                    .add_candidates(row.id, &[edge])
+                    .expect("the row and its column are there");
+                row.listed.push(found);
+                is_used[found.place] = true;
+                added += 1;
+            }
+        }
+        added > 0
     }
 
     /// Gives the chosen pairs their real costs. Returns whether any has changed.
