@@ -2,8 +2,14 @@
 
 use std::time::Duration;
 
-/// Open orders kept in memory; about 2 KiB each. Older ones come first, the rest waits in the KV.
+/// Open orders kept in memory; about 2 KiB each. The most urgent of each class stay, and sweeps read the others in turns.
 pub const MIRROR_ORDERS_MAX: usize = 10_000;
+
+/// Announced or due orders are read until the mirror has this many, so that they take part in the next plan even if it is full.
+pub(crate) const MIRROR_ADMITTED_MAX: usize = MIRROR_ORDERS_MAX + 20;
+
+/// While no drone is spare, only one in this many passes over `open:` reads evicted orders again. Their deadlines may have come near.
+pub(crate) const EVICTED_EVERY_PASSES: u64 = 10;
 
 /// Orders with a `not_before` in the future whose ids are kept in memory; about 200 bytes each.
 pub const SCHEDULED_MAX: usize = 500_000;
@@ -63,8 +69,7 @@ pub const CAS_ATTEMPTS: usize = 6;
 /// such orders a search runs every 0.4 s.
 pub const SWAPS_PER_ORDER_SEC: f64 = 0.001;
 
-/// Most orders that take part in a search for swaps. Those whose drones are farthest away have the most to gain. Their drones count
-/// as free, so many more would displace the idle ones from each order's nearest candidates.
+/// Most orders that take part in a search for swaps. Those whose drones are farthest away have the most to gain.
 pub(crate) const SWAPPABLE_MAX: usize = 100;
 
 /// Seconds until the next search for swaps, per order that the last one took back. A swap costs twice the writes of a first assignment,

@@ -20,6 +20,8 @@ use crate::notifications::{Notifications, Watch};
 pub use crate::state::Parts;
 use crate::state::State;
 use crate::steps::assign::Assign;
+use crate::steps::charge::Charge;
+use crate::steps::evict::Evict;
 use crate::steps::missions::Missions;
 use crate::steps::outlook::Outlooks;
 use crate::steps::reconcile::Reconcile;
@@ -39,8 +41,10 @@ pub struct Engine {
     reconcile: Reconcile,
     scale: Scale,
     assign: Assign,
+    charge: Charge,
     reposition: Repositioning,
     outlooks: Outlooks,
+    evict: Evict,
 }
 
 /// The result of a round.
@@ -62,8 +66,10 @@ impl Engine {
             reconcile: Reconcile::default(),
             scale: Scale::default(),
             assign: Assign::default(),
+            charge: Charge::default(),
             reposition: Repositioning::default(),
             outlooks: Outlooks::default(),
+            evict: Evict::default(),
         }
     }
 
@@ -101,8 +107,9 @@ impl Engine {
 
         // Decide, all from one snapshot.
         let snapshot = self.assign.prepare(state);
-        let plan = state.parts.policy.plan(&snapshot, &state.parts.rules);
-        let charging = charge::plan(state, &snapshot, &plan);
+        let mut plan = state.parts.policy.plan(&snapshot, &state.parts.rules);
+        let waking = scale::plan(state, &snapshot, &mut plan);
+        let charging = self.charge.plan(state, &snapshot, &mut plan);
         let outlooks = self.outlooks.plan(state, &snapshot, &plan);
         let (taken_back, assignments, promised) = (plan.taken_back, plan.assignments, plan.promised);
         let fell_back = plan.fell_back;
@@ -110,10 +117,12 @@ impl Engine {
         // Write the decisions.
         assign::note_fallback(state, fell_back);
         let mut again = self.assign.apply(state, taken_back, assignments).await;
+        again |= scale::apply(state, waking).await?;
         again |= charge::apply(state, charging).await?;
         self.reposition.run(state, &self.assign, &promised).await?;
         self.outlooks.apply(state, outlooks).await?;
         self.scale.retire(state).await?;
+        self.evict.run(state, &promised).await?;
 
         state.mirror.update_baselines();
         let metrics = &state.parts.metrics;

@@ -2,6 +2,7 @@
 
 use domain::delivery::{Delivery, Leg};
 use domain::drone::{Drone, DroneStatus};
+use domain::energy::FULL_PCT;
 use domain::geo::Point;
 use domain::zones::ZonesConfig;
 
@@ -41,9 +42,18 @@ impl<'a> Forecast<'a> {
         }
     }
 
+    /// The drone at its charger with a full battery, however long that takes.
+    pub(crate) fn fully_charged(drone: &'a Drone, zones: &ZonesConfig) -> Self {
+        Self {
+            at: drone.charge_target(zones),
+            battery_pct: FULL_PCT,
+            ..Self::now(drone)
+        }
+    }
+
     /// `None` for a drone that gets no orders: parked, retiring, lost, about to be sent to charge, or in contradiction with its order, which is
     /// repaired first.
-    fn new(
+    pub(super) fn new(
         drone: &'a Drone,
         flight: Option<&Delivery>,
         snapshot: &Snapshot<'_>,

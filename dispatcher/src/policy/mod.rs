@@ -10,8 +10,10 @@ pub(crate) mod forecast;
 pub mod greedy;
 pub mod optimal;
 pub(crate) mod plane;
+pub(crate) mod spare;
+pub(crate) mod urgency;
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 use clap::ValueEnum;
 use dispatch_policies::Stopped;
@@ -50,6 +52,15 @@ pub struct Assignment {
     pub drone_id: String,
 }
 
+impl Assignment {
+    pub(crate) fn of((order, drone): (&Delivery, &Drone)) -> Self {
+        Self {
+            delivery_id: order.id.clone(),
+            drone_id: drone.id.clone(),
+        }
+    }
+}
+
 /// What a policy decided.
 #[derive(Debug, Default)]
 pub struct Plan<'a> {
@@ -61,13 +72,40 @@ pub struct Plan<'a> {
     /// Orders that wait for a drone that is still flying or charging, oldest first. This reserves nothing: the next plan may decide
     /// otherwise.
     pub promised: Vec<Promise>,
-    /// Orders that were looked at and got no drone, oldest first.
+    /// Orders that were looked at and got no drone, oldest first; under `optimal`, the most urgent first.
     pub unserved: Vec<&'a Delivery>,
     /// Per idle drone, the orders it has too little battery for, even by the straight line to the pick-up. In a large fleet, `optimal`
     /// counts only unserved orders.
     pub misses: BTreeMap<&'a str, Vec<&'a str>>,
     /// Set if the chosen policy gave up and `greedy` made this plan. It holds the reason.
     pub fell_back: Option<Stopped>,
+}
+
+impl<'a> Plan<'a> {
+    /// The pairs that are assigned or promised.
+    pub(crate) fn pairs(&self) -> impl Iterator<Item = &Assignment> {
+        self.assignments
+            .iter()
+            .chain(self.promised.iter().map(|promise| &promise.pair))
+    }
+
+    /// The waiting orders without any drone, most urgent first. Unlike `unserved`, this includes those beyond the policy's limits.
+    pub(crate) fn unplanned(&self, snapshot: &Snapshot<'a>, rules: &Rules) -> Vec<&'a Delivery> {
+        let planned: HashSet<&String> = self.pairs().map(|pair| &pair.delivery_id).collect();
+        let orders = snapshot
+            .pending
+            .iter()
+            .copied()
+            .filter(|order| !planned.contains(&order.id));
+        urgency::ranked(orders, snapshot.now, snapshot.zones, rules)
+    }
+
+    /// Removes the orders of `pairs` from those that are promised or unserved.
+    pub(crate) fn remove_waiting(&mut self, pairs: &[Assignment]) {
+        let ids: HashSet<&String> = pairs.iter().map(|pair| &pair.delivery_id).collect();
+        self.promised.retain(|promise| !ids.contains(&promise.pair.delivery_id));
+        self.unserved.retain(|order| !ids.contains(&order.id));
+    }
 }
 
 /// What an order waits for.

@@ -7,6 +7,7 @@
 //! - An order matched with a drone that still flies or charges stays pending. Nothing is written, and the next plan decides again.
 //! - An order whose drone is on its way to the pick-up takes part, and so does the drone from where it is. It keeps the order unless a swap saves
 //!   `SWAP_GAIN_MIN`.
+//! - Drones that the matching leaves unused are offered to all waiting orders, in `spare.rs`.
 //! - Waiting places for idle drones are planned afterwards, in `steps/reposition`.
 
 use std::collections::HashMap;
@@ -17,12 +18,13 @@ use dispatch_policies::{Charge, Demand, Heading, MatchingSettings, Optimal, Opti
 use domain::delivery::Delivery;
 use domain::drone::{DroneType, FEAS_MISS_SET_MAX};
 use domain::energy::loaded_and_home_km;
-use domain::priority::Priority;
 use domain::zones::ZonesConfig;
 
 use super::forecast::Forecast;
 use super::plane::Plane;
-use super::{Assignment, Plan, Promise, Snapshot, Unfit, check, greedy};
+pub use super::urgency::{DEADLINE_AHEAD_MIN, DEADLINE_WEIGHT, PRIORITY_WEIGHTS};
+use super::urgency::{ranked, weight};
+use super::{Assignment, Plan, Promise, Snapshot, Unfit, check, greedy, spare};
 use crate::rules::Rules;
 use crate::steps::charge::queues::Chargers;
 
@@ -33,16 +35,6 @@ pub const DISTRUST: f64 = 0.25;
 /// Extra minutes of distance that are accepted for an order, per minute that it has waited. The value is above the optimum for the mean
 /// wait, because it halves the longest waits.
 pub const AGEING: f64 = 0.1;
-
-/// Weights of the minutes until the pick-up of orders that are low, normal, high and critical.
-pub const PRIORITY_WEIGHTS: [f64; 4] = [0.5, 1.0, 2.0, 4.0];
-
-/// Weight that an order gains as its deadline comes near.
-pub const DEADLINE_WEIGHT: f64 = 2.0;
-
-/// A deadline starts to count when the time left, minus the loaded leg, falls below this many minutes of flight. Its weight is full from
-/// the moment that no time is left.
-pub const DEADLINE_AHEAD_MIN: f64 = 60.0;
 
 /// Minutes added to the cost of leaving an order without a drone, per unit of weight above 1. This is longer than any usual pick-up, so the
 /// more urgent order is served even if it is farther away.
@@ -75,7 +67,10 @@ pub fn settings(rules: &Rules) -> OptimalSettings {
 
 /// Makes the plan. If that exceeds the work limit, it tries again without swaps, and then falls back to `greedy`.
 pub(super) fn plan<'a>(snapshot: &Snapshot<'a>, rules: &Rules) -> Plan<'a> {
-    plan_within(snapshot, rules, WORK_MAX)
+    let mut plan = plan_within(snapshot, rules, WORK_MAX);
+    spare::assign_unused(snapshot, &mut plan, rules);
+    plan.unserved = ranked(plan.unserved, snapshot.now, snapshot.zones, rules);
+    plan
 }
 
 fn plan_within<'a>(snapshot: &Snapshot<'a>, rules: &Rules, limit: u64) -> Plan<'a> {
@@ -300,23 +295,6 @@ fn flown<'a>(
     found
 }
 
-/// How much a minute until the pick-up of `order` counts, at `now` (Unix seconds).
-fn weight(order: &Delivery, now: f64, zones: &ZonesConfig, rules: &Rules) -> f64 {
-    let [low, normal, high, critical] = PRIORITY_WEIGHTS;
-    let by_priority = match order.priority.unwrap_or_default() {
-        Priority::Low => low,
-        Priority::Normal => normal,
-        Priority::High => high,
-        Priority::Critical => critical,
-    };
-    let by_deadline = order.deadline.map_or(0.0, |deadline| {
-        let loaded_km = zones.way_km(order.origin, order.destination);
-        let slack_min = rules.pace.minutes(deadline - now) - loaded_km / rules.pace.km_per_min(order.drone_type());
-        (1.0 - slack_min / DEADLINE_AHEAD_MIN).clamp(0.0, 1.0)
-    });
-    by_priority + DEADLINE_WEIGHT * by_deadline
-}
-
 /// The orders that take part, oldest first, with their weights. Each class has at most `PENDING_SCAN_LIMIT`, chosen by highest weight and
 /// then by age.
 fn most_urgent<'a>(snapshot: &Snapshot<'a>, rules: &Rules) -> Vec<(&'a Delivery, f64)> {
@@ -327,9 +305,9 @@ fn most_urgent<'a>(snapshot: &Snapshot<'a>, rules: &Rules) -> Vec<(&'a Delivery,
     let mut orders: Vec<(usize, (&Delivery, f64))> = weighed.enumerate().collect();
     // A stable sort: among equals the oldest stays first.
     orders.sort_by(|a, b| b.1.1.total_cmp(&a.1.1));
-    let mut seen: HashMap<DroneType, usize> = HashMap::new();
+    let mut seen = [0; DroneType::ALL.len()];
     orders.retain(|(_, (order, _))| {
-        let seen = seen.entry(order.drone_type()).or_default();
+        let seen = &mut seen[order.drone_type() as usize];
         *seen += 1;
         *seen <= rules.pending_scan_limit
     });

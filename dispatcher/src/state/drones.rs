@@ -91,7 +91,7 @@ impl State {
         let charged_before =
             (self.mirror.drones.get(drone)).is_some_and(|stored| stored.record.status == DroneStatus::Charging);
         if self.parts.rules.debug_charge && sends_to_charge && !charged_before {
-            tracing::info!("{}", charge::rule::line(next, why, &self.parts.rules));
+            tracing::info!("{}", charge::low_battery::line(next, why, &self.parts.rules));
         }
         match &change.change {
             Change::Charge { .. }

@@ -7,6 +7,7 @@ pub(crate) mod advance;
 pub(crate) mod assign;
 pub(crate) mod charge;
 pub(crate) mod control;
+pub(crate) mod evict;
 pub(crate) mod faults;
 pub(crate) mod missions;
 pub(crate) mod outlook;

@@ -31,4 +31,5 @@ mod scheduled;
 mod starvation;
 mod support;
 mod swaps;
+mod waits;
 mod work;

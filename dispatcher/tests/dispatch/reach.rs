@@ -220,3 +220,38 @@ async fn an_order_within_the_bounds_but_outside_the_outline_fails() {
     );
     assert_eq!(world.delivery(&id).reason.as_deref(), Some(REASON_OUT_OF_AREA));
 }
+
+#[tokio::test]
+async fn only_a_free_drone_in_the_air_turns_to_a_charger_that_has_reopened() {
+    for (landed, is_recalled, is_stopped, expected) in [
+        (false, false, false, MIDDLE),
+        (false, false, true, MIDDLE),
+        (true, false, false, WEST),
+        (false, true, false, WEST),
+    ] {
+        let mut world = World::under(Policy::Optimal, 1, rules());
+        world.km_per_step = 0.001;
+        move_to_bern(&mut world, &[(WEST, 0), (MIDDLE, 0)]);
+        let briefly = Period {
+            until: Some(world.now() + 2.0),
+            ..Period::default()
+        };
+        draw_over_the_middle(&mut world, briefly);
+        put(&world, 1, Point::new(46.92, 7.435), 25.0);
+        assert!(world.until(1.0, |world| world.drone(1).charge_at == Some(WEST)).await);
+        world.edit_drone(1, |drone| *drone = drone.with_landed(Some(landed)));
+        if is_recalled {
+            world.kv.set_drone(world.drone(1).recalled(Some(WEST), world.now()));
+        }
+        if is_stopped {
+            world.kv.set_drone(world.drone(1).taken_out(None, world.now()));
+        }
+        world.until(5.0, |_| false).await;
+        assert_eq!(
+            world.drone(1).charge_target(&world.zones),
+            expected,
+            "{:?}",
+            world.drone(1)
+        );
+    }
+}

@@ -361,7 +361,7 @@ fn an_approaching_deadline_raises_urgency() {
     };
     // Sixty minutes of flight are 129 s of clock here.
     assert_eq!((with(None), with(Some(1_000.0))), ("a".to_owned(), "a".to_owned()));
-    assert_eq!((with(Some(60.0)), with(Some(-60.0))), ("b".to_owned(), "b".to_owned()));
+    assert_eq!((with(Some(60.0)), with(Some(-60.0))), ("b".to_owned(), "a".to_owned()));
 }
 
 #[test]
@@ -447,7 +447,10 @@ fn documented_weight(order: &Delivery) -> f64 {
         Some(Priority::Critical) => 4.0,
     };
     let loaded_min = order.origin.distance_km(order.destination) / (2.0 * order.drone_type().cruise_scale());
-    let by_deadline = |deadline: f64| (1.0 - (deadline * 28.0 / 60.0 - loaded_min) / 60.0).clamp(0.0, 1.0);
+    let by_deadline = |deadline: f64| match deadline * 28.0 / 60.0 - loaded_min {
+        slack @ 0.0..60.0 => 1.0 - slack / 60.0,
+        _ => 0.0,
+    };
     by_priority + 2.0 * order.deadline.map_or(0.0, by_deadline)
 }
 
@@ -466,7 +469,7 @@ fn try_all(costs: &[(f64, Vec<Option<f64>>)], from: usize, used: u32) -> f64 {
 }
 
 proptest! {
-    /// The plan costs as little as the best matching found by brute force with the documented formula.
+    /// The matching costs as little as the best matching found by brute force with the documented formula.
     #[test]
     fn the_matching_equals_brute_force(
         fleet in prop::collection::vec(drone_spec(), 0..5),
@@ -494,7 +497,7 @@ proptest! {
         }).collect();
         let is_backlog = case.orders.len() > 3 * case.fleet.iter().filter(there).count();
         let total = case.ask(|snapshot| {
-            let plan = Policy::Optimal.plan(snapshot, &pooling());
+            let plan = plan_within(snapshot, &pooling(), u64::MAX);
             let mut total = 0.0;
             let mut served = HashSet::new();
             for pair in plan.assignments.iter().chain(plan.promised.iter().map(|promise| &promise.pair)) {

@@ -1,24 +1,103 @@
-//! Starts and ends charging, for the drones that the plan does not assign.
+//! Starts and ends charging, and turns drones in the air to nearer chargers.
 
+pub(crate) mod low_battery;
+mod on_demand;
 pub mod queues;
 pub mod rule;
 
+use std::collections::HashSet;
+
+use domain::drone::Drone;
+use domain::geo::Point;
 use kv_client::KvError;
 
+use self::queues::{Chargers, reaches};
 use crate::fleet::DroneChange;
 use crate::policy::{Plan, Snapshot};
 use crate::state::State;
+use crate::state::timer::Timer;
 
-/// The changes that go with `plan`.
-pub(crate) fn plan(state: &State, snapshot: &Snapshot<'_>, plan: &Plan<'_>) -> Vec<DroneChange> {
-    let carriers: Vec<_> = state.mirror.carriers().collect();
-    let mut changes = rule::plan(snapshot, plan, &state.parts.rules);
-    changes.extend(rule::with_parcels(&carriers, &state.zones, &state.parts.rules));
-    changes
+/// Seconds between two searches for nearer chargers, each of which needs routes.
+const SWITCH_EVERY_SEC: f64 = 1.0;
+
+#[derive(Default)]
+pub(crate) struct Charge {
+    switches_due: Timer,
 }
 
-/// Returns whether a drone has become free for an order.
-pub(crate) async fn apply(state: &mut State, changes: Vec<DroneChange>) -> Result<bool, KvError> {
-    let applied = state.change_drones(changes).await?;
-    Ok(applied.iter().any(|change| change.change.frees()))
+/// One round's decisions about charging.
+pub(crate) struct Decisions {
+    changes: Vec<DroneChange>,
+    /// Drones with their new chargers.
+    switches: Vec<(String, Point)>,
+    /// An order has lost its assignment, and another drone may be free for it.
+    has_preempted: bool,
+}
+
+impl Charge {
+    /// Decides what goes with `plan`. A drone that must charge for a more urgent order loses its assignment there.
+    pub(crate) fn plan(&mut self, state: &State, snapshot: &Snapshot<'_>, plan: &mut Plan<'_>) -> Decisions {
+        let (zones, rules) = (snapshot.zones, &state.parts.rules);
+        let planned = rule::planned_orders(snapshot, plan);
+        // A battery that has stopped charging before may never be enough.
+        let is_preemptible = |drone: &&Drone| {
+            !plan.unserved.is_empty()
+                && drone.is_available()
+                && planned.contains_key(drone.id.as_str())
+                && drone.faults().battery_limit.is_none()
+        };
+        let preemptible = snapshot.drones.iter().copied().filter(is_preemptible).collect();
+        let (mut changes, reserved) = rule::decide(snapshot, plan, &planned, preemptible, rules);
+        let carriers: Vec<_> = state.mirror.carriers().collect();
+        changes.extend(rule::with_parcels(&carriers, zones, rules));
+        let changed: HashSet<&String> = changes.iter().map(|change| &change.drone_id).collect();
+        let switches = self.switches(state, |drone, at| {
+            let id = drone.id.as_str();
+            let mut orders = planned
+                .get(id)
+                .into_iter()
+                .chain(reserved.get(id).map(|helper| &helper.order));
+            !changed.contains(&drone.id)
+                && carriers.iter().all(|(carrier, _)| carrier.id != id)
+                && orders.all(|order| rule::suits(at, order, drone, zones, rules))
+        });
+        let assigned = plan.assignments.len();
+        plan.assignments.retain(|pair| !changed.contains(&pair.drone_id));
+        Decisions {
+            changes,
+            switches,
+            has_preempted: plan.assignments.len() < assigned,
+        }
+    }
+
+    /// Includes stopped drones, which no snapshot has. One whose report is late may have flown far from its last position.
+    fn switches(&mut self, state: &State, allows: impl Fn(&Drone, Point) -> bool) -> Vec<(String, Point)> {
+        let now = state.now();
+        if !self.switches_due.is_due(now, SWITCH_EVERY_SEC) {
+            return Vec::new();
+        }
+        self.switches_due.done(now);
+        let fleet: Vec<&Drone> = state.mirror.drones.values().map(|stored| &stored.record).collect();
+        let mut chargers = Chargers::new(&fleet, &state.zones, &state.parts.rules);
+        fleet
+            .iter()
+            .filter(|drone| rule::may_switch(drone, &state.zones))
+            .filter(|drone| !state.is_under_mission_rule(drone, now) && !state.watchdog.is_overdue(drone))
+            .filter_map(|drone| Some((drone.id.clone(), chargers.switch(drone, |at| allows(drone, at))?)))
+            .collect()
+    }
+}
+
+/// Returns whether another round may assign more.
+pub(crate) async fn apply(state: &mut State, decisions: Decisions) -> Result<bool, KvError> {
+    let applied = state.change_drones(decisions.changes).await?;
+    let switch = |state: &State, drone: &Drone, at: &Point| {
+        let still_applies =
+            rule::may_switch(drone, &state.zones) && reaches(drone, *at, &state.zones, &state.parts.rules);
+        drone.aimed_at(*at).filter(|_| still_applies)
+    };
+    state.edit_drones("divert", decisions.switches, switch).await?;
+    Ok(applied
+        .iter()
+        .any(|change| decisions.has_preempted || change.change.frees()))
 }

@@ -12,6 +12,9 @@ use domain::zones::ZonesConfig;
 
 use crate::rules::Rules;
 
+/// A drone changes course only for a charger that is this much nearer, so that noise in its position does not turn it around.
+const SWITCH_GAIN_KM: f64 = 0.2;
+
 /// The charge points as they will be used. All times are minutes of flight from now.
 #[derive(Debug)]
 pub struct Chargers<'a> {
@@ -155,6 +158,22 @@ impl<'a> Chargers<'a> {
         }
         self.add(drone, best.0);
         (best.0 != nearest).then_some(best.0)
+    }
+
+    /// Picks an open charger that `suits`, is nearer by route than the drone's own, and gives it a slot sooner. Adds it to that queue.
+    pub(super) fn switch(&mut self, drone: &Drone, suits: impl Fn(Point) -> bool) -> Option<Point> {
+        let own = drone.charge_at?;
+        let limit_km = self.way_km(drone, own) - SWITCH_GAIN_KM;
+        let own_min = self.flight_min(drone, own) + self.waits_min(drone);
+        let slot_min = |at| self.flight_min(drone, at) + self.wait_min(at, self.flight_min(drone, at));
+        let (at, _) = (self.zones.charge_points())
+            .filter(|&at| drone.pos.distance_km(at) < limit_km && !self.zones.no_fly.closes(at))
+            .filter(|&at| self.way_km(drone, at) < limit_km && reaches(drone, at, self.zones, self.rules))
+            .map(|at| (at, slot_min(at)))
+            .filter(|&(at, minutes)| minutes < own_min && suits(at))
+            .min_by(|a, b| a.1.total_cmp(&b.1))?;
+        self.add(drone, at);
+        Some(at)
     }
 
     /// Adds `drone` to the queue of the charge point `at`.

@@ -3,14 +3,7 @@
 //! **Low battery.** An idle drone goes to charge at or below `CRITICAL_BATTERY`, or when it has been infeasible for `EARLY_CHARGE_THRESHOLD`
 //! distinct orders and is not full. It is done at `FULL_AFTER`, or when its battery takes no more. A retiring drone becomes inactive then.
 //!
-//! **On demand.** An order may get no drone only because the idle ones have too little battery. The best suited of them then becomes the
-//! order's *helper*:
-//!
-//! - It charges at a reachable point from which it can fly the order with a full battery. No drone is sent beyond its range.
-//! - It is done when the battery is enough for that order, even beyond `FULL_AFTER`. So an order that a full drone could fly is eventually
-//!   flown, even in a fleet of one.
-//! - A drone that charges elsewhere moves to such a point as soon as it has the battery to get there. It stays if the plan has promised it
-//!   to an older order. Without that exception two orders could call one drone back and forth for ever.
+//! **On demand.** A drone charges for an order that no battery is enough for: see `on_demand.rs`.
 //!
 //! **With a parcel on board.** Another writer may take a drone off its delivery in mid-flight. If the battery is too low to reach the
 //! destination, the drone charges until it is enough ([`with_parcels`]).
@@ -18,48 +11,52 @@
 //! **Topping up.** A drone below `TOP_UP_BELOW` that no order needs charges where a slot is free. Policies treat it as an idle one, and it leaves its
 //! slot to drones that must charge.
 
-use std::cell::LazyCell;
 use std::collections::{HashMap, HashSet};
 
 use domain::delivery::Delivery;
 use domain::drone::{Drone, DroneStatus, DroneType};
-use domain::energy::{FULL_PCT, loaded_and_home_km, mission_km};
+use domain::energy::{FULL_PCT, loaded_and_home_km};
 use domain::geo::Point;
 use domain::zones::ZonesConfig;
 
+use super::low_battery::must_charge;
+use super::on_demand::{Helpers, Reservation};
 use crate::fleet::{Change, DroneChange};
-use crate::policy::{Plan, Snapshot, Unfit, fitness};
+use crate::policy::{Plan, Snapshot};
 use crate::rules::Rules;
 use crate::steps::charge::queues::{Chargers, reaches};
-
-/// Most unserved orders that get a helper per round. The limit is about as many as could be flown within minutes.
-const HELPED_MAX: usize = 100;
 
 /// Most changes per round that can wait: the starts and ends of top-ups, and missed orders.
 const DEFERRABLE_MAX: usize = 100;
 
-/// Most charge points that are considered as the start of an order's flight: those nearest to its origin.
-const STARTS_MAX: usize = 64;
-
-/// Why a drone charges: its battery is critical.
-const CRITICAL: &str = "critical battery";
-/// Why a drone charges: it missed too many orders.
-const MISSED_MANY: &str = "infeasible for many orders";
-
-/// The log line for a drone that is sent to charge. Scripts depend on this format and on the two fixed reason names below.
-pub(crate) fn line(drone: &Drone, why: &str, rules: &Rules) -> String {
-    let reason = match why {
-        CRITICAL => "guard_idle:battery_critical".to_owned(),
-        MISSED_MANY => "pick_drone:feas_miss_threshold".to_owned(),
-        other => other.replace(", ", "_").replace(' ', "_"),
-    };
-    let (id, battery, critical) = (&drone.id, drone.battery, rules.critical_battery_pct);
-    format!("[charge][{reason}] {id} batt={battery:.1} crit={critical:.1}")
-}
-
 /// Plans the changes to charging. Each drone occurs at most once. Drones that `plan` assigns are left out.
 #[must_use]
 pub fn plan(snapshot: &Snapshot<'_>, plan: &Plan<'_>, rules: &Rules) -> Vec<DroneChange> {
+    decide(snapshot, plan, &planned_orders(snapshot, plan), Vec::new(), rules).0
+}
+
+/// By drone, the waiting order that `plan` assigns or promises to it.
+pub(super) fn planned_orders<'a>(snapshot: &Snapshot<'a>, plan: &'a Plan<'_>) -> HashMap<&'a str, &'a Delivery> {
+    let drones: HashMap<_, _> = plan
+        .pairs()
+        .map(|pair| (&pair.delivery_id, pair.drone_id.as_str()))
+        .collect();
+    snapshot
+        .pending
+        .iter()
+        .filter_map(|&order| Some((*drones.get(&order.id)?, order)))
+        .take(drones.len())
+        .collect()
+}
+
+/// As [`plan`], but the `preemptible` drones may be sent to charge instead of to their orders. Also returns the order of each helper.
+pub(super) fn decide<'a>(
+    snapshot: &'a Snapshot<'a>,
+    plan: &Plan<'a>,
+    planned: &'a HashMap<&'a str, &'a Delivery>,
+    preemptible: Vec<&'a Drone>,
+    rules: &'a Rules,
+) -> (Vec<DroneChange>, HashMap<&'a str, Reservation<'a>>) {
     let assigned: HashSet<&str> = plan.assignments.iter().map(|pair| pair.drone_id.as_str()).collect();
     let mut idle: Vec<&Drone> = Vec::new();
     let mut low_battery: Vec<(&Drone, &'static str)> = Vec::new();
@@ -84,21 +81,26 @@ pub fn plan(snapshot: &Snapshot<'_>, plan: &Plan<'_>, rules: &Rules) -> Vec<Dron
             _ => {}
         }
     }
-    let mut free: Vec<&Drone> = idle
+    let free: Vec<&Drone> = idle
         .iter()
         .copied()
         .chain(low_battery.iter().map(|(drone, _)| *drone))
         .collect();
-    let mut chargers = Chargers::new(&snapshot.drones, snapshot.zones, rules);
-    let wanted_pct = find_helpers(
+    let chargers = Chargers::new(&snapshot.drones, snapshot.zones, rules);
+    let mut helpers = Helpers {
         snapshot,
-        plan,
         rules,
-        &mut chargers,
-        &mut free,
-        &mut charging,
-        &mut changes,
-    );
+        chargers,
+        planned,
+        free,
+        preemptible,
+        charging,
+        reserved: HashMap::new(),
+        changes,
+    };
+    helpers.find_all(plan);
+    let (mut chargers, mut changes) = (helpers.chargers, helpers.changes);
+    let (charging, reserved) = (helpers.charging, helpers.reserved);
     // Drones that must charge and are no helpers go where they are charged soonest: to the nearest charge point, unless they would wait there.
     let helps: HashSet<String> = changes.iter().map(|change| change.drone_id.clone()).collect();
     let unreserved: Vec<_> = low_battery
@@ -114,7 +116,7 @@ pub fn plan(snapshot: &Snapshot<'_>, plan: &Plan<'_>, rules: &Rules) -> Vec<Dron
         .iter()
         .filter(|(drone, _)| drone.status == DroneStatus::Charging && !helps.contains(drone.id.as_str()))
     {
-        let wanted = wanted_pct.get(drone.id.as_str()).copied().unwrap_or(0.0);
+        let wanted = reserved.get(drone.id.as_str()).map_or(0.0, |helper| helper.battery_pct);
         let full_after_pct = rules.full_after_pct.max(wanted).min(FULL_PCT);
         if drone.is_charged(full_after_pct) {
             changes.push(DroneChange::new(drone, Change::Charged { full_after_pct }, "charged"));
@@ -152,7 +154,25 @@ pub fn plan(snapshot: &Snapshot<'_>, plan: &Plan<'_>, rules: &Rules) -> Vec<Dron
             }
         }
     }
-    changes
+    (changes, reserved)
+}
+
+/// Whether `drone` is in the air on its way to a charger that it is free to change.
+pub(super) fn may_switch(drone: &Drone, zones: &ZonesConfig) -> bool {
+    drone.is_sent_to_charge()
+        && drone.charge_at.is_some()
+        && !drone.is_at_its_charger()
+        && !drone.is_on_ground(zones)
+        && drone.recall.is_none()
+        && !drone.is_sheltering()
+        && !drone.keeps_parcel()
+        && !drone.has_old_parcel()
+}
+
+/// Whether the charger `at` serves `order`, which waits for `drone`, at least as well as the drone's present one.
+pub(super) fn suits(at: Point, order: &Delivery, drone: &Drone, zones: &ZonesConfig, rules: &Rules) -> bool {
+    let via = |charger| zones.way_km(drone.pos, charger) + zones.way_km(charger, order.origin);
+    via(at) <= via(drone.charge_target(zones)) && rules.energy.can_fly_from(at, order.origin, order.destination, zones)
 }
 
 /// Whether the target of `change` is still within the range of `drone`. The drone may have flown on since the change was planned.
@@ -196,220 +216,11 @@ pub fn with_parcels(carriers: &[(&Drone, &Delivery)], zones: &ZonesConfig, rules
     .collect()
 }
 
-fn must_charge(drone: &Drone, rules: &Rules) -> Option<&'static str> {
-    if drone.battery <= rules.critical_battery_pct {
-        return Some(CRITICAL);
-    }
-    // A full drone gains nothing from charging where it is: helpers are sent elsewhere on demand.
-    let threshold = rules.early_charge_threshold;
-    (drone.feas_miss >= threshold && drone.battery < rules.full_after_pct).then_some(MISSED_MANY)
-}
-
 /// Whether an idle drone uses the time to top up: its battery is below the threshold, and no order waits that it may carry.
 fn tops_up(drone: &Drone, plan: &Plan<'_>, unserved: &HashSet<DroneType>, rules: &Rules) -> bool {
     drone.battery < rules.top_up_below_pct
         && plan.assignments.len() < rules.max_assign_per_round
         && !unserved.iter().any(|kind| rules.carries(drone.kind, *kind))
-}
-
-/// Finds a separate charging drone for each unserved order, and sends one to charge if there is none yet. A drone that must charge anyway
-/// is preferred to one that could still fly. Under a steady load of short orders, no other drone is free. Returns the battery level that
-/// each helper must reach at its charge point.
-fn find_helpers<'a>(
-    snapshot: &Snapshot<'a>,
-    plan: &Plan<'a>,
-    rules: &Rules,
-    chargers: &mut Chargers<'_>,
-    free: &mut Vec<&'a Drone>,
-    charging: &mut Vec<(&'a Drone, Point)>,
-    changes: &mut Vec<DroneChange>,
-) -> HashMap<&'a str, f64> {
-    let mut wanted_pct = HashMap::new();
-    let promised =
-        (plan.promised.iter()).map(|promise| (promise.pair.drone_id.as_str(), promise.pair.delivery_id.as_str()));
-    let promised: HashMap<&str, &str> = promised.collect();
-    for order in plan.unserved.iter().take(HELPED_MAX) {
-        let can_from = |charge: Point| {
-            rules
-                .energy
-                .can_fly_from(charge, order.origin, order.destination, snapshot.zones)
-        };
-        let starts: Starts<_> = LazyCell::new(|| starts(order, snapshot.zones, can_from));
-        let kind = order.drone_type();
-        // Prefer the order's own class, because heavier orders may need the heavier drones.
-        let mut classes = DroneType::ALL.into_iter().filter(|class| rules.carries(*class, kind));
-        let helper = classes.find_map(|class| {
-            charging.iter().find(|(drone, target)| {
-                drone.kind == class && !wanted_pct.contains_key(drone.id.as_str()) && can_from(*target)
-            })
-        });
-        if let Some((drone, target)) = helper {
-            // Measure from where the drone will stand, which may be a few metres from its charge point.
-            let start = if drone.at_charge { drone.pos } else { *target };
-            let km = mission_km(start, order.origin, order.destination, snapshot.zones);
-            wanted_pct.insert(drone.id.as_str(), rules.energy.needed_pct(km));
-            continue;
-        }
-        // Order ids sort by age.
-        let may_leave = |drone: &Drone| {
-            let id = drone.id.as_str();
-            !wanted_pct.contains_key(id) && promised.get(id).is_none_or(|older| *older > order.id.as_str())
-        };
-        if let Some((index, charge)) = divertible(snapshot, order, rules, charging, may_leave, &starts) {
-            let (drone, target) = &mut charging[index];
-            *target = charge;
-            changes.push(DroneChange::new(
-                drone,
-                Change::Divert { at: charge },
-                "an order waits for its battery",
-            ));
-            wanted_pct.insert(drone.id.as_str(), FULL_PCT);
-            continue;
-        }
-        let Some((index, charge)) = best_suited(snapshot, order, rules, chargers, free, &starts) else {
-            let is_under_way = charging.iter().any(|(drone, _)| rules.carries(drone.kind, kind));
-            if let Some(index) = stopover(snapshot, order, rules, free).filter(|_| !is_under_way) {
-                let drone = free.swap_remove(index);
-                changes.push(DroneChange::new(
-                    drone,
-                    Change::Charge { at: None },
-                    "to reach where an order needs it charged",
-                ));
-                charging.push((drone, drone.charge_target(snapshot.zones)));
-            }
-            continue;
-        };
-        let drone = free.swap_remove(index);
-        let is_nearest = snapshot
-            .zones
-            .nearest_charge(drone.pos)
-            .is_some_and(|(nearest, _)| nearest == charge);
-        let at = (!is_nearest).then_some(charge);
-        changes.push(DroneChange::new(
-            drone,
-            Change::Charge { at },
-            "an order waits for its battery",
-        ));
-        wanted_pct.insert(drone.id.as_str(), FULL_PCT);
-        chargers.add(drone, charge);
-        charging.push((drone, charge));
-    }
-    wanted_pct
-}
-
-/// A charge point from which a full drone can fly an order.
-struct Start {
-    charge: Point,
-    /// The mission from there.
-    km: f64,
-}
-
-/// The starts of an order, computed when the first drone needs them.
-type Starts<F> = LazyCell<Vec<Start>, F>;
-
-fn starts(order: &Delivery, zones: &ZonesConfig, can_from: impl Fn(Point) -> bool) -> Vec<Start> {
-    let mut charges: Vec<Point> = zones.open_charge_points().collect();
-    if charges.len() > STARTS_MAX {
-        charges.sort_by(|a, b| a.distance_km(order.origin).total_cmp(&b.distance_km(order.origin)));
-        charges.truncate(STARTS_MAX);
-    }
-    let start = |charge: Point| Start {
-        charge,
-        km: mission_km(charge, order.origin, order.destination, zones),
-    };
-    charges
-        .into_iter()
-        .filter(|charge| can_from(*charge))
-        .map(start)
-        .collect()
-}
-
-/// Picks the free drone that needs the least charging to fly `order`, and its charge point. Returns `None` if battery is not the obstacle,
-/// or if some free drone is merely too far away: the distance limit expires soon.
-fn best_suited(
-    snapshot: &Snapshot<'_>,
-    order: &Delivery,
-    rules: &Rules,
-    chargers: &Chargers<'_>,
-    free: &[&Drone],
-    starts: &Starts<impl FnOnce() -> Vec<Start>>,
-) -> Option<(usize, Point)> {
-    let mut best: Option<(DroneType, bool, f64, usize, Point)> = None;
-    for (index, drone) in free.iter().enumerate() {
-        match fitness(drone, order, snapshot.now, snapshot.zones, rules) {
-            Err(Unfit::Infeasible | Unfit::Critical) => {}
-            Err(Unfit::TooFar) => return None,
-            _ => continue,
-        }
-        let could_fly_others = must_charge(drone, rules).is_none();
-        let is_reached = |start: &&Start| reaches(drone, start.charge, snapshot.zones, rules);
-        for &Start { charge, km } in starts.iter().filter(is_reached) {
-            let flight_km = snapshot.zones.way_km(drone.pos, charge);
-            let flight_pct = flight_km * rules.energy.battery_per_km;
-            let arrival_min = flight_km / rules.pace.km_per_min(drone.kind);
-            // The cost is the battery to gain. The flight counts twice because it also takes time, and so does the wait for a slot.
-            let waiting_pct = rules.pace.charged_pct(chargers.wait_min(charge, arrival_min));
-            let cost = rules.energy.needed_pct(km) + 2.0 * flight_pct + waiting_pct - drone.battery;
-            let suits = (drone.kind, could_fly_others, cost);
-            if best.is_none_or(|(kind, others, least, ..)| suits < (kind, others, least)) {
-                best = Some((drone.kind, could_fly_others, cost, index, charge));
-            }
-        }
-    }
-    best.map(|(_, _, _, index, charge)| (index, charge))
-}
-
-/// A charging drone that could fly `order` from another charge point and has battery for the way there, and that point. Lighter drones come first, then
-/// nearer ones.
-fn divertible(
-    snapshot: &Snapshot<'_>,
-    order: &Delivery,
-    rules: &Rules,
-    charging: &[(&Drone, Point)],
-    may_leave: impl Fn(&Drone) -> bool,
-    starts: &Starts<impl FnOnce() -> Vec<Start>>,
-) -> Option<(usize, Point)> {
-    let mut best: Option<(DroneType, f64, usize, Point)> = None;
-    for (index, (drone, _)) in charging.iter().enumerate() {
-        let is_useful =
-            drone.status == DroneStatus::Charging && rules.carries(drone.kind, order.drone_type()) && may_leave(drone);
-        if !is_useful {
-            continue;
-        }
-        for &Start { charge, .. } in starts.iter() {
-            let is_better = |km: f64| {
-                rules.energy.feasible(drone.battery, km)
-                    && best.is_none_or(|(kind, least, ..)| (drone.kind, km) < (kind, least))
-            };
-            // No way is shorter than the straight line, which is cheaper to compute.
-            if !is_better(drone.pos.distance_km(charge)) {
-                continue;
-            }
-            let km = snapshot.zones.way_km(drone.pos, charge);
-            if is_better(km) {
-                best = Some((drone.kind, km, index, charge));
-            }
-        }
-    }
-    best.map(|(_, _, index, charge)| (index, charge))
-}
-
-/// Picks a free drone to charge at its nearest charge point first, and to move on from there. This is for when no drone can reach a charge
-/// point from which `order` can be flown. The lightest class wins, then the shortest way.
-fn stopover(snapshot: &Snapshot<'_>, order: &Delivery, rules: &Rules, free: &[&Drone]) -> Option<usize> {
-    let unfit = |drone: &Drone| fitness(drone, order, snapshot.now, snapshot.zones, rules).err();
-    // A drone that is merely too far away can take the order once the distance limit expires.
-    if free.iter().any(|drone| unfit(drone) == Some(Unfit::TooFar)) {
-        return None;
-    }
-    let could = |drone: &Drone| {
-        matches!(unfit(drone), Some(Unfit::Infeasible | Unfit::Critical)) && drone.battery < rules.full_after_pct
-    };
-    let km = |drone: &Drone| snapshot.zones.nearest_charge(drone.pos).map_or(0.0, |(_, km)| km);
-    let candidates = free.iter().enumerate().filter(|(_, drone)| could(drone));
-    candidates
-        .min_by(|(_, a), (_, b)| a.kind.cmp(&b.kind).then(km(a).total_cmp(&km(b))))
-        .map(|(index, _)| index)
 }
 
 #[cfg(test)]

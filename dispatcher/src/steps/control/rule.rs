@@ -53,14 +53,17 @@ pub fn home_of(drone: &Drone, zones: &ZonesConfig, rules: &Rules) -> Option<Poin
     candidates.find(|at| reaches(drone, *at, zones, rules))
 }
 
-/// The outlook of waiting orders while the whole fleet is out of service, by id. Customers read it, so it omits the operator's reason.
-#[must_use]
-pub fn outlooks_while_stopped(pending: &[&Delivery]) -> HashMap<String, Outlook> {
-    let outlook = Outlook {
+/// The outlook of one order while the whole fleet is out of service.
+pub(crate) fn stopped() -> Outlook {
+    Outlook {
         waits_for: Some("the fleet is out of service".to_owned()),
         ..Outlook::default()
-    };
-    // No more than are forecast afterwards, so that none keeps this text for long.
+    }
+}
+
+/// The outlook of the first waiting orders while the whole fleet is out of service, by id. Customers read it, so it omits the operator's reason.
+#[must_use]
+pub fn outlooks_while_stopped(pending: &[&Delivery]) -> HashMap<String, Outlook> {
     let first = pending.iter().take(OUTLOOK_ORDERS_MAX);
-    first.map(|order| (order.id.clone(), outlook.clone())).collect()
+    first.map(|order| (order.id.clone(), stopped())).collect()
 }

@@ -55,13 +55,21 @@ impl Outlooks {
             .map(|(stored, drone)| (&stored.record, rule::flying(&stored.record, drone, now, zones, rules)));
         let interrupted =
             (state.mirror.carriers()).filter_map(|(drone, order)| Some((order, rule::interrupted(drone)?)));
+        // Below the limits, an order lacks a forecast only for a moment. These writes have their own budget, and happen once per order.
+        let is_cut_short = state.mirror.pending().count() > OUTLOOK_ORDERS_MAX.min(rules.pending_scan_limit);
+        let reasons: Vec<_> = (state
+            .mirror
+            .pending()
+            .filter(|order| is_cut_short && !waiting.contains_key(&order.id)))
+        .chain(state.mirror.waiting(Screening::Blocked))
+        .filter_map(|order| without_forecast(state, order))
+        .take(OUTLOOK_WRITES_MAX)
+        .collect();
         let waiting = waiting.into_iter().filter_map(|(id, outlook)| {
             let record = &state.mirror.orders.get(&id)?.stored.record;
             let is_due = record.status == DeliveryStatus::Pending && now - record.due_at() >= OUTLOOK_AFTER_SEC;
             is_due.then_some((record, outlook))
         });
-        // No more than are forecast afterwards, so that none keeps this text for long.
-        let blocked = state.mirror.waiting(Screening::Blocked).take(OUTLOOK_ORDERS_MAX);
         let outlook_written_at = |record: &Delivery| {
             state
                 .mirror
@@ -72,7 +80,6 @@ impl Outlooks {
         let mut news: Vec<(f64, Delivery)> = flying
             .chain(interrupted)
             .chain(waiting)
-            .chain(blocked.map(|record| (record, rule::blocked())))
             .map(|(record, outlook)| (outlook_written_at(record), record, outlook))
             .filter(|(outlook_written_at, record, outlook)| {
                 rule::is_news(record, outlook, now, now - outlook_written_at)
@@ -85,7 +92,7 @@ impl Outlooks {
             next,
             events: Vec::new(),
         });
-        let written = state.change_deliveries(changes.collect()).await?;
+        let written = state.change_deliveries(changes.chain(reasons).collect()).await?;
         for id in written {
             if let Some(order) = state.mirror.orders.get_mut(&id) {
                 order.outlook_written_at = now;
@@ -93,4 +100,17 @@ impl Outlooks {
         }
         Ok(())
     }
+}
+
+/// Gives a waiting order that is not forecast its reason; `None` if it has that already.
+pub(crate) fn without_forecast(state: &State, order: &Delivery) -> Option<Transition> {
+    let outlook = match (state.mirror.orders.get(&order.id)?.screening, &state.fleet_stop) {
+        (Screening::Blocked, _) => rule::blocked(),
+        (_, Some(_)) => control::rule::stopped(),
+        (_, None) => rule::queued(order),
+    };
+    (order.waits_for != outlook.waits_for).then(|| Transition {
+        next: order.clone().expecting(outlook),
+        events: Vec::new(),
+    })
 }

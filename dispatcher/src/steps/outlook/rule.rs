@@ -82,6 +82,17 @@ pub(crate) fn blocked() -> Outlook {
     }
 }
 
+/// The outlook of an order that is too far back in the queue to be forecast.
+pub(super) fn queued(order: &Delivery) -> Outlook {
+    Outlook {
+        waits_for: Some(format!(
+            "no {} drone free; many orders are ahead",
+            order.drone_type().name()
+        )),
+        ..Outlook::default()
+    }
+}
+
 /// The outlook of an order that is not due yet: a drone of its class starts at that time from the nearest charge point.
 #[must_use]
 pub fn scheduled(order: &Delivery, zones: &ZonesConfig, rules: &Rules) -> Outlook {

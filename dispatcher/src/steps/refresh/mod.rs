@@ -10,13 +10,13 @@ use kv_client::{KvError, OpResult, Version, key_of, op};
 
 use self::gates::Gates;
 use crate::limits::{
-    FLEET_PAGE, MIRROR_DRONES_MAX, MIRROR_ORDERS_MAX, ORPHAN_AFTER_SEC, REREAD_AFTER_SEC, REREAD_MAX, SWEEP_MIN_SEC,
-    SWEEP_PER_RECORD_SEC,
+    EVICTED_EVERY_PASSES, FLEET_PAGE, MIRROR_ADMITTED_MAX, MIRROR_DRONES_MAX, MIRROR_ORDERS_MAX, ORPHAN_AFTER_SEC,
+    REREAD_AFTER_SEC, REREAD_MAX, SWEEP_MIN_SEC, SWEEP_PER_RECORD_SEC,
 };
 use crate::state::State;
 use crate::state::timer::Timer;
-use crate::steps::faults;
 use crate::steps::schedule::queue::Scheduled;
+use crate::steps::{faults, scale};
 
 /// An open entry as a sweep found it.
 struct SweptEntry {
@@ -34,6 +34,10 @@ pub(crate) struct Refresh {
     sweep_after: Option<String>,
     /// Records that the last sweep page read.
     swept: usize,
+    /// Completed passes over `open:`.
+    passes: u64,
+    /// The highest id that a sweep has listed. Ids sort by age, so higher ones are new.
+    newest_listed: String,
     /// Open entries without a readable record, and when each was first seen.
     orphans: HashMap<String, f64>,
 }
@@ -116,8 +120,8 @@ impl Refresh {
     ) -> Result<(), KvError> {
         let now = state.now();
         let mut wanted = notified;
-        // If the mirror is full, new orders are left to a later sweep, after older ones have ended.
-        let mut room = MIRROR_ORDERS_MAX.saturating_sub(state.mirror.orders.len());
+        // Orders beyond this room are left to the sweep.
+        let mut room = MIRROR_ADMITTED_MAX.saturating_sub(state.mirror.orders.len());
         wanted.retain(|id| {
             let wanted = room > 0 && !state.mirror.orders.contains_key(id);
             room -= usize::from(wanted);
@@ -128,15 +132,26 @@ impl Refresh {
         let mut has_listed_all = false;
         if self.sweep_due.is_due(now, interval_sec(self.swept)) {
             let mut entries = Vec::new();
+            let reads_evicted = self.passes.is_multiple_of(EVICTED_EVERY_PASSES) || !scale::is_saturated(state);
             if self.gates.open_orders.is_due() {
                 let is_first_page = self.sweep_after.is_none();
                 entries = self.sweep(state, scheduled).await?;
                 has_listed_all = is_first_page && self.sweep_after.is_none();
             }
             for entry in entries {
+                let is_new = entry.id > self.newest_listed;
+                if is_new {
+                    self.newest_listed.clone_from(&entry.id);
+                }
+                // A page beyond the mirror's size stays for this round's plan: see `steps::evict`.
+                let limit = if is_new || reads_evicted {
+                    MIRROR_ADMITTED_MAX + self.swept
+                } else {
+                    MIRROR_ORDERS_MAX
+                };
                 if !state.mirror.orders.contains_key(&entry.id)
                     && !scheduled.contains(&entry.id)
-                    && state.mirror.orders.len() + wanted.len() < MIRROR_ORDERS_MAX
+                    && state.mirror.orders.len() + wanted.len() < limit
                 {
                     wanted.insert(entry.id.clone());
                 }
@@ -195,6 +210,7 @@ impl Refresh {
             !in_range || present.contains(id.as_str())
         });
         scheduled.keep_listed(&first, last.as_deref(), &present);
+        self.passes += u64::from(page.next.is_none());
         self.sweep_after = page.next;
         Ok(listed)
     }

@@ -5,7 +5,9 @@ pub mod rule;
 use domain::drone::{Drone, DroneStatus};
 use kv_client::KvError;
 
+use crate::fleet::DroneChange;
 use crate::limits::RETIRE_AFTER_SEC;
+use crate::policy::{Plan, Policy, Snapshot};
 use crate::state::State;
 
 #[derive(Default)]
@@ -21,7 +23,13 @@ impl Scale {
             return Ok(());
         };
         let now = state.now();
-        let changes = rule::plan_retire(&scalable(state), &state.mirror.pending_by_type(), autoscale);
+        let pending = state.mirror.pending_by_type();
+        let mut changes = rule::plan_retire(&scalable(state), &pending, autoscale);
+        // A heavier drone may have been woken for a lighter order.
+        changes.retain(|change| {
+            let kind = state.mirror.drones[&change.drone_id].record.kind;
+            !pending.keys().any(|parcel| state.parts.rules.carries(kind, *parcel))
+        });
         if changes.is_empty() {
             self.surplus_since = None;
             return Ok(());
@@ -45,10 +53,47 @@ pub(crate) async fn wake(state: &mut State) -> Result<(), KvError> {
     state.change_drones(changes).await.map(drop)
 }
 
+/// The parked drones to wake for the orders that `plan` leaves waiting, as far as `DRONE_POOL_MAX` allows.
+pub(crate) fn plan<'a>(state: &State, snapshot: &Snapshot<'a>, plan: &mut Plan<'a>) -> Vec<DroneChange> {
+    let rules = &state.parts.rules;
+    // A plan at its limit may have left out pairs with active drones.
+    let applies = state.parts.policy == Policy::Optimal
+        && !snapshot.pending.is_empty()
+        && plan.assignments.len() < rules.max_assign_per_round;
+    let Some(autoscale) = rules.autoscale.filter(|_| applies) else {
+        return Vec::new();
+    };
+    let parked: Vec<&Drone> = (snapshot.drones.iter().copied())
+        .filter(|drone| is_parked(drone) && !state.is_faulty(drone))
+        .collect();
+    if parked.is_empty() {
+        return Vec::new();
+    }
+    let active = scalable(state)
+        .iter()
+        .filter(|drone| drone.status.is_active() && !drone.stranded)
+        .count();
+    rule::wake_for_orders(
+        snapshot,
+        plan,
+        &parked,
+        autoscale.pool_max.saturating_sub(active),
+        rules,
+    )
+}
+
+/// Returns whether a drone was woken.
+pub(crate) async fn apply(state: &mut State, changes: Vec<DroneChange>) -> Result<bool, KvError> {
+    Ok(!state.change_drones(changes).await?.is_empty())
+}
+
+fn is_parked(drone: &Drone) -> bool {
+    matches!(drone.status, DroneStatus::Inactive | DroneStatus::Retiring)
+}
+
 /// Whether a new order could only join the queue: others wait already, and no drone is free or can be woken.
 pub(crate) fn is_saturated(state: &State) -> bool {
-    let is_spare =
-        |drone: &Drone| drone.is_available() || matches!(drone.status, DroneStatus::Inactive | DroneStatus::Retiring);
+    let is_spare = |drone: &Drone| drone.is_available() || is_parked(drone);
     state.mirror.pending().next().is_some() && !scalable(state).into_iter().any(is_spare)
 }
 

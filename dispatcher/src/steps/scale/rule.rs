@@ -7,14 +7,18 @@
 //! - A class's target never exceeds its number of drones; the rest goes to other classes.
 //! - No class retires drones while one of its orders waits.
 //! - While orders of a class wait, its busy drones do not count towards its ⌈waiting × `SCALE_RATIO`⌉, as far as `DRONE_POOL_MAX` allows.
-//!   So no order waits while a drone is parked that could fly it.
+//!
+//! These counts ignore positions, batteries and heavier classes. Under `optimal`, `wake_for_orders` covers those.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 
 use domain::drone::{Drone, DroneStatus, DroneType};
 
 use crate::fleet::{Change, DroneChange};
-use crate::rules::Autoscale;
+use crate::policy::forecast::Forecast;
+use crate::policy::spare::{self, SpareDrones};
+use crate::policy::{Assignment, Plan, Promise, Snapshot};
+use crate::rules::{Autoscale, Rules};
 
 /// The counts of drones and orders of one class.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -153,6 +157,41 @@ pub fn plan_wake(drones: &[&Drone], pending: &BTreeMap<DroneType, usize>, scale:
         }
     }
     changes
+}
+
+/// Wakes up to `limit` of the `parked` drones for orders that they reach sooner than `plan` does, and promises them in `plan`.
+pub(super) fn wake_for_orders<'a>(
+    snapshot: &Snapshot<'a>,
+    plan: &mut Plan<'a>,
+    parked: &[&'a Drone],
+    limit: usize,
+    rules: &Rules,
+) -> Vec<DroneChange> {
+    let mut pairs = spare::improve(snapshot, plan, parked.iter().copied(), limit, rules);
+    if pairs.is_empty() && limit > 0 && !plan.unserved.is_empty() {
+        // A drone that must charge first is woken only if no active one could do that instead.
+        let used: HashSet<&String> = plan.pairs().map(|pair| &pair.drone_id).collect();
+        let is_unused = |drone: &&&Drone| {
+            matches!(drone.status, DroneStatus::Idle | DroneStatus::Charging) && !used.contains(&drone.id)
+        };
+        let charged = |&drone: &&'a Drone| Forecast::fully_charged(drone, snapshot.zones);
+        let mut active = SpareDrones::new(snapshot.drones.iter().filter(is_unused).map(charged));
+        let mut parked = SpareDrones::new(parked.iter().map(charged));
+        pairs = (plan.unplanned(snapshot, rules).into_iter())
+            .filter(|order| active.take(order, None, snapshot, rules).is_none())
+            .filter_map(|order| Some(Assignment::of((order, parked.take(order, None, snapshot, rules)?))))
+            .take(limit)
+            .collect();
+    }
+    plan.remove_waiting(&pairs);
+    let promises = pairs.iter().cloned().map(|pair| Promise { pair, free_in_sec: 0.0 });
+    plan.promised.extend(promises);
+    let wake = |pair: Assignment| DroneChange {
+        drone_id: pair.drone_id,
+        change: Change::Wake,
+        why: "an order waits that it can fly",
+    };
+    pairs.into_iter().map(wake).collect()
 }
 
 /// The drones to retire. The caller makes sure that the surplus has lasted a while.

@@ -10,7 +10,7 @@ use domain::no_fly::NoFly;
 use domain::zones::ZonesConfig;
 use kv_client::KvError;
 
-use crate::limits::MIRROR_ORDERS_MAX;
+use crate::limits::MIRROR_ADMITTED_MAX;
 use crate::state::State;
 use crate::state::orders::Transition;
 use crate::steps::outlook::rule as outlook;
@@ -19,7 +19,7 @@ use crate::steps::schedule::queue::Scheduled;
 /// Adds the orders that have become due to those that are to be read, as far as the mirror has room.
 pub(crate) fn with_due(state: &State, scheduled: &mut Scheduled, mut notified: BTreeSet<String>) -> BTreeSet<String> {
     let now = state.now();
-    let room = MIRROR_ORDERS_MAX.saturating_sub(state.mirror.orders.len() + notified.len());
+    let room = MIRROR_ADMITTED_MAX.saturating_sub(state.mirror.orders.len() + notified.len());
     notified.extend(std::iter::from_fn(|| scheduled.pop_due(now)).take(room));
     notified
 }

@@ -107,8 +107,8 @@ fn planted_faults_are_found() {
         (Mutant::ForgetsOuterZones, Breach::SentIntoPublishedZone, 2),
         (Mutant::BelievesGlitch, Breach::MisledByGlitch, 2),
         (Mutant::ForgetsReports, Breach::StuckUnnoticed, 4),
-        (Mutant::ForgetsReports, Breach::ChargesForEver, 5),
-        (Mutant::IgnoresFaults, Breach::TwoParcelsOnDrone, 70),
+        (Mutant::ForgetsReports, Breach::ChargesForEver, 11),
+        (Mutant::IgnoresFaults, Breach::TwoParcelsOnDrone, 182),
     ] {
         let options = Options {
             mutant: Some(mutant),
