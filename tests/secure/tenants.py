@@ -101,7 +101,8 @@ def check_services(checks, system):
             kind = route["path"].partition("/{id}")[0].removeprefix("/api/v1/")
             if "{id}" in route["path"] and kind in ids:
                 line = f"{route['method']} {route['path'].format(id=ids[kind], step='place')}"
-                got[line] = system.call(server, line, stranger, {"decision": "approve", "from": "2026-01-01"}).status
+                body = {"distribution": {}, "destinations": {"from": "2026-01-01"}, "workflows": {"decision": "approve"}}[kind]
+                got[line] = system.call(server, line, stranger, body).status
     checks.check(f"{len(got)} routes answer 404 for the things of another tenant", set(got.values()) == {404}, got)
 
     listed = str(system.call("lb", f"GET /api/v1/workflows/{run_workflow(system, keys['c'], 'GET deliveries')}", keys["c"]).body)

@@ -214,7 +214,7 @@ fn enough_operations_of_each_kind_succeed() {
 fn rings_change_in_every_way_that_is_counted() {
     let kinds = ["ring-rf", "ring-disks", "ring-asleep"].map(|name| Kind::named(name).unwrap());
     let sweep = Sweep {
-        seeds: 60,
+        seeds: 180,
         ..Sweep::new(kinds.to_vec(), FRESH_SEED)
     };
     let swept = sweep.run();
