@@ -316,7 +316,9 @@ impl<'a> Cluster<'a> {
         if self.remembered_names(report).any(|own| own == name) {
             return Ok(());
         }
-        if report.has_left() && (ring.number == 1 || !self.has(report)) {
+        // A removed node returns only through a ring change, which records its name. Otherwise a wrong URL would make it pass for a
+        // member whose disk was lost.
+        if report.has_left() {
             return Err(Mismatch::Removed);
         }
         // The name may have left the ring since.
@@ -324,7 +326,7 @@ impl<'a> Cluster<'a> {
         if documents.any(|document| document.number > ring.number) {
             return Err(Mismatch::Unnamed);
         }
-        let is_named_by_us = !report.has_left() && (self.members.is_empty() || report.cluster() == Some(self.id));
+        let is_named_by_us = self.members.is_empty() || report.cluster() == Some(self.id);
         match report.name() {
             Some(own) if is_named_by_us && own != name && ring.has_member(own) => {
                 Err(Mismatch::OtherNode(Arc::clone(own)))

@@ -34,28 +34,31 @@ fn cluster(first: u64, id: Option<ClusterId>) -> [IdentityReport; 3] {
     })
 }
 
-fn judge_as<const N: usize>(
-    names: [&str; N],
-    reports: [&IdentityReport; N],
-    known: &[IdentityReport],
-) -> Vec<Result<(), Mismatch>> {
+fn ring_of<const N: usize>(names: [&str; N]) -> Document {
     let nodes = names.map(|name| Member {
         name: name.into(),
         url: name.into(),
         seat: name.into(),
     });
-    let ring = Document::first(
+    Document::first(
         Layout {
             nodes: nodes.into(),
             rf: 2,
         },
         EPOCH,
-    );
+    )
+}
+
+fn judge_as<const N: usize>(
+    names: [&str; N],
+    reports: [&IdentityReport; N],
+    known: &[IdentityReport],
+) -> Vec<Result<(), Mismatch>> {
     let result = |verdict| match verdict {
         Verdict::Reject(mismatch) => Err(mismatch),
         _ => Ok(()),
     };
-    identify(&ring, &reports.map(Reached::Node), known)
+    identify(&ring_of(names), &reports.map(Reached::Node), known)
         .verdicts
         .into_iter()
         .map(result)
@@ -101,6 +104,26 @@ fn a_new_cluster_with_one_wrong_url_changes_nothing() {
         evaluate([&empty(1), &empty(1), &empty(2)]),
         [doubled("b"), doubled("a"), Err(Mismatch::Undecided)]
     );
+}
+
+#[test]
+fn a_removed_node_takes_a_name_only_through_a_ring_change() {
+    let id = ClusterId::Founded(1);
+    let ([a, b, _], mut ring, mut removed) = (cluster(10, Some(id)), ring_of(NAMES), empty(1));
+    ring.number = 5;
+    removed.document = Some(ring.clone());
+    removed.identity = Some(Identity {
+        cluster: id,
+        name: Some("d".into()),
+    });
+    let verdict_as_c = |ring: &Document| {
+        identify(ring, &[&a, &b, &removed].map(Reached::Node), &[])
+            .verdicts
+            .remove(2)
+    };
+    assert_eq!(verdict_as_c(&ring), Verdict::Reject(Mismatch::Removed));
+    ring.peers.push(Peer::of("c".into(), &removed.status));
+    assert!(matches!(verdict_as_c(&ring), Verdict::Assign(_)));
 }
 
 #[test]
