@@ -14,7 +14,6 @@
 use super::Action;
 use super::evidence::Evidence;
 use super::operation::{Context, FIRE_AND_FORGET, Operation, Phase};
-use super::round::Round;
 use crate::command::{Answer, Command};
 use crate::mutants::Mutant;
 use crate::paxos::ballot::Ballot;
@@ -63,18 +62,7 @@ impl Operation {
         };
         // If a fallback node (spare) served the read in place of a primary replica (home), it gets the write-back too.
         let spares = self.spares_at_once || self.round.held().any(|(rank, _)| rank >= self.members.lists.homes());
-        self.round = Round::new(self.round.number + 1, request, self.members.lists.voters());
-        // Nodes that hold it already count as acks.
-        for rank in holders {
-            self.round.holds_already(*rank);
-        }
-        self.phase = Phase::WriteBack { answer };
-        for rank in 0..self.members.lists.voters() {
-            if self.round.is_unsent(rank) && (rank < self.members.lists.homes() || spares) {
-                self.send_to(cx, rank);
-            }
-        }
-        self.set_round_timers(cx);
+        self.start_round_without(cx, Phase::WriteBack { answer }, request, spares, holders);
     }
 
     pub(super) fn on_write_back_reply(&mut self, cx: &mut Context<'_>) {

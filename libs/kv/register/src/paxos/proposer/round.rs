@@ -1,6 +1,8 @@
 //! One round of the proposer: a request to several nodes, and the tally of their replies. A node's *rank* is its index in the key's
 //! preference list, which begins with the primary replicas (*homes*).
 
+use std::cmp::Reverse;
+
 use crate::mutants::Mutant;
 use crate::paxos::ballot::Ballot;
 use crate::paxos::message::{Held, Reply, Request};
@@ -200,12 +202,13 @@ impl Round {
             .any(|slot| matches!(slot, Slot::Failed { .. }))
     }
 
-    /// The first home without a successful reply: the target of a hint.
-    pub(super) fn missing_home(&self, homes: usize) -> usize {
-        self.slots[..homes]
-            .iter()
-            .position(|slot| !matches!(slot, Slot::Acked { .. } | Slot::Held(_) | Slot::Digest(_)))
-            .unwrap_or(0)
+    /// The home that a spare stands in for: one that failed, else one that has not responded, and among equals the `likely` one.
+    pub(super) fn missing_home(&self, homes: usize, likely: Option<usize>) -> Option<usize> {
+        let is_missing = |rank: &usize| matches!(self.slots[*rank], Slot::Waiting | Slot::Failed { .. });
+        let has_failed = |rank: usize| matches!(self.slots[rank], Slot::Failed { .. });
+        (0..homes)
+            .filter(is_missing)
+            .max_by_key(|&rank| (has_failed(rank), Some(rank) == likely, Reverse(rank)))
     }
 
     /// Ranks whose requests failed or are outstanding.

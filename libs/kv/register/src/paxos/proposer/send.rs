@@ -1,6 +1,8 @@
 //! Sends a round's requests: to the key's primary replicas (*homes*) first, and with a hint to its fallback nodes (*spares*) when a home
 //! does not respond.
 
+use std::ops::Range;
+
 use super::Action;
 use super::operation::{Context, Operation, Phase, Timer};
 use super::round::Round;
@@ -8,14 +10,27 @@ use crate::paxos::message::Request;
 
 impl Operation {
     pub(super) fn start_round(&mut self, cx: &mut Context<'_>, phase: Phase, request: Request, spares: bool) {
+        self.start_round_without(cx, phase, request, spares, &[]);
+    }
+
+    /// Starts a round in which the `holders` get no request and count as acks, because they hold the state already.
+    pub(super) fn start_round_without(
+        &mut self,
+        cx: &mut Context<'_>,
+        phase: Phase,
+        request: Request,
+        spares: bool,
+        holders: &[usize],
+    ) {
+        // Spares that are called at once stand in for the home that the previous round missed.
+        let missed = spares.then(|| self.missing_home(None)).flatten();
         self.round = Round::new(self.round.number + 1, request, self.members.lists.voters());
         self.phase = phase;
-        for rank in 0..self.members.lists.homes() {
-            self.send_to(cx, rank);
+        for rank in holders {
+            self.round.holds_already(*rank);
         }
-        if spares {
-            self.send_to_spares(cx);
-        }
+        let lists = &self.members.lists;
+        self.send_to_unsent(cx, 0..if spares { lists.voters() } else { lists.homes() }, missed);
         self.set_round_timers(cx);
     }
 
@@ -33,14 +48,18 @@ impl Operation {
     }
 
     pub(super) fn send_to_spares(&mut self, cx: &mut Context<'_>) {
-        for rank in self.members.lists.homes()..self.members.lists.voters() {
+        self.send_to_unsent(cx, self.members.lists.homes()..self.members.lists.voters(), None);
+    }
+
+    fn send_to_unsent(&mut self, cx: &mut Context<'_>, ranks: Range<usize>, missed: Option<usize>) {
+        for rank in ranks {
             if self.round.is_unsent(rank) {
-                self.send_to(cx, rank);
+                self.send_to(cx, rank, missed);
             }
         }
     }
 
-    pub(super) fn send_to(&mut self, cx: &mut Context<'_>, rank: usize) {
+    fn send_to(&mut self, cx: &mut Context<'_>, rank: usize, missed: Option<usize>) {
         let mut request = self.round.request.clone();
         if matches!(self.phase, Phase::Read) && (self.full_reads()..self.members.lists.homes()).contains(&rank) {
             request = Request::ReadDigest;
@@ -48,7 +67,7 @@ impl Operation {
         if let Request::Accept { hint_for, .. } = &mut request
             && !self.members.lists.is_any_home(rank)
         {
-            let home = self.hinted_home();
+            let home = self.missing_home(missed).unwrap_or(0);
             *hint_for = Some(self.members.names[home].clone());
         }
         self.send(cx, rank, request);
@@ -63,9 +82,9 @@ impl Operation {
         });
     }
 
-    /// The home that a spare stands in for: one suspected to be down, else the first that has not responded.
-    fn hinted_home(&self) -> usize {
-        let suspected = self.members.suspected_home();
-        suspected.unwrap_or_else(|| self.round.missing_home(self.members.lists.homes()))
+    /// This round's responses count most, then the home that the previous round `missed`, then a suspicion from before the operation.
+    fn missing_home(&self, missed: Option<usize>) -> Option<usize> {
+        let likely = missed.or_else(|| self.members.suspected_home());
+        self.round.missing_home(self.members.lists.homes(), likely)
     }
 }

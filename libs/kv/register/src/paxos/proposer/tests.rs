@@ -240,3 +240,16 @@ fn without_backoff_no_random_number_is_used() {
     assert_eq!(one.pause_ms(5, true), 0);
     assert_eq!(one, before);
 }
+
+#[test]
+fn a_hint_names_the_home_that_missed_the_write() {
+    for (down, fate) in [(0, Fate::Fails), (0, Fate::Lost), (1, Fate::Fails), (1, Fate::Lost)] {
+        for command in [put("1"), cas(serde_json::Value::Null, "1")] {
+            let mut cluster = Cluster::new();
+            cluster.fate = Box::new(move |rank, _| if rank == down { fate } else { Fate::Arrives });
+            answer(cluster.run(&mut coordinator(1), command.clone(), never(1)));
+            let expected = Some(format!("n{down}").into());
+            assert_eq!(cluster.record(2).hint_for, expected, "{fate:?}, {command:?}");
+        }
+    }
+}
