@@ -51,7 +51,7 @@ pub(crate) const LINGER: Duration = Duration::from_secs(1);
 /// The same limit if the client keeps sending. What it sends is read and dropped.
 pub(crate) const LINGER_MAX: Duration = Duration::from_secs(5);
 
-/// How long one lookup of a name may take.
+/// The longest wait for one lookup of a name.
 pub(crate) const RESOLVE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Shortest pause before a lookup that a wrong peer causes.

@@ -12,12 +12,11 @@ use futures_util::FutureExt;
 use http::{HeaderValue, Method, Request, Response, header};
 use http_body_util::{BodyExt, Full};
 use http_client::addressee::{FOR_HEADER, wrong_peer};
-use http_client::{Credentials, MAX_BUFFER_BYTES, lookup, with_causes};
+use http_client::{Credentials, MAX_BUFFER_BYTES, connect, lookup, with_causes};
 use hyper::body::{Body, Incoming};
 use hyper::client::conn::http1::{Builder, SendRequest};
 use hyper_util::rt::TokioIo;
 use register::identity::IDENTITY_HEADER;
-use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
 
 /// The longest silence in an envelope to a fast node, or in a call that does not write.
@@ -128,10 +127,7 @@ impl Connection {
         let cannot = |error: &dyn fmt::Display| PostError::unsent(format!("cannot connect: {error}"));
         let late = |limit: Duration| PostError::unsent(format!("no connection within {} ms", limit.as_millis()));
         let addrs = lookup(authority, LOOKUP_TIMEOUT).await.map_err(|e| cannot(&e))?;
-        let socket = timeout(CONNECT_TIMEOUT, TcpStream::connect(&*addrs)).await;
-        let socket = socket.map_err(|_| late(CONNECT_TIMEOUT))?.map_err(|e| cannot(&e))?;
-        // Envelopes are whole messages: waiting for more to send would only add delay.
-        socket.set_nodelay(true).map_err(|e| cannot(&e))?;
+        let socket = connect(&addrs, CONNECT_TIMEOUT).await.map_err(|e| cannot(&e))?;
         let host = authority.rsplit_once(':').map_or(authority, |(host, _)| host);
         let stream = timeout(TLS_TIMEOUT, credentials.tls.connect_internal(socket, host)).await;
         let stream = stream.map_err(|_| late(TLS_TIMEOUT))?.map_err(|e| cannot(&e))?;

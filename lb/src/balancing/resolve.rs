@@ -27,16 +27,14 @@ pub trait Resolver: Send + Sync + 'static {
     fn resolve<'a>(&'a self, target: &'a Target) -> Lookup<'a>;
 }
 
-/// The system's resolver.
+/// The system's resolver. A late lookup continues and serves the next call, as glibc turns to its second nameserver only after 5 s.
 #[derive(Debug, Clone, Copy)]
 pub struct SystemResolver;
 
 impl Resolver for SystemResolver {
     fn resolve<'a>(&'a self, target: &'a Target) -> Lookup<'a> {
-        Box::pin(async move {
-            let found = tokio::net::lookup_host((target.host.as_str(), target.port)).await?;
-            Ok(found.collect())
-        })
+        let authority = format!("{}:{}", target.host, target.port);
+        Box::pin(async move { http_client::lookup(&authority, RESOLVE_TIMEOUT).await })
     }
 }
 

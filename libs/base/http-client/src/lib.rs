@@ -12,6 +12,7 @@
 
 pub mod addressee;
 mod check;
+mod connect;
 mod connector;
 mod error;
 mod lookup;
@@ -35,6 +36,7 @@ pub use tls::Tls;
 pub use url::Url;
 
 pub use crate::check::{ConnectionCheck, NewConnection, Pending};
+pub use crate::connect::connect;
 use crate::connector::{Connector, Peers};
 pub use crate::error::{Error, with_causes};
 pub use crate::lookup::lookup;

@@ -236,11 +236,6 @@ async fn read_body(mut response: Response, body: &mut Vec<u8>, max_bytes: usize)
 }
 
 async fn connect_to(addresses: &[SocketAddr]) -> Result<TcpStream, SendError> {
-    match timeout(CONNECT_TIMEOUT, TcpStream::connect(addresses)).await {
-        Ok(connected) => connected.map_err(|error| SendError::NoConnection(error.to_string())),
-        Err(_) => Err(SendError::NoConnection(format!(
-            "none within {} s",
-            CONNECT_TIMEOUT.as_secs()
-        ))),
-    }
+    let connected = http_client::connect(addresses, CONNECT_TIMEOUT).await;
+    connected.map_err(|error| SendError::NoConnection(error.to_string()))
 }

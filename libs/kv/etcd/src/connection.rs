@@ -1,6 +1,7 @@
 //! gRPC over one HTTP/2 connection. Callers set the time limits.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use futures_util::future::BoxFuture;
@@ -11,12 +12,13 @@ use http::{HeaderMap, HeaderValue, Request, Uri, Version};
 use percent_encoding::percent_decode;
 use prost::Message;
 use tls::{Stream, Tls};
-use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 
 use crate::Error;
 use crate::messages::{AuthenticateRequest, Call};
 
+/// How long a caller waits for a connection.
+pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// The flow-control window. A page of 1,000 values needs no second round trip.
 const WINDOW_BYTES: u32 = 8 << 20;
 const MESSAGE_MAX_BYTES: usize = 48 << 20;
@@ -78,8 +80,8 @@ impl Connection {
     }
 
     async fn handshake(address: &str, tls: Option<&Tls>) -> Result<Self, Box<dyn std::error::Error + Send + Sync>> {
-        let socket = TcpStream::connect(address).await?;
-        socket.set_nodelay(true)?;
+        let addrs = http_client::lookup(address, CONNECT_TIMEOUT).await?;
+        let socket = http_client::connect(&addrs, CONNECT_TIMEOUT).await?;
         let address: Authority = address.parse()?;
         let (scheme, stream) = match tls {
             Some(tls) => (Scheme::HTTPS, tls.connect_http2(socket, address.host()).await?),

@@ -8,10 +8,9 @@ use std::time::{Duration, Instant};
 use futures_util::future::{BoxFuture, FutureExt as _, Shared};
 use tokio::time::timeout;
 
+use crate::connection::CONNECT_TIMEOUT;
 use crate::{Backoff, Connection, Error, Security};
 
-/// How long a caller waits for a connection.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// A log-in outlasts its callers. Otherwise a busy member would get the next one while it still hashes for the last.
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// The pause after a log-in that failed or did not last.

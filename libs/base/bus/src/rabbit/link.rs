@@ -11,7 +11,7 @@ use std::time::Duration;
 use async_compat::Compat;
 use futures_util::StreamExt;
 use lapin::options::{BasicPublishOptions, ConfirmSelectOptions};
-use lapin::tcp::{AMQPUriTcpExt, AsyncTcpStream};
+use lapin::tcp::AsyncTcpStream;
 use lapin::types::FieldTable;
 use lapin::uri::{AMQPScheme, AMQPUri};
 use lapin::{BasicProperties, Channel, Confirmation, Connection, ConnectionProperties, Event};
@@ -110,14 +110,16 @@ pub(super) async fn open(uri: &AMQPUri, queues: QueueType, tls: &Tls) -> Result<
     let connecting = Connection::connector(
         uri.clone(),
         runtime,
-        async move |uri, runtime| {
+        async move |uri, _| {
             let connecting = async {
-                match uri.scheme {
-                    AMQPScheme::AMQP => uri.connect_async(&runtime).await,
-                    AMQPScheme::AMQPS => Ok(AsyncTcpStream::Plain(Compat::new(
-                        tunnel::open(&uri.authority, &tls).await?,
-                    ))),
-                }
+                let authority = format!("{}:{}", uri.authority.host, uri.authority.port);
+                let addrs = http_client::lookup(&authority, TCP_CONNECT_TIMEOUT).await?;
+                let socket = http_client::connect(&addrs, TCP_CONNECT_TIMEOUT).await?;
+                let socket = match uri.scheme {
+                    AMQPScheme::AMQP => socket,
+                    AMQPScheme::AMQPS => tunnel::open(socket, &uri.authority, &tls).await?,
+                };
+                std::io::Result::Ok(AsyncTcpStream::Plain(Compat::new(socket)))
             };
             let stream = timeout(TCP_CONNECT_TIMEOUT, connecting).await.map_err(|_| {
                 std::io::Error::new(

@@ -9,10 +9,8 @@ use lapin::uri::AMQPAuthority;
 use service::tls::Tls;
 use tokio::net::{TcpStream, UnixStream};
 
-/// Connects to the broker. The connection ends when either side closes it.
-pub(super) async fn open(broker: &AMQPAuthority, tls: &Tls) -> io::Result<TcpStream> {
-    let socket = TcpStream::connect((broker.host.as_str(), broker.port)).await?;
-    socket.set_nodelay(true)?;
+/// Adds TLS to a connection to the broker. It ends when either side closes it.
+pub(super) async fn open(socket: TcpStream, broker: &AMQPAuthority, tls: &Tls) -> io::Result<TcpStream> {
     let (mut from_broker, mut to_broker) = tokio::io::split(tls.connect(socket, &broker.host).await?);
     let (mut ours, lapins) = UnixStream::pair()?;
     tokio::spawn(async move {
