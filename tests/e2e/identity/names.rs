@@ -85,16 +85,37 @@ async fn a_kvfront_leaves_wrong_peers_that_keep_running() {
 }
 
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
+fn slow_dns_library(dir: &std::path::Path, delay_ms: u32) -> String {
+    let library = dir.join("slow_dns.so").display().to_string();
+    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/e2e/identity/slow_dns.c");
+    let built = std::process::Command::new("cc")
+        .args(["-shared", "-fPIC", "-o", &library, source, "-ldl"])
+        .arg(format!("-DDELAY_MS={delay_ms}"))
+        .status();
+    assert!(built.expect("a C compiler").success());
+    library
+}
+
+/// glibc turns to its second nameserver after 5 s.
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+#[tokio::test]
+async fn lb_finds_its_target_although_the_first_nameserver_is_down() {
+    let dir = tempfile::tempdir().expect("a temporary folder");
+    let library = slow_dns_library(dir.path(), 5_500);
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+    let target = format!("http://localhost:{}", listener.local_addr().expect("an address").port());
+    tokio::spawn(axum::serve(listener, axum::Router::new().fallback(async || "{}")).into_future());
+    let lb = Process::server("lb", &[("TARGET_URL", &target), ("LD_PRELOAD", &library)]);
+    let (http, url) = (client(), format!("{}/drones", lb.url()));
+    wait_until(HUNG_AFTER, "lb forwards", async || ok(http.get(&url)).await).await;
+}
+
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_kvfront_connects_although_dns_is_slow() {
     let _turn = turn().await;
     let dir = tempfile::tempdir().expect("a temporary folder");
-    let library = dir.path().join("slow_dns.so").display().to_string();
-    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/e2e/identity/slow_dns.c");
-    let built = std::process::Command::new("cc")
-        .args(["-shared", "-fPIC", "-o", &library, source, "-ldl"])
-        .status();
-    assert!(built.expect("a C compiler").success());
+    let library = slow_dns_library(dir.path(), 700);
     let node = store(dir.path(), "a");
     let backends = format!("a={}", node.url().replace("127.0.0.1", "localhost"));
     let settings = [("BACKENDS", &*backends), ("RF", "1"), ("LD_PRELOAD", &library)];
