@@ -175,15 +175,27 @@ fn place(point: Point) -> geo::Point {
     ))
 }
 
+/// The mean, and half the range.
+fn mean_and_spread(mut values: Vec<f64>) -> (f64, f64) {
+    values.sort_by(f64::total_cmp);
+    let mean = values.iter().sum::<f64>() / values.len() as f64;
+    (mean, (values[values.len() - 1] - values[0]) / 2.0)
+}
+
 /// Prints a row for each value of `REPOSITION`. Returns whether both means agree.
 #[expect(clippy::print_stdout, reason = "the rows are the output")]
-async fn agrees(fleet: Fleet, utilisation: f64, orders: usize) -> bool {
-    let trial = Trial::new(fleet, DRONES, utilisation, orders, 1);
+async fn agrees(fleet: Fleet, utilisation: f64, orders: usize, seeds: u64) -> bool {
     let mut is_close = true;
     for repositions in [false, true] {
-        let (simulated, flown) = (trial.simulated_min(repositions), trial.flown_min(repositions).await);
+        let (mut simulated, mut flown) = (Vec::new(), Vec::new());
+        for seed in 1..=seeds {
+            let trial = Trial::new(fleet, DRONES, utilisation, orders, seed);
+            simulated.push(trial.simulated_min(repositions));
+            flown.push(trial.flown_min(repositions).await);
+        }
+        let ((simulated, _), (flown, spread)) = (mean_and_spread(simulated), mean_and_spread(flown));
         let (pct, setting) = ((flown / simulated - 1.0) * 100.0, u8::from(repositions));
-        println!("| {fleet:?} | {utilisation} | {setting} | {simulated:.2} | {flown:.2} | {pct:+.1}% |");
+        println!("| {fleet:?} | {utilisation} | {setting} | {simulated:.2} | {flown:.2} ± {spread:.2} | {pct:+.1}% |");
         is_close &= pct.abs() <= DIFFERENCE_MAX_PCT;
     }
     is_close
@@ -191,7 +203,7 @@ async fn agrees(fleet: Fleet, utilisation: f64, orders: usize) -> bool {
 
 #[tokio::test]
 async fn the_mean_is_that_of_simulate_with_and_without_repositioning() {
-    assert!(agrees(Fleet::Plain, 0.5, 120).await);
+    assert!(agrees(Fleet::Plain, 0.5, 120, 1).await);
 }
 
 /// `cargo test -p dispatcher --test dispatch -- --ignored --nocapture as_simulated`
@@ -205,7 +217,7 @@ async fn the_means_of_long_runs() {
         (Fleet::ClassesAndBatteries, 0.5),
         (Fleet::Plain, 0.7),
     ] {
-        is_close &= agrees(fleet, utilisation, 1_000).await;
+        is_close &= agrees(fleet, utilisation, 1_000, 3).await;
     }
     assert!(is_close);
 }
