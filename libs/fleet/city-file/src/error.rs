@@ -1,4 +1,4 @@
-//! Why files are rejected.
+//! Errors that reject city files.
 
 use domain::geo::{Bounds, Point};
 use domain::zones::ZonesError;
@@ -9,13 +9,13 @@ use crate::place::Place;
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 #[error("{place}: {reason}")]
 pub struct Error {
-    /// Where the fault is.
+    /// The file and feature.
     pub place: Place,
-    /// What it is.
+    /// The cause.
     pub reason: Box<Reason>,
 }
 
-/// What is wrong.
+/// The cause of an [`Error`].
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 pub enum Reason {
     /// Bytes that are not text.
@@ -30,7 +30,7 @@ pub enum Reason {
     /// A known format that is not supported.
     #[error("this is {what}; expected GeoJSON, ED-269 or ED-318: {fix}")]
     Format {
-        /// What it is.
+        /// The format's name.
         what: &'static str,
         /// How to convert it.
         fix: &'static str,
@@ -53,15 +53,15 @@ pub enum Reason {
     Value {
         /// Its path within the feature.
         field: String,
-        /// What was given.
+        /// The given value.
         got: String,
-        /// What would do.
+        /// The expected value.
         expected: &'static str,
     },
     /// A name that would lose a zone or a charger if it were ignored.
     #[error("\"{got}\" is unknown; did you mean \"{meant}\"?")]
     Misspelt {
-        /// What was given.
+        /// The given value.
         got: String,
         /// The nearest known name.
         meant: &'static str,
@@ -91,7 +91,7 @@ pub enum Reason {
         at.lat, at.lon, area.lat_min, area.lat_max, area.lon_min, area.lon_max
     )]
     FarCharger {
-        /// Where it is.
+        /// Its position.
         at: Point,
         /// Its distance from the rectangle around the area.
         km: f64,
@@ -108,7 +108,7 @@ pub enum Reason {
     ChargerInZone {
         /// The charger.
         charger: Place,
-        /// Where it is.
+        /// Its position.
         at: Point,
     },
     /// Two chargers at one place.

@@ -1,4 +1,4 @@
-//! Reads a city from the files that a team has: our own format, plain GeoJSON, and geozones in ED-269 and ED-318.
+//! Reads a city from files: our own format, plain GeoJSON, and geozones in ED-269 and ED-318.
 //!
 //! - What cannot be represented errs on the safe side: a zone only grows, in space and in time.
 //! - Whatever is left out, assumed or widened is in the [`Report`]. An [`Error`] names file, feature and reason.
@@ -6,12 +6,12 @@
 //! - A zone that cannot be read rejects its file only if it may concern the area.
 //! - The work is bounded by [`BYTES_MAX`], [`FEATURES_MAX`] and [`CORNERS_MAX`]. There is no I/O and no clock.
 //!
-//! `parse` turns documents into the features of `found`. `build` decides what the area is, and makes the city.
+//! `parse` turns documents into the features of `parsed`. `build` decides what the area is, and makes the city.
 
 mod build;
 mod error;
-mod found;
 mod parse;
+mod parsed;
 mod place;
 mod reach;
 mod report;
@@ -23,7 +23,7 @@ use domain::zones::ZonesConfig;
 use crate::build::Detour;
 
 pub use error::{Error, Reason};
-pub use found::Role;
+pub use parsed::Role;
 pub use place::Place;
 pub use reach::Reach;
 pub use report::{Note, NoteKind, Report, Warning};
@@ -32,16 +32,16 @@ pub use source::{Choices, Source, bundle};
 /// The name of a [`Source`] that is the body of a request, which may have fewer unknown fields than a file.
 pub const REQUEST_BODY: &str = "body";
 
-/// Most bytes of all files together, as UTF-8.
+/// Maximum bytes in all files together, as UTF-8.
 pub const BYTES_MAX: usize = 32 << 20;
 
-/// Most features of all files together, including those outside the area.
+/// Maximum number of features of all files together, including those outside the area.
 pub const FEATURES_MAX: usize = 20_000;
 
-/// Most corners of all files together, including those outside the area. A circle counts with its polygon.
+/// Maximum number of corners of all files together, including those outside the area. A circle counts with its polygon.
 pub const CORNERS_MAX: usize = 1_000_000;
 
-/// What [`read`] needs besides the files.
+/// The inputs of [`read`] besides the files.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Options {
     /// The name of the city. It takes precedence over any name in the files.
@@ -55,7 +55,7 @@ pub struct Options {
 pub struct Import {
     /// The city.
     pub city: ZonesConfig,
-    /// Its figures, and what was left out or assumed.
+    /// Its statistics, and what was left out or assumed.
     pub report: Report,
 }
 
@@ -70,7 +70,7 @@ impl Import {
 /// Reads a city from `files`. The area, chargers or zones that they lack are those of `current`, as far as they lie in the new area.
 ///
 /// # Errors
-/// The first thing that cannot be used.
+/// The first invalid file or feature.
 pub fn read(files: &[Source], current: &ZonesConfig, options: &Options) -> Result<Import, Error> {
     build::city(parse::files(files)?, current, options, Detour::DEFAULT).map(|(import, _)| import)
 }
@@ -79,7 +79,7 @@ pub fn read(files: &[Source], current: &ZonesConfig, options: &Options) -> Resul
 /// Also returns the warnings among the notes of the report.
 ///
 /// # Errors
-/// The first thing that cannot be used.
+/// The first invalid file or feature.
 pub fn read_for_fleet(
     files: &[Source],
     current: &ZonesConfig,

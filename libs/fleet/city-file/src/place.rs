@@ -1,4 +1,4 @@
-//! Where something stands in the files, for messages.
+//! A location in the input files, for messages.
 
 use std::fmt;
 use std::sync::Arc;
@@ -24,7 +24,7 @@ impl Place {
         let skipped = name.chars().count().saturating_sub(SHOWN_MAX_CHARS);
         let end: String = name.chars().skip(skipped).collect();
         Self {
-            file: shown(&end).into(),
+            file: excerpt(&end).into(),
             ..Self::default()
         }
     }
@@ -50,14 +50,14 @@ impl fmt::Display for Place {
             write!(f, ", {}", self.path)?;
         }
         match &self.name {
-            Some(name) => write!(f, " \"{}\"", shown(name)),
+            Some(name) => write!(f, " \"{}\"", excerpt(name)),
             None => Ok(()),
         }
     }
 }
 
 /// The beginning of a user's text, on one line and without control characters.
-pub(crate) fn shown(text: &str) -> String {
+pub(crate) fn excerpt(text: &str) -> String {
     let words = text.split(|c: char| c.is_whitespace() || c.is_control());
     let words: Vec<_> = words.filter(|word| !word.is_empty()).take(SHOWN_MAX_CHARS).collect();
     shorten::to_chars(&words.join(" "), SHOWN_MAX_CHARS)

@@ -9,10 +9,10 @@ use serde::Serialize;
 
 use crate::shape::Shape;
 
-/// Most places to which a route is searched.
+/// Maximum number of places to which a route is searched.
 const ROUTED_MAX: usize = 1_000;
 
-/// Most chargers that are tried for one place, the nearest first.
+/// Maximum number of chargers tried for one place, the nearest first.
 const TRIED_MAX: usize = 32;
 
 /// The share of the area to which a drone can fly from an open charger, and back, on one battery. It is estimated from sample points.

@@ -1,4 +1,4 @@
-//! What was read, and what was left out, assumed or widened.
+//! The import report: statistics of the city, and notes on what was left out, assumed or widened.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::shape::Shape;
 
-/// Most items that one note lists.
+/// Maximum number of items that one note lists.
 const ITEMS_MAX: usize = 20;
 
 /// Marks a warning for people.
@@ -167,7 +167,7 @@ impl NoteKind {
 #[derive(Debug, Default)]
 pub(crate) struct Notes {
     by_kind: BTreeMap<NoteKind, Note>,
-    /// Warnings of kinds that are not always one. They have no kinds of their own, because released clients reject new ones.
+    /// Kinds that are warnings in this report only. Such warnings have no kinds of their own, because released clients reject new ones.
     escalated: BTreeSet<NoteKind>,
 }
 
@@ -277,7 +277,7 @@ impl Note {
             .rev()
             .filter(|zone| !new.no_fly.zones().contains(zone))
         {
-            let name = crate::place::shown(zone.name.as_deref().unwrap_or("(no name)"));
+            let name = crate::place::excerpt(zone.name.as_deref().unwrap_or("(no name)"));
             notes.add(NoteKind::Removed, format_args!("the no-fly zone \"{name}\""));
         }
         notes.into_list().pop()
@@ -285,7 +285,7 @@ impl Note {
 }
 
 impl Report {
-    /// The figures of a city, without notes.
+    /// The statistics of a city, without notes.
     #[must_use]
     pub fn of(city: &ZonesConfig) -> Self {
         let (area, zones) = (Shape::area_of(city), city.no_fly.zones());
@@ -307,7 +307,7 @@ impl Report {
 
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let name = self.name.as_deref().map(crate::place::shown);
+        let name = self.name.as_deref().map(crate::place::excerpt);
         let (middle, km2) = (self.bounds.center(), self.area_km2);
         writeln!(f, "city          {}", name.as_deref().unwrap_or("(no name)"))?;
         writeln!(

@@ -1,4 +1,4 @@
-//! Polygons with the questions that reading a city asks of them, also across longitude 180°.
+//! Polygon and rectangle operations for importing a city, also across longitude 180°.
 
 use domain::city::Outline;
 use domain::geo::{Bounds, EARTH_RADIUS_KM, Point, lon_near};
@@ -16,7 +16,7 @@ pub(crate) const KM_PER_DEGREE: f64 = EARTH_RADIUS_KM * std::f64::consts::PI / 1
 /// About how many points are spread over a shape's rectangles to sample it.
 const SAMPLES: f64 = 10_000.0;
 
-/// Most samples along one side of a polygon, so that a thin one takes no longer.
+/// Maximum number of samples along one side of a polygon, so that a thin one takes no longer.
 const SIDE_SAMPLES_MAX: u16 = 1_000;
 
 /// Degrees as a plane, with the longitudes nearest to one meridian.
@@ -111,7 +111,7 @@ impl Shape {
     }
 
     /// Whether it has a point in common with `outline`.
-    pub(crate) fn meets(&self, outline: &Outline) -> bool {
+    pub(crate) fn intersects(&self, outline: &Outline) -> bool {
         let rect = self.frame.rect(outline);
         if !rect.intersects(&self.rect) {
             return false;

@@ -6,7 +6,7 @@ use text::TextError;
 
 use crate::BYTES_MAX;
 use crate::error::{Error, Reason};
-use crate::found::Role;
+use crate::parsed::Role;
 use crate::place::Place;
 
 const TOO_LARGE: Reason = Reason::Limit {
@@ -104,7 +104,7 @@ pub(crate) fn check_size(files: &[Source]) -> Result<(), Error> {
     }
 }
 
-/// The files as one JSON array that keeps their names. [`crate::read`] makes the same of it as of the files.
+/// The files as one JSON array that keeps their names. [`crate::read`] gives the same result for it as for the files.
 ///
 /// # Errors
 /// If they are too large, or one is not JSON.

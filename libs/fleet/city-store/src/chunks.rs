@@ -1,4 +1,4 @@
-//! A text cut into chunks: their keys, their checksum, and how they are read.
+//! The chunks that hold a large city's geometry: their keys, checksum and reading. The *head*, the value of `zones_config`, refers to them.
 
 use std::fmt;
 
@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::problem::Problem;
 use crate::source::Source;
 
-/// Most text in one chunk. It is far below the KV's largest value, so that a chunk does not hold up the requests behind it.
+/// The maximum size of a chunk. It is far below the KV's largest value, so that a chunk does not hold up the requests behind it.
 const CHUNK_BYTES: usize = 128 * 1024;
 
 /// How many failed reads one pass over the chunks repeats. Starting again after each would never end on a busy KV.
@@ -19,13 +19,13 @@ const RETRIES_MAX: u32 = 3;
 /// Largest geometry, in bytes of JSON.
 pub(crate) const GEOMETRY_MAX_BYTES: usize = 64 << 20;
 
-/// Most chunks that are read. Cuts fall between characters, so the largest geometry may need one more than its size implies.
+/// Maximum number of chunks read. Cuts fall between characters, so the largest geometry may need one more than its size implies.
 const COUNT_MAX: usize = GEOMETRY_MAX_BYTES / CHUNK_BYTES + 1;
 
 /// Longest [`SetId`].
 const ID_MAX_CHARS: usize = 64;
 
-/// How a [`SetId`] begins that was written while there was no head.
+/// The `BASE` of a [`SetId`] that was written while there was no head.
 const NO_BASE: &str = "first";
 
 /// Names the chunks of one write: `BASE-RANDOM`, where `BASE` stands for the version of the head that the write is to replace.
@@ -70,12 +70,13 @@ impl SetId {
         id.to_owned().try_into().ok()
     }
 
-    /// What its keys begin with.
+    /// The prefix of its keys.
     pub(crate) fn prefix(&self) -> String {
         format!("{ZONES_GEOMETRY_PREFIX}{self}:")
     }
 
-    /// Whether its writer's CAS may still succeed, while the head has the version `current`. A version never returns, but absence does.
+    /// Whether its writer's CAS may still succeed, while the head has the version `current`. A version never recurs, but the head can be absent
+    /// again.
     pub(crate) fn may_become_current(&self, current: Option<&Version>) -> bool {
         let base = self.0.split('-').next();
         base == Some(NO_BASE) || base == current.map(name_of).as_deref()

@@ -1,4 +1,4 @@
-//! Follows the city in the KV, and keeps the last good one.
+//! Polls the city in the KV: the *head* (`zones_config`), or while that is unusable the *fallback*, a copy of the last good head.
 
 use std::sync::Arc;
 
@@ -8,12 +8,12 @@ use futures_util::future::BoxFuture;
 use kv_client::KvError;
 
 use crate::head::Head;
-use crate::load::{self, Known, Loaded, Reading};
+use crate::load::{self, CachedCities, LoadResult, Loaded};
 use crate::snapshot::{Origin, Snapshot};
 use crate::source::Source;
 use crate::work::Size;
 
-/// The city as one program knows it. While nothing changes, a refresh is one read and a comparison of versions.
+/// One program's cached city. While nothing changes, a refresh is one read and a comparison of versions.
 #[derive(Debug)]
 pub struct Follower {
     snapshot: Snapshot,
@@ -21,8 +21,8 @@ pub struct Follower {
     used: Loaded,
     /// A city that this program has stored itself, and expects to read next.
     expected: Option<Loaded>,
-    head: Option<Reading>,
-    fallback: Option<Reading>,
+    head: Option<LoadResult>,
+    fallback: Option<LoadResult>,
     copy: FallbackCopy,
 }
 
@@ -35,7 +35,7 @@ enum FallbackCopy {
 }
 
 impl Follower {
-    /// A follower that has read nothing. `default` counts if the KV turns out to have no city.
+    /// A follower that has read nothing. `default` is used if the KV turns out to have no city.
     #[must_use]
     pub fn new(default: ZonesConfig) -> Self {
         let used = Loaded {
@@ -59,7 +59,7 @@ impl Follower {
         }
     }
 
-    /// What the last refresh found.
+    /// The result of the last refresh.
     #[must_use]
     pub fn snapshot(&self) -> &Snapshot {
         &self.snapshot
@@ -78,7 +78,7 @@ impl Follower {
         })
     }
 
-    /// Saves the next refresh the reading of a city that [`store`](crate::store) has returned.
+    /// Caches a city that [`store`](crate::store) has returned, so that the next refresh need not load it.
     pub fn expect(&mut self, stored: Loaded) {
         self.expected = Some(stored);
     }
@@ -86,7 +86,7 @@ impl Follower {
     /// Makes a refresh verify the chunks again, unless that was done a moment ago. The head's version does not show their loss.
     pub fn doubt_chunks(&mut self) {
         if let Some(head) = &mut self.head {
-            head.is_in_doubt = head.outcome.is_ok();
+            head.needs_recheck = head.outcome.is_ok();
         }
     }
 
@@ -123,7 +123,7 @@ impl Follower {
         }
         let has_another_city = match &self.head {
             _ if self.fallback.is_some() => true,
-            Some(head) => head.is_broken_in_chunks(),
+            Some(head) => head.has_bad_chunks(),
             // Chunks without a head: the first city is being stored.
             None => source.has_keys(ZONES_GEOMETRY_PREFIX).await?,
         };
@@ -134,19 +134,25 @@ impl Follower {
         })
     }
 
-    async fn read_head(&self, source: &dyn Source) -> Result<Option<Reading>, KvError> {
+    async fn read_head(&self, source: &dyn Source) -> Result<Option<LoadResult>, KvError> {
         let (trusted, parsed) = (self.expected.as_ref(), &self.used);
-        load::read(source, ZONES_CONFIG, self.head.as_ref(), Known { trusted, parsed }).await
+        load::read(
+            source,
+            ZONES_CONFIG,
+            self.head.as_ref(),
+            CachedCities { trusted, parsed },
+        )
+        .await
     }
 
     /// Usually the fallback is the city in use, and then its chunks do not matter.
-    async fn read_fallback(&self, source: &dyn Source) -> Result<Option<Reading>, KvError> {
+    async fn read_fallback(&self, source: &dyn Source) -> Result<Option<LoadResult>, KvError> {
         let (trusted, parsed) = (Some(&self.used), &self.used);
         load::read(
             source,
             ZONES_FALLBACK,
             self.fallback.as_ref(),
-            Known { trusted, parsed },
+            CachedCities { trusted, parsed },
         )
         .await
     }
@@ -217,6 +223,6 @@ impl Follower {
     }
 }
 
-fn usable(reading: Option<&Reading>) -> Option<Loaded> {
-    reading?.outcome.as_ref().ok().cloned()
+fn usable(result: Option<&LoadResult>) -> Option<Loaded> {
+    result?.outcome.as_ref().ok().cloned()
 }

@@ -1,4 +1,4 @@
-//! The value of `zones_config`, and how a city is divided between it and the chunks.
+//! The *head*, which is the value of `zones_config`, and how a city is divided between it and the chunks.
 
 use std::fmt;
 
@@ -12,7 +12,7 @@ use serde_json::Value;
 use crate::chunks::{Chunks, sha256};
 use crate::problem::Problem;
 
-/// Most geometry that stays in the head, in bytes of JSON. Drones may read the head several times a second.
+/// The largest geometry that stays in the head, in bytes of JSON. Drones may read the head several times a second.
 const INLINE_MAX_BYTES: usize = 64 * 1024;
 
 /// A short text that changes with the city, and is the same in every program.
@@ -43,7 +43,7 @@ struct Geometry {
     no_fly: Vec<NoFlyZone>,
 }
 
-/// A city as it is written.
+/// A city, split into head and chunks for writing.
 pub(crate) struct Divided {
     pub(crate) head: Head,
     /// The chunks with their texts; `None` for a small city.

@@ -7,7 +7,7 @@
 //! | `zones_geometry:ID:N` | chunk N of a geometry. Every write has a new ID, so chunks never change |
 //! | `zones_geometry:ID:spare:N` | a copy for `zones_fallback`, so that a damaged chunk does not take the last good city with it |
 //!
-//! Promises:
+//! Guarantees:
 //! - A reader gets one whole city, never parts of two: [`store`] writes the chunks first, and then switches the head.
 //! - Only [`store`] writes `zones_config`, and only over the version that its caller has seen.
 //! - While the head cannot be used, every [`Follower`] uses the fallback and has a [`Problem`].

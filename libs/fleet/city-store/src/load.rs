@@ -1,4 +1,4 @@
-//! Reads the city under one key, and does again only what has changed.
+//! Loads the city from one key's value (a *head*) and its chunks, and reuses earlier results where nothing has changed.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,7 +18,7 @@ const ATTEMPTS_MAX: u32 = 4;
 /// Chunks that were missing or damaged are read again after this time.
 const RETRY_AFTER: Duration = Duration::from_secs(5);
 
-/// The least that a corner takes in JSON, roughly. It turns the length of a head into a number of corners.
+/// The minimum size of a corner in JSON, roughly. It turns the length of a head into a number of corners.
 const CORNER_BYTES: usize = 32;
 
 /// A checked city with its head.
@@ -28,30 +28,30 @@ pub struct Loaded {
     pub(crate) city: Arc<ZonesConfig>,
 }
 
-/// What one version of a key holds.
+/// The result of loading one version of a key.
 #[derive(Debug, Clone)]
-pub(crate) struct Reading {
+pub(crate) struct LoadResult {
     pub(crate) version: Version,
     pub(crate) outcome: Result<Loaded, Problem>,
     read_at: Instant,
     /// Whether to read the chunks again although they were intact.
-    pub(crate) is_in_doubt: bool,
+    pub(crate) needs_recheck: bool,
 }
 
-impl Reading {
-    fn holds_for(&self, version: &Version) -> bool {
-        let may_change = self.is_in_doubt || self.is_broken_in_chunks();
+impl LoadResult {
+    fn is_current_for(&self, version: &Version) -> bool {
+        let may_change = self.needs_recheck || self.has_bad_chunks();
         self.version == *version && !(may_change && self.read_at.elapsed() >= RETRY_AFTER)
     }
 
-    pub(crate) fn is_broken_in_chunks(&self) -> bool {
+    pub(crate) fn has_bad_chunks(&self) -> bool {
         self.outcome.as_ref().is_err_and(Problem::is_in_chunks)
     }
 }
 
 /// Cities that a reader has already, so that a head which equals theirs costs less.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Known<'a> {
+pub(crate) struct CachedCities<'a> {
     /// Its chunks are neither read nor parsed.
     pub(crate) trusted: Option<&'a Loaded>,
     /// Its chunks are verified, but not parsed.
@@ -62,28 +62,28 @@ pub(crate) struct Known<'a> {
 pub(crate) async fn read(
     source: &dyn Source,
     key: &str,
-    last: Option<&Reading>,
-    known: Known<'_>,
-) -> Result<Option<Reading>, KvError> {
+    last: Option<&LoadResult>,
+    cached: CachedCities<'_>,
+) -> Result<Option<LoadResult>, KvError> {
     let mut next = source.read(key).await?;
     for _ in 0..ATTEMPTS_MAX {
         let Some(found) = next else { return Ok(None) };
-        if let Some(last) = last.filter(|last| last.holds_for(&found.version)) {
+        if let Some(last) = last.filter(|last| last.is_current_for(&found.version)) {
             return Ok(Some(last.clone()));
         }
-        let reading = Reading {
-            outcome: load(source, key, &found, known).await?,
+        let result = LoadResult {
+            outcome: load(source, key, &found, cached).await?,
             version: found.version,
             read_at: Instant::now(),
-            is_in_doubt: false,
+            needs_recheck: false,
         };
-        if !reading.is_broken_in_chunks() {
-            return Ok(Some(reading));
+        if !result.has_bad_chunks() {
+            return Ok(Some(result));
         }
         // Chunks are also missing if the city was replaced and swept meanwhile.
         next = source.read(key).await?;
-        if next.as_ref().is_some_and(|next| next.version == reading.version) {
-            return Ok(Some(reading));
+        if next.as_ref().is_some_and(|next| next.version == result.version) {
+            return Ok(Some(result));
         }
     }
     Err(KvError::Unavailable {
@@ -95,13 +95,13 @@ async fn load(
     source: &dyn Source,
     key: &str,
     found: &Found,
-    known: Known<'_>,
+    cached: CachedCities<'_>,
 ) -> Result<Result<Loaded, Problem>, KvError> {
     let (chunks, head) = match Head::parse(&found.value).and_then(|head| Ok((head.chunks()?, head))) {
         Ok(parsed) => parsed,
         Err(problem) => return Ok(Err(problem)),
     };
-    if let Some(same) = known.trusted.filter(|trusted| trusted.head.tag == head.tag) {
+    if let Some(same) = cached.trusted.filter(|trusted| trusted.head.tag == head.tag) {
         return Ok(Ok(same.clone()));
     }
     let (geometry, size) = match chunks {
@@ -111,8 +111,8 @@ async fn load(
             Err(problem) => return Ok(Err(problem)),
         },
     };
-    if known.parsed.head.tag == head.tag {
-        return Ok(Ok(known.parsed.clone()));
+    if cached.parsed.head.tag == head.tag {
+        return Ok(Ok(cached.parsed.clone()));
     }
     let parsed = size.run(move || {
         Ok(Loaded {

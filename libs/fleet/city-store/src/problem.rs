@@ -8,13 +8,13 @@ use text::shorten;
 /// Longest quotation of stored data in a message, in characters.
 const QUOTED_MAX_CHARS: usize = 400;
 
-/// What is wrong with a value of `zones_config`. The text names the field.
+/// An error in a value of `zones_config`. The text names the field.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 pub enum Problem {
     /// It is not an object, or a field is missing or has another type.
     #[error("{}", quoted(.0))]
     Shape(String),
-    /// Its parts do not fit together.
+    /// Its parts are inconsistent.
     #[error("{}", quoted(.0))]
     Invalid(#[from] ZonesError),
     /// A chunk is absent.

@@ -1,4 +1,4 @@
-//! What a follower knows at one moment.
+//! A snapshot of the city that a program uses, with its origin and any problem of the stored one.
 
 use std::sync::Arc;
 
@@ -14,11 +14,11 @@ use crate::problem::Problem;
 /// Where the city in use comes from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Origin {
-    /// The KV has not been read, or has a city that cannot be read. The default only fills the place, and must not be acted on.
+    /// The KV has not been read, or has a city that cannot be read. The default is only a placeholder, and must not be acted on.
     Unknown,
-    /// The KV has never had a usable city, so the default counts.
+    /// The KV has never had a usable city, so the default is used.
     Default,
-    /// `zones_config` is absent or cannot be used, so the last good city counts.
+    /// `zones_config` is absent or cannot be used, so the last good city is used.
     LastGood,
     /// `zones_config`.
     Stored,
@@ -64,7 +64,7 @@ pub struct Status {
 }
 
 impl Snapshot {
-    /// Whether orders and drones may be judged by this city.
+    /// Whether decisions about orders and drones may rely on this city.
     #[must_use]
     pub fn is_known(&self) -> bool {
         self.origin != Origin::Unknown

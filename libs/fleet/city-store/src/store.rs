@@ -1,4 +1,4 @@
-//! Writes a city: first its chunks, then its head.
+//! Writes a city: first its chunks, then its *head*, the value of `zones_config` that refers to them.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -62,7 +62,7 @@ pub fn store<'a>(
         let divided = Size::of(&city).run(move || checked.check().map(|()| Head::divide(&checked, version.as_ref())));
         let Divided { head, chunks } = divided.await?.map_err(Problem::from)?;
         match chunks {
-            None => switch(kv, base.version.as_ref(), &head.value).await?,
+            None => swap_head(kv, base.version.as_ref(), &head.value).await?,
             Some((chunks, pieces)) => write_large(kv, base.version.as_ref(), &head.value, &chunks, &pieces).await?,
         }
         let head = Arc::new(head);
@@ -82,7 +82,7 @@ async fn write_large(
     }
     // After a failure of the KV, the chunks are left to the sweeper.
     write_chunks(kv, chunks, pieces).await?;
-    let switched = switch(kv, base, head).await;
+    let switched = swap_head(kv, base, head).await;
     if switched == Err(StoreError::Changed)
         && let Err(error) = remove_set(kv, &chunks.id).await
     {
@@ -121,8 +121,8 @@ async fn write_chunk(kv: &Kv, key: &str, piece: &str) -> Result<(), KvError> {
     kv.put(key, piece).await.map(drop)
 }
 
-/// The one CAS. If its outcome is unknown, the response to a repetition shows whether it took effect.
-async fn switch(kv: &Kv, base: Option<&Version>, head: &Value) -> Result<(), StoreError> {
+/// Replaces the head by CAS. If its outcome is unknown, the response to a retry shows whether it took effect.
+async fn swap_head(kv: &Kv, base: Option<&Version>, head: &Value) -> Result<(), StoreError> {
     let (mut unknown, mut attempts) = (None, 0);
     loop {
         attempts += 1;

@@ -1,6 +1,6 @@
 //! Removes the chunks of former cities and of writes that failed.
 //!
-//! A set of chunks that neither head refers to is in one of two states, which its id tells apart:
+//! A set of chunks that neither `zones_config` nor `zones_fallback` refers to is in one of two states, which its id tells apart:
 //! - Its writer's CAS may still succeed. Only time tells a crashed writer from a slow one, so it is kept for long.
 //! - That CAS has happened or will fail. It is kept briefly for readers, who start again if they are slower than that.
 //!
@@ -27,7 +27,7 @@ const READER_GRACE: Duration = Duration::from_secs(30);
 /// With more former sets than this, none is kept for readers. Otherwise a script that stores cities in a loop would fill the disks.
 const FORMER_MAX: usize = 4;
 
-/// Most sets that one sweep looks at.
+/// Maximum number of sets that one sweep looks at.
 const SETS_MAX: usize = 256;
 
 /// Chunks that are deleted in one request.
@@ -83,13 +83,13 @@ impl Sweeper {
         self.unused_since.retain(|set, _| sets.contains(set));
 
         let is_pending = |set: &SetId| set.may_become_current(head.as_ref().map(|found| &found.version));
-        let is_crowded = sets.iter().filter(|set| !is_pending(set)).count() > FORMER_MAX;
+        let has_too_many = sets.iter().filter(|set| !is_pending(set)).count() > FORMER_MAX;
         sets.retain(|set| {
             let unused = now.duration_since(*self.unused_since.entry(set.clone()).or_insert(now));
             if is_pending(set) {
                 unused >= WRITER_GRACE
             } else {
-                is_crowded || unused >= READER_GRACE
+                has_too_many || unused >= READER_GRACE
             }
         });
         Ok(sets)

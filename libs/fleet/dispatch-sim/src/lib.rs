@@ -1,9 +1,9 @@
-//! The worlds in which dispatch policies are measured, against bounds that no policy can beat.
+//! Discrete-event simulations (*worlds*) that measure dispatch policies against lower bounds.
 //!
-//! [`Reference`] is a world without the details of a product: a square, one class of drones, no batteries, Poisson orders between uniform
-//! points. With N drones, arrival rate λ and mean direct flight E\[D\], its utilisation is λ · E\[D\] · 1.25 / N. [`world::run`] plays it, event
-//! by event. [`world::Settings`] can add weight classes, batteries and chargers ([`fleet`]), and [`Ways`] round obstacles. [`pdptw`] reads and
-//! writes the benchmarks of Li and Lim. `dronedispatch simulate` prints the comparison.
+//! [`Reference`] is a world without the details of a product: a square, one class of drones, no batteries, Poisson orders between uniform points.
+//! With N drones, arrival rate λ and mean direct flight E\[D\], its utilisation is λ · E\[D\] · 1.25 / N. [`world::run`] simulates it, event by
+//! event. [`world::Settings`] can add weight classes, batteries and chargers ([`fleet`]), and [`Ways`] around obstacles. [`pdptw`] reads and writes
+//! the benchmarks of Li and Lim. `dronedispatch simulate` prints the comparison.
 //!
 //! The policies are those of the crate `dispatch-policies`, which the dispatcher runs too. This crate re-exports it.
 //!

@@ -1,4 +1,4 @@
-//! The orders of the reference world.
+//! Generates the random orders of the *reference world*, the standard scenario for comparing policies.
 
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
@@ -13,7 +13,7 @@ pub const MEAN_DISTANCE_IN_UNIT_SQUARE: f64 = 0.521_405_433_164_720_7;
 /// The drone time per order that the definition of utilisation assumes, as a multiple of the loaded leg: empty flight adds a quarter.
 pub const EMPTY_FLIGHT_FACTOR: f64 = 1.25;
 
-/// Most attempts to draw a free place. If a tenth of all places is free, all attempts fail once in 10^45 times.
+/// Maximum number of attempts to draw a free place. If a tenth of all places is free, all attempts fail once in 10^45 times.
 pub const TRIES: usize = 1_000;
 
 /// When orders are placed.
@@ -54,7 +54,7 @@ pub struct Reference {
     pub until_min: f64,
     /// When they are placed.
     pub arrivals: Arrivals,
-    /// Decides orders and where drones are in the beginning.
+    /// Seeds the orders and the drones' start positions.
     pub seed: u64,
 }
 
@@ -122,7 +122,7 @@ impl Reference {
                 let gap_min = -(1.0 - random.random_range(0.0..1.0_f64)).ln() / per_min;
                 placed_min = match self.arrivals {
                     Arrivals::Poisson => placed_min + gap_min,
-                    Arrivals::Bursty => through_the_cycle(placed_min, gap_min),
+                    Arrivals::Bursty => next_bursty_arrival(placed_min, gap_min),
                     Arrivals::Burst => 0.0,
                 };
                 Some(Order {
@@ -137,7 +137,7 @@ impl Reference {
         Some((orders, drones))
     }
 
-    /// The most orders to draw. A burst has as many as the mean rate would give by `until_min`.
+    /// The maximum number of orders to draw. A burst has as many as the mean rate would give by `until_min`.
     fn count(&self) -> usize {
         if self.arrivals != Arrivals::Burst || self.until_min.is_infinite() {
             return self.orders;
@@ -154,7 +154,7 @@ impl Reference {
 
 /// Converts a gap of `work` minutes at the mean rate, starting at `now_min`, to the next arrival time under the rates of [`CYCLE`] (the
 /// time change of an inhomogeneous Poisson process: E. Çinlar, *Introduction to Stochastic Processes*, 1975).
-fn through_the_cycle(now_min: f64, mut work: f64) -> f64 {
+fn next_bursty_arrival(now_min: f64, mut work: f64) -> f64 {
     let length: f64 = CYCLE.iter().map(|(min, _)| min).sum();
     let mut begin = (now_min / length).floor() * length;
     let mut now = now_min;
@@ -174,7 +174,7 @@ fn through_the_cycle(now_min: f64, mut work: f64) -> f64 {
 
 #[cfg(test)]
 mod tests {
-    use super::{Arrivals, CYCLE, Reference, through_the_cycle};
+    use super::{Arrivals, CYCLE, Reference, next_bursty_arrival};
 
     #[test]
     fn the_cycle_keeps_the_mean_rate() {
@@ -186,10 +186,10 @@ mod tests {
             "{length} {work}"
         );
         // Half the calm phase; then its other half and 1 minute of peak; then what is left until the silence, and a minute of the next calm.
-        assert!((through_the_cycle(0.0, 7.0 * 4.0 / 3.0) - 7.0).abs() < 1e-9);
-        assert!((through_the_cycle(7.0, 7.0 * 4.0 / 3.0 + 16.0 / 3.0) - 15.0).abs() < 1e-9);
-        assert!((through_the_cycle(30.0, 4.0 / 3.0) - 57.0).abs() < 1e-9);
-        assert!((through_the_cycle(0.0, 56.0 * 3.0 + 4.0 / 3.0) - 169.0).abs() < 1e-9);
+        assert!((next_bursty_arrival(0.0, 7.0 * 4.0 / 3.0) - 7.0).abs() < 1e-9);
+        assert!((next_bursty_arrival(7.0, 7.0 * 4.0 / 3.0 + 16.0 / 3.0) - 15.0).abs() < 1e-9);
+        assert!((next_bursty_arrival(30.0, 4.0 / 3.0) - 57.0).abs() < 1e-9);
+        assert!((next_bursty_arrival(0.0, 56.0 * 3.0 + 4.0 / 3.0) - 169.0).abs() < 1e-9);
     }
 
     #[test]
@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn a_burst_is_all_at_once_and_hours_end_the_orders() {
+    fn a_burst_arrives_at_once_and_until_min_ends_the_orders() {
         let reference = Reference {
             until_min: 60.0,
             arrivals: Arrivals::Burst,

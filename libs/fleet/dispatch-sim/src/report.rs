@@ -1,4 +1,4 @@
-//! The results of a run: each order's trip, and the figures over all of them.
+//! The results of a run: each order's trip, and the statistics over all of them.
 
 use dispatch_policies::bounds::mean;
 
@@ -6,7 +6,7 @@ use dispatch_policies::bounds::mean;
 /// linearly growing backlog grows by 7/3 between the middles of these quarters; a stable one only fluctuates.
 pub const GROWTH_MAX: f64 = 1.75;
 
-/// What became of an order. Minutes on the world's clock.
+/// The timeline of one order, in simulated minutes.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Trip {
     /// When it was placed.
@@ -23,7 +23,7 @@ pub struct Trip {
     pub open_before: usize,
 }
 
-/// What the fleet flew.
+/// The distances that the fleet flew.
 #[derive(Debug, Clone, Copy, PartialEq, Default)]
 pub struct Flown {
     /// With parcels; km.
@@ -51,9 +51,9 @@ impl Flown {
 pub struct Times {
     /// The mean.
     pub mean: f64,
-    /// Half took no longer.
+    /// The median.
     pub p50: f64,
-    /// 95 of 100 took no longer.
+    /// The 95th percentile.
     pub p95: f64,
     /// The longest.
     pub max: f64,
@@ -75,7 +75,7 @@ impl Times {
     }
 }
 
-/// The figures of a run, over all its orders.
+/// The statistics of a run, over all its orders.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Report {
     /// From placing until a drone was first sent.
@@ -84,28 +84,28 @@ pub struct Report {
     pub to_pickup: Times,
     /// From placing until it was delivered.
     pub to_deliver: Times,
-    /// Mean number of waiting orders that new ones of the second quarter met.
+    /// The mean backlog on arrival of the second quarter of the orders.
     pub open_early: f64,
     /// The same for the last quarter.
     pub open_late: f64,
     /// Whether the backlog did not grow ([`GROWTH_MAX`]).
     pub is_stable: bool,
-    /// What was flown, with parcels and without.
+    /// The distances flown.
     pub flown: Flown,
-    /// What happened at chargers.
+    /// Charging statistics.
     pub charging: Charging,
 }
 
-/// What happened at chargers; nothing in a world without batteries.
+/// Charging statistics; empty in a simulation without batteries.
 #[derive(Debug, Clone, Copy, PartialEq, Default)]
 pub struct Charging {
-    /// How often a drone was put to charge.
+    /// The number of charging sessions.
     pub stays: usize,
     /// Of these, how many had to wait for a slot.
     pub queued: usize,
     /// Waiting times for a slot, including those of 0.
     pub waits: Times,
-    /// The least that any battery ever had, percent.
+    /// The lowest battery level of any drone, percent.
     pub least_battery_pct: f64,
 }
 

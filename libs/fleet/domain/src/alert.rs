@@ -1,4 +1,4 @@
-//! Alerts: what an operator must know of now.
+//! Alerts: problems that need an operator's attention now.
 //!
 //! An alert about drones or a parcel is a record in the KV. While it lasts, its key is [`keys::open_alert`] of its subject, so a subject
 //! has one alert however many programs notice it. It ends by a compare-and-swap that sets `ended_at`, and then moves to
@@ -49,7 +49,7 @@ pub enum AlertKind {
 }
 
 impl AlertKind {
-    /// All kinds, the gravest first.
+    /// All kinds, the most severe first.
     pub const ALL: [Self; 12] = [
         Self::KvUnavailable,
         Self::NoDispatcher,
@@ -333,7 +333,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_those_of_json() {
+    fn kind_names_match_json() {
         assert!(AlertKind::ALL.is_sorted());
         for kind in AlertKind::ALL {
             assert_eq!(serde_json::to_value(kind).unwrap(), kind.name());
@@ -350,7 +350,7 @@ mod tests {
     }
 
     #[test]
-    fn many_of_one_kind_hide_no_other() {
+    fn the_list_limit_applies_per_kind() {
         let at = |kind, since: u32| Alert {
             since: Some(since.into()),
             ..Alert::new(kind, "")

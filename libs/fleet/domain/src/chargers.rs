@@ -18,10 +18,10 @@ use crate::zones::ZonesConfig;
 /// Default of `CHARGER_SLOTS`; 0 means unlimited.
 pub const DEFAULT_CHARGER_SLOTS: u32 = 0;
 
-/// The place of a drone at its charge point.
+/// A drone's slot or queue position at its charge point.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Place {
-    /// When it came, Unix seconds.
+    /// When it arrived, Unix seconds.
     pub since: f64,
     /// 0 while it has a slot, or is full and needs none; else its place in the queue, from 1.
     pub queue: u32,
@@ -37,7 +37,7 @@ impl Place {
 }
 
 impl Drone {
-    /// The simulator's merge: its place at its charge point, `None` when it does not stand at one to charge.
+    /// The record with this slot or queue position; `None` if the drone is not at a charge point to charge. Set by the simulator.
     #[must_use]
     pub fn placed(&self, place: Option<Place>) -> Self {
         Self {
@@ -61,19 +61,19 @@ pub fn by_turn(a: (&Drone, f64), b: (&Drone, f64)) -> Ordering {
     Turn::of(a.0, a.1).compare(&Turn::of(b.0, b.1))
 }
 
-/// What [`by_turn`] compares.
+/// A drone's sort key in a charger's queue: see [`by_turn`].
 #[derive(Debug, Clone, Copy)]
 pub struct Turn<'a> {
     /// Whether it can wait ([`can_wait`]).
     pub can_wait: bool,
-    /// When it came, Unix seconds.
+    /// When it arrived, Unix seconds.
     pub since: f64,
     /// Its id.
     pub drone: &'a str,
 }
 
 impl<'a> Turn<'a> {
-    /// The turn of `drone`, which came at `since`.
+    /// The sort key of `drone`, which arrived at `since`.
     #[must_use]
     pub fn of(drone: &'a Drone, since: f64) -> Self {
         Self {
@@ -83,7 +83,7 @@ impl<'a> Turn<'a> {
         }
     }
 
-    /// Less is earlier.
+    /// The lesser key charges first.
     #[must_use]
     pub fn compare(&self, other: &Self) -> Ordering {
         let number = |turn: &Self| number_of(turn.drone).unwrap_or(u32::MAX);
@@ -95,7 +95,7 @@ impl<'a> Turn<'a> {
     }
 }
 
-/// Whether `drone`, which charges, leaves its slot to those who need the charge: it is going to be parked, or only tops up.
+/// Whether `drone`, which charges, yields its slot to drones that need the charge: it is going to be parked, or only tops up.
 #[must_use]
 pub fn can_wait(drone: &Drone) -> bool {
     drone.status == DroneStatus::Retiring || drone.is_topping_up()
@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn who_came_first_charges_first() {
+    fn drones_charge_in_order_of_arrival() {
         let fleet = [
             standing(1, 0, 40.0, Some(30.0)),
             standing(2, 0, 40.0, Some(10.0)),
@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn who_needs_no_slot_holds_none() {
+    fn only_drones_that_need_a_slot_hold_one() {
         let full = standing(1, 0, 100.0, Some(1.0));
         let frozen = Drone {
             freeze_until: Some(200.0),
@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn a_charge_point_that_is_no_longer_there_shares_the_nearest_ones_slots() {
+    fn a_removed_charge_point_shares_the_slots_of_the_nearest_one() {
         let other = ZonesConfig::rome(3, 3).unwrap();
         let sent = Drone::new(1, &grid()).charge(Some(grid().zones[0].charge)).unwrap();
         let fleet = [sent.moved(sent.charge_at.unwrap(), 40.0, true)];
@@ -233,7 +233,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn slots_are_used_and_never_more_of_them(
+        fn slots_are_filled_but_never_exceeded(
             fleet in prop::collection::vec((0..4_usize, 0.0..=100.0_f64, 0.0..9.0_f64, 0..3_u8), 0..40), slots in 0..5_u32,
         ) {
             let fleet: Vec<Drone> = (1..).zip(&fleet).map(|(number, (zone, battery, since, kind))| {
@@ -248,9 +248,9 @@ mod tests {
             prop_assert_eq!(places.len(), fleet.len());
             for zone in 0..4 {
                 let here: Vec<&Drone> = fleet.iter().filter(|drone| drone.pos == grid().zones[zone].charge).collect();
-                let wanting: Vec<u32> = here.iter().filter(|drone| drone.battery < 100.0).map(|drone| places[&drone.id].queue).collect();
-                let charging = wanting.iter().filter(|place| **place == 0).count();
-                let most = if slots == 0 { wanting.len() } else { wanting.len().min(slots as usize) };
+                let not_full: Vec<u32> = here.iter().filter(|drone| drone.battery < 100.0).map(|drone| places[&drone.id].queue).collect();
+                let charging = not_full.iter().filter(|place| **place == 0).count();
+                let most = if slots == 0 { not_full.len() } else { not_full.len().min(slots as usize) };
                 prop_assert_eq!(charging, most);
                 // The queue has no gaps.
                 let mut waiting: Vec<u32> = here.iter().map(|drone| places[&drone.id].queue).filter(|place| *place > 0).collect();

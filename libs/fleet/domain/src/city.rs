@@ -1,4 +1,4 @@
-//! A city of one's own: its area, its chargers and its no-fly zones, from which the grid of [`ZonesConfig`] follows.
+//! A user-defined city: its area, its chargers and its no-fly zones, from which the grid of [`ZonesConfig`] follows.
 
 pub(crate) mod parts;
 
@@ -9,10 +9,10 @@ use crate::geo::{Bounds, Point, lon_near};
 use crate::no_fly::NoFly;
 use crate::zones::{ZonesConfig, ZonesError};
 
-/// What a team says of its city.
+/// A city as its operator defines it.
 #[derive(Debug, Clone, PartialEq)]
 pub struct City {
-    /// Its name, for people.
+    /// Its display name.
     pub name: Option<String>,
     /// The rectangle around the area: see [`bounds_of`].
     pub bounds: Bounds,
@@ -29,7 +29,7 @@ impl City {
     /// which knows only the grid finds real chargers.
     ///
     /// # Errors
-    /// [`ZonesError`], the first thing that does not fit.
+    /// [`ZonesError`] for the first invalid value.
     pub fn with_grid(self, rows: u32, cols: u32) -> Result<ZonesConfig, ZonesError> {
         let mut grid = ZonesConfig::build(self.bounds, rows, cols)?;
         for zone in &mut grid.zones {
@@ -74,7 +74,7 @@ pub fn bounds_of(area: &[Outline]) -> Option<Bounds> {
 }
 
 impl ZonesConfig {
-    /// Whether orders may begin and end at `point` as far as the area goes.
+    /// Whether `point` is in the served area. No-fly zones are not considered.
     #[must_use]
     pub fn serves(&self, point: Point) -> bool {
         self.bounds.contains(point) && (self.area.is_empty() || self.area.iter().any(|outline| outline.contains(point)))
@@ -132,7 +132,7 @@ impl ZonesConfig {
     /// Where drone `index` of a new fleet begins, counted from 0: at the open charge points in turn.
     pub(crate) fn home_of(&self, index: usize) -> Option<Point> {
         let classes = DroneType::ALL.len();
-        // A city's chargers may be out of each other's reach, so each class goes round all of them.
+        // A city's chargers may be out of each other's reach, so each class is spread over all of them.
         let turn = if self.chargers.is_empty() {
             index
         } else {

@@ -1,8 +1,8 @@
-//! A delivery: its record and its life.
+//! A delivery: its record and its state transitions.
 //!
-//! Promises: the JSON shape of the keys [`crate::keys::delivery`], with unknown fields carried along; `drone_id` is set
-//! exactly while assigned or in flight (and stays on delivered, cancelled and failed records as the last drone, if any);
-//! `leg` is set exactly while assigned or in flight; every transition appends to a bounded `history`.
+//! Guarantees: the JSON shape of the keys [`crate::keys::delivery`], with unknown fields carried along; `drone_id` is set exactly while
+//! assigned or in flight (and stays on delivered, cancelled and failed records as the last drone, if any); `leg` is set exactly while
+//! assigned or in flight; every transition appends to a bounded `history`.
 //!
 //! ```text
 //! pending ──assign──▶ assigned ──first_movement──▶ in_flight ──arrive──▶ delivered
@@ -20,7 +20,7 @@ use crate::order::{NewOrder, due_at};
 use crate::priority::Priority;
 use crate::zones::ZonesConfig;
 
-/// Most entries of `history`: beyond that, the oldest entries are dropped, except the first.
+/// Maximum number of entries of `history`: beyond that, the oldest entries are dropped, except the first.
 pub const HISTORY_MAX: usize = 32;
 
 /// `reason`: origin or destination lies outside the zones.
@@ -57,7 +57,7 @@ pub enum DeliveryStatus {
 }
 
 impl DeliveryStatus {
-    /// All states, in order of life.
+    /// All states, in lifecycle order.
     pub const ALL: [Self; 6] = [
         Self::Pending,
         Self::Assigned,
@@ -73,7 +73,7 @@ impl DeliveryStatus {
         matches!(self, Self::Pending | Self::Assigned | Self::InFlight)
     }
 
-    /// True while a drone is at it: assigned, in flight.
+    /// True while a drone has it: assigned, in flight.
     #[must_use]
     pub const fn has_drone(self) -> bool {
         matches!(self, Self::Assigned | Self::InFlight)
@@ -247,13 +247,13 @@ struct DeliveryExtra {
 pub struct Outlook {
     /// When it will be picked up, Unix seconds; `None` if unknown or already picked up.
     pub pickup_at: Option<f64>,
-    /// When it will arrive, Unix seconds; `None` when nobody knows.
+    /// When it will arrive, Unix seconds; `None` if unknown.
     pub delivery_at: Option<f64>,
     /// Why it waits, while it does.
     pub waits_for: Option<String>,
 }
 
-/// The value of an `open:{id}` key: small, there while the delivery is open.
+/// The value of an `open:{id}` key: a small record that exists while the delivery is open.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct OpenEntry {
     /// The delivery's id.
@@ -269,9 +269,9 @@ pub enum TransitionError {
     /// Wrong status for this transition.
     #[error("delivery {id}: {transition} needs status {expected}, it is {}", status.name())]
     Status {
-        /// Which delivery.
+        /// The delivery's id.
         id: String,
-        /// The transition that was wanted.
+        /// The requested transition.
         transition: &'static str,
         /// The statuses that allow it.
         expected: &'static str,
@@ -281,9 +281,9 @@ pub enum TransitionError {
     /// Right status, wrong leg (the parcel is, or is not yet, on board).
     #[error("delivery {id}: cannot {transition}, because {}", parcel_state(*leg))]
     Leg {
-        /// Which delivery.
+        /// The delivery's id.
         id: String,
-        /// The transition that was wanted.
+        /// The requested transition.
         transition: &'static str,
         /// The leg that allows it.
         expected: &'static str,
@@ -338,7 +338,7 @@ impl Delivery {
                 .map(|text| ("reference".to_owned(), text.as_str().into()))
                 .collect(),
         };
-        pending.noted(now)
+        pending.with_history_entry(now)
     }
 
     /// When its waiting time begins, Unix seconds: see [`due_at`].
@@ -400,7 +400,7 @@ impl Delivery {
     /// # Errors
     /// [`TransitionError::Status`] unless pending.
     pub fn assign(&self, drone_id: &str, now: f64) -> Result<Self, TransitionError> {
-        self.need("assign", "pending", &[DeliveryStatus::Pending])?;
+        self.require_status("assign", "pending", &[DeliveryStatus::Pending])?;
         let next = Self {
             status: DeliveryStatus::Assigned,
             drone_id: Some(drone_id.to_owned()),
@@ -410,7 +410,7 @@ impl Delivery {
             ..self.clone()
         };
         // The outlook of a waiting order ends here. Whoever assigns the order adds a new one.
-        Ok(next.expecting(Outlook::default()).noted(now))
+        Ok(next.expecting(Outlook::default()).with_history_entry(now))
     }
 
     /// assigned → in flight.
@@ -418,7 +418,7 @@ impl Delivery {
     /// # Errors
     /// [`TransitionError::Status`] unless assigned.
     pub fn first_movement(&self, now: f64) -> Result<Self, TransitionError> {
-        self.need("first_movement", "assigned", &[DeliveryStatus::Assigned])?;
+        self.require_status("first_movement", "assigned", &[DeliveryStatus::Assigned])?;
         // A record from an older writer may lack a leg. It starts with the leg to the origin, like every delivery.
         let leg = Some(self.leg.unwrap_or(Leg::ToOrigin));
         Ok(Self {
@@ -426,7 +426,7 @@ impl Delivery {
             leg,
             ..self.clone()
         }
-        .noted(now))
+        .with_history_entry(now))
     }
 
     /// In flight to the origin → in flight to the destination: the parcel is on board.
@@ -434,15 +434,15 @@ impl Delivery {
     /// # Errors
     /// [`TransitionError::Status`] unless in flight, [`TransitionError::Leg`] unless flying to the origin.
     pub fn at_origin(&self, now: f64) -> Result<Self, TransitionError> {
-        self.need("at_origin", "in_flight", &[DeliveryStatus::InFlight])?;
-        self.need_leg("pick up", "to_origin", Some(Leg::ToOrigin))?;
+        self.require_status("at_origin", "in_flight", &[DeliveryStatus::InFlight])?;
+        self.require_leg("pick up", "to_origin", Some(Leg::ToOrigin))?;
         Ok(Self {
             leg: Some(Leg::ToDestination),
             picked_up_at: Some(now),
             pickup_eta: None,
             ..self.clone()
         }
-        .noted(now))
+        .with_history_entry(now))
     }
 
     /// In flight to the destination → delivered.
@@ -450,8 +450,8 @@ impl Delivery {
     /// # Errors
     /// [`TransitionError::Status`] unless in flight, [`TransitionError::Leg`] unless flying to the destination.
     pub fn arrive(&self, now: f64) -> Result<Self, TransitionError> {
-        self.need("arrive", "in_flight", &[DeliveryStatus::InFlight])?;
-        self.need_leg("arrive", "to_destination", Some(Leg::ToDestination))?;
+        self.require_status("arrive", "in_flight", &[DeliveryStatus::InFlight])?;
+        self.require_leg("arrive", "to_destination", Some(Leg::ToDestination))?;
         Ok(Self {
             status: DeliveryStatus::Delivered,
             leg: None,
@@ -459,7 +459,7 @@ impl Delivery {
             ..self.clone()
         }
         .expecting(Outlook::default())
-        .noted(now))
+        .with_history_entry(now))
     }
 
     /// Not yet picked up → cancelled. The drone, if any, stays named in the record, so that whoever frees it knows which.
@@ -467,8 +467,8 @@ impl Delivery {
     /// # Errors
     /// [`TransitionError::Status`] when it has ended, [`TransitionError::Leg`] when the parcel is on board.
     pub fn cancel(&self, now: f64) -> Result<Self, TransitionError> {
-        self.need_open("cancel")?;
-        self.need_not_picked_up("cancel")?;
+        self.require_open("cancel")?;
+        self.require_not_picked_up("cancel")?;
         Ok(Self {
             status: DeliveryStatus::Cancelled,
             leg: None,
@@ -476,7 +476,7 @@ impl Delivery {
             ..self.clone()
         }
         .expecting(Outlook::default())
-        .noted(now))
+        .with_history_entry(now))
     }
 
     /// Open → failed, with a `reason` (one of the `REASON_…` constants).
@@ -484,7 +484,7 @@ impl Delivery {
     /// # Errors
     /// [`TransitionError::Status`] when it has ended already.
     pub fn fail(&self, reason: &str, now: f64) -> Result<Self, TransitionError> {
-        self.need_open("fail")?;
+        self.require_open("fail")?;
         let next = Self {
             status: DeliveryStatus::Failed,
             leg: None,
@@ -492,7 +492,7 @@ impl Delivery {
             failed_at: Some(now),
             ..self.clone()
         };
-        Ok(next.expecting(Outlook::default()).noted(now))
+        Ok(next.expecting(Outlook::default()).with_history_entry(now))
     }
 
     /// The drone is gone: before pick-up the delivery waits again, after it the delivery fails ([`REASON_DRONE_LOST`]).
@@ -501,7 +501,7 @@ impl Delivery {
     /// [`TransitionError::Status`] unless assigned or in flight.
     pub fn drone_lost(&self, now: f64) -> Result<Self, TransitionError> {
         let flying = [DeliveryStatus::Assigned, DeliveryStatus::InFlight];
-        self.need("drone_lost", "assigned or in_flight", &flying)?;
+        self.require_status("drone_lost", "assigned or in_flight", &flying)?;
         if self.leg == Some(Leg::ToDestination) {
             return self.fail(REASON_DRONE_LOST, now);
         }
@@ -512,7 +512,7 @@ impl Delivery {
             assigned_at: None,
             ..self.clone()
         };
-        Ok(next.expecting(Outlook::default()).noted(now))
+        Ok(next.expecting(Outlook::default()).with_history_entry(now))
     }
 
     /// Assigned or in flight to the origin → pending: takes the delivery back from its drone, because another drone suits it better or this
@@ -522,8 +522,8 @@ impl Delivery {
     /// [`TransitionError::Status`] unless assigned or in flight, [`TransitionError::Leg`] when the parcel is on board.
     pub fn take_back(&self, now: f64) -> Result<Self, TransitionError> {
         let flying = [DeliveryStatus::Assigned, DeliveryStatus::InFlight];
-        self.need("take_back", "assigned or in_flight", &flying)?;
-        self.need_not_picked_up("take back")?;
+        self.require_status("take_back", "assigned or in_flight", &flying)?;
+        self.require_not_picked_up("take back")?;
         let next = Self {
             status: DeliveryStatus::Pending,
             drone_id: None,
@@ -531,10 +531,10 @@ impl Delivery {
             swaps: self.swaps.saturating_add(1),
             ..self.clone()
         };
-        Ok(next.expecting(Outlook::default()).noted(now))
+        Ok(next.expecting(Outlook::default()).with_history_entry(now))
     }
 
-    fn noted(mut self, now: f64) -> Self {
+    fn with_history_entry(mut self, now: f64) -> Self {
         if self.history.len() >= HISTORY_MAX {
             // The first entry tells when it was accepted; the ones after it are the least interesting.
             self.history.remove(1);
@@ -548,7 +548,7 @@ impl Delivery {
         self
     }
 
-    fn need(
+    fn require_status(
         &self,
         transition: &'static str,
         expected: &'static str,
@@ -565,16 +565,16 @@ impl Delivery {
         })
     }
 
-    fn need_open(&self, transition: &'static str) -> Result<(), TransitionError> {
+    fn require_open(&self, transition: &'static str) -> Result<(), TransitionError> {
         let open = [
             DeliveryStatus::Pending,
             DeliveryStatus::Assigned,
             DeliveryStatus::InFlight,
         ];
-        self.need(transition, "pending, assigned or in_flight", &open)
+        self.require_status(transition, "pending, assigned or in_flight", &open)
     }
 
-    fn need_leg(
+    fn require_leg(
         &self,
         transition: &'static str,
         expected: &'static str,
@@ -591,12 +591,12 @@ impl Delivery {
         })
     }
 
-    pub(crate) fn need_on_board(&self, transition: &'static str) -> Result<(), TransitionError> {
-        self.need_open(transition)?;
-        self.need_leg(transition, "to_destination", Some(Leg::ToDestination))
+    pub(crate) fn require_on_board(&self, transition: &'static str) -> Result<(), TransitionError> {
+        self.require_open(transition)?;
+        self.require_leg(transition, "to_destination", Some(Leg::ToDestination))
     }
 
-    fn need_not_picked_up(&self, transition: &'static str) -> Result<(), TransitionError> {
+    fn require_not_picked_up(&self, transition: &'static str) -> Result<(), TransitionError> {
         if self.leg == Some(Leg::ToDestination) {
             let expected = "to_origin (not yet picked up)";
             return Err(TransitionError::Leg {
@@ -668,7 +668,7 @@ mod tests {
     }
 
     #[test]
-    fn a_whole_life() {
+    fn a_delivery_goes_from_pending_to_delivered() {
         let assigned = pending().assign("drone-1", 1.0).unwrap();
         assert_eq!(assigned.target(), Some(assigned.origin));
         let flying = assigned.first_movement(2.0).unwrap();
@@ -689,7 +689,7 @@ mod tests {
     }
 
     #[test]
-    fn an_outlook_lasts_as_long_as_it_means_something() {
+    fn transitions_clear_outdated_estimates() {
         let outlook = |pickup_at, waits_for: Option<&str>| Outlook {
             pickup_at,
             delivery_at: Some(90.0),
@@ -718,7 +718,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lost_drone() {
+    fn losing_the_drone_requeues_before_pick_up_and_fails_after_it() {
         let flying = pending().assign("drone-1", 1.0).unwrap().first_movement(2.0).unwrap();
         let again = flying.drone_lost(3.0).unwrap();
         assert_eq!(
@@ -734,7 +734,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_taken_back_waits_again_and_remembers_when_it_was_first_taken() {
+    fn take_back_requeues_and_keeps_the_first_assignment_time() {
         let assigned = pending().assign("drone-1", 1.0).unwrap();
         assert!(serde_json::to_value(&assigned).unwrap().get("swaps").is_none());
         for taken in [assigned.clone(), assigned.first_movement(2.0).unwrap()] {
@@ -760,7 +760,7 @@ mod tests {
     }
 
     #[test]
-    fn names_go_both_ways() {
+    fn status_names_round_trip() {
         for status in DeliveryStatus::ALL {
             assert_eq!(DeliveryStatus::from_name(status.name()), Some(status));
             assert_eq!(serde_json::to_value(status).unwrap(), json!(status.name()));
@@ -770,7 +770,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn every_walk_keeps_the_invariants(steps in prop::collection::vec(0..8_u8, 0..80)) {
+        fn any_sequence_of_transitions_keeps_the_invariants(steps in prop::collection::vec(0..8_u8, 0..80)) {
             let mut at = pending();
             for (now, step) in (2_000_u32..).map(f64::from).zip(steps) {
                 let next = match step {

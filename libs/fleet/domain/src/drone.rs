@@ -1,10 +1,10 @@
 //! A drone: its record, its weight class, and which change of status is allowed when.
 //!
-//! Promises: the JSON shape of the keys [`crate::keys::drone`], with fields this code does not know carried along unchanged;
-//! `status == busy` exactly when `current_delivery` is set, after every transition. The dispatcher owns `status`, `current_delivery`,
-//! `charge_at`, `top_up` and the `feas_…` fields; the simulator owns `pos`, `battery`, `at_charge`, `seen_at`, `charge_since` and
-//! `charge_queue` (whichever of them ends the charging clears the last two). An operator sets `out_of_service` and `recall`
-//! ([`crate::control`]). Each writes by CAS from what it read, and changes only its own fields. The exception is
+//! Guarantees: the JSON shape of the keys [`crate::keys::drone`], with fields this code does not know carried along unchanged; `status == busy`
+//! exactly when `current_delivery` is set, after every transition. The dispatcher owns `status`, `current_delivery`, `charge_at`, `top_up` and
+//! the `feas_…` fields; the simulator owns `pos`, `battery`, `at_charge`, `seen_at`, `charge_since` and `charge_queue` (whichever of them ends
+//! the charging clears the last two). An operator sets `out_of_service` and `recall` ([`crate::control`]). Each writes by CAS from what it
+//! read, and changes only its own fields. The exception is
 //! [`crate::mission`]: any program that applies that rule may change the status.
 //!
 //! ```text
@@ -25,7 +25,7 @@ use crate::mission::trouble::{DIVERSIONS_FIELD, Trouble};
 use crate::parcel::{Confirmation, ParcelState};
 use crate::zones::ZonesConfig;
 
-/// Most delivery ids that `feas_miss_set` remembers; the oldest go first.
+/// Maximum number of delivery ids that `feas_miss_set` remembers; the oldest go first.
 pub const FEAS_MISS_SET_MAX: usize = 64;
 
 /// The simulator or autopilot refreshes `seen_at` when a drone's record has not changed for this many seconds.
@@ -187,7 +187,7 @@ struct DroneExtra {
     ignored_positions: u32,
 }
 
-/// The fields that only the drone's simulator or autopilot writes. As long as they stay the same, the drone is silent.
+/// A sign of life: the fields that only the drone's simulator or autopilot writes. As long as they stay the same, the drone is silent.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Sign {
     /// Where it was.
@@ -203,9 +203,9 @@ pub enum DroneError {
     /// Wrong status for this change.
     #[error("drone {id}: {change} needs status {expected}, it is {}", status.name())]
     Status {
-        /// Which drone.
+        /// The drone's id.
         id: String,
-        /// What was wanted.
+        /// The requested change.
         change: &'static str,
         /// The statuses that allow it.
         expected: &'static str,
@@ -215,23 +215,23 @@ pub enum DroneError {
     /// It holds another delivery, or none.
     #[error("drone {id}: holds delivery {}, not {expected}", found.as_deref().unwrap_or("none"))]
     OtherDelivery {
-        /// Which drone.
+        /// The drone's id.
         id: String,
         /// The delivery it holds.
         found: Option<String>,
-        /// The delivery that was meant.
+        /// The expected delivery.
         expected: String,
     },
     /// An operator keeps it from getting orders.
     #[error("drone {id}: is out of service or recalled")]
     Withheld {
-        /// Which drone.
+        /// The drone's id.
         id: String,
     },
     /// The drone has reported since it was found to be silent.
     #[error("drone {id}: is not silent any more")]
     NotSilent {
-        /// Which drone.
+        /// The drone's id.
         id: String,
     },
     /// It is not yet full, or not at a charge point.
@@ -239,7 +239,7 @@ pub enum DroneError {
         "drone {id}: battery {battery_pct}% (at a charge point: {at_charge}); needs {full_after_pct}% at a charge point"
     )]
     NotCharged {
-        /// Which drone.
+        /// The drone's id.
         id: String,
         /// Its battery in percent.
         battery_pct: f64,
@@ -300,13 +300,13 @@ impl Drone {
             .unwrap_or(self.pos)
     }
 
-    /// True when it stands where it is to charge.
+    /// Whether it stands where it is to charge.
     #[must_use]
     pub fn is_at_its_charger(&self) -> bool {
         self.at_charge && self.charge_at.is_none_or(|charge| self.pos.is_at_charge(charge))
     }
 
-    /// True when it stands where it is to charge, and has at least `full_after_pct` or all that its battery takes.
+    /// Whether it stands where it is to charge, and has at least `full_after_pct` or all that its battery takes.
     #[must_use]
     pub fn is_charged(&self, full_after_pct: f64) -> bool {
         self.is_at_its_charger() && (self.battery >= full_after_pct || self.faults().charge_ended)
@@ -348,7 +348,7 @@ impl Drone {
         })
     }
 
-    /// The simulator's merge: the new place, battery (clamped to [0, 100]) and whether that is a charge point.
+    /// The record after a move: the new position, battery (clamped to [0, 100]) and whether that is a charge point.
     #[must_use]
     pub fn moved(&self, pos: Point, battery_pct: f64, at_charge: bool) -> Self {
         Self {
@@ -370,18 +370,18 @@ impl Drone {
         }
     }
 
-    /// Idle, busy, charging or retiring → lost, if nothing was heard of it since `last`. The delivery, if any, is taken from it.
+    /// Idle, busy, charging or retiring → lost, if it has not reported since `last`. The delivery, if any, is taken from it.
     ///
     /// # Errors
-    /// [`DroneError::Status`] from any other status, [`DroneError::NotSilent`] when something was heard.
+    /// [`DroneError::Status`] from any other status, [`DroneError::NotSilent`] when it has reported.
     pub fn lose(&self, last: &Sign) -> Result<Self, DroneError> {
-        let flown = [
+        let allowed = [
             DroneStatus::Idle,
             DroneStatus::Busy,
             DroneStatus::Charging,
             DroneStatus::Retiring,
         ];
-        self.need("lose", "idle, busy, charging or retiring", &flown)?;
+        self.require_status("lose", "idle, busy, charging or retiring", &allowed)?;
         if self.sign() != *last {
             return Err(DroneError::NotSilent { id: self.id.clone() });
         }
@@ -392,13 +392,13 @@ impl Drone {
         })
     }
 
-    /// lost → idle: it was heard of again.
+    /// lost → idle: it has reported again.
     ///
     /// # Errors
     /// [`DroneError::Status`] unless lost.
     pub fn found(&self) -> Result<Self, DroneError> {
-        self.need("found", "lost", &[DroneStatus::Lost])?;
-        Ok(self.with_status(DroneStatus::Idle).cleared())
+        self.require_status("found", "lost", &[DroneStatus::Lost])?;
+        Ok(self.with_status(DroneStatus::Idle).without_misses())
     }
 
     /// inactive or retiring → idle: joins the active fleet.
@@ -406,7 +406,7 @@ impl Drone {
     /// # Errors
     /// [`DroneError::Status`] from any other status.
     pub fn wake(&self) -> Result<Self, DroneError> {
-        self.need(
+        self.require_status(
             "wake",
             "inactive or retiring",
             &[DroneStatus::Inactive, DroneStatus::Retiring],
@@ -438,9 +438,9 @@ impl Drone {
             return Err(DroneError::Withheld { id: self.id.clone() });
         }
         if !self.is_topping_up() {
-            self.need("take", "idle, or charging to top up", &[DroneStatus::Idle])?;
+            self.require_status("take", "idle, or charging to top up", &[DroneStatus::Idle])?;
         }
-        let mut busy = self.with_status(DroneStatus::Busy).cleared();
+        let mut busy = self.with_status(DroneStatus::Busy).without_misses();
         busy.extra.remove(DIVERSIONS_FIELD);
         Ok(Self {
             current_delivery: Some(delivery_id.to_owned()),
@@ -454,7 +454,7 @@ impl Drone {
     /// # Errors
     /// [`DroneError::Status`] unless busy, [`DroneError::OtherDelivery`] when busy with another.
     pub fn release(&self, delivery_id: &str) -> Result<Self, DroneError> {
-        self.need("release", "busy", &[DroneStatus::Busy])?;
+        self.require_status("release", "busy", &[DroneStatus::Busy])?;
         if self.current_delivery.as_deref() != Some(delivery_id) {
             return Err(DroneError::OtherDelivery {
                 id: self.id.clone(),
@@ -474,7 +474,7 @@ impl Drone {
     /// [`DroneError::Status`] from any other status.
     pub fn charge(&self, charge_at: Option<Point>) -> Result<Self, DroneError> {
         if !self.is_topping_up() {
-            self.need("charge", "idle, or charging to top up", &[DroneStatus::Idle])?;
+            self.require_status("charge", "idle, or charging to top up", &[DroneStatus::Idle])?;
         }
         Ok(Self {
             charge_at,
@@ -487,7 +487,7 @@ impl Drone {
     /// # Errors
     /// [`DroneError::Status`] unless idle.
     pub fn top_up(&self) -> Result<Self, DroneError> {
-        self.need("top up", "idle", &[DroneStatus::Idle])?;
+        self.require_status("top up", "idle", &[DroneStatus::Idle])?;
         Ok(Self {
             charge_at: None,
             top_up: true,
@@ -500,7 +500,7 @@ impl Drone {
     /// # Errors
     /// [`DroneError::Status`] unless charging.
     pub fn divert(&self, charge_at: Point) -> Result<Self, DroneError> {
-        self.need("divert", "charging", &[DroneStatus::Charging])?;
+        self.require_status("divert", "charging", &[DroneStatus::Charging])?;
         Ok(Self {
             charge_at: Some(charge_at),
             top_up: false,
@@ -513,11 +513,11 @@ impl Drone {
     /// # Errors
     /// [`DroneError::Status`] unless charging, [`DroneError::NotCharged`] when not yet full at its charge point.
     pub fn charged(&self, full_after_pct: f64) -> Result<Self, DroneError> {
-        self.need("charged", "charging", &[DroneStatus::Charging])?;
-        self.need_full(full_after_pct)?;
+        self.require_status("charged", "charging", &[DroneStatus::Charging])?;
+        self.require_full(full_after_pct)?;
         Ok(Self {
             charge_at: None,
-            ..self.with_status(DroneStatus::Idle).cleared()
+            ..self.with_status(DroneStatus::Idle).without_misses()
         })
     }
 
@@ -526,7 +526,7 @@ impl Drone {
     /// # Errors
     /// [`DroneError::Status`] from any other status.
     pub fn retire(&self) -> Result<Self, DroneError> {
-        self.need(
+        self.require_status(
             "retire",
             "idle or charging",
             &[DroneStatus::Idle, DroneStatus::Charging],
@@ -542,11 +542,11 @@ impl Drone {
     /// # Errors
     /// [`DroneError::Status`] unless retiring, [`DroneError::NotCharged`] when not yet full at a charge point.
     pub fn retired(&self, full_after_pct: f64) -> Result<Self, DroneError> {
-        self.need("retired", "retiring", &[DroneStatus::Retiring])?;
-        self.need_full(full_after_pct)?;
+        self.require_status("retired", "retiring", &[DroneStatus::Retiring])?;
+        self.require_full(full_after_pct)?;
         Ok(Self {
             charge_at: None,
-            ..self.with_status(DroneStatus::Inactive).cleared()
+            ..self.with_status(DroneStatus::Inactive).without_misses()
         })
     }
 
@@ -585,17 +585,17 @@ impl Drone {
             DroneStatus::Charging,
             DroneStatus::Retiring,
         ];
-        self.need("resume", "other than busy", &not_busy)?;
+        self.require_status("resume", "other than busy", &not_busy)?;
         let delivery = Some(delivery_id.to_owned());
         Ok(Self {
             current_delivery: delivery,
             charge_at: None,
-            ..self.with_status(DroneStatus::Busy).cleared()
+            ..self.with_status(DroneStatus::Busy).without_misses()
         })
     }
 
-    /// A record whose `status` and `current_delivery` contradict each other, made consistent: busy with nothing becomes idle,
-    /// a delivery of a drone that is not busy is dropped. `None` when there is nothing to mend.
+    /// A record whose `status` and `current_delivery` contradict each other, made consistent: busy with nothing becomes idle, a delivery of
+    /// a drone that is not busy is dropped. `None` when it is consistent already.
     #[must_use]
     pub fn mended(&self) -> Option<Self> {
         if self.is_consistent() {
@@ -612,7 +612,7 @@ impl Drone {
         })
     }
 
-    /// True when `status` and `current_delivery` agree.
+    /// Whether `status` and `current_delivery` agree.
     #[must_use]
     pub fn is_consistent(&self) -> bool {
         (self.status == DroneStatus::Busy) == self.current_delivery.is_some()
@@ -632,7 +632,7 @@ impl Drone {
         }
     }
 
-    fn cleared(self) -> Self {
+    fn without_misses(self) -> Self {
         Self {
             feas_miss: 0,
             feas_miss_set: Vec::new(),
@@ -640,7 +640,7 @@ impl Drone {
         }
     }
 
-    pub(crate) fn need(
+    pub(crate) fn require_status(
         &self,
         change: &'static str,
         expected: &'static str,
@@ -657,7 +657,7 @@ impl Drone {
         })
     }
 
-    fn need_full(&self, full_after_pct: f64) -> Result<(), DroneError> {
+    fn require_full(&self, full_after_pct: f64) -> Result<(), DroneError> {
         if self.is_charged(full_after_pct) {
             return Ok(());
         }
@@ -681,7 +681,7 @@ const fn is_false(flag: &bool) -> bool {
     !*flag
 }
 
-/// The number in `drone-7`, for sorting a fleet as people count. `None` for other ids.
+/// The number in `drone-7`, for sorting a fleet numerically. `None` for other ids.
 #[must_use]
 pub fn number_of(id: &str) -> Option<u32> {
     id.strip_prefix("drone-")?.parse().ok()
@@ -702,7 +702,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fleet_goes_round() {
+    fn a_new_fleet_gets_classes_and_chargers_round_robin() {
         let zones = ZonesConfig::rome(2, 2).unwrap();
         let fleet: Vec<_> = (1..=6).map(|number| Drone::new(number, &zones)).collect();
         let kinds: Vec<_> = fleet.iter().map(|drone| drone.kind.name()).collect();
@@ -729,7 +729,7 @@ mod tests {
             serde_json::to_value(read.moved(read.pos, 80.0, false)).unwrap()["note"],
             foreign["note"]
         );
-        // A record as the first scripts write it: no bookkeeping fields.
+        // A minimal record, as older scripts write it: no bookkeeping fields.
         let bare = json!({"id": "drone-9", "type": "heavy", "status": "idle", "battery": 80,
             "pos": {"lat": 41.9, "lon": 12.5}, "speed": 0.15});
         assert!(
@@ -741,7 +741,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mission_and_back() {
+    fn a_busy_drone_releases_only_its_own_delivery() {
         let busy = drone().take("d1").unwrap();
         assert!(busy.is_consistent() && busy.status == DroneStatus::Busy);
         assert!(matches!(busy.take("d2"), Err(DroneError::Status { .. })));
@@ -753,7 +753,7 @@ mod tests {
     }
 
     #[test]
-    fn who_tops_up_may_be_taken_and_who_must_charge_may_not() {
+    fn a_charging_drone_takes_an_order_only_while_topping_up() {
         let topping = drone().top_up().unwrap();
         assert_eq!(serde_json::to_value(&topping).unwrap()["top_up"], true);
         assert!(topping.is_available() && topping.status == DroneStatus::Charging && topping.top_up().is_err());
@@ -768,7 +768,7 @@ mod tests {
     }
 
     #[test]
-    fn contradictions_are_mended() {
+    fn inconsistent_records_are_repaired() {
         let empty = Drone {
             status: DroneStatus::Busy,
             ..drone()
@@ -830,12 +830,12 @@ mod tests {
         assert!(lost.take("d2").is_err() && lost.wake().is_err() && lost.resume("d1").is_err());
         assert_eq!(lost.found().unwrap().status, DroneStatus::Idle);
         // Any write by the simulator or autopilot is a sign of life; a change of status is not.
-        let beat = Drone {
+        let heartbeat = Drone {
             seen_at: Some(5.0),
             ..busy.clone()
         };
-        for heard in [busy.moved(Point::new(41.9, 12.5), 90.0, false), beat] {
-            assert!(matches!(heard.lose(&last), Err(DroneError::NotSilent { .. })));
+        for reported in [busy.moved(Point::new(41.9, 12.5), 90.0, false), heartbeat] {
+            assert!(matches!(reported.lose(&last), Err(DroneError::NotSilent { .. })));
         }
         assert!(busy.release("d1").unwrap().lose(&last).is_ok());
         assert!(busy.found().is_err());
@@ -854,7 +854,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn every_walk_keeps_busy_and_delivery_together(steps in prop::collection::vec(0..12_u8, 0..60)) {
+        fn a_drone_is_busy_exactly_while_it_has_a_delivery(steps in prop::collection::vec(0..12_u8, 0..60)) {
             let mut at = drone();
             for step in steps {
                 let next = match step {

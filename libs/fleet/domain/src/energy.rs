@@ -1,4 +1,4 @@
-//! What a mission costs, and whether a battery is enough for it.
+//! The energy that a mission needs, and whether a battery is enough for it.
 //!
 //! A *mission* is: from where the drone is, to the order's origin, to its destination, to the charge point nearest to that.
 //! It needs `km × BATTERY_PER_KM + SAFETY_MARGIN_PCT` percent of battery. A drone with less is infeasible for the order.
@@ -13,7 +13,7 @@ pub const FULL_PCT: f64 = 100.0;
 /// [`crate::geo::AT_CHARGE_DEG`] on both axes, so it may start that much farther away. A no-fly zone in that square closes the charger.
 pub const START_SLACK_KM: f64 = 0.08;
 
-/// What flying costs.
+/// Battery consumption and safety margin.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct EnergyModel {
     /// `BATTERY_PER_KM`: percent of battery spent per kilometre.
@@ -22,7 +22,7 @@ pub struct EnergyModel {
     pub safety_margin_pct: f64,
 }
 
-/// Kilometres of the mission `pos` → `origin` → `destination` → charge point nearest to `destination`. All legs go round no-fly zones
+/// Kilometres of the mission `pos` → `origin` → `destination` → charge point nearest to `destination`. All legs go around no-fly zones
 /// ([`ZonesConfig::way_km`]). A grid without zones has no charge point; the last leg then counts as 0.
 #[must_use]
 pub fn mission_km(pos: Point, origin: Point, destination: Point, zones: &ZonesConfig) -> f64 {
@@ -36,19 +36,19 @@ pub fn loaded_and_home_km(origin: Point, destination: Point, zones: &ZonesConfig
 }
 
 impl EnergyModel {
-    /// Percent of battery that a mission of `km` kilometres asks for, safety margin included.
+    /// Percent of battery that a mission of `km` kilometres needs, safety margin included.
     #[must_use]
     pub fn needed_pct(&self, km: f64) -> f64 {
         km * self.battery_per_km + self.safety_margin_pct
     }
 
-    /// True when `battery_pct` is enough for a mission of `km` kilometres.
+    /// Whether `battery_pct` is enough for a mission of `km` kilometres.
     #[must_use]
     pub fn feasible(&self, battery_pct: f64, km: f64) -> bool {
         battery_pct >= self.needed_pct(km)
     }
 
-    /// True when a drone that starts full from the charge point `charge` can fly the order.
+    /// Whether a drone that starts full from the charge point `charge` can fly the order.
     #[must_use]
     pub fn can_fly_from(&self, charge: Point, origin: Point, destination: Point, zones: &ZonesConfig) -> bool {
         let is_enough = |km: f64| self.feasible(FULL_PCT, START_SLACK_KM + km);
@@ -56,8 +56,8 @@ impl EnergyModel {
         is_enough(charge.distance_km(origin)) && is_enough(mission_km(charge, origin, destination, zones))
     }
 
-    /// True when a drone that starts full from the charge point nearest to `origin` can fly the order. When it cannot,
-    /// nobody ever can: full drones are at charge points, and that one is the nearest. Such an order is `out_of_range`.
+    /// Whether a drone that starts full from the charge point nearest to `origin` can fly the order. When it cannot, no drone can: full
+    /// drones are at charge points, and that one is the nearest. Such an order is `out_of_range`.
     #[must_use]
     pub fn could_ever_fly(&self, origin: Point, destination: Point, zones: &ZonesConfig) -> bool {
         let start = zones.nearest_charge(origin).map_or(origin, |(charge, _)| charge);
@@ -79,7 +79,7 @@ mod tests {
     };
 
     #[test]
-    fn the_sum_of_three_legs() {
+    fn a_mission_is_the_sum_of_three_legs() {
         let zones = ZonesConfig::rome(2, 2).unwrap();
         let (a, b, c) = (
             Point::new(41.90, 12.45),
@@ -94,26 +94,26 @@ mod tests {
     }
 
     #[test]
-    fn across_the_city_yes_to_paris_no() {
+    fn orders_beyond_a_full_battery_are_out_of_range() {
         let zones = ZonesConfig::rome(2, 2).unwrap();
         assert!(MODEL.could_ever_fly(Point::new(41.80, 12.37), Point::new(41.98, 12.60), &zones));
         assert!(!MODEL.could_ever_fly(Point::new(41.9, 12.5), Point::new(48.85, 2.35), &zones));
-        let thirsty = EnergyModel {
+        let high_drain = EnergyModel {
             battery_per_km: 4.0,
             safety_margin_pct: 5.0,
         };
-        assert!(!thirsty.could_ever_fly(Point::new(41.80, 12.37), Point::new(41.98, 12.60), &zones));
+        assert!(!high_drain.could_ever_fly(Point::new(41.80, 12.37), Point::new(41.98, 12.60), &zones));
     }
 
     proptest! {
         #[test]
-        fn more_way_never_costs_less(km in 0.0..100.0_f64, more in 0.0..100.0_f64, battery in 0.0..100.0_f64) {
+        fn a_longer_mission_never_needs_less_battery(km in 0.0..100.0_f64, more in 0.0..100.0_f64, battery in 0.0..100.0_f64) {
             prop_assert!(MODEL.needed_pct(km + more) >= MODEL.needed_pct(km));
             if MODEL.feasible(battery, km + more) { prop_assert!(MODEL.feasible(battery, km)); }
         }
 
         #[test]
-        fn full_anywhere_at_a_charge_point_is_enough(
+        fn the_start_slack_covers_any_position_at_a_charge_point(
             a in (41.80..41.98_f64, 12.37..12.60_f64), b in (41.80..41.98_f64, 12.37..12.60_f64),
             off in (-1.0..=1.0_f64, -1.0..=1.0_f64), per_km in 0.5..8.0_f64,
         ) {
@@ -128,7 +128,7 @@ mod tests {
         }
 
         #[test]
-        fn never_means_from_no_charge_point(
+        fn out_of_range_means_infeasible_from_every_charge_point(
             a in (41.80..41.98_f64, 12.37..12.60_f64), b in (41.80..41.98_f64, 12.37..12.60_f64),
             per_km in 0.5..8.0_f64, rows in 1..4_u32, cols in 1..4_u32,
         ) {

@@ -1,6 +1,6 @@
 //! The bodies of the bus messages.
 //!
-//! Events are only notifications: the KV holds the truth, and losing, repeating or delaying one must be harmless. Unknown fields are
+//! Events are only notifications: the KV is the source of truth, and losing, repeating or delaying one must be harmless. Unknown fields are
 //! ignored when reading, so that senders may add some.
 
 use std::fmt;
@@ -54,7 +54,7 @@ pub struct DroneUpdate {
     /// Always `drone_update`.
     #[serde(rename = "type")]
     pub kind: DroneUpdateKind,
-    /// Which drone.
+    /// The drone's id.
     pub drone_id: String,
     /// Where it is.
     pub pos: Point,
@@ -169,7 +169,7 @@ mod tests {
     use super::{DeliveryEvent, DeliveryStatusChanged, DroneUpdate, DroneUpdates};
 
     #[test]
-    fn one_update_or_many() {
+    fn a_message_holds_one_update_or_an_array() {
         let one = |number: u32| {
             json!({
                 "type": "drone_update", "drone_id": format!("drone-{number}"), "pos": {"lat": 41.9, "lon": 12.5}, "battery": 80.0,

@@ -1,8 +1,8 @@
 //! Points on the globe, distances and straight movement.
 //!
-//! Promises: distances are great-circle kilometres, symmetric and never negative; movement never overshoots its target and
-//! always ends on it when the way left is at most the step. Meant for a city: movement interpolates latitude and longitude
-//! linearly, which over some tens of kilometres is indistinguishable from the great circle.
+//! Guarantees: distances are great-circle kilometres, symmetric and never negative; movement never overshoots its target and always ends on
+//! it when the remaining distance is at most the step. Meant for a city: movement interpolates latitude and longitude linearly, which over
+//! some tens of kilometres is indistinguishable from the great circle.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -53,12 +53,12 @@ impl Point {
         let half_dlat = (lat_b - lat_a) / 2.0;
         let half_dlon = (other.lon - self.lon).to_radians() / 2.0;
         let h = half_dlat.sin().powi(2) + lat_a.cos() * lat_b.cos() * half_dlon.sin().powi(2);
-        // Rounding may lift `h` a hair above 1 for antipodes, where asin would answer NaN.
+        // Rounding may lift `h` slightly above 1 for antipodes, where asin would return NaN.
         2.0 * EARTH_RADIUS_KM * h.clamp(0.0, 1.0).sqrt().asin()
     }
 
-    /// The point reached after flying at most `step_km` from here straight towards `target`.
-    /// Answers `target` itself when it is within the step, and stays when `step_km` is not positive.
+    /// The point reached after flying at most `step_km` from here straight towards `target`. Returns `target` itself when it is within the
+    /// step, and stays when `step_km` is not positive.
     #[must_use]
     pub fn move_towards(self, target: Self, step_km: f64) -> Self {
         let way_km = self.distance_km(target);
@@ -85,20 +85,20 @@ impl Point {
         }
     }
 
-    /// True when both coordinates are within `tolerance_deg` degrees of `other`'s.
+    /// Whether both coordinates are within `tolerance_deg` degrees of `other`'s.
     #[must_use]
     pub fn within_deg(self, other: Self, tolerance_deg: f64) -> bool {
         let lon = lon_near(other.lon, self.lon);
         (self.lat - other.lat).abs() <= tolerance_deg && (self.lon - lon).abs() <= tolerance_deg
     }
 
-    /// True when a drone at this point counts as being at the charge point `charge` ([`AT_CHARGE_DEG`]).
+    /// Whether a drone at this point counts as being at the charge point `charge` ([`AT_CHARGE_DEG`]).
     #[must_use]
     pub fn is_at_charge(self, charge: Self) -> bool {
         self.within_deg(charge, AT_CHARGE_DEG)
     }
 
-    /// True when both coordinates are finite and within the globe's ranges.
+    /// Whether both coordinates are finite and within the globe's ranges.
     #[must_use]
     pub fn is_on_globe(self) -> bool {
         (-90.0..=90.0).contains(&self.lat) && (-180.0..=180.0).contains(&self.lon)
@@ -142,7 +142,7 @@ impl Plane {
         )
     }
 
-    /// The place that is so many km east and north.
+    /// The point at these map coordinates.
     #[must_use]
     pub fn point(&self, (east_km, north_km): (f64, f64)) -> Point {
         Point::new(north_km / self.km_per_lat, lon_near(east_km / self.km_per_lon, 0.0))
@@ -163,7 +163,7 @@ pub struct Bounds {
 }
 
 impl Bounds {
-    /// True when `point` lies inside or on an edge.
+    /// Whether `point` lies inside or on an edge.
     #[must_use]
     pub fn contains(&self, point: Point) -> bool {
         point.is_on_globe()
@@ -176,7 +176,7 @@ impl Bounds {
         lon_near(point.lon, f64::midpoint(self.lon_min, self.lon_max))
     }
 
-    /// True when `point` lies outside, and would lie inside with latitude and longitude exchanged: somebody mixed them up.
+    /// Whether `point` lies outside, and would lie inside with latitude and longitude exchanged: somebody mixed them up.
     #[must_use]
     pub fn contains_exchanged(&self, point: Point) -> bool {
         !self.contains(point) && self.contains(Point::new(point.lon, point.lat))
@@ -191,7 +191,7 @@ impl Bounds {
         )
     }
 
-    /// True when all edges are finite and the rectangle has an area.
+    /// Whether all edges are finite and the rectangle has an area.
     #[must_use]
     pub fn is_sound(&self) -> bool {
         [self.lat_min, self.lat_max, self.lon_min, self.lon_max]
@@ -229,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn ways_lead_across_the_date_line() {
+    fn movement_crosses_the_date_line() {
         let (west, east) = (Point::new(-16.8, 179.9), Point::new(-16.8, -179.9));
         let km = west.distance_km(east);
         assert!((21.0..22.0).contains(&km), "{km}");
@@ -269,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn no_step_no_move() {
+    fn a_step_that_is_not_positive_does_not_move() {
         let here = Point::new(41.9, 12.5);
         assert_eq!(here.move_towards(Point::new(41.95, 12.5), 0.0), here);
         assert_eq!(here.move_towards(Point::new(41.95, 12.5), f64::NAN), here);

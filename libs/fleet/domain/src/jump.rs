@@ -15,7 +15,7 @@ use crate::zones::ZonesConfig;
 /// The count of consecutive ignored positions. It is in the record, because each report may reach another gateway.
 const IGNORED_FIELD: &str = "ignored_positions";
 
-/// Most consecutive positions that are ignored. With only one, a retried report would confirm itself.
+/// Maximum number of consecutive positions ignored. With only one, a retried report would confirm itself.
 const IGNORED_MAX: u64 = 2;
 
 /// A move of this length is plausible however little time has passed.
@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn a_move_for_which_there_was_time_counts_at_once() {
+    fn a_move_is_accepted_if_enough_time_has_passed() {
         assert_eq!(ignored(80.0, 86_400.0, [FAR]), [false]);
     }
 }

@@ -18,7 +18,7 @@ pub const DRONES_INDEX: &str = "drones_index";
 /// Key of the list of the newest delivery ids, a JSON array of strings, oldest first, each at most once.
 pub const DELIVERIES_INDEX: &str = "deliveries_index";
 
-/// Most ids that [`DELIVERIES_INDEX`] keeps: it must never become an ever-growing hot document.
+/// Maximum number of ids that [`DELIVERIES_INDEX`] keeps: it must never become an ever-growing hot document.
 pub const DELIVERIES_INDEX_MAX: usize = 1_000;
 
 /// Key that exists while a dispatcher runs and reaches the KV. It expires a few seconds after the last one has stopped.
@@ -46,7 +46,7 @@ pub const OPEN_PREFIX: &str = "open:";
 /// Prefix of the drone records.
 pub const DRONE_PREFIX: &str = "drone:";
 
-/// Prefix of the lists of who has a slot at a charge point, when several processes fly the fleet.
+/// Prefix of the lists of slot holders at a charge point, when several processes fly the fleet.
 pub const CHARGER_PREFIX: &str = "charger:";
 
 /// Prefix of the idempotency records.
@@ -58,13 +58,13 @@ pub const ORDER_INDEX_PREFIX: &str = "index:";
 /// Prefix of the index keys of orders that were placed ahead of their time.
 pub const DUE_PREFIX: &str = "index:due:";
 
-/// Key of how far the gateways have checked the index keys. It sorts before them, so a backup has all that it vouches for.
+/// Key of how far the gateways have checked the index keys. It sorts before them, so a backup has all keys that it counts as checked.
 pub const ORDER_INDEX_PROGRESS: &str = "gateway:index_progress";
 
 /// Prefix of all stored alerts ([`crate::alert::Alert`]).
 pub const ALERT_PREFIX: &str = "alert:";
 
-/// Prefix of the alerts that last, or have only just ended.
+/// Prefix of the alerts that are open, or have only just ended.
 pub const OPEN_ALERT_PREFIX: &str = "alert:open:";
 
 /// Prefix of the alerts that have ended. They expire.
@@ -100,13 +100,13 @@ pub fn drone(id: &str) -> String {
     format!("{DRONE_PREFIX}{id}")
 }
 
-/// Key of the list of who has a slot at the charge point `at`.
+/// Key of the list of slot holders at the charge point `at`.
 #[must_use]
 pub fn charger(at: Point) -> String {
     format!("{CHARGER_PREFIX}{},{}", at.lat, at.lon)
 }
 
-/// Key of what is remembered for the idempotency key `key`.
+/// Key of the record for the idempotency key `key`.
 #[must_use]
 pub fn idem(key: &str) -> String {
     format!("{IDEM_PREFIX}{key}")
@@ -177,7 +177,7 @@ mod tests {
     use super::Point;
 
     #[test]
-    fn keys_are_what_scripts_read() {
+    fn key_formats_are_stable() {
         assert_eq!(super::delivery("x"), "delivery:x");
         assert_eq!(super::open("x"), "open:x");
         assert_eq!(super::drone("drone-1"), "drone:drone-1");

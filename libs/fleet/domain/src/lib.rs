@@ -1,7 +1,7 @@
 //! Drones, deliveries, zones and energy: pure types and functions, without I/O, async, clock or randomness.
 //!
-//! Each rule of the product stands here once: the JSON shapes of the records in the KV, the allowed changes of a record, distances and energy, what a valid
-//! order is, and the names of keys, queues and messages. Times are Unix seconds (`f64`); the caller passes them in as `now`.
+//! Each rule of the product is defined here once: the JSON shapes of the records in the KV, the allowed changes of a record, distances and energy,
+//! what a valid order is, and the names of keys, queues and messages. Times are Unix seconds (`f64`); the caller passes them in as `now`.
 //!
 //! A *transition* is a function from a record to the next record. It does not change its input, so the caller can write the result with a compare-and-swap from
 //! the state it looked at. A repeated or late event ends in a typed error.

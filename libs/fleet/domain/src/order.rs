@@ -1,4 +1,4 @@
-//! What a valid order is, and what is wrong with an invalid one.
+//! Parsing and validation of orders.
 //!
 //! [`NewOrder::parse`] takes the JSON body as it came. It returns an order whose numbers are finite and in range, or an error that names the first bad field by its
 //! path, the value found there and what was expected.
@@ -70,19 +70,19 @@ enum TimeInput {
     Null,
 }
 
-/// What is wrong with an order's body: the first field that does not fit.
+/// The first invalid field of an order's body.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{field}: {problem}; expected {expected}")]
 pub struct OrderError {
     /// Path of the field, as `origin.lat`; `body` for the whole.
     pub field: &'static str,
-    /// What was found there.
+    /// The value found.
     pub problem: Problem,
-    /// What the field takes, with its unit.
+    /// The expected value, with its unit.
     pub expected: &'static str,
 }
 
-/// What was found where something else was expected.
+/// The content of an invalid field.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Problem {
     /// The field is not there.
@@ -389,7 +389,7 @@ mod tests {
     }
 
     #[test]
-    fn a_good_order() {
+    fn a_valid_order_is_parsed() {
         let order = NewOrder::parse(&body()).unwrap();
         assert_eq!(order.origin, Point::new(41.9, 12.5));
         assert!((order.weight - 2.0).abs() < 1e-12);

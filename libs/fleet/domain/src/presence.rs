@@ -1,4 +1,4 @@
-//! What each dispatcher stores about itself, so that operators see how many run.
+//! The record that each dispatcher stores about itself, so that operators see how many run.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Number, Value};
 
-/// Highest number that is taken for a priority.
+/// Highest number that is accepted as a priority.
 pub const PRIORITY_NUMBER_MAX: u8 = 9;
 
 /// How urgent an order is.

@@ -120,7 +120,7 @@ impl Drone {
         self.aimed_at(nearest)
     }
 
-    /// The record with `charge` as its `charge_at`; `None` unless it was sent to charge. It keeps its place if it stands there.
+    /// The record with `charge` as its `charge_at`; `None` unless it was sent to charge. It keeps its queue position if it stands there.
     #[must_use]
     pub fn aimed_at(&self, charge: Point) -> Option<Self> {
         let place = if self.pos.is_at_charge(charge) {

@@ -1,4 +1,4 @@
-//! What the KV remembers of the ended orders that were removed from it.
+//! Counts of the ended orders that were removed from the KV. A *sweep* is one pass that removes them.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Which telemetry and which drone records are valid, and what is wrong with the others.
+//! Validation of telemetry and of drone records.
 //!
 //! An invalid record counts as silence: no program decides anything from it, and none replaces its values.
 
@@ -24,7 +24,7 @@ const EXPECT_LAT: &str = "a latitude in degrees, a number in [-90, 90]";
 const EXPECT_LON: &str = "a longitude in degrees, a number in [-180, 180]";
 const EXPECT_BATTERY: &str = "a percentage, a number in [0, 100]";
 
-/// The fields besides `id`, `pos` and `battery` that every record needs, and what they take.
+/// The fields besides `id`, `pos` and `battery` that every record needs, and their expected values.
 const REQUIRED: [(&str, &str); 3] = [
     ("type", "`light`, `medium` or `heavy`"),
     ("status", "`idle` in a new record, and later the stored value"),
@@ -37,9 +37,9 @@ const REQUIRED: [(&str, &str); 3] = [
 pub struct TelemetryError {
     /// Path of the field, as `pos.lat`.
     pub field: String,
-    /// What was found there.
+    /// The value found.
     pub problem: Problem,
-    /// What the field takes.
+    /// The expected value.
     pub expected: Cow<'static, str>,
 }
 
@@ -125,7 +125,7 @@ impl Drone {
         })
     }
 
-    /// Whether its position and battery can be true.
+    /// Whether its position and battery are plausible.
     #[must_use]
     pub fn has_valid_telemetry(&self) -> bool {
         self.pos.is_on_globe() && has_fix(self.pos) && is_percentage(self.battery)
@@ -170,8 +170,7 @@ pub fn valid_fields(fields: &Map<String, Value>) -> Map<String, Value> {
     valid.map(|(name, value)| (name.clone(), value.clone())).collect()
 }
 
-/// The record of the drone `id` as readers see it. An invalid one loses the values that they could take for true, and says in
-/// [`ERROR_FIELD`] what is wrong.
+/// The record of the drone `id` as readers see it. An invalid one loses its invalid values, and says in [`ERROR_FIELD`] what is wrong.
 #[must_use]
 pub fn screen(id: &str, mut fields: Map<String, Value>) -> Map<String, Value> {
     fields.remove(ERROR_FIELD);

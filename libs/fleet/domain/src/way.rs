@@ -1,8 +1,8 @@
-//! The way from one place to another: straight, or with bends round no-fly zones.
+//! A *way* is the route from one place to another: straight, or with bends around no-fly zones.
 
 use crate::geo::Point;
 
-/// The way from one place to another. Each piece is flown with [`Point::move_towards`].
+/// The route from one place to another. Each piece is flown with [`Point::move_towards`].
 #[derive(Debug, Clone, PartialEq)]
 pub struct Way {
     from: Point,
@@ -14,13 +14,13 @@ pub struct Way {
 }
 
 impl Way {
-    /// The straight way. It allocates nothing and computes only the distance.
+    /// The straight route. It allocates nothing and computes only the distance.
     #[must_use]
     pub fn straight(from: Point, to: Point) -> Self {
         Self::through(from, Vec::new(), to)
     }
 
-    /// The way over `bends`, in their order.
+    /// The route over `bends`, in their order.
     #[must_use]
     pub fn through(from: Point, bends: Vec<Point>, to: Point) -> Self {
         let mut way = Self {
@@ -34,7 +34,7 @@ impl Way {
         way
     }
 
-    /// No way to the goal. A drone flies from `from` to `hold` and stays there. The two differ only if it must leave a zone.
+    /// No route to the goal. A drone flies from `from` to `hold` and stays there. The two differ only if it must leave a zone.
     #[must_use]
     pub fn none(from: Point, hold: Point) -> Self {
         Self {
@@ -61,7 +61,7 @@ impl Way {
         self.km
     }
 
-    /// The places to fly to, in order: the bends, then the goal. If the way does not exist, only the exit from a zone, or nothing.
+    /// The places to fly to, in order: the bends, then the goal. If the route does not exist, only the exit from a zone, or nothing.
     #[must_use]
     pub fn waypoints(&self) -> Vec<Point> {
         let end = (self.exists || self.to != self.from).then_some(self.to);
@@ -81,8 +81,8 @@ impl Way {
         starts.zip(ends)
     }
 
-    /// The position after flying at most `step_km` of the way, and the km flown. A long enough step stops exactly at the end. A step that
-    /// is not positive does not move.
+    /// The position after flying at most `step_km` of the route, and the km flown. A long enough step stops exactly at the end. A step that is not
+    /// positive does not move.
     #[must_use]
     pub fn after(&self, step_km: f64) -> (Point, f64) {
         let (mut left_km, mut flown_km) = (step_km, 0.0);
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn no_step_goes_nowhere() {
+    fn a_step_that_is_not_positive_does_not_move() {
         let (a, b) = (Point::new(41.9, 12.5), Point::new(41.95, 12.5));
         for step_km in [0.0, -1.0, f64::NAN] {
             assert_eq!(Way::straight(a, b).after(step_km), (a, 0.0));
@@ -122,7 +122,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_straight_way_is_flown_as_it_always_was(a in place(), b in place(), step_km in 0.0..30.0_f64) {
+        fn a_straight_route_matches_move_towards(a in place(), b in place(), step_km in 0.0..30.0_f64) {
             let way = Way::straight(a, b);
             prop_assert_eq!(way.km().to_bits(), a.distance_km(b).to_bits());
             let (at, km) = way.after(step_km);

@@ -1,8 +1,7 @@
 //! The city cut into a grid of zones, each with a charge point.
 //!
-//! Promises: the JSON shape of the key [`crate::keys::ZONES_CONFIG`]; zones are named `zone 0`, `zone 1`, … row by row from
-//! the north-west; every point inside the bounds belongs to exactly one zone (a point on an inner edge to the one south or
-//! east of it), and a point outside to none.
+//! Guarantees: the JSON shape of the key [`crate::keys::ZONES_CONFIG`]; zones are named `zone 0`, `zone 1`, … row by row from the north-west; every
+//! point inside the bounds belongs to exactly one zone (a point on an inner edge to the one south or east of it), and a point outside to none.
 
 mod document;
 
@@ -31,7 +30,7 @@ pub const DEFAULT_GRID_ROWS: u32 = 2;
 /// Default of `GRID_COLS`.
 pub const DEFAULT_GRID_COLS: u32 = 2;
 
-/// Most rows, and most columns, of a grid: keeps the configuration well below the KV's value limit.
+/// Maximum number of rows, and of columns, of a grid: keeps the configuration well below the KV's value limit.
 pub const MAX_GRID_SIDE: u32 = 32;
 
 /// One cell of the grid.
@@ -96,7 +95,7 @@ pub enum ZonesError {
     Side {
         /// `rows` or `cols`.
         field: &'static str,
-        /// What was given.
+        /// The given value.
         value: u32,
     },
     /// The area has no extent, or an edge that is not a finite number.
@@ -138,9 +137,9 @@ pub enum ZonesError {
     Charge {
         /// Index of the no-fly zone.
         no_fly: usize,
-        /// Whose charge point.
+        /// The grid zone of the charge point.
         zone: String,
-        /// Where that is.
+        /// The charge point's position.
         charge: Point,
     },
 }
@@ -269,7 +268,7 @@ impl ZonesConfig {
     /// Checks a configuration that was read rather than built: the other functions here rely on it.
     ///
     /// # Errors
-    /// Says which part does not fit.
+    /// [`ZonesError`] for the first invalid part.
     pub fn check(&self) -> Result<(), ZonesError> {
         check_side("rows", self.rows)?;
         check_side("cols", self.cols)?;
@@ -320,13 +319,13 @@ impl ZonesConfig {
         }
     }
 
-    /// The shortest way from `from` to `to` that keeps out of the no-fly zones: see [`crate::no_fly`].
+    /// The shortest route from `from` to `to` that keeps out of the no-fly zones: see [`crate::no_fly`].
     #[must_use]
     pub fn way(&self, from: Point, to: Point) -> Way {
         self.no_fly.way(from, to)
     }
 
-    /// The length of that way, kilometres: the distance by which everything is decided. Without no-fly zones it is the straight one.
+    /// The length of that route, kilometres: the distance by which everything is decided. Without no-fly zones it is the straight one.
     #[must_use]
     pub fn way_km(&self, from: Point, to: Point) -> f64 {
         self.no_fly.way_km(from, to)
@@ -373,15 +372,15 @@ impl ZonesConfig {
         }
     }
 
-    /// The charge point nearest to `point` by the way there, and the length of that in kilometres. `None` only for a grid without zones.
+    /// The charge point nearest to `point` by route, and the route's length in kilometres. `None` only for a grid without zones.
     #[must_use]
     pub fn nearest_charge(&self, point: Point) -> Option<(Point, f64)> {
         let (index, km) = self.nearest_zone(point)?;
         Some((self.charge_point(index)?, km))
     }
 
-    /// The charge point nearest to `point` by the way there, as an index of [`charge_points`](Self::charge_points), and the length of that in kilometres; the first of
-    /// equally near ones. `None` only for a grid without zones.
+    /// The charge point nearest to `point` by route, as an index of [`charge_points`](Self::charge_points), and the route's length in kilometres; the
+    /// first of equally near ones. `None` only for a grid without zones.
     #[must_use]
     pub fn nearest_zone(&self, point: Point) -> Option<(usize, f64)> {
         let straight = self.charge_points().map(|charge| point.distance_km(charge)).enumerate();
@@ -391,7 +390,7 @@ impl ZonesConfig {
         }
         let mut best = (nearest.0, self.km_to_charge(point, self.charge_point(nearest.0)?));
         for (index, charge) in self.charge_points().enumerate() {
-            // No way is shorter than the straight one.
+            // No route is shorter than the straight one.
             if index == nearest.0 || point.distance_km(charge) > best.1 {
                 continue;
             }
@@ -486,7 +485,7 @@ mod tests {
     }
 
     #[test]
-    fn wrong_grids_are_named() {
+    fn invalid_grids_are_rejected() {
         assert_eq!(
             ZonesConfig::rome(0, 2),
             Err(ZonesError::Side {

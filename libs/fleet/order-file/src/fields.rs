@@ -1,4 +1,4 @@
-//! Finds out which fields of an order a file has, and under which names.
+//! Maps a file's column or member names to the fields of an order.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -11,7 +11,7 @@ use crate::names::{Field, Meaning, end_of, meaning, mentions_seconds};
 pub(crate) const TIMES: [Field; 3] = ["time", "at_sec", "timestamp"];
 
 /// Groups of fields of which one is enough.
-const EITHER: [&[Field]; 6] = [
+const ALTERNATIVES: [&[Field]; 6] = [
     &TIMES,
     &["weight", "class"],
     &["origin.lat", "origin.x"],
@@ -20,8 +20,8 @@ const EITHER: [&[Field]; 6] = [
     &["destination.lon", "destination.y"],
 ];
 
-/// Most names whose meaning is cached. A file has few names, but JSON may use data as names.
-const KNOWN_MAX: usize = 10_000;
+/// Maximum number of names whose meaning is cached. A file has few names, but JSON may use data as names.
+const CACHED_MAX: usize = 10_000;
 
 /// Finds the fields that the caller wants.
 pub(crate) struct Fields<'a> {
@@ -47,12 +47,14 @@ impl<'a> Fields<'a> {
             return *known;
         }
         let meaning = match meaning(name) {
-            Meaning::Exact(field) | Meaning::Usual(field) | Meaning::Like(field) if !self.wanted.contains(&field) => {
+            Meaning::Exact(field) | Meaning::Common(field) | Meaning::Similar(field)
+                if !self.wanted.contains(&field) =>
+            {
                 Meaning::Other
             }
             meaning => meaning,
         };
-        if self.known.len() < KNOWN_MAX {
+        if self.known.len() < CACHED_MAX {
             self.known.insert(name.to_owned(), meaning);
         }
         meaning
@@ -64,7 +66,7 @@ impl<'a> Fields<'a> {
             return *known;
         }
         let end = end_of(name);
-        if self.ends.len() < KNOWN_MAX {
+        if self.ends.len() < CACHED_MAX {
             self.ends.insert(name.to_owned(), end);
         }
         end
@@ -73,7 +75,7 @@ impl<'a> Fields<'a> {
     /// Whether the file's name for `field` states the unit seconds, as `at_sec` and `Time (s)` do.
     pub(crate) fn is_named_seconds(&self, field: Field) -> bool {
         self.known.iter().any(|(name, meaning)| {
-            [Meaning::Exact(field), Meaning::Usual(field)].contains(meaning)
+            [Meaning::Exact(field), Meaning::Common(field)].contains(meaning)
                 && !self.unused.contains(name)
                 && mentions_seconds(name)
         })
@@ -82,7 +84,7 @@ impl<'a> Fields<'a> {
     /// How many of the names are fields.
     pub(crate) fn count<'n>(&mut self, names: impl Iterator<Item = &'n str>) -> usize {
         names
-            .filter(|name| matches!(self.meaning(name), Meaning::Exact(_) | Meaning::Usual(_)))
+            .filter(|name| matches!(self.meaning(name), Meaning::Exact(_) | Meaning::Common(_)))
             .count()
     }
 
@@ -93,13 +95,13 @@ impl<'a> Fields<'a> {
     pub(crate) fn of(&mut self, line: u64, names: &[&str]) -> Result<Vec<Option<Field>>, BadLine> {
         let meanings: Vec<Meaning> = names.iter().map(|name| self.meaning(name)).collect();
         let has_exact = |field: Field| {
-            (meanings.iter()).any(|other| matches!(other, Meaning::Exact(exact) if is_same_need(field, exact)))
+            (meanings.iter()).any(|other| matches!(other, Meaning::Exact(exact) if are_alternatives(field, exact)))
         };
         let mut found: Vec<Option<Field>> = Vec::with_capacity(names.len());
         for (name, meaning) in names.iter().zip(&meanings) {
             let field = match *meaning {
                 Meaning::Exact(field) => Some(field),
-                Meaning::Usual(field) if !has_exact(field) => Some(field),
+                Meaning::Common(field) if !has_exact(field) => Some(field),
                 _ => None,
             };
             if let Some(first) = field.and_then(|field| found.iter().position(|other| *other == Some(field))) {
@@ -112,8 +114,8 @@ impl<'a> Fields<'a> {
             found.push(field);
         }
         for (name, meaning) in names.iter().zip(&meanings) {
-            if let Meaning::Like(field) = *meaning
-                && !found.iter().flatten().any(|other| is_same_need(field, other))
+            if let Meaning::Similar(field) = *meaning
+                && !found.iter().flatten().any(|other| are_alternatives(field, other))
             {
                 let expected = format!("{field}{}: rename it if that is meant, or else remove it", unit(field));
                 return Err(BadLine::new(line, *name, "an unknown name", expected));
@@ -124,8 +126,11 @@ impl<'a> Fields<'a> {
 }
 
 /// Whether one field can replace the other.
-pub(crate) fn is_same_need(a: Field, b: Field) -> bool {
-    a == b || EITHER.iter().any(|fields| fields.contains(&a) && fields.contains(&b))
+pub(crate) fn are_alternatives(a: Field, b: Field) -> bool {
+    a == b
+        || ALTERNATIVES
+            .iter()
+            .any(|fields| fields.contains(&a) && fields.contains(&b))
 }
 
 /// The unit of a field, for messages.

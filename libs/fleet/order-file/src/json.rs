@@ -1,4 +1,4 @@
-//! Reads orders in JSON: one after the other, in an array, or in an answer of `GET /deliveries` (`{"items":[…]}`).
+//! Reads orders in JSON: one after the other, in an array, or in a response of `GET /deliveries` (`{"items":[…]}`).
 
 use std::borrow::Cow;
 

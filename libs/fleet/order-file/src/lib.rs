@@ -1,12 +1,11 @@
 //! Reads orders from files in many common forms.
 //!
-//! [`read`] accepts JSON lines, a JSON array, an answer of `GET /deliveries`, and CSV from any spreadsheet: columns
-//! separated by commas, semicolons, tabs or bars, quoted cells, decimal commas, empty rows, a title above the header.
-//! Whatever the names of the fields in the file, each order is returned as JSON with the names of the API:
-//! `origin.lat`, `weight`. The caller checks the values.
+//! [`read`] accepts JSON lines, a JSON array, a response of `GET /deliveries`, and CSV from any spreadsheet: columns separated by commas,
+//! semicolons, tabs or bars, quoted cells, decimal commas, empty rows, a title above the header. Whatever the names of the fields in the
+//! file, each order is returned as JSON with the names of the API: `origin.lat`, `weight`. The caller checks the values.
 //!
-//! Nothing is guessed and nothing is lost silently. A number or a name with two possible meanings is refused, with its
-//! line and the way to correct it. [`Notes`] lists everything that was not read.
+//! Nothing is guessed and nothing is lost silently. A number or a name with two possible meanings is rejected, with its line and the way to
+//! correct it. [`Notes`] lists everything that was not read.
 //!
 //! - `names`: the names that people use for fields. `fields`: the fields that a file has. `json`, `table`, `numbers`,
 //!   `times`, `day_numbers`: the formats.
@@ -39,7 +38,7 @@ pub const EXPECTED_TIME: &str = "seconds, at most 1e11 (not milliseconds), or an
 /// Largest file, in bytes, both as stored and unpacked.
 pub const FILE_MAX_BYTES: usize = 512 << 20;
 
-/// Most unread names and lines that are shown.
+/// Maximum number of unread names and lines shown.
 const SHOWN_MAX: usize = 12;
 
 /// An error in the file, and its place.
@@ -50,9 +49,9 @@ pub struct BadLine {
     pub line: u64,
     /// The field or column.
     pub field: String,
-    /// What is there.
+    /// The value found.
     pub found: String,
-    /// What was expected.
+    /// The expected value.
     pub expected: String,
 }
 
@@ -127,7 +126,7 @@ pub fn read(
     mut each: impl FnMut(u64, &Value) -> Result<(), BadLine>,
 ) -> Result<Notes, BadLine> {
     // Text in a legacy code page loses only its non-ASCII letters here. Numbers are the same in all code pages. Where letters matter,
-    // `key_is_readable` checks them.
+    // `check_key_encoding` checks them.
     let letters = String::from_utf8_lossy(bytes);
     let is_utf8 = matches!(letters, std::borrow::Cow::Borrowed(_));
     // Lines are counted as in editors.
@@ -135,7 +134,7 @@ pub fn read(
     let mut times = detect_time_units(&text, wanted)?;
     let mut checked = |line: u64, mut order: Value| {
         if !is_utf8 {
-            key_is_readable(line, &order)?;
+            check_key_encoding(line, &order)?;
         }
         times.convert(line, &mut order)?;
         each(line, &order)
@@ -172,8 +171,8 @@ fn detect_time_units(text: &str, wanted: &[&'static str]) -> Result<Times, BadLi
     }
 }
 
-/// Refuses a key whose letters could not all be decoded, because it could then equal the key of another order.
-fn key_is_readable(line: u64, order: &Value) -> Result<(), BadLine> {
+/// Rejects a key whose letters could not all be decoded, because it could then equal the key of another order.
+fn check_key_encoding(line: u64, order: &Value) -> Result<(), BadLine> {
     match order.get("idempotency_key").and_then(Value::as_str) {
         Some(key) if key.contains('\u{FFFD}') => {
             let error = TextError::NotUtf8 {

@@ -1,9 +1,8 @@
 //! Recognizes the names that people use for an order's fields.
 //!
-//! A name is split into words, so that `OriginLat`, `origin_lat` and `Origin lat [deg]` are the same. Each word has a
-//! meaning. A name stands for a field if its words say exactly that. If it says more (`weight_lb`) or is misspelt
-//! (`Weigth`), it is only *like* the field: to use it would be a guess, and to ignore it could lose what the user
-//! meant.
+//! A name is split into words, so that `OriginLat`, `origin_lat` and `Origin lat [deg]` are the same. Each word has a meaning. A name
+//! stands for a field if its words say exactly that. If it says more (`weight_lb`) or is misspelt (`Weigth`), it is only *similar* to the
+//! field: to use it would be a guess, and to ignore it could lose what the user meant.
 
 /// A field of an order, as its path in the API's JSON, such as `origin.lat`.
 pub(crate) type Field = &'static str;
@@ -14,9 +13,9 @@ pub(crate) enum Meaning {
     /// The documented name of the field.
     Exact(Field),
     /// A common name of the field.
-    Usual(Field),
+    Common(Field),
     /// Possibly the field.
-    Like(Field),
+    Similar(Field),
     /// Not a field of an order.
     Other,
 }
@@ -267,8 +266,8 @@ pub(crate) fn meaning(name: &str) -> Meaning {
 /// The place that a JSON name means: `pickup` is `origin`.
 pub(crate) fn end_of(name: &str) -> Option<Field> {
     match meaning(&format!("{name} lat")) {
-        Meaning::Exact("origin.lat") | Meaning::Usual("origin.lat") => Some("origin"),
-        Meaning::Exact("destination.lat") | Meaning::Usual("destination.lat") => Some("destination"),
+        Meaning::Exact("origin.lat") | Meaning::Common("origin.lat") => Some("origin"),
+        Meaning::Exact("destination.lat") | Meaning::Common("destination.lat") => Some("destination"),
         _ => None,
     }
 }
@@ -282,7 +281,7 @@ pub(crate) fn mentions_seconds(name: &str) -> bool {
 fn field(senses: &[WordMeaning], is_sure: bool) -> Meaning {
     let has = |sense| senses.contains(&sense);
     // Each field, with the words it needs and the words that may stand beside them.
-    let is = |needed: &[WordMeaning], allowed: &[WordMeaning]| {
+    let match_rule = |needed: &[WordMeaning], allowed: &[WordMeaning]| {
         let named = needed.iter().all(|sense| has(*sense));
         named.then(|| {
             is_sure
@@ -327,32 +326,32 @@ fn field(senses: &[WordMeaning], is_sure: bool) -> Meaning {
         ("time", &[WordMeaning::Time], &[WordMeaning::Seconds]),
         ("time", &[WordMeaning::Seconds], &[]),
     ];
-    let mut like = None;
+    let mut similar = None;
     for (field, needed, allowed) in rules {
-        match is(needed, allowed) {
-            Some(true) => return Meaning::Usual(field),
-            Some(false) => like = like.or(Some(field)),
+        match match_rule(needed, allowed) {
+            Some(true) => return Meaning::Common(field),
+            Some(false) => similar = similar.or(Some(field)),
             None => {}
         }
     }
-    like.map_or(Meaning::Other, Meaning::Like)
+    similar.map_or(Meaning::Other, Meaning::Similar)
 }
 
 /// Splits a name at everything that is not a letter or digit, and where a capital follows a small letter. The words are
 /// in lower case.
 fn words(name: &str) -> Vec<String> {
     let mut words = vec![String::new()];
-    let mut after_small = false;
+    let mut after_lowercase = false;
     for c in name.chars() {
         // A letter that was lost from an old code page still counts as a letter.
         let is_letter = c.is_alphanumeric() || c == '\u{FFFD}';
-        if !is_letter || (after_small && c.is_uppercase()) {
+        if !is_letter || (after_lowercase && c.is_uppercase()) {
             words.push(String::new());
         }
         if is_letter && let Some(word) = words.last_mut() {
             word.extend(c.to_lowercase());
         }
-        after_small = c.is_lowercase();
+        after_lowercase = c.is_lowercase();
     }
     words.retain(|word| !word.is_empty());
     words
@@ -378,8 +377,8 @@ fn misspelt(word: &str) -> Option<WordMeaning> {
     if len < MISSPELT_MIN || NOT_MISSPELT.contains(&word) {
         return None;
     }
-    let far = if len < 9 { 1 } else { 2 };
-    let close = |other: &&str| other.chars().count() >= MISSPELT_MIN && strsim::osa_distance(word, other) <= far;
+    let max_edits = if len < 9 { 1 } else { 2 };
+    let close = |other: &&str| other.chars().count() >= MISSPELT_MIN && strsim::osa_distance(word, other) <= max_edits;
     (WORDS.iter().find(|(_, words)| words.iter().any(&close))).map(|(sense, _)| *sense)
 }
 
@@ -388,30 +387,30 @@ mod tests {
     use super::{Meaning, end_of, meaning};
 
     #[test]
-    fn usual_names_are_understood() {
+    fn common_names_are_recognised() {
         for (names, field) in [
             (["time", "Time", "TIME"], Meaning::Exact("time")),
-            (["zeit", "Time (s)", "created_at"], Meaning::Usual("time")),
+            (["zeit", "Time (s)", "created_at"], Meaning::Common("time")),
             (["at_sec", "At_Sec", " AT_SEC "], Meaning::Exact("at_sec")),
-            (["weight_kg", "Weight [kg]", "Gewicht"], Meaning::Usual("weight")),
-            (["parcelWeight", "kg", "Poids (kg)"], Meaning::Usual("weight")),
+            (["weight_kg", "Weight [kg]", "Gewicht"], Meaning::Common("weight")),
+            (["parcelWeight", "kg", "Poids (kg)"], Meaning::Common("weight")),
             (["origin_lat", "Origin_Lat", "origin.lat"], Meaning::Exact("origin.lat")),
             (
                 ["originLat", "pickup latitude", "originlat"],
-                Meaning::Usual("origin.lat"),
+                Meaning::Common("origin.lat"),
             ),
             (
                 ["from_lng", "Start Longitude", "lon_origin"],
-                Meaning::Usual("origin.lon"),
+                Meaning::Common("origin.lon"),
             ),
             (
                 ["notBefore", "Not before (s)", "not-before"],
-                Meaning::Usual("not_before"),
+                Meaning::Common("not_before"),
             ),
-            (["to_x_km", "DestX", "Drop-off x"], Meaning::Usual("destination.x")),
+            (["to_x_km", "DestX", "Drop-off x"], Meaning::Common("destination.x")),
             (
                 ["Idempotency-Key", "idempotencyKey", "idempotency key"],
-                Meaning::Usual("idempotency_key"),
+                Meaning::Common("idempotency_key"),
             ),
         ] {
             for name in names {
@@ -425,7 +424,7 @@ mod tests {
     }
 
     #[test]
-    fn what_may_be_a_field_is_no_guess() {
+    fn unclear_names_are_similar_and_unrelated_ones_are_not() {
         for (names, field) in [
             (["Weigth", "weight_lb", "Weight (g)", "total weight"], "weight"),
             (["time_ms", "Time [min]", "delivery_time", "assigned_at"], "time"),
@@ -435,7 +434,7 @@ mod tests {
             ),
         ] {
             for name in names {
-                assert_eq!(meaning(name), Meaning::Like(field), "{name}");
+                assert_eq!(meaning(name), Meaning::Similar(field), "{name}");
             }
         }
         for name in [

@@ -2,7 +2,7 @@
 
 use crate::BadLine;
 
-/// The decimal sign of a file.
+/// The decimal separator of a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Decimal {
     Point,
@@ -12,8 +12,8 @@ pub(crate) enum Decimal {
 }
 
 impl Decimal {
-    /// The decimal sign that a number shows, if it contains only one kind of sign. In `1,234` the comma may be a thousands separator,
-    /// unless the number is in degrees.
+    /// The decimal separator that a number shows, if it contains only one kind. In `1,234` the comma may be a thousands separator, unless the
+    /// number is in degrees.
     pub(crate) fn of(number: &str, is_degrees: bool) -> Option<Self> {
         let mut signs = number.match_indices(['.', ',']);
         let (at, sign) = signs.next()?;
@@ -22,8 +22,9 @@ impl Decimal {
             return None;
         }
         let whole = number[..at].trim_start_matches(['-', '+']);
-        let may_part_thousands = number.len() - at == 4 && (1..=3).contains(&whole.len()) && !whole.starts_with('0');
-        if may_part_thousands && !is_degrees {
+        let may_separate_thousands =
+            number.len() - at == 4 && (1..=3).contains(&whole.len()) && !whole.starts_with('0');
+        if may_separate_thousands && !is_degrees {
             return None;
         }
         Some(if sign == "," { Self::Comma } else { Self::Point })
@@ -34,18 +35,18 @@ impl Decimal {
     /// # Errors
     /// If it could be two different numbers.
     pub(crate) fn parse(self, line: u64, field: &str, cell: &str) -> Result<Option<f64>, BadLine> {
-        let refuse = |expected: &str| Err(BadLine::new(line, field, &format!("{cell:?}"), expected));
+        let reject = |expected: &str| Err(BadLine::new(line, field, &format!("{cell:?}"), expected));
         let is_number = |cell: &str| cell.replace([',', '.'], "").parse::<f64>().is_ok();
         match self {
             Self::Comma if cell.contains('.') && is_number(cell) => {
-                refuse("a decimal comma as in the rest of the file, and no thousands separator")
+                reject("a decimal comma as in the rest of the file, and no thousands separator")
             }
             Self::Comma => Ok(cell.replace(',', ".").parse().ok()),
             Self::Point if cell.contains(',') && is_number(cell) => {
-                refuse("a decimal point as in the rest of the file, and no thousands separator")
+                reject("a decimal point as in the rest of the file, and no thousands separator")
             }
             Self::Unknown if cell.contains(',') && is_number(cell) => {
-                refuse("a decimal point: the comma could be a decimal or a thousands separator")
+                reject("a decimal point: the comma could be a decimal or a thousands separator")
             }
             Self::Point | Self::Unknown => Ok(cell.parse().ok()),
         }
@@ -57,7 +58,7 @@ mod tests {
     use super::Decimal;
 
     #[test]
-    fn a_number_tells_which_sign_its_file_has() {
+    fn the_decimal_separator_is_detected_from_a_number() {
         for (number, is_degrees, decimal) in [
             ("41.90", false, Some(Decimal::Point)),
             ("41,9", false, Some(Decimal::Comma)),
@@ -75,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn no_number_is_read_in_two_ways() {
+    fn ambiguous_numbers_are_rejected() {
         let parse = |decimal: Decimal, cell| decimal.parse(7, "weight", cell);
         assert_eq!(parse(Decimal::Comma, "1,234"), Ok(Some(1.234)));
         assert_eq!(parse(Decimal::Unknown, "1.234"), Ok(Some(1.234)));

@@ -3,7 +3,7 @@
 use csv::{Reader, ReaderBuilder, StringRecord, Trim};
 use serde_json::{Map, Value};
 
-use crate::fields::{Fields, is_same_need, set};
+use crate::fields::{Fields, are_alternatives, set};
 use crate::names::Field;
 use crate::numbers::Decimal;
 use crate::{BadLine, Notes};
@@ -12,7 +12,7 @@ use crate::{BadLine, Notes};
 const DELIMITERS: [u8; 4] = [b',', b';', b'\t', b'|'];
 
 /// The header must be among this many first rows.
-const ABOVE_MAX: usize = 100;
+const HEADER_SEARCH_ROWS: usize = 100;
 
 /// A row with fewer known names is not a header.
 const NAMES_MIN: usize = 2;
@@ -20,7 +20,7 @@ const NAMES_MIN: usize = 2;
 const HEADER: &str = "a header: time,origin_lat,origin_lon,destination_lat,destination_lon,weight (or …_x and …_y in km, and class); or orders in JSON";
 
 /// Texts that spreadsheets write for a failed formula. They are not comments.
-const FAILED: [&str; 7] = ["#N/A", "#REF!", "#VALUE!", "#DIV/0!", "#NAME?", "#NUM!", "#NULL!"];
+const FORMULA_ERRORS: [&str; 7] = ["#N/A", "#REF!", "#VALUE!", "#DIV/0!", "#NAME?", "#NUM!", "#NULL!"];
 
 /// The rows from a certain position.
 struct Rows<'a> {
@@ -51,7 +51,7 @@ impl<'a> Rows<'a> {
     }
 
     /// The position of the next row, or of the blank lines before it.
-    fn place(&self) -> (usize, u64) {
+    fn position(&self) -> (usize, u64) {
         let position = self.reader.position();
         let at = usize::try_from(position.byte()).unwrap_or(usize::MAX);
         (self.from.0 + at, self.from.1 + position.line() - 1)
@@ -60,18 +60,18 @@ impl<'a> Rows<'a> {
     /// Moves to the next row that has a value and is not a comment. Returns its line.
     fn advance(&mut self) -> Result<Option<u64>, BadLine> {
         loop {
-            let (at, line) = self.place();
+            let (at, line) = self.position();
             let blank = self.text[at..].bytes().take_while(|byte| *byte == b'\n').count();
             let line = line + blank as u64;
-            let is_any = self
+            let has_row = self
                 .reader
                 .read_record(&mut self.record)
                 .map_err(|error| BadLine::new(line, "row", &error.to_string(), "text in columns"))?;
-            if !is_any {
+            if !has_row {
                 return Ok(None);
             }
             // An unclosed quote makes all further rows part of its cell.
-            let end = self.place().0;
+            let end = self.position().0;
             if end == self.text.len()
                 && self.record.iter().any(|cell| cell.contains('\n'))
                 && memchr::memchr_iter(b'"', &self.text.as_bytes()[at..end]).count() % 2 == 1
@@ -85,7 +85,7 @@ impl<'a> Rows<'a> {
             }
             let first = self.record.get(0).unwrap_or_default();
             let is_reference = self.width_with_reference == Some(self.record.len()) && !first.starts_with("# ");
-            let is_comment = first.starts_with('#') && !is_reference && !FAILED.contains(&first);
+            let is_comment = first.starts_with('#') && !is_reference && !FORMULA_ERRORS.contains(&first);
             if !is_comment && self.record.iter().any(|cell| !cell.is_empty()) {
                 return Ok(Some(line));
             }
@@ -105,7 +105,7 @@ impl Header {
         let mut best = (NAMES_MIN - 1, None);
         for delimiter in DELIMITERS {
             let mut rows = Rows::new(text, delimiter, (0, 1));
-            for row in 0..ABOVE_MAX {
+            for row in 0..HEADER_SEARCH_ROWS {
                 // If a separator fails to parse the file, another one may work.
                 let Ok(Some(_)) = rows.advance() else { break };
                 let names = fields.count(rows.record.iter());
@@ -146,7 +146,7 @@ pub(crate) fn read(
     rows.width_with_reference = (columns.first() == Some(&Some("reference"))).then_some(columns.len());
     let ahead = Rows {
         width_with_reference: rows.width_with_reference,
-        ..Rows::new(text, header.delimiter, rows.place())
+        ..Rows::new(text, header.delimiter, rows.position())
     };
     let decimal = decimal(ahead, &columns);
     let header_line = line;
@@ -169,7 +169,7 @@ pub(crate) fn read(
             }
         }
         if let Err(error) = each(line, Value::Object(order)) {
-            let has_column = |field: Field| columns.iter().flatten().any(|other| is_same_need(field, other));
+            let has_column = |field: Field| columns.iter().flatten().any(|other| are_alternatives(field, other));
             if fields
                 .wanted
                 .iter()
@@ -205,7 +205,7 @@ fn missing_column(line: u64, error: BadLine, fields: &Fields<'_>) -> BadLine {
     }
 }
 
-/// The decimal sign of the wanted columns. The first number that shows it decides.
+/// The decimal separator of the wanted columns. The first number that shows it decides.
 fn decimal(mut rows: Rows<'_>, columns: &[Option<Field>]) -> Decimal {
     while let Ok(Some(_)) = rows.advance() {
         for (field, cell) in columns.iter().zip(&rows.record) {

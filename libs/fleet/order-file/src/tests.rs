@@ -1,4 +1,4 @@
-//! The same orders in every format, and files that are refused.
+//! The same orders in every format, and files that are rejected.
 
 use proptest::prelude::{any, proptest};
 use serde_json::{Value, json};
@@ -176,7 +176,7 @@ fn json_is_the_same_in_every_form() {
 }
 
 #[test]
-fn what_is_not_used_is_told() {
+fn unused_columns_and_lines_are_reported() {
     let notes = |text: &str| all(text).unwrap().1.to_string();
     assert_eq!(notes(CSV), "not used: \"customer\"");
     assert_eq!(
@@ -186,7 +186,7 @@ fn what_is_not_used_is_told() {
     assert_eq!(notes(&CSV.replace(",customer", ",")), "not used: \"column 7\"");
     let record = r#"{"id":"a","timestamp":1,"assigned_at":2,"origin":{"lat":1,"lon":2},"destination":{"lat":1,"lon":2},"weight":1,"reason":null}"#;
     assert_eq!(notes(record), "not used: \"assigned_at\", \"id\"");
-    // A documented name comes before a usual one.
+    // A documented name takes precedence over a common one.
     let both = all("time,created,origin_lat\n1,7,2\n").unwrap();
     assert_eq!(
         (both.0[0].1["time"].as_f64(), both.1.to_string()),
@@ -195,7 +195,7 @@ fn what_is_not_used_is_told() {
 }
 
 #[test]
-fn nothing_is_guessed_and_nothing_lost() {
+fn ambiguous_or_malformed_files_are_rejected() {
     for nothing in ["", "# nothing\n", "\n,,\n", "[]"] {
         assert_eq!(all(nothing), Ok((Vec::new(), Notes::default())), "{nothing:?}");
     }
@@ -337,12 +337,12 @@ fn ambiguous_day_numbers_are_rejected_with_the_cause() {
 
 proptest! {
     #[test]
-    fn any_bytes_are_an_answer(bytes in any::<Vec<u8>>()) {
+    fn arbitrary_bytes_cause_no_panic(bytes in any::<Vec<u8>>()) {
         let _ = all(bytes);
     }
 
     #[test]
-    fn any_table_is_an_answer(text in "time;origin_lat[,;\\n]([0-9.,;\"#\\n a]|\r\n){0,80}") {
+    fn arbitrary_tables_cause_no_panic(text in "time;origin_lat[,;\\n]([0-9.,;\"#\\n a]|\r\n){0,80}") {
         let _ = all(text);
     }
 }

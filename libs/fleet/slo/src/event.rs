@@ -1,4 +1,4 @@
-//! What an objective counts: a request or an order that met it or missed it.
+//! An event of a service level objective: a request or an order that met it or missed it.
 
 use crate::line::Tenths;
 

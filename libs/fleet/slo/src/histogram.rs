@@ -58,8 +58,8 @@ impl Histogram {
     }
 
     /// Adds the counts of another histogram.
-    pub fn merge(&mut self, few: &Sparse) {
-        for (&bucket, &n) in &few.0 {
+    pub fn merge(&mut self, sparse: &Sparse) {
+        for (&bucket, &n) in &sparse.0 {
             self.add_bucket(bucket, u64::from(n));
         }
     }
@@ -70,7 +70,7 @@ impl Histogram {
         self.total
     }
 
-    /// Forgets everything.
+    /// Removes all counts.
     pub fn clear(&mut self) {
         self.counts.clear();
         self.total = 0;
@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn buckets_follow_each_other_without_gap() {
+    fn buckets_are_contiguous() {
         let mut last = bucket(EXACT_BELOW - 1);
         for took in EXACT_BELOW..EXACT_BELOW * 9 {
             let next = bucket(took);
@@ -137,7 +137,7 @@ mod tests {
         #![proptest_config(ProptestConfig::with_cases(500))]
 
         #[test]
-        fn a_bucket_is_near(took in any::<u32>()) {
+        fn the_relative_error_of_a_bucket_is_bounded(took in any::<u32>()) {
             let ms = f64::from(took) / 10.0;
             prop_assert!((middle_ms(bucket(took)) - ms).abs() <= ms * 0.000_13, "{took}");
         }

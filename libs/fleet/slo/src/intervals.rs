@@ -13,9 +13,9 @@ use crate::spec::{Objective, Of};
 use crate::statuses::{Basis, selects};
 use crate::time;
 
-/// Most past intervals that stay open for lines that are out of order, as those of several files or containers are.
+/// Maximum number of past intervals that stay open for lines out of order, as those of several files or containers are.
 const OPEN_INTERVALS_MAX: usize = 1_024;
-/// Most empty rows for one gap in a log.
+/// Maximum number of empty rows for one gap in a log.
 const EMPTY_ROWS_MAX: usize = 60;
 
 /// A filter for requests: it returns true for the paths that count.
@@ -30,12 +30,12 @@ pub struct Thresholds {
     pub max_p95_ms: f64,
     /// 99th percentile, milliseconds.
     pub max_p99_ms: f64,
-    /// The least number of requests for a valid result.
+    /// The minimum number of requests for a valid result.
     pub min_requests: f64,
 }
 
 impl Thresholds {
-    /// Takes over an objective about all requests. Returns false if no threshold can express it.
+    /// Sets the threshold for an objective about all requests. Returns false if no threshold can express it.
     pub fn adopt(&mut self, objective: &Objective) -> bool {
         if objective.of != Of::Requests || objective.method.is_some() || objective.path.is_some() {
             return false;
@@ -65,18 +65,18 @@ impl Thresholds {
     }
 }
 
-/// The figures of one interval or of the whole run. The text is a row below [`Intervals::header`].
+/// The statistics of one interval or of the whole run. The text is a row below [`Intervals::header`].
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct Row {
     /// When the interval ended, or `total`.
     pub time: String,
     /// How many requests there were.
     pub requests: u64,
-    /// Answers with status 500 or above, and clients that disconnected before the answer (499).
+    /// Responses with status 500 or above, and clients that disconnected before the response (499).
     pub errors: u64,
     /// Their share in percent. 0 without requests.
     pub error_percent: f64,
-    /// Requests refused by the rate limit (429), which are not errors.
+    /// Requests rejected by the rate limit (429), which are not errors.
     pub limited: u64,
     /// The median in milliseconds. `None` without requests.
     pub p50_ms: Option<f64>,
@@ -97,23 +97,23 @@ impl fmt::Display for Row {
     }
 }
 
-/// The figures of one interval, or of the whole run.
+/// The statistics of one interval, or of the whole run.
 #[derive(Debug, Default)]
-struct Figures<L = Histogram> {
+struct Stats<L = Histogram> {
     count: u64,
     errors: u64,
     limited: u64,
     latencies: L,
 }
 
-/// Requests that are grouped by the time in their line, and not by their arrival.
+/// The *past*: requests that are grouped by the time in their line, and not by their arrival.
 #[derive(Debug, Default)]
-struct Past {
+struct PastIntervals {
     /// Only requests before this time, in Unix milliseconds.
     before_ms: u64,
     interval_ms: u64,
     /// Intervals by their number since 1970.
-    open: BTreeMap<u64, Figures<Sparse>>,
+    open: BTreeMap<u64, Stats<Sparse>>,
     last_closed: Option<u64>,
     /// The rows of closed intervals, until the caller takes them.
     rows: Vec<Row>,
@@ -121,7 +121,7 @@ struct Past {
     has_grown: bool,
 }
 
-impl Past {
+impl PastIntervals {
     fn add(&mut self, request: &Request<'_>, at_ms: u64) {
         let number = at_ms / self.interval_ms;
         if self.last_closed.is_some_and(|last| number <= last) && !self.open.contains_key(&number) {
@@ -137,32 +137,32 @@ impl Past {
     /// Turns all but the newest `keep` intervals into rows.
     fn close(&mut self, keep: usize) {
         while self.open.len() > keep
-            && let Some((number, figures)) = self.open.pop_first()
+            && let Some((number, stats)) = self.open.pop_first()
         {
             let name = |number: u64| {
                 let end = time::show((number + 1).saturating_mul(self.interval_ms));
                 end.rsplit('T').next().unwrap_or_default().to_owned()
             };
             let gap = self.last_closed.map_or(number, |last| last + 1)..number;
-            let mut dense = Figures::<Histogram>::default();
+            let mut dense = Stats::<Histogram>::default();
             self.rows
                 .extend(gap.take(EMPTY_ROWS_MAX).map(|number| dense.row(&name(number))));
-            (dense.count, dense.errors, dense.limited) = (figures.count, figures.errors, figures.limited);
-            dense.latencies.merge(&figures.latencies);
+            (dense.count, dense.errors, dense.limited) = (stats.count, stats.errors, stats.limited);
+            dense.latencies.merge(&stats.latencies);
             self.rows.push(dense.row(&name(number)));
             self.last_closed = Some(number);
         }
     }
 }
 
-/// Counts, interval by interval.
+/// Collects request statistics per interval.
 #[derive(Default)]
 pub struct Intervals {
     filter: Option<PathFilter>,
     log: Log,
-    now: Figures,
-    all: Figures,
-    past: Past,
+    now: Stats,
+    all: Stats,
+    past: PastIntervals,
     basis: Basis,
     others: u64,
     /// Requests whose line cannot be read.
@@ -197,7 +197,7 @@ impl Intervals {
         self.past.interval_ms = interval_ms.max(1);
     }
 
-    /// The line above the figures.
+    /// The line above the statistics.
     #[must_use]
     pub fn header() -> String {
         format!(
@@ -260,7 +260,7 @@ impl Intervals {
         }
     }
 
-    /// Ends an interval and returns its figures.
+    /// Ends an interval and returns its statistics.
     pub fn tick(&mut self, name: &str) -> Row {
         std::mem::take(&mut self.now).row(name)
     }
@@ -291,7 +291,7 @@ impl Intervals {
         &self.basis
     }
 
-    /// The figures of the whole run.
+    /// The statistics of the whole run.
     #[must_use]
     pub fn all(&self) -> Row {
         self.all.row("total")
@@ -303,7 +303,7 @@ impl Intervals {
         self.others
     }
 
-    /// The figures of the whole run and the number of skipped lines, as text.
+    /// The statistics of the whole run and the number of skipped lines, as text.
     #[must_use]
     pub fn total(&self) -> String {
         let mut text = self.all().to_string();
@@ -316,21 +316,21 @@ impl Intervals {
         text
     }
 
-    /// The thresholds that were missed or cannot be shown to hold, each as a sentence. A threshold holds only if it
-    /// would with the worst that the log leaves open: each unknown latency too long, and each damaged line an error.
+    /// The thresholds that were missed or cannot be shown to hold, each as a sentence. A threshold holds only if it would in the worst
+    /// case: each unknown latency too long, and each damaged line an error.
     #[must_use]
     pub fn misses(&self, thresholds: &Thresholds) -> Vec<String> {
-        let Figures {
+        let Stats {
             count, errors, limited, ..
         } = self.all;
         let (damaged, without_latency) = (self.damaged, self.without_latency);
         let mut missed = Vec::new();
-        let least = thresholds.min_requests.max(1.0);
-        if as_number(count) < least {
-            missed.push(format!("{count} requests seen, expected at least {least}"));
-        } else if as_number(count - limited) < least {
+        let min_requests = thresholds.min_requests.max(1.0);
+        if as_number(count) < min_requests {
+            missed.push(format!("{count} requests seen, expected at least {min_requests}"));
+        } else if as_number(count - limited) < min_requests {
             missed.push(format!(
-                "{limited} of {count} requests were refused by the rate limit, expected at least {least} others"
+                "{limited} of {count} requests were refused by the rate limit, expected at least {min_requests} others"
             ));
         }
         let (percent, allowed) = (self.all.error_percent(), thresholds.max_error_percent);
@@ -365,7 +365,7 @@ impl Intervals {
     }
 }
 
-impl<L> Figures<L> {
+impl<L> Stats<L> {
     fn add(&mut self, request: &Request<'_>, add_latency: impl FnOnce(&mut L, Tenths)) {
         self.count += 1;
         self.errors += u64::from(request.has_failed());
@@ -378,7 +378,7 @@ impl<L> Figures<L> {
     }
 }
 
-impl Figures {
+impl Stats {
     fn error_percent(&self) -> f64 {
         if self.count == 0 {
             0.0
@@ -419,7 +419,7 @@ mod tests {
     };
 
     #[test]
-    fn rows_are_those_that_scripts_read() {
+    fn the_row_format_is_stable() {
         let mut intervals = Intervals::new(None);
         for ms in 1..=100 {
             intervals.feed(format!("lb_1  | [access] GET /deliveries/x 200 {ms}.0ms\n").as_bytes());
@@ -454,7 +454,7 @@ mod tests {
     }
 
     #[test]
-    fn the_past_comes_before_the_present_and_gaps_are_bounded() {
+    fn past_intervals_come_first_and_gaps_are_bounded() {
         let mut intervals = Intervals::new(None);
         intervals.group_past(1_000_000_000, 10_000);
         feed_at(&mut intervals, 5);
@@ -470,7 +470,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_log_that_begins_again_loses_no_request() {
+    fn a_log_that_jumps_back_in_time_loses_no_request() {
         let mut intervals = Intervals::new(None);
         intervals.group_past(u64::MAX, 2_000);
         (100..2_200).chain(0..100).for_each(|sec| feed_at(&mut intervals, sec));
@@ -500,7 +500,7 @@ mod tests {
     }
 
     #[test]
-    fn misses_say_what_and_how_much() {
+    fn missed_thresholds_state_value_and_limit() {
         let mut intervals = Intervals::new(Some(Box::new(|path| path == b"/a")));
         assert_eq!(intervals.misses(&LIMITS), ["0 requests seen, expected at least 1"]);
         for (path, status, ms) in [("/a", 200, 400), ("/a", 503, 2_000), ("/a", 429, 1), ("/b", 500, 9_000)] {

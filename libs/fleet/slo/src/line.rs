@@ -1,4 +1,4 @@
-//! One line of lb's access log, in each of its formats, with or without what log collectors put in front.
+//! Parses one line of lb's access log, in each of its formats, with or without a log collector's prefix.
 //!
 //! ```text
 //! [access] POST /deliveries 201 12.3ms                                          text; streams end in " stream"
@@ -20,7 +20,7 @@ pub type Tenths = u32;
 /// The content of a line.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Line<'a> {
-    /// An answered request.
+    /// A completed request.
     Request(Request<'a>),
     /// An event stream or a tunnel that ended. Its duration is not a latency.
     Stream,
@@ -28,16 +28,16 @@ pub enum Line<'a> {
     Other,
 }
 
-/// An answered request.
+/// A completed request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Request<'a> {
-    /// When the answer ended, in Unix milliseconds, if the line has a time.
+    /// When the response ended, in Unix milliseconds, if the line has a time.
     pub at_ms: Option<u64>,
     /// Its method.
     pub method: &'a [u8],
     /// Its path, without query.
     pub path: &'a [u8],
-    /// Status of the answer.
+    /// Status of the response.
     pub status: u16,
     /// How long it took. The format `combined` does not have this.
     pub took: Option<Tenths>,
@@ -52,18 +52,18 @@ const PROBE_PATHS: [&[u8]; 5] = [b"/health", b"/health/live", b"/ready", b"/read
 /// The status of a rate-limited request.
 pub(crate) const TOO_MANY_REQUESTS: u16 = 429;
 /// The status that lb logs if the client disconnected before the response.
-pub(crate) const CLIENT_GONE: u16 = 499;
+pub(crate) const CLIENT_DISCONNECTED: u16 = 499;
 
 /// Whether a status means that the system declined to do the work.
 pub(crate) fn is_rejection(status: u16) -> bool {
-    (400..CLIENT_GONE).contains(&status)
+    (400..CLIENT_DISCONNECTED).contains(&status)
 }
 
 impl Request<'_> {
-    /// Whether it failed: an answer with status 500 or above, or no answer (499: the client disconnected first).
+    /// Whether it failed: a response with status 500 or above, or none (499: the client disconnected first).
     #[must_use]
     pub fn has_failed(&self) -> bool {
-        self.status >= CLIENT_GONE
+        self.status >= CLIENT_DISCONNECTED
     }
 
     /// Whether it is a health probe that did not fail. A failed one may be the only trace of an outage.
@@ -79,13 +79,13 @@ pub fn read(line: &[u8]) -> Line<'_> {
     if has_several_objects(line) {
         return Line::Other;
     }
-    let (at_ms, body) = prefix::off(line);
+    let (at_ms, body) = prefix::strip(line);
     let found = match body.first() {
         Some(b'[') => text(body, at_ms),
         Some(b'{') => json(body, at_ms),
         _ => combined(body),
     };
-    found.or_else(|| behind_anything(line)).unwrap_or(Line::Other)
+    found.or_else(|| after_any_prefix(line)).unwrap_or(Line::Other)
 }
 
 /// Whether JSON requests were joined, as by `jq -s`. One of them must not pass for the whole line.
@@ -98,12 +98,12 @@ fn has_several_objects(line: &[u8]) -> bool {
 pub(crate) fn is_damaged(line: &[u8]) -> bool {
     // The start of each format, and that of JSON inside a log driver's JSON.
     const MARKS: [&[u8]; 4] = [b"[access]", b" - - [", br#"{"bytes":"#, br#"{\"bytes\":"#];
-    // What remains without the start: the middle of JSON and of `combined`, and the zeros of a hole or of UTF-16.
-    // The first is from JSON that was spread over several lines.
-    const REMAINS: [&[u8]; 4] = [br#" "ms": "#, br#","stream":false,"#, b" HTTP/1.1\" ", b"\0"];
+    // Fragments of a line without its start: the middle of JSON and of `combined`, and the zeros of a sparse file or of UTF-16. The first
+    // is from JSON that was spread over several lines.
+    const FRAGMENTS: [&[u8]; 4] = [br#" "ms": "#, br#","stream":false,"#, b" HTTP/1.1\" ", b"\0"];
     MARKS
         .iter()
-        .chain(&REMAINS)
+        .chain(&FRAGMENTS)
         .any(|mark| memmem::find(line, mark).is_some())
         || ends_like_text(line)
         || has_several_objects(line)
@@ -118,7 +118,7 @@ fn ends_like_text(line: &[u8]) -> bool {
 
 /// Finds a request behind any other text, such as the prefix of another collector or an interrupted line. The start
 /// marks never appear inside a request, so the last one begins it.
-fn behind_anything(line: &[u8]) -> Option<Line<'_>> {
+fn after_any_prefix(line: &[u8]) -> Option<Line<'_>> {
     let last = |mark: &[u8]| memmem::rfind(line, mark);
     let behind =
         |at: usize, read: fn(&[u8], Option<u64>) -> Option<Line<'_>>| read(&line[at..], prefix::time(&line[..at]));
@@ -235,10 +235,10 @@ fn json(body: &[u8], docker_ms: Option<u64>) -> Option<Line<'_>> {
 /// Parses a flat JSON object with strings, numbers, `true`, `false` and `null`. lb writes nothing else.
 fn members(body: &[u8]) -> Option<Members<'_>> {
     let mut found = Members::default();
-    let mut rest = spaces_off(body.strip_prefix(b"{")?);
+    let mut rest = skip_spaces(body.strip_prefix(b"{")?);
     loop {
         let (name, after) = string(rest)?;
-        rest = spaces_off(spaces_off(after).strip_prefix(b":")?);
+        rest = skip_spaces(skip_spaces(after).strip_prefix(b":")?);
         let value;
         if rest.first() == Some(&b'"') {
             (value, rest) = string(rest)?;
@@ -259,9 +259,9 @@ fn members(body: &[u8]) -> Option<Members<'_>> {
         if found.is_complete() {
             return Some(found); // the rest does not matter, and is a fifth of a line
         }
-        rest = spaces_off(rest);
+        rest = skip_spaces(rest);
         match rest.split_first()? {
-            (b',', more) => rest = spaces_off(more),
+            (b',', more) => rest = skip_spaces(more),
             (b'}', _) => return Some(found),
             _ => return None,
         }
@@ -282,7 +282,7 @@ fn string(text: &[u8]) -> Option<(&[u8], &[u8])> {
     }
 }
 
-fn spaces_off(text: &[u8]) -> &[u8] {
+fn skip_spaces(text: &[u8]) -> &[u8] {
     text.trim_ascii_start()
 }
 
@@ -355,7 +355,7 @@ mod tests {
     const TEXT: &str = "[access] POST /deliveries 201 12.3ms";
 
     #[test]
-    fn joined_or_spread_json_is_damage() {
+    fn joined_or_multi_line_json_counts_as_damaged() {
         let one = r#"{"method":"GET","ms":3.0,"path":"/}","status":200}"#;
         assert!(matches!(read(one.as_bytes()), Line::Request(_)));
         let one = one.replace("/}", "/");
@@ -368,7 +368,7 @@ mod tests {
     }
 
     #[test]
-    fn each_format_with_and_without_what_stands_in_front() {
+    fn each_format_is_parsed_with_and_without_a_prefix() {
         for prefix in ["", "lb-1  | ", "lb_1         | ", "demo_lb_1 | "] {
             for end in ["", "\r", " "] {
                 let line = |body: &str| format!("{prefix}{body}{end}");
@@ -384,7 +384,7 @@ mod tests {
     }
 
     #[test]
-    fn what_collectors_put_in_front_is_no_hindrance() {
+    fn prefixes_of_log_collectors_are_skipped() {
         const TIME: Option<u64> = Some(1_763_704_765_500);
         for (prefix, at_ms) in [
             ("demo_lb.1.x7k2@node-1    | ", None),
@@ -412,7 +412,7 @@ mod tests {
     }
 
     #[test]
-    fn a_client_that_gave_up_got_no_good_answer() {
+    fn a_client_disconnect_counts_as_a_failure() {
         let failed = |status: u16| match read(format!("[access] GET /x {status} 5000.0ms").as_bytes()) {
             Line::Request(request) => request.has_failed(),
             _ => panic!("no request"),
@@ -424,7 +424,7 @@ mod tests {
     }
 
     #[test]
-    fn streams_are_no_samples() {
+    fn streams_are_not_counted_as_requests() {
         for line in [
             "[access] GET /events 200 51234.1ms stream",
             "lb-1 | [access] GET /events 200 51234.1ms stream",
@@ -437,7 +437,7 @@ mod tests {
     }
 
     #[test]
-    fn everything_else_is_other() {
+    fn malformed_and_unrelated_lines_are_not_requests() {
         for line in [
             "",
             "lb_1  | starting",
@@ -460,7 +460,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers() {
+    fn latencies_are_rounded_and_saturate() {
         let took = |text: &str| match read(format!("[access] GET /x 200 {text}ms").as_bytes()) {
             Line::Request(request) => request.took,
             _ => None,
@@ -478,7 +478,7 @@ mod tests {
         #![proptest_config(ProptestConfig::with_cases(2_000))]
 
         #[test]
-        fn nothing_makes_it_panic(line in prop::collection::vec(any::<u8>(), 0..120), cut in 0..200_usize, kind in 0..3_usize) {
+        fn arbitrary_bytes_cause_no_panic(line in prop::collection::vec(any::<u8>(), 0..120), cut in 0..200_usize, kind in 0..3_usize) {
             let _ = read(&line);
             let whole = [TEXT, JSON, COMBINED][kind].as_bytes();
             let mut mixed = whole[..cut.min(whole.len())].to_vec();

@@ -12,7 +12,7 @@ pub struct Lines {
     /// Longest line.
     max_bytes: usize,
     /// The beginning of an incomplete line.
-    begun: Vec<u8>,
+    partial: Vec<u8>,
     /// The current line is too long, and the rest of it is skipped.
     skipping: bool,
 }
@@ -29,7 +29,7 @@ impl Lines {
     pub fn with_max(max_bytes: usize) -> Self {
         Self {
             max_bytes,
-            begun: Vec::new(),
+            partial: Vec::new(),
             skipping: false,
         }
     }
@@ -38,49 +38,53 @@ impl Lines {
     /// are cut at the limit.
     pub fn push(&mut self, piece: &[u8], mut each: impl FnMut(&[u8])) {
         let mut rest = piece;
-        if !self.begun.is_empty() || self.skipping {
+        if !self.partial.is_empty() || self.skipping {
             let Some(end) = memchr::memchr(b'\n', rest) else {
-                self.begin(rest);
+                self.append_partial(rest);
                 return;
             };
-            self.begin(&rest[..end]);
-            each(&self.begun);
-            self.begun.clear();
+            self.append_partial(&rest[..end]);
+            each(&self.partial);
+            self.partial.clear();
             self.skipping = false;
             rest = &rest[end + 1..];
         }
         let mut from = 0;
         for end in memchr_iter(b'\n', rest) {
-            each(after_hole(&rest[from..end]));
+            each(skip_zeros(&rest[from..end]));
             from = end + 1;
         }
-        self.begin(&rest[from..]);
+        self.append_partial(&rest[from..]);
     }
 
     /// Passes the last line to `each`, if it has no line feed.
     pub fn finish(&mut self, mut each: impl FnMut(&[u8])) {
-        if !self.begun.is_empty() {
-            each(&self.begun);
+        if !self.partial.is_empty() {
+            each(&self.partial);
         }
-        self.begun.clear();
+        self.partial.clear();
         self.skipping = false;
     }
 
     /// The beginning of an incomplete line.
-    pub(crate) fn begun(&self) -> &[u8] {
-        &self.begun
+    pub(crate) fn partial(&self) -> &[u8] {
+        &self.partial
     }
 
-    fn begin(&mut self, part: &[u8]) {
-        let part = if self.begun.is_empty() { after_hole(part) } else { part };
-        let room = self.max_bytes - self.begun.len();
-        self.begun.extend_from_slice(&part[..part.len().min(room)]);
-        self.skipping = self.begun.len() == self.max_bytes;
+    fn append_partial(&mut self, part: &[u8]) {
+        let part = if self.partial.is_empty() {
+            skip_zeros(part)
+        } else {
+            part
+        };
+        let room = self.max_bytes - self.partial.len();
+        self.partial.extend_from_slice(&part[..part.len().min(room)]);
+        self.skipping = self.partial.len() == self.max_bytes;
     }
 }
 
 /// Removes zeros at the start. They appear when a log is truncated while its program does not write in append mode.
-fn after_hole(line: &[u8]) -> &[u8] {
+fn skip_zeros(line: &[u8]) -> &[u8] {
     &line[line.iter().take_while(|byte| **byte == 0).count()..]
 }
 
@@ -111,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_without_end_takes_no_memory_without_end() {
+    fn an_overlong_line_is_truncated() {
         let mut text = vec![b'x'; 3 * LINE_MAX_BYTES];
         text.extend_from_slice(b"\nnext\n");
         let lines = cut(&text, 1_000);
@@ -119,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn a_hole_in_front_of_a_line_does_not_fill_it() {
+    fn leading_zero_bytes_do_not_count_towards_the_limit() {
         let mut text = vec![0; 3 * LINE_MAX_BYTES];
         text.extend_from_slice(b"next\n");
         assert_eq!(cut(&text, 1_000), [b"next"]);

@@ -1,4 +1,4 @@
-//! The objectives in force: those of a file, or the built-in ones at the fleet's pace.
+//! Loads the objectives: those of a file, or the built-in ones for the fleet's time scale.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -48,7 +48,7 @@ impl Spec {
         Ok(spec)
     }
 
-    /// Like [`Spec::load`], where the fleet's pace is not known.
+    /// Like [`Spec::load`], where the fleet's time scale is not known.
     ///
     /// # Errors
     /// If the file cannot be read or is invalid.

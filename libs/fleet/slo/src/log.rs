@@ -17,7 +17,7 @@ use crate::time;
 
 /// The first byte of colour codes.
 const ESCAPE: u8 = 0x1b;
-/// Most characters that are shown of an unreadable line.
+/// Maximum number of characters shown of an unreadable line.
 const SHOWN_MAX: usize = 100;
 
 /// Reads lines out of pieces.
@@ -65,7 +65,7 @@ impl Log {
         if piece.is_empty() {
             // The file has ended. If its incomplete last line parses, it lacks only the line feed and is counted now. Otherwise it is kept:
             // the next file has its rest, or a new line that the parser finds behind the fragment.
-            if read(self.lines.begun()) != Line::Other {
+            if read(self.lines.partial()) != Line::Other {
                 self.finish(each);
             }
             return;
@@ -178,7 +178,7 @@ mod tests {
     const JSON: &str = r#"{"bytes":17,"client":"192.0.2.1","method":"GET","ms":2.0,"path":"/zones","request_id":"7f","status":200,"stream":false,"time":1763704765.25,"upstream":null,"upstream_ms":null}"#;
 
     #[test]
-    fn colours_are_taken_off_wherever_they_are() {
+    fn colour_codes_are_stripped() {
         for line in [
             format!("\x1b[36mlb-1  | \x1b[0m{TEXT}"),
             format!("\x1b[36mlb_1  |\x1b[0m {TEXT}\x1b[0m"),
@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn envelopes_of_log_drivers_are_opened() {
+    fn json_envelopes_of_log_drivers_are_unwrapped() {
         let docker = |line: &str| {
             let inside = serde_json::to_string(&format!("{line}\n")).unwrap();
             format!(r#"{{"log":{inside},"stream":"stdout","time":"2025-11-21T05:59:25.123456789Z"}}"#)
@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_that_a_change_of_files_cuts_is_counted_once() {
+    fn a_line_split_by_log_rotation_is_counted_once() {
         let (begin, end) = TEXT.split_at(17);
         let next = "[access] GET /next 200 1.0ms\n";
         let paths =

@@ -1,4 +1,4 @@
-//! Judges orders against the objectives that cannot be checked from the access log.
+//! Evaluates orders against the objectives that cannot be checked from the access log.
 //!
 //! An order counts as soon as its result is known: it reached the required state, or its time ran out. So an order that
 //! waits for ever is bad as soon as it is late, and a new order is neither good nor bad. Orders that were cancelled
@@ -68,7 +68,7 @@ impl Order {
 }
 
 /// Converts an order to an event of an objective. `None` if its result is not known yet or if it does not count.
-pub(crate) fn judge(objective: &Objective, order: &Order, now_sec: f64) -> Option<Event> {
+pub(crate) fn evaluate(objective: &Objective, order: &Order, now_sec: f64) -> Option<Event> {
     let (until, max_ms) = (objective.until?, objective.max_ms?);
     let due_sec = order.due_at() + max_ms / 1_000.0;
     let impossible = order
@@ -116,7 +116,7 @@ pub(crate) fn unix_ms(sec: f64) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
-    use super::{Order, judge};
+    use super::{Order, evaluate};
     use crate::event::Event;
     use crate::spec::{Objective, Spec};
 
@@ -127,10 +127,10 @@ mod tests {
         Spec::default().objectives.pop().unwrap()
     }
 
-    fn judged(order: &str, now_sec: f64) -> Option<Event> {
+    fn evaluated(order: &str, now_sec: f64) -> Option<Event> {
         let mut order: Order = serde_json::from_str(order).unwrap();
         order.timestamp = PLACED;
-        judge(&objective(), &order, PLACED + now_sec)
+        evaluate(&objective(), &order, PLACED + now_sec)
     }
 
     fn event(at_sec: u64, took: Option<u32>, good: bool) -> Option<Event> {
@@ -144,19 +144,19 @@ mod tests {
     #[test]
     fn an_order_counts_once_it_is_decided() {
         let pending = r#"{"status":"pending","drone_id":null}"#;
-        assert_eq!((judged(pending, 0.0), judged(pending, 179.9)), (None, None));
-        assert_eq!(judged(pending, 180.0), event(180, None, false));
-        assert_eq!(judged(pending, 9_999.0), event(180, None, false));
+        assert_eq!((evaluated(pending, 0.0), evaluated(pending, 179.9)), (None, None));
+        assert_eq!(evaluated(pending, 180.0), event(180, None, false));
+        assert_eq!(evaluated(pending, 9_999.0), event(180, None, false));
         let delivered = |at: f64| format!(r#"{{"status":"delivered","delivered_at":{}}}"#, PLACED + at);
-        assert_eq!(judged(&delivered(180.0), 300.0), event(180, Some(1_800_000), true));
-        assert_eq!(judged(&delivered(181.0), 300.0), event(181, Some(1_810_000), false));
+        assert_eq!(evaluated(&delivered(180.0), 300.0), event(180, Some(1_800_000), true));
+        assert_eq!(evaluated(&delivered(181.0), 300.0), event(181, Some(1_810_000), false));
     }
 
     #[test]
-    fn a_scheduled_order_is_judged_from_its_time() {
+    fn a_scheduled_order_is_measured_from_its_due_time() {
         let pending = format!(r#"{{"status":"pending","not_before":{}}}"#, PLACED + 1_000.0);
-        assert_eq!(judged(&pending, 1_179.0), None);
-        assert_eq!(judged(&pending, 1_180.0), event(1_180, None, false));
+        assert_eq!(evaluated(&pending, 1_179.0), None);
+        assert_eq!(evaluated(&pending, 1_180.0), event(1_180, None, false));
         let delivered = |not_before: f64| {
             format!(
                 r#"{{"status":"delivered","not_before":{not_before},"delivered_at":{}}}"#,
@@ -164,28 +164,28 @@ mod tests {
             )
         };
         assert_eq!(
-            judged(&delivered(PLACED + 1_000.0), 2_000.0),
+            evaluated(&delivered(PLACED + 1_000.0), 2_000.0),
             event(1_060, Some(600_000), true)
         );
         assert_eq!(
-            judged(&delivered(PLACED - 1_000.0), 2_000.0),
+            evaluated(&delivered(PLACED - 1_000.0), 2_000.0),
             event(1_060, Some(10_600_000), false)
         );
     }
 
     #[test]
-    fn what_ended_otherwise() {
+    fn impossible_and_early_cancelled_orders_do_not_count() {
         let failed = |reason: &str| {
             format!(
                 r#"{{"status":"failed","failed_at":{},"reason":"{reason}"}}"#,
                 PLACED + 9.0
             )
         };
-        assert_eq!(judged(&failed("out_of_range"), 300.0), None);
-        assert_eq!(judged(&failed("drone_lost"), 10.0), event(9, None, false));
+        assert_eq!(evaluated(&failed("out_of_range"), 300.0), None);
+        assert_eq!(evaluated(&failed("drone_lost"), 10.0), event(9, None, false));
         let cancelled = |at: f64| format!(r#"{{"status":"cancelled","cancelled_at":{}}}"#, PLACED + at);
-        assert_eq!(judged(&cancelled(9.0), 300.0), None);
-        assert_eq!(judged(&cancelled(200.0), 300.0), event(180, None, false));
+        assert_eq!(evaluated(&cancelled(9.0), 300.0), None);
+        assert_eq!(evaluated(&cancelled(200.0), 300.0), event(180, None, false));
     }
 
     #[test]
@@ -197,6 +197,9 @@ mod tests {
             delivered_at: Some(PLACED + 30.0),
             ..Order::default()
         };
-        assert_eq!(judge(&assigned, &order, PLACED + 31.0), event(30, Some(300_000), true));
+        assert_eq!(
+            evaluate(&assigned, &order, PLACED + 31.0),
+            event(30, Some(300_000), true)
+        );
     }
 }

@@ -9,7 +9,7 @@
 use crate::time;
 
 /// Removes a container's name and Docker's time. Returns that time, in Unix milliseconds, and the rest.
-pub(crate) fn off(line: &[u8]) -> (Option<u64>, &[u8]) {
+pub(crate) fn strip(line: &[u8]) -> (Option<u64>, &[u8]) {
     let body = after_name(line);
     match time::rfc3339(body) {
         Some((ms, end)) if body.get(end) == Some(&b' ') => (Some(ms), &body[end + 1..]),

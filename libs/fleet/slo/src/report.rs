@@ -1,4 +1,4 @@
-//! The verdicts, as JSON ([`Report`]) and as text ([`Report::table`]).
+//! The verdict on each service level objective, as JSON ([`Report`]) and as text ([`Report::table`]).
 
 use std::fmt::Write as _;
 
@@ -66,7 +66,7 @@ impl Verdict {
         if is_nearly_spent || (burns(counts.long) && burns(counts.short)) {
             return Self::AtRisk;
         }
-        // It is kept only if the budget would also cover all that cannot be judged.
+        // It is met only if the budget would also cover all requests with an unknown result.
         let unknown = u128::from(counts.unknown);
         if spent + unknown * MILLION > budget + unknown * allowed {
             return Self::NotEnoughData;
@@ -82,7 +82,7 @@ struct Counts {
     unknown: u64,
 }
 
-/// The figures of one objective, in percent and milliseconds. `null` means that there were no events.
+/// The statistics of one objective, in percent and milliseconds. `null` means that there were no events.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct Line {
     /// The objective.
@@ -92,11 +92,11 @@ pub struct Line {
     pub events: u64,
     /// Of those, the good ones.
     pub good: u64,
-    /// The time that half of them did not exceed.
+    /// The median.
     pub p50_ms: Option<f64>,
-    /// The time that 95 of 100 did not exceed.
+    /// The 95th percentile.
     pub p95_ms: Option<f64>,
-    /// The time that 99 of 100 did not exceed.
+    /// The 99th percentile.
     pub p99_ms: Option<f64>,
     /// Share of good ones.
     pub good_percent: Option<f64>,
@@ -138,7 +138,7 @@ pub struct Report {
     /// Why no line could be read, if that is the case.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unreadable: Option<String>,
-    /// What was not seen, each as a sentence. With any of these, the verdict is not "kept".
+    /// Gaps in the data, each as a sentence. With any of these, the verdict is not "kept".
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub unseen: Vec<String>,
     /// Open orders, if orders were read.
@@ -198,7 +198,7 @@ impl Report {
         }
     }
 
-    /// Adds something that should have been seen but was not. This rules out the verdict "kept".
+    /// Adds a gap in the data. This rules out the verdict "kept".
     pub fn add_unseen(&mut self, what: String) {
         self.unseen.push(what);
         self.verdict = self.verdict.max(Verdict::NotEnoughData);

@@ -1,7 +1,6 @@
-//! The objectives: which requests or orders count, which of them are good, and how many must be good.
+//! The service level objectives (SLOs): which requests or orders count, which of them are good, and how many must be good.
 //!
-//! Without a file, [`Spec::default`] applies. A file is JSON. Missing fields have their defaults, and unknown fields
-//! are refused:
+//! Without a file, [`Spec::default`] applies. A file is JSON. Missing fields have their defaults, and unknown fields are rejected:
 //!
 //! ```json
 //! {"long_sec": 3600, "short_sec": 300, "burn_limit": 2, "risk_budget_percent": 25, "min_events": 20,
@@ -13,7 +12,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Most objectives in a file.
+/// Maximum number of objectives in a file.
 pub const OBJECTIVES_MAX: usize = 64;
 /// Longest of the two windows, seconds: a week.
 pub const WINDOW_MAX_SEC: u64 = 7 * 86_400;
@@ -359,7 +358,7 @@ mod tests {
     use super::{Of, Spec, Until};
 
     #[test]
-    fn what_is_left_out_has_its_default() {
+    fn missing_fields_have_defaults() {
         assert_eq!(Spec::parse("{}").unwrap(), Spec::default());
         let text = r#"{"short_sec":60,"objectives":[{"name":"a","of":"orders","until":"picked_up","max_ms":5000,"target_percent":99.95}]}"#;
         let spec = Spec::parse(text).unwrap();
@@ -372,7 +371,7 @@ mod tests {
     }
 
     #[test]
-    fn the_defaults_are_what_a_file_could_say() {
+    fn the_defaults_round_trip_through_json() {
         let text = serde_json::to_string(&Spec::default()).unwrap();
         assert_eq!(Spec::parse(&text).unwrap(), Spec::default());
     }
@@ -405,7 +404,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_used_is_named() {
+    fn errors_name_the_invalid_field() {
         let objective =
             |fields: &str| format!(r#"{{"objectives":[{{"name":"a","of":"requests","target_percent":99{fields}}}]}}"#);
         for (text, parts) in [

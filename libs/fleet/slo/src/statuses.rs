@@ -5,10 +5,10 @@ use std::fmt::Write as _;
 
 use serde::Serialize;
 
-use crate::line::{CLIENT_GONE, Request, TOO_MANY_REQUESTS, is_rejection};
+use crate::line::{CLIENT_DISCONNECTED, Request, TOO_MANY_REQUESTS, is_rejection};
 
-/// The default for the largest share of rejected requests with which a verdict can be a success. Beyond it, the figures
-/// describe a minority of the traffic, or only how fast the system rejects.
+/// The default for the largest share of rejected requests with which a verdict can be a success. Beyond it, the statistics describe a
+/// minority of the traffic, or only how fast the system rejects.
 pub const MAX_REJECTED_PERCENT: f64 = 50.0;
 
 /// The number of requests by status.
@@ -105,7 +105,7 @@ impl Basis {
         for (label, count, what) in [
             (
                 "counted as errors",
-                statuses.count(|status| status == CLIENT_GONE),
+                statuses.count(|status| status == CLIENT_DISCONNECTED),
                 "requests whose client disconnected first (499), after a timeout or at the end of a load test",
             ),
             ("ignored", ignored.limited, "rate-limited requests (429)"),

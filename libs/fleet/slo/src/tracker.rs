@@ -6,7 +6,7 @@ pub use crate::event::Event;
 use crate::histogram::{Histogram, Sparse};
 use crate::line::{Line, Request, TOO_MANY_REQUESTS, is_damaged, is_rejection};
 use crate::log::{Log, Unreadable};
-use crate::orders::{Order, judge, unix_ms};
+use crate::orders::{Order, evaluate, unix_ms};
 use crate::spec::{Objective, Of, Spec};
 use crate::statuses::{Basis, MAX_REJECTED_PERCENT, selects, too_many_rejected};
 use crate::window::{Slots, Windowed, layout};
@@ -16,9 +16,9 @@ use crate::window::{Slots, Windowed, layout};
 pub struct LineCounts {
     /// All.
     pub lines: u64,
-    /// Answered requests.
+    /// Completed requests.
     pub requests: u64,
-    /// Requests refused by a rate limit (429), which are neither good nor bad.
+    /// Requests rejected by a rate limit (429), which are neither good nor bad.
     pub limited: u64,
     /// Event streams that ended.
     pub streams: u64,
@@ -161,7 +161,7 @@ impl Tracker {
         self.counts.limited += u64::from(is_limited);
         let mut is_selected = false;
         for (matcher, series) in self.matchers.iter().zip(&mut self.series) {
-            if !matcher.is_about(request) {
+            if !matcher.matches(request) {
                 continue;
             }
             is_selected = true;
@@ -171,7 +171,7 @@ impl Tracker {
             if is_limited {
                 continue;
             }
-            match matcher.judge(request) {
+            match matcher.evaluate(request) {
                 Some(good) => series.add(Event {
                     at_ms: request.at_ms,
                     took: request.took,
@@ -200,7 +200,7 @@ impl Tracker {
     pub fn add_orders(&mut self, orders: &[Order], now_sec: f64) {
         for (objective, series) in self.spec.objectives.iter().zip(&mut self.series) {
             if objective.of == Of::Orders {
-                let events = orders.iter().filter_map(|order| judge(objective, order, now_sec));
+                let events = orders.iter().filter_map(|order| evaluate(objective, order, now_sec));
                 events.for_each(|event| series.add(event));
             }
         }
@@ -241,7 +241,7 @@ impl Tracker {
         let count = series
             .rejected
             .parts(now_sec)
-            .fold(Count::default(), |sum, part| sum.and(*part));
+            .fold(Count::default(), |sum, part| sum.plus(*part));
         too_many_rejected(count.bad, count.events, self.max_rejected_percent)
     }
 
@@ -323,7 +323,7 @@ impl Matcher {
         }
     }
 
-    fn is_about(&self, request: &Request<'_>) -> bool {
+    fn matches(&self, request: &Request<'_>) -> bool {
         let accepts = |found: &[u8]| match &self.path {
             None => true,
             Some(PathRule::Is(path)) => found == path,
@@ -337,7 +337,7 @@ impl Matcher {
     }
 
     /// Whether the request is good. `None` if the line does not say enough.
-    fn judge(&self, request: &Request<'_>) -> Option<bool> {
+    fn evaluate(&self, request: &Request<'_>) -> Option<bool> {
         let in_time = match (self.max, request.took) {
             (None, _) => true,
             (Some(max), Some(took)) => f64::from(took) <= max,
@@ -354,7 +354,7 @@ pub(crate) struct Series {
     whole: (Count, Histogram),
     /// Events without a time.
     untimed: Count,
-    /// Requests that cannot be judged.
+    /// Requests with an unknown result.
     unknown: Windowed<u64>,
     /// All its requests, including rate-limited ones. Here the bad ones are those that were rejected.
     rejected: Windowed<Count>,
@@ -402,9 +402,9 @@ impl Series {
                 .for_each(|count| count.add(event.good)),
         }
         if let (Some(window), Some(at_sec)) = (&mut self.window, at_sec) {
-            if let Some((count, few)) = window.slots.at(at_sec / window.slot_sec) {
+            if let Some((count, sparse)) = window.slots.at(at_sec / window.slot_sec) {
                 count.add(event.good);
-                event.took.into_iter().for_each(|took| few.add(took));
+                event.took.into_iter().for_each(|took| sparse.add(took));
             }
         } else {
             self.whole.0.add(event.good);
@@ -425,9 +425,9 @@ impl Series {
     pub(crate) fn period(&self, now_sec: u64) -> (Count, std::borrow::Cow<'_, Histogram>) {
         let (mut count, mut all) = (self.whole.0, std::borrow::Cow::Borrowed(&self.whole.1));
         if let Some(window) = &self.window {
-            for (slot, few) in window.slots.last(now_sec / window.slot_sec, window.len) {
-                count = count.and(*slot);
-                all.to_mut().merge(few);
+            for (slot, sparse) in window.slots.last(now_sec / window.slot_sec, window.len) {
+                count = count.plus(*slot);
+                all.to_mut().merge(sparse);
             }
         }
         (count, all)
@@ -438,8 +438,8 @@ impl Series {
         let timed = self
             .seconds
             .last(now_sec, sec)
-            .fold(Count::default(), |sum, slot| sum.and(*slot));
-        timed.and(self.untimed)
+            .fold(Count::default(), |sum, slot| sum.plus(*slot));
+        timed.plus(self.untimed)
     }
 }
 
@@ -449,7 +449,7 @@ impl Count {
         self.bad += u64::from(!good);
     }
 
-    fn and(self, other: Self) -> Self {
+    fn plus(self, other: Self) -> Self {
         Self {
             events: self.events + other.events,
             bad: self.bad + other.bad,

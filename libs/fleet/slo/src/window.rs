@@ -120,7 +120,7 @@ mod tests {
     use super::Slots;
 
     #[test]
-    fn old_ones_are_forgotten_and_late_ones_find_their_place() {
+    fn old_slots_are_dropped_and_late_events_get_their_slot() {
         let mut slots = Slots::<u32>::new(10);
         *slots.at(100).unwrap() += 1;
         *slots.at(97).unwrap() += 2;

@@ -122,7 +122,7 @@ fn the_burn_rate_alone_flips_the_verdict() {
 }
 
 #[test]
-fn a_window_forgets() {
+fn events_expire_from_the_window() {
     let mut tracker = Tracker::new(answered(), Some(100));
     let lines = (0..300).map(|number| json(number, if number < 30 { 500 } else { 200 }));
     // The window of 100 s holds at most 100 lines. The first bad one leaves it in second 100, the last in second 129.
@@ -143,7 +143,7 @@ fn a_window_forgets() {
 }
 
 #[test]
-fn known_answers_are_printed_exactly() {
+fn the_report_of_a_known_log_is_exact() {
     let mut tracker = Tracker::new(
         spec(
             r#"{"objectives":[
@@ -197,7 +197,7 @@ verdict: broken
 }
 
 #[test]
-fn a_format_without_latencies_is_not_enough_for_promises_about_them() {
+fn latency_objectives_need_a_format_with_latencies() {
     let mut tracker = Tracker::new(Spec::default(), None);
     let line = "192.0.2.1 - - [21/Nov/2025:05:59:25 +0000] \"GET /zones HTTP/1.1\" 200 17 \"-\" \"curl/8\"\n";
     tracker.feed(line.repeat(50).as_bytes(), None);
@@ -212,7 +212,7 @@ fn a_format_without_latencies_is_not_enough_for_promises_about_them() {
 }
 
 #[test]
-fn a_promise_is_kept_only_if_the_budget_covers_what_cannot_be_judged() {
+fn an_objective_is_met_only_if_the_budget_covers_unknown_results() {
     let combined = "192.0.2.1 - - [21/Nov/2025:05:59:25 +0000] \"GET /zones HTTP/1.1\" 200 17 \"-\" \"curl/8\"";
     for unknown in [
         combined,
@@ -239,7 +239,7 @@ fn a_promise_is_kept_only_if_the_budget_covers_what_cannot_be_judged() {
 }
 
 #[test]
-fn lines_without_times_can_have_those_of_their_arrival() {
+fn lines_without_a_time_use_their_arrival_time() {
     let mut tracker = Tracker::new(answered(), Some(60));
     for sec in 0..100 {
         tracker.feed(text(200).as_bytes(), Some((START_SEC + sec) * 1_000));
@@ -248,7 +248,7 @@ fn lines_without_times_can_have_those_of_their_arrival() {
 }
 
 #[test]
-fn orders_are_judged_and_the_oldest_open_one_is_told() {
+fn orders_are_evaluated_and_the_oldest_open_one_is_reported() {
     let mut tracker = Tracker::new(Spec::default(), Some(3_600));
     let now = 2_000_000.0;
     let order = |age: f64, status: &str, assigned: Option<f64>, delivered: Option<f64>| Order {
@@ -321,7 +321,7 @@ fn probes_count_only_for_an_objective_that_names_them() {
 }
 
 #[test]
-fn the_empty_log_says_nothing() {
+fn an_empty_log_is_not_enough_data() {
     let report = Report::new(&Tracker::new(Spec::default(), None), None);
     assert_eq!(
         (report.verdict, report.exit_code, report.objectives.len()),

@@ -12,7 +12,7 @@ pub(super) const SET_PERCENT: usize = 50;
 /// The same for an addition. The rest is for urgent zones in the area.
 pub(super) const ADD_PERCENT: usize = 90;
 
-/// What is left of the distance after each attempt with too many zones.
+/// The factor by which the distance shrinks after each attempt with too many zones.
 const SHRINK_FACTOR: f64 = 0.9;
 
 /// The widest region, from `core` to `horizon_km` around `area`, whose `candidates` fit beside the `present` zones.
@@ -36,7 +36,7 @@ pub(super) fn widest_region(
         } else if NoFly::new(zones().cloned().collect()).is_ok() {
             return region;
         } else {
-            // Too tangled. This check is slow, so it gets few attempts.
+            // Too many crossing edges. This check is slow, so it gets few attempts.
             km /= 2.0;
         }
     }

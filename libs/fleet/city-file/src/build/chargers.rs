@@ -1,4 +1,4 @@
-//! The chargers of the city.
+//! Selects the new city's chargers from the points in the files, and checks them against its area and zones.
 
 use std::collections::BTreeSet;
 
@@ -10,100 +10,101 @@ use super::area::Site;
 use super::region::CHARGER_OUTSIDE_MAX_KM;
 use super::{check_exchanged, of_current};
 use crate::error::{Error, Reason};
-use crate::found::{Found, Role, Station};
-use crate::place::{Place, shown};
+use crate::parsed::{ChargerCandidate, Parsed, Role};
+use crate::place::{Place, excerpt};
 use crate::report::{NoteKind, Notes};
 use crate::shape::Shape;
 
-/// Before the area is chosen: a file that is named after zones is a whole city only if no other file describes the city.
-pub(super) fn drop_from_zone_files(found: &mut Found) {
-    let is_of_zones = |document: &usize| found.documents[*document].role == Some(Role::Zone);
-    let polygons = found
+/// Runs before the area is chosen. A file that is named after zones is a whole city only if no other file describes the city.
+pub(super) fn drop_from_zone_files(parsed: &mut Parsed) {
+    let is_of_zones = |document: &usize| parsed.documents[*document].role == Some(Role::Zone);
+    let polygons = parsed
         .surfaces
         .iter()
         .filter(|part| part.role != Some(Role::Zone))
         .map(|part| part.document);
     if polygons
-        .chain(found.chargers.iter().map(|station| station.document))
+        .chain(parsed.chargers.iter().map(|candidate| candidate.document))
         .any(|document| !is_of_zones(&document))
     {
-        drop_assumed(found, BTreeSet::new());
+        drop_assumed(parsed, BTreeSet::new());
     }
 }
 
-/// Once the area is chosen: a point among zones marks a helipad or a mast, where no drone may be sent.
-pub(super) fn drop_among_zones(found: &mut Found) {
-    let with_polygons = found.surfaces.iter().map(|part| part.document).collect();
-    drop_assumed(found, with_polygons);
+/// Runs after the area is chosen. A point among zones marks a helipad or a mast, where no drone may be sent.
+pub(super) fn drop_among_zones(parsed: &mut Parsed) {
+    let with_polygons = parsed.surfaces.iter().map(|part| part.document).collect();
+    drop_assumed(parsed, with_polygons);
 }
 
 /// Drops the unlabelled points of `documents` and of those named after zones, unless they also hold the area.
-fn drop_assumed(found: &mut Found, mut documents: BTreeSet<usize>) {
-    documents.extend((0..found.documents.len()).filter(|document| found.documents[*document].role == Some(Role::Zone)));
-    for part in found.surfaces.iter().filter(|part| part.role == Some(Role::Area)) {
+fn drop_assumed(parsed: &mut Parsed, mut documents: BTreeSet<usize>) {
+    documents
+        .extend((0..parsed.documents.len()).filter(|document| parsed.documents[*document].role == Some(Role::Zone)));
+    for part in parsed.surfaces.iter().filter(|part| part.role == Some(Role::Area)) {
         documents.remove(&part.document);
     }
-    for station in found.chargers.extract_if(.., |station| {
-        station.is_assumed && documents.contains(&station.document)
+    for candidate in parsed.chargers.extract_if(.., |candidate| {
+        candidate.is_assumed && documents.contains(&candidate.document)
     }) {
-        found.markers.push((station.place, vec![station.charger.pos]));
+        parsed.markers.push((candidate.place, vec![candidate.charger.pos]));
     }
 }
 
 /// A file that is declared to hold chargers may hold those of other cities too.
-fn drop_far(found: &mut Found, area: &Shape) {
-    let is_far = |station: &Station| {
-        area.km_from(station.charger.pos) > CHARGER_OUTSIDE_MAX_KM && !area.contains_exchanged(station.charger.pos)
+fn drop_far(parsed: &mut Parsed, area: &Shape) {
+    let is_far = |candidate: &ChargerCandidate| {
+        area.km_from(candidate.charger.pos) > CHARGER_OUTSIDE_MAX_KM && !area.contains_exchanged(candidate.charger.pos)
     };
-    if found.chargers.iter().all(is_far) {
+    if parsed.chargers.iter().all(is_far) {
         return;
     }
-    for station in found.chargers.extract_if(.., |station| {
-        found.documents[station.document].declared.is_some() && is_far(station)
+    for candidate in parsed.chargers.extract_if(.., |candidate| {
+        parsed.documents[candidate.document].declared.is_some() && is_far(candidate)
     }) {
-        found.notes.add(NoteKind::FarCharger, station.place);
+        parsed.notes.add(NoteKind::FarCharger, candidate.place);
     }
 }
 
 /// The chargers of the files, or without any those of the current city that lie in the area.
 pub(super) fn select(
-    found: &mut Found,
+    parsed: &mut Parsed,
     current: &ZonesConfig,
     site: &Site,
     area: &Shape,
 ) -> Result<Vec<(Place, Charger)>, Error> {
-    if found.chargers.is_empty() && !found.settings.lists_chargers && !found.settings.replace {
+    if parsed.chargers.is_empty() && !parsed.settings.lists_chargers && !parsed.settings.replace {
         let chargers = current.chargers.iter().enumerate();
         let kept: Vec<_> = chargers
             .filter(|(_, charger)| !site.is_area_new || area.contains(charger.pos))
             .map(|(index, charger)| (of_current("chargers", index, charger.name.as_ref()), charger.clone()))
             .collect();
         if !kept.is_empty() {
-            found
+            parsed
                 .notes
                 .add(NoteKind::Kept, format_args!("chargers: {}", kept.len()));
         }
         return Ok(kept);
     }
-    drop_far(found, area);
-    if let Some(Station { place, .. }) = found.chargers.get(CHARGERS_MAX) {
+    drop_far(parsed, area);
+    if let Some(ChargerCandidate { place, .. }) = parsed.chargers.get(CHARGERS_MAX) {
         let (what, max) = ("chargers", CHARGERS_MAX);
         return Err(Reason::Limit { what, max }.at(place));
     }
-    for Station { place, charger, .. } in &found.chargers {
+    for ChargerCandidate { place, charger, .. } in &parsed.chargers {
         check_near(site, area, charger.pos, place)?;
-        if !area.contains(charger.pos) && !found.settings.stays_in_area(current) {
-            found.notes.add(NoteKind::ChargerOutside, place);
+        if !area.contains(charger.pos) && !parsed.settings.stays_in_area(current) {
+            parsed.notes.add(NoteKind::ChargerOutside, place);
         }
     }
-    if let Some((file, _)) = found.settings.bounds.as_ref().filter(|_| found.chargers.is_empty()) {
+    if let Some((file, _)) = parsed.settings.bounds.as_ref().filter(|_| parsed.chargers.is_empty()) {
         let mut cells = site.grid.zones.iter().enumerate();
         cells.try_for_each(|(index, cell)| check_near(site, area, cell.charge, &file.entry("zones", index)))?;
     }
-    Ok(found
+    Ok(parsed
         .chargers
         .drain(..)
-        .map(|station| (station.place, station.charger))
+        .map(|candidate| (candidate.place, candidate.charger))
         .collect())
 }
 
@@ -163,7 +164,7 @@ pub(super) fn note_closed(city: &ZonesConfig, places: &[Place], notes: &mut Note
             "if that is not intended, move a charger, or see --except, --ceiling-m and --area"
         });
         for name in names {
-            advise(&format!("if you may fly there: --except \"{}\"", shown(name)));
+            advise(&format!("if you may fly there: --except \"{}\"", excerpt(name)));
         }
     }
 }

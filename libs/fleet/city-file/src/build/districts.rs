@@ -3,16 +3,16 @@
 use domain::geo::{Point, lon_near};
 use geo::Intersects as _;
 
-use crate::found::{Role, Surface};
+use crate::parsed::{Role, Surface};
 use crate::shape::{KM_PER_DEGREE, Shape};
 
-/// How far from a border its two sides are looked at: beyond the usual gaps and overlaps.
+/// How far from a border its two sides are sampled: beyond the usual gaps and overlaps.
 const PROBE_KM: f64 = 0.04;
 
-/// Most edges of a polygon that are looked at.
+/// Maximum number of sampled edges per polygon.
 const EDGES_MAX: usize = 24;
 
-/// Most polygons that are searched for a neighbour, and most that are searched for polygons inside them.
+/// Maximum number of polygons searched for a neighbour, or for polygons inside them.
 const SEARCHED_MAX: usize = 32;
 
 struct Candidate {

@@ -11,43 +11,43 @@ use super::of_current;
 use super::region::Detour;
 use super::zones::{self, Selection};
 use crate::error::{Error, Reason};
-use crate::found::{Found, Removal, Role};
-use crate::place::{Place, shown};
+use crate::parsed::{Parsed, Removal, Role};
+use crate::place::{Place, excerpt};
 use crate::report::NoteKind;
 use crate::shape::{Shape, grown, outline_of};
 
-/// Most zones that a message suggests.
+/// Maximum number of zones that a message suggests.
 const SUGGESTED_MAX: usize = 10;
 
 /// The zones of the city after the edit.
-pub(super) fn zones(found: &mut Found, current: &ZonesConfig, now: f64, detour: Detour) -> Result<Selection, Error> {
-    check_only_zones(found)?;
-    let (present, removals) = (current.no_fly.zones(), &found.settings.remove);
+pub(super) fn zones(parsed: &mut Parsed, current: &ZonesConfig, now: f64, detour: Detour) -> Result<Selection, Error> {
+    check_only_zones(parsed)?;
+    let (present, removals) = (current.no_fly.zones(), &parsed.settings.remove);
     // Not an error: a request may be repeated after it has taken effect.
     for unused in removals
         .iter()
         .filter(|removal| !present.iter().any(|zone| selects(removal, zone)))
     {
-        found.notes.add(NoteKind::RemoveUnused, describe(unused, present));
+        parsed.notes.add(NoteKind::RemoveUnused, describe(unused, present));
     }
     let mut all: Vec<_> = (present.iter().enumerate())
         .filter(|(_, zone)| !removals.iter().any(|removal| selects(removal, zone)))
         .map(|(index, zone)| (of_current("no_fly", index, zone.name.as_ref()), zone.clone()))
         .collect();
     let area = Shape::area_of(current);
-    if !found.settings.add {
+    if !parsed.settings.add {
         let coverage = Coverage::Inherited(grown(area.rect, detour.horizon_km()));
         return Ok(Selection { zones: all, coverage });
     }
-    for zone in &mut found.surfaces {
-        zone.place.name = found.settings.zone_name.clone().or(zone.place.name.take());
+    for zone in &mut parsed.surfaces {
+        zone.place.name = parsed.settings.zone_name.clone().or(zone.place.name.take());
     }
     let stops: Vec<Point> = current.charge_points().collect();
-    let Selection { zones: added, coverage } = zones::select(found, current, &area, &stops, now, detour)?;
+    let Selection { zones: added, coverage } = zones::select(parsed, current, &area, &stops, now, detour)?;
     if added.is_empty() {
         // A success would suggest that the airspace is now closed.
-        let got = format!("without effect ({})", found.notes.omissions());
-        return Err(wrong(
+        let got = format!("without effect ({})", parsed.notes.omissions());
+        return Err(invalid(
             "add",
             got,
             "a zone in or near the area that applies now or later",
@@ -55,30 +55,30 @@ pub(super) fn zones(found: &mut Found, current: &ZonesConfig, now: f64, detour: 
     }
     for (place, zone) in added {
         if all.iter().any(|(_, other)| *other == zone) {
-            found.notes.add(NoteKind::AlreadyPresent, &place);
+            parsed.notes.add(NoteKind::AlreadyPresent, &place);
         } else {
-            found.notes.add(NoteKind::Added, &place);
+            parsed.notes.add(NoteKind::Added, &place);
             all.push((place, zone));
         }
     }
     Ok(Selection { zones: all, coverage })
 }
 
-fn check_only_zones(found: &Found) -> Result<(), Error> {
-    let settings = &found.settings;
+fn check_only_zones(parsed: &Parsed) -> Result<(), Error> {
+    let settings = &parsed.settings;
     let others = [
         (
             "an area",
-            settings.bounds.is_some() || found.surfaces.iter().any(|part| part.role == Some(Role::Area)),
+            settings.bounds.is_some() || parsed.surfaces.iter().any(|part| part.role == Some(Role::Area)),
         ),
-        ("chargers", settings.lists_chargers || !found.chargers.is_empty()),
+        ("chargers", settings.lists_chargers || !parsed.chargers.is_empty()),
         (
             "zones, but without add",
             !settings.add
                 && (settings.lists_zones
-                    || !found.surfaces.is_empty()
-                    || !found.broken.is_empty()
-                    || !found.markers.is_empty()),
+                    || !parsed.surfaces.is_empty()
+                    || !parsed.broken.is_empty()
+                    || !parsed.markers.is_empty()),
         ),
         ("replace", settings.replace),
         ("a grid", settings.rows.or(settings.cols).is_some()),
@@ -90,7 +90,7 @@ fn check_only_zones(found: &Found) -> Result<(), Error> {
         .find(|(_, is_given)| *is_given)
         .map_or(Ok(()), |(what, _)| {
             let field = if settings.add { "add" } else { "remove" };
-            Err(wrong(
+            Err(invalid(
                 field,
                 format!("given with {what}"),
                 "only the zones to add or remove",
@@ -107,12 +107,12 @@ fn contains(zone: &NoFlyZone, at: Point) -> bool {
     Shape::new(&[outline_of(zone)]).contains(at)
 }
 
-/// What was to be removed, and which of the `present` zones are at its place.
+/// Describes a removal, with the `present` zones at its position.
 fn describe(removal: &Removal, present: &[NoFlyZone]) -> String {
     let label = |name: Option<&str>| {
         name.map_or_else(
             || "a zone without a name".to_owned(),
-            |name| format!("\"{}\"", shown(name)),
+            |name| format!("\"{}\"", excerpt(name)),
         )
     };
     let name = label(removal.name.as_deref());
@@ -133,7 +133,7 @@ fn describe(removal: &Removal, present: &[NoFlyZone]) -> String {
     )
 }
 
-fn wrong(field: &str, got: String, expected: &'static str) -> Error {
+fn invalid(field: &str, got: String, expected: &'static str) -> Error {
     let field = field.to_owned();
     Reason::Value { field, got, expected }.at(&Place::file("the request"))
 }

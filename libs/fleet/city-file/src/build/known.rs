@@ -8,17 +8,17 @@ use domain::zones::{ROME, ZonesConfig};
 use geo::{Intersects as _, Rect};
 
 use super::region::{self, Detour};
-use crate::found::{Found, Settings};
+use crate::parsed::{Parsed, Settings};
 use crate::place::Place;
 use crate::report::NoteKind;
 use crate::shape::{Shape, bounds_of_rect, covers, grown, outline_of, overlap};
 
-/// How far the zones of a new city are complete.
+/// The region in which the zones of a new city are complete.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Coverage {
     /// They come from the files, which were read within this region.
     Fresh(Rect),
-    /// They include those of the current city, and so lack what that lacks too.
+    /// They include those of the current city, so its known region limits them too.
     Inherited(Rect),
 }
 
@@ -29,11 +29,11 @@ pub(super) fn record(
     coverage: Coverage,
     origins: (&[Place], &[Place]),
     detour: Detour,
-    found: &mut Found,
+    parsed: &mut Parsed,
 ) -> ZonesConfig {
-    let (area, settings) = (Shape::area_of(&city), &found.settings);
+    let (area, settings) = (Shape::area_of(&city), &parsed.settings);
     let (Coverage::Fresh(read) | Coverage::Inherited(read)) = coverage;
-    let is_unrecorded = current.no_fly_known_within().is_none() && !is_blank(current);
+    let is_unrecorded = current.no_fly_known_within().is_none() && !is_default_city(current);
     let is_unrecorded_copy = settings.saved.is_some() && settings.known.is_none();
     // Such a copy may be the current city with changes made by hand.
     let is_inherited = matches!(coverage, Coverage::Inherited(_))
@@ -41,7 +41,7 @@ pub(super) fn record(
     let limits = [
         settings.known.map(|bounds| area.frame.rect_of(bounds)),
         is_unrecorded_copy.then(|| core_of_saved(&city, &area, origins, settings)),
-        (is_inherited && !is_blank(current)).then(|| area.frame.rect_of(bounds_of_rect(of(current)))),
+        (is_inherited && !is_default_city(current)).then(|| area.frame.rect_of(bounds_of_rect(known_region(current)))),
     ];
     let known = limits.into_iter().flatten().try_fold(read, overlap);
 
@@ -54,24 +54,24 @@ pub(super) fn record(
                 "more zones do not fit into the city; see --except, --ceiling-m and --stay-in-area"
             },
         );
-        found.notes.warn(NoteKind::OutsideArea, warning, advice);
+        parsed.notes.warn(NoteKind::OutsideArea, warning, advice);
     }
 
-    // After a move to another place nothing is known. A speck stands for that, as bounds cannot be empty.
+    // After a move to another place nothing is known. A tiny rectangle stands for that, as bounds cannot be empty.
     let known = known.unwrap_or_else(|| grown(Rect::new(area.rect.center(), area.rect.center()), 1e-4));
     let city = city.with_no_fly_known_within(None);
-    // The field stays absent while that claims nothing wrong, so that a change and its reversal restore the same city.
+    // The field stays absent while the implied region is correct, so that a change and its reversal restore the same city.
     let is_implied = if is_unrecorded_copy || (is_inherited && is_unrecorded) {
-        covers(known, of(&city))
+        covers(known, known_region(&city))
     } else {
-        is_blank(&city) && covers(known, grown(area.rect, detour.horizon_km()))
+        is_default_city(&city) && covers(known, grown(area.rect, detour.horizon_km()))
     };
     city.with_no_fly_known_within((!is_implied).then(|| bounds_of_rect(known)))
 }
 
 /// Whether `city` is `stored` with at most some zones more, all outside the region that `stored` knows.
 pub(crate) fn completes(city: &ZonesConfig, stored: &ZonesConfig) -> bool {
-    let (frame, known) = (Shape::area_of(stored).frame, of(stored));
+    let (frame, known) = (Shape::area_of(stored).frame, known_region(stored));
     let (zones, present) = (city.no_fly.zones(), stored.no_fly.zones());
     let is_expected = |zone: &&NoFlyZone| frame.rect(&outline_of(zone)).intersects(&known) || present.contains(zone);
     let rest = |city: &ZonesConfig| {
@@ -83,7 +83,7 @@ pub(crate) fn completes(city: &ZonesConfig, stored: &ZonesConfig) -> bool {
 }
 
 /// The known region of `city`, in the frame of its area.
-fn of(city: &ZonesConfig) -> Rect {
+fn known_region(city: &ZonesConfig) -> Rect {
     let area = Shape::area_of(city);
     match city.no_fly_known_within() {
         Some(bounds) => area.frame.rect_of(bounds),
@@ -96,7 +96,7 @@ fn of(city: &ZonesConfig) -> Rect {
 }
 
 /// The default city comes from no file, so it lacks nothing.
-fn is_blank(city: &ZonesConfig) -> bool {
+fn is_default_city(city: &ZonesConfig) -> bool {
     city.bounds == ROME
         && city.area.is_empty()
         && city.chargers.is_empty()
@@ -104,7 +104,7 @@ fn is_blank(city: &ZonesConfig) -> bool {
         && city.no_fly_known_within().is_none()
 }
 
-/// The core of the saved city, without what other files add to it.
+/// The [core region](region::core) of the saved city, without what other files add to it.
 fn core_of_saved(city: &ZonesConfig, area: &Shape, origins: (&[Place], &[Place]), settings: &Settings) -> Rect {
     let chargers = city.chargers.iter().zip(origins.0);
     let zones = city.no_fly.zones().iter().zip(origins.1);

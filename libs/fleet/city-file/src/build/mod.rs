@@ -1,4 +1,4 @@
-//! Makes a city of what was found, and of the current city.
+//! Builds the new city from the parsed files and the current city.
 
 mod area;
 mod capacity;
@@ -20,8 +20,8 @@ use self::known::Coverage;
 pub(crate) use self::known::completes;
 pub(crate) use self::region::Detour;
 use crate::error::{Error, Reason};
-use crate::found::Found;
-use crate::place::{Place, shown};
+use crate::parsed::Parsed;
+use crate::place::{Place, excerpt};
 use crate::report::{NoteKind, Report, Warning};
 use crate::shape::Shape;
 use crate::{Import, Options};
@@ -30,7 +30,7 @@ use crate::{Import, Options};
 /// Alexandria is about where Cairo would be.
 const EXCHANGED_MIN_KM: f64 = 300.0;
 
-/// Most removed zones that the warning names.
+/// Maximum number of removed zones that the warning names.
 const NAMED_MAX: usize = 3;
 
 /// Where the chargers and zones of the city came from, by their index in it.
@@ -40,18 +40,18 @@ struct Origins {
 }
 
 pub(crate) fn city(
-    mut found: Found,
+    mut parsed: Parsed,
     current: &ZonesConfig,
     options: &Options,
     detour: Detour,
 ) -> Result<(Import, Vec<Warning>), Error> {
-    let make = if found.settings.is_edit() { edited } else { described };
-    let (mut city, origins, coverage) = make(&mut found, current, options.now, detour)?;
+    let make = if parsed.settings.is_edit() { edited } else { described };
+    let (mut city, origins, coverage) = make(&mut parsed, current, options.now, detour)?;
     let name = options.name.clone().or(city.name);
     city.name = name.map(|name| name.trim().to_owned()).filter(|name| !name.is_empty());
     let city = city
-        .with_ceiling_m(found.settings.ceiling_m(current))
-        .with_stay_in_area(found.settings.stays_in_area(current));
+        .with_ceiling_m(parsed.settings.ceiling_m(current))
+        .with_stay_in_area(parsed.settings.stays_in_area(current));
     city.check().map_err(|error| origins.locate(error))?;
 
     let city = known::record(
@@ -60,30 +60,30 @@ pub(crate) fn city(
         coverage,
         (&origins.chargers, &origins.zones),
         detour,
-        &mut found,
+        &mut parsed,
     );
-    chargers::note_closed(&city, &origins.chargers, &mut found.notes);
-    note_removed(&mut found, current, &city);
-    for (place, _) in found.ends.iter().filter(|(_, end)| *end < options.now) {
-        found.notes.add(NoteKind::Outdated, place);
+    chargers::note_closed(&city, &origins.chargers, &mut parsed.notes);
+    note_removed(&mut parsed, current, &city);
+    for (place, _) in parsed.ends.iter().filter(|(_, end)| *end < options.now) {
+        parsed.notes.add(NoteKind::Outdated, place);
     }
-    let warnings = found.notes.warnings();
+    let warnings = parsed.notes.warnings();
     let report = Report {
-        notes: found.notes.into_list(),
+        notes: parsed.notes.into_list(),
         ..Report::of(&city)
     };
     Ok((Import { city, report }, warnings))
 }
 
-/// The current city with some zones more or fewer.
+/// The current city with single zones added or removed.
 fn edited(
-    found: &mut Found,
+    parsed: &mut Parsed,
     current: &ZonesConfig,
     now: f64,
     detour: Detour,
 ) -> Result<(ZonesConfig, Origins, Coverage), Error> {
-    chargers::drop_among_zones(found);
-    let selection = edit::zones(found, current, now, detour)?;
+    chargers::drop_among_zones(parsed);
+    let selection = edit::zones(parsed, current, now, detour)?;
     let (places, zones) = selection.zones.into_iter().unzip();
     let chargers = current.chargers.iter().enumerate();
     let origins = Origins {
@@ -94,26 +94,26 @@ fn edited(
     };
     let mut city = current.clone();
     city.no_fly = NoFly::new(zones).map_err(|error| origins.locate(error.into()))?;
-    city.name = found.settings.name.take().or(city.name);
+    city.name = parsed.settings.name.take().or(city.name);
     Ok((city, origins, selection.coverage))
 }
 
 /// The city of the files, completed by the current one.
 fn described(
-    found: &mut Found,
+    parsed: &mut Parsed,
     current: &ZonesConfig,
     now: f64,
     detour: Detour,
 ) -> Result<(ZonesConfig, Origins, Coverage), Error> {
-    chargers::drop_from_zone_files(found);
-    choice::mark_area(found, current)?;
-    chargers::drop_among_zones(found);
-    let site = area::site(found, current)?;
+    chargers::drop_from_zone_files(parsed);
+    choice::mark_area(parsed, current)?;
+    chargers::drop_among_zones(parsed);
+    let site = area::site(parsed, current)?;
     let shape = Shape::area_of(&site.grid);
     let (charger_places, chargers): (Vec<_>, Vec<_>) =
-        chargers::select(found, current, &site, &shape)?.into_iter().unzip();
+        chargers::select(parsed, current, &site, &shape)?.into_iter().unzip();
     let stops: Vec<Point> = chargers.iter().map(|charger| charger.pos).collect();
-    let selection = zones::select(found, current, &shape, &stops, now, detour)?;
+    let selection = zones::select(parsed, current, &shape, &stops, now, detour)?;
     let (zone_places, zones): (Vec<_>, Vec<_>) = selection.zones.into_iter().unzip();
     let origins = Origins {
         chargers: charger_places,
@@ -137,7 +137,7 @@ fn described(
     city.no_fly = no_fly;
     city.name = site.name;
     if city.chargers.is_empty() && site.is_grid_new {
-        chargers::spread(&mut city, &shape, &mut found.notes);
+        chargers::spread(&mut city, &shape, &mut parsed.notes);
     }
     Ok((city, origins, selection.coverage))
 }
@@ -155,8 +155,8 @@ fn of_current(list: &str, index: usize, name: Option<&String>) -> Place {
     Place::file("the current city").entry(list, index).named(name.cloned())
 }
 
-fn note_removed(found: &mut Found, current: &ZonesConfig, city: &ZonesConfig) {
-    let notes = &mut found.notes;
+fn note_removed(parsed: &mut Parsed, current: &ZonesConfig, city: &ZonesConfig) {
+    let notes = &mut parsed.notes;
     if current.stays_in_area() && !city.stays_in_area() {
         notes.add(NoteKind::Removed, "stay_in_area");
     }
@@ -176,7 +176,7 @@ fn note_removed(found: &mut Found, current: &ZonesConfig, city: &ZonesConfig) {
         }
     }
     if !names.is_empty() {
-        notes.escalate(NoteKind::Removed, removal_warning(&names, found.settings.is_edit()));
+        notes.escalate(NoteKind::Removed, removal_warning(&names, parsed.settings.is_edit()));
     }
 }
 
@@ -185,7 +185,7 @@ fn removal_warning(names: &[Option<&str>], is_edit: bool) -> String {
     let quoted = |name: &Option<&str>| {
         name.map_or_else(
             || "one without a name".to_owned(),
-            |name| format!("\"{}\"", shown(name)),
+            |name| format!("\"{}\"", excerpt(name)),
         )
     };
     let mut list: Vec<String> = names.iter().rev().take(NAMED_MAX).map(quoted).collect();

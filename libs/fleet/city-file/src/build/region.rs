@@ -51,7 +51,7 @@ impl Detour {
 
     /// Where routes between the places in `flown` can lead around these zones.
     pub(super) fn routes(self, flown: Rect, zones: Vec<Rect>) -> Rect {
-        follow(flown, zones, CLEARANCE_KM, self.km)
+        extend_by_zones(flown, zones, CLEARANCE_KM, self.km)
     }
 }
 
@@ -63,19 +63,19 @@ pub(super) fn flown(area: &Shape, chargers: impl IntoIterator<Item = Point>) -> 
 
 /// The region whose zones are never left out. Every release has kept them, so a city that records no region knows this one.
 pub(super) fn core(flown: Rect, zones: Vec<Rect>) -> Rect {
-    follow(flown, zones, MARGIN_KM, CORE_DETOUR_KM)
+    extend_by_zones(flown, zones, MARGIN_KM, CORE_DETOUR_KM)
 }
 
-/// `flown`, and around each zone in the way, which may lead to further zones.
-fn follow(flown: Rect, mut zones: Vec<Rect>, margin_km: f64, limit_km: f64) -> Rect {
+/// Extends `flown` by each zone that it touches, repeatedly, up to `limit_km`.
+fn extend_by_zones(flown: Rect, mut zones: Vec<Rect>, margin_km: f64, limit_km: f64) -> Rect {
     let limit = grown(flown, limit_km);
     zones.retain(|zone| zone.intersects(&limit));
     let mut reached = flown;
     loop {
         let region = grown(reached, margin_km);
-        let Some(met) = zones.extract_if(.., |zone| zone.intersects(&region)).reduce(around) else {
+        let Some(touched) = zones.extract_if(.., |zone| zone.intersects(&region)).reduce(around) else {
             return overlap(region, limit).expect("both contain `flown`");
         };
-        reached = around(reached, met);
+        reached = around(reached, touched);
     }
 }

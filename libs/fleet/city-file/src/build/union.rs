@@ -23,7 +23,7 @@ const GAP_MAX_M: f64 = 10.0;
 /// A hole between districts is a sliver if its mean width is below this, and its perimeter above [`SLIVER_MIN_WIDTHS`] such widths.
 const SLIVER_MAX_M: f64 = 25.0;
 
-/// A square has 8.
+/// A square's perimeter is 8 mean widths.
 const SLIVER_MIN_WIDTHS: f64 = 16.0;
 
 /// Corners sharper than this, in radians, are cut off while gaps are closed.
@@ -35,7 +35,7 @@ const TOLERANCES_M: [f64; 4] = [0.02, 1.0, 4.0, 16.0];
 /// Corners that are simplified together. The algorithm is recursive, and quadratic at worst.
 const SIMPLIFIED_MAX: usize = 512;
 
-/// Most pairs of edges that may cross, besides [`NEIGHBOURS`] for each edge. Each crossing takes memory.
+/// Maximum number of pairs of edges that may cross, besides [`NEIGHBOURS`] for each edge. Each crossing takes memory.
 const CROSSINGS_MAX: usize = 1_000_000;
 
 /// An edge of a shared border touches itself, two neighbours, and their twins in the other district.

@@ -1,4 +1,4 @@
-//! The no-fly zones of the city: those of the files that a drone could reach, now or after a later change.
+//! Selects the no-fly zones of the city: those of the files that a drone could reach, now or after a later change.
 
 use std::collections::BTreeSet;
 
@@ -12,8 +12,8 @@ use super::known::Coverage;
 use super::region::{self, Detour, MARGIN_KM};
 use super::{check_exchanged, of_current};
 use crate::error::{Error, Reason};
-use crate::found::{Broken, Found, Role, Surface};
-use crate::place::{Place, shown};
+use crate::parsed::{Broken, Parsed, Role, Surface};
+use crate::place::{Place, excerpt};
 use crate::report::{NoteKind, Notes};
 use crate::shape::{Shape, around, box_around, corner_count, grown, outline_of};
 
@@ -28,7 +28,7 @@ pub(super) struct Selection {
 
 /// The zones of the files, and without any near the area those of the current city too.
 pub(super) fn select(
-    found: &mut Found,
+    parsed: &mut Parsed,
     current: &ZonesConfig,
     area: &Shape,
     chargers: &[Point],
@@ -37,53 +37,57 @@ pub(super) fn select(
 ) -> Result<Selection, Error> {
     let flown = region::flown(area, chargers.iter().copied());
     let horizon = grown(area.rect, detour.horizon_km());
-    note_markers(found, area, grown(flown, BROKEN_MARGIN_KM));
-    let mut zones = std::mem::take(&mut found.surfaces);
+    note_markers(parsed, area, grown(flown, BROKEN_MARGIN_KM));
+    let mut zones = std::mem::take(&mut parsed.surfaces);
     zones
         .iter_mut()
         .for_each(|zone| zone.outlines.append(&mut zone.slivers));
     zones
         .iter()
-        .chain(found.broken.iter().map(|broken| &broken.extent))
+        .chain(parsed.broken.iter().map(|broken| &broken.extent))
         .try_for_each(|zone| check_exchanged(area, zone.first_corner(), &zone.place))?;
 
     let given = zones.len();
-    let ceiling_m = found.settings.ceiling_m(current);
+    let ceiling_m = parsed.settings.ceiling_m(current);
     let is_inherited =
-        found.settings.add || keeps_current(found, &zones, current, area, grown(flown, MARGIN_KM), horizon);
-    if is_inherited && !found.settings.add {
-        check_ceiling(ceiling_m, current, area, &mut found.notes)?;
-        let again: Vec<_> = zones
+        parsed.settings.add || keeps_current(parsed, &zones, current, area, grown(flown, MARGIN_KM), horizon);
+    if is_inherited && !parsed.settings.add {
+        check_ceiling(ceiling_m, current, area, &mut parsed.notes)?;
+        let repeated: Vec<_> = zones
             .iter()
             .filter(|zone| reaches(zone, area, horizon))
             .flat_map(polygons)
             .collect();
         let present = current.no_fly.zones().iter().enumerate();
-        zones.extend(present.filter(|(_, zone)| !again.contains(zone)).map(surface_of));
+        zones.extend(present.filter(|(_, zone)| !repeated.contains(zone)).map(surface_of));
     }
 
-    let mut exceptions = Exceptions::new(&found.settings.except);
-    let mut verdicts = Vec::new();
+    let mut exceptions = Exceptions::new(&parsed.settings.except);
+    let mut skip_reasons = Vec::new();
     for zone in &mut zones {
-        verdicts.push(why_inactive(zone, &mut exceptions, now).or_else(|| cut_at(ceiling_m?, zone)));
+        skip_reasons.push(why_inactive(zone, &mut exceptions, now).or_else(|| cut_at(ceiling_m?, zone)));
     }
-    let mut broken = std::mem::take(&mut found.broken);
+    let mut broken = std::mem::take(&mut parsed.broken);
     for inactive in broken.extract_if(.., |broken| {
         why_inactive(&broken.extent, &mut exceptions, now).is_some()
     }) {
-        found.notes.add(NoteKind::BrokenSkipped, inactive.error);
+        parsed.notes.add(NoteKind::BrokenSkipped, inactive.error);
     }
-    exceptions.note_unused(&mut found.notes);
+    exceptions.note_unused(&mut parsed.notes);
 
     // A zone that a city has already is not dropped to make room.
-    let is_pinned = |index: usize, zone: &Surface| index >= given || found.settings.is_saved(&zone.place);
-    let mut present = if found.settings.add {
+    let is_pinned = |index: usize, zone: &Surface| index >= given || parsed.settings.is_saved(&zone.place);
+    let mut present = if parsed.settings.add {
         current.no_fly.zones().to_vec()
     } else {
         Vec::new()
     };
     let mut new: Vec<_> = broken.iter().flat_map(|broken| polygons(&broken.extent)).collect();
-    for (index, zone) in zones.iter().enumerate().filter(|(index, _)| verdicts[*index].is_none()) {
+    for (index, zone) in zones
+        .iter()
+        .enumerate()
+        .filter(|(index, _)| skip_reasons[*index].is_none())
+    {
         let list = if is_pinned(index, zone) { &mut present } else { &mut new };
         list.extend(polygons(zone));
     }
@@ -92,10 +96,10 @@ pub(super) fn select(
     let candidates: Vec<_> = (area.frame.rects(&new).into_iter().zip(new))
         .filter(|(rect, zone)| rect.intersects(&widest) && !present.contains(zone))
         .collect();
-    let percent = if found.settings.add { ADD_PERCENT } else { SET_PERCENT };
+    let percent = if parsed.settings.add { ADD_PERCENT } else { SET_PERCENT };
     let region = capacity::widest_region((area.rect, core), detour.horizon_km(), &present, &candidates, percent);
     // It may have been loaded for drones with a longer range.
-    let is_same_area = found.settings.saved.is_some() || area.rect == Shape::area_of(current).rect;
+    let is_same_area = parsed.settings.saved.is_some() || area.rect == Shape::area_of(current).rect;
     let pinned_region = if is_same_area {
         grown(flown, Detour::LONGEST.horizon_km())
     } else {
@@ -104,15 +108,15 @@ pub(super) fn select(
 
     // Notes on distant zones come last, so that a national file does not bury what matters.
     let (mut selected, mut kept, mut distant) = (Selected::default(), 0, Notes::default());
-    for (index, (zone, verdict)) in zones.into_iter().zip(verdicts).enumerate() {
+    for (index, (zone, skip_reason)) in zones.into_iter().zip(skip_reasons).enumerate() {
         let region = if is_pinned(index, &zone) { pinned_region } else { region };
         let is_near = reaches(&zone, area, region);
         let notes = if reaches(&zone, area, core) {
-            &mut found.notes
+            &mut parsed.notes
         } else {
             &mut distant
         };
-        match verdict {
+        match skip_reason {
             None if is_near => {
                 kept += usize::from(index >= given);
                 selected.add(zone, area, region, notes)?;
@@ -125,10 +129,10 @@ pub(super) fn select(
     }
     broken
         .into_iter()
-        .try_for_each(|broken| selected.add_broken(broken, area, region, &mut found.notes))?;
-    found.notes.append(distant);
+        .try_for_each(|broken| selected.add_broken(broken, area, region, &mut parsed.notes))?;
+    parsed.notes.append(distant);
     if kept > 0 {
-        found.notes.add(NoteKind::Kept, format_args!("no-fly zones: {kept}"));
+        parsed.notes.add(NoteKind::Kept, format_args!("no-fly zones: {kept}"));
     }
     let coverage = if is_inherited {
         Coverage::Inherited
@@ -143,7 +147,7 @@ pub(super) fn select(
 
 /// Whether the current zones stay beside the `given` ones. The file of a neighbouring town must not remove those `near` the area.
 fn keeps_current(
-    found: &mut Found,
+    parsed: &mut Parsed,
     given: &[Surface],
     current: &ZonesConfig,
     area: &Shape,
@@ -157,16 +161,16 @@ fn keeps_current(
     let is_elsewhere = !has_any_in(horizon);
     let files: BTreeSet<&str> = given.iter().map(|zone| &*zone.place.file).collect();
     for file in files {
-        found.notes.add(NoteKind::NoZoneNear, file);
+        parsed.notes.add(NoteKind::NoZoneNear, file);
     }
     if is_elsewhere && !given.is_empty() {
-        found
+        parsed
             .notes
             .escalate(NoteKind::NoZoneNear, NoteKind::NoZoneNear.message());
     }
     let present = area.frame.rects(current.no_fly.zones());
-    !found.settings.lists_zones
-        && !found.settings.replace
+    !parsed.settings.lists_zones
+        && !parsed.settings.replace
         && (is_elsewhere || present.iter().any(|zone| zone.intersects(&near)))
 }
 
@@ -180,16 +184,16 @@ fn polygons(zone: &Surface) -> impl Iterator<Item = NoFlyZone> {
 }
 
 /// A point among zones may stand for a circle, so one that is `near` gets a warning.
-fn note_markers(found: &mut Found, area: &Shape, near: Rect) {
+fn note_markers(parsed: &mut Parsed, area: &Shape, near: Rect) {
     let advice = "give it a property such as \"radius\": 150, in metres, or give chargers as --chargers";
-    for (place, points) in &found.markers {
+    for (place, points) in &parsed.markers {
         let is_near = points.iter().any(|at| near.intersects(&area.frame.coord(*at)));
         let (kind, detail) = if is_near {
             (NoteKind::NoGeometry, advice)
         } else {
             (NoteKind::FeatureIgnored, "it is outside the area")
         };
-        found
+        parsed
             .notes
             .add(kind, format_args!("{place}: a point among zones; {detail}"));
     }
@@ -215,7 +219,7 @@ fn check_ceiling(ceiling_m: Option<f64>, current: &ZonesConfig, area: &Shape, no
     Ok(())
 }
 
-/// Removes the parts of a zone that begin at or above the ceiling. If all do, the zone stays whole and gets a verdict.
+/// Removes the parts of a zone that begin at or above the ceiling. If all do, leaves it whole and returns the reason to skip it.
 fn cut_at(ceiling_m: f64, zone: &mut Surface) -> Option<NoteKind> {
     zone.floors_m.resize(zone.outlines.len(), None);
     let is_above = |floor_m: &Option<f64>| floor_m.is_some_and(|floor_m| floor_m >= ceiling_m);
@@ -302,7 +306,7 @@ impl<'a> Exceptions<'a> {
             .entries
             .iter()
             .filter(|entry| !self.used.contains(&entry.to_lowercase()));
-        unused.for_each(|entry| notes.add(NoteKind::ExceptUnused, shown(entry)));
+        unused.for_each(|entry| notes.add(NoteKind::ExceptUnused, excerpt(entry)));
     }
 }
 
@@ -329,7 +333,7 @@ impl Selected {
         self.check_limits(near.len()).map_err(|reason| reason.at(&place))?;
         let remarks = [
             zone.role.is_none().then_some(NoteKind::ZoneAssumed),
-            (!near.iter().any(|part| area.meets(part))).then_some(NoteKind::NearArea),
+            (!near.iter().any(|part| area.intersects(part))).then_some(NoteKind::NearArea),
         ];
         remarks
             .into_iter()
@@ -348,7 +352,7 @@ impl Selected {
     /// Rejects a broken zone in the area, closes the box around one that a detour could reach, and skips any other.
     fn add_broken(&mut self, broken: Broken, area: &Shape, region: Rect, notes: &mut Notes) -> Result<(), Error> {
         let Broken { extent, error, .. } = broken;
-        if area.meets(&box_around(&extent.outlines[0].vertices, BROKEN_MARGIN_KM)) {
+        if area.intersects(&box_around(&extent.outlines[0].vertices, BROKEN_MARGIN_KM)) {
             return Err(error);
         }
         if !reaches(&extent, area, region) {

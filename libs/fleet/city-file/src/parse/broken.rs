@@ -1,14 +1,14 @@
-//! Locates a feature that cannot be read. Whether it matters is decided once the area is known.
+//! Finds the rough location of an invalid (*broken*) feature. Whether it rejects the file is decided once the area is known.
 
 use domain::city::Outline;
 use domain::geo::Point;
 
-use super::json::{Node, Object, normal};
+use super::json::{Node, Object, normalise};
 use super::reader::Reader;
-use super::roles::{self, Stated};
+use super::roles::{self, StatedRole};
 use super::{geojson, geometry, geozone, times};
 use crate::error::{Error, Reason};
-use crate::found::{Broken, Role, Surface};
+use crate::parsed::{Broken, Role, Surface};
 use crate::report::NoteKind;
 use crate::shape::box_around;
 use crate::{CORNERS_MAX, FEATURES_MAX};
@@ -16,7 +16,7 @@ use crate::{CORNERS_MAX, FEATURES_MAX};
 /// How deeply a geometry is searched: nested collections of multipolygons.
 const DEPTH_MAX: usize = 16;
 
-/// What a circle is assumed to reach if its radius is missing or unreadable: twice a usual airport zone.
+/// The radius that is assumed if a circle's own is missing or unreadable: twice a usual airport zone.
 const UNKNOWN_RADIUS_M: f64 = 10_000.0;
 
 /// Added on each side, so that the box around a line has a surface.
@@ -42,47 +42,47 @@ pub(super) fn defer(
     ) {
         return Err(error);
     }
-    let mut traces = Traces::default();
+    let mut scan = GeometryScan::default();
     match feature.get("geometry") {
-        Some(geometry) => traces.search(&geometry, 1.0, 0),
+        Some(geometry) => scan.search(&geometry, 1.0, 0),
         None if feature.has("properties") || geozone::is_ed269(feature) => {}
         None => return Err(error),
     }
-    traces.add_radius(properties, 1.0);
+    scan.add_radius(properties, 1.0);
     let is_geozone = geozone::is_ed269(feature) || geozone::is_ed318(properties);
     let role = match (reader.document().declared, roles::stated(properties)) {
         (Some(role), _) => Some(role),
         _ if is_geozone => Some(Role::Zone),
-        (None, Ok(Stated::Role(role))) => Some(role),
+        (None, Ok(StatedRole::Role(role))) => Some(role),
         (None, Err(_)) => return Err(error),
-        _ if traces.radius_m.is_some() || reader.document().role == Some(Role::Zone) => Some(Role::Zone),
-        _ => traces.has_center.then_some(Role::Charger),
+        _ if scan.radius_m.is_some() || reader.document().role == Some(Role::Zone) => Some(Role::Zone),
+        _ => scan.has_center.then_some(Role::Charger),
     };
-    if traces.points.is_empty() && !traces.has_unreadable {
-        reader.found.notes.add(NoteKind::NoGeometry, &error.place);
+    if scan.points.is_empty() && !scan.has_unreadable {
+        reader.parsed.notes.add(NoteKind::NoGeometry, &error.place);
         return Ok(());
     }
-    if traces.points.is_empty() || traces.is_incomplete || role == Some(Role::Charger) {
+    if scan.points.is_empty() || scan.is_incomplete || role == Some(Role::Charger) {
         return Err(error);
     }
     let mut extent = Surface {
         place: error.place.clone(),
-        document: reader.found.documents.len() - 1,
+        document: reader.parsed.documents.len() - 1,
         role,
-        outlines: vec![traces.extent()],
+        outlines: vec![scan.extent()],
         labels: geozone::labels(properties),
         is_open: geozone::is_open(properties),
         ..Surface::default()
     };
     times::read_last_end(&mut extent, properties);
-    let is_flat = !traces.has_unreadable && !traces.has_center && !geometry::has_three_places(&traces.points);
-    reader.found.broken.push(Broken { extent, error, is_flat });
+    let is_flat = !scan.has_unreadable && !scan.has_center && !geometry::has_three_places(&scan.points);
+    reader.parsed.broken.push(Broken { extent, error, is_flat });
     Ok(())
 }
 
-/// What can be made out in a geometry of any format.
+/// The positions and the radius that can be recovered from an invalid geometry of any format.
 #[derive(Default)]
-struct Traces {
+struct GeometryScan {
     points: Vec<Point>,
     radius_m: Option<f64>,
     has_center: bool,
@@ -91,7 +91,7 @@ struct Traces {
     is_incomplete: bool,
 }
 
-impl Traces {
+impl GeometryScan {
     fn search(&mut self, node: &Node<'_>, unit_m: f64, depth: usize) {
         if depth > DEPTH_MAX || self.points.len() > CORNERS_MAX {
             (self.has_unreadable, self.is_incomplete) = (true, true);
@@ -112,9 +112,9 @@ impl Traces {
     fn search_object(&mut self, object: &Object<'_>, unit_m: f64, depth: usize) {
         let unit = object
             .text("uomDimensions")
-            .and_then(|unit| geometry::unit_m(&normal(&unit)));
+            .and_then(|unit| geometry::unit_m(&normalise(&unit)));
         let unit_m = unit_m.max(unit.unwrap_or(1.0));
-        let kind = normal(&object.text("type").unwrap_or_default());
+        let kind = normalise(&object.text("type").unwrap_or_default());
         self.has_center |= matches!(kind.as_str(), "point" | "multipoint" | "circle");
         let extent = object.get("extent").and_then(|extent| extent.object().ok());
         self.add_radius(extent.as_ref().unwrap_or(object), unit_m);

@@ -1,13 +1,13 @@
-//! A feature of plain GeoJSON, as geojson.io, QGIS, overpass turbo and Geoman export it.
+//! Parses a feature of plain GeoJSON, as geojson.io, QGIS, overpass turbo and Geoman export it.
 
 use super::geometry::{self, Shapes};
 use super::heights::{self, FOOT_M};
-use super::json::{Node, Object, normal};
+use super::json::{Node, Object, normalise};
 use super::reader::Reader;
-use super::roles::{self, Stated};
+use super::roles::{self, StatedRole};
 use super::times;
 use crate::error::Reason;
-use crate::found::{Role, Surface};
+use crate::parsed::{Role, Surface};
 use crate::place::Place;
 use crate::report::NoteKind;
 
@@ -36,24 +36,24 @@ pub(super) fn read(
 ) -> Result<(), Reason> {
     let mut shapes = Shapes::of(feature, properties, &mut reader.budget)?;
     // A circle whose radius is overlooked would become a charger.
-    let vital = RADII.map(|(key, _)| key);
+    let essential = RADII.map(|(key, _)| key);
     reader.check_members(
         properties,
         &heights::known_with(&KNOWN, properties),
-        if shapes.points.is_empty() { &[] } else { &vital },
+        if shapes.points.is_empty() { &[] } else { &essential },
         place,
     )?;
     if let Some(role) = reader.document().declared {
         return read_as(reader, shapes, properties, roles::declared(role, properties)?, place);
     }
     let stated = roles::stated(properties)?;
-    if let Stated::Unknown(kind) = &stated {
+    if let StatedRole::Unknown(kind) = &stated {
         let detail = format_args!("\"{kind}\"; expected area, charger or no_fly");
         reader.note(NoteKind::UnknownKind, place, detail);
     }
     let role = match stated {
-        Stated::Role(role) => Some(role),
-        Stated::Unknown(_) | Stated::Nothing => None,
+        StatedRole::Role(role) => Some(role),
+        StatedRole::Unknown(_) | StatedRole::Nothing => None,
     };
     if role != Some(Role::Charger) {
         points_to_circles(reader, &mut shapes, properties, role)?;
@@ -132,7 +132,7 @@ pub(super) fn radius<'a>(properties: &Object<'a>) -> Option<(Node<'a>, f64)> {
 /// Geoman's `shape`, or the `subType` of Azure Maps.
 fn drawn_as(properties: &Object<'_>) -> String {
     let shape = properties.text("shape").or_else(|| properties.text("sub_type"));
-    normal(&shape.unwrap_or_default())
+    normalise(&shape.unwrap_or_default())
 }
 
 pub(super) fn points_to_circles(
@@ -187,9 +187,9 @@ pub(super) fn check_role(shapes: &Shapes, role: Option<Role>) -> Result<(), Reas
 }
 
 /// Why the points or lines of a feature are not used, if it has any.
-fn why_ignored(shapes: &Shapes, properties: &Object<'_>, stated: &Stated) -> Option<&'static str> {
+fn why_ignored(shapes: &Shapes, properties: &Object<'_>, stated: &StatedRole) -> Option<&'static str> {
     if shapes.points.is_empty() {
-        let is_stated = matches!(stated, Stated::Role(_));
+        let is_stated = matches!(stated, StatedRole::Role(_));
         let has_lines = shapes.has_open_lines || !shapes.loops.is_empty();
         let is_empty = shapes.polygons.is_empty() && shapes.circles.is_empty();
         return match (is_stated, has_lines, is_empty) {
@@ -199,12 +199,12 @@ fn why_ignored(shapes: &Shapes, properties: &Object<'_>, stated: &Stated) -> Opt
         };
     }
     match stated {
-        Stated::Role(Role::Charger) => None,
-        Stated::Role(_) => Some("a point beside its polygons"),
-        Stated::Unknown(_) => Some("a point of an unknown kind"),
-        Stated::Nothing if properties.has("@relations") => Some("a label of OpenStreetMap"),
-        Stated::Nothing if drawn_as(properties) == "text" => Some("a text"),
-        Stated::Nothing => None,
+        StatedRole::Role(Role::Charger) => None,
+        StatedRole::Role(_) => Some("a point beside its polygons"),
+        StatedRole::Unknown(_) => Some("a point of an unknown kind"),
+        StatedRole::Nothing if properties.has("@relations") => Some("a label of OpenStreetMap"),
+        StatedRole::Nothing if drawn_as(properties) == "text" => Some("a text"),
+        StatedRole::Nothing => None,
     }
 }
 

@@ -1,4 +1,4 @@
-//! Positions, rings, circles and the geometries of GeoJSON.
+//! Parses positions, rings, circles and the geometries of GeoJSON.
 
 use std::f64::consts::PI;
 
@@ -7,10 +7,10 @@ use domain::geo::{Point, lon_near};
 use geo::{Bearing as _, Destination as _, Haversine};
 
 use super::heights::{self, FOOT_M};
-use super::json::{Node, Object, normal};
+use super::json::{Node, Object, normalise};
 use crate::CORNERS_MAX;
 use crate::error::Reason;
-use crate::found::Surface;
+use crate::parsed::Surface;
 use crate::report::NoteKind;
 use crate::shape::box_around;
 
@@ -39,9 +39,9 @@ const TYPES: &str = "Polygon, MultiPolygon, Point, MultiPoint, LineString, Multi
 
 /// Counts the corners of all files.
 #[derive(Debug, Default)]
-pub(super) struct Budget(usize);
+pub(super) struct CornerBudget(usize);
 
-impl Budget {
+impl CornerBudget {
     pub(super) fn take(&mut self, corners: usize) -> Result<(), Reason> {
         self.0 += corners;
         if self.0 <= CORNERS_MAX {
@@ -74,14 +74,14 @@ pub(super) struct Shapes {
     floors_m: [Vec<Option<f64>>; 2],
     /// Thin polygons around rings without a surface.
     slivers: Vec<Outline>,
-    /// What is wrong with the first such ring.
+    /// The error for the first such ring.
     pub(super) flat_ring: Option<Reason>,
     is_repaired: bool,
 }
 
 impl Shapes {
     /// The shapes of a feature, or of a bare geometry.
-    pub(super) fn of(feature: &Object<'_>, properties: &Object<'_>, budget: &mut Budget) -> Result<Self, Reason> {
+    pub(super) fn of(feature: &Object<'_>, properties: &Object<'_>, budget: &mut CornerBudget) -> Result<Self, Reason> {
         // Exports of geozones as GeoJSON keep the volume among the properties.
         let volume = properties.get("geometry").and_then(|volume| volume.object().ok());
         let volume = Some(volume.as_ref().unwrap_or(properties)).filter(|volume| heights::has_lower_limit(volume));
@@ -92,13 +92,13 @@ impl Shapes {
         };
         match feature.get("geometry") {
             Some(geometry) => shapes.add(&geometry.object()?, budget, 0)?,
-            None if feature.text("type").is_some_and(|kind| normal(&kind) == "feature") => {}
+            None if feature.text("type").is_some_and(|kind| normalise(&kind) == "feature") => {}
             None => shapes.add(feature, budget, 0)?,
         }
         Ok(shapes)
     }
 
-    /// Its polygons, circles and loops, with what is to be said of them.
+    /// Its polygons, circles and loops, with their remarks for the report.
     pub(super) fn into_surface(self) -> Surface {
         let remarks = [
             (self.has_heights, NoteKind::HeightsIgnored),
@@ -121,7 +121,7 @@ impl Shapes {
     }
 
     /// Adds a geometry of GeoJSON, or a horizontal projection of ED-269.
-    pub(super) fn add(&mut self, geometry: &Object<'_>, budget: &mut Budget, depth: usize) -> Result<(), Reason> {
+    pub(super) fn add(&mut self, geometry: &Object<'_>, budget: &mut CornerBudget, depth: usize) -> Result<(), Reason> {
         check_crs(geometry)?;
         let outer_floor_m = self.floor_m;
         if let Some(layer) = geometry.get("layer") {
@@ -135,10 +135,10 @@ impl Shapes {
         Ok(())
     }
 
-    fn add_by_type(&mut self, geometry: &Object<'_>, budget: &mut Budget, depth: usize) -> Result<(), Reason> {
+    fn add_by_type(&mut self, geometry: &Object<'_>, budget: &mut CornerBudget, depth: usize) -> Result<(), Reason> {
         let kind = geometry.required("type", TYPES)?;
         let coordinates = || geometry.required("coordinates", "a list");
-        match normal(&kind.text().unwrap_or_default()).as_str() {
+        match normalise(&kind.text().unwrap_or_default()).as_str() {
             "point" | "circle" => self.add_point(geometry, budget),
             "polygon" => self.add_polygon(&coordinates()?, budget),
             "multipolygon" => coordinates()?
@@ -157,29 +157,29 @@ impl Shapes {
                 let mut parts = geometry.required("geometries", "a list")?.parts()?;
                 parts.try_for_each(|part| self.add(&part.object()?, budget, depth + 1))
             }
-            "geometrycollection" => Err(kind.wrong("collections nested at most 4 deep")),
-            _ => Err(kind.wrong(TYPES)),
+            "geometrycollection" => Err(kind.invalid("collections nested at most 4 deep")),
+            _ => Err(kind.invalid(TYPES)),
         }
     }
 
     /// Adds a point, or a circle if it has a radius.
-    fn add_point(&mut self, geometry: &Object<'_>, budget: &mut Budget) -> Result<(), Reason> {
+    fn add_point(&mut self, geometry: &Object<'_>, budget: &mut CornerBudget) -> Result<(), Reason> {
         let position = geometry.any(&["coordinates", "center"]);
         let center = self.position(&position.ok_or_else(|| geometry.missing("coordinates", POSITION))?)?;
         let extent = geometry.get("extent").map(|extent| extent.object()).transpose()?;
-        let is_circle = geometry.text("type").is_some_and(|kind| normal(&kind) == "circle");
+        let is_circle = geometry.text("type").is_some_and(|kind| normalise(&kind) == "circle");
         if extent.is_none() && !is_circle && !geometry.has("radius") {
             self.points.push(center);
             return budget.take(1);
         }
         let radius = extent.as_ref().unwrap_or(geometry).required("radius", RADIUS)?;
         let unit = geometry.get("layer").and_then(|layer| layer.object().ok()?.text("uom"));
-        self.has_circle_in_feet |= unit.is_some_and(|unit| normal(&unit) == "ft");
+        self.has_circle_in_feet |= unit.is_some_and(|unit| normalise(&unit) == "ft");
         self.circles.push(circle(center, radius_m(&radius, 1.0)?, budget)?);
         Ok(())
     }
 
-    fn add_polygon(&mut self, rings: &Node<'_>, budget: &mut Budget) -> Result<(), Reason> {
+    fn add_polygon(&mut self, rings: &Node<'_>, budget: &mut CornerBudget) -> Result<(), Reason> {
         let mut read = Vec::new();
         for node in rings.parts()? {
             let corners = self.positions(&node, budget)?;
@@ -190,7 +190,7 @@ impl Shapes {
             self.is_repaired = true;
             if read.is_empty() {
                 self.slivers.extend(sliver(&corners));
-                self.flat_ring.get_or_insert_with(|| node.wrong(RING));
+                self.flat_ring.get_or_insert_with(|| node.invalid(RING));
             }
         }
         let mut read = read.into_iter();
@@ -220,7 +220,7 @@ impl Shapes {
         self.polygons.extend(parts.into_iter().map(outline));
     }
 
-    fn add_line(&mut self, line: &Node<'_>, budget: &mut Budget) -> Result<(), Reason> {
+    fn add_line(&mut self, line: &Node<'_>, budget: &mut CornerBudget) -> Result<(), Reason> {
         let points = self.positions(line, budget)?;
         let is_closed = points.first() == points.last();
         match ring(points, line) {
@@ -230,7 +230,7 @@ impl Shapes {
         Ok(())
     }
 
-    fn positions(&mut self, list: &Node<'_>, budget: &mut Budget) -> Result<Vec<Point>, Reason> {
+    fn positions(&mut self, list: &Node<'_>, budget: &mut CornerBudget) -> Result<Vec<Point>, Reason> {
         let entries = list.parts()?;
         budget.take(entries.size_hint().0)?;
         entries.map(|entry| self.position(&entry)).collect()
@@ -242,7 +242,7 @@ impl Shapes {
                 self.has_heights |= !more.is_empty();
                 on_globe(Point::new(lat, lon), node)
             }
-            _ => Err(node.wrong(POSITION)),
+            _ => Err(node.invalid(POSITION)),
         }
     }
 }
@@ -257,11 +257,11 @@ pub(super) fn on_globe(point: Point, node: &Node<'_>) -> Result<Point, Reason> {
     if point.is_on_globe() {
         Ok(point)
     } else if Point::new(point.lon, point.lat).is_on_globe() {
-        Err(node.wrong("a latitude from -90 to 90; longitude and latitude seem to be exchanged"))
+        Err(node.invalid("a latitude from -90 to 90; longitude and latitude seem to be exchanged"))
     } else if point.lat.abs().max(point.lon.abs()) > 1_000.0 {
-        Err(node.wrong(DEGREES))
+        Err(node.invalid(DEGREES))
     } else {
-        Err(node.wrong("a longitude from -180 to 180, and a latitude from -90 to 90"))
+        Err(node.invalid("a longitude from -180 to 180, and a latitude from -90 to 90"))
     }
 }
 
@@ -272,7 +272,7 @@ pub(super) fn ring(mut corners: Vec<Point>, node: &Node<'_>) -> Result<Vec<Point
         corners.pop();
     }
     if corners.len() < 3 {
-        return Err(node.wrong(RING));
+        return Err(node.invalid(RING));
     }
     Ok(corners)
 }
@@ -313,11 +313,11 @@ pub(super) fn radius_m(node: &Node<'_>, unit_m: f64) -> Result<f64, Reason> {
     let metres = metres.map(|((unit, m), number)| number * if unit.is_empty() { unit_m } else { *m });
     metres
         .filter(|m| RADIUS_M.contains(m))
-        .ok_or_else(|| node.wrong(RADIUS))
+        .ok_or_else(|| node.invalid(RADIUS))
 }
 
 /// A polygon that contains the circle.
-pub(super) fn circle(center: Point, radius_m: f64, budget: &mut Budget) -> Result<Outline, Reason> {
+pub(super) fn circle(center: Point, radius_m: f64, budget: &mut CornerBudget) -> Result<Outline, Reason> {
     let corners: u8 = if radius_m > LARGE_RADIUS_M { 64 } else { 32 };
     budget.take(corners.into())?;
     let reach_m = radius_m * ELLIPSOID_ALLOWANCE / (PI / f64::from(corners)).cos();
@@ -341,13 +341,13 @@ pub(super) fn check_crs(object: &Object<'_>) -> Result<(), Reason> {
             .any(&["name", "code"])
     };
     let node = inner().unwrap_or_else(|| crs.clone());
-    let name = normal(&node.text().unwrap_or_default());
+    let name = normalise(&node.text().unwrap_or_default());
     let degrees = [
         "crs84", "crs84h", "wgs84", "4326", "4979", "4258", "crs83", "4269", "4283", "7844", "4674",
     ];
     if degrees.iter().any(|code| name.ends_with(code)) {
         Ok(())
     } else {
-        Err(node.wrong(DEGREES))
+        Err(node.invalid(DEGREES))
     }
 }

@@ -1,13 +1,13 @@
-//! Geozones in EUROCAE ED-269 and ED-318. Every zone that restricts anybody becomes a no-fly zone.
+//! Parses geozones (official drone zones) in EUROCAE ED-269 and ED-318. Every zone that restricts anybody becomes a no-fly zone.
 
 use super::geometry::Shapes;
-use super::json::{Object, normal};
+use super::json::{Object, normalise};
 use super::reader::Reader;
 use super::{geojson, heights, times};
 use crate::FEATURES_MAX;
 use crate::error::Reason;
-use crate::found::{Role, Surface};
-use crate::place::{Place, shown};
+use crate::parsed::{Role, Surface};
+use crate::place::{Place, excerpt};
 use crate::report::NoteKind;
 
 #[rustfmt::skip]
@@ -17,21 +17,21 @@ const KNOWN: [&str; 23] = [
     "dataSource", "extendedProperties", "geometry", "lowerLimit", "lowerVerticalReference", "uomDimensions",
 ];
 
-/// Who may fly in a zone.
+/// The restriction on flights in a zone.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Restriction {
-    Nobody,
-    /// Those with an authorisation, or who meet conditions.
-    Some,
-    Everybody,
+    Prohibited,
+    /// Flights need an authorisation, or must meet conditions.
+    Conditional,
+    Unrestricted,
 }
 
 impl Restriction {
     fn of(word: &str) -> Option<Self> {
-        match normal(word).as_str() {
-            "prohibited" => Some(Self::Nobody),
-            "reqauthorisation" | "reqauthorization" | "conditional" | "uspace" => Some(Self::Some),
-            "norestriction" => Some(Self::Everybody),
+        match normalise(word).as_str() {
+            "prohibited" => Some(Self::Prohibited),
+            "reqauthorisation" | "reqauthorization" | "conditional" | "uspace" => Some(Self::Conditional),
+            "norestriction" => Some(Self::Unrestricted),
             _ => None,
         }
     }
@@ -42,7 +42,7 @@ fn restriction_word(zone: &Object<'_>) -> Option<String> {
     zone.text("restriction").or_else(|| zone.text("type"))
 }
 
-/// What `except` may call a zone, besides its name.
+/// Other names by which `except` can select a zone.
 pub(super) fn labels(zone: &Object<'_>) -> Vec<String> {
     zone.text("identifier")
         .into_iter()
@@ -52,7 +52,7 @@ pub(super) fn labels(zone: &Object<'_>) -> Vec<String> {
 
 /// Whether a zone restricts nobody.
 pub(super) fn is_open(zone: &Object<'_>) -> bool {
-    restriction_word(zone).as_deref().and_then(Restriction::of) == Some(Restriction::Everybody)
+    restriction_word(zone).as_deref().and_then(Restriction::of) == Some(Restriction::Unrestricted)
 }
 
 /// Whether this is a zone of ED-269, whose `geometry` is a list of volumes.
@@ -76,7 +76,7 @@ pub(super) fn read_ed269(reader: &mut Reader, zone: &Object<'_>, place: &Place) 
         let projection = volume
             .required("horizontalProjection", "a Circle or a Polygon")?
             .object()?;
-        if projection.text("type").is_some_and(|kind| normal(&kind) == "circle") {
+        if projection.text("type").is_some_and(|kind| normalise(&kind) == "circle") {
             shapes.has_circle_in_feet |= is_in_feet(&volume)?;
         }
         shapes.floor_m = heights::floor_m(&volume);
@@ -90,10 +90,10 @@ fn is_in_feet(volume: &Object<'_>) -> Result<bool, Reason> {
     let Some(unit) = volume.get("uomDimensions") else {
         return Ok(false);
     };
-    match normal(&unit.text().unwrap_or_default()).as_str() {
+    match normalise(&unit.text().unwrap_or_default()).as_str() {
         "m" => Ok(false),
         "ft" => Ok(true),
-        _ => Err(unit.wrong("M or FT")),
+        _ => Err(unit.invalid("M or FT")),
     }
 }
 
@@ -114,7 +114,7 @@ fn add(reader: &mut Reader, shapes: Shapes, zone: &Object<'_>, place: &Place) ->
     let word = restriction_word(zone);
     let restriction = word.as_deref().and_then(Restriction::of);
     if restriction.is_none() {
-        let got = shown(word.as_deref().unwrap_or_default());
+        let got = excerpt(word.as_deref().unwrap_or_default());
         let detail = format_args!("the restriction \"{got}\", taken as PROHIBITED");
         reader.note(NoteKind::UnknownKind, place, detail);
     }
@@ -125,7 +125,7 @@ fn add(reader: &mut Reader, shapes: Shapes, zone: &Object<'_>, place: &Place) ->
         is_open: is_open(zone),
         ..shapes.into_surface()
     };
-    if restriction == Some(Restriction::Some) {
+    if restriction == Some(Restriction::Conditional) {
         surface.remarks.insert(NoteKind::ConditionsIgnored);
     }
     times::read_applicability(&mut surface, zone)?;

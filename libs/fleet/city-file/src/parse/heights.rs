@@ -1,6 +1,6 @@
 //! The height at which a zone begins. Without a terrain model, only heights above the ground compare with a flight ceiling.
 
-use super::json::{Object, normal};
+use super::json::{Object, normalise};
 
 pub(super) const FOOT_M: f64 = 0.3048;
 
@@ -30,7 +30,7 @@ pub(super) fn known_with(known: &[&'static str], properties: &Object<'_>) -> Vec
 /// The lower limit of a volume, a layer or a feature, in metres above the ground; `None` if it is not known as such.
 pub(super) fn floor_m(limits: &Object<'_>) -> Option<f64> {
     let number = |names: &[&str]| limits.any(names)?.number("a height").ok();
-    let word = |names: &[&str]| Some(normal(&limits.any(names)?.text()?));
+    let word = |names: &[&str]| Some(normalise(&limits.any(names)?.text()?));
     let lower = number(&LOWER)?;
     if lower <= 0.0 {
         return Some(0.0);

@@ -8,9 +8,9 @@ use serde_json::value::RawValue;
 
 use crate::CORNERS_MAX;
 use crate::error::Reason;
-use crate::place::shown;
+use crate::place::excerpt;
 
-/// Most members of an object. OpenStreetMap gives a capital some hundred names.
+/// Maximum number of members of an object. OpenStreetMap gives a capital some hundred names.
 const MEMBERS_MAX: usize = 2_000;
 
 /// Longest value that is parsed as a whole. The largest one is a grid of 32 × 32 cells.
@@ -23,7 +23,7 @@ pub(super) struct Node<'a> {
     path: String,
 }
 
-/// A JSON object. Its names are compared by [`normal`], and `null` and `""` count as absent, as exports write them for empty cells.
+/// A JSON object. Its names are compared after [`normalise`], and `null` and `""` count as absent, as exports write them for empty cells.
 #[derive(Debug, Default)]
 pub(super) struct Object<'a> {
     members: Vec<Member<'a>>,
@@ -33,16 +33,16 @@ pub(super) struct Object<'a> {
 #[derive(Debug)]
 struct Member<'a> {
     name: String,
-    normal: String,
+    normalised: String,
     raw: &'a RawValue,
 }
 
 /// A name without case and separators: `No-Fly`, `no_fly` and `noFly` are the same.
-pub(super) fn normal(name: &str) -> String {
-    normal_chars(name).collect()
+pub(super) fn normalise(name: &str) -> String {
+    normalised_chars(name).collect()
 }
 
-fn normal_chars(name: &str) -> impl Iterator<Item = char> + '_ {
+fn normalised_chars(name: &str) -> impl Iterator<Item = char> + '_ {
     name.chars()
         .filter(|c| c.is_alphanumeric())
         .map(|c| c.to_ascii_lowercase())
@@ -54,7 +54,7 @@ impl<'a> Node<'a> {
         Self { raw, path }
     }
 
-    /// The same value as the start of paths.
+    /// The same value with an empty path.
     pub(super) fn rooted(&self) -> Self {
         Self::new(self.raw)
     }
@@ -71,12 +71,12 @@ impl<'a> Node<'a> {
         self.raw.get() == "true"
     }
 
-    /// The error that this is not what was `expected`.
-    pub(super) fn wrong(&self, expected: &'static str) -> Reason {
+    /// The error for a value that is not the `expected` one.
+    pub(super) fn invalid(&self, expected: &'static str) -> Reason {
         let field = if self.path.is_empty() { "the value" } else { &self.path };
         Reason::Value {
             field: field.to_owned(),
-            got: shown(self.raw.get()),
+            got: excerpt(self.raw.get()),
             expected,
         }
     }
@@ -84,7 +84,7 @@ impl<'a> Node<'a> {
     pub(super) fn parse<T: DeserializeOwned>(&self, expected: &'static str) -> Result<T, Reason> {
         let text = Some(self.raw.get()).filter(|text| text.len() <= WHOLE_MAX_BYTES);
         let value = text.and_then(|text| serde_json::from_str(text).ok());
-        value.ok_or_else(|| self.wrong(expected))
+        value.ok_or_else(|| self.invalid(expected))
     }
 
     /// A string, or a number as it is written.
@@ -99,13 +99,13 @@ impl<'a> Node<'a> {
     /// A finite number, also in quotes.
     pub(super) fn number(&self, expected: &'static str) -> Result<f64, Reason> {
         let number = self.text().and_then(|text| text.parse::<f64>().ok());
-        number.filter(|n| n.is_finite()).ok_or_else(|| self.wrong(expected))
+        number.filter(|n| n.is_finite()).ok_or_else(|| self.invalid(expected))
     }
 
     /// The entries of a list of at most `max` of `what`.
     pub(super) fn list(&self, what: &'static str, max: usize) -> Result<impl Iterator<Item = Self> + use<'a>, Reason> {
         if !self.is_list() {
-            return Err(self.wrong("a list"));
+            return Err(self.invalid("a list"));
         }
         let entries = serde_json::Deserializer::from_str(self.raw.get()).deserialize_seq(Entries(max));
         let (entries, path) = (entries.map_err(|_| Reason::Limit { what, max })?, self.path.clone());
@@ -131,10 +131,10 @@ impl<'a> Node<'a> {
 
     pub(super) fn object(&self) -> Result<Object<'a>, Reason> {
         if !self.is_object() {
-            return Err(self.wrong("an object"));
+            return Err(self.invalid("an object"));
         }
         let members = serde_json::Deserializer::from_str(self.raw.get()).deserialize_map(Members);
-        let mut members = members.map_err(|_| self.wrong("an object of at most 2000 members with valid names"))?;
+        let mut members = members.map_err(|_| self.invalid("an object of at most 2000 members with valid names"))?;
         let mut names = BTreeSet::new();
         if let Some(twice) = members.iter().find(|member| !names.insert(&member.name)) {
             return Err(Reason::Value {
@@ -151,17 +151,17 @@ impl<'a> Node<'a> {
 
 impl<'a> Object<'a> {
     fn member(&self, name: &str) -> Option<&Member<'a>> {
-        let name = normal(name);
-        self.members.iter().find(|member| member.normal == name)
+        let name = normalise(name);
+        self.members.iter().find(|member| member.normalised == name)
     }
 
     pub(super) fn has(&self, name: &str) -> bool {
         self.member(name).is_some()
     }
 
-    /// Whether a name begins with `prefix`, a [`normal`] one.
+    /// Whether a name begins with `prefix`, which must be normalised.
     pub(super) fn has_prefix(&self, prefix: &str) -> bool {
-        self.members.iter().any(|member| member.normal.starts_with(prefix))
+        self.members.iter().any(|member| member.normalised.starts_with(prefix))
     }
 
     /// The values whose names have the form of a language tag, such as `de` or `en-GB`.
@@ -170,7 +170,7 @@ impl<'a> Object<'a> {
             .members
             .iter()
             .filter(|member| member.name.find(['-', '_']).unwrap_or(member.name.len()) == 2);
-        tagged.filter_map(|member| Some((member.normal.clone(), Node::new(member.raw).text()?)))
+        tagged.filter_map(|member| Some((member.normalised.clone(), Node::new(member.raw).text()?)))
     }
 
     pub(super) fn get(&self, name: &str) -> Option<Node<'a>> {
@@ -203,14 +203,18 @@ impl<'a> Object<'a> {
 
     /// The members that are not among `known`, each with the absent known name that it resembles.
     pub(super) fn unknown(&self, known: &[&'static str]) -> Vec<(String, Option<&'static str>)> {
-        let is_known = |member: &Member<'_>| known.iter().any(|name| normal_chars(name).eq(member.normal.chars()));
+        let is_known = |member: &Member<'_>| {
+            known
+                .iter()
+                .any(|name| normalised_chars(name).eq(member.normalised.chars()))
+        };
         let unknown = self.members.iter().filter(|member| !is_known(member));
-        let meant = |member: &Member<'_>| resembling(&member.normal, known).filter(|name| !self.has(name));
-        unknown.map(|member| (shown(&member.name), meant(member))).collect()
+        let meant = |member: &Member<'_>| resembling(&member.normalised, known).filter(|name| !self.has(name));
+        unknown.map(|member| (excerpt(&member.name), meant(member))).collect()
     }
 }
 
-/// The name among `known` of which `word`, a [`normal`] one, is probably a misspelling.
+/// The name among `known` of which the normalised `word` is probably a misspelling.
 pub(super) fn resembling(word: &str, known: &[&'static str]) -> Option<&'static str> {
     known.iter().copied().find(|name| {
         let edits = match name.len() {
@@ -218,13 +222,13 @@ pub(super) fn resembling(word: &str, known: &[&'static str]) -> Option<&'static 
             4..8 => 1,
             _ => 2,
         };
-        word.len().abs_diff(name.len()) <= edits + 2 && strsim::osa_distance(word, &normal(name)) <= edits
+        word.len().abs_diff(name.len()) <= edits + 2 && strsim::osa_distance(word, &normalise(name)) <= edits
     })
 }
 
 fn join(path: &str, name: &str) -> String {
     let dot = if path.is_empty() { "" } else { "." };
-    format!("{path}{dot}{}", shown(name))
+    format!("{path}{dot}{}", excerpt(name))
 }
 
 /// Reads a list, and fails after this many entries.
@@ -265,8 +269,8 @@ impl<'de> Visitor<'de> for Members {
             if members.len() == MEMBERS_MAX {
                 return Err(de::Error::invalid_length(MEMBERS_MAX + 1, &self));
             }
-            let normal = normal(&name);
-            members.push(Member { name, normal, raw });
+            let normalised = normalise(&name);
+            members.push(Member { name, normalised, raw });
         }
         Ok(members)
     }

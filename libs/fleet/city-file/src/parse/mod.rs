@@ -12,11 +12,11 @@ mod reader;
 mod roles;
 mod times;
 
-use self::json::{Node, Object, normal};
+use self::json::{Node, Object, normalise};
 use self::reader::Reader;
 use crate::FEATURES_MAX;
 use crate::error::{Error, Reason};
-use crate::found::{Document, Found, Role};
+use crate::parsed::{Document, Parsed, Role};
 use crate::place::Place;
 use crate::report::NoteKind;
 use crate::source::{self, CONVERT, Source};
@@ -35,7 +35,7 @@ const OTHER_FORMATS: [(&str, &str, &str); 3] = [
     ("spatialReference", "Esri JSON", CONVERT),
 ];
 
-pub(crate) fn files(files: &[Source]) -> Result<Found, Error> {
+pub(crate) fn files(files: &[Source]) -> Result<Parsed, Error> {
     source::check_size(files)?;
     let mut reader = Reader::default();
     for file in files {
@@ -99,7 +99,7 @@ fn document(reader: &mut Reader, object: &Object<'_>, place: &Place, role: Optio
     }
     if object
         .text("type")
-        .is_some_and(|kind| normal(&kind) == "featurecollection")
+        .is_some_and(|kind| normalise(&kind) == "featurecollection")
     {
         return Err(at(object.missing("features", "a list of features")));
     }
@@ -121,8 +121,8 @@ fn describe(object: &Object<'_>, place: &Place, declared: Option<Role>) -> Docum
         role: declared.or(role),
         is_no_fly: declared.map_or(is_no_fly, |role| role == Role::Zone),
         is_area: role == Some(Role::Area)
-            && normal(stem) != "city"
-            && name.as_deref().is_none_or(|name| normal(name) != "city"),
+            && normalise(stem) != "city"
+            && name.as_deref().is_none_or(|name| normalise(name) != "city"),
         declared,
         // QGIS names a collection after its file.
         title: name.filter(|name| of_name.is_none() && name != stem),
@@ -137,7 +137,7 @@ fn collection(reader: &mut Reader, object: &Object<'_>, list: &str, place: &Plac
         reader.note(NoteKind::FeatureIgnored, place, "the file has no features");
     }
     if let Some(end) = times::end_of_data_set(object) {
-        reader.found.ends.push((place.clone(), end));
+        reader.parsed.ends.push((place.clone(), end));
     }
     features.try_for_each(|(index, entry)| {
         let place = place.entry(list, index);

@@ -2,7 +2,7 @@
 
 use api_common::restriction;
 
-use super::json::{Object, normal};
+use super::json::{Object, normalise};
 use super::own::FIELDS;
 use crate::REQUEST_BODY;
 use crate::error::Reason;
@@ -23,14 +23,14 @@ pub(super) fn check(object: &Object<'_>, place: &Place) -> Result<(), Reason> {
         None if is_foreign => &[],
         None => &FIELDS,
     };
-    // Files and whole cities have foreign properties. What a request says about a part of the city has none.
+    // Files and whole cities have third-party properties. A request that changes part of the city has none.
     let is_strict = place.file.split('[').next() == Some(REQUEST_BODY)
         && !is_foreign
         && object.any(&["bounds", "bbox", "area"]).is_none();
     for (field, _) in object.unknown(known) {
         let expected = if restriction::is_field(&field) || asks_for_dry_run(object, &field) {
             "a dry run as ?dry_run=true or --dry-run, and a condition as If-Match"
-        } else if EDITS.contains(&normal(&field).as_str()) {
+        } else if EDITS.contains(&normalise(&field).as_str()) {
             r#"add, remove or except in a document of its own: [{"add": true}, ZONES]"#
         } else if is_strict && !ANNOTATIONS.iter().any(|start| field.starts_with(start)) {
             "a field of `GET /zones`, add, remove, except, replace or comment"
@@ -43,7 +43,7 @@ pub(super) fn check(object: &Object<'_>, place: &Place) -> Result<(), Reason> {
     Ok(())
 }
 
-/// Finds `"preview": true` and `"options": {"dry_run": …}`. With other values, such members are foreign properties.
+/// Finds `"preview": true` and `"options": {"dry_run": …}`. With other values, such members are third-party properties.
 fn asks_for_dry_run(object: &Object<'_>, field: &str) -> bool {
     let has_dry_run = |options: Object<'_>| {
         options
@@ -53,6 +53,6 @@ fn asks_for_dry_run(object: &Object<'_>, field: &str) -> bool {
     };
     object.get(field).is_some_and(|value| {
         value.is_true() && restriction::is_parameter(field)
-            || normal(field) == "options" && value.object().is_ok_and(has_dry_run)
+            || normalise(field) == "options" && value.object().is_ok_and(has_dry_run)
     })
 }

@@ -1,17 +1,17 @@
-//! Our own format: a whole city as `GET /zones` returns it, or some of its fields.
+//! Parses our own format: a whole city as `GET /zones` returns it, or some of its fields.
 
 use domain::city::Outline;
 use domain::geo::{Bounds, Point};
 use domain::no_fly::Period;
 use domain::zones::ZonesConfig;
 
-use super::geometry::{self, Budget};
+use super::geometry::{self, CornerBudget};
 use super::json::{Node, Object};
 use super::reader::Reader;
 use super::times::PERIODS_MAX;
 use crate::FEATURES_MAX;
 use crate::error::{Error, Reason};
-use crate::found::{Ceiling, Removal, Role, Settings, Surface};
+use crate::parsed::{Ceiling, Removal, Role, Settings, Surface};
 use crate::place::Place;
 
 #[rustfmt::skip]
@@ -23,7 +23,7 @@ const CHARGER_FIELDS: [&str; 6] = ["name", "pos", "lat", "lon", "lng", "slots"];
 const SURFACE_FIELDS: [&str; 6] = ["name", "vertices", "holes", "center", "radius_m", "valid"];
 const PERIOD_FIELDS: [&str; 3] = ["from", "until", "weekly"];
 
-/// Most entries of `remove`. Each is compared with every zone.
+/// Maximum number of entries of `remove`. Each is compared with every zone.
 const REMOVALS_MAX: usize = 256;
 
 const CEILING: &str = "a height above the ground from 1 to 10000 metres, or \"none\"";
@@ -51,12 +51,14 @@ pub(super) fn read(reader: &mut Reader, city: &Object<'_>, place: &Place) -> Res
         ("chargers", Role::Charger),
     ] {
         if let Some(node) = city.get(field).filter(|_| !reader.may_hold(role)) {
-            return Err(at(node.wrong("none in a file that is declared to hold something else")));
+            return Err(at(
+                node.invalid("none in a file that is declared to hold something else")
+            ));
         }
     }
-    read_settings(&mut reader.found.settings, city, place).map_err(at)?;
-    read_flight_rules(&mut reader.found.settings, city).map_err(at)?;
-    read_edit(&mut reader.found.settings, city).map_err(at)?;
+    read_settings(&mut reader.parsed.settings, city, place).map_err(at)?;
+    read_flight_rules(&mut reader.parsed.settings, city).map_err(at)?;
+    read_edit(&mut reader.parsed.settings, city).map_err(at)?;
     for (list, role) in [
         ("area", Role::Area),
         ("chargers", Role::Charger),
@@ -102,7 +104,7 @@ fn read_settings(settings: &mut Settings, city: &Object<'_>, place: &Place) -> R
     if let Some(node) = city.get("no_fly_known_within") {
         let known: Bounds = node.parse(BOUNDS)?;
         if !known.is_sound() {
-            return Err(node.wrong(BOUNDS));
+            return Err(node.invalid(BOUNDS));
         }
         settings.known = Some(known);
     }
@@ -115,7 +117,7 @@ fn read_settings(settings: &mut Settings, city: &Object<'_>, place: &Place) -> R
     for entry in except.transpose()?.unwrap_or_default() {
         let label = entry
             .text()
-            .ok_or_else(|| entry.wrong("the name, identifier or type of a zone"))?;
+            .ok_or_else(|| entry.invalid("the name, identifier or type of a zone"))?;
         settings.except.push(label);
     }
     settings.lists_chargers |= city.has("chargers");
@@ -129,10 +131,10 @@ fn read_flight_rules(settings: &mut Settings, city: &Object<'_>) -> Result<(), R
         settings.ceiling = Some(match node.number(CEILING) {
             Ok(metres) if (1.0..=10_000.0).contains(&metres) => Ceiling::Metres(metres),
             _ if node.text().is_some_and(|word| word == "none") => Ceiling::Unlimited,
-            _ => return Err(node.wrong(CEILING)),
+            _ => return Err(node.invalid(CEILING)),
         });
         if settings.grid.is_some() && former.is_some() && settings.ceiling > former {
-            return Err(node.wrong(
+            return Err(node.invalid(
                 "at most the ceiling of the saved city, which lacks the zones above it: use the original files",
             ));
         }
@@ -149,7 +151,7 @@ fn read_edit(settings: &mut Settings, city: &Object<'_>) -> Result<(), Reason> {
     }
     if let Some(node) = city.get("zone_name") {
         let name = node.text().filter(|name| settings.add && !name.is_empty());
-        settings.zone_name = Some(name.ok_or_else(|| node.wrong("a text, together with \"add\": true"))?);
+        settings.zone_name = Some(name.ok_or_else(|| node.invalid("a text, together with \"add\": true"))?);
     }
     let (what, max) = ("zones to remove", REMOVALS_MAX);
     for entry in city
@@ -178,7 +180,7 @@ fn removal(entry: &Node<'_>) -> Result<Removal, Reason> {
         .ok()
         .filter(|object| object.unknown(&["name", "at"]).is_empty());
     let object = object.filter(|object| object.text("name").is_some() || object.has("at"));
-    let object = object.ok_or_else(|| entry.wrong("the name of a zone, or an object with name, at or both"))?;
+    let object = object.ok_or_else(|| entry.invalid("the name of a zone, or an object with name, at or both"))?;
     Ok(Removal {
         name: object.text("name"),
         at: object.get("at").as_ref().map(point).transpose()?,
@@ -205,7 +207,7 @@ fn bounds(city: &Object<'_>) -> Result<Option<Bounds>, Reason> {
     if bounds.is_sound() && is_on_globe {
         Ok(Some(bounds))
     } else {
-        Err(node.wrong(BOUNDS))
+        Err(node.invalid(BOUNDS))
     }
 }
 
@@ -260,7 +262,7 @@ fn periods(reader: &mut Reader, zone: &Object<'_>, place: &Place) -> Result<Vec<
         .collect()
 }
 
-fn outline(entry: &Object<'_>, budget: &mut Budget) -> Result<Outline, Reason> {
+fn outline(entry: &Object<'_>, budget: &mut CornerBudget) -> Result<Outline, Reason> {
     let mut outline = match entry.get("center").filter(|_| !entry.has("vertices")) {
         Some(center) => {
             let radius_m = geometry::radius_m(&entry.required("radius_m", "the radius in metres")?, 1.0)?;
@@ -283,7 +285,7 @@ fn outline(entry: &Object<'_>, budget: &mut Budget) -> Result<Outline, Reason> {
     Ok(outline)
 }
 
-fn ring(list: &Node<'_>, budget: &mut Budget) -> Result<Vec<Point>, Reason> {
+fn ring(list: &Node<'_>, budget: &mut CornerBudget) -> Result<Vec<Point>, Reason> {
     let corners = list.parts()?;
     budget.take(corners.size_hint().0)?;
     geometry::ring(corners.map(|corner| point(&corner)).collect::<Result<_, _>>()?, list)
@@ -292,7 +294,7 @@ fn ring(list: &Node<'_>, budget: &mut Budget) -> Result<Vec<Point>, Reason> {
 fn point(node: &Node<'_>) -> Result<Point, Reason> {
     // A list is rejected, because it does not say which number is the latitude.
     if !node.is_object() {
-        return Err(node.wrong(POINT));
+        return Err(node.invalid(POINT));
     }
     let point = node.parse(POINT).or_else(|_| coordinates(&node.object()?))?;
     geometry::on_globe(point, node)

@@ -1,9 +1,9 @@
-//! The words by which a feature or a file says what it is.
+//! Infers the role of a feature or file (area, charger or zone) from keywords in its properties or name.
 
-use super::json::{Object, normal, resembling};
+use super::json::{Object, normalise, resembling};
 use crate::error::Reason;
-use crate::found::Role;
-use crate::place::shown;
+use crate::parsed::Role;
+use crate::place::excerpt;
 
 const AREA: [&str; 8] = [
     "area",
@@ -27,8 +27,8 @@ const OWN_KEYS: [&str; 2] = ["kind", "role"];
 /// Properties that may hold a role, or anything else.
 const SHARED_KEYS: [&str; 4] = ["type", "category", "layer", "amenity"];
 
-/// What the properties of a feature say that it is.
-pub(super) enum Stated {
+/// The role that a feature's properties state.
+pub(super) enum StatedRole {
     Role(Role),
     /// A `kind` that means nothing here.
     Unknown(String),
@@ -37,7 +37,7 @@ pub(super) enum Stated {
 
 /// Whether a name has a part such as "no-fly".
 pub(super) fn is_no_fly(name: &str) -> bool {
-    let name = normal(name);
+    let name = normalise(name);
     ZONE_PARTS.iter().any(|part| name.contains(part))
 }
 
@@ -47,8 +47,8 @@ pub(super) fn is_explicit(properties: &Object<'_>) -> bool {
 }
 
 fn of_word(word: &str) -> Option<Role> {
-    let word = normal(word);
-    let is_among = |words: &[&str]| words.iter().any(|known| normal(known) == word);
+    let word = normalise(word);
+    let is_among = |words: &[&str]| words.iter().any(|known| normalise(known) == word);
     if is_among(&ZONE) || is_no_fly(&word) {
         Some(Role::Zone)
     } else if is_among(&AREA) {
@@ -58,29 +58,29 @@ fn of_word(word: &str) -> Option<Role> {
     }
 }
 
-/// What the name of a file or a collection suggests.
+/// The role that the name of a file or a collection suggests.
 pub(super) fn of_file_name(name: &str) -> Option<Role> {
-    of_word(name).or_else(|| match normal(name).as_str() {
+    of_word(name).or_else(|| match normalise(name).as_str() {
         "districts" => Some(Role::Area),
         other => other.ends_with("zones").then_some(Role::Zone),
     })
 }
 
-/// What the name of a polygon says, such as "Service area" or "No-fly: hospital". "City" may as well be a quarter.
+/// The role in a polygon's name, such as "Service area" or "No-fly: hospital". "City" may as well be a district.
 pub(super) fn of_polygon_name(name: &str) -> Option<Role> {
-    of_word(name).filter(|role| *role != Role::Charger && normal(name) != "city")
+    of_word(name).filter(|role| *role != Role::Charger && normalise(name) != "city")
 }
 
-pub(super) fn stated(properties: &Object<'_>) -> Result<Stated, Reason> {
+pub(super) fn stated(properties: &Object<'_>) -> Result<StatedRole, Reason> {
     let own = OWN_KEYS.iter().find_map(|key| properties.text(key));
     if let Some(role) = own.as_deref().and_then(of_word) {
-        return Ok(Stated::Role(role));
+        return Ok(StatedRole::Role(role));
     }
     if let Some(kind) = own {
-        let got = shown(&kind);
-        return match resembling(&normal(&kind), &["area", "charger", "no_fly", "no_fly_zone"]) {
+        let got = excerpt(&kind);
+        return match resembling(&normalise(&kind), &["area", "charger", "no_fly", "no_fly_zone"]) {
             Some(meant) => Err(Reason::Misspelt { got, meant }),
-            None => Ok(Stated::Unknown(got)),
+            None => Ok(StatedRole::Unknown(got)),
         };
     }
     let flags = [("no_fly", Role::Zone), ("area", Role::Area), ("charger", Role::Charger)];
@@ -90,7 +90,7 @@ pub(super) fn stated(properties: &Object<'_>) -> Result<Stated, Reason> {
     // In OpenStreetMap a nature reserve has `"type": "boundary"` too.
     let words = SHARED_KEYS.iter().filter_map(|key| properties.text(key));
     let named = || words.filter(|word| word != "boundary").find_map(|word| of_word(&word));
-    Ok(flagged.or_else(named).map_or(Stated::Nothing, Stated::Role))
+    Ok(flagged.or_else(named).map_or(StatedRole::Nothing, StatedRole::Role))
 }
 
 /// Whether a property says "no-fly" or the like, and not merely "zone".
@@ -107,8 +107,8 @@ pub(super) fn declared(role: Role, properties: &Object<'_>) -> Result<Role, Reas
     let Some(kind) = properties.any(&OWN_KEYS) else {
         return Ok(role);
     };
-    match normal(&kind.text().unwrap_or_default()).as_str() {
-        "area" if role == Role::Zone => Err(kind.wrong("no_fly or no kind in a file of zones")),
+    match normalise(&kind.text().unwrap_or_default()).as_str() {
+        "area" if role == Role::Zone => Err(kind.invalid("no_fly or no kind in a file of zones")),
         "nofly" | "noflyzone" => Ok(Role::Zone),
         _ => Ok(role),
     }

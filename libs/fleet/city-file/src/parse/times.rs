@@ -1,12 +1,12 @@
-//! When a zone applies. A time that cannot be represented exactly is widened.
+//! Parses the times at which a zone applies. A time that cannot be represented exactly is widened.
 
 use domain::no_fly::{Period, Weekday, WeeklyWindow};
 use jiff::{Timestamp, civil};
 
-use super::json::{Node, Object, normal};
+use super::json::{Node, Object, normalise};
 use crate::FEATURES_MAX;
 use crate::error::Reason;
-use crate::found::Surface;
+use crate::parsed::Surface;
 use crate::report::NoteKind;
 
 const HOUR_SEC: i32 = 3_600;
@@ -15,7 +15,7 @@ const DAY_SEC: i32 = 24 * HOUR_SEC;
 /// How far the clocks of a place may be from its solar time, including summer time.
 const CLOCKS_OFF_SEC: i32 = 3 * HOUR_SEC;
 
-/// Most periods of a zone, and most daily periods of each.
+/// Maximum number of periods of a zone, and of daily periods of each.
 pub(super) const PERIODS_MAX: usize = 64;
 
 const DAYS: [(&str, Weekday); 7] = [
@@ -67,7 +67,7 @@ pub(super) fn read_applicability(surface: &mut Surface, zone: &Object<'_>) -> Re
 pub(super) fn read_last_end(surface: &mut Surface, zone: &Object<'_>) {
     let mut times = Times::at(surface);
     let mut end = |period: &Object<'_>| {
-        let is_limited = |flag: Node<'_>| !flag.is_true() && flag.text().is_none_or(|word| normal(&word) == "no");
+        let is_limited = |flag: Node<'_>| !flag.is_true() && flag.text().is_none_or(|word| normalise(&word) == "no");
         let until = times
             .instant(&period.any(&["endDateTime", "valid_until", "valid_to"])?)
             .ok()?
@@ -136,7 +136,7 @@ impl Times {
             period.weekly = windows.collect::<Result<Option<_>, _>>()?.unwrap_or_default();
         }
         let permanent = entry.get("permanent");
-        if permanent.is_some_and(|flag| flag.is_true() || flag.text().is_some_and(|word| normal(&word) == "yes")) {
+        if permanent.is_some_and(|flag| flag.is_true() || flag.text().is_some_and(|word| normalise(&word) == "yes")) {
             self.is_widened |= period != Period::default();
             return Ok(Period::default());
         }
@@ -152,7 +152,7 @@ impl Times {
             weekly: Vec::new(),
         };
         match (period.from, period.until, until) {
-            (Some(from), Some(until), Some(node)) if until < from => Err(node.wrong("a time after the start")),
+            (Some(from), Some(until), Some(node)) if until < from => Err(node.invalid("a time after the start")),
             _ => Ok(period),
         }
     }
@@ -164,7 +164,7 @@ impl Times {
         if let Ok(exact) = text.parse() {
             return Ok((seconds(exact), seconds(exact)));
         }
-        let local: civil::DateTime = text.parse().map_err(|_| node.wrong(INSTANT))?;
+        let local: civil::DateTime = text.parse().map_err(|_| node.invalid(INSTANT))?;
         let as_utc = local
             .duration_since(civil::date(1970, 1, 1).at(0, 0, 0, 0))
             .as_secs_f64();
@@ -180,7 +180,7 @@ impl Times {
     fn window(&mut self, daily: &Object<'_>) -> Result<Option<WeeklyWindow>, Reason> {
         let days = days(daily)?;
         let time = |key| daily.get(key).map(|node| time_of_day(&node)).transpose();
-        let event = |key| daily.text(key).map(|word| normal(&word));
+        let event = |key| daily.text(key).map(|word| normalise(&word));
         let events = (event("startEvent"), event("endEvent"));
         let (start, duration_sec, is_exact) = match (time("startTime")?, time("endTime")?, events) {
             (Some(start), Some(end), (None, None)) => {
@@ -223,9 +223,9 @@ fn days(daily: &Object<'_>) -> Result<Vec<Weekday>, Reason> {
         .transpose()?;
     let mut words = Vec::new();
     for node in nodes.unwrap_or_default() {
-        let word = normal(&node.text().unwrap_or_default());
+        let word = normalise(&node.text().unwrap_or_default());
         if word != "any" && !DAYS.iter().any(|(name, _)| *name == word) {
-            return Err(node.wrong("MON, TUE, WED, THU, FRI, SAT, SUN or ANY"));
+            return Err(node.invalid("MON, TUE, WED, THU, FRI, SAT, SUN or ANY"));
         }
         words.push(word);
     }
@@ -254,12 +254,12 @@ fn time_of_day(node: &Node<'_>) -> Result<TimeOfDay, Reason> {
     let sec = match time.parse::<civil::Time>() {
         Ok(time) => i32::from(time.hour()) * HOUR_SEC + i32::from(time.minute()) * 60 + i32::from(time.second()),
         Err(_) if is_midnight => DAY_SEC,
-        Err(_) => return Err(node.wrong(TIME_OF_DAY)),
+        Err(_) => return Err(node.invalid(TIME_OF_DAY)),
     };
     let offset_sec = Some(offset).filter(|offset| !offset.is_empty()).map(|offset| {
         let midnight = format!("1970-01-01T00:00{offset}").parse::<Timestamp>().ok();
         let sec = midnight.and_then(|midnight| i32::try_from(-midnight.as_second()).ok());
-        sec.ok_or_else(|| node.wrong(TIME_OF_DAY))
+        sec.ok_or_else(|| node.invalid(TIME_OF_DAY))
     });
     let offset_sec = offset_sec.transpose()?;
     Ok(TimeOfDay { sec, offset_sec })

@@ -119,7 +119,7 @@ fn enclosed_and_distant_places_are_not_reached() {
 }
 
 #[test]
-fn single_zones_come_and_go() {
+fn single_zones_are_added_and_removed() {
     let before = in_bern(&json!({"ceiling_m": 100, "stay_in_area": true})).unwrap().city;
     let add = json!([square(7.39, 46.94, 0.01), {"add": true, "zone_name": "Fire"}]);
     let added = apply(&add, &before).unwrap();
@@ -142,7 +142,7 @@ fn single_zones_come_and_go() {
 }
 
 #[test]
-fn an_edit_that_does_nothing_or_more_is_rejected() {
+fn an_edit_without_effect_or_with_other_changes_is_rejected() {
     for (edit, reason) in [
         (json!({"remove": {"name": "Hospital", "att": 1}}), "name, at or both"),
         (json!([square(9.0, 46.9, 0.01), {"add": true}]), "outside the area"),

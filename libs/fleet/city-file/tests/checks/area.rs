@@ -130,7 +130,7 @@ fn a_real_place_that_looks_exchanged_is_only_reported() {
 }
 
 #[test]
-fn the_name_of_a_file_decides_only_as_far_as_it_is_clear() {
+fn only_an_unambiguous_file_name_decides_the_role() {
     let city = collection(&[plain(square(7.3, 46.9, 0.2)), plain(point(7.31, 46.91))]);
     let whole = read(&[source("zones.geojson", &city)], &rome()).unwrap().city;
     assert_eq!((whole.area.len(), whole.chargers.len()), (1, 1));

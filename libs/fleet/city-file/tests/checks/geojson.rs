@@ -35,7 +35,7 @@ fn encodings_and_line_ends_do_not_matter() {
 }
 
 #[test]
-fn holes_overlaps_parts_and_heights_are_ordinary() {
+fn holes_overlaps_parts_and_heights_are_accepted() {
     let high = json!([[7.47, 46.93, 540], [7.48, 46.93, 540], [7.48, 46.94, 541]]);
     let parts = json!([[ring(7.41, 46.95, 0.02), ring(7.415, 46.955, 0.005)], [high]]);
     let import = in_bern(&collection(&[

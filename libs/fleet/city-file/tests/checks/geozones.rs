@@ -167,7 +167,7 @@ fn daylight_events_and_local_times_are_widened() {
 }
 
 #[test]
-fn bad_times_are_named() {
+fn errors_name_invalid_times() {
     for (period, part) in [
         (
             json!({"startDateTime": "01.06.2030"}),

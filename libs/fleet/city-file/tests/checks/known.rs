@@ -113,7 +113,7 @@ fn warns(outcome: &Outcome, kind: NoteKind) -> bool {
 }
 
 #[test]
-fn later_zones_and_chargers_find_the_airport() {
+fn a_zone_outside_the_area_is_kept_for_later_changes() {
     let city = town(&national()).city;
     for change in [fire(), charger(0.0, 24.9), area(block(0.0, 0.0, 12.0))] {
         let import = apply(&change, &city);
@@ -195,7 +195,7 @@ fn too_many_distant_zones_reduce_the_region() {
 }
 
 #[test]
-fn the_default_city_lacks_nothing() {
+fn the_default_city_gets_no_warning_of_missing_zones() {
     let at_the_border =
         json!({"add": true, "no_fly": [{"name": "Fire", "center": {"lat": 41.98, "lon": 12.5}, "radius_m": 3000}]});
     let added = apply(&at_the_border, &rome());

@@ -9,7 +9,7 @@ use crate::geozones::ed318;
 use crate::{BERN, assert_rejected, bern, in_bern, in_rome, items, read, rome, source, square, zone_names};
 
 #[test]
-fn what_is_shown_can_be_set_again() {
+fn an_exported_city_is_imported_unchanged() {
     let weekly = json!([{"startDateTime": "2030-01-01T00:00Z", "schedule": [{"day": ["SAT"], "startEvent": "SS"}]}]);
     let timed = in_bern(&ed318("A", "PROHIBITED", &weekly)).unwrap().city;
     let without_chargers = in_rome(&json!({"type": "Polygon", "coordinates": [[[7, 46], [7.2, 46], [7, 46.1]]]}));

@@ -238,7 +238,7 @@ fn a_broken_zone_on_a_detour_is_closed() {
 }
 
 #[test]
-fn irregular_rings_close_more() {
+fn repairing_irregular_rings_only_enlarges_zones() {
     let parts = json!([
         [ring(7.41, 46.96, 0.015), flat(7.411, 46.965), ring(7.45, 46.93, 0.005)],
         [flat(7.43, 46.93)]

@@ -55,7 +55,7 @@ proptest! {
     }
 
     #[test]
-    fn a_circle_only_grows(lat in -75.0..75.0_f64, lon in -179.0..179.0_f64, power in 0.7..4.5_f64, bearing in 0.0..360.0_f64) {
+    fn the_polygon_of_a_circle_contains_it(lat in -75.0..75.0_f64, lon in -179.0..179.0_f64, power in 0.7..4.5_f64, bearing in 0.0..360.0_f64) {
         let radius = 10.0_f64.powf(power);
         let file = collection(&[
             feature(square(lon - 0.5, lat - 0.5, 1.0), json!({"kind": "area"})),

@@ -6,7 +6,7 @@ use serde_json::json;
 use crate::{BERN, assert_rejected, bern, collection, feature, in_bern, in_rome, point, read, rome, source, square};
 
 #[test]
-fn files_of_another_kind() {
+fn unsupported_files_are_rejected() {
     let files: [(&[u8], &str); 10] = [
         (b"", "the file is empty"),
         (b"\xEF\xBB\xBF\r\n", "the file is empty"),
@@ -29,7 +29,7 @@ fn files_of_another_kind() {
 }
 
 #[test]
-fn bad_features() {
+fn invalid_features_are_rejected() {
     let two_corners = json!({"type": "Polygon", "coordinates": [[[7.4, 46.9], [7.5, 46.9], [7.4, 46.9]]]});
     let line = json!({"type": "LineString", "coordinates": [[7.4, 46.9], [7.5, 46.9]]});
     let here = || point(7.42, 46.96);
@@ -83,7 +83,7 @@ fn bad_features() {
 }
 
 #[test]
-fn a_projection_and_its_field() {
+fn errors_name_the_projection_or_the_field() {
     let mut file = collection(&[]);
     file["crs"] = json!({"type": "name", "properties": {"name": "urn:ogc:def:crs:EPSG::2056"}});
     assert_rejected(in_rome(&file), &["EPSG::2056", "ogr2ogr"]);
@@ -93,7 +93,7 @@ fn a_projection_and_its_field() {
 }
 
 #[test]
-fn limits() {
+fn files_beyond_the_limits_are_rejected() {
     let many = |entry: &str, count: usize| vec![entry; count].join(",");
     let zone = format!("[{}]", crate::ring(7.41, 46.96, 0.001));
     for (text, reason) in [

@@ -1,4 +1,4 @@
-//! What a program uses, whatever the KV holds.
+//! The city that a follower uses, for valid and invalid contents of the KV.
 
 use std::sync::{Arc, Mutex};
 
@@ -11,7 +11,7 @@ use kv_client::testing::{Call, FakeKv, Fault};
 use kv_client::{Kv, KvError, Version};
 use serde_json::{Value, json};
 
-use crate::support::{NOW, chunk_keys, large, refresh, seen, set, small, started};
+use crate::support::{NOW, chunk_keys, fresh_snapshot, large, refresh, set, small, started};
 
 #[tokio::test]
 async fn an_unchanged_city_costs_one_read_and_is_not_prepared_again() {
@@ -51,7 +51,7 @@ async fn an_unusable_value_is_named_by_its_field_and_the_last_good_city_stays() 
     let mut running = started(&fake).await;
     for (value, expected) in cases {
         fake.set(ZONES_CONFIG, &value);
-        for snapshot in [refresh(&mut running, &fake).await, seen(&fake).await] {
+        for snapshot in [refresh(&mut running, &fake).await, fresh_snapshot(&fake).await] {
             let text = snapshot.problem_text().unwrap();
             assert!(text.contains(expected) && text.len() < 600, "{text}");
             assert_eq!((&*snapshot.city, snapshot.origin), (&small("good"), Origin::LastGood));
@@ -99,28 +99,28 @@ async fn a_lost_or_altered_chunk_is_a_problem_and_the_spare_keeps_the_city() {
             Some(value) => fake.set(&key, &value),
             None => drop(fake.with(|store| store.remove(&key))),
         }
-        let snapshot = seen(&fake).await;
+        let snapshot = fresh_snapshot(&fake).await;
         assert!(snapshot.problem_text().unwrap().contains(expected));
         assert!(*snapshot.city == large("a") && snapshot.is_known());
     }
     // Storing the same city again repairs it.
     set(&fake, large("a")).await;
-    assert_eq!(seen(&fake).await.problem, None);
+    assert_eq!(fresh_snapshot(&fake).await.problem, None);
 }
 
 #[tokio::test]
 async fn the_default_counts_only_if_the_kv_has_no_trace_of_another_city() {
     let fake = FakeKv::start().await;
-    assert_eq!(seen(&fake).await.origin, Origin::Default);
+    assert_eq!(fresh_snapshot(&fake).await.origin, Origin::Default);
     fake.set("zones_geometry:first-1:0", "{");
-    assert_eq!(seen(&fake).await.origin, Origin::Unknown);
+    assert_eq!(fresh_snapshot(&fake).await.origin, Origin::Unknown);
 
     set(&fake, large("a")).await;
     let mut running = started(&fake).await;
     for key in chunk_keys(&fake) {
         fake.with(|store| store.remove(&key));
     }
-    let restarted = seen(&fake).await;
+    let restarted = fresh_snapshot(&fake).await;
     assert!(matches!(restarted.problem, Some(Problem::ChunkMissing(_))) && restarted.require_known().is_err());
     fake.set(ZONES_CONFIG, &json!({}));
     assert_eq!(refresh(&mut running, &fake).await.origin, Origin::LastGood);
@@ -181,14 +181,14 @@ async fn a_zone_that_is_added_to_the_head_by_hand_joins_those_in_the_chunks() {
     let mut head = fake.value(ZONES_CONFIG).unwrap();
     head["no_fly"] = json!("41.91,12.47 41.91,12.49 41.92,12.48".parse::<NoFly>().unwrap());
     fake.set(ZONES_CONFIG, &head);
-    let city = seen(&fake).await.city;
+    let city = fresh_snapshot(&fake).await.city;
     for inside in [Point::new(41.885, 12.48), Point::new(41.913, 12.48)] {
         assert!(city.no_fly.zone_of(inside).is_some());
     }
 }
 
 #[tokio::test]
-async fn a_failed_copy_to_the_fallback_is_repeated() {
+async fn a_failed_copy_to_the_fallback_is_retried() {
     let fake = FakeKv::start().await;
     fake.set(ZONES_CONFIG, &small("a"));
     fake.fail_next(Call::Cas, 1, Fault::Unavailable);

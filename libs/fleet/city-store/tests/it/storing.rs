@@ -1,4 +1,4 @@
-//! What a write leaves in the KV, also when it races or fails.
+//! The contents of the KV after a write, also one that races or fails.
 
 use city_store::{Origin, StoreError, store};
 use domain::city::Charger;
@@ -9,7 +9,7 @@ use kv_client::KvError;
 use kv_client::testing::{Call, FakeKv, Fault};
 use serde_json::json;
 
-use crate::support::{chunk_keys, large, seen, set, sets, small};
+use crate::support::{chunk_keys, fresh_snapshot, large, set, sets, small};
 
 #[tokio::test]
 async fn a_small_city_is_whole_in_the_key_and_a_large_one_leaves_only_its_grid_there() {
@@ -25,7 +25,7 @@ async fn a_small_city_is_whole_in_the_key_and_a_large_one_leaves_only_its_grid_t
         fake.record::<ZonesConfig>(ZONES_CONFIG).unwrap().zones,
         large("b").zones
     );
-    assert!(*seen(&fake).await.city == large("b"));
+    assert!(*fresh_snapshot(&fake).await.city == large("b"));
 }
 
 #[tokio::test]
@@ -34,7 +34,7 @@ async fn the_fence_follows_an_area_that_is_in_the_chunks() {
     let city = city.with_no_fly_known_within(Some(domain::zones::ROME));
     let fake = FakeKv::start().await;
     set(&fake, city.clone()).await;
-    let read = seen(&fake).await;
+    let read = fresh_snapshot(&fake).await;
     assert!(*read.city == city);
     assert!(read.in_force.no_fly.is_outside_area(Point::new(41.81, 12.38)));
 }
@@ -53,64 +53,64 @@ async fn many_chargers_with_long_names_go_into_the_chunks() {
     let fake = FakeKv::start().await;
     set(&fake, city.clone()).await;
     assert!(fake.value(ZONES_CONFIG).unwrap().get("chargers").is_none());
-    assert!(*seen(&fake).await.city == city);
+    assert!(*fresh_snapshot(&fake).await.city == city);
 }
 
 #[tokio::test]
 async fn the_same_city_or_an_unusable_one_is_not_written() {
     let fake = FakeKv::start().await;
     set(&fake, large("a")).await;
-    let (kv, base) = (fake.client(), seen(&fake).await);
+    let (kv, base) = (fake.client(), fresh_snapshot(&fake).await);
     assert!(store(&kv, &base, large("a")).await.unwrap().is_none());
     let broken = ZonesConfig { rows: 3, ..large("b") };
     assert!(matches!(store(&kv, &base, broken).await, Err(StoreError::Unusable(_))));
-    assert_eq!((seen(&fake).await.version, sets(&fake)), (base.version, 1));
+    assert_eq!((fresh_snapshot(&fake).await.version, sets(&fake)), (base.version, 1));
 }
 
 #[tokio::test]
 async fn of_two_writers_one_wins_and_the_other_leaves_nothing() {
     let fake = FakeKv::start().await;
     set(&fake, small("old")).await;
-    let (kv, base) = (fake.client(), seen(&fake).await);
+    let (kv, base) = (fake.client(), fresh_snapshot(&fake).await);
     let (a, b) = tokio::join!(store(&kv, &base, large("a")), store(&kv, &base, large("b")));
     let (winner, loss) = if a.is_ok() { ("a", b) } else { ("b", a) };
     assert_eq!(loss.unwrap_err(), StoreError::Changed);
-    assert!(*seen(&fake).await.city == large(winner));
+    assert!(*fresh_snapshot(&fake).await.city == large(winner));
     assert_eq!(sets(&fake), 1);
 }
 
 #[tokio::test]
-async fn an_unknown_outcome_is_resolved_by_repeating_the_cas() {
+async fn an_unknown_outcome_is_resolved_by_retrying_the_cas() {
     for fault in [Fault::UnknownDone, Fault::UnknownNotDone, Fault::LostAnswer] {
         let fake = FakeKv::start().await;
-        let base = seen(&fake).await;
+        let base = fresh_snapshot(&fake).await;
         fake.fail_next(Call::Put, 1, fault);
         fake.fail_next(Call::Cas, 1, fault);
         store(&fake.client(), &base, large("a")).await.unwrap();
-        assert!(*seen(&fake).await.city == large("a"), "{fault:?}");
+        assert!(*fresh_snapshot(&fake).await.city == large("a"), "{fault:?}");
     }
 }
 
 #[tokio::test]
 async fn chunks_stay_if_the_outcome_remains_unknown() {
     let fake = FakeKv::start().await;
-    let base = seen(&fake).await;
+    let base = fresh_snapshot(&fake).await;
     fake.fail_next(Call::Cas, 1, Fault::UnknownDone);
     fake.fail_next(Call::Cas, 2, Fault::Unavailable);
     let error = store(&fake.client(), &base, large("a")).await.unwrap_err();
     assert!(matches!(error, StoreError::Kv(KvError::Unknown { .. })), "{error}");
-    assert!(*seen(&fake).await.city == large("a"));
+    assert!(*fresh_snapshot(&fake).await.city == large("a"));
 }
 
 #[tokio::test]
-async fn a_write_that_breaks_off_changes_nothing_and_says_so() {
+async fn an_interrupted_write_changes_nothing_and_fails() {
     let fake = FakeKv::start().await;
     set(&fake, small("old")).await;
-    let base = seen(&fake).await;
+    let base = fresh_snapshot(&fake).await;
     fake.fail_next(Call::Put, 6, Fault::UnknownDone);
     let error = store(&fake.client(), &base, large("new")).await.unwrap_err();
     assert!(matches!(error, StoreError::Kv(KvError::Unavailable { .. })), "{error}");
     assert!(!chunk_keys(&fake).is_empty());
-    let after = seen(&fake).await;
+    let after = fresh_snapshot(&fake).await;
     assert_eq!((&*after.city, after.origin), (&small("old"), Origin::Stored));
 }

@@ -1,4 +1,4 @@
-//! Cities, and shortcuts.
+//! Test cities and helpers.
 
 use std::collections::BTreeSet;
 use std::f64::consts::TAU;
@@ -48,7 +48,7 @@ pub(crate) async fn refresh(follower: &mut Follower, fake: &FakeKv) -> Snapshot 
     follower.snapshot().clone()
 }
 
-pub(crate) async fn seen(fake: &FakeKv) -> Snapshot {
+pub(crate) async fn fresh_snapshot(fake: &FakeKv) -> Snapshot {
     started(fake).await.snapshot().clone()
 }
 

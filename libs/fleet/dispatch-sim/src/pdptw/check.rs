@@ -5,16 +5,16 @@ use super::{Instance, Solution};
 /// Tolerance for rounding errors in sums of floats.
 const EPSILON: f64 = 1e-6;
 
-/// What a solution costs.
+/// The cost of a solution.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Cost {
     /// Vehicles that leave the depot.
     pub vehicles: usize,
-    /// All ways, from the depot and back to it.
+    /// The total length of the routes, from the depot and back to it.
     pub distance: f64,
 }
 
-/// Why a solution is not allowed. Routes are numbered from 1, tasks as in the file.
+/// A violated constraint. Routes are numbered from 1, tasks as in the file.
 #[derive(Debug, Clone, Copy, PartialEq, thiserror::Error)]
 pub enum Fault {
     /// More routes than vehicles.
@@ -66,9 +66,9 @@ pub enum Fault {
         route: usize,
         /// Task.
         task: usize,
-        /// On board.
+        /// The load on board.
         load: f64,
-        /// At most.
+        /// The maximum load.
         capacity: f64,
     },
     /// Too late; task 0 is the way back to the depot.
@@ -78,9 +78,9 @@ pub enum Fault {
         route: usize,
         /// Task.
         task: usize,
-        /// When.
+        /// The arrival time.
         arrival: f64,
-        /// When at the latest.
+        /// The end of the time window.
         due: f64,
     },
 }
@@ -120,8 +120,8 @@ impl Instance {
                 .copied()
                 .filter(|&task| task > 0 && task < self.tasks.len())
                 .collect();
-            let strange = tasks.iter().filter(|&&task| task == 0 || task >= self.tasks.len());
-            faults.extend(strange.map(|&task| Fault::NoSuchTask { route, task }));
+            let unknown = tasks.iter().filter(|&&task| task == 0 || task >= self.tasks.len());
+            faults.extend(unknown.map(|&task| Fault::NoSuchTask { route, task }));
             if known.is_empty() {
                 continue;
             }
@@ -136,7 +136,7 @@ impl Instance {
                 }
                 route_of[task] = Some(route);
             }
-            self.follow(route, &known, |fault| faults.push(fault));
+            self.check_route(route, &known, |fault| faults.push(fault));
         }
         let missing = (1..self.tasks.len()).filter(|&task| route_of[task].is_none());
         faults.extend(missing.map(|task| Fault::Missing { task }));
@@ -149,8 +149,8 @@ impl Instance {
         (cost, faults)
     }
 
-    /// Load and time along a route; `fail` gets each fault.
-    fn follow(&self, route: usize, tasks: &[usize], mut fail: impl FnMut(Fault)) {
+    /// Checks load and time along a route; `fail` gets each fault.
+    fn check_route(&self, route: usize, tasks: &[usize], mut fail: impl FnMut(Fault)) {
         let (mut load, mut now, mut from) = (0.0, self.tasks[0].ready, 0);
         for &task in tasks {
             let stop = &self.tasks[task];
@@ -186,10 +186,10 @@ impl Instance {
         }
     }
 
-    /// Whether a single route keeps capacity and windows. Pairing and precedence are up to the caller.
-    pub(super) fn is_in_time(&self, route: &[usize]) -> bool {
-        let mut is_in_time = true;
-        self.follow(0, route, |_| is_in_time = false);
-        is_in_time
+    /// Whether a single route respects capacity and time windows. Pairing and precedence are up to the caller.
+    pub(super) fn is_feasible(&self, route: &[usize]) -> bool {
+        let mut is_feasible = true;
+        self.check_route(0, route, |_| is_feasible = false);
+        is_feasible
     }
 }

@@ -11,9 +11,9 @@
 //!
 //! - [`Instance::read`], [`Instance::write`]: the files.
 //! - [`Solution`]: routes, read and written as they are published.
-//! - [`check`](Instance::check): is it allowed, and what does it cost?
+//! - [`check`](Instance::check): a solution's violations and cost.
 //! - [`insert`]: a solution by insertion, for comparison.
-//! - [`Online`]: the same requests as orders of our world, and back.
+//! - [`Online`]: the same requests as orders of a simulation, and back.
 
 mod check;
 mod insertion;
@@ -27,7 +27,7 @@ pub use self::online::Online;
 
 use dispatch_policies::geometry::Point;
 
-/// Most tasks of a file, the depot included: a hundred times the largest published ones.
+/// Maximum number of tasks of a file, the depot included: a hundred times the largest published ones.
 pub const TASKS_MAX: usize = 100_001;
 
 /// Names of the columns, as errors call them.
@@ -38,15 +38,15 @@ const COLUMNS: [&str; 9] = [
 /// A stop: the depot, a pick-up or a delivery.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Task {
-    /// Where.
+    /// Its position.
     pub at: Point,
-    /// What is loaded; negative for a delivery.
+    /// The load added; negative for a delivery.
     pub demand: f64,
-    /// Service does not begin before.
+    /// The earliest start of service.
     pub ready: f64,
-    /// Service begins no later.
+    /// The latest start of service.
     pub due: f64,
-    /// How long it takes.
+    /// The duration of service.
     pub service: f64,
     /// The other end of the request: the delivery of a pick-up, the pick-up of a delivery; 0 for the depot.
     pub partner: usize,
@@ -54,12 +54,12 @@ pub struct Task {
     pub is_pickup: bool,
 }
 
-/// A problem.
+/// A problem instance.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Instance {
-    /// How many vehicles there are at most.
+    /// The number of available vehicles.
     pub vehicles: usize,
-    /// What each carries at most.
+    /// The maximum load of each.
     pub capacity: f64,
     /// Distance per time.
     pub speed: f64,
@@ -67,7 +67,7 @@ pub struct Instance {
     pub tasks: Vec<Task>,
 }
 
-/// What is wrong with a file.
+/// A parse error.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("line {line}, {field}: {found:?}; expected {expected}")]
 pub struct ReadError {
@@ -75,9 +75,9 @@ pub struct ReadError {
     pub line: usize,
     /// Name of the column.
     pub field: &'static str,
-    /// What was found.
+    /// The value found.
     pub found: String,
-    /// What was expected.
+    /// The expected value.
     pub expected: &'static str,
 }
 
@@ -97,8 +97,8 @@ impl Line<'_> {
         }
     }
 
-    fn number(&self, column: usize, field: &'static str, least: f64) -> Result<f64, ReadError> {
-        let expected = if least < 0.0 { "a number" } else { "a number, 0 or more" };
+    fn number(&self, column: usize, field: &'static str, min: f64) -> Result<f64, ReadError> {
+        let expected = if min < 0.0 { "a number" } else { "a number, 0 or more" };
         let word = self.words.get(column).copied().unwrap_or_default();
         if word.split_once(',').is_some_and(|(_, fraction)| fraction.len() == 3) {
             return Err(self.error(
@@ -108,7 +108,7 @@ impl Line<'_> {
             ));
         }
         match word.replace(',', ".").parse::<f64>() {
-            Ok(number) if number.is_finite() && number >= least => Ok(number),
+            Ok(number) if number.is_finite() && number >= min => Ok(number),
             _ => Err(self.error(field, word, expected)),
         }
     }
@@ -117,18 +117,18 @@ impl Line<'_> {
         &self,
         column: usize,
         field: &'static str,
-        most: usize,
+        max: usize,
         expected: &'static str,
     ) -> Result<usize, ReadError> {
         let word = self.words.get(column).copied().unwrap_or_default();
-        (word.parse().ok().filter(|index| *index <= most)).ok_or_else(|| self.error(field, word, expected))
+        (word.parse().ok().filter(|index| *index <= max)).ok_or_else(|| self.error(field, word, expected))
     }
 }
 
 /// The non-empty lines. The first one determines the separator.
 fn lines(text: &str) -> impl Iterator<Item = Line<'_>> {
     let first = text.lines().find(|line| !line.trim().is_empty()).unwrap_or_default();
-    let is_between: fn(char) -> bool = if first.contains(';') {
+    let is_separator: fn(char) -> bool = if first.contains(';') {
         |c| c.is_whitespace() || c == ';'
     } else if first.contains(", ") || first.split_whitespace().nth(1).is_none() {
         |c| c.is_whitespace() || c == ','
@@ -138,7 +138,7 @@ fn lines(text: &str) -> impl Iterator<Item = Line<'_>> {
     (text.lines().zip(1..))
         .map(move |(line, number)| Line {
             number,
-            words: line.split(is_between).filter(|word| !word.is_empty()).collect(),
+            words: line.split(is_separator).filter(|word| !word.is_empty()).collect(),
         })
         .filter(|line| !line.words.is_empty())
 }
@@ -159,7 +159,7 @@ impl Instance {
     /// Reads a file.
     ///
     /// # Errors
-    /// Names the first line and column that does not fit.
+    /// Names the first invalid line and column.
     pub fn read(text: &str) -> Result<Self, ReadError> {
         let mut lines = lines(text);
         let head = lines.next().unwrap_or(Line {
@@ -208,12 +208,12 @@ impl Instance {
             };
             return Err(end.error("task", "", "the depot, task 0"));
         }
-        instance.pairs_fit(&numbers)?;
+        instance.check_pairs(&numbers)?;
         Ok(instance)
     }
 
     /// Each pick-up and its delivery name each other, and what one loads the other unloads.
-    fn pairs_fit(&self, numbers: &[usize]) -> Result<(), ReadError> {
+    fn check_pairs(&self, numbers: &[usize]) -> Result<(), ReadError> {
         for (index, task) in self.tasks.iter().enumerate().skip(1) {
             let fail = |field, found: String, expected| {
                 Err(ReadError {
@@ -276,7 +276,7 @@ impl Instance {
 }
 
 fn task(line: &Line<'_>, index: usize, pickup: usize, delivery: usize) -> Result<Task, ReadError> {
-    let number = |column: usize, least| line.number(column, COLUMNS[column], least);
+    let number = |column: usize, min| line.number(column, COLUMNS[column], min);
     if line.words[0].parse() != Ok(index) {
         return Err(line.error("task", line.words[0], "tasks in the order of their numbers, from 0"));
     }
@@ -313,7 +313,7 @@ impl Solution {
     /// Reads a published solution: `Route N : task task …` per line; other lines, such as the authors, are skipped.
     ///
     /// # Errors
-    /// Names the first line that does not fit, or that there is no route at all.
+    /// Names the first invalid line, or that there is no route at all.
     pub fn read(text: &str) -> Result<Self, ReadError> {
         let mut routes = Vec::new();
         let mut last = 0;
@@ -350,7 +350,7 @@ impl Solution {
         Ok(Self { routes })
     }
 
-    /// As solutions are published. No date: the same settings give the same file.
+    /// The solution in the published format. No date: the same settings give the same file.
     #[must_use]
     pub fn write(&self, instance: &str, authors: &str, reference: &str) -> String {
         let mut text =

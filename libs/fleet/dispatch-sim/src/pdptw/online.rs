@@ -1,4 +1,4 @@
-//! Translates requests of an instance into orders of a world, and flown trips into routes; and orders into an instance.
+//! Translates requests of an instance into orders of a simulation (a *world*), and flown trips into routes; and orders into an instance.
 //!
 //! | of an instance | in a world |
 //! |---|---|
@@ -79,16 +79,16 @@ impl Online {
 }
 
 impl Instance {
-    /// Orders of our world as an instance, for other solvers. Its unit of distance is 10 m, and its unit of time is the time that a drone
-    /// needs for 10 m, so that all numbers are whole and the speed is 1. Every vehicle starts at `depot`.
+    /// Simulated orders as an instance, for other solvers. Its unit of distance is 10 m, and its unit of time is the time that a drone needs for 10
+    /// m, so that all numbers are whole and the speed is 1. Every vehicle starts at `depot`.
     #[must_use]
     pub fn of_orders(orders: &[Order], drones: usize, km_per_min: f64, depot: Point) -> Self {
         let place = |point: Point| Point::new((point.x * UNITS_PER_KM).round(), (point.y * UNITS_PER_KM).round());
         let time = |min: f64| (min * km_per_min * UNITS_PER_KM).ceil();
         // Time enough for a single drone that flies them one after the other.
-        let there_and_on =
+        let round_trip_km =
             |order: &Order| depot.km_to(order.origin) + order.direct_km() + order.destination.km_to(depot);
-        let work: f64 = orders.iter().map(there_and_on).sum();
+        let work: f64 = orders.iter().map(round_trip_km).sum();
         let last = orders.iter().map(|order| order.placed_min).fold(0.0, f64::max);
         #[expect(clippy::cast_precision_loss, reason = "counts are far below 2^52")]
         let rounding = 4.0 * (orders.len() + 1) as f64;

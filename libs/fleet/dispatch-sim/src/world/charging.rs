@@ -1,4 +1,4 @@
-//! Which drones charge, where, and until when. These are the product's rules.
+//! Simulates charging, by the same rules as the dispatcher.
 //!
 //! - A drone without an order whose battery is critical goes to the nearest charger.
 //! - If an order gets no drone though idle ones may carry it, one of those charges for it (its *helper*): near the order's origin if its battery reaches there,
@@ -16,12 +16,12 @@ use dispatch_policies::geometry::Point;
 use dispatch_policies::policy::coverage::spare_km;
 use dispatch_policies::snapshot::{Order, Plan, Snapshot};
 
-/// Batteries in the beginning.
+/// The initial battery level.
 pub(super) const START_PCT: f64 = 100.0;
 
-/// At a charger, or on the way to it.
+/// A visit to a charger, including the flight there.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub(super) struct Stay {
+pub(super) struct ChargerVisit {
     pub(super) charger: usize,
     pub(super) target_pct: f64,
     pub(super) purpose: Purpose,
@@ -39,7 +39,7 @@ pub(super) enum Purpose {
 /// The state of the chargers, and statistics of the drones that used them.
 #[derive(Debug)]
 pub(super) struct ChargerQueues {
-    /// Per charger: how many charge, and who waits since when.
+    /// Per charger: the number of drones that charge, and the waiting ones with their arrival times.
     charging: Vec<usize>,
     queues: Vec<VecDeque<(usize, f64)>>,
     waits_min: Vec<f64>,
@@ -67,18 +67,18 @@ impl World<'_> {
         }
     }
 
-    pub(super) fn charger(&self, stay: Stay) -> Point {
-        // Stays are made in worlds with energy only, at one of its chargers.
-        (self.settings.energy).map_or(Point::default(), |energy| energy.chargers[stay.charger].at)
+    pub(super) fn charger(&self, visit: ChargerVisit) -> Point {
+        // Visits exist only in a simulation with batteries, at one of its chargers.
+        (self.settings.energy).map_or(Point::default(), |energy| energy.chargers[visit.charger].at)
     }
 
     /// Minutes at a slot from `battery_pct` up to the target.
-    pub(super) fn charge_min(&self, battery_pct: f64, stay: Stay) -> f64 {
+    pub(super) fn charge_min(&self, battery_pct: f64, visit: ChargerVisit) -> f64 {
         let per_min = self
             .settings
             .energy
             .map_or(f64::INFINITY, |energy| energy.charge_pct_per_min);
-        (stay.target_pct - battery_pct).max(0.0) / per_min
+        (visit.target_pct - battery_pct).max(0.0) / per_min
     }
 
     /// The battery after the present task, of which `km` were flown.
@@ -88,10 +88,10 @@ impl World<'_> {
             return state.battery_pct;
         };
         match state.task {
-            Task::Charges(stay) => {
+            Task::Charges(visit) => {
                 let gained = (self.now_min - state.since_min) * energy.charge_pct_per_min;
                 if state.until_min <= self.now_min {
-                    stay.target_pct.max(state.battery_pct)
+                    visit.target_pct.max(state.battery_pct)
                 } else {
                     state.battery_pct + gained
                 }
@@ -122,7 +122,7 @@ impl World<'_> {
     }
 
     /// Minutes until a drone at a charger, or on the way there, is charged. A queue counts as the time until the next slot is free: a guess.
-    pub(super) fn charged_in_min(&self, drone: usize, stay: Stay) -> f64 {
+    pub(super) fn charged_in_min(&self, drone: usize, visit: ChargerVisit) -> f64 {
         let state = &self.drones[drone];
         match state.task {
             Task::Charges(_) => state.until_min - self.now_min,
@@ -130,44 +130,44 @@ impl World<'_> {
                 let at_slots = self
                     .drones
                     .iter()
-                    .filter(|other| matches!(other.task, Task::Charges(it) if it.charger == stay.charger));
+                    .filter(|other| matches!(other.task, Task::Charges(it) if it.charger == visit.charger));
                 let free_in_min = at_slots
                     .map(|other| other.until_min - self.now_min)
                     .fold(f64::INFINITY, f64::min);
-                free_in_min + self.charge_min(state.battery_pct, stay)
+                free_in_min + self.charge_min(state.battery_pct, visit)
             }
             _ => {
-                let there_pct = self.battery_after(drone, self.settings.ways.km(state.from, self.charger(stay)));
-                state.until_min - self.now_min + self.charge_min(there_pct, stay)
+                let there_pct = self.battery_after(drone, self.settings.ways.km(state.from, self.charger(visit)));
+                state.until_min - self.now_min + self.charge_min(there_pct, visit)
             }
         }
     }
 
-    pub(super) fn arrive_at_charger(&mut self, drone: usize, stay: Stay) {
+    pub(super) fn arrive_at_charger(&mut self, drone: usize, visit: ChargerVisit) {
         let slots = self
             .settings
             .energy
-            .map_or(0, |energy| energy.chargers[stay.charger].slots);
-        if self.charger_queues.charging[stay.charger] >= slots {
+            .map_or(0, |energy| energy.chargers[visit.charger].slots);
+        if self.charger_queues.charging[visit.charger] >= slots {
             // A drone that only tops up does not queue. It stands by, and is sent again once there is room.
-            if stay.purpose == Purpose::TopUp {
-                return self.turn(drone, Task::Waits);
+            if visit.purpose == Purpose::TopUp {
+                return self.start_task(drone, Task::Waits);
             }
             let yields =
-                |task: Task| task.is_top_up() && matches!(task, Task::Charges(it) if it.charger == stay.charger);
+                |task: Task| task.is_top_up() && matches!(task, Task::Charges(it) if it.charger == visit.charger);
             if let Some(other) = self.drones.iter().position(|state| yields(state.task)) {
-                self.leave_charger(other, stay);
+                self.leave_charger(other, visit);
             }
         }
-        self.turn(drone, Task::Queues(stay));
-        self.charger_queues.queues[stay.charger].push_back((drone, self.now_min));
-        self.fill_slots(stay.charger);
+        self.start_task(drone, Task::Queues(visit));
+        self.charger_queues.queues[visit.charger].push_back((drone, self.now_min));
+        self.fill_slots(visit.charger);
     }
 
-    pub(super) fn leave_charger(&mut self, drone: usize, stay: Stay) {
-        self.turn(drone, Task::Waits);
-        self.charger_queues.charging[stay.charger] -= 1;
-        self.fill_slots(stay.charger);
+    pub(super) fn leave_charger(&mut self, drone: usize, visit: ChargerVisit) {
+        self.start_task(drone, Task::Waits);
+        self.charger_queues.charging[visit.charger] -= 1;
+        self.fill_slots(visit.charger);
     }
 
     fn fill_slots(&mut self, charger: usize) {
@@ -176,25 +176,25 @@ impl World<'_> {
             let Some((drone, since_min)) = self.charger_queues.queues[charger].pop_front() else {
                 return;
             };
-            let Task::Queues(stay) = self.drones[drone].task else {
+            let Task::Queues(visit) = self.drones[drone].task else {
                 continue;
             };
             self.charger_queues.charging[charger] += 1;
             self.charger_queues.waits_min.push(self.now_min - since_min);
-            self.turn(drone, Task::Charges(stay));
+            self.start_task(drone, Task::Charges(visit));
         }
     }
 
     /// Overrides the planned tasks of drones that have to charge.
     pub(super) fn send_to_charge(&self, energy: &Energy, plan: &Plan, snapshot: &Snapshot<'_>, tasks: &mut [Task]) {
         for (drone, task) in tasks.iter_mut().enumerate() {
-            if !self.drones[drone].task.is_open() || matches!(task, Task::FliesToPickup(_)) {
+            if !self.drones[drone].task.is_interruptible() || matches!(task, Task::FliesToPickup(_)) {
                 continue;
             }
             let battery_pct = self.battery_now(drone);
             if battery_pct <= energy.critical_pct {
                 let charger = energy.nearest(self.settings.ways, self.position(drone)).0;
-                *task = Task::FliesToCharger(Stay {
+                *task = Task::FliesToCharger(ChargerVisit {
                     charger,
                     target_pct: energy.full_pct,
                     purpose: Purpose::Critical,
@@ -213,22 +213,22 @@ impl World<'_> {
         }
         let unserved: Vec<usize> = (0..is_served.len()).filter(|&order| !is_served[order]).collect();
         for &order in &unserved {
-            if let Some((drone, stay)) = self.helper(energy, order, snapshot, tasks) {
-                tasks[drone] = Task::FliesToCharger(stay);
+            if let Some((drone, visit)) = self.helper(energy, order, snapshot, tasks) {
+                tasks[drone] = Task::FliesToCharger(visit);
             }
         }
         self.top_up(energy, &unserved, snapshot, tasks);
     }
 
-    /// The place on the way to `wish` that the battery permits.
-    fn place_towards(&self, energy: &Energy, drone: usize, wish: Point) -> Option<Point> {
+    /// The place on the way to `target` that the battery permits.
+    fn place_towards(&self, energy: &Energy, drone: usize, target: Point) -> Option<Point> {
         let (ways, here, battery_pct) = (self.settings.ways, self.position(drone), self.battery_now(drone));
         let range_km = spare_km(
             battery_pct,
             energy.critical_pct.max(self.top_up_below_pct),
             energy.per_km_pct,
         );
-        let place = ways.after(here, wish, range_km);
+        let place = ways.after(here, target, range_km);
         let km = ways.km(here, place) + energy.nearest(ways, place).1;
         (range_km > 0.0 && battery_pct >= km * energy.per_km_pct + energy.margin_pct).then_some(place)
     }
@@ -237,16 +237,16 @@ impl World<'_> {
     fn top_up(&self, energy: &Energy, unserved: &[usize], snapshot: &Snapshot<'_>, tasks: &mut [Task]) {
         let mut sent = vec![0; energy.chargers.len()];
         for (state, next) in self.drones.iter().zip(&*tasks) {
-            if let Some(stay) = if state.task.is_open() {
-                next.stay()
+            if let Some(visit) = if state.task.is_interruptible() {
+                next.visit()
             } else {
-                state.task.stay()
+                state.task.visit()
             } {
-                sent[stay.charger] += 1;
+                sent[visit.charger] += 1;
             }
         }
         for (drone, task) in tasks.iter_mut().enumerate() {
-            let is_idle = self.drones[drone].task.is_open() && matches!(task, Task::Waits | Task::FliesTo(_));
+            let is_idle = self.drones[drone].task.is_interruptible() && matches!(task, Task::Waits | Task::FliesTo(_));
             let is_needed = |&order: &usize| self.may_carry(&snapshot.orders[order], drone, snapshot);
             if !is_idle || self.battery_now(drone) >= self.top_up_below_pct || unserved.iter().any(is_needed) {
                 continue;
@@ -254,7 +254,7 @@ impl World<'_> {
             let charger = energy.nearest(self.settings.ways, self.position(drone)).0;
             if sent[charger] < energy.chargers[charger].slots {
                 sent[charger] += 1;
-                *task = Task::FliesToCharger(Stay {
+                *task = Task::FliesToCharger(ChargerVisit {
                     charger,
                     target_pct: energy.full_pct,
                     purpose: Purpose::TopUp,
@@ -269,9 +269,18 @@ impl World<'_> {
     }
 
     /// The drone that should charge for an order (its index in the snapshot), and where. `None` if one does already, or none can.
-    fn helper(&self, energy: &Energy, order: usize, snapshot: &Snapshot<'_>, tasks: &[Task]) -> Option<(usize, Stay)> {
-        let (number, wanted) = (self.open[order], &snapshot.orders[order]);
-        let helps = |task: Task| task.stay().is_some_and(|stay| stay.purpose == Purpose::Order(number));
+    fn helper(
+        &self,
+        energy: &Energy,
+        order: usize,
+        snapshot: &Snapshot<'_>,
+        tasks: &[Task],
+    ) -> Option<(usize, ChargerVisit)> {
+        let (order_index, wanted) = (self.open[order], &snapshot.orders[order]);
+        let helps = |task: Task| {
+            task.visit()
+                .is_some_and(|visit| visit.purpose == Purpose::Order(order_index))
+        };
         if (self.drones.iter().map(|state| state.task))
             .chain(tasks.iter().copied())
             .any(helps)
@@ -280,11 +289,11 @@ impl World<'_> {
         }
         let near = energy.nearest(self.settings.ways, wanted.origin).0;
         let idle = (0..tasks.len()).filter(|&drone| {
-            self.drones[drone].task.is_open()
+            self.drones[drone].task.is_interruptible()
                 && (matches!(tasks[drone], Task::Waits | Task::FliesTo(_)) || tasks[drone].is_top_up())
                 && self.may_carry(wanted, drone, snapshot)
         });
-        let stays = idle.filter_map(|drone| {
+        let visits = idle.filter_map(|drone| {
             let (here, battery_pct) = (self.position(drone), self.battery_now(drone));
             let km = self.settings.ways.km(here, energy.chargers[near].at);
             let reaches = battery_pct >= km * energy.per_km_pct + energy.margin_pct;
@@ -305,15 +314,15 @@ impl World<'_> {
             gains.then_some((
                 drone,
                 km,
-                Stay {
+                ChargerVisit {
                     charger,
                     target_pct,
-                    purpose: Purpose::Order(number),
+                    purpose: Purpose::Order(order_index),
                 },
             ))
         });
-        stays
+        visits
             .min_by(|a, b| a.1.total_cmp(&b.1))
-            .map(|(drone, _, stay)| (drone, stay))
+            .map(|(drone, _, visit)| (drone, visit))
     }
 }

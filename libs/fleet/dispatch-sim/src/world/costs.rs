@@ -1,10 +1,10 @@
-//! Which drone may take which order in a world, and at what cost: the caller's rules, obstacles, weight classes and batteries together.
+//! Which drone may take which order in a simulation, and at what cost: the caller's rules, obstacles, weight classes and batteries together.
 
 use dispatch_policies::fleet::{CHARGER_SHARE, Classes, Energy};
 use dispatch_policies::geometry::Ways;
 use dispatch_policies::snapshot::{Charge, Drone, Heading, Order, Pairs};
 
-/// The [`Pairs`] that a world gives to its policy.
+/// The [`Pairs`] that the simulation gives to its policy.
 pub(super) struct Costs<'a> {
     pub(super) ways: &'a dyn Ways,
     pub(super) pairs: &'a dyn Pairs,
@@ -13,7 +13,7 @@ pub(super) struct Costs<'a> {
     /// Battery of each drone when it is ready.
     pub(super) battery_pct: &'a [f64],
     /// The order that each drone is on its way to, as its id.
-    pub(super) kept: &'a [Option<u64>],
+    pub(super) assigned: &'a [Option<u64>],
 }
 
 impl Pairs for Costs<'_> {
@@ -33,9 +33,9 @@ impl Pairs for Costs<'_> {
             let battery = self.battery_pct[drone_index(drone)];
             let needed = energy.needed_pct(self.ways, drone.at, order);
             // A drone on its way had enough when it was sent, and needs less with every km. A rounding error must not take the order from it.
-            let is_kept =
-                matches!(drone.heading, Heading::Pickup(_)) && self.kept[drone_index(drone)] == Some(order.id);
-            if !is_kept && (battery <= energy.critical_pct || battery < needed) {
+            let is_assigned =
+                matches!(drone.heading, Heading::Pickup(_)) && self.assigned[drone_index(drone)] == Some(order.id);
+            if !is_assigned && (battery <= energy.critical_pct || battery < needed) {
                 return None;
             }
             let home_km = energy.nearest(self.ways, order.destination).1;
@@ -67,7 +67,7 @@ impl Pairs for Costs<'_> {
     }
 }
 
-/// Ids of a world's drones are indices.
+/// A simulated drone's id is its index.
 fn drone_index(drone: &Drone) -> usize {
     usize::try_from(drone.id).unwrap_or(usize::MAX)
 }

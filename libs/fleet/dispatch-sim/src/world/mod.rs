@@ -1,8 +1,8 @@
-//! The world in which policies are measured: a virtual clock that jumps from event to event.
+//! The discrete-event simulation (*world*) in which policies are measured. Its clock jumps from event to event.
 //!
-//! Drones fly at constant speed, straight or as [`Settings::ways`] says. Unless [`Settings`] add them, there are no weight classes, no batteries
-//! and no times at the doors. The policy is asked whenever an order is placed, a parcel is picked up or delivered, or a drone is charged: at once,
-//! or at the next multiple of [`Settings::decision_every_min`].
+//! Drones fly at constant speed, straight or as [`Settings::ways`] says. Unless [`Settings`] add them, there are no weight classes, no batteries and
+//! no service times. The policy is called whenever an order is placed, a parcel is picked up or delivered, or a drone is charged: at once, or at the
+//! next multiple of [`Settings::decision_every_min`].
 //!
 //! **All orders count**, from the first, into an empty system, to the last, which is flown after arrivals have ended. Nothing is cut off as
 //! warm-up: with thousands of orders both ends weigh little, and a policy that starves some orders cannot hide them behind the end.
@@ -17,7 +17,7 @@ use std::collections::BinaryHeap;
 use dispatch_policies::geometry::Point;
 use dispatch_policies::snapshot::{Drone, Heading, Order, Plan, Policy, Snapshot};
 
-use self::charging::{ChargerQueues, Purpose, Stay};
+use self::charging::{ChargerQueues, ChargerVisit, Purpose};
 use self::costs::Costs;
 pub use self::settings::{Failure, Settings};
 use crate::report::Report;
@@ -29,22 +29,22 @@ enum Task {
     FliesTo(Point),
     FliesToPickup(usize),
     Delivers(usize),
-    FliesToCharger(Stay),
+    FliesToCharger(ChargerVisit),
     /// Stands at the charger, all of whose slots are taken.
-    Queues(Stay),
-    Charges(Stay),
+    Queues(ChargerVisit),
+    Charges(ChargerVisit),
 }
 
 #[derive(Debug, Clone, Copy)]
 struct DroneState {
-    /// Where it was, and what its battery had, at `since_min`.
+    /// Its position and battery at `since_min`.
     from: Point,
     battery_pct: f64,
     since_min: f64,
     /// When the task is done; infinite for one that ends by other means.
     until_min: f64,
     task: Task,
-    /// Counts changes of the task: events of older tasks are void.
+    /// Counts changes of the task: events of older tasks are ignored.
     version: u64,
 }
 
@@ -141,14 +141,14 @@ pub fn run_topping_up(
             return Err(Failure::Stalled { left });
         }
         world.now_min = now;
-        let mut is_news = false;
+        let mut needs_plan = false;
         if arrival <= now {
-            world.place(next_order);
+            world.place_order(next_order);
             next_order += 1;
-            is_news = true;
+            needs_plan = true;
         } else if event <= now {
             let before = world.delivered;
-            is_news = world.happen();
+            needs_plan = world.apply_next_event();
             if world.delivered > before {
                 on_delivered(world.delivered);
             }
@@ -156,7 +156,7 @@ pub fn run_topping_up(
             decide_at = f64::INFINITY;
             world.decide(policy)?;
         }
-        if is_news {
+        if needs_plan {
             decide_at = decide_at.min(next_multiple(now, settings.decision_every_min));
         }
     }
@@ -225,13 +225,13 @@ impl<'a> World<'a> {
         None
     }
 
-    fn place(&mut self, order: usize) {
+    fn place_order(&mut self, order: usize) {
         self.trips[order].open_before = self.open.len();
         self.open.push(order);
     }
 
     /// Applies the earliest event. Returns whether the policy should plan again.
-    fn happen(&mut self) -> bool {
+    fn apply_next_event(&mut self) -> bool {
         let Some(Reverse(event)) = self.events.pop() else {
             return false;
         };
@@ -239,12 +239,12 @@ impl<'a> World<'a> {
         match self.drones[drone].task {
             Task::Waits => false,
             Task::FliesTo(_) => {
-                self.turn(drone, Task::Waits);
+                self.start_task(drone, Task::Waits);
                 false
             }
             Task::FliesToPickup(order) => {
-                // `turn` counts the leg that ends here as flown empty.
-                self.turn(drone, Task::Delivers(order));
+                // `start_task` counts the leg that ends here as flown empty.
+                self.start_task(drone, Task::Delivers(order));
                 self.open.retain(|&other| other != order);
                 let trip = &mut self.trips[order];
                 trip.picked_up_min = self.now_min;
@@ -252,18 +252,18 @@ impl<'a> World<'a> {
                 true
             }
             Task::Delivers(order) => {
-                self.turn(drone, Task::Waits);
+                self.start_task(drone, Task::Waits);
                 self.trips[order].delivered_min = self.now_min;
                 self.delivered += 1;
                 true
             }
-            Task::FliesToCharger(stay) => {
-                self.arrive_at_charger(drone, stay);
+            Task::FliesToCharger(visit) => {
+                self.arrive_at_charger(drone, visit);
                 false
             }
             Task::Queues(_) => false,
-            Task::Charges(stay) => {
-                self.leave_charger(drone, stay);
+            Task::Charges(visit) => {
+                self.leave_charger(drone, visit);
                 true
             }
         }
@@ -275,7 +275,7 @@ impl<'a> World<'a> {
             Task::FliesTo(place) => Some(place),
             Task::FliesToPickup(order) => Some(self.orders[order].origin),
             Task::Delivers(order) => Some(self.orders[order].destination),
-            Task::FliesToCharger(stay) => Some(self.charger(stay)),
+            Task::FliesToCharger(visit) => Some(self.charger(visit)),
         }
     }
 
@@ -295,14 +295,14 @@ impl<'a> World<'a> {
                 let arrival = self.now_min + doors.pickup_service_min + flight_min(goal);
                 arrival.max(doors.open_from_min) + doors.delivery_service_min
             }
-            (Task::Charges(stay), _) => self.now_min + self.charge_min(self.drones[drone].battery_pct, stay),
+            (Task::Charges(visit), _) => self.now_min + self.charge_min(self.drones[drone].battery_pct, visit),
             (_, Some(goal)) => self.now_min + flight_min(goal),
             (_, None) => f64::INFINITY,
         }
     }
 
     /// Ends the drone's current task and starts `task` from its present position.
-    fn turn(&mut self, drone: usize, task: Task) {
+    fn start_task(&mut self, drone: usize, task: Task) {
         let state = self.drones[drone];
         // If the task is due, the drone is exactly at its goal. This avoids rounding errors in `position`.
         let here = match self.goal(state.task) {
@@ -335,12 +335,12 @@ impl<'a> World<'a> {
         }
     }
 
-    /// Asks the policy, and does what it says.
+    /// Runs the policy, and applies its plan.
     fn decide(&mut self, policy: &dyn Policy) -> Result<(), Failure> {
         let orders: Vec<Order> = self.open.iter().map(|&order| self.orders[order]).collect();
         let (drones, battery_pct): (Vec<Drone>, Vec<f64>) =
-            (0..self.drones.len()).map(|drone| self.seen(drone)).unzip();
-        let kept: Vec<Option<u64>> = (self.drones.iter())
+            (0..self.drones.len()).map(|drone| self.policy_view(drone)).unzip();
+        let assigned: Vec<Option<u64>> = (self.drones.iter())
             .map(|state| match state.task {
                 Task::FliesToPickup(order) => Some(self.orders[order].id),
                 _ => None,
@@ -352,7 +352,7 @@ impl<'a> World<'a> {
             classes: self.settings.classes,
             energy: self.settings.energy,
             battery_pct: &battery_pct,
-            kept: &kept,
+            assigned: &assigned,
         };
         let snapshot = Snapshot {
             now_min: self.now_min,
@@ -369,7 +369,7 @@ impl<'a> World<'a> {
         let tasks = self.tasks(&plan, &snapshot);
         for (drone, &task) in tasks.iter().enumerate() {
             let current = self.drones[drone].task;
-            if current == task || !current.is_open() {
+            if current == task || !current.is_interruptible() {
                 continue;
             }
             if let Task::FliesToPickup(order) = task {
@@ -380,10 +380,10 @@ impl<'a> World<'a> {
                     self.flown.reassigned += 1;
                 }
             }
-            if let Task::Charges(stay) = current {
-                self.leave_charger(drone, stay);
+            if let Task::Charges(visit) = current {
+                self.leave_charger(drone, visit);
             }
-            self.turn(drone, task);
+            self.start_task(drone, task);
         }
         Ok(())
     }
@@ -404,7 +404,7 @@ impl<'a> World<'a> {
     }
 
     /// A drone as policies see it, and its battery when it is ready.
-    fn seen(&self, drone: usize) -> (Drone, f64) {
+    fn policy_view(&self, drone: usize) -> (Drone, f64) {
         let state = &self.drones[drone];
         let here = |heading| (self.position(drone), 0.0, heading, self.battery_now(drone));
         let (at, ready_in_min, heading, battery_pct) = match state.task {
@@ -421,18 +421,18 @@ impl<'a> World<'a> {
                 let (at, min, battery_pct) = self.after_delivery(drone, self.orders[order].destination);
                 (at, left_min + min, Heading::Nowhere, battery_pct)
             }
-            Task::FliesToCharger(stay) | Task::Queues(stay) | Task::Charges(stay) => (
-                self.charger(stay),
-                self.charged_in_min(drone, stay),
+            Task::FliesToCharger(visit) | Task::Queues(visit) | Task::Charges(visit) => (
+                self.charger(visit),
+                self.charged_in_min(drone, visit),
                 Heading::Nowhere,
-                stay.target_pct,
+                visit.target_pct,
             ),
         };
         let drone = Drone {
             id: drone as u64,
             at,
             // Not ready even if it is due this very moment: its event comes next.
-            ready_in_min: if state.task.is_open() {
+            ready_in_min: if state.task.is_interruptible() {
                 0.0
             } else {
                 ready_in_min.max(f64::MIN_POSITIVE)
@@ -445,18 +445,18 @@ impl<'a> World<'a> {
 }
 
 impl Task {
-    /// Whether the drone can be told to do something else.
-    fn is_open(self) -> bool {
+    /// Whether the drone can be given another task.
+    fn is_interruptible(self) -> bool {
         matches!(self, Self::Waits | Self::FliesTo(_) | Self::FliesToPickup(_)) || self.is_top_up()
     }
 
     fn is_top_up(self) -> bool {
-        self.stay().is_some_and(|stay| stay.purpose == Purpose::TopUp)
+        self.visit().is_some_and(|visit| visit.purpose == Purpose::TopUp)
     }
 
-    fn stay(self) -> Option<Stay> {
+    fn visit(self) -> Option<ChargerVisit> {
         match self {
-            Self::FliesToCharger(stay) | Self::Queues(stay) | Self::Charges(stay) => Some(stay),
+            Self::FliesToCharger(visit) | Self::Queues(visit) | Self::Charges(visit) => Some(visit),
             _ => None,
         }
     }

@@ -1,11 +1,11 @@
-//! How a world runs, and why a run may end early.
+//! The settings and errors of a simulation run.
 
 use dispatch_policies::bounds::Conditions;
 use dispatch_policies::fleet::{Classes, Doors, Energy};
 use dispatch_policies::geometry::{Straight, Ways};
 use dispatch_policies::snapshot::{AllFit, BadPlan, Demand, Pairs};
 
-/// How a world runs, beside its orders.
+/// The settings of a simulation run.
 #[derive(Clone, Copy)]
 pub struct Settings<'a> {
     /// Speed of all drones, unless [`Settings::classes`] has theirs.
@@ -16,7 +16,7 @@ pub struct Settings<'a> {
     pub pairs: &'a dyn Pairs,
     /// How drones fly.
     pub ways: &'a dyn Ways,
-    /// What policies know of the orders to come.
+    /// The demand forecast that policies get.
     pub demand: &'a Demand,
     /// Weight classes, if there are several. Then ids of orders are 0, 1, 2, …
     pub classes: Option<&'a Classes>,
@@ -53,21 +53,21 @@ impl<'a> From<&Settings<'a>> for Conditions<'a> {
     }
 }
 
-/// Why a world could not be run to its end.
+/// Why a simulation ended early.
 #[derive(Debug, Clone, Copy, PartialEq, thiserror::Error)]
 pub enum Failure {
     /// The policy returned an invalid plan.
     #[error("the plan at minute {at_min} cannot be carried out: {why}")]
     BadPlan {
-        /// When.
+        /// The simulated time.
         at_min: f64,
-        /// Why not.
+        /// The plan's error.
         why: BadPlan,
     },
     /// All drones wait and all orders have been placed, but some are not delivered: the policy does not serve them.
     #[error("{left} orders are never served")]
     Stalled {
-        /// How many.
+        /// The number of undelivered orders.
         left: usize,
     },
 }

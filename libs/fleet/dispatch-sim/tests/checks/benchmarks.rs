@@ -35,7 +35,7 @@ fn files_are_read_and_written() {
 }
 
 #[test]
-fn spreadsheets_may_save_files() {
+fn files_saved_by_spreadsheets_are_read() {
     let columns = |between: &str| -> String {
         let line = |line: &str| line.split_whitespace().collect::<Vec<_>>().join(between) + "\n";
         SMALL.lines().map(line).collect()
@@ -60,7 +60,7 @@ fn spreadsheets_may_save_files() {
 }
 
 #[test]
-fn what_is_wrong_with_a_file_is_named() {
+fn parse_errors_name_line_and_column() {
     for (from, to, named) in [
         ("2 10 1", "0 10 1", "line 1, vehicles"),
         ("2 10 1", "2 ten 1", "line 1, capacity: \"ten\""),
@@ -162,8 +162,8 @@ fn the_checker_finds_each_fault() {
     );
 }
 
-/// Requests of our own, drawn by chance; windows that a vehicle of its own can keep.
-fn drawn(seed: u64, requests: usize) -> Instance {
+/// Random requests, each with time windows that a dedicated vehicle can meet.
+fn random_instance(seed: u64, requests: usize) -> Instance {
     let reference = Reference {
         orders: requests,
         ..Reference::new(1, 0.7, seed)
@@ -183,15 +183,15 @@ fn drawn(seed: u64, requests: usize) -> Instance {
 }
 
 #[test]
-fn insertion_keeps_all_the_rules_and_saves_vehicles() {
+fn insertion_meets_all_constraints_and_saves_vehicles() {
     for seed in 1..=5 {
-        let instance = drawn(seed, 60);
-        let mut told = Vec::new();
-        let solution = insert(&instance, |done| told.push(done));
+        let instance = random_instance(seed, 60);
+        let mut progress = Vec::new();
+        let solution = insert(&instance, |done| progress.push(done));
         let (cost, faults) = instance.check(&solution);
         assert_eq!(faults, [], "seed {seed}");
         assert!(cost.vehicles < 30, "{cost:?}");
-        assert!(told.is_sorted() && told.last() == Some(&60));
+        assert!(progress.is_sorted() && progress.last() == Some(&60));
         let each_alone = Solution {
             routes: instance
                 .pickups()
@@ -207,10 +207,10 @@ fn insertion_keeps_all_the_rules_and_saves_vehicles() {
 }
 
 #[test]
-fn requests_can_be_played_as_orders_and_read_back_as_routes() {
+fn requests_are_simulated_as_orders_and_read_back_as_routes() {
     let policies: [&dyn Policy; 3] = [&Greedy, &Matching::default(), &Optimal::default()];
     for seed in 1..=3 {
-        let mut instance = drawn(seed, 40);
+        let mut instance = random_instance(seed, 40);
         instance.vehicles = 12;
         let online = Online::new(&instance);
         assert!(online.orders.is_sorted_by(|a, b| a.placed_min <= b.placed_min));
@@ -234,7 +234,7 @@ fn requests_can_be_played_as_orders_and_read_back_as_routes() {
     }
 }
 
-/// What is written of the reference world can be solved: one after the other by one vehicle, if need be.
+/// Exported orders can always be served, if need be by one vehicle in sequence.
 #[test]
 fn our_orders_make_an_instance_that_can_be_solved() {
     let (orders, _) = Reference {

@@ -1,11 +1,11 @@
-//! Runs with weight classes, batteries, chargers, and times at the doors.
+//! Runs with weight classes, batteries, chargers, and service times.
 
 use dispatch_sim::world::{self, Failure, Settings, Trip};
 use dispatch_sim::{
     Bounds, Charger, Classes, Demand, Doors, Energy, Greedy, Optimal, Order, Point, Policy, Reference, Report, Straight,
 };
 
-use crate::worlds::{few, policies};
+use crate::worlds::{policies, scenario};
 
 /// Four chargers in a square of 20 km.
 fn energy(slots: usize, per_km_pct: f64) -> Energy {
@@ -63,7 +63,11 @@ fn with_energy(policy: &dyn Policy, reference: &Reference, energy: &Energy) -> (
 fn batteries_never_run_out_in_the_air() {
     for (slots, per_km_pct, utilisation) in [(4, 2.0, 0.5), (1, 2.0, 0.6), (2, 1.2, 0.9), (1, 2.0, 2.0)] {
         for (name, policy) in policies() {
-            let (report, trips) = with_energy(policy.as_ref(), &few(9, utilisation, 600), &energy(slots, per_km_pct));
+            let (report, trips) = with_energy(
+                policy.as_ref(),
+                &scenario(9, utilisation, 600),
+                &energy(slots, per_km_pct),
+            );
             let charging = report.charging;
             // The margin is left even on arrival at the charger.
             assert!(
@@ -80,7 +84,7 @@ fn batteries_never_run_out_in_the_air() {
 #[test]
 fn few_slots_make_drones_wait_for_them() {
     let waits = |slots| {
-        with_energy(&Optimal::default(), &few(18, 0.6, 800), &energy(slots, 2.0))
+        with_energy(&Optimal::default(), &scenario(18, 0.6, 800), &energy(slots, 2.0))
             .0
             .charging
     };
@@ -96,7 +100,7 @@ fn few_slots_make_drones_wait_for_them() {
 /// By hand: 100 % and 2 % per km. 4 km to the first order and 26 with it leave 40; the charger is 1 km on. The second order needs 1 + 20 +
 /// 5 km and 5 %, so the drone charges first. It reaches the charger with 38 %, and charging 57 % at 5 % a minute takes 11.4 minutes.
 #[test]
-fn an_order_that_nobody_has_battery_for_gets_a_helper() {
+fn a_drone_charges_for_an_order_that_no_battery_covers() {
     let energy = Energy {
         chargers: vec![Charger {
             at: Point::new(31.0, 0.0),
@@ -134,7 +138,7 @@ fn an_order_that_nobody_has_battery_for_gets_a_helper() {
 }
 
 #[test]
-fn an_order_beyond_every_battery_stalls_and_can_be_told_before() {
+fn an_order_out_of_range_is_detectable_and_stalls_the_run() {
     let energy = energy(4, 8.0);
     let order = Order {
         id: 0,
@@ -154,7 +158,7 @@ fn an_order_beyond_every_battery_stalls_and_can_be_told_before() {
 
 #[test]
 fn heavy_parcels_need_heavy_drones() {
-    let reference = few(18, 0.6, 900);
+    let reference = scenario(18, 0.6, 900);
     let (orders, _) = reference.draw();
     for heavier_may in [false, true] {
         let classes = classes(18, 900, heavier_may);
@@ -186,7 +190,7 @@ fn heavy_parcels_need_heavy_drones() {
 }
 
 #[test]
-fn doors_take_their_time() {
+fn service_times_and_windows_delay_the_delivery() {
     let order = Order {
         id: 0,
         origin: Point::new(3.0, 0.0),

@@ -1,4 +1,4 @@
-//! Whole runs of the worlds, from outside.
+//! Whole simulation runs, through the public interface.
 
 mod benchmarks;
 mod fleets;

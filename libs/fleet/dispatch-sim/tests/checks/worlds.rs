@@ -6,7 +6,7 @@ use dispatch_sim::{
     Reference, Report, Snapshot,
 };
 
-fn play_with(
+fn simulate_with(
     policy: &dyn Policy,
     reference: &Reference,
     every_min: f64,
@@ -22,11 +22,11 @@ fn play_with(
     world::run(policy, &orders, &starts, &settings)
 }
 
-fn play(policy: &dyn Policy, reference: &Reference) -> (Report, Vec<Trip>) {
-    play_with(policy, reference, 0.0, &AllFit).unwrap_or_else(|failure| panic!("{failure}"))
+fn simulate(policy: &dyn Policy, reference: &Reference) -> (Report, Vec<Trip>) {
+    simulate_with(policy, reference, 0.0, &AllFit).unwrap_or_else(|failure| panic!("{failure}"))
 }
 
-pub(crate) fn few(drones: usize, utilisation: f64, orders: usize) -> Reference {
+pub(crate) fn scenario(drones: usize, utilisation: f64, orders: usize) -> Reference {
     Reference {
         orders,
         ..Reference::new(drones, utilisation, 7)
@@ -46,9 +46,9 @@ pub(crate) fn policies() -> [(&'static str, Box<dyn Policy>); 3] {
 fn every_order_is_delivered_once_and_no_drone_has_two() {
     for every_min in [0.0, 0.1] {
         for (name, policy) in policies() {
-            let reference = few(18, 0.95, 1_000);
+            let reference = scenario(18, 0.95, 1_000);
             let (orders, starts) = reference.draw();
-            let (_, trips) = play_with(policy.as_ref(), &reference, every_min, &AllFit).unwrap();
+            let (_, trips) = simulate_with(policy.as_ref(), &reference, every_min, &AllFit).unwrap();
             assert_eq!(trips.len(), orders.len());
             let mut jobs: Vec<Vec<usize>> = vec![Vec::new(); starts.len()];
             for (number, (trip, order)) in trips.iter().zip(&orders).enumerate() {
@@ -77,18 +77,18 @@ fn every_order_is_delivered_once_and_no_drone_has_two() {
 }
 
 #[test]
-fn a_seed_says_it_all() {
+fn the_seed_determines_the_run() {
     for (name, policy) in policies() {
-        let reference = few(18, 0.7, 500);
+        let reference = scenario(18, 0.7, 500);
         assert_eq!(
-            play(policy.as_ref(), &reference),
-            play(policy.as_ref(), &reference),
+            simulate(policy.as_ref(), &reference),
+            simulate(policy.as_ref(), &reference),
             "{name}"
         );
         let other = Reference { seed: 8, ..reference };
         assert_ne!(
-            play(policy.as_ref(), &reference).0,
-            play(policy.as_ref(), &other).0,
+            simulate(policy.as_ref(), &reference).0,
+            simulate(policy.as_ref(), &other).0,
             "{name}"
         );
     }
@@ -97,11 +97,11 @@ fn a_seed_says_it_all() {
 #[test]
 fn no_policy_beats_the_bounds() {
     for (drones, utilisation) in [(1, 0.3), (3, 3.0), (18, 0.5), (18, 2.0)] {
-        let reference = few(drones, utilisation, 600);
+        let reference = scenario(drones, utilisation, 600);
         let (orders, _) = reference.draw();
         let bounds = Bounds::new(&orders, drones, reference.km_per_min());
         for (name, policy) in policies() {
-            let mean = play(policy.as_ref(), &reference).0.to_deliver.mean;
+            let mean = simulate(policy.as_ref(), &reference).0.to_deliver.mean;
             assert!(
                 mean >= bounds.direct_min && mean >= bounds.fast_machine_min,
                 "{name} has {mean}, the bounds are {bounds:?}"
@@ -110,9 +110,10 @@ fn no_policy_beats_the_bounds() {
     }
 }
 
-/// In overload the fast machine is the better bound; by hand: two orders of 4 and 2 minutes at once, one drone. The short one first: 2, 6.
+/// In overload the *fast machine* (one server with the speed of all drones) is the better bound; by hand: two orders of 4 and 2 minutes at once, one
+/// drone. The short one first: 2, 6.
 #[test]
-fn the_fast_machine_takes_what_is_nearly_done_first() {
+fn the_fast_machine_bound_serves_the_shortest_remaining_order_first() {
     let order = |id, km, placed_min| Order {
         id,
         origin: Point::new(0.0, 0.0),
@@ -125,17 +126,17 @@ fn the_fast_machine_takes_what_is_nearly_done_first() {
     assert!((mean(&[order(0, 4.0, 0.0), order(1, 2.0, 0.0)], 2) - 2.0).abs() < 1e-9);
     // Interrupted at 1, when 9 are left, for 2; done at 12 and 3, so 12 and 2 after they were placed.
     assert!((mean(&[order(0, 10.0, 0.0), order(1, 2.0, 1.0)], 1) - 7.0).abs() < 1e-9);
-    let overload = few(3, 3.0, 600);
+    let overload = scenario(3, 3.0, 600);
     let bounds = Bounds::new(&overload.draw().0, 3, 1.0);
     assert!(bounds.fast_machine_min > 2.0 * bounds.direct_min, "{bounds:?}");
 }
 
 #[test]
-fn greedy_drowns_where_matching_swims() {
-    let reference = few(18, 0.7, 6_000);
-    let greedy = play(&Greedy, &reference).0;
-    let matching = play(&Matching::default(), &reference).0;
-    let optimal = play(&Optimal::default(), &reference).0;
+fn greedy_is_unstable_at_a_load_that_matching_handles() {
+    let reference = scenario(18, 0.7, 6_000);
+    let greedy = simulate(&Greedy, &reference).0;
+    let matching = simulate(&Matching::default(), &reference).0;
+    let optimal = simulate(&Optimal::default(), &reference).0;
     assert!(!greedy.is_stable, "{greedy:?}");
     assert!(matching.is_stable && optimal.is_stable);
     assert!(matching.to_deliver.mean < 17.0, "{matching:?}");
@@ -144,7 +145,7 @@ fn greedy_drowns_where_matching_swims() {
 }
 
 #[test]
-fn poisson_orders_come_at_the_rate_that_utilisation_says() {
+fn the_arrival_rate_matches_the_utilisation() {
     let reference = Reference::new(18, 0.5, 3);
     let (orders, starts) = reference.draw();
     assert_eq!((orders.len(), starts.len()), (12_000, 18));
@@ -162,15 +163,15 @@ fn same_parity(order: &Order, drone: &Drone) -> Option<f64> {
 }
 
 #[test]
-fn who_must_not_does_not() {
+fn forbidden_pairs_are_never_assigned() {
     for (name, policy) in policies() {
-        let (_, trips) = play_with(policy.as_ref(), &few(18, 0.5, 500), 0.0, &same_parity).unwrap();
+        let (_, trips) = simulate_with(policy.as_ref(), &scenario(18, 0.5, 500), 0.0, &same_parity).unwrap();
         let is_kept = |(id, trip): (usize, &Trip)| id % 2 == trip.drone % 2;
         assert!(trips.iter().enumerate().all(is_kept), "{name}");
     }
 }
 
-/// Plans whatever it is told.
+/// A policy that a function defines.
 struct Scripted(fn(&Snapshot<'_>) -> Plan);
 
 impl Policy for Scripted {
@@ -180,9 +181,10 @@ impl Policy for Scripted {
 }
 
 #[test]
-fn bad_policies_are_told_so() {
-    let reference = few(2, 0.5, 10);
-    let why = |policy: fn(&Snapshot<'_>) -> Plan| play_with(&Scripted(policy), &reference, 0.0, &AllFit).unwrap_err();
+fn invalid_plans_and_stalls_fail_the_run() {
+    let reference = scenario(2, 0.5, 10);
+    let why =
+        |policy: fn(&Snapshot<'_>) -> Plan| simulate_with(&Scripted(policy), &reference, 0.0, &AllFit).unwrap_err();
     assert_eq!(why(|_| Plan::default()), Failure::Stalled { left: 10 });
     let reason = |policy: fn(&Snapshot<'_>) -> Plan| match why(policy) {
         Failure::BadPlan { why, .. } => why,
@@ -216,9 +218,9 @@ fn bad_policies_are_told_so() {
     assert_eq!(reason(always_first), BadPlan::NotReady(0));
 }
 
-/// A drone that turns around half-way is where it was then, and is seen with what it heads for.
+/// The policy sees the drone's position and heading in mid-flight.
 #[test]
-fn drones_turn_where_they_are() {
+fn a_redirected_drone_continues_from_its_current_position() {
     let order = Order {
         id: 0,
         origin: Point::new(0.0, 10.0),

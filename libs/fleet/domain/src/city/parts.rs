@@ -7,13 +7,13 @@ use serde::{Deserialize, Serialize};
 
 use crate::geo::{AT_CHARGE_DEG, Point, lon_near};
 
-/// Most chargers of a city: the nearest one is looked for often.
+/// Maximum number of chargers of a city: the nearest one is searched for often.
 pub const CHARGERS_MAX: usize = 1_024;
 
-/// Most slots per charge point that can be set: more than any fleet has drones.
+/// Maximum number of slots per charge point that can be set: more than any fleet has drones.
 pub const MAX_CHARGER_SLOTS: u32 = 10_000;
 
-/// Most corners of a city's area: each order is tested against all of them.
+/// Maximum number of corners of a city's area: each order is tested against all of them.
 pub const AREA_CORNERS_MAX: usize = 100_000;
 
 /// Longest name of a city or a charger, in characters.
@@ -85,7 +85,7 @@ pub enum CityError {
     /// More than [`AREA_CORNERS_MAX`] corners.
     #[error("area has {0} corners; expected at most {AREA_CORNERS_MAX}")]
     Corners(usize),
-    /// A ring that is none, or is too tangled to keep routes inside.
+    /// A ring that is no valid polygon, or has too many crossing edges to keep routes inside.
     #[error(
         "area[{0}] has a ring of fewer than 3 corners, a corner that is not on the globe, or too many crossing edges; expected polygons in degrees"
     )]
@@ -98,7 +98,7 @@ pub enum CityError {
     Place {
         /// Index of the charger.
         charger: usize,
-        /// What was given.
+        /// The given value.
         at: Point,
     },
     /// Too many slots.
@@ -106,7 +106,7 @@ pub enum CityError {
     Slots {
         /// Index of the charger.
         charger: usize,
-        /// What was given.
+        /// The given value.
         slots: u32,
     },
     /// Two chargers at one place.
@@ -127,7 +127,7 @@ pub enum CityError {
         no_fly: usize,
         /// Index of the charger.
         charger: usize,
-        /// Where that is.
+        /// The charger's position.
         at: Point,
     },
 }

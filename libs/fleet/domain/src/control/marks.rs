@@ -1,4 +1,4 @@
-//! The marks that an operator sets on a drone's record.
+//! *Marks*: the fields `out_of_service` (a *stop*) and `recall`, which an operator sets on a drone's record.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -7,7 +7,7 @@ use serde_json::Value;
 use super::note::Note;
 use crate::geo::Point;
 
-/// How much a stop is dated after a recall that it follows, at least. The clocks of two gateways may disagree. Seconds.
+/// The minimum by which a stop is dated after the recall that it follows, seconds. The clocks of two gateways may disagree.
 const AFTER_RECALL_SEC: f64 = 0.001;
 
 /// Since when and why a drone or the fleet gets no orders.

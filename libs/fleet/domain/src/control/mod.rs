@@ -1,8 +1,8 @@
-//! What an operator can do: take drones out of service, call one back to a charger, and end a delivery after its pick-up.
+//! Operator actions: take drones out of service, call one back to a charger, and end a delivery after its pick-up.
 //!
 //! The first two are marks on a drone's record, beside its status. [`Drone::take`] rejects a marked drone, and an assignment is a
-//! compare-and-swap of the same record, so the two cannot overtake each other. Where a drone flies still follows from `status`,
-//! `charge_at` and its order alone.
+//! compare-and-swap of the same record, so the two cannot race. Where a drone flies still follows from `status`, `charge_at` and its order
+//! alone.
 
 pub(crate) mod marks;
 mod note;
@@ -28,13 +28,13 @@ impl Drone {
         self.out_of_service.is_some() || self.recall.is_some()
     }
 
-    /// Whether it was taken out of service by itself, and not only with the fleet.
+    /// Whether it was taken out of service individually, and not only with the fleet.
     #[must_use]
     pub fn is_out_by_itself(&self) -> bool {
         self.out_of_service.as_ref().is_some_and(|mark| !mark.fleet)
     }
 
-    /// Out of service by itself, in any status.
+    /// The record after this drone alone is taken out of service, in any status.
     #[must_use]
     pub fn taken_out(&self, reason: Option<&Note>, now: f64) -> Self {
         self.marked(Some(OutOfService::renewed(
@@ -45,7 +45,7 @@ impl Drone {
         )))
     }
 
-    /// With this mark instead of the one it has.
+    /// The record with this out-of-service mark, or with none.
     #[must_use]
     pub fn marked(&self, out_of_service: Option<OutOfService>) -> Self {
         Self {
@@ -60,7 +60,7 @@ impl Drone {
         self.is_out_by_itself() || self.out_of_service.as_ref() == stop
     }
 
-    /// With the mark of `stop`, the stop of the whole fleet, unless it has one of its own.
+    /// The record with the mark of `stop`, the stop of the whole fleet, unless it has one of its own.
     #[must_use]
     pub fn under_fleet_stop(self, stop: Option<&OutOfService>) -> Self {
         if self.follows_fleet(stop) {
@@ -81,7 +81,7 @@ impl Drone {
         Ok(if is_left_in_air { idle.recalled(None, now) } else { idle })
     }
 
-    /// Called back to `charger`, or to the nearest, even if it is stopped. It keeps its status until [`Self::sent_home`].
+    /// The record after a recall to `charger`, or to the nearest, even if it is stopped. It keeps its status until [`Self::sent_home`].
     #[must_use]
     pub fn recalled(&self, charger: Option<Point>, now: f64) -> Self {
         let since = match &self.out_of_service {
@@ -100,7 +100,7 @@ impl Drone {
     /// [`DroneError::Status`] when it is busy or lost.
     pub fn sent_home(&self, charger: Point) -> Result<Self, DroneError> {
         use DroneStatus::{Charging, Idle, Inactive, Retiring};
-        self.need(
+        self.require_status(
             "sending home",
             "idle, charging, inactive or retiring",
             &[Idle, Charging, Inactive, Retiring],
@@ -129,7 +129,7 @@ impl Drone {
         self.charge_at.filter(|_| is_sent)
     }
 
-    /// Without its recall, if it stands at the charger. It then charges like any other drone.
+    /// The record without its recall, if it stands at the charger. It then charges like any other drone.
     #[must_use]
     pub fn arrived_home(&self) -> Option<Self> {
         let is_there = self.recall.is_some() && self.home().is_some_and(|home| self.pos.is_at_charge(home));
@@ -139,7 +139,7 @@ impl Drone {
         })
     }
 
-    /// Without its recall. A drone on its way flies on, so that it is not left in the air, but may be given an order at once.
+    /// The record without its recall. A drone on its way flies on, so that it is not left in the air, but may be given an order at once.
     #[must_use]
     pub fn recall_cancelled(&self) -> Self {
         Self {
@@ -151,12 +151,12 @@ impl Drone {
 }
 
 impl Delivery {
-    /// With the parcel on board → delivered, or failed with `reason`, and with the operator's words.
+    /// With the parcel on board → delivered, or failed with `reason`, and with the operator's note.
     ///
     /// # Errors
     /// [`TransitionError`] unless the parcel is on board.
     pub fn end(&self, ending: Ending, reason: &str, note: &Note, now: f64) -> Result<Self, TransitionError> {
-        self.need_on_board("end")?;
+        self.require_on_board("end")?;
         let ended = match ending {
             Ending::Delivered => self.arrive(now)?,
             Ending::Failed => self.fail(reason, now)?,

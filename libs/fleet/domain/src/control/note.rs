@@ -15,7 +15,7 @@ pub const NOTE_MAX_CHARS: usize = 200;
 #[schemars(inline, extend("minLength" = 1, "maxLength" = NOTE_MAX_CHARS))]
 pub struct Note(String);
 
-/// Why a text is no [`Note`].
+/// Why a text is not a valid [`Note`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum NoteError {
     /// Nothing but white space.

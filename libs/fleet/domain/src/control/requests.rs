@@ -10,7 +10,7 @@ pub use super::note::{NOTE_MAX_CHARS, Note, NoteError};
 use crate::geo::Point;
 use crate::zones::ZonesConfig;
 
-/// Most chargers that an error lists.
+/// Maximum number of chargers that an error lists.
 const LISTED_MAX: usize = 10;
 
 /// Takes a drone or the fleet out of service.
@@ -66,7 +66,7 @@ pub enum ChargerChoice {
 /// Why a [`ChargerChoice`] names no charger.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ChargerError {
-    /// None fits.
+    /// No charger matches.
     #[error("got {given}; expected one of {known}")]
     Unknown {
         /// The choice.
@@ -79,7 +79,7 @@ pub enum ChargerError {
     Ambiguous {
         /// The choice.
         given: String,
-        /// How many fit.
+        /// The number of matches.
         count: usize,
     },
 }
@@ -88,7 +88,7 @@ impl ChargerChoice {
     /// The position of this charger in `zones`.
     ///
     /// # Errors
-    /// [`ChargerError`] unless exactly one charger fits.
+    /// [`ChargerError`] unless exactly one charger matches.
     pub fn find(&self, zones: &ZonesConfig) -> Result<Point, ChargerError> {
         let chargers = named_chargers(zones);
         let fits = |(name, at): &&(Option<&str>, Point)| match self {

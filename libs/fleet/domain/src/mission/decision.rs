@@ -1,4 +1,4 @@
-//! What the rule has decided, where the drone flies for it, and the record that follows from it.
+//! The result of the mission rule: a drone's task, where it flies for that, and its next record.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use crate::geo::{Plane, Point};
 use crate::no_fly::CLEARANCE_KM;
 use crate::zones::ZonesConfig;
 
-/// What a drone is to do, unless its trouble stops it.
+/// What a drone is to do, unless a [`Trouble`] prevents it.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) enum Task {
     Stay,
@@ -56,7 +56,7 @@ pub struct Decision {
 }
 
 impl Decision {
-    /// What the drone does instead of going on; `None` if it goes on.
+    /// The interruption of the drone's mission, if any.
     #[must_use]
     pub const fn trouble(&self) -> Option<&Trouble> {
         self.trouble.as_ref()
@@ -95,7 +95,7 @@ impl Decision {
         }
         let mut next = next.as_ref().unwrap_or(drone).with_trouble(self.trouble());
         next.stranded &= !matches!(self.clearance, Clearance::Within(_));
-        // A crew comes for a drone that has to land, and an old recall must not start it in their hands.
+        // A crew collects a drone that has to land, and an old recall must not make it take off while they handle it.
         let must_land = self.action() == Some(Action::Hold) && self.stop() == Some(Reason::LowBattery);
         if must_land && next.out_of_service.is_some() {
             next.recall = None;
@@ -104,12 +104,14 @@ impl Decision {
     }
 
     fn redirected(&self, drone: &Drone) -> Option<Drone> {
-        let stands = self.clearance == Clearance::NoTakeOff;
+        let stays_on_ground = self.clearance == Clearance::NoTakeOff;
         match (self.action(), self.task) {
             _ if self.keeps_status => None,
             (_, Task::Stay) if drone.wait_at().is_some() => Some(drone.with_wait_at(None)),
-            (_, Task::Charge(at)) if stands => self.sent_to(at, drone),
-            (_, Task::Stay) if stands && drone.is_sent_to_charge() => Some(interrupted(drone, DroneStatus::Idle, None)),
+            (_, Task::Charge(at)) if stays_on_ground => self.sent_to(at, drone),
+            (_, Task::Stay) if stays_on_ground && drone.is_sent_to_charge() => {
+                Some(interrupted(drone, DroneStatus::Idle, None))
+            }
             (Some(Action::StayOnGround), _) => {
                 let has_task = drone.status == DroneStatus::Busy || drone.is_sent_to_charge();
                 has_task.then(|| interrupted(drone, DroneStatus::Idle, None))
@@ -127,8 +129,8 @@ impl Decision {
 
     fn sent_to(&self, charger: Point, drone: &Drone) -> Option<Drone> {
         // Without `charge_at` a drone flies to the nearest open charger anyway.
-        let is_aimed = (drone.charge_at).map_or(self.clearance == Clearance::Usual, |at| at == charger);
-        if drone.is_sent_to_charge() && is_aimed && self.trouble.is_none() {
+        let has_same_target = (drone.charge_at).map_or(self.clearance == Clearance::Usual, |at| at == charger);
+        if drone.is_sent_to_charge() && has_same_target && self.trouble.is_none() {
             return None;
         }
         let next =

@@ -58,9 +58,9 @@ impl Drone {
             before.is_on_ground(zones).then_some(before.pos)
         };
         let has_stayed = place.is_some_and(|place| self.has_stayed_at(place));
-        let level = (was_grounded && !is_evident && !has_stayed && !before.was_sent_off())
+        let level = (was_grounded && !is_evident && !has_stayed && !before.may_have_taken_off())
             .then(|| before.parked_battery().unwrap_or(before.battery).max(self.battery))
-            .filter(|pct| self.has_kept(*pct));
+            .filter(|pct| self.has_kept_battery(*pct));
         match level {
             Some(pct) => self.extra.insert(PARKED_BATTERY_FIELD.to_owned(), json!(pct)),
             None => self.extra.remove(PARKED_BATTERY_FIELD),
@@ -71,7 +71,7 @@ impl Drone {
         };
     }
 
-    /// Whether a stop holds it on the ground. Only a recall that came after the stop lifts that.
+    /// Whether an operator's stop (`out_of_service`) holds it on the ground. Only a recall that came after the stop lifts that.
     #[must_use]
     pub fn is_grounded(&self, zones: &ZonesConfig) -> bool {
         (self.out_of_service.as_ref()).is_some_and(|stop| stop.overrides(self.recall)) && self.is_on_ground(zones)
@@ -103,7 +103,7 @@ impl Drone {
     /// Whether its position or its battery shows that it is still parked.
     fn has_not_flown(&self) -> bool {
         self.parked_at().is_some_and(|at| self.has_stayed_at(at))
-            || self.parked_battery().is_some_and(|pct| self.has_kept(pct))
+            || self.parked_battery().is_some_and(|pct| self.has_kept_battery(pct))
     }
 
     fn was_told_to_land(&self) -> bool {
@@ -113,13 +113,13 @@ impl Drone {
     }
 
     /// Whether its last goal may have made it take off.
-    fn was_sent_off(&self) -> bool {
+    fn may_have_taken_off(&self) -> bool {
         self.status == DroneStatus::Busy
             || self.wait_at().is_some()
             || (self.is_sent_to_charge() && !self.is_at_its_charger())
     }
 
-    fn has_kept(&self, pct: f64) -> bool {
+    fn has_kept_battery(&self, pct: f64) -> bool {
         self.battery > pct - FLIGHT_DRAIN_PCT
     }
 

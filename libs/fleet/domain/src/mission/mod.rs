@@ -1,4 +1,4 @@
-//! The one rule for what a drone does now: go on, hold, charge first, return its parcel, or stay on the ground.
+//! The mission rule, which decides what a drone does now: continue, hold, charge first, return its parcel, or stay on the ground.
 //!
 //! [`Rule::decide`] is a pure function of a drone's record, its order and the zones in force. The dispatcher, the report API and drone-sim
 //! all follow it, so none of them needs another to keep a drone safe.
@@ -6,7 +6,7 @@
 //! - No drone is sent into a zone in force, except to land at a charger before the zone applies.
 //! - No drone takes off inside a zone that applies, or while it is stopped and not recalled.
 //! - A drone turns to a charger while it still has a reserve for the way there.
-//! - Decisions do not alternate. [`Decision::apply`] notes an interruption in the record, and resuming takes more battery than going on.
+//! - Decisions do not oscillate. [`Decision::apply`] stores an interruption in the record, and resuming takes more battery than continuing.
 //!
 //! | module | job |
 //! |---|---|
@@ -17,7 +17,7 @@
 //! | `waiting` | where an idle drone may fly to wait for orders |
 //! | `decision` | the result, and the record that follows from it |
 //! | `goal` | the result as a real drone gets it, with waypoints |
-//! | `trouble`, `record` | what a drone's record keeps of it |
+//! | `trouble`, `record` | an interruption and its reason, as stored in a drone's record |
 
 mod decision;
 mod goal;

@@ -1,4 +1,4 @@
-//! The fields of a drone's record that the rule keeps. They are in [`Drone::extra`], which every released program preserves.
+//! The fields of a drone's record that the mission rule maintains. They are in [`Drone::extra`], which every released program preserves.
 
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -7,7 +7,7 @@ use super::trouble::{Action, DIVERSIONS_FIELD, Reason, TROUBLE_FIELD, Trouble};
 use crate::drone::Drone;
 
 impl Drone {
-    /// What it does instead of going on; `None` while all is well.
+    /// The interruption of its mission, if any.
     #[must_use]
     pub fn trouble(&self) -> Option<Trouble> {
         Trouble::deserialize(self.extra.get(TROUBLE_FIELD)?).ok()
@@ -39,7 +39,7 @@ impl Drone {
         self.is_sent_to_charge() && self.trouble().is_some_and(is_for_zone)
     }
 
-    /// How often a low battery has turned it away with its latest parcel.
+    /// How often a low battery has diverted it to a charger with its latest parcel.
     pub(super) fn diversions(&self) -> u64 {
         self.extra.get(DIVERSIONS_FIELD).and_then(Value::as_u64).unwrap_or(0)
     }

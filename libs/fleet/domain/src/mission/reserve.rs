@@ -1,11 +1,11 @@
-//! The battery levels at which the rule changes its decision. The gaps between them keep it from alternating.
+//! The battery levels at which the mission rule changes its decision. The gaps between them keep it from oscillating.
 
 use crate::energy::EnergyModel;
 
 /// Share of the safety margin that a flight must keep. The rest absorbs rounded readings and the clearance from zones.
 const IN_FLIGHT_SHARE: f64 = 0.8;
 
-/// Share of the safety margin that is kept where turning away would save next to nothing.
+/// Share of the safety margin that is kept where diverting would save next to nothing.
 const LAST_SHARE: f64 = 0.5;
 
 /// Route lengths differ slightly from one position to the next. Even without a safety margin, that must not end a flight. Percent.
@@ -27,7 +27,7 @@ pub(super) enum Reserve {
     Last,
     /// To finish a delivery on the way to the charger.
     Detour,
-    /// To go on.
+    /// To continue a flight.
     InFlight,
     /// To start: the safety margin.
     Planned,

@@ -1,11 +1,11 @@
-//! Decides what a drone does now.
+//! The mission rule: decides from a drone's record, its order and the zones in force whether it continues or is interrupted.
 
 mod notice;
 mod stop;
 
 use super::decision::{Clearance, Decision, Task};
 use super::reserve::Reserve;
-use super::stopover::{self, Onward};
+use super::stopover::{self, NextStop};
 use super::trouble::{Action, Reason, Trouble};
 use crate::delivery::Delivery;
 use crate::drone::{Drone, DroneStatus};
@@ -62,18 +62,19 @@ impl Rule {
     #[must_use]
     pub fn is_stranded(&self, drone: &Drone, zones: &ZonesConfig, now: f64) -> bool {
         self.energy.is_stranded(drone, zones) && {
-            let case = self.case(drone, zones, now);
-            !((case.is_on_ground || case.is_landing()) && case.pad().is_some()) && case.shelter().is_none()
+            let situation = self.situation(drone, zones, now);
+            !((situation.is_on_ground || situation.is_landing()) && situation.charger_here().is_some())
+                && situation.shelter().is_none()
         }
     }
 
-    fn case<'a>(&'a self, drone: &'a Drone, zones: &'a ZonesConfig, now: f64) -> Case<'a> {
-        Case {
+    fn situation<'a>(&'a self, drone: &'a Drone, zones: &'a ZonesConfig, now: f64) -> Situation<'a> {
+        Situation {
             rule: self,
             drone,
             zones,
             now,
-            before: drone.trouble(),
+            previous: drone.trouble(),
             is_on_ground: drone.is_on_ground(zones),
         }
     }
@@ -81,13 +82,13 @@ impl Rule {
     /// What `drone` does at `now`, Unix seconds. `order` is the record of its [`Drone::order_id`], and `zones` has the zones in force.
     #[must_use]
     pub fn decide(&self, drone: &Drone, order: Option<&Delivery>, zones: &ZonesConfig, now: f64) -> Decision {
-        let order = order.filter(|order| is_bound(drone, order));
-        let case = self.case(drone, zones, now);
+        let order = order.filter(|order| is_mission_of(drone, order));
+        let situation = self.situation(drone, zones, now);
         let Choice {
             task,
             mut trouble,
             clearance,
-        } = case.choose(order);
+        } = situation.choose(order);
         let parcel = order.filter(|order| order.is_on_board());
         if let (Some(trouble), Some(parcel)) = (&mut trouble, parcel) {
             trouble.delivery_id = Some(parcel.id.clone());
@@ -98,11 +99,12 @@ impl Rule {
             trouble,
             clearance,
             delivery_id: served.map(|order| order.id.clone()),
-            arrived: case.is_at(task),
-            is_on_ground: case.is_on_ground,
+            arrived: situation.is_at(task),
+            is_on_ground: situation.is_on_ground,
             range_km: (drone.self_reporting && self.energy.battery_per_km > 0.0)
                 .then(|| drone.battery / self.energy.battery_per_km),
-            keeps_status: drone.status == DroneStatus::Lost || order.is_some_and(|order| case.has_done_step(order)),
+            keeps_status: drone.status == DroneStatus::Lost
+                || order.is_some_and(|order| situation.has_done_step(order)),
         }
     }
 }
@@ -114,7 +116,7 @@ pub fn is_in_closed_airspace(pos: Point, zones: &ZonesConfig, now: f64) -> bool 
 }
 
 /// Whether `order` is the mission of `drone`. The two records change one after the other, and until they agree there is none.
-fn is_bound(drone: &Drone, order: &Delivery) -> bool {
+fn is_mission_of(drone: &Drone, order: &Delivery) -> bool {
     let has_it = match drone.status {
         DroneStatus::Busy => drone.current_delivery.as_ref() == Some(&order.id),
         DroneStatus::Lost => false,
@@ -138,7 +140,7 @@ struct Choice {
 }
 
 impl Choice {
-    const fn go_on(task: Task) -> Self {
+    const fn proceed(task: Task) -> Self {
         Self {
             task,
             trouble: None,
@@ -146,7 +148,7 @@ impl Choice {
         }
     }
 
-    const fn instead(action: Action, reason: Reason, task: Task) -> Self {
+    const fn interrupt(action: Action, reason: Reason, task: Task) -> Self {
         Self {
             task,
             trouble: Some(Trouble::new(action, reason)),
@@ -162,38 +164,38 @@ impl Choice {
     }
 
     const fn charge_first(reason: Reason, charger: Point) -> Self {
-        Self::instead(Action::ChargeFirst, reason, Task::Charge(charger))
+        Self::interrupt(Action::ChargeFirst, reason, Task::Charge(charger))
     }
 }
 
 /// The nearest open charger.
 #[derive(Clone, Copy)]
-struct Home {
+struct NearestCharger {
     at: Point,
     km: f64,
 }
 
-/// One drone at one moment.
-struct Case<'a> {
+/// The inputs of one decision.
+struct Situation<'a> {
     rule: &'a Rule,
     drone: &'a Drone,
     zones: &'a ZonesConfig,
     now: f64,
-    /// The trouble in its record.
-    before: Option<Trouble>,
+    /// The interruption that an earlier decision stored in its record.
+    previous: Option<Trouble>,
     is_on_ground: bool,
 }
 
-impl Case<'_> {
+impl Situation<'_> {
     fn choose(&self, order: Option<&Delivery>) -> Choice {
         let task = order.map_or(Task::Stay, task_of);
         // Unloading needs no take-off.
         let unloads = matches!(task, Task::Deliver(_)) && self.is_at(task);
         if self.is_on_ground && is_in_closed_airspace(self.drone.pos, self.zones, self.now) {
             return if unloads {
-                Choice::go_on(task)
+                Choice::proceed(task)
             } else {
-                Choice::instead(Action::StayOnGround, Reason::NoFlyZone, task)
+                Choice::interrupt(Action::StayOnGround, Reason::NoFlyZone, task)
             };
         }
         let mut choice = match order {
@@ -202,7 +204,7 @@ impl Case<'_> {
             None => self.without_order(),
         };
         // A returned parcel is on board until an operator puts the drone back into service.
-        if order.is_none() && self.did(Action::ReturnParcel) && self.drone.is_out_by_itself() {
+        if order.is_none() && self.previous_action_is(Action::ReturnParcel) && self.drone.is_out_by_itself() {
             choice
                 .trouble
                 .get_or_insert(Trouble::new(Action::ReturnParcel, Reason::OutOfRange));
@@ -221,85 +223,93 @@ impl Case<'_> {
     fn without_task(&self) -> Choice {
         let wait_at = self.drone.wait_at();
         if let Some(place) = wait_at.filter(|place| self.drone.may_wait_at(*place, self.zones, self.rule.energy)) {
-            return Choice::go_on(Task::WaitAt(place));
+            return Choice::proceed(Task::WaitAt(place));
         }
         if self.is_on_ground {
             // Without its trouble it would be sent to charge again.
-            let obstacle = self.did(Action::StayOnGround).then(|| self.home().err()).flatten();
-            return obstacle.map_or(Choice::go_on(Task::Stay), |reason| self.stop(reason, Task::Stay));
+            let obstacle = self
+                .previous_action_is(Action::StayOnGround)
+                .then(|| self.nearest_charger().err())
+                .flatten();
+            return obstacle.map_or(Choice::proceed(Task::Stay), |reason| self.stop(reason, Task::Stay));
         }
-        match self.home() {
-            Ok(home) if !self.has(Reserve::InFlight, home.km) => Choice::charge_first(Reason::LowBattery, home.at),
+        match self.nearest_charger() {
+            Ok(nearest) if !self.has_battery(Reserve::InFlight, nearest.km) => {
+                Choice::charge_first(Reason::LowBattery, nearest.at)
+            }
             // A flight that is called off does not end in the air.
-            Ok(home) if wait_at.is_some_and(|place| !self.drone.is_cleared_for(place, self.zones)) => {
-                Choice::go_on(Task::Charge(home.at))
+            Ok(nearest) if wait_at.is_some_and(|place| !self.drone.is_cleared_for(place, self.zones)) => {
+                Choice::proceed(Task::Charge(nearest.at))
             }
             // A busy drone only waits for its order's record.
-            Ok(home) if !self.may_hover(home) && self.drone.status != DroneStatus::Busy => {
-                Choice::go_on(Task::Charge(home.at))
+            Ok(nearest) if !self.may_hover(nearest) && self.drone.status != DroneStatus::Busy => {
+                Choice::proceed(Task::Charge(nearest.at))
             }
             // Any other hold would keep a drone in the air that lands when it has no task.
             Err(reason) if self.drone.landed() == Some(false) && self.must_land(reason) => {
                 self.stop(reason, Task::Charge(self.drone.charge_target(self.zones)))
             }
             _ if is_in_closed_airspace(self.drone.pos, self.zones, self.now) => {
-                Choice::instead(Action::Hold, Reason::NoFlyZone, Task::Stay)
+                Choice::interrupt(Action::Hold, Reason::NoFlyZone, Task::Stay)
             }
-            _ => Choice::go_on(Task::Stay),
+            _ => Choice::proceed(Task::Stay),
         }
     }
 
     fn sent_to_charge(&self) -> Choice {
-        let charger = match self.charger().map_or_else(|| self.home().map(|home| home.at), Ok) {
+        let charger = match self
+            .assigned_charger()
+            .map_or_else(|| self.nearest_charger().map(|nearest| nearest.at), Ok)
+        {
             Ok(charger) => charger,
             Err(reason) => return self.stop(reason, Task::Charge(self.drone.charge_target(self.zones))),
         };
         let is_too_far = |at: Point| at != charger && self.km_to_charger(at).is_finite();
         let is_there = self.drone.pos.is_at_charge(charger);
-        let hovers_low = self.drone.landed() == Some(false) && !self.has(Reserve::Ample, 0.0);
-        match &self.before {
+        let hovers_low = self.drone.landed() == Some(false) && !self.has_battery(Reserve::Ample, 0.0);
+        match &self.previous {
             // It has nowhere better to go, but an operator must know that it does not land.
             _ if is_there && hovers_low => Choice::charge_first(Reason::LowBattery, charger),
-            _ if is_there => Choice::go_on(Task::Charge(charger)),
+            _ if is_there => Choice::proceed(Task::Charge(charger)),
             _ if self.drone.charge_at.is_some_and(is_too_far) => Choice::charge_first(Reason::LowBattery, charger),
-            Some(before) if before.action == Action::ChargeFirst => Choice::charge_first(before.reason, charger),
-            _ => Choice::go_on(Task::Charge(charger)),
+            Some(previous) if previous.action == Action::ChargeFirst => Choice::charge_first(previous.reason, charger),
+            _ => Choice::proceed(Task::Charge(charger)),
         }
     }
 
     fn with_order(&self, order: &Delivery, unloads: bool) -> Choice {
         let task = task_of(order);
         let rest = self.rest_km(order, unloads);
-        let is_diverted =
-            self.drone.status != DroneStatus::Busy || self.did(Action::ChargeFirst) && self.has_done_step(order);
-        let lasts = |km| {
+        let is_diverted = self.drone.status != DroneStatus::Busy
+            || self.previous_action_is(Action::ChargeFirst) && self.has_done_step(order);
+        let is_enough = |km| {
             if is_diverted {
                 self.may_resume(km)
             } else {
-                self.has(Reserve::InFlight, km)
+                self.has_battery(Reserve::InFlight, km)
             }
         };
-        if rest.is_ok_and(lasts) {
-            return Choice::go_on(task);
+        if rest.is_ok_and(is_enough) {
+            return Choice::proceed(task);
         }
         if !(unloads && self.is_on_ground)
             && let Some(choice) = self.before_closure(Some(order))
         {
             return choice;
         }
-        let home = match self.home() {
-            Ok(home) => home,
-            Err(_) if unloads || self.can_land_at_destination(order) => return Choice::go_on(task),
-            Err(_) if rest.is_ok() && self.simulates_former_city() => return Choice::go_on(task),
+        let nearest = match self.nearest_charger() {
+            Ok(nearest) => nearest,
+            Err(_) if unloads || self.can_land_at_destination(order) => return Choice::proceed(task),
+            Err(_) if rest.is_ok() && self.simulates_former_city() => return Choice::proceed(task),
             Err(reason) if reason == Reason::LowBattery || self.is_on_ground => return self.stop(reason, task),
             Err(reason) => return self.stop(rest.err().unwrap_or(reason), task),
         };
         match rest {
-            Err(reason) if !is_diverted && self.may_hover(home) => Choice::instead(Action::Hold, reason, task),
-            Err(reason) => Choice::charge_first(reason, self.charger().unwrap_or(home.at)),
-            Ok(km) if !is_diverted && self.finishes_leg(order, km, home) => Choice::go_on(task),
-            Ok(_) if order.is_on_board() => self.stop_over(order, home),
-            Ok(_) => Choice::charge_first(Reason::LowBattery, home.at),
+            Err(reason) if !is_diverted && self.may_hover(nearest) => Choice::interrupt(Action::Hold, reason, task),
+            Err(reason) => Choice::charge_first(reason, self.assigned_charger().unwrap_or(nearest.at)),
+            Ok(km) if !is_diverted && self.finishes_leg(order, km, nearest) => Choice::proceed(task),
+            Ok(_) if order.is_on_board() => self.stop_over(order, nearest),
+            Ok(_) => Choice::charge_first(Reason::LowBattery, nearest.at),
         }
     }
 
@@ -320,9 +330,9 @@ impl Case<'_> {
     }
 
     /// Whether a drone that is short of battery for the `rest_km` of its mission still does its next step before it charges.
-    fn finishes_leg(&self, order: &Delivery, rest_km: f64, home: Home) -> bool {
+    fn finishes_leg(&self, order: &Delivery, rest_km: f64, nearest: NearestCharger) -> bool {
         if order.is_on_board() {
-            return rest_km <= home.km + ON_THE_WAY_KM && self.has(Reserve::Detour, rest_km);
+            return rest_km <= nearest.km + ON_THE_WAY_KM && self.has_battery(Reserve::Detour, rest_km);
         }
         // Every drone would give back an order at the limit of the range, so this one fetches the parcel and charges with it.
         self.zones
@@ -331,7 +341,7 @@ impl Case<'_> {
                 let best_km = mission_km(start, order.origin, order.destination, self.zones);
                 Reserve::Ample.needed_pct(best_km, self.rule.energy) > FULL_PCT
                     && self.rule.energy.feasible(FULL_PCT, best_km)
-                    && self.has(
+                    && self.has_battery(
                         Reserve::Ample,
                         self.zones.way_km(self.drone.pos, order.origin) + start_km,
                     )
@@ -340,7 +350,7 @@ impl Case<'_> {
 
     /// Without any charger in reach, the destination is a better place to come down than the open city.
     fn can_land_at_destination(&self, order: &Delivery) -> bool {
-        let reserve = if self.before.is_some() {
+        let reserve = if self.previous.is_some() {
             Reserve::Ample
         } else {
             Reserve::Last
@@ -348,7 +358,7 @@ impl Case<'_> {
         order.is_on_board()
             && !self.drone.at_charge
             && self.zones.no_fly.zone_of(order.destination).is_none()
-            && self.has(reserve, self.zones.way_km(self.drone.pos, order.destination))
+            && self.has_battery(reserve, self.zones.way_km(self.drone.pos, order.destination))
     }
 
     /// Whether a change of the city has left a simulated drone behind. It finishes its order, and drone-sim then relocates it.
@@ -356,27 +366,27 @@ impl Case<'_> {
         self.drone.is_of_simulator() && !self.zones.bounds.contains(self.drone.pos)
     }
 
-    /// The way on for a parcel that the battery does not take to its destination.
-    fn stop_over(&self, order: &Delivery, home: Home) -> Choice {
-        let kept = self.charger();
-        let refuge = kept.unwrap_or(home.at);
-        let give_up = Choice::instead(Action::ReturnParcel, Reason::OutOfRange, Task::Charge(refuge));
+    /// Chooses where to charge with a parcel that the battery does not take to its destination, or returns the parcel.
+    fn stop_over(&self, order: &Delivery, nearest: NearestCharger) -> Choice {
+        let assigned = self.assigned_charger();
+        let fallback = assigned.unwrap_or(nearest.at);
+        let give_up = Choice::interrupt(Action::ReturnParcel, Reason::OutOfRange, Task::Charge(fallback));
         if self.drone.diversions() >= DIVERSIONS_MAX {
             return give_up;
         }
-        let route = |at: Point| Some((at, stopover::onward(at, order, self.zones, self.rule.energy)?));
-        let first_stop = (kept.and_then(route))
+        let route = |at: Point| Some((at, stopover::next_stop(at, order, self.zones, self.rule.energy)?));
+        let first_stop = (assigned.and_then(route))
             .or_else(|| route(self.charger_ahead(order, Reserve::Ample)?))
-            .or_else(|| route(home.at))
+            .or_else(|| route(nearest.at))
             .or_else(|| route(self.charger_ahead(order, Reserve::Planned)?));
         match first_stop {
-            Some((at, Onward::Charger(next)))
+            Some((at, NextStop::Charger(next)))
                 if self.drone.pos.is_at_charge(at) && self.may_resume(self.km_to_charger(next)) =>
             {
                 Choice::charge_first(Reason::LowBattery, next)
             }
             Some((at, _)) => Choice::charge_first(Reason::LowBattery, at),
-            None if self.may_open_again(refuge, order) => Choice::charge_first(Reason::NoRoute, refuge),
+            None if self.may_open_again(fallback, order) => Choice::charge_first(Reason::NoRoute, fallback),
             None => give_up,
         }
     }
@@ -384,7 +394,8 @@ impl Case<'_> {
     /// Of the chargers that it reaches with `reserve`, the one nearest to the destination.
     fn charger_ahead(&self, order: &Delivery, reserve: Reserve) -> Option<Point> {
         let reaches = |at: &Point| {
-            self.has(reserve, self.drone.pos.distance_km(*at)) && self.has(reserve, self.km_to_charger(*at))
+            self.has_battery(reserve, self.drone.pos.distance_km(*at))
+                && self.has_battery(reserve, self.km_to_charger(*at))
         };
         let km = |at: &Point| self.zones.way_km(*at, order.destination);
         let reached = stopover::candidates(order, self.zones).into_iter().filter(reaches);
@@ -400,36 +411,36 @@ impl Case<'_> {
             no_fly: NoFly::default(),
             ..self.zones.clone()
         };
-        stopover::onward(from, order, &open, self.rule.energy).is_some()
+        stopover::next_stop(from, order, &open, self.rule.energy).is_some()
     }
 
     /// Whether it can afford to wait in the air. Inside a zone it would wait at the nearest edge, which may be cut off from all chargers.
-    fn may_hover(&self, home: Home) -> bool {
+    fn may_hover(&self, nearest: NearestCharger) -> bool {
         let pos = self.drone.pos;
         let edge = self.zones.no_fly.nearest_outside(pos);
-        let lasts = |(_, km): (Point, f64)| self.has(Reserve::Ample, pos.distance_km(edge) + km);
+        let is_enough = |(_, km): (Point, f64)| self.has_battery(Reserve::Ample, pos.distance_km(edge) + km);
         let may_leave =
-            || !self.zones.no_fly.is_exit_closed(pos, edge) && self.zones.nearest_charge(edge).is_some_and(lasts);
-        self.has(Reserve::Ample, home.km) && (edge == pos || may_leave())
+            || !self.zones.no_fly.is_exit_closed(pos, edge) && self.zones.nearest_charge(edge).is_some_and(is_enough);
+        self.has_battery(Reserve::Ample, nearest.km) && (edge == pos || may_leave())
     }
 
     /// Whether a drone that was diverted may begin a flight of `km`.
     fn may_resume(&self, km: f64) -> bool {
         let diversions = self.drone.diversions();
         let is_full = self.drone.battery >= self.rule.full_after_pct || self.drone.faults().charge_ended;
-        let is_ready = is_full || (diversions < DIVERSIONS_UNTIL_FULL && self.has(Reserve::Ample, km));
-        is_ready && diversions < DIVERSIONS_MAX && self.has(Reserve::Planned, km)
+        let is_ready = is_full || (diversions < DIVERSIONS_UNTIL_FULL && self.has_battery(Reserve::Ample, km));
+        is_ready && diversions < DIVERSIONS_MAX && self.has_battery(Reserve::Planned, km)
     }
 
     /// The charger that it was sent to, while that is open and within its reserve.
-    fn charger(&self) -> Option<Point> {
+    fn assigned_charger(&self) -> Option<Point> {
         let at = self.drone.charge_at.filter(|_| self.drone.is_sent_to_charge())?;
         let km = self.km_to_charger(at);
-        (km <= 0.0 || self.has(Reserve::InFlight, km)).then_some(at)
+        (km <= 0.0 || self.has_battery(Reserve::InFlight, km)).then_some(at)
     }
 
     /// The charger at the drone's position, unless that is closed for over a day.
-    fn pad(&self) -> Option<Point> {
+    fn charger_here(&self) -> Option<Point> {
         let here = self.zones.charge_points().filter(|at| self.drone.pos.is_at_charge(*at));
         let usable = here.filter(|at| !self.zones.no_fly.closes_for_long(*at, self.now));
         // Two chargers can be so close that it stands at both.
@@ -437,16 +448,16 @@ impl Case<'_> {
     }
 
     /// The nearest open charger, or why the drone gets to none.
-    fn home(&self) -> Result<Home, Reason> {
+    fn nearest_charger(&self) -> Result<NearestCharger, Reason> {
         let nearest = self.zones.nearest_charge(self.drone.pos);
         let (at, km) = nearest.filter(|(_, km)| km.is_finite()).ok_or(Reason::NoRoute)?;
         // A drone at a closed charger is safe, so it does not leave on its last reserve.
         let is_safe = || self.is_on_ground && self.zones.charge_points().any(|at| self.drone.pos.is_at_charge(at));
         let gets_there = self.drone.pos.is_at_charge(at)
-            || self.has(Reserve::InFlight, km) && !self.drone.stranded
+            || self.has_battery(Reserve::InFlight, km) && !self.drone.stranded
             || !is_safe() && !self.rule.energy.is_stranded(self.drone, self.zones);
         if gets_there {
-            Ok(Home { at, km })
+            Ok(NearestCharger { at, km })
         } else {
             Err(Reason::LowBattery)
         }
@@ -463,22 +474,22 @@ impl Case<'_> {
         }
     }
 
-    /// It has nowhere to fly.
+    /// The choice for a drone that has nowhere to fly.
     fn stop(&self, reason: Reason, task: Task) -> Choice {
         if self.is_on_ground {
-            return Choice::instead(Action::StayOnGround, reason, task);
+            return Choice::interrupt(Action::StayOnGround, reason, task);
         }
         let reason = if self.must_land(reason) {
             Reason::LowBattery
         } else {
             reason
         };
-        Choice::instead(Action::Hold, reason, task)
+        Choice::interrupt(Action::Hold, reason, task)
     }
 
     /// Whether a drone that gets to no charger for `reason` has to come down. A real one must not spend its last battery waiting for a route.
     fn must_land(&self, reason: Reason) -> bool {
-        reason == Reason::LowBattery || (self.drone.self_reporting && !self.has(Reserve::Ample, 0.0))
+        reason == Reason::LowBattery || (self.drone.self_reporting && !self.has_battery(Reserve::Ample, 0.0))
     }
 
     /// Whether it has loaded or unloaded the parcel, and `order` does not show that yet.
@@ -504,11 +515,11 @@ impl Case<'_> {
         }
     }
 
-    fn has(&self, reserve: Reserve, km: f64) -> bool {
+    fn has_battery(&self, reserve: Reserve, km: f64) -> bool {
         self.drone.battery >= reserve.needed_pct(km, self.rule.energy)
     }
 
-    fn did(&self, action: Action) -> bool {
-        self.before.as_ref().is_some_and(|before| before.action == action)
+    fn previous_action_is(&self, action: Action) -> bool {
+        self.previous.as_ref().is_some_and(|previous| previous.action == action)
     }
 }

@@ -1,16 +1,16 @@
-//! The chargers over which a parcel reaches its destination, with a full battery at each.
+//! Finds the chargers via which a parcel reaches a distant destination, with a full charge at each.
 
 use crate::delivery::Delivery;
 use crate::energy::{EnergyModel, FULL_PCT, START_SLACK_KM};
 use crate::geo::Point;
 use crate::zones::ZonesConfig;
 
-/// Most chargers that are considered. The search takes up to the square of this in routes, whose lengths are cached.
+/// Maximum number of chargers considered. The search takes up to the square of this in routes, whose lengths are cached.
 const CHARGERS_MAX: usize = 32;
 
 /// Where a parcel goes from a charger.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub(super) enum Onward {
+pub(super) enum NextStop {
     Destination,
     Charger(Point),
 }
@@ -25,7 +25,7 @@ pub(super) fn candidates(order: &Delivery, zones: &ZonesConfig) -> Vec<Point> {
 }
 
 /// The next stop after the charger `from`, on a route with the fewest stops; `None` if full batteries cannot deliver `order` from there.
-pub(super) fn onward(from: Point, order: &Delivery, zones: &ZonesConfig, energy: EnergyModel) -> Option<Onward> {
+pub(super) fn next_stop(from: Point, order: &Delivery, zones: &ZonesConfig, energy: EnergyModel) -> Option<NextStop> {
     let is_in_range = |km: f64| energy.feasible(FULL_PCT, START_SLACK_KM + km);
     // The straight line rules out far places without a search for the route.
     let flies = |from: Point, to: Point, further_km: f64| {
@@ -34,14 +34,14 @@ pub(super) fn onward(from: Point, order: &Delivery, zones: &ZonesConfig, energy:
     let (_, home_km) = zones.nearest_charge(order.destination)?;
     let delivers = |at: &Point| flies(*at, order.destination, home_km);
     if delivers(&from) {
-        return Some(Onward::Destination);
+        return Some(NextStop::Destination);
     }
     // A breadth-first search, backwards from the destination.
     let (mut level, mut rest): (Vec<Point>, Vec<Point>) = candidates(order, zones).into_iter().partition(delivers);
     while !level.is_empty() {
         let reached = level.iter().copied().filter(|to| flies(from, *to, 0.0));
         if let Some(next) = reached.min_by(|a, b| zones.way_km(from, *a).total_cmp(&zones.way_km(from, *b))) {
-            return Some(Onward::Charger(next));
+            return Some(NextStop::Charger(next));
         }
         (level, rest) = rest
             .into_iter()

@@ -184,7 +184,7 @@ fn a_parcel_travels_over_several_chargers() {
 }
 
 #[test]
-fn a_far_charger_that_leads_on_is_preferred_to_returning_the_parcel() {
+fn a_far_charger_with_an_onward_route_is_preferred_to_returning_the_parcel() {
     let mut flight = Flight::loaded(80.0, 50.0, &[-15.0, 36.0]);
     assert_eq!(flight.fly(1.0), [GoalAction::Charge, GoalAction::Deliver]);
 }
@@ -207,7 +207,7 @@ fn a_detour_beyond_any_battery_returns_the_parcel_unless_the_zone_will_end() {
 }
 
 #[test]
-fn a_drone_that_never_gets_there_stops_trying() {
+fn repeated_diversions_end_in_returning_the_parcel() {
     let mut flight = Flight::loaded(98.0, 23.0, &[0.0]);
     flight.fly(1.3);
     assert_eq!(flight.trouble(), Some((Action::ReturnParcel, Reason::OutOfRange)));

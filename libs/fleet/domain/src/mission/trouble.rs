@@ -1,4 +1,4 @@
-//! Why a drone does not go on, as its record states it.
+//! A *trouble*: the action that interrupts a drone's mission and its reason, as stored in the drone's record.
 
 use std::fmt;
 

@@ -1,5 +1,5 @@
-//! Ways out of an *announced* zone: one that is in force, but does not apply yet. A drone may still fly there, so leaving it is no
-//! reason to cross a zone that applies.
+//! Routes out of an *announced* zone, which routes already avoid (it is *in force*) although it does not apply yet. A drone may still fly
+//! there, so leaving it is no reason to cross a zone that applies.
 
 use super::NoFly;
 use super::fence::Routing;
@@ -8,7 +8,7 @@ use crate::geo::Point;
 use crate::way::Way;
 
 impl NoFly {
-    /// Whether two results of [`in_force`](Self::in_force) give the same ways: they are equal, and the same of their zones apply.
+    /// Whether two results of [`in_force`](Self::in_force) give the same routes: they are equal, and the same of their zones apply.
     #[must_use]
     pub fn routes_like(&self, other: &Self) -> bool {
         self == other && self.applying() == other.applying()
@@ -27,8 +27,8 @@ impl NoFly {
     pub(crate) fn is_exit_closed(&self, from: Point, exit: Point) -> bool {
         let applying = self.applying_around(from);
         applying.as_ref().and_then(Self::router).is_some_and(|router| {
-            let on_map = |point| Xy::of(&router.walls.plane, point);
-            !router.walls.is_free(on_map(from), on_map(exit))
+            let on_map = |point| Xy::of(&router.exact.plane, point);
+            !router.exact.is_free(on_map(from), on_map(exit))
         })
     }
 
@@ -38,16 +38,16 @@ impl NoFly {
             .filter(|applying| self.zone_of(point).is_some() && applying.zone_of(point).is_none())
     }
 
-    /// What replaces `way` if its exit is closed: it heads for `to` around the zones that apply, until it is outside all zones. Heading
-    /// for the nearest exit could lead in circles, because that changes on the way.
+    /// The replacement for `way` if its exit is closed: it heads for `to` around the zones that apply, until it is outside all zones. Heading for
+    /// the nearest exit could lead in circles, because that changes on the way.
     pub(super) fn around_applying(&self, routing: Routing, way: &Way, to: Point) -> Option<Way> {
         let (from, _) = way
             .pieces()
             .next()
             .filter(|(from, exit)| self.is_exit_closed(*from, *exit))?;
-        let (legal, walls) = (self.applying()?.route(routing, from, to), &self.router()?.walls);
+        let (legal, exact) = (self.applying()?.route(routing, from, to), &self.router()?.exact);
         let outside =
-            (legal.pieces().enumerate()).find_map(|(passed, (a, b))| Some((passed, *walls.free_places(a, b).first()?)));
+            (legal.pieces().enumerate()).find_map(|(passed, (a, b))| Some((passed, *exact.free_places(a, b).first()?)));
         let Some((passed, place)) = outside else {
             return Some(legal);
         };

@@ -1,4 +1,4 @@
-//! A polygon of any size with an index of its edges: what is inside, and what crosses it.
+//! A polygon of any size with an index of its edges, for containment and crossing tests.
 
 use super::geometry::{EPS_KM, Xy, nearest_on};
 use super::index::{Index, Rect};
@@ -8,12 +8,12 @@ const RUN_EDGES: usize = 12;
 
 /// Consecutive edges of a ring.
 #[derive(Debug)]
-pub(super) struct Run {
+pub(super) struct EdgeRun {
     corners: Vec<Xy>,
     is_hole: bool,
 }
 
-impl Run {
+impl EdgeRun {
     pub(super) fn edges(&self) -> impl Iterator<Item = (Xy, Xy)> + '_ {
         self.corners.windows(2).map(|pair| (pair[0], pair[1]))
     }
@@ -42,7 +42,7 @@ pub(super) struct Area {
     pub(super) rings: Vec<Vec<Xy>>,
     pub(super) holes: Vec<Vec<Xy>>,
     pub(super) rect: Rect,
-    runs: Vec<Run>,
+    runs: Vec<EdgeRun>,
     index: Index,
 }
 
@@ -53,10 +53,10 @@ impl Area {
         for (rings, is_hole) in [(&rings, false), (&holes, true)] {
             for ring in rings {
                 let corners = pieces(ring, RUN_EDGES).map(<[Xy]>::to_vec);
-                runs.extend(corners.map(|corners| Run { corners, is_hole }));
+                runs.extend(corners.map(|corners| EdgeRun { corners, is_hole }));
             }
         }
-        let rect = |run: &Run| Rect::around(run.corners.iter().copied()).grown(EPS_KM);
+        let rect = |run: &EdgeRun| Rect::around(run.corners.iter().copied()).grown(EPS_KM);
         Self {
             rect: Rect::around(rings.iter().chain(&holes).flatten().copied()).grown(EPS_KM),
             index: Index::new(runs.iter().map(rect)),
@@ -67,16 +67,16 @@ impl Area {
     }
 
     pub(super) fn edges(&self) -> impl Iterator<Item = (Xy, Xy)> + '_ {
-        self.runs.iter().flat_map(Run::edges)
+        self.runs.iter().flat_map(EdgeRun::edges)
     }
 
     /// The runs that the segment from `a` to `b` may cross.
-    pub(super) fn runs_along(&self, a: Xy, b: Xy) -> impl Iterator<Item = &Run> {
+    pub(super) fn runs_along(&self, a: Xy, b: Xy) -> impl Iterator<Item = &EdgeRun> {
         self.index.along(a, b).map(|run| &self.runs[run])
     }
 
     /// A run that the segment from `a` to `b` crosses.
-    pub(super) fn crossed(&self, a: Xy, b: Xy) -> Option<&Run> {
+    pub(super) fn crossed(&self, a: Xy, b: Xy) -> Option<&EdgeRun> {
         self.runs_along(a, b).find(|run| run.is_crossed(a, b))
     }
 
@@ -91,17 +91,17 @@ impl Area {
         edges.any(|(a, b)| (p - nearest_on(a, b, p)).length() <= km)
     }
 
-    /// Whether some of it is in `rect`.
-    pub(super) fn meets(&self, rect: Rect) -> bool {
-        self.edges_near(rect).any(|(a, b)| rect.meets_segment(a, b)) || self.winds_around(rect.low)
+    /// Whether it intersects `rect`.
+    pub(super) fn intersects(&self, rect: Rect) -> bool {
+        self.edges_near(rect).any(|(a, b)| rect.intersects_segment(a, b)) || self.winds_around(rect.low)
     }
 
     fn edges_near(&self, rect: Rect) -> impl Iterator<Item = (Xy, Xy)> + '_ {
-        self.index.meeting(rect).flat_map(|run| self.runs[run].edges())
+        self.index.intersecting(rect).flat_map(|run| self.runs[run].edges())
     }
 
     fn winds_around(&self, p: Xy) -> bool {
-        if !self.rect.meets(&Rect::at(p)) {
+        if !self.rect.intersects(&Rect::at(p)) {
             return false;
         }
         let ray = Rect {
@@ -109,7 +109,7 @@ impl Area {
             high: Xy::new(self.rect.high.x, p.y),
         };
         let (mut winding, mut is_in_hole) = (0, false);
-        for run in self.index.meeting(ray).map(|run| &self.runs[run]) {
+        for run in self.index.intersecting(ray).map(|run| &self.runs[run]) {
             for (a, b) in run.edges().filter(|(a, b)| (a.y > p.y) != (b.y > p.y)) {
                 let is_upward = b.y > p.y;
                 if ((b - a).cross(p - a) > 0.0) != is_upward {

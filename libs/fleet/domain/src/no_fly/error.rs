@@ -1,4 +1,4 @@
-//! Why zones cannot be used.
+//! Validation errors of no-fly zones.
 
 use super::limits::{CORNERS_MAX, CROSSINGS_MAX, NAME_MAX_CHARS, NO_FLY_MAX, PERIODS_MAX, SPAN_MAX_DEG, VERTICES_MAX};
 use super::validity::PeriodError;
@@ -31,7 +31,7 @@ pub enum NoFlyError {
         zone: usize,
         /// Index of the vertex.
         vertex: usize,
-        /// What was given.
+        /// The given value.
         at: Point,
     },
     /// A ring that repeats one or two places.
@@ -61,7 +61,7 @@ pub enum NoFlyError {
     /// More than [`PERIODS_MAX`] periods and weekly windows in all.
     #[error("no_fly has {0} periods and weekly windows in all; expected at most {PERIODS_MAX}")]
     Periods(usize),
-    /// A time of validity that makes no sense.
+    /// An invalid period.
     #[error("no_fly[{zone}].valid[{period}].{error}")]
     Period {
         /// Index of the zone.
@@ -74,7 +74,7 @@ pub enum NoFlyError {
     /// Zones that no flat map can hold, such as one around a pole.
     #[error("no_fly spans {0:.0}° of longitude; expected at most {SPAN_MAX_DEG}°")]
     Span(f64),
-    /// Edges so tangled that merging the zones would take minutes.
+    /// So many crossing edges that merging the zones would take minutes.
     #[error(
         "no_fly[{zone}] and the zones before it have too many edges that cross or run side by side; expected at most {CROSSINGS_MAX} \
          crossings, and the corners of each ring in order"
@@ -94,7 +94,7 @@ pub enum NoFlyError {
         zone: usize,
         /// Index of the vertex.
         vertex: usize,
-        /// What was given.
+        /// The given value.
         at: Point,
     },
     /// A zone entirely outside the served area.
@@ -118,7 +118,7 @@ pub enum NoFlyError {
         zone: usize,
         /// Index of the vertex.
         vertex: usize,
-        /// What was given.
+        /// The given value.
         got: String,
     },
 }

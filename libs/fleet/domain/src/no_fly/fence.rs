@@ -8,9 +8,9 @@ use geo::{BooleanOps, Buffer, LineString, MultiPolygon, Polygon, unary_union};
 
 use super::check::bounds_of;
 use super::error::NoFlyError;
-use super::lengths::Lengths;
+use super::exact::ExactZones;
+use super::lengths::LengthCache;
 use super::router::Router;
-use super::walls::Walls;
 use super::zone::NoFlyZone;
 use crate::geo::{Bounds, Plane, Point, lon_near};
 use crate::way::Way;
@@ -38,7 +38,7 @@ pub(super) struct Fence {
 #[derive(Debug)]
 struct Surroundings {
     zone: NoFlyZone,
-    walls: Walls,
+    exact: ExactZones,
 }
 
 impl Fence {
@@ -57,12 +57,12 @@ impl Fence {
 
     /// Checks that the parts fit on one map, and can be merged in reasonable time.
     pub(super) fn check(&self) -> Result<(), NoFlyError> {
-        Walls::new(&self.parts).check()
+        ExactZones::new(&self.parts).check()
     }
 
     /// Whether `point` is inside, or on the edge.
     pub(super) fn contains(&self, point: Point) -> bool {
-        self.vicinity.contains(point) && !self.surroundings().walls.is_inside(point)
+        self.vicinity.contains(point) && !self.surroundings().exact.is_inside(point)
     }
 
     fn surroundings(&self) -> &Surroundings {
@@ -71,8 +71,8 @@ impl Fence {
                 holes: merged_rings(&self.parts, &Plane::around(self.vicinity.center())),
                 ..rectangle(grown(self.vicinity, SURROUNDINGS_DEG / 2.0))
             };
-            let walls = Walls::new(std::slice::from_ref(&zone));
-            Surroundings { zone, walls }
+            let exact = ExactZones::new(std::slice::from_ref(&zone));
+            Surroundings { zone, exact }
         })
     }
 
@@ -96,7 +96,7 @@ pub(super) type Routing = fn(&Router, Point, Point) -> Way;
 /// Routes inside a fence and around one set of zones.
 pub(super) struct FencedRouter {
     pub(super) fence: Arc<Fence>,
-    pub(super) lengths: Lengths,
+    pub(super) lengths: LengthCache,
     inside: OnceLock<Router>,
 }
 
@@ -104,7 +104,7 @@ impl FencedRouter {
     pub(super) fn new(fence: Arc<Fence>) -> Self {
         Self {
             fence,
-            lengths: Lengths::default(),
+            lengths: LengthCache::default(),
             inside: OnceLock::new(),
         }
     }
@@ -116,7 +116,7 @@ impl FencedRouter {
             .get_or_init(|| Router::new(&[zones, surroundings()].concat()))
     }
 
-    /// The way between two places. `unfenced` routes around `zones` alone, and is `None` without any.
+    /// The route between two places. `unfenced` routes around `zones` alone, and is `None` without any.
     ///
     /// Zones come before the fence: a drone leaves a zone by the nearest edge even if that is outside, and returns around the zones.
     pub(super) fn way(
@@ -135,7 +135,7 @@ impl FencedRouter {
         let is_dead_end = |back: &Way| {
             let mut places = back
                 .pieces()
-                .flat_map(|(a, b)| self.inside(zones).walls.free_places(a, b));
+                .flat_map(|(a, b)| self.inside(zones).exact.free_places(a, b));
             let first_inside = places.find(|place| fence.contains(*place));
             first_inside.is_some_and(|place| inside_from(place).is_none())
         };
@@ -151,7 +151,7 @@ impl FencedRouter {
         } else {
             let start = fence.clamp(exit);
             let by_nearest_border = inside_from(start).and_then(|onward| returning(onward.bends()));
-            // A part that is cut off may lie in front of the one that leads on.
+            // A part that is cut off may lie in front of the one that connects to the goal.
             by_nearest_border.or_else(|| {
                 let entries = self.inside(zones).hole_edges(start).into_iter();
                 let ways = entries.filter_map(|entry| returning(&[&[entry], inside_from(entry)?.bends()].concat()));

@@ -1,4 +1,4 @@
-//! Ways round a few simple zones that are apart from one another. They touch the zones' edges, and are exactly the shortest.
+//! Routes around a few simple zones that are apart from one another. They touch the zones' edges, and are exactly the shortest.
 
 use std::sync::OnceLock;
 
@@ -9,21 +9,21 @@ use super::zone::{NoFlyZone, without_repeats};
 use crate::geo::{Plane, Point};
 use crate::way::Way;
 
-/// Most zones, and most corners in all. The ways between all corners take time in the third power of their number.
+/// Maximum number of zones, and of corners in all. The routes between all corners take cubic time.
 const ZONES_MAX: usize = 32;
 const CORNERS_MAX: usize = 256;
 
 /// The zones on their map.
 #[derive(Debug)]
-pub(super) struct Few {
+pub(super) struct FewZones {
     pub(super) map: Map,
     /// Computed when something is in the way for the first time.
     graph: OnceLock<Graph>,
 }
 
-impl Few {
-    /// `None` unless the zones are few, simple polygons without holes, and [`APART_KM`] apart. Zones with a name come from a city's files,
-    /// against which others audit flights, so ways must keep off their edges.
+impl FewZones {
+    /// `None` unless the zones are few, simple polygons without holes, and [`APART_KM`] apart. Zones with a name come from a city's files, against
+    /// which others audit flights, so routes must keep off their edges.
     pub(super) fn new(zones: &[NoFlyZone]) -> Option<Self> {
         if zones.len() > ZONES_MAX || zones.iter().any(|zone| !zone.holes.is_empty() || zone.name.is_some()) {
             return None;
@@ -80,7 +80,7 @@ impl Few {
         leave_km + between_km + enter_km
     }
 
-    /// Where a way from `from` to `to` leaves the zone that `from` is in, and enters the one that `to` is in.
+    /// Where a route from `from` to `to` leaves the zone that `from` is in, and enters the one that `to` is in.
     fn gates(&self, from: Point, to: Point) -> (Option<Point>, Option<Point>) {
         let plane = &self.map.plane;
         let (a, b) = (Xy::of(plane, from), Xy::of(plane, to));
@@ -100,8 +100,7 @@ impl Few {
         self.map.polygons[zone].nearest_edge(at).point(&self.map.plane)
     }
 
-    /// The route round the zones. The two ends must both be outside all zones, or in the same zone. `None` means that the drone flies
-    /// straight.
+    /// The route around the zones. The two ends must both be outside all zones, or in the same zone. `None` means that the drone flies straight.
     fn route(&self, from: Point, to: Point) -> Option<visibility::Route> {
         let plane = &self.map.plane;
         let (a, b) = (Xy::of(plane, from), Xy::of(plane, to));

@@ -1,14 +1,14 @@
-//! All zones as obstacles with one margin.
+//! All zones as obstacles for the route search: *grown* (buffered) by one margin, and merged where they then overlap.
 //!
-//! Zones are grown in groups of neighbours, when a way first comes near. A national file therefore costs only where drones fly.
+//! Zones are grown in groups of neighbours, when a route first comes near. A national file therefore costs only where drones fly.
 
 use std::sync::{Arc, OnceLock};
 
+use super::exact::ExactZones;
 use super::geometry::{EPS_KM, Xy};
 use super::index::{Index, Rect, groups};
 use super::obstacle::Obstacle;
 use super::outline::Margin;
-use super::walls::Walls;
 
 /// A group with more corners than this takes long enough to be grown ahead of time.
 const SLOW_CORNERS: usize = 2_000;
@@ -26,18 +26,18 @@ struct Grown {
     index: Index,
 }
 
-/// The obstacles, found by place.
+/// The obstacles, with a spatial index.
 #[derive(Debug)]
-pub(super) struct Field {
-    pub(super) walls: Arc<Walls>,
+pub(super) struct ObstacleField {
+    pub(super) exact: Arc<ExactZones>,
     pub(super) margin: Margin,
     groups: Vec<Group>,
     index: Index,
 }
 
-impl Field {
-    pub(super) fn new(walls: Arc<Walls>, margin: Margin) -> Self {
-        let rects: Vec<Rect> = (walls.areas.iter().map(|area| area.rect.grown(margin.reach_km()))).collect();
+impl ObstacleField {
+    pub(super) fn new(exact: Arc<ExactZones>, margin: Margin) -> Self {
+        let rects: Vec<Rect> = (exact.areas.iter().map(|area| area.rect.grown(margin.reach_km()))).collect();
         let groups = groups(&rects);
         let rect = |zones: &Vec<usize>| Rect::around(zones.iter().flat_map(|zone| rects[*zone].corners()));
         let index = Index::new(groups.iter().map(rect));
@@ -47,7 +47,7 @@ impl Field {
         };
         Self {
             groups: groups.into_iter().map(group).collect(),
-            walls,
+            exact,
             margin,
             index,
         }
@@ -56,7 +56,7 @@ impl Field {
     /// Grows the groups that take long.
     pub(super) fn prepare(&self) {
         for (number, group) in self.groups.iter().enumerate() {
-            let corners = group.zones.iter().map(|zone| self.walls.areas[*zone].edges().count());
+            let corners = group.zones.iter().map(|zone| self.exact.areas[*zone].edges().count());
             if corners.sum::<usize>() > SLOW_CORNERS {
                 self.grown(number);
             }
@@ -72,13 +72,13 @@ impl Field {
         })
     }
 
-    /// The obstacle whose core holds `p`, or has it on its edge.
-    pub(super) fn holding(&self, p: Xy) -> Option<&Obstacle> {
+    /// The obstacle whose core contains `p`, or has it on its edge.
+    pub(super) fn containing(&self, p: Xy) -> Option<&Obstacle> {
         let spot = Rect::at(p).grown(2.0 * EPS_KM);
-        self.index.meeting(spot).find_map(|group| {
+        self.index.intersecting(spot).find_map(|group| {
             let Grown { obstacles, index } = self.grown(group);
-            let mut near = index.meeting(spot).map(|obstacle| &obstacles[obstacle]);
-            near.find(|obstacle| obstacle.core.meets(spot))
+            let mut near = index.intersecting(spot).map(|obstacle| &obstacles[obstacle]);
+            near.find(|obstacle| obstacle.core.intersects(spot))
         })
     }
 
@@ -87,13 +87,13 @@ impl Field {
         group.grown.get_or_init(|| {
             let outlines = self
                 .margin
-                .outlines(group.zones.iter().map(|zone| &self.walls.areas[*zone]));
+                .outlines(group.zones.iter().map(|zone| &self.exact.areas[*zone]));
             let index = Index::new(outlines.iter().map(Obstacle::rect_of));
             let obstacle = |outline| {
                 let rect = Obstacle::rect_of(&outline);
-                let is_crowded =
-                    index.meeting(rect).nth(1).is_some() || self.index.meeting(rect).any(|other| other != number);
-                Obstacle::new(&self.walls.plane, outline, &self.margin, is_crowded)
+                let has_neighbours = index.intersecting(rect).nth(1).is_some()
+                    || self.index.intersecting(rect).any(|other| other != number);
+                Obstacle::new(&self.exact.plane, outline, &self.margin, has_neighbours)
             };
             let obstacles = outlines.into_iter().map(obstacle).collect();
             Grown { obstacles, index }

@@ -10,10 +10,10 @@ use crate::geo::{Plane, Point};
 /// How deep in a zone still counts as its edge: a millimetre.
 pub(super) const EPS_KM: f64 = 1e-6;
 
-/// Most corners of a [`Polygon`].
+/// Maximum number of corners of a [`Polygon`].
 pub(super) const POLYGON_MAX: usize = 64;
 
-/// A place on the map, or the way between two, km.
+/// A point or vector on the map, km.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) struct Xy {
     pub(super) x: f64,
@@ -185,7 +185,7 @@ impl Polygon {
         is_inside && self.edges().all(is_deep)
     }
 
-    /// Whether the straight way from `a` to `b` goes through the inside.
+    /// Whether the straight line from `a` to `b` goes through the inside.
     pub(super) fn blocks(&self, a: Xy, b: Xy) -> bool {
         if a.x.max(b.x) <= self.low.x
             || a.x.min(b.x) >= self.high.x
@@ -199,7 +199,7 @@ impl Polygon {
         if length <= EPS_KM {
             return self.contains(a);
         }
-        // If the bounding box lies on one side of the way, so does the polygon.
+        // If the bounding box lies on one side of the segment, so does the polygon.
         let (middle, half) = ((self.low + self.high) * 0.5, (self.high - self.low) * 0.5);
         let reach = along.x.abs() * half.y + along.y.abs() * half.x;
         if along.cross(middle - a).abs() - reach >= -EPS_KM * length {
@@ -212,7 +212,7 @@ impl Polygon {
             *side_km = along.cross(*corner - a) / length;
             (least, most) = (least.min(*side_km), most.max(*side_km));
         }
-        // All corners are on one side of the way, or touch it.
+        // All corners are on one side of the segment, or touch it.
         if least >= -EPS_KM || most <= EPS_KM {
             return false;
         }
@@ -222,7 +222,8 @@ impl Polygon {
     /// Whether the segment from `a` to `a + along` passes through the interior. `sides` holds each corner's signed distance to the left of
     /// it, in km.
     fn goes_inside(&self, (a, along): (Xy, Xy), sides: &[f64]) -> bool {
-        // Where the way meets the edge it may change between in and out; between two such places it does not. An edge is met once, or at both ends.
+        // Where the segment meets the edge it may change between in and out; between two such places it does not. An edge is met once, or at both
+        // ends.
         let mut cuts = [0.0; 2 + 2 * POLYGON_MAX];
         cuts[1] = 1.0;
         let mut count = 2;
@@ -259,7 +260,7 @@ pub(super) fn edges(corners: &[Xy]) -> impl Iterator<Item = (Xy, Xy)> + '_ {
 #[cfg(test)]
 impl Polygon {
     /// As [`Self::blocks`].
-    pub(super) fn blocks_plainly(&self, a: Xy, b: Xy) -> bool {
+    pub(super) fn blocks_naive(&self, a: Xy, b: Xy) -> bool {
         let along = b - a;
         let length = along.length();
         if length <= EPS_KM {

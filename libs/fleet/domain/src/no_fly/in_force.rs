@@ -1,21 +1,21 @@
-//! Which zones are in force, with a cache by the set of them.
+//! A cache of the subsets of zones that were recently in force, so that their routers are built once.
 
 use std::sync::{Mutex, PoisonError};
 
 use super::zone::NoFlyZone;
 
-/// Most sets that are kept. Each holds its own outlines and cached lengths.
+/// Maximum number of sets kept. Each holds its own outlines and cached lengths.
 const SETS_MAX: usize = 6;
 
-/// What was built for the sets of zones that were in force lately.
-pub(super) struct InForce<T> {
+/// An LRU cache of one value for each subset of the zones.
+pub(super) struct SubsetCache<T> {
     /// The zones that do not always apply.
     timed: Vec<usize>,
-    /// By the zones that are left out; the most recently used last.
+    /// Keyed by the zones that are left out; the most recently used last.
     sets: Mutex<Vec<(Vec<usize>, T)>>,
 }
 
-impl<T: Clone> InForce<T> {
+impl<T: Clone> SubsetCache<T> {
     pub(super) fn new(zones: &[NoFlyZone]) -> Self {
         Self {
             timed: (0..zones.len()).filter(|zone| !zones[*zone].valid.is_empty()).collect(),
@@ -28,14 +28,14 @@ impl<T: Clone> InForce<T> {
         &self.timed
     }
 
-    /// What `build` makes of the indices of the zones that always apply, and of the others that count. `None` if all do.
+    /// The result of `build` for the indices of the zones that always apply or pass `is_included`. `None` if that is all zones.
     pub(super) fn subset(
         &self,
         zones: &[NoFlyZone],
-        counts: impl Fn(&NoFlyZone) -> bool,
+        is_included: impl Fn(&NoFlyZone) -> bool,
         build: impl FnOnce(&[usize]) -> T,
     ) -> Option<T> {
-        let is_left_out = |zone: &usize| !counts(&zones[*zone]);
+        let is_left_out = |zone: &usize| !is_included(&zones[*zone]);
         let left_out: Vec<usize> = self.timed.iter().copied().filter(is_left_out).collect();
         if left_out.is_empty() {
             return None;

@@ -1,4 +1,4 @@
-//! Finds things on the map by the rectangles around them, with an R-tree.
+//! A spatial index: an R-tree of bounding rectangles.
 
 use rstar::{AABB, RTree, RTreeObject, SelectionFunction};
 
@@ -16,7 +16,7 @@ impl Rect {
         Self { low: p, high: p }
     }
 
-    /// The smallest one around `places`. Without any, it meets nothing.
+    /// The smallest one around `places`. Without any, it intersects nothing.
     pub(super) fn around(places: impl IntoIterator<Item = Xy>) -> Self {
         let far = Xy::new(f64::INFINITY, f64::INFINITY);
         let nothing = Self {
@@ -41,15 +41,15 @@ impl Rect {
         [low, Xy::new(high.x, low.y), high, Xy::new(low.x, high.y)]
     }
 
-    pub(super) fn meets(&self, other: &Self) -> bool {
+    pub(super) fn intersects(&self, other: &Self) -> bool {
         self.low.x <= other.high.x
             && other.low.x <= self.high.x
             && self.low.y <= other.high.y
             && other.low.y <= self.high.y
     }
 
-    /// Whether the segment from `a` to `b` meets it.
-    pub(super) fn meets_segment(&self, a: Xy, b: Xy) -> bool {
+    /// Whether the segment from `a` to `b` intersects it.
+    pub(super) fn intersects_segment(&self, a: Xy, b: Xy) -> bool {
         // Separating axes: those of the rectangle, and the normal of the segment. All lengths are doubled.
         let (along, size, apart) = (b - a, self.high - self.low, a + b - self.low - self.high);
         apart.x.abs() <= size.x + along.x.abs()
@@ -109,18 +109,18 @@ impl Index {
         Self(RTree::bulk_load(entries.collect()))
     }
 
-    /// Those that meet `rect`.
-    pub(super) fn meeting(&self, rect: Rect) -> impl Iterator<Item = usize> + '_ {
-        self.select(move |other| rect.meets(other))
+    /// The indices of the rectangles that intersect `rect`.
+    pub(super) fn intersecting(&self, rect: Rect) -> impl Iterator<Item = usize> + '_ {
+        self.select(move |other| rect.intersects(other))
     }
 
-    /// Those that meet the segment from `a` to `b`.
+    /// The indices of the rectangles that intersect the segment from `a` to `b`.
     pub(super) fn along(&self, a: Xy, b: Xy) -> impl Iterator<Item = usize> + '_ {
-        self.select(move |rect| rect.meets_segment(a, b))
+        self.select(move |rect| rect.intersects_segment(a, b))
     }
 
-    fn select<'a>(&'a self, is_met: impl Fn(&Rect) -> bool + 'a) -> impl Iterator<Item = usize> + 'a {
-        let entries = self.0.locate_with_selection_function(Selection(is_met));
+    fn select<'a>(&'a self, is_selected: impl Fn(&Rect) -> bool + 'a) -> impl Iterator<Item = usize> + 'a {
+        let entries = self.0.locate_with_selection_function(Selection(is_selected));
         entries.map(|entry| entry.number)
     }
 }

@@ -1,20 +1,21 @@
-//! A cache of the lengths of ways. The dispatcher asks for those between chargers, orders and waiting drones in every round.
+//! A cache of the lengths of routes. The dispatcher asks for those between chargers, orders and waiting drones in every round.
 
 use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};
 
 use crate::geo::Point;
 
-/// Most entries of one generation, about 5 MB.
+/// Maximum number of entries of one generation, about 5 MB.
 const GENERATION_MAX: usize = 100_000;
 
 type Generation = HashMap<[u64; 4], f64>;
 
-/// Keeps what was used since the last but one change of generations, so that the ways of flying drones do not displace those that recur.
+/// Two generations of entries. A hit in the old one is copied to the young one, so that the routes of flying drones do not displace those that
+/// recur.
 #[derive(Debug, Default)]
-pub(super) struct Lengths(Mutex<[Generation; 2]>);
+pub(super) struct LengthCache(Mutex<[Generation; 2]>);
 
-impl Lengths {
+impl LengthCache {
     /// The cached length from `from` to `to`, or else that from `compute`, which runs without the lock.
     pub(super) fn get_or(&self, from: Point, to: Point, compute: impl FnOnce() -> f64) -> f64 {
         let key = [from.lat, from.lon, to.lat, to.lon].map(f64::to_bits);

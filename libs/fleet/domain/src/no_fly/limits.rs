@@ -1,24 +1,24 @@
 //! The limits of no-fly zones, and the margins that drones keep.
 
-/// Most zones.
+/// Maximum number of zones.
 pub const NO_FLY_MAX: usize = 5_000;
 
-/// Most corners of all zones together, those of holes included.
+/// Maximum number of corners of all zones together, those of holes included.
 pub const CORNERS_MAX: usize = 200_000;
 
-/// Most vertices of one zone.
+/// Maximum number of vertices of one zone.
 pub const VERTICES_MAX: usize = CORNERS_MAX;
 
-/// Most places where edges cross. Each becomes a corner when zones are merged.
+/// Maximum number of places where edges cross. Each becomes a corner when zones are merged.
 pub const CROSSINGS_MAX: usize = 200_000;
 
-/// Most periods and weekly windows of all zones together. All are evaluated to find the zones in force.
+/// Maximum number of periods and weekly windows of all zones together. All are evaluated to find the zones in force.
 pub const PERIODS_MAX: usize = 20_000;
 
-/// Most degrees of longitude that the zones span, so that one flat map holds them.
+/// The zones' maximum span of longitude, so that one flat map holds them.
 pub const SPAN_MAX_DEG: f64 = 180.0;
 
-/// A metre, in km. Zones and edges that are nearer to one another count as touching: no way leads between them.
+/// A metre, in km. Zones and edges that are nearer to one another count as touching: no route leads between them.
 pub const APART_KM: f64 = 0.001;
 
 /// A zone is avoided this many seconds before it applies, so that no flight is under way there when it begins.
@@ -30,8 +30,8 @@ pub(super) const TEMPORARY_SEC: f64 = 86_400.0;
 /// The distance from the zones that waypoints for real drones keep, km: twice the usual error of a satellite fix.
 pub const CLEARANCE_KM: f64 = 0.010;
 
-/// Most km that the clearance may add to a way. Batteries are budgeted for the shortest way, so this comes out of the safety margin.
+/// The maximum km that the clearance may add to a route. Batteries are budgeted for the shortest route, so this comes out of the safety margin.
 pub const CLEARANCE_DETOUR_MAX_KM: f64 = 0.5;
 
-/// Most characters of the name of a zone.
+/// Maximum characters in the name of a zone.
 pub(super) const NAME_MAX_CHARS: usize = 200;

@@ -1,11 +1,11 @@
-//! Zones that nobody flies over, and the shortest ways round them.
+//! No-fly zones, and the shortest routes ([`Way`]) around them.
 //!
-//! - A way between two places outside the zones never crosses the inside of one. It is never shorter than the straight line, and is the straight line where
-//!   nothing blocks it. Where zones enclose one of its ends, there is no way: see [`Way::exists`].
-//! - A drone inside a zone, because the zone was drawn over it, leaves by the nearest edge first, or by a slightly farther one to avoid a
-//!   further zone. A way that ends inside enters likewise.
+//! - A route between two places outside the zones never crosses the inside of one. It is never shorter than the straight line, and is the straight
+//!   line where nothing blocks it. Where zones enclose one of its ends, there is no route: see [`Way::exists`].
+//! - A drone inside a zone, because the zone was drawn over it, leaves by the nearest edge first, or by a slightly farther one to avoid a further
+//!   zone. A route that ends inside enters likewise.
 //! - Zones may overlap, touch, cross themselves and have holes. All that a ring winds around belongs to the zone.
-//! - With a fence, a way also keeps inside the city's area. A drone outside returns first, and there is no way to a place outside.
+//! - With a fence, a route also keeps inside the city's area. A drone outside returns first, and there is no route to a place outside.
 //! - Without zones or a fence nothing is computed.
 //!
 //! Straight lines are those between latitudes and longitudes, as drones fly them. An edge takes the short way round the globe, also across longitude 180°.
@@ -13,12 +13,12 @@
 //! | module | job |
 //! |---|---|
 //! | `check`, `limits` | what is rejected |
-//! | `walls` | the zones exactly as given: what is inside, and what blocks a straight line |
-//! | `few`, `visibility` | ways along the edges of a few simple zones, from a table of all ways between their corners |
-//! | `outline`, `obstacle`, `field`, `search`, `gates` | ways round any other zones, which are merged and grown by about a metre; ways with a clearance |
+//! | `exact` | the zones exactly as given: what is inside, and what blocks a straight line |
+//! | `few`, `visibility` | routes along the edges of a few simple zones, from a table of all routes between their corners |
+//! | `outline`, `obstacle`, `field`, `search`, `gates` | routes around any other zones, which are merged and grown by about a metre; routes with a clearance |
 //! | `router` | chooses between the two, and caches lengths |
-//! | `fence` | ways that also keep inside an area |
-//! | `announced` | ways out of zones that do not apply yet, around those that do |
+//! | `fence` | routes that also keep inside an area |
+//! | `announced` | routes out of zones that do not apply yet, around those that do |
 //! | `validity`, `in_force` | which zones apply when |
 
 mod announced;
@@ -28,6 +28,7 @@ mod args;
 mod check;
 mod corner;
 mod error;
+mod exact;
 mod fence;
 mod few;
 mod field;
@@ -43,7 +44,6 @@ mod router;
 mod search;
 mod validity;
 mod visibility;
-mod walls;
 mod zone;
 
 use std::str::FromStr;
@@ -57,7 +57,7 @@ use crate::way::Way;
 pub use args::NoFlyArgs;
 pub use error::NoFlyError;
 use fence::{Fence, FencedRouter, Routing};
-use in_force::InForce;
+use in_force::SubsetCache;
 pub use limits::{
     APART_KM, CLEARANCE_DETOUR_MAX_KM, CLEARANCE_KM, CORNERS_MAX, CROSSINGS_MAX, LEAD_SEC, NO_FLY_MAX, PERIODS_MAX,
     SPAN_MAX_DEG, VERTICES_MAX,
@@ -74,7 +74,7 @@ pub struct NoFly {
     checked: Option<Arc<Checked>>,
     /// In the result of [`in_force`](Self::in_force): the zones that apply already, if others do not yet.
     applying: Option<Arc<Checked>>,
-    /// Where the zones are complete. It is not part of `checked`, so that setting it builds no router.
+    /// The region in which all zones are known. It is not part of `checked`, so that setting it builds no router.
     pub(crate) known: Option<Bounds>,
 }
 
@@ -86,12 +86,12 @@ struct Checked {
     router: Option<Router>,
     fenced: Option<FencedRouter>,
     ceiling_m: Option<f64>,
-    in_force: InForce<NoFly>,
+    in_force: SubsetCache<NoFly>,
 }
 
-/// What limits flights besides the zones.
+/// The limits on flights besides the zones.
 #[derive(Clone, Default, PartialEq)]
-struct Envelope {
+struct FlightLimits {
     fence: Option<Arc<Fence>>,
     ceiling_m: Option<f64>,
 }
@@ -100,22 +100,22 @@ impl NoFly {
     /// Checks zones.
     ///
     /// # Errors
-    /// [`NoFlyError`], the first thing that does not fit.
+    /// [`NoFlyError`] for the first invalid value.
     pub fn new(zones: Vec<NoFlyZone>) -> Result<Self, NoFlyError> {
         check::zones(&zones)?;
         let city_indices = (0..zones.len()).collect();
-        let no_fly = Self::of_checked(zones, city_indices, Envelope::default());
+        let no_fly = Self::of_checked(zones, city_indices, FlightLimits::default());
         no_fly.router().map_or(Ok(()), Router::check)?;
         Ok(no_fly)
     }
 
-    fn of_checked(zones: Vec<NoFlyZone>, city_indices: Vec<usize>, envelope: Envelope) -> Self {
-        let checked = (!zones.is_empty() || envelope != Envelope::default()).then(|| {
+    fn of_checked(zones: Vec<NoFlyZone>, city_indices: Vec<usize>, flight_limits: FlightLimits) -> Self {
+        let checked = (!zones.is_empty() || flight_limits != FlightLimits::default()).then(|| {
             Arc::new(Checked {
                 router: (!zones.is_empty()).then(|| Router::new(&zones)),
-                fenced: envelope.fence.map(FencedRouter::new),
-                ceiling_m: envelope.ceiling_m,
-                in_force: InForce::new(&zones),
+                fenced: flight_limits.fence.map(FencedRouter::new),
+                ceiling_m: flight_limits.ceiling_m,
+                in_force: SubsetCache::new(&zones),
                 zones,
                 city_indices,
             })
@@ -135,30 +135,30 @@ impl NoFly {
         self.checked.as_deref()?.fenced.as_ref()
     }
 
-    fn envelope(&self) -> Envelope {
-        Envelope {
+    fn flight_limits(&self) -> FlightLimits {
+        FlightLimits {
             fence: self.fenced().map(|fenced| Arc::clone(&fenced.fence)),
             ceiling_m: self.ceiling_m(),
         }
     }
 
-    fn with_envelope(&self, envelope: Envelope) -> Self {
-        if envelope == self.envelope() {
+    fn with_flight_limits(&self, flight_limits: FlightLimits) -> Self {
+        if flight_limits == self.flight_limits() {
             return self.clone();
         }
         let city_indices = (0..self.zones().len()).map(|zone| self.city_index(zone));
         Self {
             known: self.known,
-            ..Self::of_checked(self.zones().to_vec(), city_indices.collect(), envelope)
+            ..Self::of_checked(self.zones().to_vec(), city_indices.collect(), flight_limits)
         }
     }
 
     /// The same zones, fenced in by the polygons of `area`, or by `bounds` if it has none. `None` removes the fence.
     pub(crate) fn with_fence(&self, area: Option<Vec<NoFlyZone>>, bounds: Bounds) -> Self {
         let fence = area.map(|parts| Arc::new(Fence::new(parts, bounds)));
-        self.with_envelope(Envelope {
+        self.with_flight_limits(FlightLimits {
             fence,
-            ..self.envelope()
+            ..self.flight_limits()
         })
     }
 
@@ -172,9 +172,9 @@ impl NoFly {
     }
 
     pub(crate) fn with_ceiling_m(&self, ceiling_m: Option<f64>) -> Self {
-        self.with_envelope(Envelope {
+        self.with_flight_limits(FlightLimits {
             ceiling_m,
-            ..self.envelope()
+            ..self.flight_limits()
         })
     }
 
@@ -242,18 +242,18 @@ impl NoFly {
         self.subset(|zone| zone.is_lasting(now))
     }
 
-    fn subset(&self, counts: impl Fn(&NoFlyZone) -> bool) -> Self {
+    fn subset(&self, is_included: impl Fn(&NoFlyZone) -> bool) -> Self {
         let subset = self.checked.as_deref().and_then(|checked| {
-            checked.in_force.subset(&checked.zones, counts, |indices| {
+            checked.in_force.subset(&checked.zones, is_included, |indices| {
                 let zones = indices.iter().map(|index| checked.zones[*index].clone());
                 let city_indices = indices.iter().map(|index| checked.city_indices[*index]);
-                Self::of_checked(zones.collect(), city_indices.collect(), self.envelope())
+                Self::of_checked(zones.collect(), city_indices.collect(), self.flight_limits())
             })
         });
         subset.unwrap_or_else(|| self.clone())
     }
 
-    /// Does the slow part of the first ways now: it merges large groups of zones, which can take a second.
+    /// Does the slow part of routing ahead of time: it merges large groups of zones, which can take a second.
     pub fn prepare(&self) {
         if let Some(router) = self.router() {
             router.prepare();
@@ -263,7 +263,7 @@ impl NoFly {
         }
     }
 
-    /// True when there are no zones and no fence, so that every way is straight.
+    /// Whether there are no zones and no fence, so that every route is straight.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.router().is_none() && !self.has_fence()
@@ -300,20 +300,20 @@ impl NoFly {
     /// The first zone that `point` is inside of and that applies at `now`, Unix seconds. [`LEAD_SEC`] does not count here.
     #[must_use]
     pub fn applying_at(&self, point: Point, now: f64) -> Option<&NoFlyZone> {
-        let (zones, holding) = (self.zones(), self.router()?.walls.zones_at(point));
-        zones.get(holding.filter(|zone| zones[*zone].applies(now, now)).min()?)
+        let (zones, containing) = (self.zones(), self.router()?.exact.zones_at(point));
+        zones.get(containing.filter(|zone| zones[*zone].applies(now, now)).min()?)
     }
 
     /// The index of the first zone that `point` is inside of and that is [in force](Self::in_force) at `at`, Unix seconds. It builds no
     /// set of zones, so it is cheap for any time.
     #[must_use]
     pub fn zone_in_force_at(&self, point: Point, at: f64) -> Option<usize> {
-        let (zones, holding) = (self.zones(), self.router()?.walls.zones_at(point));
-        holding.filter(|zone| zones[*zone].applies(at, at + LEAD_SEC)).min()
+        let (zones, containing) = (self.zones(), self.router()?.exact.zones_at(point));
+        containing.filter(|zone| zones[*zone].applies(at, at + LEAD_SEC)).min()
     }
 
-    /// The place nearest to `point` that no zone holds: itself, or one at the edge of the zones that it is in. A place behind a further
-    /// zone is chosen only if all others are much farther.
+    /// The place nearest to `point` outside all zones: itself, or one at the edge of the zones that it is in. A place behind a further zone is
+    /// chosen only if all others are much farther.
     #[must_use]
     pub fn nearest_outside(&self, point: Point) -> Point {
         self.router().map_or(point, |router| router.nearest_outside(point))
@@ -323,7 +323,7 @@ impl NoFly {
     /// around `charge`, where drones stand that charge there. Any other zone only [`closes`](Self::closes) the charge point for a while.
     #[must_use]
     pub fn zone_near_charge(&self, charge: Point) -> Option<usize> {
-        let near = self.router()?.walls.zones_near_charge(charge);
+        let near = self.router()?.exact.zones_near_charge(charge);
         near.filter(|zone| self.zones()[*zone].is_permanent()).min()
     }
 
@@ -331,24 +331,24 @@ impl NoFly {
     /// [`in_force`](Self::in_force).
     #[must_use]
     pub fn closes(&self, charge: Point) -> bool {
-        (self.router()).is_some_and(|router| router.walls.zones_near_charge(charge).next().is_some())
+        (self.router()).is_some_and(|router| router.exact.zones_near_charge(charge).next().is_some())
             || self.is_outside_area(charge)
     }
 
     /// Whether `charge` is [closed](Self::closes) by the fence, or by a zone that applies at `now` and does not end within a day.
     pub(crate) fn closes_for_long(&self, charge: Point, now: f64) -> bool {
-        let counts = |zone: usize| self.zones()[zone].applies(now, now) && self.zones()[zone].is_lasting(now);
-        (self.router()).is_some_and(|router| router.walls.zones_near_charge(charge).any(counts))
+        let is_included = |zone: usize| self.zones()[zone].applies(now, now) && self.zones()[zone].is_lasting(now);
+        (self.router()).is_some_and(|router| router.exact.zones_near_charge(charge).any(is_included))
             || self.is_outside_area(charge)
     }
 
-    /// The shortest way from `from` to `to` round the zones.
+    /// The shortest route from `from` to `to` around the zones.
     #[must_use]
     pub fn way(&self, from: Point, to: Point) -> Way {
         self.route(Router::way, from, to)
     }
 
-    /// The length of that way, kilometres; infinite if there is none.
+    /// The length of that route, kilometres; infinite if there is none.
     #[must_use]
     pub fn way_km(&self, from: Point, to: Point) -> f64 {
         // Cached lengths do not depend on which zones apply already.
@@ -361,12 +361,12 @@ impl NoFly {
         (self.router()).map_or_else(|| from.distance_km(to), |router| router.way_km(from, to))
     }
 
-    /// The way for a drone with position error: it keeps [`CLEARANCE_KM`] from the zones, except to leave or reach an end that is nearer.
-    /// Where that would add more than [`CLEARANCE_DETOUR_MAX_KM`], it keeps 3 m, or else is the shortest way. It exists if that one does.
+    /// The route for a drone with position error: it keeps [`CLEARANCE_KM`] from the zones, except to leave or reach an end that is nearer. Where
+    /// that would add more than [`CLEARANCE_DETOUR_MAX_KM`], it keeps 3 m, or else is the shortest route. It exists if that one does.
     #[must_use]
     pub fn way_with_clearance(&self, from: Point, to: Point) -> Way {
         let way = self.route(Router::way_with_clearance, from, to);
-        // From outside a fence or inside an announced zone, the two ways can lead into different parts of the free space.
+        // From outside a fence or inside an announced zone, the two routes can lead into different parts of the free space.
         if !way.exists() && (self.has_fence() || self.applying.is_some()) {
             self.way(from, to)
         } else {
@@ -387,7 +387,7 @@ impl NoFly {
 impl PartialEq for NoFly {
     fn eq(&self, other: &Self) -> bool {
         (std::ptr::eq(self.zones(), other.zones()) || self.zones() == other.zones())
-            && self.envelope() == other.envelope()
+            && self.flight_limits() == other.flight_limits()
             && self.known == other.known
     }
 }

@@ -1,22 +1,22 @@
-//! One connected outline of grown zones, and the corners at which ways round it bend.
+//! An obstacle: one connected outline of zones with their margin, and the corners at which routes around it bend.
 
 use std::sync::OnceLock;
 
 use geo::{BooleanOps, ConvexHull, LineString, Polygon};
 
-use super::area::{Area, Run};
-use super::corner::{Corner, Place};
+use super::area::{Area, EdgeRun};
+use super::corner::{Corner, Position};
 use super::geometry::{EPS_KM, Xy, edges, nearest_on};
 use super::index::Rect;
 use super::limits::APART_KM;
 use super::outline::{Margin, corners};
 use crate::geo::Plane;
 
-/// The corners of an obstacle that stick out.
+/// The convex corners of an obstacle.
 #[derive(Debug)]
 pub(super) struct Shape {
     pub(super) corners: Vec<Corner>,
-    /// For each corner, the others that a shortest way may fly to next; computed on first use.
+    /// For each corner, the others that a shortest route may fly to next; computed on first use.
     links: Vec<OnceLock<Vec<usize>>>,
 }
 
@@ -25,7 +25,7 @@ impl Shape {
         let mut found = Vec::new();
         for mut ring in rings.map(corners) {
             ring.extend(ring.get(1).copied());
-            let corner = |three: &[Xy]| Corner::new(three[0], Place::on_map(plane, three[1]), three[2]);
+            let corner = |three: &[Xy]| Corner::new(three[0], Position::on_map(plane, three[1]), three[2]);
             found.extend(ring.windows(3).filter_map(corner));
         }
         Self {
@@ -39,7 +39,7 @@ impl Shape {
         self.links[corner].get_or_init(|| {
             let here = &self.corners[corner];
             // Neighbouring corners are mostly hidden by the same edges.
-            let mut hiding: Option<&Run> = None;
+            let mut hiding: Option<&EdgeRun> = None;
             let is_linked = |other: &usize| {
                 let there = &self.corners[*other];
                 let (a, b) = (here.place.at, there.place.at);
@@ -67,11 +67,11 @@ pub(super) struct EdgePoint {
 #[derive(Debug)]
 pub(super) struct Obstacle {
     outline: Polygon,
-    /// What no way crosses.
+    /// The outline, shrunk by the margin's slack. No route crosses it.
     pub(super) core: Area,
     pub(super) rect: Rect,
     /// Whether another obstacle may reach into `rect`.
-    pub(super) is_crowded: bool,
+    pub(super) has_neighbours: bool,
     hull: Shape,
     whole: OnceLock<Shape>,
 }
@@ -82,20 +82,20 @@ impl Obstacle {
         Rect::around(corners(outline.exterior())).grown(APART_KM)
     }
 
-    pub(super) fn new(plane: &Plane, outline: Polygon, margin: &Margin, is_crowded: bool) -> Self {
+    pub(super) fn new(plane: &Plane, outline: Polygon, margin: &Margin, has_neighbours: bool) -> Self {
         Self {
             core: margin.core(&outline),
             rect: Self::rect_of(&outline),
             hull: Shape::new(plane, outline.convex_hull().rings()),
             whole: OnceLock::new(),
             outline,
-            is_crowded,
+            has_neighbours,
         }
     }
 
-    /// The corners that matter for a way between `ends`. It enters a bay only if an end or another obstacle is in there.
+    /// The corners that matter for a route between `ends`. It enters a concavity only if an end or another obstacle is in there.
     pub(super) fn shape(&self, plane: &Plane, ends: [Xy; 2]) -> &Shape {
-        if self.is_crowded || ends.into_iter().any(|end| self.is_in_hull(end)) {
+        if self.has_neighbours || ends.into_iter().any(|end| self.is_in_hull(end)) {
             self.whole.get_or_init(|| Shape::new(plane, self.outline.rings()))
         } else {
             &self.hull
@@ -105,7 +105,7 @@ impl Obstacle {
     fn is_in_hull(&self, p: Xy) -> bool {
         let corners = self.hull.corners.iter().map(|corner| corner.place.at);
         let mut edges = corners.clone().zip(corners.cycle().skip(1));
-        self.rect.meets(&Rect::at(p)) && edges.all(|(a, b)| (b - a).cross(p - a) >= 0.0)
+        self.rect.intersects(&Rect::at(p)) && edges.all(|(a, b)| (b - a).cross(p - a) >= 0.0)
     }
 
     /// For each edge of the outline, its point nearest to `p`; the nearest first.

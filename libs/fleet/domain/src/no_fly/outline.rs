@@ -1,7 +1,7 @@
-//! Simplifies, grows and merges zones, with the `geo` crate.
+//! Simplifies, grows (buffers) and merges zones, with the `geo` crate.
 //!
-//! Simplifying moves a ring by at most a tolerance. A band that is wider than this is then added on both sides of the simplified ring, so
-//! the result holds the whole zone, whatever its shape.
+//! Simplifying moves a ring by at most a tolerance. A band that is wider than this is then added on both sides of the simplified ring, so the
+//! result contains the whole zone, whatever its shape.
 
 use std::f64::consts::FRAC_PI_4;
 
@@ -31,8 +31,8 @@ pub(super) struct Margin {
     pub(super) clearance_km: f64,
     /// How far simplifying may move a ring.
     pub(super) tolerance_km: f64,
-    /// The distance from the core to the outline. Ways bend on the outline and are blocked by the core, so neither rounding nor a drone
-    /// that drifts by less than this decides anything.
+    /// The distance from the core to the outline. Routes bend on the outline and are blocked by the core, so neither rounding nor a drone that
+    /// drifts by less than this changes a route.
     pub(super) slack_km: f64,
 }
 

@@ -1,13 +1,13 @@
-//! The shortest way among many obstacles: A* over the corners of only those that turn out to be in the way.
+//! The shortest route among many obstacles: A* over the corners of only those that turn out to be in the way.
 //!
-//! The search begins without obstacles. A step is checked when it is the most promising one. If an obstacle blocks it, the corners of that
-//! obstacle join the search. Leaving obstacles out can only shorten a way, so the first way whose steps are all free is the shortest.
+//! The search begins without obstacles. A step is checked when it is the most promising one. If an obstacle blocks it, the corners of that obstacle
+//! join the search. Leaving obstacles out can only shorten a route, so the first route whose steps are all free is the shortest.
 
 use std::cmp::Ordering;
 use std::collections::BinaryHeap;
 
-use super::corner::{Corner, Place};
-use super::field::Field;
+use super::corner::{Corner, Position};
+use super::field::ObstacleField;
 use super::geometry::{EPS_KM, Xy};
 use super::obstacle::{Obstacle, Shape};
 use crate::geo::Point;
@@ -22,26 +22,31 @@ const TURN_WORK: u64 = 1 << 16;
 /// The search from the start gets this many times the work of that from the goal.
 const FORWARD_SHARE: u64 = 4;
 
-/// Most turns of a search: some tenths of a second.
+/// Maximum number of turns of a search: some tenths of a second.
 const TURNS_MAX: u64 = 1 << 10;
 
-/// The weight of the distance left in a search that hurries (weighted A*). Its way is at most this many times as long as the shortest.
-pub(super) const HURRY: f64 = 1.5;
+/// The weight of the remaining distance in the faster fallback search (weighted A*). Its route is at most this many times as long as the shortest.
+pub(super) const FALLBACK_WEIGHT: f64 = 1.5;
 
-/// A search has used up its work.
+/// A search has used up its work budget.
 #[derive(Debug)]
 pub(super) struct Exhausted;
 
-/// The bends of the shortest way between two places that no obstacle's core holds; `None` if there is no way.
+/// The bends of the shortest route between two places outside all obstacles' cores; `None` if there is no route.
 ///
-/// In a maze where finding the shortest way takes too long, a longer one is accepted. If that takes too long as well, there is none.
-pub(super) fn bends(field: &Field, from: Place, to: Place) -> Option<Vec<Point>> {
-    let found = weighted(field, from, to, 1.0).or_else(|Exhausted| weighted(field, from, to, HURRY));
+/// In a maze where finding the shortest route takes too long, a longer one is accepted. If that takes too long as well, there is none.
+pub(super) fn bends(field: &ObstacleField, from: Position, to: Position) -> Option<Vec<Point>> {
+    let found = weighted(field, from, to, 1.0).or_else(|Exhausted| weighted(field, from, to, FALLBACK_WEIGHT));
     found.ok().flatten()
 }
 
 /// A search from an enclosed place ends soon, but one towards it would try the whole map. So a long search is also run backwards.
-pub(super) fn weighted(field: &Field, from: Place, to: Place, weight: f64) -> Result<Option<Vec<Point>>, Exhausted> {
+pub(super) fn weighted(
+    field: &ObstacleField,
+    from: Position,
+    to: Position,
+    weight: f64,
+) -> Result<Option<Vec<Point>>, Exhausted> {
     let (mut forward, mut backward) = (Search::new(field, from, to, weight), None);
     for turn in 1..=TURNS_MAX {
         match forward.run(turn * TURN_WORK) {
@@ -60,17 +65,17 @@ pub(super) fn weighted(field: &Field, from: Place, to: Place, weight: f64) -> Re
 }
 
 enum Outcome {
-    /// The goal is reached from this stop.
+    /// The goal is reached from this node.
     Found(usize),
     NoWay,
     Paused,
 }
 
 /// An obstacle that has joined the search.
-struct Known<'a> {
+struct KnownObstacle<'a> {
     obstacle: &'a Obstacle,
     shape: &'a Shape,
-    /// For each corner, whether it is a stop.
+    /// For each corner, whether it is a node.
     is_reached: Vec<bool>,
 }
 
@@ -81,21 +86,21 @@ struct CornerId {
     corner: usize,
 }
 
-/// A place to which the shortest way is known.
+/// A place to which the shortest route is known.
 #[derive(Clone, Copy)]
-struct Stop {
-    place: Place,
+struct Node {
+    place: Position,
     /// `None` for the start.
     corner: Option<CornerId>,
     km: f64,
     previous: usize,
 }
 
-/// A straight flight from a stop that may be blocked.
+/// A straight flight from a node. It may still turn out to be blocked.
 struct Step {
-    /// With a weight of 1, no way with this step is shorter.
-    least_km: f64,
-    stop: usize,
+    /// The estimated total length. With a weight of 1, no route with this step is shorter.
+    min_km: f64,
+    node: usize,
     /// `None` for the goal.
     to: Option<CornerId>,
 }
@@ -103,7 +108,7 @@ struct Step {
 impl Ord for Step {
     /// The shortest is the greatest, which the heap returns first.
     fn cmp(&self, other: &Self) -> Ordering {
-        other.least_km.total_cmp(&self.least_km)
+        other.min_km.total_cmp(&self.min_km)
     }
 }
 
@@ -122,32 +127,32 @@ impl PartialEq for Step {
 impl Eq for Step {}
 
 struct Search<'a> {
-    field: &'a Field,
-    goal: Place,
-    /// How much the distance left counts; 1 finds the shortest way.
+    field: &'a ObstacleField,
+    goal: Position,
+    /// The weight of the remaining distance; 1 finds the shortest route.
     weight: f64,
-    known: Vec<Known<'a>>,
+    known: Vec<KnownObstacle<'a>>,
     /// The first is the start.
-    stops: Vec<Stop>,
+    nodes: Vec<Node>,
     steps: BinaryHeap<Step>,
-    /// What blocked the last step; it often blocks the next.
+    /// The obstacle that blocked the last step; it often blocks the next.
     last_blocking: Option<&'a Obstacle>,
     work: u64,
 }
 
 impl<'a> Search<'a> {
-    fn new(field: &'a Field, from: Place, goal: Place, weight: f64) -> Self {
+    fn new(field: &'a ObstacleField, from: Position, goal: Position, weight: f64) -> Self {
         let mut search = Self {
             field,
             goal,
             weight,
             known: Vec::new(),
-            stops: Vec::with_capacity(32),
+            nodes: Vec::with_capacity(32),
             steps: BinaryHeap::with_capacity(32),
             last_blocking: None,
             work: 0,
         };
-        search.add_stop(Stop {
+        search.add_node(Node {
             place: from,
             corner: None,
             km: 0.0,
@@ -156,7 +161,7 @@ impl<'a> Search<'a> {
         search
     }
 
-    /// Goes on until `work_max` is used up.
+    /// Continues until `work_max` is used up.
     fn run(&mut self, work_max: u64) -> Outcome {
         while self.work < work_max {
             let Some(step) = self.steps.pop() else {
@@ -165,30 +170,30 @@ impl<'a> Search<'a> {
             if step.to.is_some_and(|id| self.known[id.known].is_reached[id.corner]) {
                 continue;
             }
-            let from = self.stops[step.stop];
+            let from = self.nodes[step.node];
             let place = step.to.map_or(self.goal, |id| self.corner(id).place);
             if !self.is_surely_free(from.corner, step.to) && !self.check(from.place.at, place.at) {
                 continue;
             }
             let Some(id) = step.to else {
-                return Outcome::Found(step.stop);
+                return Outcome::Found(step.node);
             };
             self.known[id.known].is_reached[id.corner] = true;
-            self.add_stop(Stop {
+            self.add_node(Node {
                 place,
                 corner: Some(id),
                 km: from.km + from.place.km_to(&place),
-                previous: step.stop,
+                previous: step.node,
             });
         }
         Outcome::Paused
     }
 
-    /// The corners from the stop `last` back to the start.
+    /// The corners from the node `last` back to the start.
     fn bends_back_from(&self, last: usize) -> Vec<Point> {
-        let stops = std::iter::successors(Some(&self.stops[last]), |stop| Some(&self.stops[stop.previous]));
-        let corners = stops.take_while(|stop| stop.corner.is_some());
-        corners.map(|stop| stop.place.point).collect()
+        let nodes = std::iter::successors(Some(&self.nodes[last]), |node| Some(&self.nodes[node.previous]));
+        let corners = nodes.take_while(|node| node.corner.is_some());
+        corners.map(|node| node.place.point).collect()
     }
 
     fn corner(&self, id: CornerId) -> &'a Corner {
@@ -200,9 +205,9 @@ impl<'a> Search<'a> {
         1.5 * self.field.margin.slack_km
     }
 
-    /// Links within an obstacle have been checked against it, and only a crowded one has others near.
+    /// Links within an obstacle have been checked against it, so only a neighbour could block them.
     fn is_surely_free(&self, from: Option<CornerId>, to: Option<CornerId>) -> bool {
-        (from.zip(to)).is_some_and(|(from, to)| from.known == to.known && !self.known[to.known].obstacle.is_crowded)
+        (from.zip(to)).is_some_and(|(from, to)| from.known == to.known && !self.known[to.known].obstacle.has_neighbours)
     }
 
     /// Whether the flight from `a` to `b` is free. If not, an obstacle that blocks it joins the search.
@@ -222,24 +227,24 @@ impl<'a> Search<'a> {
     }
 
     fn add_obstacle(&mut self, obstacle: &'a Obstacle) {
-        let shape = obstacle.shape(&self.field.walls.plane, [self.stops[0].place.at, self.goal.at]);
-        self.known.push(Known {
+        let shape = obstacle.shape(&self.field.exact.plane, [self.nodes[0].place.at, self.goal.at]);
+        self.known.push(KnownObstacle {
             obstacle,
             shape,
             is_reached: vec![false; shape.corners.len()],
         });
-        for stop in 0..self.stops.len() {
-            self.queue_steps(stop, self.known.len() - 1);
+        for node in 0..self.nodes.len() {
+            self.queue_steps(node, self.known.len() - 1);
         }
     }
 
-    fn add_stop(&mut self, stop: Stop) {
-        let number = self.stops.len();
-        self.stops.push(stop);
-        if (stop.corner).is_none_or(|id| self.corner(id).is_tangent_from(self.goal.at, self.end_tolerance_km())) {
+    fn add_node(&mut self, node: Node) {
+        let number = self.nodes.len();
+        self.nodes.push(node);
+        if (node.corner).is_none_or(|id| self.corner(id).is_tangent_from(self.goal.at, self.end_tolerance_km())) {
             self.steps.push(Step {
-                least_km: stop.km + stop.place.km_to(&self.goal),
-                stop: number,
+                min_km: node.km + node.place.km_to(&self.goal),
+                node: number,
                 to: None,
             });
         }
@@ -248,13 +253,13 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Queues the steps from a stop to those corners of an obstacle where a shortest way may bend next.
-    fn queue_steps(&mut self, stop: usize, known: usize) {
-        let Known { obstacle, shape, .. } = self.known[known];
-        let Stop { place, corner: id, .. } = self.stops[stop];
+    /// Queues the steps from a node to those corners of an obstacle where a shortest route may bend next.
+    fn queue_steps(&mut self, node: usize, known: usize) {
+        let KnownObstacle { obstacle, shape, .. } = self.known[known];
+        let Node { place, corner: id, .. } = self.nodes[node];
         if let Some(id) = id.filter(|id| id.known == known) {
             for &corner in shape.links(id.corner, &obstacle.core) {
-                self.queue(stop, CornerId { known, corner });
+                self.queue(node, CornerId { known, corner });
             }
             return;
         }
@@ -269,20 +274,20 @@ impl<'a> Search<'a> {
             if there.is_tangent_from(place.at, tolerance_km)
                 && here.is_none_or(|here| here.is_tangent_from(there.place.at, EPS_KM))
             {
-                self.queue(stop, CornerId { known, corner });
+                self.queue(node, CornerId { known, corner });
             }
         }
     }
 
-    fn queue(&mut self, stop: usize, to: CornerId) {
+    fn queue(&mut self, node: usize, to: CornerId) {
         if self.known[to.known].is_reached[to.corner] {
             return;
         }
-        let (from, there) = (&self.stops[stop], &self.corner(to).place);
+        let (from, there) = (&self.nodes[node], &self.corner(to).place);
         self.work += STEP_WORK;
         self.steps.push(Step {
-            least_km: from.km + from.place.km_to(there) + self.weight * there.km_to(&self.goal),
-            stop,
+            min_km: from.km + from.place.km_to(there) + self.weight * there.km_to(&self.goal),
+            node,
             to: Some(to),
         });
     }

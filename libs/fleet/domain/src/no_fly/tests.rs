@@ -1,4 +1,4 @@
-//! Ways compared with those found by brute force, and with what every way must keep.
+//! Compares routes with those found by brute force, and checks their invariants.
 
 mod fences;
 mod geozones;
@@ -84,14 +84,14 @@ fn stars() -> impl Strategy<Value = NoFly> {
     })
 }
 
-/// Whether ways follow grown outlines instead of the edges themselves.
+/// Whether routes follow grown outlines instead of the edges themselves.
 fn is_grown(zones: &NoFly) -> bool {
     zones
         .router()
-        .is_some_and(|router| matches!(router.method, Method::Many(_)))
+        .is_some_and(|router| matches!(router.method, Method::ManyZones(_)))
 }
 
-/// Even-odd rule and the distance to the edge, in degrees and not as the code has it.
+/// Even-odd rule and the distance to the edge, in degrees and independent of the code under test.
 fn is_deep_inside(zones: &[NoFlyZone], p: Point) -> bool {
     let edges = |zone: &NoFlyZone| -> Vec<(Point, Point)> {
         let ends = zone.vertices.iter().skip(1).chain(zone.vertices.first());
@@ -122,7 +122,7 @@ fn apart_km(a: Point, b: Point, p: Point) -> f64 {
     a.move_fraction(b, low).distance_km(p)
 }
 
-/// Whether the straight way is free: no edge crosses it, and neither does a zone that it runs through from corner to corner.
+/// Whether the straight line is free: no edge crosses it, and neither does a zone that it runs through from corner to corner.
 fn is_free(zones: &[NoFlyZone], a: Point, b: Point) -> bool {
     let side = |a: Point, b: Point, p: Point| {
         let area = (b.lon - a.lon) * (p.lat - a.lat) - (b.lat - a.lat) * (p.lon - a.lon);
@@ -138,7 +138,7 @@ fn is_free(zones: &[NoFlyZone], a: Point, b: Point) -> bool {
     !zones.iter().any(crosses) && !(1..8).any(|part| is_deep_inside(zones, a.move_fraction(b, f64::from(part) / 8.0)))
 }
 
-/// The shortest way over any corners that see each other, by Bellman and Ford.
+/// The shortest route over any corners that see each other, by Bellman and Ford.
 fn brute_force_km(zones: &[NoFlyZone], from: Point, to: Point) -> f64 {
     let mut places = vec![from, to];
     places.extend(zones.iter().flat_map(|zone| &zone.vertices));
@@ -161,8 +161,8 @@ fn brute_force_km(zones: &[NoFlyZone], from: Point, to: Point) -> f64 {
     km[1]
 }
 
-/// `side` × `side` round zones with so many corners each, as far as they are allowed, evenly over the city.
-fn rounds(side: u32, corners: u32) -> NoFly {
+/// A grid of `side` × `side` circular zones over the city, at most 32, with `corners` corners each.
+fn circle_grid(side: u32, corners: u32) -> NoFly {
     let round = |cell: u32| {
         let share = |part: u32| (f64::from(part) + 0.5) / f64::from(side);
         let (lat, lon) = (41.80 + 0.18 * share(cell / side), 12.37 + 0.23 * share(cell % side));
@@ -181,40 +181,40 @@ fn rounds(side: u32, corners: u32) -> NoFly {
     NoFly::new((0..(side * side).min(32)).map(round).collect()).unwrap()
 }
 
-/// Few, many and the most zones. All cases share them, because the ways between their corners take long to find.
-static CROWDS: LazyLock<[NoFly; 3]> = LazyLock::new(|| [rounds(2, 6), rounds(4, 12), rounds(6, 8)]);
+/// Few, many and the most zones. All cases share them, because the routes between their corners take long to find.
+static ZONE_GRIDS: LazyLock<[NoFly; 3]> = LazyLock::new(|| [circle_grid(2, 6), circle_grid(4, 12), circle_grid(6, 8)]);
 
-/// The length of the way between two places outside, without anything that only makes it fast.
-fn plain_km(zones: &NoFly, from: Point, to: Point) -> f64 {
+/// The length of the route between two places outside, without optimisations.
+fn naive_km(zones: &NoFly, from: Point, to: Point) -> f64 {
     let few = match zones.router().map(|router| &router.method) {
         None => return from.distance_km(to),
-        Some(Method::Few(few)) => few,
-        Some(Method::Many(_)) => panic!("too many zones for the table of all ways"),
+        Some(Method::FewZones(few)) => few,
+        Some(Method::ManyZones(_)) => panic!("too many zones for the table of all ways"),
     };
     let map = &few.map;
     let (a, b) = (Xy::of(&map.plane, from), Xy::of(&map.plane, to));
-    if map.polygons.iter().any(|polygon| polygon.blocks_plainly(a, b)) {
-        few.graph().plain_km(map, from, to)
+    if map.polygons.iter().any(|polygon| polygon.blocks_naive(a, b)) {
+        few.graph().naive_km(map, from, to)
     } else {
         from.distance_km(to)
     }
 }
 
 #[test]
-fn who_is_on_an_edge_near_its_corner_flies_over_that() {
-    // Half a millimetre deep in the zone, 110 m before the corner: the edge's other end is five millimetres beside the way to the corner.
-    let zones = rounds(6, 8);
+fn a_route_to_an_edge_near_a_corner_is_the_shortest() {
+    // Half a millimetre deep in the zone, 110 m before the corner: the edge's other end is five millimetres beside the route to the corner.
+    let zones = circle_grid(6, 8);
     let (from, to) = (
         Point::new(41.805_571_909_584_174, 12.554_756_517_540_566),
         Point::new(41.857_945_654_977_53, 12.541_283_286_391_003),
     );
     assert_eq!(zones.zone_of(to), None);
-    let (km, plain_km) = (zones.way_km(from, to), plain_km(&zones, from, to));
-    assert!((km - plain_km).abs() < 1e-9, "{km} km, {plain_km} plainly");
+    let (km, naive_km) = (zones.way_km(from, to), naive_km(&zones, from, to));
+    assert!((km - naive_km).abs() < 1e-9, "{km} km, {naive_km} naively");
 }
 
 #[test]
-fn without_zones_ways_are_straight() {
+fn without_zones_routes_are_straight() {
     let (a, b) = (Point::new(41.85, 12.48), Point::new(41.93, 12.48));
     let none = NoFly::default();
     assert!(none.is_empty() && none.way(a, b).bends().is_empty());
@@ -223,7 +223,7 @@ fn without_zones_ways_are_straight() {
 }
 
 #[test]
-fn round_a_square_by_the_nearer_side() {
+fn a_square_is_passed_on_the_nearer_side() {
     let (a, b) = (Point::new(41.89, 12.45), Point::new(41.895, 12.51));
     let way = square().way(a, b);
     let bends = [Point::new(41.90, 12.47), Point::new(41.90, 12.49)];
@@ -239,10 +239,10 @@ fn round_a_square_by_the_nearer_side() {
 }
 
 #[test]
-fn out_of_a_cup_over_its_rim() {
+fn a_route_leaves_a_concave_zone_around_its_rim() {
     let (inside, below) = (Point::new(41.88, 12.48), Point::new(41.85, 12.48));
     let way = cup().way(inside, below);
-    // Over the rim, down outside it, and round the foot.
+    // Over the rim, down outside it, and around the foot.
     assert_eq!(way.bends().len(), 3, "{way:?}");
     assert!(way.km() > 3.0 * inside.distance_km(below));
     assert_eq!(cup().zone_of(inside), None);
@@ -250,7 +250,7 @@ fn out_of_a_cup_over_its_rim() {
 }
 
 #[test]
-fn who_is_inside_leaves_by_the_nearest_edge() {
+fn a_drone_inside_a_zone_leaves_by_the_nearest_edge() {
     let zones = square();
     let (inside, far) = (Point::new(41.89, 12.4889), Point::new(41.89, 12.40));
     let way = zones.way(inside, far);
@@ -263,7 +263,7 @@ fn who_is_inside_leaves_by_the_nearest_edge() {
     assert_eq!((zones.nearest_outside(inside), zones.nearest_outside(far)), (gate, far));
     assert_eq!(way.bends().len(), 3, "out to the east and round: {way:?}");
     assert!((way.km() - zones.way_km(inside, far)).abs() < 1e-9);
-    // A way that ends inside a zone enters by the edge nearest to its end.
+    // A route that ends inside a zone enters by the edge nearest to its end.
     assert_eq!(zones.way(far, inside).bends().last(), Some(&gate));
     let deeper = Point::new(41.885, 12.48);
     assert!(zones.way(inside, deeper).bends().is_empty(), "it is in there already");
@@ -308,7 +308,7 @@ fn zones_are_checked() {
 }
 
 #[test]
-fn zones_outside_the_served_area_are_refused_when_they_are_drawn() {
+fn new_zones_outside_the_served_area_are_rejected() {
     let drawn = |text: &str| {
         let grid = ZonesConfig::rome(2, 2).unwrap();
         grid.with_no_fly(text.parse().unwrap())
@@ -350,8 +350,8 @@ fn at_180(place: Point) -> Point {
 }
 
 #[test]
-fn ways_are_the_same_across_longitude_180() {
-    for rome in [square(), cup(), rounds(3, 8)] {
+fn routes_are_the_same_across_longitude_180() {
+    for rome in [square(), cup(), circle_grid(3, 8)] {
         let moved = rome.zones().iter().map(|zone| NoFlyZone {
             name: None,
             holes: Vec::new(),
@@ -438,7 +438,7 @@ fn zones_are_limited() {
 }
 
 #[test]
-fn json_has_them_only_when_there_are_any() {
+fn json_has_no_fly_only_if_there_are_zones() {
     let grid = ZonesConfig::rome(2, 2).unwrap();
     let old = serde_json::to_string(&grid).unwrap();
     assert!(!old.contains("no_fly"));
@@ -491,7 +491,7 @@ fn a_zone_near_a_charge_point_closes_it() {
     assert_eq!(clear.closed_charge_points().count(), 0);
 }
 
-/// What a question costs. Prints, asserts nothing about time: run it optimised, on an idle machine.
+/// The time per route query. Prints, asserts nothing about time: run it optimised, on an idle machine.
 #[test]
 #[ignore = "a measurement: cargo test --release -p domain no_fly::tests::speed -- --ignored --nocapture"]
 fn speed() {
@@ -505,9 +505,9 @@ fn speed() {
     let pairs: Vec<(Point, Point)> = (0..20_000).map(|_| (place(), place())).collect();
     for (zones, name) in [
         (NoFly::default(), "none"),
-        (rounds(2, 6), "4 zones, 24 corners"),
-        (rounds(3, 8), "9 zones, 72 corners"),
-        (rounds(6, 8), "32 zones, 256 corners"),
+        (circle_grid(2, 6), "4 zones, 24 corners"),
+        (circle_grid(3, 8), "9 zones, 72 corners"),
+        (circle_grid(6, 8), "32 zones, 256 corners"),
     ] {
         let start = std::time::Instant::now();
         let first_km = zones.way_km(Point::new(41.80, 12.37), Point::new(41.98, 12.60));
@@ -527,7 +527,7 @@ fn speed() {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(96))]
     #[test]
-    fn ways_are_as_short_as_brute_force_finds(zones in stars(), a in place(), b in place()) {
+    fn routes_are_as_short_as_brute_force_finds(zones in stars(), a in place(), b in place()) {
         prop_assume!(!is_deep_inside(zones.zones(), a) && !is_deep_inside(zones.zones(), b));
         let (km, brute_km) = (zones.way_km(a, b), brute_force_km(zones.zones(), a, b));
         prop_assert!((km - brute_km).abs() <= 1e-6 * brute_km, "{km} km, {brute_km} by brute force: {:?}", zones.way(a, b));
@@ -535,11 +535,11 @@ proptest! {
 
     /// Between places anywhere, on edges and corners, and from corner to corner.
     #[test]
-    fn ways_are_as_long_as_without_what_makes_them_fast(
-        stars in stars(), crowd in 0..CROWDS.len(),
+    fn optimisations_do_not_change_route_lengths(
+        stars in stars(), grid in 0..ZONE_GRIDS.len(),
         a in place(), b in place(), picks in prop::array::uniform4(0..256_usize), part in 0.0..1.0_f64,
     ) {
-        for zones in [stars, CROWDS[crowd].clone()] {
+        for zones in [stars, ZONE_GRIDS[grid].clone()] {
             let corners: Vec<Point> = zones.zones().iter().flat_map(|zone| zone.vertices.iter().copied()).collect();
             let mut places = vec![a, b];
             if !corners.is_empty() {
@@ -549,15 +549,15 @@ proptest! {
             places.retain(|place| !is_deep_inside(zones.zones(), *place) && zones.zone_of(*place).is_none());
             for from in &places {
                 for to in &places {
-                    let (km, plain_km) = (zones.way_km(*from, *to), plain_km(&zones, *from, *to));
-                    prop_assert!((km - plain_km).abs() < 1e-9, "{km} km, {plain_km} plainly: {from:?} to {to:?}");
+                    let (km, naive_km) = (zones.way_km(*from, *to), naive_km(&zones, *from, *to));
+                    prop_assert!((km - naive_km).abs() < 1e-9, "{km} km, {naive_km} naively: {from:?} to {to:?}");
                 }
             }
         }
     }
 
     #[test]
-    fn ways_keep_out_and_are_never_shorter_than_the_straight_line(zones in stars(), a in place(), b in place()) {
+    fn routes_keep_out_and_are_never_shorter_than_the_straight_line(zones in stars(), a in place(), b in place()) {
         let way = zones.way(a, b);
         let (km, back_km, straight_km) = (zones.way_km(a, b), zones.way_km(b, a), a.distance_km(b));
         prop_assert!(km >= straight_km - 1e-9 && (km - back_km).abs() < 1e-9 && (km - way.km()).abs() < 1e-9);
@@ -577,14 +577,14 @@ proptest! {
     }
 
     #[test]
-    fn ways_over_a_third_place_are_no_shorter(zones in stars(), a in place(), b in place(), c in place()) {
+    fn routes_over_a_third_place_are_no_shorter(zones in stars(), a in place(), b in place(), c in place()) {
         prop_assume!(![a, b, c].iter().any(|at| is_deep_inside(zones.zones(), *at)));
         prop_assert!(zones.way_km(a, c) <= zones.way_km(a, b) + zones.way_km(b, c) + 1e-6);
     }
 
-    /// As the simulator flies: each step on the way as it is from there.
+    /// As in the simulator, the route is computed again after each step.
     #[test]
-    fn flights_step_by_step_keep_to_the_way(zones in stars(), a in place(), b in place(), step_km in 0.05..3.0_f64) {
+    fn flights_step_by_step_keep_to_the_route(zones in stars(), a in place(), b in place(), step_km in 0.05..3.0_f64) {
         let whole_km = zones.way_km(a, b);
         let (mut at, mut flown_km, mut was_outside) = (a, 0.0, false);
         for _ in 0..2_000 {
@@ -598,23 +598,23 @@ proptest! {
             if at == b { break; }
         }
         prop_assert_eq!(at, b);
-        // Straight on within one zone; where that is bent, a flight may come out in between, and then has to enter by the nearest edge.
+        // Within one zone a drone flies straight. If the zone is concave, it may come out in between, and then has to enter by the nearest edge.
         let in_one_zone = zones.zone_of(a).is_some() && zones.zone_of(a) == zones.zone_of(b);
         prop_assert!(in_one_zone || (flown_km - whole_km).abs() < 1e-4, "{flown_km} of {whole_km} km");
     }
 
     #[test]
-    fn the_nearest_charge_point_is_that_with_the_shortest_way(zones in stars(), at in place(), rows in 1..5_u32, cols in 1..5_u32) {
+    fn the_nearest_charge_point_is_that_with_the_shortest_route(zones in stars(), at in place(), rows in 1..5_u32, cols in 1..5_u32) {
         let mut grid = ZonesConfig::rome(rows, cols).unwrap();
         grid.no_fly = zones;
         let (charge, km) = grid.nearest_charge(at).unwrap();
-        let least_km = grid.zones.iter().map(|zone| grid.km_to_charge(at, zone.charge)).fold(f64::INFINITY, f64::min);
-        prop_assert_eq!(km.to_bits(), least_km.to_bits());
+        let min_km = grid.zones.iter().map(|zone| grid.km_to_charge(at, zone.charge)).fold(f64::INFINITY, f64::min);
+        prop_assert_eq!(km.to_bits(), min_km.to_bits());
         prop_assert_eq!(grid.km_to_charge(at, charge).to_bits(), km.to_bits());
     }
 
     #[test]
-    fn any_text_and_any_polygon_is_taken_or_refused(
+    fn any_text_or_polygon_is_accepted_or_rejected_without_a_panic(
         text in "[0-9., ;-]{0,60}", places in prop::collection::vec(place(), 0..12),
     ) {
         drop(text.parse::<NoFly>());

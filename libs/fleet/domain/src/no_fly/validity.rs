@@ -61,7 +61,7 @@ pub enum PeriodError {
     Time {
         /// `from` or `until`.
         field: &'static str,
-        /// What was given.
+        /// The given value.
         got: f64,
     },
     /// It ends before it starts.
@@ -79,11 +79,11 @@ pub enum PeriodError {
         window: usize,
         /// Which number.
         field: &'static str,
-        /// What was given.
+        /// The given value.
         got: i64,
-        /// The least that is allowed.
+        /// The minimum.
         least: i64,
-        /// The most that is allowed.
+        /// The maximum.
         most: i64,
     },
     /// A weekly window without days, or with more than a week has.

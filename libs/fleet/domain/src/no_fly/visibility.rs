@@ -1,14 +1,14 @@
-//! The shortest ways round a few zones, over the corners that see each other.
+//! Shortest routes around a few zones, on the visibility graph of their corners.
 //!
-//! A shortest way among polygons is straight except at corners that stick out, where it touches the polygon without running into it. The corners that see each
-//! other along such tangents form the *reduced visibility graph*, and every shortest way is a path in it: T. Lozano-Pérez and M. A. Wesley, *An algorithm for
-//! planning collision-free paths among polyhedral obstacles*, Communications of the ACM 22 (1979), 560–570; M. de Berg et al., *Computational Geometry*, chapter
-//! "Visibility Graphs"; J.-C. Latombe, *Robot Motion Planning* (1991), section 4.1.
+//! A shortest route among polygons is straight except at convex corners, where it touches the polygon without running into it. The corners that see
+//! each other along such tangents form the *reduced visibility graph*, and every shortest route is a path in it: T. Lozano-Pérez and M. A. Wesley,
+//! *An algorithm for planning collision-free paths among polyhedral obstacles*, Communications of the ACM 22 (1979), 560–570; M. de Berg et al.,
+//! *Computational Geometry*, chapter "Visibility Graphs"; J.-C. Latombe, *Robot Motion Planning* (1991), section 4.1.
 //!
-//! Zones do not move, so all ways between corners are computed once, by R. W. Floyd's algorithm (Communications of the ACM 5 (1962), 345). Each question then only
-//! has to find out which corners its two ends see. Lengths are great-circle km, so they never fall below the straight distance.
+//! Zones do not move, so all routes between corners are computed once, by R. W. Floyd's algorithm (Communications of the ACM 5 (1962), 345). Each
+//! query then only has to find out which corners its two ends see. Lengths are great-circle km, so they never fall below the straight distance.
 
-use super::corner::{Corner, Place};
+use super::corner::{Corner, Position};
 use super::geometry::{EPS_KM, Polygon, Xy};
 use crate::geo::{Plane, Point};
 
@@ -25,13 +25,13 @@ impl Map {
         self.polygons.iter().position(|polygon| polygon.contains(p))
     }
 
-    /// Whether a zone is in the straight way from `a` to `b`.
+    /// Whether a zone blocks the straight line from `a` to `b`.
     pub(super) fn blocks(&self, a: Xy, b: Xy) -> bool {
         self.polygons.iter().any(|polygon| polygon.blocks(a, b))
     }
 }
 
-/// The corners, and the shortest ways between them.
+/// The corners, and the shortest routes between them.
 #[derive(Debug)]
 pub(super) struct Graph {
     corners: Vec<Corner>,
@@ -41,26 +41,26 @@ pub(super) struct Graph {
     first: Vec<usize>,
 }
 
-/// A corner, and how far it is from an end of a way, km.
+/// A corner, and how far it is from an end of a route, km.
 #[derive(Debug, Clone, Copy)]
 struct CornerDistance {
     corner: usize,
     km: f64,
 }
 
-/// The ways that begin with one corner.
+/// The routes that begin with one corner.
 #[derive(Debug)]
 struct RouteStart {
     start: CornerDistance,
-    /// Whether it is known that the way to the corner is free.
-    is_seen: bool,
+    /// Whether it is known that the route to the corner is free.
+    is_visible: bool,
     /// A lower bound on their lengths.
-    least_km: f64,
+    min_km: f64,
     /// The last corner of the shortest one, where it has been looked for.
     last: Option<usize>,
 }
 
-/// A shortest way: from its start to the corner `first`, from there to the corner `last`, and from there to its end.
+/// A shortest route: from its start to the corner `first`, from there to the corner `last`, and from there to its end.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Route {
     first: usize,
@@ -75,7 +75,7 @@ impl Graph {
         for polygon in &map.polygons {
             for (index, (at, point)) in polygon.corners.iter().zip(&polygon.points).enumerate() {
                 let (before, after) = polygon.around(index);
-                corners.extend(Corner::new(before, Place::new(*at, *point), after));
+                corners.extend(Corner::new(before, Position::new(*at, *point), after));
             }
         }
         let count = corners.len();
@@ -99,66 +99,66 @@ impl Graph {
                 }
             }
         }
-        graph.close();
+        graph.compute_shortest_paths();
         graph
     }
 
-    /// Floyd's algorithm: the shortest way from each to each, by ever more corners in between.
-    fn close(&mut self) {
+    /// Floyd's algorithm: the shortest route between each pair of corners.
+    fn compute_shortest_paths(&mut self) {
         let count = self.corners.len();
-        for over in 0..count {
+        for via in 0..count {
             for from in 0..count {
-                let begin_km = self.km[from * count + over];
+                let begin_km = self.km[from * count + via];
                 if begin_km.is_infinite() {
                     continue;
                 }
                 for to in 0..count {
-                    let km = begin_km + self.km[over * count + to];
+                    let km = begin_km + self.km[via * count + to];
                     if km < self.km[from * count + to] {
                         self.km[from * count + to] = km;
-                        self.first[from * count + to] = self.first[from * count + over];
+                        self.first[from * count + to] = self.first[from * count + via];
                     }
                 }
             }
         }
     }
 
-    /// The shortest way between two places outside the zones whose straight line is blocked. `None` only if an end sees no corner, which cannot be among
-    /// polygons that are apart.
+    /// The shortest route between two places outside the zones whose straight line is blocked. `None` only if an end sees no corner, which cannot be
+    /// among polygons that are apart.
     ///
     /// The slow part is to find out whether an end sees a corner. So the search first assumes that both ends see all corners, and checks only the two
-    /// corners at the ends of the shortest way. If one is not seen, it is dropped and the next shortest way is tried. For a first corner whose ways have
-    /// not been compared yet, the straight line from it to the end serves as lower bound.
+    /// corners at the ends of the shortest route. If one is not seen, it is dropped and the next shortest route is tried. For a first corner whose
+    /// routes have not been compared yet, the straight line from it to the end serves as lower bound.
     pub(super) fn route(&self, map: &Map, from: Point, to: Point) -> Option<Route> {
-        let (from, to) = (Place::of(&map.plane, from), Place::of(&map.plane, to));
-        let (starts, mut ends) = (self.touched_from(&from), self.touched_from(&to));
+        let (from, to) = (Position::of(&map.plane, from), Position::of(&map.plane, to));
+        let (starts, mut ends) = (self.tangent_corners(&from), self.tangent_corners(&to));
         let mut starts_left: Vec<RouteStart> = starts
             .into_iter()
             .map(|start| RouteStart {
                 start,
-                is_seen: false,
-                least_km: start.km + self.corners[start.corner].place.km_to(&to),
+                is_visible: false,
+                min_km: start.km + self.corners[start.corner].place.km_to(&to),
                 last: None,
             })
             .collect();
-        let is_seen = |place: &Place, corner: usize| !map.blocks(place.at, self.corners[corner].place.at);
+        let is_visible = |place: &Position, corner: usize| !map.blocks(place.at, self.corners[corner].place.at);
         loop {
             let found = starts_left.iter().enumerate();
-            let (index, _) = found.min_by(|one, other| one.1.least_km.total_cmp(&other.1.least_km))?;
+            let (index, _) = found.min_by(|one, other| one.1.min_km.total_cmp(&other.1.min_km))?;
             let best = &mut starts_left[index];
             let Some(last) = best.last else {
                 match self.onward(best.start, &ends) {
-                    Some((last, km)) => (best.last, best.least_km) = (Some(last), km),
+                    Some((last, km)) => (best.last, best.min_km) = (Some(last), km),
                     None => drop(starts_left.swap_remove(index)),
                 }
                 continue;
             };
-            if !best.is_seen && !is_seen(&from, best.start.corner) {
+            if !best.is_visible && !is_visible(&from, best.start.corner) {
                 starts_left.swap_remove(index);
                 continue;
             }
-            best.is_seen = true;
-            if is_seen(&to, last) {
+            best.is_visible = true;
+            if is_visible(&to, last) {
                 let first = best.start.corner;
                 let km = from.point.distance_km(self.corners[first].place.point)
                     + self.km[first * self.corners.len() + last]
@@ -173,18 +173,18 @@ impl Graph {
         }
     }
 
-    /// Finds the shortest way via the corner `start` and one of `ends`. Returns that end corner and the length.
+    /// Finds the shortest route via the corner `start` and one of `ends`. Returns that end corner and the length.
     fn onward(&self, start: CornerDistance, ends: &[CornerDistance]) -> Option<(usize, f64)> {
         let onward_km = &self.km[start.corner * self.corners.len()..][..self.corners.len()];
         let mut best = None;
-        let mut least_km = f64::INFINITY;
+        let mut min_km = f64::INFINITY;
         for end in ends {
             let km = start.km + onward_km[end.corner] + end.km;
-            if km < least_km {
-                (best, least_km) = (Some(end.corner), km);
+            if km < min_km {
+                (best, min_km) = (Some(end.corner), km);
             }
         }
-        Some((best?, least_km))
+        Some((best?, min_km))
     }
 
     /// The places where a route bends.
@@ -194,8 +194,8 @@ impl Graph {
         std::iter::successors(Some(route.first), next).map(|corner| self.corners[corner].place.point)
     }
 
-    /// The corners at which a shortest way from or to `place` may bend first, if it sees them.
-    fn touched_from(&self, place: &Place) -> Vec<CornerDistance> {
+    /// The corners at which a shortest route from or to `place` may bend first, if it sees them.
+    fn tangent_corners(&self, place: &Position) -> Vec<CornerDistance> {
         let corners = self.corners.iter().enumerate();
         corners
             .filter(|(_, corner)| corner.is_tangent_from(place.at, EPS_KM))
@@ -210,29 +210,29 @@ impl Graph {
 /// The same without optimisations, for the tests to compare with.
 #[cfg(test)]
 impl Graph {
-    /// The length of the shortest way of all those over two corners that the ends see, km.
-    pub(super) fn plain_km(&self, map: &Map, from: Point, to: Point) -> f64 {
-        let seen = |point: Point| {
+    /// The length of the shortest route of all those over two corners that the ends see, km.
+    pub(super) fn naive_km(&self, map: &Map, from: Point, to: Point) -> f64 {
+        let visible = |point: Point| {
             let p = Xy::of(&map.plane, point);
-            let is_seen = move |corner: &Corner| {
+            let is_visible = move |corner: &Corner| {
                 !map.polygons
                     .iter()
-                    .any(|polygon| polygon.blocks_plainly(p, corner.place.at))
+                    .any(|polygon| polygon.blocks_naive(p, corner.place.at))
             };
             let corners = self
                 .corners
                 .iter()
                 .enumerate()
-                .filter(move |(_, corner)| is_seen(corner));
+                .filter(move |(_, corner)| is_visible(corner));
             corners.map(move |(index, corner)| (index, point.distance_km(corner.place.point)))
         };
-        let ends: Vec<(usize, f64)> = seen(to).collect();
-        let mut least_km = f64::INFINITY;
-        for (first, begin_km) in seen(from) {
+        let ends: Vec<(usize, f64)> = visible(to).collect();
+        let mut min_km = f64::INFINITY;
+        for (first, begin_km) in visible(from) {
             for (last, end_km) in &ends {
-                least_km = least_km.min(begin_km + self.km[first * self.corners.len() + last] + end_km);
+                min_km = min_km.min(begin_km + self.km[first * self.corners.len() + last] + end_km);
             }
         }
-        least_km
+        min_km
     }
 }

@@ -51,7 +51,7 @@ impl NoFlyZone {
     /// Whether it stays in force for over a day from `now`, Unix seconds. A pause of less than [`LEAD_SEC`] opens nothing.
     pub(super) fn is_lasting(&self, now: f64) -> bool {
         let mut at = now;
-        // Any two turns advance by `LEAD_SEC` at least.
+        // Any two iterations advance by `LEAD_SEC` at least.
         loop {
             let ends = self
                 .valid

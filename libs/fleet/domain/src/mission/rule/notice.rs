@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use super::{Case, Choice, is_in_closed_airspace};
+use super::{Choice, Situation, is_in_closed_airspace};
 use crate::delivery::Delivery;
 use crate::drone::DroneStatus;
 use crate::energy::FULL_PCT;
@@ -15,7 +15,7 @@ use crate::mission::reserve::Reserve;
 use crate::mission::trouble::{Action, Reason};
 use crate::zones::ZonesConfig;
 
-/// A drone takes off, or delivers first, only if the notice allows this many times the planned flight time.
+/// A drone takes off, or delivers first, only if the time until the zone applies is this many times the planned flight time.
 const TIME_MARGIN: f64 = 2.0;
 
 /// The time that is allowed for unloading, seconds.
@@ -24,7 +24,7 @@ const UNLOADING_SEC: f64 = 120.0;
 /// Routes among different sets of zones keep different margins. A smaller gain than this is only due to that. Kilometres.
 const GAIN_MIN_KM: f64 = 0.05;
 
-/// Most searches for one shelter. Each further one avoids the zones that begin during the flight that the last one found.
+/// Maximum number of searches for one shelter. Each further one avoids the zones that begin during the flight that the last one found.
 const SEARCHES_MAX: usize = 4;
 
 /// A charger that a drone reaches before the zones on its way apply.
@@ -35,39 +35,39 @@ pub(super) struct Shelter {
     airspace: ZonesConfig,
 }
 
-impl Case<'_> {
+impl Situation<'_> {
     /// What a drone does because zones close the chargers within its reserve, or are about to. `None` if the usual rules decide.
     pub(super) fn before_closure(&self, order: Option<&Delivery>) -> Option<Choice> {
         let has_task = order.is_some() || self.drone.is_sent_to_charge();
         if self.is_on_ground
-            && let Some(pad) = self.pad()
+            && let Some(charger) = self.charger_here()
         {
-            let waits = has_task && self.zones.no_fly.closes(pad) && !self.keeps_reserve(true);
+            let waits = has_task && self.zones.no_fly.closes(charger) && !self.reaches_open_charger(true);
             return waits.then(|| {
-                Choice::instead(Action::StayOnGround, Reason::NoFlyZone, Task::Charge(pad)).without_take_off()
+                Choice::interrupt(Action::StayOnGround, Reason::NoFlyZone, Task::Charge(charger)).without_take_off()
             });
         }
         // Landing clears the airspace sooner than leaving, and there is nowhere to leave for.
         if self.is_landing()
-            && let Some(pad) = self.pad().filter(|_| !self.keeps_reserve(true))
+            && let Some(charger) = self.charger_here().filter(|_| !self.reaches_open_charger(true))
         {
-            return Some(Choice::charge_first(Reason::NoFlyZone, pad).without_take_off());
+            return Some(Choice::charge_first(Reason::NoFlyZone, charger).without_take_off());
         }
         if !self.zones.no_fly.has_announced(self.now) {
             return None;
         }
-        let is_parked = !has_task && self.is_on_ground && self.home().is_ok();
+        let is_parked = !has_task && self.is_on_ground && self.nearest_charger().is_ok();
         let waits_for_order = !has_task && self.drone.status == DroneStatus::Busy;
-        let is_sheltering =
-            self.did(Action::ChargeFirst) && self.drone.charge_at.is_some_and(|at| self.zones.no_fly.closes(at));
-        if is_parked || waits_for_order || self.keeps_reserve(is_sheltering) {
+        let is_sheltering = self.previous_action_is(Action::ChargeFirst)
+            && self.drone.charge_at.is_some_and(|at| self.zones.no_fly.closes(at));
+        if is_parked || waits_for_order || self.reaches_open_charger(is_sheltering) {
             return None;
         }
         let shelter = self
             .shelter()
             .filter(|shelter| shelter.km + GAIN_MIN_KM < self.open_charger_km())?;
         if let Some(order) = order.filter(|order| self.delivers_first(order)) {
-            return Some(Choice::go_on(Task::Deliver(order.destination)));
+            return Some(Choice::proceed(Task::Deliver(order.destination)));
         }
         Some(Choice {
             clearance: Clearance::Within(Arc::new(shelter.airspace)),
@@ -87,7 +87,7 @@ impl Case<'_> {
         let margin = if self.is_on_ground { TIME_MARGIN } else { 1.0 };
         let shelter = self.shelter_from(self.drone.pos, |km| self.flight_sec(km) * margin)?;
         let gets_there = if self.is_on_ground {
-            self.has(Reserve::Detour, shelter.km)
+            self.has_battery(Reserve::Detour, shelter.km)
         } else {
             self.rule.energy.gets_to(self.drone, shelter.at, &shelter.airspace)
         };
@@ -120,16 +120,17 @@ impl Case<'_> {
         let arrival_sec = |km| self.flight_sec(leg_km + km) * TIME_MARGIN + UNLOADING_SEC;
         leg_km.is_finite()
             && (self.shelter_from(order.destination, arrival_sec))
-                .is_some_and(|shelter| self.has(Reserve::Planned, leg_km + shelter.km))
+                .is_some_and(|shelter| self.has_battery(Reserve::Planned, leg_km + shelter.km))
     }
 
     /// Whether an open charger is within its reserve. Giving up a shelter takes more, or the drone would turn back at once.
-    fn keeps_reserve(&self, has_shelter: bool) -> bool {
+    fn reaches_open_charger(&self, has_shelter: bool) -> bool {
         let km = self.open_charger_km();
         if !has_shelter || self.drone.recall.is_some() {
-            return self.has(Reserve::InFlight, km);
+            return self.has_battery(Reserve::InFlight, km);
         }
-        self.has(Reserve::Ample, km) || (self.drone.battery >= FULL_PCT && self.has(Reserve::Planned, km))
+        self.has_battery(Reserve::Ample, km)
+            || (self.drone.battery >= FULL_PCT && self.has_battery(Reserve::Planned, km))
     }
 
     fn open_charger_km(&self) -> f64 {

@@ -1,4 +1,4 @@
-//! Routes of a city with `stay_in_area`, judged by `ZonesConfig::serves`.
+//! Routes of a city with `stay_in_area`, checked with `ZonesConfig::serves`.
 
 use proptest::prelude::{ProptestConfig, prop_assume, proptest};
 use serde_json::json;
@@ -109,7 +109,7 @@ fn a_place_outside_has_no_route_and_is_no_zone() {
 }
 
 #[test]
-fn the_options_outlast_json_other_zones_and_time() {
+fn fence_and_ceiling_survive_json_and_zone_changes() {
     let barrier = NoFlyZone {
         valid: serde_json::from_value(json!([{"until": 100}])).unwrap(),
         ..block((2e3, -100.0), (3e3, 1_100.0))

@@ -1,4 +1,4 @@
-//! Zones as authorities publish them. Ways are judged against the rings as given, by geometry that is not the product's.
+//! Zones as authorities publish them. Routes are checked against the rings as given, with independent geometry code.
 
 use std::f64::consts::TAU;
 
@@ -6,7 +6,7 @@ use proptest::prelude::{ProptestConfig, Strategy, any, prop, prop_assert, prop_a
 
 use super::{at_180, cup, is_grown, place, square, stars, zone};
 use crate::geo::{Point, lon_near};
-use crate::no_fly::corner::Place;
+use crate::no_fly::corner::Position;
 use crate::no_fly::router::Method;
 use crate::no_fly::search;
 use crate::no_fly::{CLEARANCE_DETOUR_MAX_KM, CLEARANCE_KM, NoFly, NoFlyZone};
@@ -97,7 +97,7 @@ fn clearance_km(zones: &NoFly, way: &Way) -> f64 {
         .fold(f64::INFINITY, f64::min)
 }
 
-/// Flies as the simulator does, each step on the way as it is from there. No step may touch an edge or fail to shorten the rest.
+/// Flies as the simulator does, routing again after each step. No step may touch an edge or fail to shorten the rest.
 fn fly(zones: &NoFly, (from, to): (Point, Point), step_km: f64) {
     let mut way = zones.way(from, to);
     assert!(way.exists() && clearance_km(zones, &way) > 0.0, "{way:?}");
@@ -123,7 +123,7 @@ fn steps(zones: &NoFly, (mut here, to): (Point, Point), step_km: f64) -> usize {
 }
 
 /// Up to a dozen zones anywhere in the city: closed rings with repeated corners, stars with holes, and rings that cross themselves.
-fn jumble() -> impl Strategy<Value = NoFly> {
+fn irregular_zones() -> impl Strategy<Value = NoFly> {
     let middle = (-7_000.0..7_000.0_f64, -7_000.0..7_000.0_f64);
     let star = (
         middle,
@@ -148,7 +148,7 @@ fn jumble() -> impl Strategy<Value = NoFly> {
 }
 
 #[test]
-fn a_closed_ring_gives_the_ways_of_the_open_one() {
+fn a_closed_ring_gives_the_routes_of_the_open_one() {
     let closed: NoFly = "41.88,12.47 41.88,12.49 41.88,12.49 41.90,12.49 41.90,12.47 41.88,12.47"
         .parse()
         .unwrap();
@@ -158,7 +158,7 @@ fn a_closed_ring_gives_the_ways_of_the_open_one() {
 }
 
 #[test]
-fn no_way_leads_between_touching_zones() {
+fn no_route_leads_between_touching_zones() {
     for gap_m in [-5.0, 0.0, 0.01, 0.9] {
         let zones = grown(vec![
             block((-500.0, 0.0), (0.0, 100.0)),
@@ -208,7 +208,7 @@ fn a_hole_is_reached_only_from_inside() {
             ((from, 0.0), (from, 0.0), vec![])
         );
     }
-    // The hole is nearer, but no way leads on from there.
+    // The hole is nearer, but no route leads on from there.
     let covered = at(600.0, 0.0);
     assert!((zones.way_km(covered, outside) - 1.4).abs() < 0.01);
     assert!(steps(&zones, (covered, outside), 0.1) <= 15);
@@ -242,7 +242,7 @@ fn the_way_out_of_a_zone_does_not_cross_a_street_within_the_clearance() {
 }
 
 #[test]
-fn a_drone_without_a_way_still_leaves_the_zone_that_it_is_in() {
+fn a_drone_without_a_route_still_leaves_the_zone_that_it_is_in() {
     let mut zones = vec![block((5_000.0, 0.0), (6_000.0, 1_000.0))];
     for side in [-500.0, 400.0] {
         zones.extend([
@@ -265,7 +265,7 @@ fn a_drone_without_a_way_still_leaves_the_zone_that_it_is_in() {
 }
 
 #[test]
-fn ends_on_edges_and_corners_are_flown_round() {
+fn ends_on_edges_and_corners_are_flown_around() {
     let one = block((0.0, 0.0), (1_000.0, 1_000.0));
     let zones = grown(vec![one.clone(), one]);
     for (from, to) in [
@@ -278,7 +278,7 @@ fn ends_on_edges_and_corners_are_flown_round() {
 }
 
 #[test]
-fn a_spike_without_width_is_flown_round() {
+fn a_spike_without_width_is_flown_around() {
     let corners = [
         (0.0, 0.0),
         (100.0, 0.0),
@@ -335,7 +335,7 @@ fn the_margin_holds_across_longitude_180_and_far_north() {
 }
 
 #[test]
-fn ways_cross_a_country() {
+fn routes_cross_a_country() {
     // Norway's extent. Neighbours overlap here and there.
     let part = |number: u32, step: f64| (f64::from(number) * step).fract();
     let spot = |number: u32| {
@@ -382,7 +382,7 @@ fn a_drifting_drone_that_cuts_corners_keeps_out() {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(48))]
     #[test]
-    fn flights_keep_out_of_the_zones_as_given(zones in jumble(), places in prop::collection::vec(place(), 6), step_km in 0.3..3.0_f64) {
+    fn flights_keep_out_of_the_zones_as_given(zones in irregular_zones(), places in prop::collection::vec(place(), 6), step_km in 0.3..3.0_f64) {
         for p in &places {
             prop_assert_eq!(zones.zone_of(*p).is_some(), is_inside(&zones, *p));
         }
@@ -398,7 +398,7 @@ proptest! {
     }
 
     #[test]
-    fn places_just_outside_an_edge_are_reached(zones in jumble(), edge in 2..4_usize, part in 0.1..0.9_f64, off_m in 0.01..3.0_f64) {
+    fn places_just_outside_an_edge_are_reached(zones in irregular_zones(), edge in 2..4_usize, part in 0.1..0.9_f64, off_m in 0.01..3.0_f64) {
         // One star, so that nothing is enclosed. Its corners run counter-clockwise.
         let zones = grown(zones.zones()[..1].to_vec());
         let (a, b) = (zones.zones()[0].vertices[edge], zones.zones()[0].vertices[edge + 1]);
@@ -416,7 +416,7 @@ proptest! {
     }
 
     #[test]
-    fn grown_zones_add_only_metres_to_the_shortest_way(exact in stars(), a in place(), b in place()) {
+    fn grown_zones_add_only_metres_to_the_shortest_route(exact in stars(), a in place(), b in place()) {
         prop_assume!(!exact.is_empty() && !is_inside(&exact, a) && !is_inside(&exact, b));
         let zones = grown(exact.zones().iter().chain(&exact.zones()[..1]).cloned().collect());
         let (way, km) = (exact.way(a, b), zones.way_km(a, b));
@@ -425,14 +425,14 @@ proptest! {
     }
 
     #[test]
-    fn a_search_that_hurries_finds_a_way_of_bounded_length(zones in jumble(), a in place(), b in place()) {
+    fn the_fallback_search_finds_a_route_of_bounded_length(zones in irregular_zones(), a in place(), b in place()) {
         prop_assume!([a, b].iter().all(|p| !is_inside(&zones, *p) && apart_km(&zones, (*p, *p)) > 0.01));
-        let Method::Many(field) = &zones.router().unwrap().method else { unreachable!("a jumble is grown") };
-        let on_map = |p| Place::of(&field.walls.plane, p);
-        let bends = search::weighted(field, on_map(a), on_map(b), search::HURRY).unwrap();
+        let Method::ManyZones(field) = &zones.router().unwrap().method else { unreachable!("a jumble is grown") };
+        let on_map = |p| Position::of(&field.exact.plane, p);
+        let bends = search::weighted(field, on_map(a), on_map(b), search::FALLBACK_WEIGHT).unwrap();
         prop_assert_eq!(bends.is_some(), zones.way(a, b).exists());
         if let Some(way) = bends.map(|bends| Way::through(a, bends, b)) {
-            prop_assert!(clearance_km(&zones, &way) > 0.0 && way.km() <= search::HURRY * zones.way_km(a, b));
+            prop_assert!(clearance_km(&zones, &way) > 0.0 && way.km() <= search::FALLBACK_WEIGHT * zones.way_km(a, b));
         }
     }
 
@@ -445,7 +445,7 @@ proptest! {
     }
 
     #[test]
-    fn flights_from_and_into_zones_end(zones in jumble(), a in place(), b in place(), step_km in 0.2..2.0_f64) {
+    fn flights_from_and_into_zones_end(zones in irregular_zones(), a in place(), b in place(), step_km in 0.2..2.0_f64) {
         let (mut here, mut left_km) = (a, zones.way(a, b).flown_km() * 2.0 + 10.0);
         while left_km > 0.0 {
             let way = zones.way(here, b);
@@ -461,7 +461,7 @@ proptest! {
 }
 
 #[test]
-fn a_way_keeps_off_the_edge_of_a_zone_with_a_name() {
+fn a_route_keeps_off_the_edge_of_a_zone_with_a_name() {
     let named = NoFlyZone {
         name: Some("Airport".to_owned()),
         ..block((-100.0, -100.0), (100.0, 100.0))

@@ -1,6 +1,6 @@
-//! The zones exactly as they were given, on one flat map.
+//! The zones exactly as given, without a margin, on one flat map: tests for points inside them and lines that cross them.
 
-use super::area::{Area, Run, crosses};
+use super::area::{Area, EdgeRun, crosses};
 use super::check::bounds_of;
 use super::error::NoFlyError;
 use super::geometry::{EPS_KM, Xy};
@@ -12,7 +12,7 @@ use crate::geo::{AT_CHARGE_DEG, Bounds, Plane, Point};
 /// The map is true to scale at this latitude at most, because at a pole it has no width.
 const SCALE_LAT_MAX: f64 = 85.0;
 
-/// Most runs of edges that are compared with an edge to count crossings: a fraction of a second.
+/// Maximum number of runs of edges compared with an edge to count crossings: a fraction of a second.
 const COMPARISONS_MAX: usize = 10_000_000;
 
 /// A flight this short between two zones has not left them, km: rounded coordinates leave such slivers between touching zones.
@@ -20,14 +20,14 @@ const SLIVER_KM: f64 = 0.003;
 
 /// The zones, in their order.
 #[derive(Debug)]
-pub(super) struct Walls {
+pub(super) struct ExactZones {
     pub(super) plane: Plane,
     pub(super) areas: Vec<Area>,
     bounds: Bounds,
     index: Index,
 }
 
-impl Walls {
+impl ExactZones {
     pub(super) fn new(zones: &[NoFlyZone]) -> Self {
         let bounds = bounds_of(zones.iter().flat_map(|zone| &zone.vertices));
         // True to scale where degrees of longitude are shortest, so that a margin on the map is nowhere less on the ground.
@@ -75,7 +75,7 @@ impl Walls {
     /// The zones that `point` is inside of, in any order.
     pub(super) fn zones_at(&self, point: Point) -> impl Iterator<Item = usize> + '_ {
         let p = Xy::of(&self.plane, point);
-        (self.index.meeting(Rect::at(p))).filter(move |zone| self.areas[*zone].contains(p))
+        (self.index.intersecting(Rect::at(p))).filter(move |zone| self.areas[*zone].contains(p))
     }
 
     pub(super) fn is_inside(&self, point: Point) -> bool {
@@ -83,7 +83,7 @@ impl Walls {
     }
 
     pub(super) fn is_on_edge(&self, p: Xy) -> bool {
-        (self.index.meeting(Rect::at(p))).any(|zone| self.areas[zone].is_near_edge(p, EPS_KM))
+        (self.index.intersecting(Rect::at(p))).any(|zone| self.areas[zone].is_near_edge(p, EPS_KM))
     }
 
     /// The zones that reach into the square of [`AT_CHARGE_DEG`] around `charge`, in any order. Touching it does not count.
@@ -96,23 +96,23 @@ impl Walls {
             high: middle + half,
         };
         let square = square.grown(-2.0 * EPS_KM);
-        (self.index.meeting(square)).filter(move |zone| self.areas[*zone].meets(square))
+        (self.index.intersecting(square)).filter(move |zone| self.areas[*zone].intersects(square))
     }
 
-    /// Whether the straight way from `a` to `b` keeps out of all zones.
+    /// Whether the straight line from `a` to `b` keeps out of all zones.
     pub(super) fn is_free(&self, a: Xy, b: Xy) -> bool {
-        // A way from edge to edge, or within a zone, crosses nothing.
+        // A segment from edge to edge, or within a zone, crosses nothing.
         let middle = (a + b) * 0.5;
         let mut areas = self.index.along(a, b).map(|zone| &self.areas[zone]);
         !areas.any(|area| area.crossed(a, b).is_some() || area.contains(middle))
     }
 
-    /// Whether the straight way from `a`, in a zone, to `b` leaves the zones and then enters one.
+    /// Whether the straight line from `a`, in a zone, to `b` leaves the zones and then enters one.
     pub(super) fn is_entered_again(&self, a: Xy, b: Xy) -> bool {
         !self.free_stretches(a, b, &self.stretch_starts(a, b)).is_empty()
     }
 
-    /// The zones that the straight way from `a` to `b` enters, and that `a` is not in.
+    /// The zones that the straight line from `a` to `b` enters, and that `a` is not in.
     pub(super) fn zones_entered(&self, a: Xy, b: Xy) -> impl Iterator<Item = usize> + '_ {
         self.index.along(a, b).filter(move |zone| {
             let area = &self.areas[*zone];
@@ -120,7 +120,7 @@ impl Walls {
         })
     }
 
-    /// One place from each stretch of the straight way that lies outside all zones, in the order of flight.
+    /// One place from each stretch of the straight line that lies outside all zones, in the order of flight.
     pub(super) fn free_places(&self, from: Point, to: Point) -> Vec<Point> {
         let (a, b) = (Xy::of(&self.plane, from), Xy::of(&self.plane, to));
         let mut shares = self.stretch_starts(a, b);
@@ -128,21 +128,21 @@ impl Walls {
         self.free_stretches(a, b, &shares)
     }
 
-    /// Edges cut the way from `a` to `b` into stretches. Returns the shares of the way at which they begin, ascending.
+    /// Edges cut the segment from `a` to `b` into stretches. Returns the fractions of it at which they begin, ascending.
     fn stretch_starts(&self, a: Xy, b: Xy) -> Vec<f64> {
         let along = b - a;
         let runs = self
             .index
             .along(a, b)
             .flat_map(|zone| self.areas[zone].runs_along(a, b));
-        let crossed = runs.flat_map(Run::edges).filter(|edge| crosses((a, b), *edge));
+        let crossed = runs.flat_map(EdgeRun::edges).filter(|edge| crosses((a, b), *edge));
         let mut shares = vec![0.0];
         shares.extend(crossed.map(|(c, d)| (c - a).cross(d - c) / along.cross(d - c)));
         shares.sort_by(f64::total_cmp);
         shares
     }
 
-    /// The middle of each stretch between two `shares` of the way from `a` to `b` that lies outside all zones.
+    /// The middle of each stretch between two `shares` of the segment from `a` to `b` that lies outside all zones.
     fn free_stretches(&self, a: Xy, b: Xy, shares: &[f64]) -> Vec<Point> {
         let along = b - a;
         let middles = (shares.windows(2))
@@ -153,7 +153,7 @@ impl Walls {
         middles.filter(|middle| !self.is_inside(*middle)).collect()
     }
 
-    /// Whether the straight way passes behind the globe, where the map is cut and has no zones.
+    /// Whether the straight line passes behind the globe, where the map is cut and has no zones.
     pub(super) fn is_off_map(&self, from: Point, to: Point) -> bool {
         (self.bounds.lon_of(from) - self.bounds.lon_of(to)).abs() > 180.0
     }

@@ -1,4 +1,4 @@
-//! What the files contain, whatever their format.
+//! The parsed content of the files, independent of their format. `parse` produces it, and `build` turns it into a city.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +12,7 @@ use crate::error::Error;
 use crate::place::Place;
 use crate::report::{NoteKind, Notes};
 
-/// What a feature, or a whole file, is for.
+/// The purpose of a feature, or of a whole file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Role {
@@ -31,7 +31,7 @@ pub enum Role {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Surface {
     pub(crate) place: Place,
-    /// Its index in [`Found::documents`].
+    /// Its index in [`Parsed::documents`].
     pub(crate) document: usize,
     /// `None` if the feature does not say.
     pub(crate) role: Option<Role>,
@@ -44,7 +44,7 @@ pub(crate) struct Surface {
     /// Thin polygons around its rings without a surface. They count for a zone, and not for the area.
     pub(crate) slivers: Vec<Outline>,
     pub(crate) valid: Vec<Period>,
-    /// What `except` may call it, besides its name.
+    /// Other names by which `except` can select it.
     pub(crate) labels: Vec<String>,
     /// A geozone that restricts nobody.
     pub(crate) is_open: bool,
@@ -62,7 +62,7 @@ impl Surface {
     }
 }
 
-/// A feature that cannot be read, but located.
+/// An invalid feature whose rough location is known.
 #[derive(Debug)]
 pub(crate) struct Broken {
     /// A box around all that it may cover.
@@ -74,12 +74,12 @@ pub(crate) struct Broken {
 
 /// A point that may become a charger.
 #[derive(Debug)]
-pub(crate) struct Station {
+pub(crate) struct ChargerCandidate {
     pub(crate) place: Place,
-    /// Its index in [`Found::documents`].
+    /// Its index in [`Parsed::documents`].
     pub(crate) document: usize,
     pub(crate) charger: Charger,
-    /// Nothing says that it is a charger.
+    /// No property marks it as a charger.
     pub(crate) is_assumed: bool,
 }
 
@@ -97,23 +97,23 @@ pub(crate) struct Removal {
     pub(crate) at: Option<Point>,
 }
 
-/// What a document says of itself.
+/// A document's name, and the role that is declared or inferred for it.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Document {
     pub(crate) place: Place,
     /// The name of its collection, unless that only repeats the file's name or a role.
     pub(crate) title: Option<String>,
-    /// What the name of its file or collection suggests.
+    /// The role that the name of its file or collection suggests.
     pub(crate) role: Option<Role>,
     /// That name leaves no doubt, as `no-fly.geojson` does. A `zones.geojson` may be a whole city.
     pub(crate) is_no_fly: bool,
     /// That name says that it holds only the area, as `area.geojson` does and `city.geojson` does not.
     pub(crate) is_area: bool,
-    /// What the user says that it holds.
+    /// The role that the user has declared for it.
     pub(crate) declared: Option<Role>,
 }
 
-/// What only our own format can say.
+/// The settings that only our own format has.
 #[derive(Debug, Default)]
 pub(crate) struct Settings {
     pub(crate) name: Option<String>,
@@ -169,11 +169,11 @@ impl Settings {
 
 /// The content of all files.
 #[derive(Debug, Default)]
-pub(crate) struct Found {
+pub(crate) struct Parsed {
     pub(crate) documents: Vec<Document>,
     pub(crate) surfaces: Vec<Surface>,
     pub(crate) broken: Vec<Broken>,
-    pub(crate) chargers: Vec<Station>,
+    pub(crate) chargers: Vec<ChargerCandidate>,
     /// Points among zones that have no radius.
     pub(crate) markers: Vec<(Place, Vec<Point>)>,
     pub(crate) settings: Settings,
