@@ -374,7 +374,7 @@ services:
       BATTERY_PER_KM: ${BATTERY_PER_KM:-2}
       DRONE_UPDATES_QUEUE:
       DRONE_REPORT_SEC:
-      SHARD: # several processes that fly the fleet: docs/fleet/large-fleets.md
+      SHARD: # several processes that fly the fleet: docs/fleet/dispatch.md
       CHARGE_PER_TICK:
       CHARGER_SLOTS:
       SPEED_BASE_KMH:

@@ -1,4 +1,4 @@
-"""Customers for Locust, who place an order and read it back: docs/operations/load-tests.md."""
+"""Customers for Locust, who place an order and read it back: docs/operations/slo.md."""
 
 import uuid
 

@@ -1,4 +1,4 @@
-"""The commands of docs/operations/load-tests.md, with less load."""
+"""The load tests of docs/operations/slo.md, with less load."""
 
 import os
 import re
@@ -11,8 +11,8 @@ from one_process import PROGRAM, ROOT, wait_for
 from small_system import WAIT_SEC, System
 
 SETTINGS: dict[str, str] = {}
-PAGE = (ROOT / "docs/operations/load-tests.md").read_text(encoding="utf-8")
-*LOADS, CANCEL = re.findall(r"```sh\n(.*?)```", PAGE, re.S)
+PAGE = (ROOT / "docs/operations/slo.md").read_text(encoding="utf-8")
+*LOADS, CANCEL = re.findall(r"```sh\n(.*?)```", PAGE.split("\n## Load tests\n")[1], re.S)
 # Small pages make the cancelling loop follow `next`.
 SMALLER = {"--duration 10": "--total 30", " 10s": " 2s", "-n 500": "-n 30", "-c 8": "-c 2", "limit=1000": "limit=20"}
 SUCCESS = {
