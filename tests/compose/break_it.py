@@ -17,13 +17,11 @@ SETTLE_SEC = 120  # until the system has reacted to a fault or to its end
 
 
 class Page:
-    """The page's commands. Only the ports, an order's id, the load's rate and the simulator's path are filled in."""
+    """The page's commands. Only an order's id, the load's rate and the simulator's path are filled in."""
 
     def __init__(self, checks: Checks, system: System, programs: Path) -> None:
         self.checks, self.system = checks, system
         text = (ROOT / "docs/learn/break-it.md").read_text(encoding="utf-8")
-        for ours, port in ((system.lb, 8080), (system.kvfront, 9000)):
-            text = text.replace(f"127.0.0.1:{port}", ours.removeprefix("http://"))
         # The script would compile it once more, optimised.
         self.text = text.replace("scripts/simulate-kv", f"'{programs}/simulate-kv'")
         self.left: dict[str, list[str]] = {}
@@ -44,7 +42,8 @@ class Page:
         done = subprocess.run(
             [*SHELLS[len(self.left) % len(SHELLS)], "-ec", self.prelude + "\n".join(commands)],
             cwd=self.system.folder,
-            env=self.system.environment,
+            # With this too in the environment, loading the helpers does not start Compose.
+            env=self.system.environment | {"BIND_ADDR": "127.0.0.1"},
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
