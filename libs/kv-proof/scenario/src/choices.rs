@@ -20,7 +20,11 @@ pub(crate) fn choices(cluster: &Cluster) -> Vec<String> {
     add_faults(cluster, &mut actions);
     for id in ProposerId::ALL {
         if cluster.proposers[id.0].is_busy() {
-            actions.extend([Action::Timeout(id), Action::Crash(Lane::Proposer(id))]);
+            actions.extend([
+                Action::Timeout(id),
+                Action::Deadline(id),
+                Action::Crash(Lane::Proposer(id)),
+            ]);
         } else if id == ProposerId::REPAIR {
             add_jobs(cluster, &mut actions);
         } else if !cluster.history.is_full() {

@@ -12,10 +12,11 @@ use crate::narration::{self, Cause, Fault, Sentence};
 use crate::network::{Network, Packet};
 use crate::node::Node;
 use crate::notation::Notation;
-use crate::proposer::{Machine, Output, Proposer, Reaction, TimerKind};
+use crate::proposer::{Machine, Output, Proposer, Reaction, Timer, TimerKind};
 use crate::script::{Action, Job, key_name};
 use crate::switch::{self, Switch};
-use crate::trace::{Fate, NodeState};
+use crate::trace::{Fate, NodeState, Wait};
+use crate::waiting::{self, Outage};
 
 #[derive(Debug)]
 pub(crate) struct Cluster {
@@ -45,6 +46,21 @@ impl Cluster {
 
     pub(crate) fn node_states(&self) -> Vec<NodeState> {
         NodeId::ALL.map(|id| self.nodes[id.0].state(id, &self.notation)).into()
+    }
+
+    pub(crate) fn wait_of(&self, id: ProposerId) -> Option<Wait> {
+        let proposer = &self.proposers[id.0];
+        proposer
+            .is_busy()
+            .then(|| waiting::explain(id, proposer, &self.network, self.outage(proposer), self.now_ms))
+    }
+
+    /// Only operations retry until they have a quorum. A repair job ends by itself.
+    fn outage(&self, proposer: &Proposer) -> Option<Outage> {
+        let key = proposer
+            .key()
+            .filter(|_| matches!(proposer.machine(), Some(Machine::Operation(_))))?;
+        Outage::of(key, &self.nodes, self.without)
     }
 
     /// Takes the next step. An error ends the run.
@@ -94,7 +110,11 @@ impl Cluster {
                 self.nodes[node.0].damage(key);
                 Ok(Fault::Damaged(node, key).sentence())
             }
-            Action::Timeout(id) => self.fire_timer(id),
+            Action::Timeout(id) => self.fire_timer(id, self.proposers[id.0].next_timer()),
+            Action::Deadline(id) => {
+                let proposer = &self.proposers[id.0];
+                self.fire_timer(id, proposer.timer(TimerKind::Deadline).or(proposer.next_timer()))
+            }
             Action::Wait { ms } => {
                 self.advance_clock(self.now_ms + ms);
                 Ok(Fault::Paused { ms }.sentence())
@@ -156,10 +176,8 @@ impl Cluster {
 
     /// Admits a new request or job. The clock ticks, so that a later request gets a higher ballot.
     fn admit(&mut self, id: ProposerId) -> Result<(), String> {
-        if self.proposers[id.0].is_busy() {
-            return Err(format!(
-                "{id} is still waiting for replies; expected \"run\", \"timeout {id}\" or \"crash {id}\" first"
-            ));
+        if let Some(wait) = self.wait_of(id) {
+            return Err(format!("{id} is still waiting, and has one request at a time: {wait}"));
         }
         self.advance_clock(self.now_ms + 1);
         Ok(())
@@ -188,8 +206,7 @@ impl Cluster {
         Ok(Fault::ProposerCrashed(id).sentence())
     }
 
-    fn fire_timer(&mut self, id: ProposerId) -> Result<Sentence, String> {
-        let timer = self.proposers[id.0].next_timer();
+    fn fire_timer(&mut self, id: ProposerId, timer: Option<Timer>) -> Result<Sentence, String> {
         let timer = timer.ok_or_else(|| format!("{id} has no request in progress, and so no timer"))?;
         self.advance_clock(timer.due_ms);
         Ok(self.drive(id, &Cause::Timer(timer.kind), &|proposer, now_ms| {
@@ -247,6 +264,13 @@ impl Cluster {
             }
         }
         let machine = before.machine().or(self.proposers[id.0].machine());
-        narration::of_proposer(id, machine, cause, &output, &self.notation).with_analysis(analysis)
+        let has_failed = matches!(
+            output.reaction,
+            Reaction::BacksOff | Reaction::Responds(Outcome::Unavailable { .. } | Outcome::Unknown { .. })
+        );
+        let outage = self.outage(&before).filter(|_| has_failed);
+        narration::of_proposer(id, machine, cause, &output, &self.notation)
+            .with_outage(outage)
+            .with_analysis(analysis)
     }
 }

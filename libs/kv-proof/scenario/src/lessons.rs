@@ -3,42 +3,31 @@
 use schemars::JsonSchema;
 use serde::Serialize;
 
+use crate::challenges::{self, Challenge};
 use crate::parse::{MAX_SCRIPT_BYTES, parse};
 use crate::rules::{self, Rule};
 use crate::runner::MAX_STEPS;
+use crate::script::embed;
 use crate::text::Text;
 
-macro_rules! scripts {
-    ($($name:literal),*) => { &[$(($name, include_str!(concat!("lessons/", $name, ".txt")))),*] };
-}
+/// Each uses only the ideas of those before it.
+const SCRIPTS: &[(&str, &str)] = embed!("lessons":
+    "put-and-get", "spare", "last-write-wins", "read-repair", "quorum", "lost-quorum", "write-back", "lost-update", "racing-cas",
+    "lost-response", "fenced-lock", "deleted-key", "hinted-handoff", "damaged-record"
+);
 
-const SCRIPTS: &[(&str, &str)] = scripts![
-    "last-write-wins",
-    "quorum",
-    "read-repair",
-    "write-back",
-    "hinted-handoff",
-    "lost-update",
-    "racing-cas",
-    "fenced-lock",
-    "lost-response",
-    "deleted-key",
-    "damaged-record"
-];
+/// A shared link counts a lesson's steps, so the steps of a released lesson must stay available.
+const FIRST_EDITIONS: &[(&str, &str)] = embed!("lessons/first-edition": "last-write-wins", "quorum", "hinted-handoff");
 
 const INTRO: Text = Text::new(
-    "Each key is stored on two nodes, its homes n1 and n2. The spare n3 stands in for a home that does not reply. Any two are a \
-     quorum. ann, bob and cleo are clients, each drawn together with its coordinator: the server that sends its requests to \
-     the nodes and counts their replies. A ballot such as 5a is a \
-     unique timestamp: a number, and the coordinator’s initial to break ties. x=2 @5a is the value 2, written at ballot 5a. The store \
-     must be linearizable: it must respond like a single copy, on which each request takes effect at one moment between its start and \
-     its response.",
-    "Ogni chiave è salvata su due nodi, le case n1 e n2. La riserva n3 sostituisce una casa che non risponde. Due qualsiasi formano \
-     un quorum. ann, bob e cleo sono client, ciascuno disegnato insieme al suo coordinatore: il server che invia le sue richieste ai \
-     nodi e ne conta le risposte. Un ballot come 5a è un \
-     timestamp unico: un numero, e l’iniziale del coordinatore per i casi di parità. x=2 @5a è il valore 2, scritto con il ballot 5a. Il \
-     sistema deve essere linearizzabile: deve rispondere come una singola copia, su cui ogni richiesta ha effetto in un istante tra il suo \
-     inizio e la sua risposta.",
+    "ann, bob and cleo are clients, each drawn together with its coordinator: the server that sends its requests to the nodes and \
+     counts their replies. Each key is stored on its two homes, n1 and n2, and n3 is a spare. x=2 @5a is the value 2 with the \
+     timestamp, or ballot, 5a. A run is linearizable if a single copy could have given the same responses, with each request taking \
+     effect at one moment between its start and its response.",
+    "ann, bob e cleo sono client, ciascuno disegnato insieme al suo coordinatore: il server che invia le sue richieste ai nodi e ne \
+     conta le risposte. Ogni chiave è salvata sulle sue due case, n1 e n2, e n3 è una riserva. x=2 @5a è il valore 2 con il \
+     timestamp, o ballot, 5a. Una storia è linearizzabile se una singola copia avrebbe potuto dare le stesse risposte, con ogni \
+     richiesta che ha effetto in un istante tra il suo inizio e la sua risposta.",
 );
 
 /// The built-in lessons and the protocol's rules.
@@ -50,6 +39,8 @@ pub struct Catalog {
     pub intro: Text,
     /// In teaching order.
     pub lessons: Vec<Lesson>,
+    /// In the order of the lessons that they need.
+    pub challenges: Vec<Challenge>,
     /// Every rule that a step can name.
     pub rules: &'static [&'static Rule],
     /// The limits of one run.
@@ -69,6 +60,8 @@ pub struct Lesson {
     pub about: Text,
     /// Its source.
     pub script: &'static str,
+    /// Its steps as first released, if they differ. Older links refer to them.
+    pub first_edition: Option<&'static str>,
 }
 
 /// The limits of one run.
@@ -86,18 +79,22 @@ pub struct Limits {
 #[must_use]
 pub fn catalog() -> Catalog {
     let lesson = |&(name, script)| {
-        let headings = parse(script).ok().and_then(|parsed| parsed.title.zip(parsed.about));
+        let headings = parse(script, None)
+            .ok()
+            .and_then(|parsed| parsed.title.zip(parsed.about));
         let (title, about) = headings.expect("the golden tests load every lesson");
         Lesson {
             name,
             title,
             about,
             script,
+            first_edition: FIRST_EDITIONS.iter().find(|old| old.0 == name).map(|old| old.1),
         }
     };
     Catalog {
         intro: INTRO,
         lessons: SCRIPTS.iter().map(lesson).collect(),
+        challenges: challenges::built_in().collect(),
         rules: rules::ALL,
         limits: Limits {
             script_bytes: MAX_SCRIPT_BYTES,

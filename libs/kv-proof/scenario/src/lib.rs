@@ -11,12 +11,14 @@
 //!
 //! | stage | modules |
 //! | --- | --- |
-//! | input | `script`, `parse`, `lessons` |
+//! | input | `script`, `parse`, `lessons`, `challenges` |
 //! | execution | `runner` turns lines into steps of the `cluster`, which connects each `proposer` and `node` through the `network` |
 //! | removing a rule | `rules`, `switch` |
-//! | the verdict | `history`, `verdict` |
-//! | output | `trace`, `narration`, `notation`, `choices`, `transcript` |
+//! | the verdict | `history`, `verdict`, and for a challenge `assessment` |
+//! | output | `trace`, `narration`, `notation`, `choices`, `waiting`, `transcript` |
 
+mod assessment;
+mod challenges;
 mod choices;
 mod cluster;
 #[cfg(test)]
@@ -40,13 +42,16 @@ mod text;
 mod trace;
 mod transcript;
 mod verdict;
+mod waiting;
 
+pub use challenges::Challenge;
 pub use lessons::{Catalog, Lesson, Limits, catalog};
 pub use parse::MAX_SCRIPT_BYTES;
 pub use rules::Rule;
-pub use runner::{MAX_STEPS, run};
+pub use runner::{MAX_STEPS, attempt, run};
 pub use switch::Switch;
 pub use text::Text;
 pub use trace::{
-    Fate, LineError, Message, NodeState, Operation, RecordState, Role, Step, StepKind, Trace, Verdict, VerdictKind,
+    Assessment, Condition, Fate, LineError, Message, NodeState, Operation, RecordState, Role, Step, StepKind, Trace,
+    Verdict, VerdictKind, Wait,
 };

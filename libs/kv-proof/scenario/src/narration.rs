@@ -15,6 +15,7 @@ use crate::script::{ClientRequest, Job, key_name};
 use crate::switch::Analysis;
 use crate::text::{Text, text};
 use crate::trace::Message;
+use crate::waiting::Outage;
 
 #[derive(Debug)]
 pub(crate) struct Sentence {
@@ -49,6 +50,16 @@ impl Sentence {
         if analysis.rule_missed {
             let remark = text!("this skips the removed rule", "così salta la regola rimossa");
             self.text = self.text.join("; ", &remark);
+        }
+        self
+    }
+
+    pub(crate) fn with_outage(mut self, outage: Option<Outage>) -> Self {
+        if let Some(Text { en, it }) = outage.map(|outage| outage.causes) {
+            self.text = self.text.join(
+                "; ",
+                &text!("there is no quorum while {en}", "non c’è un quorum finché {it}"),
+            );
         }
         self
     }

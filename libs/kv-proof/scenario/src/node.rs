@@ -85,7 +85,7 @@ impl Node {
                 key: key_name(key),
                 value: record.state.as_ref().map(|state| notation::value(key, state)),
                 accepted: notation.nonzero_ballot(record.accepted),
-                promised: notation.nonzero_ballot(record.promised),
+                promised: notation.nonzero_ballot(record.promised.max(record.accepted)),
                 fence: record
                     .state
                     .as_ref()

@@ -1,12 +1,16 @@
-//! The parser: one instruction per line, with words separated by any white space.
+//! The parser: one instruction per line, with words separated by any white space. Only the names of keys are case-sensitive.
 
 use std::iter::Peekable;
+use std::mem;
 use std::str::SplitWhitespace;
 
 use register::Key;
 
 use crate::names::{Lane, MessageId, NodeId, ProposerId};
-use crate::script::{Action, ClientRequest, Instruction, Job, LOCK_PREFIX, MAX_VALUE, Scope, Script, Verb};
+use crate::script::{
+    Action, ClientRequest, Goal, Instruction, Job, LOCK_PREFIX, MAX_VALUE, MOVES, Scope, Script, Subject, Task, Verb,
+};
+use crate::switch::Switch;
 use crate::text::{Text, text};
 use crate::trace::LineError;
 
@@ -14,49 +18,93 @@ use crate::trace::LineError;
 pub const MAX_SCRIPT_BYTES: usize = 16 * 1024;
 /// A key appears in every message's label.
 const MAX_KEY_CHARS: usize = 12;
+/// A challenge's name becomes that of a file.
+const MAX_CHALLENGE_CHARS: usize = 40;
 /// Far longer than any timer or lease.
 const MAX_WAIT_MS: u64 = 3_600_000;
 /// An error quotes at most this much of a word.
 const MAX_QUOTED_CHARS: usize = 40;
 
-const FIRST_WORDS: &str = "a client (ann, bob or cleo), run, deliver, drop, replay, crash, restart, damage, timeout, wait, \
+const FIRST_WORDS: &str = "a client (ann, bob or cleo), run, deliver, drop, replay, crash, restart, damage, timeout, deadline, wait, \
     handoff, collect, restore, title, about or note";
 const VERBS: &str = "get, put, delete, cas, incr, lock, unlock or retry";
 const LANES: &str = "ann, bob, cleo, repair, n1, n2 or n3";
+const RESPONSES: [&str; 6] = ["ok", "none", "failed", "rejected", "unknown", "unavailable"];
 
-pub(crate) fn parse(source: &str) -> Result<Script, LineError> {
+/// Lines that begin with `with` or `without` are left out unless they apply to a run `without` this rule.
+pub(crate) fn parse(source: &str, without: Option<Switch>) -> Result<Script, LineError> {
     let lines = lines(source)?;
     let mut lines = (1..).zip(lines.iter().map(|line| line.trim())).peekable();
-    let mut script = Script::default();
+    let (mut script, mut left_out) = (Script::default(), Script::default());
+    let mut code_lines = Vec::new();
     while let Some((line, content)) = lines.next() {
         let error = |message| LineError { line, message };
-        match split_first_word(content) {
-            (word @ ("title" | "about" | "note"), "") => return Err(error(format!("expected a text after {word:?}"))),
-            (word @ ("title" | "about" | "note"), en) => {
-                let translation =
-                    lines.next_if(|(_, next)| matches!(split_first_word(next), ("it", it) if !it.is_empty()));
+        let (applies, content) = condition(content, script.subject, without).map_err(error)?;
+        let script = if applies { &mut script } else { &mut left_out };
+        let (word, en) = split_first_word(content);
+        match word.as_str() {
+            "title" | "about" | "note" if en.is_empty() => {
+                return Err(error(format!("expected a text after {word:?}")));
+            }
+            "title" | "about" | "note" => {
+                let translation = lines.next_if(
+                    |(_, next)| matches!(split_first_word(next), (word, it) if word == "it" && !it.is_empty()),
+                );
                 let it = translation.map_or(en, |(_, next)| split_first_word(next).1);
                 let text: Text = text!("{en}", "{it}");
-                match word {
+                match word.as_str() {
                     "title" => text.append_to(&mut script.title),
                     "about" => text.append_to(&mut script.about),
                     _ => script.instructions.push((line, Instruction::Note(text))),
                 }
             }
-            ("it", _) => {
-                return Err(error(
-                    "\"it\" needs a text, and a title, about or note in the line above".to_owned(),
+            "it" => {
+                return Err(LineError::new(
+                    line,
+                    "\"it\" needs a text, and a title, about or note in the line above",
                 ));
             }
             _ => {
                 let code = content.split_once('#').map_or(content, |(code, _comment)| code);
                 if !code.is_empty() {
-                    script.instructions.push((line, instruction(code).map_err(error)?));
+                    code_lines.push((
+                        line,
+                        code.split_whitespace().collect::<Vec<_>>().join(" ").to_lowercase(),
+                    ));
+                    add_line(script, line, code, &code_lines).map_err(error)?;
                 }
             }
         }
     }
+    let Task {
+        without,
+        goals,
+        allowed,
+        definition,
+        ..
+    } = &script.task;
+    if definition.is_empty() && (without.is_some() || !goals.is_empty() || !allowed.is_empty()) {
+        let last = code_lines.last().map_or(1, |(line, _)| *line);
+        return Err(LineError::new(
+            last,
+            "remove, goal and allow define a challenge; expected the line \"start\" after its setup",
+        ));
+    }
     Ok(script)
+}
+
+/// Whether a line applies to this run, and the line without its condition.
+fn condition(line: &str, subject: Subject, without: Option<Switch>) -> Result<(bool, &str), String> {
+    let (word, rest) = split_first_word(line);
+    match (word.as_str(), subject) {
+        ("with" | "without", Subject::WithAndWithout(rule)) if !rest.is_empty() => {
+            Ok(((word == "without") == (without == Some(rule)), rest))
+        }
+        ("with" | "without", _) => Err(format!(
+            "{word:?} needs an instruction after it, and \"rule NAME\" in an earlier line; a challenge removes a rule with \"remove NAME\""
+        )),
+        _ => Ok((true, line)),
+    }
 }
 
 /// Splits at any line end, and checks size and characters.
@@ -84,21 +132,56 @@ fn lines(source: &str) -> Result<Vec<String>, LineError> {
     Ok(lines)
 }
 
-fn split_first_word(line: &str) -> (&str, &str) {
+/// The first word in lower case, and the rest.
+fn split_first_word(line: &str) -> (String, &str) {
     let (word, rest) = line.split_once(char::is_whitespace).unwrap_or((line, ""));
-    (word, rest.trim_start())
+    (word.to_ascii_lowercase(), rest.trim_start())
 }
 
-fn instruction(code: &str) -> Result<Instruction, String> {
+/// `code_lines` are all lines so far, including this one.
+fn add_line(script: &mut Script, line: usize, code: &str, code_lines: &[(usize, String)]) -> Result<(), String> {
     let mut words = Words(code.split_whitespace().peekable());
-    let instruction = match words.0.next() {
-        Some("run") => Instruction::Run(words.scope()?),
-        Some("deliver") => words.message_action(Action::Deliver)?,
-        Some("drop") => words.message_action(Action::Drop)?,
-        first => Instruction::Action(words.action(first.unwrap_or_default())?),
-    };
+    let (first, task) = (words.0.next().unwrap_or_default(), &mut script.task);
+    match first.to_ascii_lowercase().as_str() {
+        "challenge" | "remove" | "goal" | "then" | "allow" | "start" if !task.definition.is_empty() => {
+            return Err(unexpected("only moves after \"start\"", Some(first)));
+        }
+        "challenge" if code_lines.len() > 1 => {
+            return Err("expected \"challenge\" once, before all other instructions".to_owned());
+        }
+        "challenge" => {
+            let expected = format!("a name of up to {MAX_CHALLENGE_CHARS} letters, digits, - and _");
+            let name = words.take(&expected, |word| plain(word, MAX_CHALLENGE_CHARS))?;
+            (task.name, task.start_line) = (Some(name.to_lowercase()), line);
+        }
+        "remove" if task.without.is_some() => return Err("expected at most one rule to remove".to_owned()),
+        "remove" => task.without = Some(words.switch()?),
+        "goal" => task.goals.push(words.goal()?),
+        "then" if matches!(task.goals.last(), Some(Goal::Returns { .. })) => {
+            task.goals.push(words.response_goal(true)?)
+        }
+        "then" => return Err("\"then\" needs a goal with a response before it".to_owned()),
+        "allow" => {
+            let (verb, limit) = words.allowance()?;
+            if task.allowed.insert(verb, limit).is_some() {
+                return Err(format!("expected only one \"allow {verb}\""));
+            }
+        }
+        "start" if task.name.is_none() || task.goals.is_empty() => {
+            return Err(
+                "\"start\" needs \"challenge NAME\" and a goal before it; \"restart\" starts a node".to_owned(),
+            );
+        }
+        "start" => {
+            task.setup = mem::take(&mut script.instructions);
+            (task.start_line, task.definition) = (line, code_lines.to_vec());
+        }
+        "rule" if words.skip("none") => script.subject = Subject::AllRules,
+        "rule" => script.subject = Subject::WithAndWithout(words.switch()?),
+        _ => script.instructions.push((line, words.instruction(first)?)),
+    }
     match words.0.next() {
-        None => Ok(instruction),
+        None => Ok(()),
         extra => Err(unexpected("the end of the line", extra)),
     }
 }
@@ -122,13 +205,75 @@ impl<'a> Words<'a> {
         word.and_then(read).ok_or_else(|| unexpected(expected, word))
     }
 
+    fn switch(&mut self) -> Result<Switch, String> {
+        let names: Vec<_> = Switch::ALL.iter().map(|switch| switch.rule().name).collect();
+        self.take(&format!("one of {}", names.join(", ")), |word| {
+            word.to_ascii_lowercase().parse().ok()
+        })
+    }
+
+    fn goal(&mut self) -> Result<Goal, String> {
+        if self.skip("violation") {
+            return Ok(Goal::Violation);
+        }
+        if !matches!(self.0.peek().copied().and_then(lane), Some(Lane::Node(_))) {
+            return self.response_goal(false);
+        }
+        let node = self.node()?;
+        self.keyword("holds")?;
+        Ok(Goal::Holds {
+            node,
+            key: Key::data(self.name()?),
+            value: self.value("a value")?,
+        })
+    }
+
+    fn response_goal(&mut self, follows: bool) -> Result<Goal, String> {
+        let client = self
+            .0
+            .next_if(|word| proposer(word).is_some_and(|id| id != ProposerId::REPAIR));
+        let mut words: Vec<_> = client.map(str::to_ascii_lowercase).into_iter().collect();
+        words.extend(self.skip("retry").then(|| "retry".to_owned()));
+        words.push(self.request()?.to_string());
+        self.keyword("returns")?;
+        let response = self.take(&format!("a number or one of {}", RESPONSES.join(", ")), |word| {
+            let number = word.parse::<u32>().ok().map(|number| number.to_string());
+            number.or_else(|| one_of(&RESPONSES, word).map(str::to_owned))
+        })?;
+        Ok(Goal::Returns {
+            follows,
+            request: words.join(" "),
+            response,
+        })
+    }
+
+    fn allowance(&mut self) -> Result<(&'static str, Option<usize>), String> {
+        let verb = self.take(&format!("one of {}", MOVES.join(", ")), |word| one_of(MOVES, word))?;
+        let limit = self
+            .0
+            .peek()
+            .is_some()
+            .then(|| self.take("a number of moves", |word| word.parse().ok()));
+        Ok((verb, limit.transpose()?))
+    }
+
+    fn instruction(&mut self, first: &str) -> Result<Instruction, String> {
+        match first.to_ascii_lowercase().as_str() {
+            "run" => self.scope().map(Instruction::Run),
+            "deliver" => self.message_action(Action::Deliver),
+            "drop" => self.message_action(Action::Drop),
+            _ => self.action(first).map(Instruction::Action),
+        }
+    }
+
     fn action(&mut self, first: &str) -> Result<Action, String> {
-        Ok(match first {
+        Ok(match first.to_ascii_lowercase().as_str() {
             "replay" => Action::Replay(self.take("a message such as m3", message)?),
             "crash" => Action::Crash(self.take(LANES, lane)?),
             "restart" => Action::Restart(self.node()?),
             "damage" => Action::Damage(self.node()?, self.key_or_lock()?),
             "timeout" => Action::Timeout(self.take("ann, bob, cleo or repair", proposer)?),
+            "deadline" => Action::Deadline(self.take("ann, bob, cleo or repair", proposer)?),
             "wait" => {
                 let expected = format!("a time such as 200ms or 10s, up to {}s", MAX_WAIT_MS / 1_000);
                 Action::Wait {
@@ -147,7 +292,8 @@ impl<'a> Words<'a> {
     }
 
     fn request(&mut self) -> Result<ClientRequest, String> {
-        let (name, verb) = match self.0.next() {
+        let word = self.0.next();
+        let (name, verb) = match word.map(str::to_ascii_lowercase).as_deref() {
             Some("get") => (self.name()?, Verb::Get),
             Some("delete") => (self.name()?, Verb::Delete),
             Some("incr") => (self.name()?, Verb::Incr),
@@ -172,7 +318,7 @@ impl<'a> Words<'a> {
                 let new = self.value("a new value")?;
                 (name, Verb::Cas { expected, new })
             }
-            other => return Err(unexpected(VERBS, other)),
+            _ => return Err(unexpected(VERBS, word)),
         };
         let key = match verb {
             Verb::Lock | Verb::Unlock => Key::lock(name),
@@ -205,7 +351,13 @@ impl<'a> Words<'a> {
 
     /// Consumes the next word if it is `word`.
     fn skip(&mut self, word: &str) -> bool {
-        self.0.next_if(|next| *next == word).is_some()
+        self.0.next_if(|next| next.eq_ignore_ascii_case(word)).is_some()
+    }
+
+    fn keyword(&mut self, word: &str) -> Result<(), String> {
+        self.skip(word)
+            .then_some(())
+            .ok_or_else(|| unexpected(&format!("{word:?}"), self.0.next()))
     }
 
     fn node(&mut self) -> Result<NodeId, String> {
@@ -225,9 +377,9 @@ impl<'a> Words<'a> {
 
     fn key_or_lock(&mut self) -> Result<Key, String> {
         self.take("a key such as x, or a lock such as lock:door", |word| {
-            match word.strip_prefix(LOCK_PREFIX) {
-                Some(lock) => name(lock).map(Key::lock),
-                None => name(word).map(Key::data),
+            match word.split_at_checked(LOCK_PREFIX.len()) {
+                Some((prefix, lock)) if prefix.eq_ignore_ascii_case(LOCK_PREFIX) => name(lock).map(Key::lock),
+                _ => name(word).map(Key::data),
             }
         })
     }
@@ -239,9 +391,17 @@ impl<'a> Words<'a> {
     }
 }
 
+fn one_of(words: &[&'static str], word: &str) -> Option<&'static str> {
+    words.iter().copied().find(|known| known.eq_ignore_ascii_case(word))
+}
+
 fn name(word: &str) -> Option<&str> {
+    plain(word, MAX_KEY_CHARS)
+}
+
+fn plain(word: &str, max_chars: usize) -> Option<&str> {
     let is_plain = word.chars().all(|c| c.is_alphanumeric() || c == '-' || c == '_');
-    (is_plain && (1..=MAX_KEY_CHARS).contains(&word.chars().count())).then_some(word)
+    (is_plain && (1..=max_chars).contains(&word.chars().count())).then_some(word)
 }
 
 fn lane(word: &str) -> Option<Lane> {
@@ -255,10 +415,11 @@ fn proposer(word: &str) -> Option<ProposerId> {
 }
 
 fn message(word: &str) -> Option<MessageId> {
-    word.strip_prefix('m')?.parse().ok().map(MessageId)
+    word.strip_prefix(['m', 'M'])?.parse().ok().map(MessageId)
 }
 
 fn duration_ms(word: &str) -> Option<u64> {
+    let word = word.to_ascii_lowercase();
     let ms = match word.strip_suffix("ms") {
         Some(ms) => ms.parse().ok()?,
         None => word.strip_suffix('s')?.parse::<u64>().ok()?.checked_mul(1_000)?,

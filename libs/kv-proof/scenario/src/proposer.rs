@@ -16,6 +16,9 @@ use crate::network::Packet;
 
 /// A settle changes no value, so its id is never stored. It only has to differ from the clients' ids.
 const SETTLE_ID: RequestId = RequestId(u64::MAX);
+/// The pauses after a request's failed rounds in which a node was down; the last one repeats. Messages take no time here, so without
+/// them a request would never reach its deadline.
+const OUTAGE_PAUSES_MS: [u64; 5] = [0, 0, 250, 500, 1_000];
 
 #[derive(Debug, Clone)]
 pub(crate) enum Machine {
@@ -99,6 +102,9 @@ struct Running {
     request: Option<Request>,
     /// The ranks that have not replied in this round.
     awaited: Vec<usize>,
+    /// Whether a node has refused the connection in this round.
+    was_refused: bool,
+    outage_pauses: usize,
 }
 
 #[derive(Debug, Clone)]
@@ -133,6 +139,35 @@ impl Proposer {
         self.running.is_some()
     }
 
+    pub(crate) fn key(&self) -> Option<&Key> {
+        self.running.as_ref().map(|running| &running.key)
+    }
+
+    /// The nodes that have not replied in the current round.
+    pub(crate) fn awaited(&self) -> impl Iterator<Item = NodeId> {
+        self.running
+            .iter()
+            .flat_map(|running| &running.awaited)
+            .map(|rank| NodeId(*rank))
+    }
+
+    /// Whether a message belongs to the current round.
+    pub(crate) fn awaits(&self, packet: &Packet) -> bool {
+        let is_current = |running: &Running| packet.round == running.round && running.request.is_some();
+        packet.proposer == self.id
+            && packet.machine == self.machines_started
+            && self.running.as_ref().is_some_and(is_current)
+    }
+
+    pub(crate) fn timer(&self, kind: TimerKind) -> Option<Timer> {
+        self.running
+            .as_ref()?
+            .timers
+            .iter()
+            .copied()
+            .find(|timer| timer.kind == kind)
+    }
+
     pub(crate) fn next_timer(&self) -> Option<Timer> {
         self.running
             .as_ref()?
@@ -144,8 +179,8 @@ impl Proposer {
 
     /// Whether the deadline of its operation has passed, so that any event ends it.
     pub(crate) fn is_overdue(&self, now_ms: u64) -> bool {
-        let mut timers = self.running.iter().flat_map(|running| &running.timers);
-        timers.any(|timer| timer.kind == TimerKind::Deadline && timer.due_ms < now_ms)
+        self.timer(TimerKind::Deadline)
+            .is_some_and(|timer| timer.due_ms < now_ms)
     }
 
     pub(crate) fn crash(&mut self) {
@@ -161,6 +196,8 @@ impl Proposer {
             round: 0,
             request: None,
             awaited: Vec::new(),
+            was_refused: false,
+            outage_pauses: 0,
         });
         self.handle(vec![Event::Start], now_ms)
     }
@@ -168,6 +205,7 @@ impl Proposer {
     /// Handles a reply. A packet without one is a request whose connection was refused.
     pub(crate) fn receive(&mut self, packet: &Packet, now_ms: u64) -> Output {
         let (round, rank) = (packet.round, packet.node.0);
+        let is_current = self.awaits(packet);
         let Some(running) = self
             .running
             .as_mut()
@@ -175,7 +213,7 @@ impl Proposer {
         else {
             return Output::ignored();
         };
-        let is_current = round == running.round && running.request.is_some();
+        running.was_refused |= is_current && packet.reply.is_none();
         running.awaited.retain(|awaited| !is_current || *awaited != rank);
         let event = match packet.reply.clone() {
             Some(reply) => Event::Reply { round, rank, reply },
@@ -231,9 +269,10 @@ impl Proposer {
                         reply: None,
                     });
                 }
-                Action::Wake { timer, after_ms } => {
+                Action::Wake { timer, mut after_ms } => {
                     let kind = self.timer_kind(after_ms);
                     if kind == TimerKind::Backoff {
+                        after_ms += running.outage_pause_ms();
                         running.end_round();
                         reaction = Reaction::BacksOff;
                     }
@@ -323,10 +362,19 @@ impl Running {
         }
     }
 
+    fn outage_pause_ms(&mut self) -> u64 {
+        if !self.was_refused {
+            return 0;
+        }
+        self.outage_pauses = OUTAGE_PAUSES_MS.len().min(self.outage_pauses + 1);
+        OUTAGE_PAUSES_MS[self.outage_pauses - 1]
+    }
+
     /// Returns the round's request. Its timers are cancelled, because the machine would ignore them.
     fn end_round(&mut self) -> Option<Request> {
         self.timers.retain(|timer| timer.kind == TimerKind::Deadline);
         self.awaited.clear();
+        self.was_refused = false;
         self.request.take()
     }
 }

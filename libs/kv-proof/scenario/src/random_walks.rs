@@ -54,14 +54,24 @@ impl Walk {
 
 /// Only the step limit may stop a line that was offered.
 fn execute(runner: &mut Runner, choice: &str) {
-    for (line, instruction) in parse(choice).unwrap().instructions {
+    for (line, instruction) in parse(choice, None).unwrap().instructions {
         let result = runner.execute(line, instruction);
         assert!(result.is_ok() || runner.steps.len() > MAX_STEPS, "{choice}: {result:?}");
     }
 }
 
 fn is_correct(trace: &Trace) -> bool {
-    trace.verdict.kind == VerdictKind::Linearizable && !trace.steps.iter().any(|step| step.violates_invariant)
+    let mut responses = trace
+        .operations
+        .iter()
+        .filter_map(|operation| operation.response.as_deref());
+    let has_result = responses.any(|response| !["unknown", "unavailable"].contains(&response));
+    let expected = if has_result {
+        VerdictKind::Linearizable
+    } else {
+        VerdictKind::Undecided
+    };
+    trace.verdict.kind == expected && !trace.steps.iter().any(|step| step.violates_invariant)
 }
 
 fn script(trace: &Trace) -> String {
@@ -110,6 +120,20 @@ fn the_walks_notice_each_removed_rule() {
 
 proptest! {
     #![proptest_config(ProptestConfig { cases: config().cases / 4, ..config() })]
+
+    #[test]
+    fn following_the_advice_ends_every_request(walk in walks(), pick in any::<Index>()) {
+        let mut runner = Runner::new(None);
+        for step in walk.trace(None).steps.iter().take(MAX_STEPS / 3) {
+            execute(&mut runner, &step.command);
+        }
+        while let Some(step) = runner.steps.last() && let Some(wait) = step.waiting.first() {
+            prop_assert!(!wait.moves.is_empty() && wait.moves.iter().all(|advice| step.choices.contains(advice)), "{wait}");
+            let advice = pick.get(&wait.moves).clone();
+            execute(&mut runner, &advice);
+        }
+        prop_assert!(runner.finish(None).operations.iter().all(|operation| operation.response.is_some()));
+    }
 
     #[test]
     fn the_commands_of_a_trace_reproduce_it(walk in walks(), switch in select(Switch::ALL)) {

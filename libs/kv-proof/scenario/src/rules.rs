@@ -246,8 +246,8 @@ pub(crate) static BACKOFF: Rule = Rule {
     name: "backoff",
     title: Text::new("Back off, then retry", "Fare una pausa, poi riprovare"),
     why: Text::new(
-        "Two coordinators that retried at once could outbid each other for ever.",
-        "Due coordinatori che riprovassero subito potrebbero scavalcarsi all’infinito.",
+        "A pause gives a failed node time to return, and a competing request time to finish.",
+        "Una pausa dà a un nodo guasto il tempo di tornare, e a una richiesta concorrente il tempo di finire.",
     ),
     file: "libs/kv/register/src/paxos/proposer/begin.rs",
     function: "back_off",

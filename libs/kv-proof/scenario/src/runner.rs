@@ -1,36 +1,92 @@
 //! Runs a script line by line, and records the trace.
 
+use crate::assessment::{assess, restrict_choices};
+use crate::challenges::{self, Challenge};
 use crate::choices::choices;
 use crate::cluster::Cluster;
 use crate::names::{Lane, ProposerId};
 use crate::narration::{self, Sentence};
 use crate::parse::parse;
 use crate::proposer::TimerKind;
-use crate::script::{Action, Instruction, Scope};
+use crate::script::{Action, Instruction, Scope, Script, Subject};
 use crate::switch::Switch;
-use crate::text::Text;
+use crate::text::{Text, text};
 use crate::trace::{Fate, LineError, Step, StepKind, Trace};
 use crate::verdict::verdict;
 
 /// The most steps of one run. This bounds its time and the size of its trace.
 pub const MAX_STEPS: usize = 300;
-/// Retries of each coordinator in one `run`. Without a quorum it would retry for ever, because messages take no time.
+/// Retries of each coordinator in one `run`. It then stops, so that the script can restart a node before the deadline.
 const MAX_RETRIES_PER_RUN: usize = 2;
 
 /// Runs a script on an empty cluster, with all rules or without one.
 ///
 /// # Errors
-/// If the script is too large or has a syntax error. A valid line that cannot run ends the trace instead: see [`Trace::stopped`].
+/// If the script is too large, has a syntax error, or changes a built-in challenge. A valid line that cannot run ends the trace instead:
+/// see [`Trace::stopped`].
 pub fn run(script: &str, without: Option<Switch>) -> Result<Trace, LineError> {
-    let script = parse(script)?;
-    let mut runner = Runner::new(without);
-    let mut lines = script.instructions.into_iter();
-    let stopped = lines.find_map(|(line, instruction)| runner.execute(line, instruction).err());
-    Ok(Trace {
-        title: script.title,
-        about: script.about,
+    play(challenges::resolve(parse(script, without)?)?, without)
+}
+
+/// Runs a solution: a copy of the challenge with moves at its end, or only the moves. The result is in [`Trace::challenge`].
+///
+/// # Errors
+/// Like [`run`], and if the copy differs from the challenge.
+pub fn attempt(challenge: &Challenge, solution: &str) -> Result<Trace, LineError> {
+    play(challenge.with_moves(parse(solution, None)?)?, None)
+}
+
+fn play(script: Script, without: Option<Switch>) -> Result<Trace, LineError> {
+    let Script {
+        title,
+        about,
+        instructions,
+        subject,
+        mut task,
+    } = script;
+    if let (Some(name), Some(switch)) = (&task.name, without)
+        && without != task.without
+    {
+        let message = format!(
+            "the challenge {name} does not allow removing the rule {}",
+            switch.rule().name
+        );
+        return Err(LineError::new(task.start_line, message));
+    }
+    let mut runner = Runner::new(without.or(task.without));
+    for (line, instruction) in task.setup.drain(..) {
+        runner.execute(line, instruction)?;
+    }
+    let start_step = runner.steps.len() - 1;
+    let stopped = instructions
+        .into_iter()
+        .find_map(|(line, instruction)| runner.execute(line, instruction).err());
+    let mut trace = Trace {
+        title,
+        about,
         ..runner.finish(stopped)
-    })
+    };
+    if let Some(switch) = without
+        && ![Subject::Unstated, Subject::WithAndWithout(switch)].contains(&subject)
+    {
+        withdraw_notes(&mut trace.steps, switch.rule().name);
+    }
+    trace.challenge = assess(&task, &trace, start_step);
+    if trace.challenge.is_some() {
+        restrict_choices(&task, &mut trace.steps, start_step);
+    }
+    Ok(trace)
+}
+
+/// Notes that assume a rule may be false if its removal has changed a step.
+fn withdraw_notes(steps: &mut [Step], rule: &str) {
+    if steps.iter().any(|step| step.rule_missed) {
+        steps.iter_mut().for_each(|step| step.note = None);
+        steps[0].note = Some(text!(
+            "The notes are hidden, because they assume the rule “{rule}”.",
+            "Le note sono nascoste, perché presuppongono la regola “{rule}”."
+        ));
+    }
 }
 
 pub(crate) struct Runner {
@@ -98,6 +154,7 @@ impl Runner {
             verdict,
             operations: self.cluster.history.operations,
             stopped,
+            challenge: None,
         }
     }
 
@@ -115,8 +172,9 @@ impl Runner {
                 continue;
             }
             let may_retry = |id: &ProposerId| {
-                let timer = self.cluster.proposers[id.0].next_timer().map(|timer| timer.kind);
-                timer == Some(TimerKind::Backoff) && scope.has_proposer(*id) && retries[id.0] < MAX_RETRIES_PER_RUN
+                self.cluster.proposers[id.0].timer(TimerKind::Backoff).is_some()
+                    && scope.has_proposer(*id)
+                    && retries[id.0] < MAX_RETRIES_PER_RUN
             };
             let Some(id) = ProposerId::ALL.into_iter().find(may_retry) else {
                 return Ok(());
@@ -145,11 +203,18 @@ impl Runner {
             Some(Action::Crash(_)) => (StepKind::Crash, None),
             Some(Action::Restart(_)) => (StepKind::Restart, None),
             Some(Action::Damage(..)) => (StepKind::Damage, None),
-            Some(Action::Timeout(_)) => (StepKind::Timeout, None),
+            Some(Action::Timeout(_) | Action::Deadline(_)) => (StepKind::Timeout, None),
             Some(Action::Wait { .. }) => (StepKind::Wait, None),
             Some(Action::Repair(..)) => (StepKind::Repair, None),
         };
         let is_last = self.steps.len() == MAX_STEPS;
+        let mut waiting: Vec<_> = ProposerId::ALL
+            .into_iter()
+            .filter_map(|id| self.cluster.wait_of(id))
+            .collect();
+        if is_last {
+            waiting.iter_mut().for_each(|wait| wait.moves.clear());
+        }
         self.steps.push(Step {
             kind,
             command: action.map(Action::to_string).unwrap_or_default(),
@@ -164,6 +229,7 @@ impl Runner {
             clock_ms: self.cluster.now_ms,
             nodes: self.cluster.node_states(),
             choices: if is_last { Vec::new() } else { choices(&self.cluster) },
+            waiting,
         });
     }
 }

@@ -1,16 +1,29 @@
 //! A parsed script. Each action displays as the line that parses to it.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use register::Key;
 
 use crate::names::{Lane, MessageId, NodeId, ProposerId};
+use crate::switch::Switch;
 use crate::text::Text;
 
 /// The largest value in a script. Short values keep the diagram narrow.
 pub(crate) const MAX_VALUE: u32 = 999;
 /// Distinguishes a lock from a key of the same name.
 pub(crate) const LOCK_PREFIX: &str = "lock:";
+/// The verbs of all actions, which a challenge can allow.
+pub(crate) const MOVES: &[&str] = &[
+    "deliver", "timeout", "deadline", "drop", "replay", "crash", "restart", "damage", "wait", "get", "put", "delete",
+    "cas", "incr", "lock", "unlock", "retry", "handoff", "collect", "restore",
+];
+
+/// The names and contents of scripts in a folder.
+macro_rules! embed {
+    ($folder:literal: $($name:literal),*) => { &[$(($name, include_str!(concat!($folder, "/", $name, ".txt")))),*] };
+}
+pub(crate) use embed;
 
 #[derive(Debug, Default)]
 pub(crate) struct Script {
@@ -18,6 +31,51 @@ pub(crate) struct Script {
     pub(crate) about: Option<Text>,
     /// Each with its line number.
     pub(crate) instructions: Vec<(usize, Instruction)>,
+    pub(crate) subject: Subject,
+    pub(crate) task: Task,
+}
+
+/// The runs that a script's notes describe, from its line `rule`.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Subject {
+    #[default]
+    Unstated,
+    AllRules,
+    WithAndWithout(Switch),
+}
+
+/// The lines that make a script a challenge.
+#[derive(Debug, Default)]
+pub(crate) struct Task {
+    pub(crate) name: Option<String>,
+    pub(crate) without: Option<Switch>,
+    pub(crate) goals: Vec<Goal>,
+    /// Verbs, each with its limit if it has one.
+    pub(crate) allowed: BTreeMap<&'static str, Option<usize>>,
+    /// The instructions before `start`.
+    pub(crate) setup: Vec<(usize, Instruction)>,
+    /// The number of the line `start`, or else of the line `challenge`.
+    pub(crate) start_line: usize,
+    /// The normalized lines up to and including `start`, without texts and comments.
+    pub(crate) definition: Vec<(usize, String)>,
+}
+
+#[derive(Debug)]
+pub(crate) enum Goal {
+    Returns {
+        /// Whether the request must start after the response of the goal before.
+        follows: bool,
+        /// As in the history, with or without its client.
+        request: String,
+        /// The first word of the response.
+        response: String,
+    },
+    Holds {
+        node: NodeId,
+        key: Key,
+        value: u32,
+    },
+    Violation,
 }
 
 #[derive(Debug)]
@@ -64,6 +122,7 @@ pub(crate) enum Action {
     Restart(NodeId),
     Damage(NodeId, Key),
     Timeout(ProposerId),
+    Deadline(ProposerId),
     Wait { ms: u64 },
     Repair(Job, Key),
 }
@@ -135,6 +194,7 @@ impl fmt::Display for Action {
             Self::Restart(node) => write!(f, "restart {node}"),
             Self::Damage(node, key) => write!(f, "damage {node} {}", key_name(key)),
             Self::Timeout(proposer) => write!(f, "timeout {proposer}"),
+            Self::Deadline(proposer) => write!(f, "deadline {proposer}"),
             Self::Wait { ms } if ms.is_multiple_of(1_000) => write!(f, "wait {}s", ms / 1_000),
             Self::Wait { ms } => write!(f, "wait {ms}ms"),
             Self::Repair(Job::Handoff, key) => write!(f, "handoff {}", key_name(key)),

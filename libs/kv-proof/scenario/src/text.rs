@@ -36,6 +36,13 @@ impl Text {
         self
     }
 
+    /// The items joined by "and", if there are any.
+    pub(crate) fn list(items: impl IntoIterator<Item = Self>) -> Option<Self> {
+        items
+            .into_iter()
+            .reduce(|list, next| list.join(" ", &Self::new("and", "e")).join(" ", &next))
+    }
+
     /// Adds this text to the end of a paragraph, which may not exist yet.
     pub(crate) fn append_to(self, paragraph: &mut Option<Self>) {
         *paragraph = Some(match paragraph.take() {

@@ -30,6 +30,61 @@ pub struct Trace {
     pub verdict: Verdict,
     /// The line that could not run. The steps before it are valid.
     pub stopped: Option<LineError>,
+    /// The result, if the script is a challenge.
+    pub challenge: Option<Assessment>,
+}
+
+/// Whether a run solves its challenge, and why not.
+#[derive(Debug, Serialize, JsonSchema)]
+#[schemars(rename = "ScenarioAssessment")]
+#[non_exhaustive]
+pub struct Assessment {
+    /// The challenge's id.
+    pub name: String,
+    /// Whether all conditions are met.
+    pub solved: bool,
+    /// The goals, then the limits on moves.
+    pub conditions: Vec<Condition>,
+    /// The verbs that a solution may use.
+    pub allowed: Vec<&'static str>,
+    /// The last step of the setup.
+    pub start_step: usize,
+    /// The script's last line before the solution's moves.
+    pub start_line: usize,
+}
+
+/// A goal or a constraint of a challenge.
+#[derive(Debug, Serialize, JsonSchema)]
+#[schemars(rename = "ScenarioCondition")]
+#[non_exhaustive]
+pub struct Condition {
+    /// Whether the run meets it.
+    pub met: bool,
+    /// The condition in words, and the run's result if that differs.
+    pub text: Text,
+}
+
+/// An unfinished request or repair job.
+#[derive(Debug, Serialize, JsonSchema)]
+#[schemars(rename = "ScenarioWait")]
+#[non_exhaustive]
+pub struct Wait {
+    /// The client's name, or `repair`.
+    pub client: &'static str,
+    /// The reason for the wait.
+    pub text: Text,
+    /// Script lines that bring it closer to its end.
+    pub moves: Vec<String>,
+}
+
+impl fmt::Display for Wait {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.text.en)?;
+        if !self.moves.is_empty() {
+            write!(f, " Try “{}”.", self.moves.join("” or “"))?;
+        }
+        Ok(())
+    }
 }
 
 /// One event, and the cluster after it.
@@ -63,6 +118,8 @@ pub struct Step {
     pub nodes: Vec<NodeState>,
     /// Script lines that can follow this step.
     pub choices: Vec<String>,
+    /// The requests that are unfinished after the step.
+    pub waiting: Vec<Wait>,
 }
 
 /// The kind of a step.
@@ -189,7 +246,7 @@ pub struct Operation {
 #[schemars(rename = "ScenarioVerdict")]
 #[non_exhaustive]
 pub struct Verdict {
-    /// `undecided` if the checker reached its limit.
+    /// `undecided` if no request has a result, or the checker reached its limit.
     pub kind: VerdictKind,
     /// The index of the operation whose response no order explains.
     pub operation: Option<usize>,
@@ -216,6 +273,15 @@ pub struct LineError {
     pub line: usize,
     /// The fault, in English.
     pub message: String,
+}
+
+impl LineError {
+    pub(crate) fn new(line: usize, message: impl Into<String>) -> Self {
+        Self {
+            line,
+            message: message.into(),
+        }
+    }
 }
 
 impl fmt::Display for LineError {

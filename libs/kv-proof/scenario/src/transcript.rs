@@ -35,7 +35,19 @@ impl fmt::Display for Trace {
             let (called, client, request) = (operation.called, operation.client, &operation.request);
             writeln!(f, "{called:>3}..{returned:<3} {client} {request} → {response}{mark}")?;
         }
-        writeln!(f, "\n{}", self.verdict.text.en)
+        for wait in self.steps.last().iter().flat_map(|step| &step.waiting) {
+            writeln!(f, "\n{wait}")?;
+        }
+        writeln!(f, "\n{}", self.verdict.text.en)?;
+        if let Some(challenge) = &self.challenge {
+            let result = if challenge.solved { "solved" } else { "not solved" };
+            writeln!(f, "\nThe challenge {} is {result}.", challenge.name)?;
+            for condition in &challenge.conditions {
+                writeln!(f, "  {} {}", if condition.met { '✓' } else { '✗' }, condition.text.en)?;
+            }
+            writeln!(f, "Allowed moves: {}", challenge.allowed.join(", "))?;
+        }
+        Ok(())
     }
 }
 

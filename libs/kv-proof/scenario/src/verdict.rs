@@ -11,6 +11,16 @@ const CHECKER_BUDGET: u64 = 20_000;
 
 pub(crate) fn verdict(history: &History) -> Verdict {
     let (entries, operations) = (history.entries(), &history.operations);
+    if entries.iter().all(|entry| entry.returned == NEVER) {
+        return Verdict {
+            kind: VerdictKind::Undecided,
+            operation: None,
+            text: text!(
+                "No verdict: no request has a result, so there is nothing to check.",
+                "Nessun verdetto: nessuna richiesta ha un risultato, quindi non c’è nulla da verificare."
+            ),
+        };
+    }
     match Checker::with_budget(CHECKER_BUDGET).check(&entries) {
         Ok(_) => Verdict {
             kind: VerdictKind::Linearizable,
@@ -29,12 +39,6 @@ pub(crate) fn verdict(history: &History) -> Verdict {
 }
 
 fn linearizable(entries: &[Entry], operations: &[Operation]) -> Text {
-    if operations.iter().all(|operation| operation.returned.is_none()) {
-        return text!(
-            "There is no response to check yet. Start a request, and deliver its messages with “run”.",
-            "Non c’è ancora una risposta da verificare. Avvia una richiesta e consegna i suoi messaggi con “run”."
-        );
-    }
     let text = text!(
         "Linearizable: a single copy could have given all these responses.",
         "Linearizzabile: una singola copia avrebbe potuto dare tutte queste risposte."

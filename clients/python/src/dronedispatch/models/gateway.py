@@ -735,11 +735,22 @@ class ScenarioVerdict(TypedDict):
     """The result of the linearizability check."""
 
     kind: Literal["linearizable", "violation", "undecided"]
-    """`undecided` if the checker reached its limit."""
+    """`undecided` if no request has a result, or the checker reached its limit."""
     operation: int | None
     """The index of the operation whose response no order explains."""
     text: ScenarioText
     """The verdict in words."""
+
+
+class ScenarioWait(TypedDict):
+    """An unfinished request or repair job."""
+
+    client: str
+    """The client's name, or `repair`."""
+    moves: list[str]
+    """Script lines that bring it closer to its end."""
+    text: ScenarioText
+    """The reason for the wait."""
 
 
 class Slo(TypedDict):
@@ -1089,11 +1100,33 @@ class ReportResponse(TypedDict):
     """The status in its record."""
 
 
+class ScenarioChallenge(TypedDict):
+    """A task that is solved by playing the network."""
+
+    name: str
+    """Its id."""
+    script: str
+    """Its source. A solution adds moves at the end."""
+    title: ScenarioText
+    """Its heading."""
+
+
+class ScenarioCondition(TypedDict):
+    """A goal or a constraint of a challenge."""
+
+    met: bool
+    """Whether the run meets it."""
+    text: ScenarioText
+    """The condition in words, and the run's result if that differs."""
+
+
 class ScenarioLesson(TypedDict):
     """A built-in scenario."""
 
     about: ScenarioText
     """Its subject."""
+    first_edition: str | None
+    """Its steps as first released, if they differ. Older links refer to them."""
     name: str
     """Its id."""
     script: str
@@ -1165,29 +1198,8 @@ class ScenarioStep(TypedDict):
     """The event in one sentence."""
     violates_invariant: bool
     """Whether it fails an invariant check though no rule is removed, which means a bug in the protocol."""
-
-
-class ScenarioTrace(TypedDict):
-    """Everything that happened in one run. Step numbers are indices into `steps`."""
-
-    about: ScenarioText | None
-    """The script's `about`."""
-    lanes: list[str]
-    """The coordinators that took part, then the nodes."""
-    messages: list[ScenarioMessage]
-    """In the order of sending."""
-    operations: list[ScenarioOperation]
-    """The clients' history."""
-    steps: list[ScenarioStep]
-    """The first step is the empty cluster."""
-    stopped: ScenarioLineError | None
-    """The line that could not run. The steps before it are valid."""
-    title: ScenarioText | None
-    """The script's `title`."""
-    verdict: ScenarioVerdict
-    """The checker's verdict on that history."""
-    without: str | None
-    """The removed rule."""
+    waiting: list[ScenarioWait]
+    """The requests that are unfinished after the step."""
 
 
 class Stats(TypedDict):
@@ -1372,9 +1384,28 @@ class NoFlyZone(TypedDict):
     """Its corners in order, in either direction. The first one may be repeated at the end."""
 
 
+class ScenarioAssessment(TypedDict):
+    """Whether a run solves its challenge, and why not."""
+
+    allowed: list[str]
+    """The verbs that a solution may use."""
+    conditions: list[ScenarioCondition]
+    """The goals, then the limits on moves."""
+    name: str
+    """The challenge's id."""
+    solved: bool
+    """Whether all conditions are met."""
+    start_line: int
+    """The script's last line before the solution's moves."""
+    start_step: int
+    """The last step of the setup."""
+
+
 class ScenarioCatalog(TypedDict):
     """The built-in lessons and the protocol's rules."""
 
+    challenges: list[ScenarioChallenge]
+    """In the order of the lessons that they need."""
     intro: ScenarioText
     """An explanation of the participants and the notation."""
     lessons: list[ScenarioLesson]
@@ -1383,6 +1414,31 @@ class ScenarioCatalog(TypedDict):
     """The limits of one run."""
     rules: list[ScenarioRule]
     """Every rule that a step can name."""
+
+
+class ScenarioTrace(TypedDict):
+    """Everything that happened in one run. Step numbers are indices into `steps`."""
+
+    about: ScenarioText | None
+    """The script's `about`."""
+    challenge: ScenarioAssessment | None
+    """The result, if the script is a challenge."""
+    lanes: list[str]
+    """The coordinators that took part, then the nodes."""
+    messages: list[ScenarioMessage]
+    """In the order of sending."""
+    operations: list[ScenarioOperation]
+    """The clients' history."""
+    steps: list[ScenarioStep]
+    """The first step is the empty cluster."""
+    stopped: ScenarioLineError | None
+    """The line that could not run. The steps before it are valid."""
+    title: ScenarioText | None
+    """The script's `title`."""
+    verdict: ScenarioVerdict
+    """The checker's verdict on that history."""
+    without: str | None
+    """The removed rule."""
 
 
 class Zones(TypedDict):

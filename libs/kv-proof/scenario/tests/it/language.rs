@@ -51,6 +51,13 @@ fn a_syntax_error_names_line_word_and_expectation() {
         ("wait 10", "200ms or 10s"),
         ("wait 18446744073709551615s", "up to 3600s"),
         ("it ciao", "in the line above"),
+        ("with run", "rule NAME"),
+        ("remove gravity", "one of write-back"),
+        ("allow fly", "one of deliver"),
+        ("allow drop", "\"start\" after its setup"),
+        ("goal get x returns maybe", "a number or one of ok"),
+        ("then get x returns 1", "a goal with a response"),
+        ("start", "a goal before it"),
         ("note", "expected a text"),
         ("note \u{1b}[2J", "control character"),
     ] {
@@ -95,16 +102,18 @@ fn size_steps_and_keys_are_limited() {
 }
 
 #[test]
+fn only_the_names_of_keys_are_case_sensitive() {
+    let script = "ann lock 7; run; ann cas 7 none 1; deliver m9; run ann; wait 1s; ann put 7 2 fenced; run; damage n1 lock:7; note 1";
+    assert_eq!(responses(&script.to_uppercase()), responses(script));
+    assert_eq!(responses("Ann Put X 1; Run; Bob Get x; Run"), ["ok", "none"]);
+}
+
+#[test]
 fn without_a_quorum_a_write_is_unavailable_only_if_no_node_has_it() {
-    let give_up = "run; wait 3s; timeout ann";
-    assert_eq!(
-        responses(&format!("crash n2; crash n3; ann incr x; {give_up}")),
-        ["unavailable"]
-    );
-    assert_eq!(
-        responses(&format!("crash n2; crash n3; ann put x 1; {give_up}")),
-        ["unknown"]
-    );
+    for (write, expected) in [("incr x", "unavailable"), ("put x 1", "unknown")] {
+        let script = format!("bob get x; run; crash n2; crash n3; ann {write}; run; wait 3s; timeout ann");
+        assert_eq!(responses(&script), ["none", expected]);
+    }
 }
 
 #[test]

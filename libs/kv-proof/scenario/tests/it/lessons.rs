@@ -7,7 +7,7 @@ use scenario::{Switch, Trace, VerdictKind, catalog, run};
 
 const CRATE: &str = env!("CARGO_MANIFEST_DIR");
 
-fn trace(lesson: &str, without: Option<Switch>) -> Trace {
+pub(crate) fn trace(lesson: &str, without: Option<Switch>) -> Trace {
     let lesson = catalog().lessons.into_iter().find(|known| known.name == lesson);
     run(lesson.unwrap().script, without).unwrap()
 }
@@ -61,6 +61,80 @@ fn without_its_rule_a_lesson_gives_a_wrong_response() {
 }
 
 #[test]
+fn no_lesson_uses_a_word_before_the_lesson_that_explains_it() {
+    for (word, first) in [
+        ("hint", "spare"),
+        ("reject", "last-write-wins"),
+        ("copy back", "read-repair"),
+        ("backs off", "lost-quorum"),
+        ("unknown", "lost-quorum"),
+        ("unavailable", "lost-quorum"),
+        ("prepare", "racing-cas"),
+        ("promise", "racing-cas"),
+        ("fence", "fenced-lock"),
+        ("tombstone", "deleted-key"),
+        ("floor", "deleted-key"),
+        ("abstain", "damaged-record"),
+    ] {
+        let uses = |name: &&str| {
+            let switch = Switch::ALL
+                .iter()
+                .copied()
+                .find(|switch| switch.rule().lesson == Some(name));
+            [None, switch]
+                .iter()
+                .any(|without| trace(name, *without).to_string().contains(word))
+        };
+        assert_eq!(
+            catalog().lessons.iter().map(|lesson| lesson.name).find(uses),
+            Some(first),
+            "{word}"
+        );
+        assert!(
+            trace(first, None)
+                .steps
+                .iter()
+                .flat_map(|step| &step.note)
+                .any(|note| note.en.contains(word)),
+            "{word}"
+        );
+    }
+}
+
+#[test]
+fn the_notes_are_hidden_if_another_rule_changes_the_run() {
+    for lesson in catalog().lessons {
+        for switch in Switch::ALL
+            .iter()
+            .filter(|switch| switch.rule().lesson != Some(lesson.name))
+        {
+            let steps = trace(lesson.name, Some(*switch)).steps;
+            let has_notes = steps[1..].iter().any(|step| step.note.is_some());
+            assert_ne!(has_notes, steps.iter().any(|step| step.rule_missed), "{}", lesson.name);
+        }
+    }
+}
+
+/// Each line has a released lesson, the removed rule, and the message of each step.
+#[test]
+fn shared_links_find_the_steps_that_they_count() {
+    for line in include_str!("../released-steps.txt").lines() {
+        let words: Vec<_> = line.split(' ').collect();
+        let lesson = catalog()
+            .lessons
+            .into_iter()
+            .find(|lesson| lesson.name == words[0])
+            .unwrap();
+        let trace = run(lesson.first_edition.unwrap_or(lesson.script), words[1].parse().ok()).unwrap();
+        let messages = trace
+            .steps
+            .iter()
+            .map(|step| step.message.map_or("-".to_owned(), |id| id.to_string()));
+        assert_eq!(messages.collect::<Vec<_>>(), words[2..], "{line}");
+    }
+}
+
+#[test]
 fn each_rule_names_a_function_in_its_file() {
     for rule in catalog().rules {
         let source = fs::read_to_string(Path::new(CRATE).join("../../..").join(rule.file)).unwrap();
@@ -82,7 +156,7 @@ fn each_lesson_is_translated_and_names_only_listed_rules() {
         let count = |start: &str| lesson.script.lines().filter(|line| line.starts_with(start)).count();
         assert_eq!(
             count("it "),
-            count("title ") + count("about ") + count("note "),
+            count("title ") + count("about ") + count("note ") + count("with note ") + count("without note "),
             "{}",
             lesson.name
         );

@@ -5,5 +5,8 @@
     reason = "a panic in a test's helpers is the report, as it is in the tests"
 )]
 
+mod challenges;
+mod claims;
 mod language;
 mod lessons;
+mod waiting;
