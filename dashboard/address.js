@@ -2,12 +2,12 @@
 
 import "/dashboard/session.js"; // takes a log-in link out of the address first
 
-const VIEWS = ["live", "cluster", "steps", "webhooks", "workflows"];
+const VIEWS = ["live", "cluster", "steps", "webhooks", "workflows"].filter((view) => document.getElementById(`${view}-view`));
 
 /** Each view keeps its parameters while another one is shown. */
 const parameters = Object.fromEntries(VIEWS.map((view) => [view, new URLSearchParams()]));
 const listeners = [];
-let shown = "live";
+let shown = VIEWS[0];
 
 const hashOf = (view) => `#${view}${parameters[view].size ? "?" : ""}${parameters[view]}`;
 
@@ -55,7 +55,7 @@ function showViews() {
 
 function read() {
   const [, name, query] = /^#?([^?]*)\??(.*)$/.exec(location.hash);
-  shown = VIEWS.includes(name) ? name : "live";
+  shown = VIEWS.includes(name) ? name : VIEWS[0];
   // Any other name is a place in the live view, such as `#promises`. Going there changes no parameter.
   const isPlace = name !== "" && name !== shown;
   if (isPlace) history.replaceState(null, "", hashOf(shown));

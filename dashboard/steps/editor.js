@@ -11,7 +11,7 @@ const SYNTAX = {
   message: ["deliver m3", "deliver ann n1", "drop m3", "drop ann n1", "replay m3"],
   run: ["run", "run ann", "run ann n1"],
   faults: ["crash n1", "restart n1", "crash ann", "damage n1 x"],
-  time: ["timeout ann", "wait 10s"],
+  time: ["timeout ann", "deadline ann", "wait 10s"],
   repair: ["handoff x", "collect x", "restore n1 x"],
   texts: ["title …", "about …", "note …", "it …"],
 };

@@ -1,6 +1,6 @@
-// The choice of a lesson, and the switches that take a rule out.
+// The choice of a lesson or challenge, and the switches that take a rule out.
 
-import { el, setText } from "/dashboard/dom.js";
+import { button, el, setText } from "/dashboard/dom.js";
 import { notice } from "/dashboard/notice.js";
 import { action, code, labelled, localized, panel, word, worded } from "/dashboard/steps/parts.js";
 import { setLine } from "/dashboard/view-parts.js";
@@ -27,6 +27,7 @@ class RuleSwitch {
 
   show(run) {
     this.input.checked = run?.without !== this.rule.name;
+    this.input.disabled = Boolean(run?.challenge);
     setText(this.text, localized(this.rule.title));
   }
 }
@@ -35,37 +36,49 @@ const switchesFor = (rules, removeRule) => rules.filter(({ lesson }) => lesson).
 
 /** The lesson's title and purpose, and the switch of its own rule. */
 export class Lessons {
-  constructor({ lessons, rules, intro }, { open, removeRule }) {
-    Object.assign(this, { lessons, intro });
+  constructor({ lessons, challenges, rules, intro }, { open, removeRule }) {
+    this.intro = intro;
+    this.groups = Object.entries({ lessons, challenges }).map(([key, entries]) => ({ key, entries, root: el("optgroup", {}, ...entries.map(({ name }) => el("option", { value: name }))) }));
     this.own = el("option", { value: "", disabled: true });
-    this.select = el("select", labelled("lesson"), ...lessons.map(({ name }) => el("option", { value: name })), this.own);
-    this.select.addEventListener("change", () => open({ lesson: this.select.value }));
-    const next = action("lesson.next", () => open({ lesson: (lessons[this.select.selectedIndex + 1] ?? lessons[0]).name }), { class: "small" });
+    this.select = el("select", labelled("lesson"), ...this.groups.map(({ root }) => root), this.own);
+    const scenarios = [...lessons.map(({ name }) => ({ lesson: name })), ...challenges.map(({ name }) => ({ challenge: name }))];
+    this.select.addEventListener("change", () => open(scenarios[this.select.selectedIndex]));
+    this.next = button({ class: "small" }, () => open(this.following));
+    const toChallenges = action("challenges", () => open(scenarios[lessons.length]), { class: "small" });
+    this.scenarios = scenarios;
     this.about = el("p", { "data-testid": "steps-about" });
     this.switches = switchesFor(rules, removeRule);
     this.invitation = el("span", { class: "muted" });
     this.experiment = el("div", { class: "steps-experiment", "data-testid": "steps-experiment" }, ...this.switches.map(({ root }) => root), this.invitation);
     this.introText = el("p");
     const guide = el("details", { class: "steps-guide" }, worded("summary", "guide"), el("div", {}, this.introText, worded("p", "guide.diagram")));
-    const choice = el("div", { class: "steps-row" }, this.select, next, action("copy", copyLink, { class: "small" }));
+    const choice = el("div", { class: "steps-row" }, this.select, this.next, toChallenges, action("copy", copyLink, { class: "small" }));
     this.root = el("section", { class: "panel steps-lesson", ...labelled("lessons") }, el("div", {}, choice, this.about), this.experiment, guide);
+  }
+
+  get following() {
+    return this.scenarios[this.select.selectedIndex + 1] ?? this.scenarios[0];
   }
 
   /** `run` is null if the address names nothing that can run. */
   show(run) {
-    const lesson = run?.scenario.lesson ?? "";
-    for (const [index, { title }] of this.lessons.entries()) setText(this.select.options[index], `${index + 1}. ${localized(title)}`);
-    setText(this.own, (!lesson && localized(run?.title)) || word("lesson.own"));
-    this.own.hidden = lesson !== "";
-    this.select.value = lesson;
+    const name = run?.scenario.lesson ?? run?.scenario.challenge ?? "";
+    for (const { key, entries, root } of this.groups) {
+      root.label = word(key);
+      for (const [index, { title }] of entries.entries()) setText(root.children[index], word(`${key}.entry`, { number: index + 1, title: localized(title) }));
+    }
+    setText(this.own, (!name && localized(run?.title)) || word("lesson.own"));
+    this.own.hidden = name !== "";
+    this.select.value = name;
+    setText(this.next, word(this.following.lesson ? "lesson.next" : "challenge.next"));
     setLine(this.about, localized(run?.about));
     setText(this.introText, localized(this.intro));
     for (const control of this.switches) {
       control.show(run);
-      control.root.hidden = control.rule.lesson !== lesson && control.input.checked;
+      control.root.hidden = control.rule.lesson !== name && control.input.checked;
     }
     this.experiment.hidden = this.switches.every(({ root }) => root.hidden);
-    setText(this.invitation, word(run?.without ? "switch.off" : "switch.on"));
+    setText(this.invitation, word(run?.challenge ? "switch.fixed" : run?.without ? "switch.off" : "switch.on"));
   }
 }
 

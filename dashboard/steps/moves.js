@@ -2,8 +2,8 @@
 
 import { button, el, setText } from "/dashboard/dom.js";
 import { isWord } from "/dashboard/i18n.js";
-import { action, code, labelled, panel, word, worded } from "/dashboard/steps/parts.js";
-import { inFlight } from "/dashboard/steps/scenario.js";
+import { action, code, labelled, localized, panel, word, worded } from "/dashboard/steps/parts.js";
+import { inFlight, startStep } from "/dashboard/steps/scenario.js";
 import { Rows, setLine } from "/dashboard/view-parts.js";
 
 const describeMessage = ({ from, to, label }) => `${from}→${to} ${label}`;
@@ -39,19 +39,29 @@ class Menu {
 }
 
 export class Moves {
-  constructor({ choose, rejoin }) {
-    this.choose = choose;
+  constructor({ limits }, { choose, rejoin }) {
+    Object.assign(this, { limits, choose });
     const [list, nodes] = [el("ul", { class: "steps-flight", ...labelled("flight") }), el("div", { class: "steps-row" })];
+    const waiting = el("ul", { class: "steps-waiting", "data-testid": "steps-waiting" });
     this.status = el("p", { class: "muted" });
     this.deliverAll = action("move.run", () => choose("run"), { class: "small" });
-    this.rejoin = action("rejoin", rejoin, { class: "small strong" });
+    this.rejoin = button({ class: "small strong" }, rejoin);
     this.requests = new Menu("request", choose, { lang: "zxx" });
     this.events = new Menu("event", choose);
-    const body = el("div", { class: "steps-body" }, this.status, list, nodes, this.requests.root, this.events.root);
+    const body = el("div", { class: "steps-body" }, waiting, this.status, list, nodes, this.requests.root, this.events.root);
     Object.assign(this, panel("moves", [this.rejoin, this.deliverAll], body));
     this.messages = new Rows(list, this.heading, (message) => this.makeMessage(message), (row, message) => this.showMessage(row, message));
+    this.waiting = new Rows(waiting, this.heading, () => ({ root: el("li") }), ({ root }, wait) => this.showWait(root, wait));
     const makeButton = () => ({ root: button({ class: "small" }, ({ currentTarget }) => choose(currentTarget.value)) });
     this.nodes = new Rows(nodes, this.heading, makeButton, ({ root }, value) => Object.assign(root, { value, textContent: describe(value, this.run) }));
+  }
+
+  showWait(root, { client, text, moves }) {
+    // One delivery is enough here, because the list of messages offers them all.
+    const advice = moves.filter((command, index) => index === 0 || !command.startsWith("deliver"));
+    const buttons = advice.map((command) => button({ class: "small" }, () => this.choose(command), code(command)));
+    root.dataset.lane = client;
+    root.replaceChildren(el("span", {}, localized(text)), ...buttons);
   }
 
   makeMessage({ id }) {
@@ -71,17 +81,19 @@ export class Moves {
 
   show(run, at) {
     const focused = document.activeElement;
-    const { choices } = run.steps[at];
+    const { choices, waiting } = run.steps[at];
     Object.assign(this, { run, choices });
     const offeredBy = (control) => choices.filter((command) => controlOf(command, run.steps[at]) === control);
     const messages = inFlight(run, at);
-    setLine(this.status, choices.length ? !messages.length && word("flight.none") : word("limit"));
+    setLine(this.status, choices.length ? !messages.length && word("flight.none") : word(at < startStep(run) ? "challenge.setup" : at < this.limits.steps ? "challenge.stuck" : "limit"));
+    this.waiting.update(waiting, ({ client }) => client);
     this.messages.update(messages, ({ id }) => id);
     // By target, so that the focus stays when "crash" becomes "restart".
     this.nodes.update(offeredBy("nodes"), (command) => command.split(" ")[1]);
     this.requests.show(offeredBy("requests"), (command) => command);
     this.events.show(offeredBy("events"), (command) => describe(command, run));
     this.deliverAll.hidden = !choices.includes("run");
+    setText(this.rejoin, word(run.scenario.challenge ? "challenge.restart" : "rejoin"));
     this.rejoin.hidden = !run.scenario.moves;
     if (this.root.contains(focused) && focused.closest("[hidden]")) this.heading.focus({ preventScroll: true });
   }

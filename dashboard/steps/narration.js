@@ -6,7 +6,8 @@ import { wrongOperation } from "/dashboard/steps/scenario.js";
 import { setLine } from "/dashboard/view-parts.js";
 
 /** A note holds until the next one, or until the user leaves the script. */
-function noteAt({ scenario, steps }, at) {
+function noteAt({ scenario, steps, challenge }, at) {
+  if (challenge && at >= challenge.start_step && !steps[at].note) return word(challenge.solved ? "challenge.done" : "challenge.play");
   if (scenario.moves && at > scenario.from) return word("left", { step: scenario.from });
   return localized(steps.slice(0, at + 1).findLast(({ note }) => note)?.note);
 }

@@ -10,6 +10,9 @@ const NOTHING = "–";
 
 const fieldOf = (record, field) => (field === "value" && record?.damaged ? word("damaged") : (record?.[field] ?? NOTHING));
 
+/** Accepting a ballot also promises it. Lessons without a prepare do not need that row. */
+const isInformative = (record, field) => record[field] !== null && (field !== "promised" || record.promised !== record.accepted);
+
 function cell(before, after) {
   if (before === after) return verbatim("td", {}, after);
   return verbatim("td", {}, before === NOTHING ? null : el("del", {}, before), " ", el("ins", {}, after));
@@ -32,7 +35,7 @@ export class Records {
     const records = states.flatMap((node) => node.records);
     const rows = [...new Set(records.map(({ key }) => key))].flatMap((key) => {
       const changes = nodes.map(({ name }) => recordChanges(run, at, name).find((change) => change.key === key) ?? {});
-      const fields = FIELDS.filter((field) => field === "value" || records.some((record) => record.key === key && record[field] !== null));
+      const fields = FIELDS.filter((field) => field === "value" || records.some((record) => record.key === key && isInformative(record, field)));
       return fields.map((field) =>
         row(field === "value" ? verbatim("strong", {}, key) : word(`field.${field}`), changes.map(({ before, after }) => cell(fieldOf(before, field), fieldOf(after, field)))));
     });

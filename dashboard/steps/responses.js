@@ -40,7 +40,9 @@ export class Responses {
     this.cause = run.steps.findIndex(({ rule_missed }) => rule_missed);
     this.toWrong.hidden = !this.wrong;
     this.toCause.hidden = this.cause < 0;
-    setState(this.badge, word(`verdict.${run.verdict.kind}`), TONES[run.verdict.kind]);
+    const isTooEarly = run.verdict.kind === "linearizable" && !begun.some((operation) => hasReturned(operation, at));
+    const kind = isTooEarly ? "undecided" : run.verdict.kind;
+    setState(this.badge, word(`verdict.${kind}`), TONES[kind]);
     // At the wrong response, the narration has the verdict.
     const explanation = at === run.steps.length - 1 && at !== this.wrong ? localized(run.verdict.text) : word("responses.bars");
     setLine(this.text, begun.length ? explanation : word("responses.none"));

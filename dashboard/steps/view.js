@@ -4,6 +4,7 @@ import { isShown, onAddress, remember } from "/dashboard/address.js";
 import { byId, el, setText } from "/dashboard/dom.js";
 import { onLanguage } from "/dashboard/i18n.js";
 import { causeOf, request } from "/dashboard/request.js";
+import { Challenge } from "/dashboard/steps/challenge.js";
 import { Diagram } from "/dashboard/steps/diagram.js";
 import { Editor } from "/dashboard/steps/editor.js";
 import { Lessons, Rules } from "/dashboard/steps/lessons.js";
@@ -13,7 +14,7 @@ import { action, word } from "/dashboard/steps/parts.js";
 import { Player } from "/dashboard/steps/player.js";
 import { Records } from "/dashboard/steps/records.js";
 import { Responses } from "/dashboard/steps/responses.js";
-import { branch, fromAddress, numberIn, PARAMETERS, runScenario, toAddress, wrongOperation } from "/dashboard/steps/scenario.js";
+import { branch, fromAddress, numberIn, PARAMETERS, passesThrough, runScenario, startStep, toAddress, wrongOperation } from "/dashboard/steps/scenario.js";
 import "/dashboard/steps/words.js";
 
 const isTransient = ({ status }) => !status || status === 429 || status > 500;
@@ -34,8 +35,8 @@ class Stepper {
     this.player = new Player(this);
     this.editor = new Editor(catalog, this);
     this.diagram = new Diagram(this);
-    const [lessons, rules, moves] = [new Lessons(catalog, this), new Rules(catalog, this), new Moves(this)];
-    const columns = [[this.player, this.diagram, new Narration(catalog)], [new Records(), new Responses(this), moves]];
+    const [lessons, rules, moves] = [new Lessons(catalog, this), new Rules(catalog, this), new Moves(catalog, this)];
+    const columns = [[this.player, this.diagram, new Narration(catalog)], [new Challenge(), new Records(), new Responses(this), moves]];
     this.stagePanels = columns.flat();
     this.otherPanels = [lessons, rules, this.editor];
     this.stage = el("div", { class: "steps-stage" }, ...columns.map((panels) => el("div", {}, ...panels.map((panel) => panel.root))));
@@ -58,14 +59,14 @@ class Stepper {
     this.at = Math.max(0, Math.min(step, lastStep(this.run)));
     this.player.isPlaying = isPlaying;
     this.show();
-    remember("steps", { ...toAddress(this.run.scenario), step: this.at });
+    remember("steps", toAddress(this.run.scenario, this.at, this.catalog));
   };
 
   /**
    * Runs a scenario, and shows the step that `stepOf` picks. If that fails, the earlier run stays, unless the address has left it.
    * Resolves to whether the new run is shown.
    */
-  open = async (scenario, stepOf = () => 0, { isFromAddress = false } = {}) => {
+  open = async (scenario, stepOf = startStep, { isFromAddress = false, isMove = false } = {}) => {
     const own = ++this.requests;
     this.player.pause();
     this.root.ariaBusy = "true";
@@ -76,9 +77,14 @@ class Stepper {
       if (isFromAddress) this.run = null;
       if (isFromAddress && scenario.script) this.editor.load(scenario.script);
       if (scenario.script && !scenario.moves && !isTransient(error)) this.editor.setError(error.message, scenario.script);
-      this.failure = { error, retry: () => this.open(scenario, stepOf, { isFromAddress }) };
+      this.failure = { error, retry: () => this.open(scenario, stepOf, { isFromAddress, isMove }) };
       this.show();
       return false;
+    }
+    if (isMove && passesThrough(this.run, run)) {
+      this.failure = null;
+      this.seek(lastStep(run));
+      return true;
     }
     // A new entry in the history lets the browser's Back button undo the change.
     if (!isFromAddress && isShown("steps")) history.pushState(null, "", location.href);
@@ -96,7 +102,7 @@ class Stepper {
     this.addressNames = [...parameters.keys()];
     try {
       const step = numberIn(parameters, "step");
-      this.open(fromAddress(parameters, this.catalog), () => step, { isFromAddress: true });
+      this.open(fromAddress(parameters, this.catalog), (run) => step || startStep(run), { isFromAddress: true });
     } catch (error) {
       Object.assign(this, { run: null, failure: { error }, requests: this.requests + 1 });
       this.root.ariaBusy = null;
@@ -106,11 +112,11 @@ class Stepper {
     }
   }
 
-  /** A move that the script would make next does not leave it. */
+  /** A move does not leave the script if it does what the script does next. */
   choose = async (command) => {
     const { run, at } = this;
     if (command === run.steps[at + 1]?.command) this.seek(at + 1);
-    else if (run.steps[at].choices.includes(command)) await this.open(branch(run, at, command), lastStep);
+    else if (run.steps[at].choices.includes(command)) await this.open(branch(run, at, command), lastStep, { isMove: true });
   };
 
   rejoin = () => {
@@ -129,7 +135,9 @@ class Stepper {
   };
 
   runText = async (script) => {
-    const isOpen = await this.open({ script, without: this.run?.without }, lastStep);
+    // A challenge names its own rules.
+    const without = /^\s*challenge\s/im.test(script) ? null : this.run?.scenario.without;
+    const isOpen = await this.open({ script, without }, lastStep);
     if (isOpen && !this.run.stopped) this.revealStage();
     else this.editor.selectError();
   };

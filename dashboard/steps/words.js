@@ -4,6 +4,7 @@ import { addViewWords } from "/dashboard/steps/parts.js";
 
 addViewWords({
   "lessons": ["Lessons", "Lezioni"],
+  "lessons.entry": ["{number}. {title}", "{number}. {title}"],
   "lesson": ["Lesson", "Lezione"],
   "lesson.next": ["Next lesson", "Lezione successiva"],
   "lesson.own": ["Your own scenario", "Il tuo scenario"],
@@ -14,6 +15,25 @@ addViewWords({
     "Time runs downwards. A solid arrow is a request and a dashed one a reply, drawn where it arrives; its thin tail leads back to where it was sent. A yellow box is a change on a node’s disk. Click a row to return to it. The keys ← and → step, Space plays and pauses, and the browser’s Back button undoes a move.",
     "Il tempo scorre verso il basso. Una freccia continua è una richiesta e una tratteggiata una risposta, disegnata dove arriva; la coda sottile risale al punto di invio. Un riquadro giallo è una modifica sul disco di un nodo. Clicca una riga per tornarci. I tasti ← e → cambiano passo, Spazio avvia e mette in pausa, e il pulsante Indietro del browser annulla una mossa.",
   ],
+
+  "challenges": ["Challenges", "Sfide"],
+  "challenges.entry": ["Challenge {number}: {title}", "Sfida {number}: {title}"],
+  "challenge": ["Challenge", "Sfida"],
+  "challenge.next": ["Next challenge", "Sfida successiva"],
+  "challenge.solved": ["solved", "risolta"],
+  "challenge.unsolved": ["not solved", "non risolta"],
+  "challenge.allowed": ["Allowed moves:", "Mosse consentite:"],
+  "challenge.save": ["Save my solution", "Salva la soluzione"],
+  "challenge.restart": ["Start again", "Ricomincia"],
+  "challenge.play": [
+    "You are the network: choose what happens next under “Your move”. A message stays in flight for as long as you like. To undo, step back and make another move.",
+    "Tu sei la rete: scegli come continuare da «Tocca a te». Un messaggio resta in viaggio finché vuoi. Per annullare, torna indietro e fai un’altra mossa.",
+  ],
+  "challenge.done": ["This run solves the challenge. Save your solution to hand it in.", "Questa storia risolve la sfida. Salva la soluzione per consegnarla."],
+  "challenge.setup": ["These steps set the challenge up. Press Next until it is your move.", "Questi passi preparano la sfida. Premi Avanti finché non tocca a te."],
+  "challenge.stuck": ["No allowed move is left. You can step back and try another way.", "Non restano mosse consentite. Puoi tornare indietro e provare un’altra strada."],
+  "condition.met": ["met", "soddisfatta"],
+  "condition.unmet": ["not met", "non soddisfatta"],
 
   "skip.player": ["Skip to the playback", "Vai alla riproduzione"],
   "skip.moves": ["Skip to your move", "Vai alle tue mosse"],
@@ -28,8 +48,8 @@ addViewWords({
 
   "diagram": ["Sequence diagram", "Diagramma di sequenza"],
   "hint": [
-    "Press Next or → to follow each message. This is the store’s real code on three simulated nodes. Nothing here touches the running cluster.",
-    "Premi Avanti o → per seguire ogni messaggio. È il vero codice dello store su tre nodi simulati. Niente qui tocca il cluster in esecuzione.",
+    "Press Next or → to follow each message. This is the store’s real code on three simulated nodes. Nothing here touches a running cluster.",
+    "Premi Avanti o → per seguire ogni messaggio. È il vero codice dello store su tre nodi simulati. Niente qui tocca un cluster in esecuzione.",
   ],
   "hint.empty": ["This script has no steps. Send a request under “Your move”.", "Questo copione non ha passi. Invia una richiesta da «Tocca a te»."],
   "role.client": ["client", "cliente"],
@@ -89,6 +109,7 @@ addViewWords({
   "move.crash": ["Crash {target}", "Spegni {target}"],
   "move.restart": ["Restart {target}", "Riavvia {target}"],
   "move.timeout": ["Fire {target}’s timer", "Fai scattare il timer di {target}"],
+  "move.deadline": ["Skip to {target}’s deadline", "Salta alla scadenza di {target}"],
   "move.wait": ["Let {target} pass", "Lascia passare {target}"],
   "move.damage": ["Damage {key} on {target}", "Danneggia {key} su {target}"],
   "move.handoff": ["Hand off the hint of {target}", "Consegna l’hint di {target}"],
@@ -101,6 +122,7 @@ addViewWords({
     "Si può togliere una regola alla volta. L’interruttore apre la lezione che senza di essa va male. Se hai fatto mosse o modificato il copione, vale per il tuo scenario.",
   ],
   "switch.on": ["Why this rule? Switch it off and see what goes wrong.", "Perché questa regola? Toglila e guarda cosa va storto."],
+  "switch.fixed": ["This challenge removes the rule.", "Questa sfida toglie la regola."],
   "switch.off": ["This rule is off. Switch it on to compare.", "Questa regola è tolta. Rimettila per confrontare."],
 
   "script": ["Script", "Copione"],
@@ -122,7 +144,7 @@ addViewWords({
 
   "stopped": ["The script stops at line {line}: {message}", "Il copione si ferma alla riga {line}: {message}"],
   "failed": ["The scenario cannot run: {cause}", "Impossibile eseguire lo scenario: {cause}"],
-  "failed.retrying": ["The gateway did not run the scenario: {cause}. Retrying…", "Il gateway non ha eseguito lo scenario: {cause}. Nuovo tentativo…"],
+  "failed.retrying": ["The server did not run the scenario: {cause}. Retrying…", "Il server non ha eseguito lo scenario: {cause}. Nuovo tentativo…"],
   "address.unknown": ["the address has the parameter “{name}”; expected one of {expected}", "l’indirizzo contiene il parametro «{name}»; atteso uno tra {expected}"],
   "address.cut": ["the link was cut off: it has {found} of the scenario’s {expected} characters", "il link è troncato: contiene {found} dei {expected} caratteri dello scenario"],
   "address.invalid": ["the address has {name}={value}; expected one of {expected}", "l’indirizzo contiene {name}={value}; atteso uno tra {expected}"],
