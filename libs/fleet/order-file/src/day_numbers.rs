@@ -68,16 +68,20 @@ impl Column {
 
     /// Once this is false, further numbers cannot change it.
     pub(crate) fn may_be_days(&self) -> bool {
-        self.may_be_dates() || self.may_be_times_of_day()
+        self.may_be_dates() || self.may_be_exact_days()
     }
 
     fn may_be_dates(&self) -> bool {
-        DATES.contains(&self.min) && DATES.contains(&self.max) && self.max - self.min <= SPAN_MAX_DAYS
+        self.is_in_date_range() && self.max - self.min <= SPAN_MAX_DAYS
     }
 
-    /// A time without a date is saved as a fraction of a day.
-    fn may_be_times_of_day(&self) -> bool {
-        self.min > 0.0 && self.max < 1.0 && self.is_on_whole_seconds
+    fn is_in_date_range(&self) -> bool {
+        DATES.contains(&self.min) && DATES.contains(&self.max)
+    }
+
+    /// Times without a date, which are saved as fractions of a day, or dates however far apart.
+    fn may_be_exact_days(&self) -> bool {
+        ((self.min > 0.0 && self.max < 1.0) || self.is_in_date_range()) && self.is_on_whole_seconds
     }
 
     /// The unit of the complete column.
@@ -91,7 +95,7 @@ impl Column {
             return Ok(Unit::Seconds);
         }
         let are_dates = self.may_be_dates() && self.has_long_fraction && (span < 1.0 || self.is_on_whole_seconds);
-        let is_ambiguous = self.may_be_dates() || (self.may_be_times_of_day() && self.has_long_fraction);
+        let is_ambiguous = self.may_be_dates() || (self.may_be_exact_days() && self.has_long_fraction);
         let expected = match (are_dates, is_named_seconds) {
             (true, false) => return Ok(Unit::Days),
             (true, true) => "the name time for dates, or seconds that count from 0",

@@ -85,7 +85,15 @@ impl<'a> Rows<'a> {
             }
             let first = self.record.get(0).unwrap_or_default();
             let is_reference = self.width_with_reference == Some(self.record.len()) && !first.starts_with("# ");
-            let is_comment = first.starts_with('#') && !is_reference && !FORMULA_ERRORS.contains(&first);
+            // A spreadsheet shows a value that is too wide for its column as `###`.
+            let is_overflow = first.len() >= 3
+                && first.bytes().all(|byte| byte == b'#')
+                && self
+                    .record
+                    .iter()
+                    .any(|cell| cell.contains(|c: char| c.is_ascii_digit()));
+            let is_comment =
+                first.starts_with('#') && !is_reference && !is_overflow && !FORMULA_ERRORS.contains(&first);
             if !is_comment && self.record.iter().any(|cell| !cell.is_empty()) {
                 return Ok(Some(line));
             }

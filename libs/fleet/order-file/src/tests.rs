@@ -319,10 +319,19 @@ fn seconds_that_resemble_day_numbers_stay_seconds() {
 }
 
 #[test]
+fn a_cell_that_was_too_narrow_is_no_comment() {
+    let file = b"time,origin.lat,origin.lon,weight\n########,,,\n########,41.9,12.5,1\n";
+    let reject = |line, _: &_| Err(BadLine::new(line, "time", "text", "a time"));
+    let error = read(file, &["time", "origin.lat", "origin.lon", "weight"], reject).unwrap_err();
+    assert_eq!((error.line, &*error.field), (3, "time"));
+}
+
+#[test]
 fn ambiguous_day_numbers_are_rejected_with_the_cause() {
     for (name, times) in [
         ("time", "46388 46390"),
         ("time", "46388.25 46388.5"),
+        ("time", "46388.375 46388.4583333333 46788.5"),
         ("time", "46388.123456 46395.654321"),
         ("time", "0.375 0.458333333"),
         ("at_sec", "46388.375 46388.45833"),
