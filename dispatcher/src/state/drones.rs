@@ -66,7 +66,7 @@ impl State {
                     }
                     Err(error) => {
                         self.note_failure("drone not changed", &change.drone_id, &error);
-                        self.outdated.fleet.again();
+                        self.outdated.fleet.force();
                     }
                 }
             }

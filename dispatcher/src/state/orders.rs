@@ -238,7 +238,8 @@ impl State {
         self.change_deliveries(transitions.collect()).await.map(drop)
     }
 
-    /// A drone that has taken off flies to a charger, so that it is not left in the air. A recalled one gets its charger next.
+    /// A drone that has taken off flies to a charger, so that it is not left in the air.
+    /// A recalled drone is only freed here, because the recall chooses its charger.
     pub(crate) fn withdrawal(&self, order: &Delivery, drone: &Drone, why: &'static str) -> DroneChange {
         let has_taken_off = order.status == DeliveryStatus::InFlight || self.mirror.has_moved(drone);
         let flies = has_taken_off && !drone.is_grounded(&self.zones);

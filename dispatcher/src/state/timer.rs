@@ -19,11 +19,11 @@ impl Timer {
         self.last = Some(now);
     }
 
-    pub(crate) fn again(&mut self) {
+    pub(crate) fn force(&mut self) {
         self.last = None;
     }
 
-    /// Whether it is due regardless of the time: at first, and after [`Self::again`].
+    /// Whether it is due regardless of the time: at first, and after [`Self::force`].
     pub(crate) fn is_forced(&self) -> bool {
         self.last.is_none()
     }

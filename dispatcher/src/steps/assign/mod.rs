@@ -203,7 +203,7 @@ impl Assign {
             Outcome::Failed(error) => {
                 state.note_failure(&format!("{what} not completed"), &pair.delivery_id, &error);
                 state.outdated.orders.insert(pair.delivery_id.clone());
-                state.outdated.fleet.again();
+                state.outdated.fleet.force();
             }
         }
         // A large round may have taken longer than the hold-off.

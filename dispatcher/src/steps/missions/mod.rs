@@ -155,7 +155,7 @@ async fn correct(state: &mut State, corrections: Vec<Correction>, now: f64) -> R
             }
             Err(error) => {
                 state.note_failure("drone not changed", &next.id, &error);
-                state.outdated.fleet.again();
+                state.outdated.fleet.force();
             }
         }
     }

@@ -4,11 +4,13 @@
 //! others in the policy's order, each with the drone that could be there first. The way to a charge point and the time there are counted where the
 //! battery needs them. An outlook is a forecast for people, and nothing is decided by it.
 
-use std::collections::HashMap;
+use std::cell::OnceCell;
+use std::collections::{HashMap, HashSet};
 
 use domain::delivery::{Delivery, Leg, Outlook, WAITS_FOR_ITS_TIME};
-use domain::drone::Drone;
-use domain::energy::loaded_and_home_km;
+use domain::drone::{Drone, DroneType};
+use domain::energy::{FULL_PCT, loaded_and_home_km};
+use domain::geo::Point;
 use domain::mission::{Action, Reason};
 use domain::zones::ZonesConfig;
 
@@ -47,10 +49,7 @@ pub fn flying(order: &Delivery, drone: &Drone, now: f64, zones: &ZonesConfig, ru
 /// The outlook of the order of a drone that does not go on; `None` if it does.
 pub(crate) fn interrupted(drone: &Drone) -> Option<Outlook> {
     if drone.faults().not_moving && !drone.may_be_switched_off() {
-        return Some(Outlook {
-            waits_for: Some("its drone does not move".to_owned()),
-            ..Outlook::default()
-        });
+        return Some(without_times("its drone does not move"));
     }
     let trouble = drone.trouble()?;
     let why = match (trouble.action, trouble.reason) {
@@ -60,37 +59,32 @@ pub(crate) fn interrupted(drone: &Drone) -> Option<Outlook> {
         (_, Reason::OutOfService) => "its drone is out of service",
         _ => return Some(without_way()),
     };
-    Some(Outlook {
-        waits_for: Some(why.to_owned()),
+    Some(without_times(why))
+}
+
+fn without_times(waits_for: impl Into<String>) -> Outlook {
+    Outlook {
+        waits_for: Some(waits_for.into()),
         ..Outlook::default()
-    })
+    }
 }
 
 /// The outlook of an order that no-fly zones cut off from its drone, or from all drones.
 fn without_way() -> Outlook {
-    Outlook {
-        waits_for: Some("no way around the no-fly zones".to_owned()),
-        ..Outlook::default()
-    }
+    without_times("no way around the no-fly zones")
 }
 
 /// The outlook of an order that no drone can fly until temporary zones have ended.
 pub(crate) fn blocked() -> Outlook {
-    Outlook {
-        waits_for: Some("a temporary no-fly zone is in the way".to_owned()),
-        ..Outlook::default()
-    }
+    without_times("a temporary no-fly zone is in the way")
 }
 
 /// The outlook of an order that is too far back in the queue to be forecast.
 pub(super) fn queued(order: &Delivery) -> Outlook {
-    Outlook {
-        waits_for: Some(format!(
-            "no {} drone free; many orders are ahead",
-            order.drone_type().name()
-        )),
-        ..Outlook::default()
-    }
+    without_times(format!(
+        "no {} drone free; many orders are ahead",
+        order.drone_type().name()
+    ))
 }
 
 /// The outlook of an order that is not due yet: a drone of its class starts at that time from the nearest charge point.
@@ -149,6 +143,8 @@ struct Schedule<'a> {
     /// As each drone will be after what it was given so far.
     fleet: Vec<Forecast<'a>>,
     places: HashMap<&'a str, usize>,
+    /// The distinct pairs of a drone's class and its nearest charger.
+    bases: OnceCell<Vec<(DroneType, Point)>>,
 }
 
 impl<'a> Schedule<'a> {
@@ -161,6 +157,7 @@ impl<'a> Schedule<'a> {
             .map(|(forecast, place)| (forecast.record.id.as_str(), place));
         Self {
             places: places.collect(),
+            bases: OnceCell::new(),
             snapshot,
             rules,
             fleet,
@@ -211,16 +208,37 @@ impl<'a> Schedule<'a> {
     fn unserved(&mut self, order: &Delivery) -> Outlook {
         let class = order.drone_type();
         let Some((arrival_min, drone)) = self.first_at_origin(order) else {
-            return Outlook {
-                waits_for: Some(format!("no {} drone in service", class.name())),
-                ..Outlook::default()
-            };
+            return without_times(format!("no {} drone in service", class.name()));
         };
         if arrival_min.is_infinite() {
             return without_way();
         }
+        if !self.is_in_range(order, drone) {
+            return without_times(format!("no {} drone can reach the pickup", class.name()));
+        }
         let why = self.why_not_now(order, drone);
         self.outlook(order, drone, why)
+    }
+
+    /// Whether some drone could fly `order`, if necessary after moving to another charger. The `likeliest` one usually settles that.
+    fn is_in_range(&self, order: &Delivery, likeliest: usize) -> bool {
+        let (zones, energy) = (self.snapshot.zones, &self.rules.energy);
+        let is_start = |at: &Point| energy.can_fly_from(*at, order.origin, order.destination, zones);
+        if is_start(&self.fleet[likeliest].at) {
+            return true;
+        }
+        let bases = self.bases.get_or_init(|| {
+            let mut seen = HashSet::new();
+            (self.fleet.iter())
+                .filter_map(|drone| Some((drone.record.kind, zones.nearest_charge(drone.at)?.0)))
+                .filter(|(kind, at)| seen.insert((*kind, at.lat.to_bits(), at.lon.to_bits())))
+                .collect()
+        });
+        zones.open_charge_points().filter(is_start).any(|start| {
+            bases.iter().any(|(kind, base)| {
+                self.rules.carries(*kind, order.drone_type()) && energy.feasible(FULL_PCT, base.distance_km(start))
+            })
+        })
     }
 
     /// The drone that could be first at the pick-up of `order`, and in how many minutes of flight.
@@ -398,6 +416,38 @@ mod tests {
         );
         let charging_sec = rules().pace.clock_sec(rules().pace.charging_min(64.0));
         assert!(outlook.pickup_at.unwrap() > charging_sec);
+    }
+
+    #[test]
+    fn orders_beyond_the_range_of_all_drones_get_no_times() {
+        let (zones, mut rules) = (zones(), rules());
+        let chargers: Vec<Point> = zones.open_charge_points().collect();
+        let (near, far) = (chargers[0], chargers[chargers.len() - 1]);
+        let fleet = [drone(1, near, 100.0)];
+        let orders = ["a", "b"].map(|id| Delivery {
+            destination: far,
+            ..order(id, far, 1.0)
+        });
+        let snapshot = Snapshot {
+            now: 0.0,
+            zones: &zones,
+            pending: orders.iter().collect(),
+            drones: fleet.iter().collect(),
+            flights: HashMap::new(),
+            swappable: Vec::new(),
+        };
+        // With nine tenths of the distance as its range, the drone gets there by way of another charger.
+        for (range_share, is_reachable) in [(0.9, true), (0.2, false)] {
+            rules.energy.battery_per_km = 100.0 / (range_share * near.distance_km(far));
+            let outlooks = waiting(&snapshot, &Policy::Optimal.plan(&snapshot, &rules), &rules);
+            for outlook in [&outlooks["a"], &outlooks["b"]] {
+                assert_eq!(outlook.pickup_at.is_some(), is_reachable);
+                assert_eq!(
+                    outlook.waits_for.as_deref() != Some("no light drone can reach the pickup"),
+                    is_reachable
+                );
+            }
+        }
     }
 
     #[test]

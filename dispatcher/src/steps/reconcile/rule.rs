@@ -99,7 +99,7 @@ fn resume_or_fail(drone: &Drone, delivery: &Delivery, zones: &ZonesConfig, rules
         };
         return Repair::Drone(resume, "its parcel is on board");
     }
-    // A charger that gives nothing may be repaired, so only a full battery ends the order.
+    // Wait while charging could still help. That includes a broken charger, which may be repaired.
     let is_full = drone.is_at_its_charger() && drone.battery >= FULL_PCT;
     let can_gain = !drone.stranded && zones.nearest_charge(drone.pos).is_some() && !is_full;
     if can_gain { Repair::None } else { Repair::DroneLost }

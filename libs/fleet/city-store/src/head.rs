@@ -32,7 +32,7 @@ pub(crate) struct Head {
     pub(crate) tag: Tag,
 }
 
-/// The text of the chunks. Its lists follow those of the head, so that a zone which is added to the head by hand counts too.
+/// The text of the chunks. Its lists are appended to the head's, so a zone that was added to the head by hand is kept.
 #[derive(Serialize, Deserialize)]
 struct Geometry {
     #[serde(default)]
