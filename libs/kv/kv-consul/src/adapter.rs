@@ -24,7 +24,7 @@ pub struct Options {
     pub max_clock_difference: Duration,
     /// The most blocking queries at a time.
     pub max_blocking_queries: usize,
-    /// The most memory for the keys and values of one list.
+    /// The size of the largest response to a list.
     pub max_list_bytes: usize,
 }
 

@@ -1,7 +1,5 @@
 //! The reasons for which a request fails. `api::response` chooses their statuses.
 
-use uuid::Uuid;
-
 use crate::store::StoreError;
 
 pub(crate) type Result<T> = std::result::Result<T, Error>;
@@ -17,12 +15,12 @@ pub(crate) enum Error {
     #[error("not supported: {0}")]
     Unsupported(String),
     // Patroni recognizes the next two by their text, so it is Consul's.
-    #[error("invalid session \"{0}\"")]
-    SessionEnded(Uuid),
+    #[error("invalid session \"{0:.100}\"")]
+    SessionEnded(String),
     #[error("Invalid Session TTL '{nanos}', must be between [{min_sec}s=24h0m0s]")]
     SessionTtl { nanos: u128, min_sec: u64 },
-    #[error("Session id '{0}' not found")]
-    SessionNotFound(Uuid),
+    #[error("Session id '{0:.100}' not found")]
+    SessionNotFound(String),
     #[error(
         "{0} blocking queries are waiting already; raise MAX_WATCHERS and the limit on open files, or use another kvfront"
     )]

@@ -5,6 +5,7 @@
 //!
 //! It slows down with the number of sessions. That only keeps locks held for longer, and no holder relies on it to learn of a loss.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -83,15 +84,18 @@ impl Reaper {
     }
 
     async fn sweep_page(&self, after: Option<String>) -> Result<Option<String>> {
-        let (page, mut records) = (self.keys.store.scan(KEY_PREFIX, after).await?, Vec::new());
+        let page = self.keys.store.scan(KEY_PREFIX, after).await?;
+        let mut held = BTreeMap::<SessionId, Vec<Key>>::new();
         for (key, found) in page.items {
             let key = Key::from_stored(&key);
             // A foreign value has no holder. Its readers get the error.
-            if let Ok(record) = self.keys.observe(&key, &found) {
-                records.push((key, record.without_value()));
+            if let Ok(record) = self.keys.observe(&key, &found)
+                && let Some(holder) = record.holder()
+            {
+                held.entry(holder.session).or_default().push(key);
             }
         }
-        self.keys.free_ended(&records).await?;
+        self.keys.free_ended(held).await?;
         Ok(page.next)
     }
 }

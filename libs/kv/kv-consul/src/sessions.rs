@@ -85,7 +85,7 @@ impl Sessions {
             for (key, found) in page.items {
                 let session = decode(&key, &found.json)?;
                 if scope.includes(&session) {
-                    bytes += found.json.len();
+                    bytes += encode(&session.info()).len() + ",".len();
                     sessions.push(session);
                 }
             }

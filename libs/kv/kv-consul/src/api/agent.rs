@@ -1,4 +1,6 @@
-//! The two routes with which clients probe an agent before they use keys and sessions.
+//! The routes with which clients probe an agent before they use keys and sessions.
+//!
+//! Every adapter accepts writes and knows no other adapter. So it describes itself as the leader and only peer, at the address that the client used.
 
 use axum::http::HeaderMap;
 use axum::http::header::HOST;
@@ -8,14 +10,20 @@ use serde::Serialize;
 use super::request::Call;
 use super::response::json;
 use crate::error::Result;
+use crate::keys::Keys;
 use crate::model::ROOT_PREFIX;
 use crate::model::session::NODE;
+
+/// The `Status` of a member that is alive.
+const ALIVE: u8 = 1;
 
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
 struct Agent<'a> {
     config: Config<'a>,
     debug_config: DebugConfig,
+    member: Member<'a>,
+    stats: Stats<'a>,
 }
 
 #[derive(Serialize)]
@@ -31,8 +39,30 @@ struct DebugConfig {
     session_ttl_min: String,
 }
 
-pub(super) async fn describe(call: Call) -> Response {
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct Member<'a> {
+    name: &'a str,
+    addr: &'a str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    port: Option<u16>,
+    status: u8,
+}
+
+#[derive(Serialize)]
+struct Stats<'a> {
+    consul: ClusterStats<'a>,
+}
+
+#[derive(Serialize)]
+struct ClusterStats<'a> {
+    leader_addr: &'a str,
+}
+
+pub(super) async fn describe(headers: HeaderMap, call: Call) -> Response {
     let options = &call.api.adapter.options;
+    let (addr, port) = host_and_port(&headers);
+    let leader_addr = leader_address(&headers, call.keys()).await;
     json(&Agent {
         config: Config {
             datacenter: &options.datacenter,
@@ -41,13 +71,42 @@ pub(super) async fn describe(call: Call) -> Response {
         debug_config: DebugConfig {
             session_ttl_min: format!("{}s", options.min_session_ttl.as_secs()),
         },
+        member: Member {
+            name: NODE,
+            addr,
+            port,
+            status: ALIVE,
+        },
+        stats: Stats {
+            consul: ClusterStats { leader_addr },
+        },
     })
 }
 
-/// Clients wait for a leader before they start. Every adapter accepts writes, so it names itself while it can read the store.
 pub(super) async fn leader(headers: HeaderMap, call: Call) -> Result<Response> {
     call.accept(&[])?;
-    let is_serving = call.keys().store.get(ROOT_PREFIX).await.is_ok();
-    let address = headers.get(HOST).and_then(|host| host.to_str().ok()).unwrap_or(NODE);
-    Ok(json(&if is_serving { address } else { "" }))
+    Ok(json(&leader_address(&headers, call.keys()).await))
+}
+
+pub(super) async fn peers(headers: HeaderMap, call: Call) -> Result<Response> {
+    call.accept(&[])?;
+    Ok(json(&[address(&headers)]))
+}
+
+/// Clients wait for a leader before they start, so there is none while the store is unavailable.
+async fn leader_address<'a>(headers: &'a HeaderMap, keys: &Keys) -> &'a str {
+    keys.store.get(ROOT_PREFIX).await.map_or("", |_| address(headers))
+}
+
+fn address(headers: &HeaderMap) -> &str {
+    headers.get(HOST).and_then(|host| host.to_str().ok()).unwrap_or(NODE)
+}
+
+pub(super) fn host_and_port(headers: &HeaderMap) -> (&str, Option<u16>) {
+    let address = address(headers);
+    let (host, port) = match address.rsplit_once(':') {
+        Some((host, port)) if !address.ends_with(']') => (host, port.parse().ok()),
+        _ => (address, None),
+    };
+    (host.trim_matches(['[', ']']), port)
 }

@@ -10,7 +10,6 @@ use super::{auth, read};
 use crate::error::{Error, Result};
 use crate::keys::Consistency;
 use crate::model::record::Key;
-use crate::model::session::SessionId;
 use crate::model::write::{Content, MAX_VALUE_BYTES, Outcome, Rejection, Write};
 use crate::queries::Query;
 
@@ -58,13 +57,14 @@ pub(super) async fn put(mut call: Call) -> Response {
         let write = if let Some(index) = call.number("cas")? {
             Write::Cas(content, index)
         } else if let Some(id) = call.text("acquire") {
-            Write::Acquire(content, SessionId::parse("acquire", id)?)
+            Write::Acquire(content, call.session_id("acquire", id)?)
         } else if let Some(id) = call.text("release") {
-            Write::Release(content, SessionId::parse("release", id)?)
+            Write::Release(content, call.session_id("release", id)?)
         } else {
             return call.keys().put(&key, content).await.map(|()| json(&true));
         };
-        respond(&call.keys().write(&key, &write, &auth::scope(&call.principal)).await?)
+        let outcome = call.keys().write(&key, &write, &auth::scope(&call.principal)).await?;
+        respond(&call, &outcome)
     })
     .await
 }
@@ -84,19 +84,18 @@ pub(super) async fn delete(mut call: Call) -> Response {
             return call.keys().delete_tree(&prefix(&call)?).await.map(|()| json(&true));
         }
         let write = call.number("cas")?.map_or(Write::Delete, Write::DeleteCas);
-        respond(
-            &call
-                .keys()
-                .write(&key(&call)?, &write, &auth::scope(&call.principal))
-                .await?,
-        )
+        let key = key(&call)?;
+        let outcome = call.keys().write(&key, &write, &auth::scope(&call.principal)).await?;
+        respond(&call, &outcome)
     })
     .await
 }
 
-fn respond(outcome: &Outcome) -> Result<Response> {
+fn respond(call: &Call, outcome: &Outcome) -> Result<Response> {
     match outcome {
-        Outcome::Rejected(Rejection::SessionEnded(id)) => Err(Error::SessionEnded(id.0)),
+        Outcome::Rejected(Rejection::SessionEnded) => {
+            Err(Error::SessionEnded(call.text("acquire").unwrap_or_default().to_owned()))
+        }
         Outcome::Rejected(_) => Ok(json(&false)),
         Outcome::Written(_) | Outcome::Unchanged(_) => Ok(json(&true)),
     }

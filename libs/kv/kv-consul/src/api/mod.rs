@@ -2,6 +2,7 @@
 
 mod agent;
 mod auth;
+mod catalog;
 mod kv;
 mod read;
 mod request;

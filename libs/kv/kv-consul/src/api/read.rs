@@ -3,11 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::Extension;
 use axum::body::Body;
 use axum::http::header::{CONTENT_SECURITY_POLICY, CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS};
 use axum::http::{HeaderName, HeaderValue, StatusCode};
 use axum::response::{IntoResponse as _, Response};
-use service::http::release_admission;
+use service::http::{FixedBody, release_admission};
 
 use super::request::Call;
 use super::response::{JSON, READ_HEADERS, TEXT};
@@ -20,6 +21,7 @@ const DEFAULT_WAIT: Duration = Duration::from_secs(300);
 /// Consul shortens a longer `wait` to this.
 const MAX_WAIT: Duration = Duration::from_secs(600);
 const INDEX: HeaderName = HeaderName::from_static("x-consul-index");
+const MIXED_VALUES: &str = "values kept changing: the keys, their sessions and every .lock value are one snapshot, but the other values are not";
 
 pub(super) async fn respond(mut call: Call, query: Query) -> Result<Response> {
     call.at_most_one_of(&["stale", "consistent"])?;
@@ -32,27 +34,27 @@ pub(super) async fn respond(mut call: Call, query: Query) -> Result<Response> {
         wait => wait.min(MAX_WAIT),
     };
     let (queries, credentials) = (Arc::clone(&call.api.adapter.queries), call.credentials.take());
+    let warnings = call.warnings.clone();
     drop(call);
+    let finish = |view: View| {
+        if view.has_mixed_values {
+            warnings.add(MIXED_VALUES);
+        }
+        render(&query, view, known_index)
+    };
     if known_index == 0 {
-        return Ok(render(&query, queries.read(&query).await?, 0));
+        return queries.read(&query).await.map(finish);
     }
     // Blocking queries and their reads have limits of their own.
     release_admission();
     let Some(credentials) = credentials else {
-        return Ok(render(
-            &query,
-            queries.block(&query, known_index, wait).await?,
-            known_index,
-        ));
+        return queries.block(&query, known_index, wait).await.map(finish);
     };
     let view = tokio::select! {
         view = queries.block(&query, known_index, wait) => view?,
         rejection = credentials.revoked() => return Ok(rejection),
     };
-    Ok(credentials
-        .rejection()
-        .await
-        .unwrap_or_else(|| render(&query, view, known_index)))
+    Ok(credentials.rejection().await.unwrap_or_else(|| finish(view)))
 }
 
 fn render(query: &Query, view: View, known_index: u64) -> Response {
@@ -67,6 +69,6 @@ fn render(query: &Query, view: View, known_index: u64) -> Response {
             ];
             (index, READ_HEADERS, [(CONTENT_TYPE, TEXT)], inert, value).into_response()
         }
-        (Some(json), _) => (index, READ_HEADERS, [(CONTENT_TYPE, JSON)], json).into_response(),
+        (Some(json), _) => (index, READ_HEADERS, [(CONTENT_TYPE, JSON)], Extension(FixedBody), json).into_response(),
     }
 }

@@ -14,6 +14,7 @@ use super::auth::Credentials;
 use crate::adapter::Adapter;
 use crate::error::{Error, Result};
 use crate::keys::Keys;
+use crate::model::session::SessionId;
 
 /// The parameters of every route.
 const COMMON_PARAMETERS: [&str; 8] = ["dc", "ns", "partition", "token", "index", "wait", "stale", "consistent"];
@@ -35,7 +36,7 @@ pub(super) struct Call {
     /// Still percent-encoded.
     pub(super) path: String,
     parameters: Vec<(String, String)>,
-    warnings: Warnings,
+    pub(super) warnings: Warnings,
     body: Body,
 }
 
@@ -57,12 +58,7 @@ impl FromRequest<Api> for Call {
         if call.has("index") {
             call.credentials = api.guard.clone().map(|guard| Credentials::new(guard, &head.headers));
         }
-        let own = &api.adapter.options.datacenter;
-        if let Some(other) = call.non_empty("dc").filter(|dc| dc != own) {
-            return Err(Error::Unsupported(format!(
-                "dc: got {other:?}; the only data centre is {own:?} (CONSUL_DATACENTER)"
-            )));
-        }
+        call.check_datacenter("dc", call.text("dc"))?;
         for (parameter, header) in [("ns", "x-consul-namespace"), ("partition", "x-consul-partition")] {
             check_default(parameter, call.text(parameter))?;
             check_default(
@@ -90,6 +86,28 @@ pub(super) fn check_default(field: &str, name: Option<&str>) -> Result<()> {
 impl Call {
     pub(super) fn keys(&self) -> &Keys {
         &self.api.adapter.keys
+    }
+
+    pub(super) fn check_datacenter(&self, field: &str, name: Option<&str>) -> Result<()> {
+        let own = &self.api.adapter.options.datacenter;
+        match name.filter(|name| !name.is_empty() && name != own) {
+            None => Ok(()),
+            Some(other) => Err(Error::Unsupported(format!(
+                "{field}: got {other:?}; the only data centre is {own:?} (CONSUL_DATACENTER)"
+            ))),
+        }
+    }
+
+    /// IDs are opaque to clients, so one that is not a UUID names an unknown session.
+    pub(super) fn session_id(&self, field: &str, text: &str) -> Result<SessionId> {
+        if text.is_empty() {
+            return Err(Error::invalid(field, text, "a session's ID"));
+        }
+        Ok(text.parse().map(SessionId).unwrap_or_else(|_| {
+            self.warnings
+                .add(format!("{field}: no session has this ID, because it is not a UUID"));
+            SessionId::UNKNOWN
+        }))
     }
 
     /// Declares the route's own parameters. Others cause a warning, or an error if they must not be ignored.
@@ -175,10 +193,10 @@ impl Call {
     pub(super) async fn json<T: DeserializeOwned>(&mut self, max_bytes: usize, is_list: bool) -> Result<T> {
         let invalid = |problem: String| Error::Invalid(format!("Request decode failed: {problem:.300}"));
         let body = self.body(max_bytes).await?;
-        let text = if matches!(body.trim_ascii(), b"" | b"null") {
-            b"{}"
-        } else {
-            body.as_slice()
+        let text: &[u8] = match body.trim_ascii() {
+            b"null" if is_list => b"[]",
+            b"" | b"null" => b"{}",
+            _ => &body,
         };
         let value = normalized(serde_json::from_slice(text).map_err(|error| invalid(error.to_string()))?);
         if value.is_array() != is_list {

@@ -13,7 +13,7 @@ use service::http::{FastPath, Limits, Routes, Server};
 use tokio::net::TcpListener;
 
 use super::request::Api;
-use super::{agent, auth, kv, response, session, txn};
+use super::{agent, auth, catalog, kv, response, session, txn};
 use crate::adapter::Adapter;
 use crate::error::Error;
 use crate::model::write::MAX_VALUE_BYTES;
@@ -69,6 +69,10 @@ fn table() -> Routes<Api> {
         .get("/v1/session/list", Right::Kv, session::list)
         .get("/v1/agent/self", Right::Kv, agent::describe)
         .get("/v1/status/leader", Right::Public, agent::leader)
+        .get("/v1/status/peers", Right::Public, agent::peers)
+        .get("/v1/catalog/datacenters", Right::Public, catalog::datacenters)
+        .get("/v1/catalog/services", Right::Kv, catalog::services)
+        .put("/v1/catalog/register", Right::Kv, catalog::register)
         .get("/v1/{*other}", Right::AnyKey, unsupported)
         .put("/v1/{*other}", Right::AnyKey, unsupported)
         .post("/v1/{*other}", Right::AnyKey, unsupported)
@@ -77,6 +81,9 @@ fn table() -> Routes<Api> {
 
 async fn unsupported(Path(path): Path<String>) -> Error {
     let reason = match path.split('/').next() {
+        _ if matches!(&*path, "session/info/" | "session/renew/" | "session/destroy/") => {
+            return Error::Invalid("Missing session".to_owned());
+        }
         Some("session") => {
             return Error::invalid(
                 "path",
@@ -84,7 +91,7 @@ async fn unsupported(Path(path): Path<String>) -> Error {
                 "session/ and then create, list, info/ID, renew/ID, destroy/ID or node/NAME",
             );
         }
-        Some("catalog" | "health" | "agent") => "it has no agents, no catalogue and no health checks",
+        Some("catalog" | "health" | "agent") => "it has no agents, no services and no health checks",
         Some("acl") => "its tokens are API keys, which `dronedispatch key` manages",
         Some("snapshot") => "use `dronedispatch backup`",
         _ => "it is not a Consul cluster",

@@ -6,7 +6,7 @@ use axum::extract::Path;
 use axum::response::Response;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use service::http::Effect;
+use service::http::{Effect, Warnings};
 
 use super::request::{Call, check_default};
 use super::response::{json, uncancelled};
@@ -22,6 +22,8 @@ const MAX_BODY_BYTES: usize = 4 << 10;
 /// Consul's limit for a TTL.
 const MAX_TTL: Duration = Duration::from_secs(24 * 3_600);
 const DEFAULT_LOCK_DELAY: Duration = Duration::from_secs(15);
+/// Consul's default check, which ends a session when its machine fails. A TTL does that too.
+const NODE_CHECK: &str = "serfHealth";
 
 #[derive(Default, Deserialize)]
 #[serde(default, expecting = "an object")]
@@ -54,20 +56,9 @@ struct Created {
 }
 
 impl CreateBody {
-    fn into_spec(self, owner: Owner, min_ttl: Duration) -> Result<SessionSpec> {
+    fn into_spec(self, owner: Owner, min_ttl: Duration, warnings: &Warnings) -> Result<SessionSpec> {
         check_node(&self.node)?;
         check_default("Namespace", self.namespace.as_deref())?;
-        if let Some(check) = self
-            .checks
-            .iter()
-            .chain(&self.nodechecks)
-            .chain(&self.servicechecks)
-            .next()
-        {
-            return Err(Error::Unsupported(format!(
-                "Checks: got {check}; there are no health checks, so give the session a TTL instead"
-            )));
-        }
         let behavior = match self.behavior.as_str() {
             "" | "release" => Behavior::Release,
             "delete" => Behavior::Delete,
@@ -91,6 +82,14 @@ impl CreateBody {
                 });
             }
         };
+        for check in self.checks.iter().chain(&self.nodechecks).chain(&self.servicechecks) {
+            if check != NODE_CHECK || lifetime.is_none() {
+                return Err(Error::Unsupported(format!(
+                    "Checks: got {check}; there are no health checks, so give the session a TTL, and no check other than {NODE_CHECK}"
+                )));
+            }
+            warnings.add(format!("{NODE_CHECK} is not checked; the session's TTL replaces it"));
+        }
         Ok(SessionSpec {
             name: self.name,
             owner,
@@ -111,7 +110,11 @@ pub(super) async fn create(mut call: Call) -> Response {
         if let Some(ttl) = call.text("ttl").or(call.text("TTL")) {
             return Err(Error::invalid("the parameter ttl", ttl, "the field TTL in the body"));
         }
-        let spec = body.into_spec(auth::owner(&call.principal), call.api.adapter.options.min_session_ttl)?;
+        let spec = body.into_spec(
+            auth::owner(&call.principal),
+            call.api.adapter.options.min_session_ttl,
+            &call.warnings,
+        )?;
         Ok(json(&Created {
             id: call.keys().sessions.create(spec).await?,
         }))
@@ -119,19 +122,19 @@ pub(super) async fn create(mut call: Call) -> Response {
     .await
 }
 
-pub(super) async fn renew(Path(id): Path<String>, mut call: Call) -> Response {
+pub(super) async fn renew(Path(text): Path<String>, mut call: Call) -> Response {
     uncancelled(async move {
-        let (scope, id) = (authorize(&call)?, SessionId::parse("session", &id)?);
+        let (scope, id) = (authorize(&call)?, call.session_id("session", &text)?);
         call.accept_without_body(Effect::Change, &[]).await?;
         let session = call.keys().sessions.update(id, Update::Renew, &scope).await?;
-        Ok(json(&[session.ok_or(Error::SessionNotFound(id.0))?.info()]))
+        Ok(json(&[session.ok_or(Error::SessionNotFound(text))?.info()]))
     })
     .await
 }
 
 pub(super) async fn destroy(Path(id): Path<String>, mut call: Call) -> Response {
     uncancelled(async move {
-        let (scope, id) = (authorize(&call)?, SessionId::parse("session", &id)?);
+        let (scope, id) = (authorize(&call)?, call.session_id("session", &id)?);
         call.accept_without_body(Effect::Change, &[]).await?;
         call.keys().sessions.update(id, Update::Destroy, &scope).await?;
         call.keys().free_keys_of(id).await;
@@ -141,7 +144,7 @@ pub(super) async fn destroy(Path(id): Path<String>, mut call: Call) -> Response 
 }
 
 pub(super) async fn info(Path(id): Path<String>, call: Call) -> Result<Response> {
-    let query = Query::Session(SessionId::parse("session", &id)?, authorize(&call)?);
+    let query = Query::Session(call.session_id("session", &id)?, authorize(&call)?);
     read::respond(call, query).await
 }
 
@@ -151,8 +154,12 @@ pub(super) async fn list(call: Call) -> Result<Response> {
 }
 
 pub(super) async fn of_node(Path(node): Path<String>, call: Call) -> Result<Response> {
-    check_node(&node)?;
-    list(call).await
+    if node == NODE {
+        return list(call).await;
+    }
+    authorize(&call)?;
+    call.warnings.add(format!("all sessions belong to the node {NODE}"));
+    read::respond(call, Query::Constant("[]")).await
 }
 
 fn authorize(call: &Call) -> Result<Scope> {
@@ -164,7 +171,7 @@ fn check_node(node: &str) -> Result<()> {
     match node {
         "" | NODE => Ok(()),
         _ => Err(Error::Unsupported(format!(
-            "Node: got {node:?}; there is no catalogue of nodes, and all sessions belong to {NODE:?}"
+            "Node: got {node:?}; the only node is {NODE:?}"
         ))),
     }
 }

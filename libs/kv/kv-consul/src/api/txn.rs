@@ -2,20 +2,25 @@
 
 use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response};
-use base64::prelude::{BASE64_STANDARD, Engine as _};
+use base64::engine::general_purpose::{GeneralPurpose, PAD};
+use base64::{Engine as _, alphabet};
 use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
 
 use super::auth;
 use super::request::{Call, check_default};
 use super::response::{READ_HEADERS, json, uncancelled};
 use crate::error::{Error, Result};
-use crate::keys::{Consistency, Detail, Keys};
-use crate::model::record::{Key, Pair, Record};
-use crate::model::session::{Scope, SessionId};
+use crate::keys::{Consistency, Format, Keys};
+use crate::model::encode;
+use crate::model::record::{Key, Pair, TxnResult};
+use crate::model::session::Scope;
 use crate::model::write::{Content, MAX_VALUE_BYTES, Outcome, Rejection, Write};
 
 /// Room for the largest value in Base64, and the other fields.
 const MAX_BODY_BYTES: usize = MAX_VALUE_BYTES * 3 / 2;
+/// Like Go's decoder, it ignores the unused bits of the last character.
+const BASE64: GeneralPurpose = GeneralPurpose::new(&alphabet::STANDARD, PAD.with_decode_allow_trailing_bits(true));
 
 #[derive(Deserialize)]
 #[serde(expecting = "an object")]
@@ -27,9 +32,9 @@ struct Operation {
 #[serde(expecting = "an object")]
 struct KvOperation {
     verb: Verb,
-    key: String,
     #[serde(default)]
-    value: String,
+    key: String,
+    value: Option<EncodedValue>,
     #[serde(default)]
     flags: u64,
     #[serde(default)]
@@ -38,6 +43,14 @@ struct KvOperation {
     session: String,
     namespace: Option<String>,
     partition: Option<String>,
+}
+
+/// The two forms in which Go reads bytes from JSON.
+#[derive(Deserialize)]
+#[serde(untagged, expecting = "Base64 or an array of bytes is expected")]
+enum EncodedValue {
+    Base64(String),
+    Bytes(Vec<u8>),
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Deserialize)]
@@ -51,19 +64,30 @@ enum Verb {
     DeleteCas,
     DeleteTree,
     Get,
+    GetOrEmpty,
     GetTree,
     CheckIndex,
     CheckSession,
     CheckNotExists,
 }
 
-/// The records to return, or the reason for a rollback in Consul's words.
-type Verdict = std::result::Result<Vec<(Key, Record)>, String>;
+enum Verdict {
+    /// The results, as a JSON array.
+    Committed(String),
+    /// The reason, in Consul's words.
+    RolledBack(String),
+}
+
+impl Verdict {
+    fn of(pair: Option<Pair<'_>>) -> Self {
+        Self::Committed(encode(&pair.map(|kv| TxnResult { kv }).as_slice()))
+    }
+}
 
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
 struct TxnResponse<'a> {
-    results: Option<Vec<TxnResult<'a>>>,
+    results: Option<&'a RawValue>,
     errors: Option<[TxnError<'a>; 1]>,
     #[serde(flatten)]
     read: Option<ReadMeta>,
@@ -80,12 +104,6 @@ struct ReadMeta {
 }
 
 #[derive(Serialize)]
-struct TxnResult<'a> {
-    #[serde(rename = "KV")]
-    kv: Pair<'a>,
-}
-
-#[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
 struct TxnError<'a> {
     op_index: usize,
@@ -97,11 +115,11 @@ pub(super) async fn run(mut call: Call) -> Response {
         call.accept(&[])?;
         let operations: Vec<Operation> = call.json(MAX_BODY_BYTES, true).await?;
         let operation = match operations.as_slice() {
-            [] => return Ok(render(&Ok(Vec::new()), None)),
+            [] => return Ok(render(&Verdict::of(None), false)),
             [Operation { kv: Some(operation) }] => operation,
             [_] => {
                 return Err(Error::Unsupported(
-                    "an operation other than KV; there is no catalogue and there are no health checks".to_owned(),
+                    "an operation other than KV; there are no services and no health checks".to_owned(),
                 ));
             }
             several => {
@@ -115,9 +133,12 @@ pub(super) async fn run(mut call: Call) -> Response {
         check_default("Partition", operation.partition.as_deref())?;
         let key = Key::new(&operation.key)?;
         auth::check_key(&call.principal, &key)?;
-        let write = operation.as_write()?;
+        if matches!(operation.verb, Verb::Lock | Verb::Unlock) && operation.session.is_empty() {
+            return Ok(render(&Verdict::RolledBack("missing session".to_owned()), true));
+        }
+        let write = operation.as_write(&call)?;
         let verdict = match &write {
-            _ if operation.key.is_empty() => Err("Must provide key".to_owned()),
+            _ if operation.key.is_empty() => Verdict::RolledBack("Must provide key".to_owned()),
             Some(write) => {
                 operation
                     .write(call.keys(), key, write, &auth::scope(&call.principal))
@@ -125,7 +146,7 @@ pub(super) async fn run(mut call: Call) -> Response {
             }
             None => operation.read(call.keys(), key).await?,
         };
-        Ok(render(&verdict, write.as_ref()))
+        Ok(render(&verdict, write.is_some()))
     })
     .await
 }
@@ -137,20 +158,30 @@ fn not_atomic(what: &str, remedy: &str) -> Error {
 }
 
 impl KvOperation {
-    fn as_write(&self) -> Result<Option<Write>> {
-        let value = BASE64_STANDARD
-            .decode(&self.value)
-            .map_err(|_| Error::invalid("Value", &self.value, "Base64"))?;
+    fn as_write(&self, call: &Call) -> Result<Option<Write>> {
+        let value = match &self.value {
+            None => Vec::new(),
+            Some(EncodedValue::Bytes(bytes)) => bytes.clone(),
+            // The `base64` command and Ruby's encoder wrap their lines.
+            Some(EncodedValue::Base64(text)) => BASE64
+                .decode(text.replace(['\r', '\n'], ""))
+                .map_err(|_| Error::invalid("Value", text, "Base64"))?,
+        };
         let content = Content::new(&value, self.flags)?;
         Ok(Some(match self.verb {
             Verb::Set => Write::Set(content),
             Verb::Cas => Write::Cas(content, self.index),
-            Verb::Lock => Write::Acquire(content, SessionId::parse("Session", &self.session)?),
-            Verb::Unlock => Write::Release(content, SessionId::parse("Session", &self.session)?),
+            Verb::Lock => Write::Acquire(content, call.session_id("Session", &self.session)?),
+            Verb::Unlock => Write::Release(content, call.session_id("Session", &self.session)?),
             Verb::Delete => Write::Delete,
             Verb::DeleteCas => Write::DeleteCas(self.index),
             Verb::DeleteTree => return Err(not_atomic("delete-tree in a transaction", "use DELETE with ?recurse")),
-            Verb::Get | Verb::GetTree | Verb::CheckIndex | Verb::CheckSession | Verb::CheckNotExists => {
+            Verb::Get
+            | Verb::GetOrEmpty
+            | Verb::GetTree
+            | Verb::CheckIndex
+            | Verb::CheckSession
+            | Verb::CheckNotExists => {
                 return Ok(None);
             }
         }))
@@ -159,8 +190,8 @@ impl KvOperation {
     async fn write(&self, keys: &Keys, key: Key, write: &Write, scope: &Scope) -> Result<Verdict> {
         let name = &self.key;
         Ok(match keys.write(&key, write, scope).await? {
-            Outcome::Written(record) | Outcome::Unchanged(record) => Ok(vec![(key, record.without_value())]),
-            Outcome::Rejected(rejection) => Err(match rejection {
+            Outcome::Written(record) | Outcome::Unchanged(record) => Verdict::of(record.without_value().pair(&key)),
+            Outcome::Rejected(rejection) => Verdict::RolledBack(match rejection {
                 Rejection::StaleIndex if self.verb == Verb::Cas => {
                     format!("failed to set key {name:?}, index is stale")
                 }
@@ -170,14 +201,15 @@ impl KvOperation {
                 Rejection::NotHeld => {
                     format!("failed to unlock key {name:?}, lock isn't held, or is held by another session")
                 }
-                Rejection::SessionEnded(id) => Error::SessionEnded(id.0).to_string(),
+                Rejection::SessionEnded => Error::SessionEnded(self.session.clone()).to_string(),
             }),
         })
     }
 
     async fn read(&self, keys: &Keys, key: Key) -> Result<Verdict> {
         if self.verb == Verb::GetTree {
-            return keys.list(&key, Detail::Values, Consistency::Snapshot).await.map(Ok);
+            let listing = keys.list(&key, Format::TxnResults, Consistency::Atomic).await?;
+            return Ok(Verdict::Committed(listing.into_json()));
         }
         let (name, record) = (&self.key, keys.get(&key).await?);
         let (exists, index) = (record.entry.is_some(), record.modify_index);
@@ -186,37 +218,43 @@ impl KvOperation {
             .map(|holder| holder.session.0.to_string())
             .unwrap_or_default();
         Ok(match self.verb {
-            Verb::Get if exists => Ok(vec![(key, record)]),
-            Verb::Get => Err(format!("key {name:?} doesn't exist")),
-            Verb::CheckNotExists if exists => Err(format!("key {name:?} exists")),
-            Verb::CheckIndex if !exists => Err(format!("failed to check index, key {name:?} doesn't exist")),
-            Verb::CheckIndex if index != self.index => Err(format!(
+            Verb::Get if exists => Verdict::of(record.pair(&key)),
+            Verb::GetOrEmpty => Verdict::of(record.pair(&key).or(Some(Pair::empty(&key)))),
+            Verb::Get => Verdict::RolledBack(format!("key {name:?} doesn't exist")),
+            Verb::CheckNotExists if exists => Verdict::RolledBack(format!("key {name:?} exists")),
+            Verb::CheckIndex if !exists => {
+                Verdict::RolledBack(format!("failed to check index, key {name:?} doesn't exist"))
+            }
+            Verb::CheckIndex if index != self.index => Verdict::RolledBack(format!(
                 "failed index check for key {name:?}, current modify index {index} != {}",
                 self.index
             )),
-            Verb::CheckSession if !exists => Err(format!("failed to check session, key {name:?} doesn't exist")),
-            Verb::CheckSession if holder != self.session => Err(format!(
+            Verb::CheckSession if !exists => {
+                Verdict::RolledBack(format!("failed to check session, key {name:?} doesn't exist"))
+            }
+            Verb::CheckSession if holder != self.session => Verdict::RolledBack(format!(
                 "failed session check for key {name:?}, current session {holder:?} != {:?}",
                 self.session
             )),
-            _ => Ok(vec![(key, record.without_value())]),
+            _ => Verdict::of(record.without_value().pair(&key)),
         })
     }
 }
 
-fn render(verdict: &Verdict, write: Option<&Write>) -> Response {
-    let read = write.is_none().then_some(ReadMeta {
+fn render(verdict: &Verdict, is_write: bool) -> Response {
+    let read = (!is_write).then_some(ReadMeta {
         index: 0,
         last_contact: 0,
         known_leader: true,
         consistency_level: "",
     });
     let (status, results, errors) = match verdict {
-        Ok(records) => {
-            let pairs = records.iter().filter_map(|(key, record)| record.pair(key));
-            (StatusCode::OK, Some(pairs.map(|kv| TxnResult { kv }).collect()), None)
+        Verdict::Committed(results) => {
+            let results = serde_json::from_str(results).expect("the adapter has encoded them");
+            (StatusCode::OK, Some(results), None)
         }
-        Err(what) => (StatusCode::CONFLICT, None, Some([TxnError { op_index: 0, what }])),
+        Verdict::RolledBack(what) => (StatusCode::CONFLICT, None, Some([TxnError { op_index: 0, what }])),
     };
-    (status, READ_HEADERS, json(&TxnResponse { results, errors, read })).into_response()
+    let headers = (!is_write).then_some(READ_HEADERS);
+    (status, headers, json(&TxnResponse { results, errors, read })).into_response()
 }

@@ -3,15 +3,22 @@
 //! One scan reads its keys at different moments. Consul's semaphore evicts the holders whose keys a list lacks, so it would evict live ones.
 //! If no key has changed from one scan to the next, all had these values at the moment between the scans. A key that is created and deleted
 //! in between would escape that comparison, but leaves a delete marker, which the second scan finds.
+//!
+//! Two scans of a large prefix never agree if one value changes often. After [`RETRY_TIMEOUT`] it is enough that they agree on all that a
+//! semaphore reads: the set of keys, their sessions and the `.lock` values. The same argument makes those a snapshot.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
+use std::time::Duration;
 
 use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
 use tokio::time::Instant;
 
 use super::access::{Keys, MARKER_LIFETIME, PARALLEL_KEYS, RETRY_TIMEOUT};
+use super::listing::{Format, Listing};
+use super::summary::{Change, Summary};
 use crate::error::{Error, Result};
-use crate::model::record::{Key, Record};
+use crate::locked;
+use crate::model::record::Key;
 use crate::model::session::SessionId;
 
 /// After so many scans, this adapter pauses its own writes under the prefix.
@@ -19,75 +26,37 @@ const SCANS_BEFORE_PAUSE: usize = 4;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) enum Consistency {
+    /// A snapshot of everything, or an error.
+    Atomic,
+    /// The same, except that plain values which keep changing may be from different moments.
     Snapshot,
     SingleScan,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Detail {
-    Values,
-    /// The values are left out, and may change during the snapshot.
-    Names,
-}
-
-impl Detail {
-    /// An index that differs after any change that matters.
-    fn index_of(self, record: &Record) -> u64 {
-        match &record.entry {
-            Some(entry) if self == Self::Names => entry.create_index,
-            _ => record.modify_index,
-        }
-    }
-}
-
-/// The part of a scan that the next one is compared with.
-struct Summary {
-    indexes: HashMap<Key, u64>,
-    entries: usize,
-}
-
-impl Summary {
-    fn of(records: &[(Key, Record)], detail: Detail) -> Self {
-        Self {
-            indexes: records
-                .iter()
-                .map(|(key, record)| (key.clone(), detail.index_of(record)))
-                .collect(),
-            entries: records.iter().filter(|(_, record)| record.entry.is_some()).count(),
-        }
-    }
-
-    /// Markers that have expired since the `earlier` scan are no difference.
-    fn agrees_with(&self, earlier: &Self) -> bool {
-        self.entries == earlier.entries
-            && self
-                .indexes
-                .iter()
-                .all(|(key, index)| earlier.indexes.get(key) == Some(index))
-    }
-}
-
 impl Keys {
-    /// The records with a prefix in byte order, including delete markers.
-    pub(crate) async fn list(
-        &self,
-        prefix: &Key,
-        detail: Detail,
-        consistency: Consistency,
-    ) -> Result<Vec<(Key, Record)>> {
+    /// The keys with a prefix, in byte order.
+    pub(crate) async fn list(&self, prefix: &Key, format: Format<'_>, consistency: Consistency) -> Result<Listing> {
         let (started, mut previous, mut _pause) = (Instant::now(), None, None);
+        let mut timeout = RETRY_TIMEOUT;
         for scans in 1.. {
             // Taken for each scan, so that a busy prefix does not hold up other lists.
             let _slot = self.list_slots.acquire().await;
-            let records = self.scan(prefix, detail, started + MARKER_LIFETIME).await?;
-            let summary = Summary::of(&records, detail);
-            let is_stable = consistency == Consistency::SingleScan
-                || previous.is_some_and(|previous| summary.agrees_with(&previous));
+            let (mut listing, summary) = self.scan(prefix, format, started + MARKER_LIFETIME).await?;
+            let is_stable = match (consistency, previous.map(|previous| summary.change_since(previous))) {
+                (Consistency::SingleScan, _) | (_, Some(Change::Nothing)) => true,
+                (Consistency::Snapshot, Some(Change::PlainValues)) => {
+                    // The weaker snapshot gets its own time, or one new key during the last scan would fail the list.
+                    timeout = 2 * RETRY_TIMEOUT;
+                    listing.has_mixed_values = true;
+                    started.elapsed() > RETRY_TIMEOUT
+                }
+                _ => false,
+            };
             // A session that is live now was also live between the scans.
-            if is_stable && !self.free_ended(&records).await? {
-                return Ok(records);
+            if is_stable && !self.free_ended(listing.held.clone()).await? {
+                return Ok(listing);
             }
-            if scans > 1 && started.elapsed() > RETRY_TIMEOUT {
+            if scans > 1 && started.elapsed() > timeout {
                 break;
             }
             if scans == SCANS_BEFORE_PAUSE {
@@ -97,28 +66,25 @@ impl Keys {
         }
         self.snapshot_timeouts.inc();
         Err(Error::unavailable(format!(
-            "the keys under {:?} kept changing for {RETRY_TIMEOUT:?}; list a narrower prefix, or add ?stale if you need no snapshot",
+            "the keys under {:?} kept changing for {timeout:?}; list a narrower prefix, or GET it with ?stale if you need no snapshot",
             prefix.name()
         )))
     }
 
     /// Fails after `deadline`, when the marker of a concurrent delete could have expired.
-    async fn scan(&self, prefix: &Key, detail: Detail, deadline: Instant) -> Result<Vec<(Key, Record)>> {
-        let (mut records, mut bytes, mut after) = (Vec::new(), 0, None);
+    async fn scan(&self, prefix: &Key, format: Format<'_>, deadline: Instant) -> Result<(Listing, Summary)> {
+        // A list has two summaries at a time.
+        let (mut listing, mut summary, mut after) = (Listing::default(), Summary::new(self.max_list_bytes / 2), None);
         loop {
             let page = self.failures.note(self.store.scan(prefix.stored(), after).await)?;
             for (key, found) in page.items {
                 let key = Key::from_stored(&key);
                 let record = self.observe(&key, &found)?;
-                let record = if detail == Detail::Names {
-                    record.without_value()
-                } else {
-                    record
-                };
-                bytes += record.size_bytes(&key);
-                records.push((key, record));
+                if listing.add(prefix, format, &key, &record) {
+                    summary.add(format, &key, &record);
+                }
             }
-            if bytes > self.max_list_bytes {
+            if listing.size_bytes() > self.max_list_bytes {
                 return Err(Error::TooLarge(format!(
                     "the list of {:?} exceeds {} bytes; list a narrower prefix, or raise SERVICE_MEMORY",
                     prefix.name(),
@@ -132,21 +98,21 @@ impl Keys {
             }
             after = page.next;
             if after.is_none() {
-                return Ok(records);
+                return Ok((listing, summary));
             }
         }
     }
 
     /// Frees the keys whose sessions have ended, and returns whether there were any.
-    pub(crate) async fn free_ended(&self, records: &[(Key, Record)]) -> Result<bool> {
-        let mut held = BTreeMap::<SessionId, Vec<Key>>::new();
-        for (key, record) in records {
-            if let Some(holder) = record.holder() {
-                held.entry(holder.session).or_default().push(key.clone());
+    pub(crate) async fn free_ended(&self, held: BTreeMap<SessionId, Vec<Key>>) -> Result<bool> {
+        let if_ended = |(session, keys)| async move {
+            if self.sessions.get(session).await?.is_some() {
+                return Result::Ok(Vec::new());
             }
-        }
-        let if_ended =
-            |(session, keys)| async move { Result::Ok(self.sessions.get(session).await?.map_or(keys, |_| Vec::new())) };
+            // The reaper frees its other keys. A list of folders would find them only one at a time.
+            locked(&self.held).check_within(session, Duration::ZERO);
+            Ok(keys)
+        };
         let ended: Vec<Key> = stream::iter(held)
             .map(if_ended)
             .buffer_unordered(PARALLEL_KEYS)

@@ -40,20 +40,34 @@ pub(crate) enum Fingerprint {
     },
 }
 
-impl Fingerprint {
-    /// `items` are names with their indexes. `newest` is the highest index, including those of deletes.
-    pub(crate) fn of_list<'a>(items: impl Iterator<Item = (&'a [u8], u64)>, newest: u64) -> Self {
-        let mut hasher = SipHasher13::new();
-        for (name, index) in items {
-            hasher.write(name);
-            hasher.write(&index.to_le_bytes());
-        }
-        Self::List {
-            newest,
-            digest: hasher.finish() % DIGESTS,
-        }
+/// Computes the fingerprint of a list, item by item.
+#[derive(Default)]
+pub(crate) struct ListDigest {
+    hasher: SipHasher13,
+    newest: u64,
+}
+
+impl ListDigest {
+    pub(crate) fn add(&mut self, name: &[u8], index: u64) {
+        self.hasher.write(name);
+        self.hasher.write(&index.to_le_bytes());
+        self.newest = self.newest.max(index);
     }
 
+    /// Delete markers stay out of the hash, or their expiry would look like a change.
+    pub(crate) fn add_deleted(&mut self, index: u64) {
+        self.newest = self.newest.max(index);
+    }
+
+    pub(crate) fn finish(&self) -> Fingerprint {
+        Fingerprint::List {
+            newest: self.newest,
+            digest: self.hasher.finish() % DIGESTS,
+        }
+    }
+}
+
+impl Fingerprint {
     /// The index for a client that sent `known`, or 0 if it sent none. It equals `known` if the client is up to date, and is never 0.
     pub(crate) fn index_for(self, known: u64) -> u64 {
         let known = if known < MAX_INDEX - DIGESTS { known } else { 0 };

@@ -49,6 +49,9 @@ pub(crate) struct Record {
     /// The key cannot be acquired before this time, in Unix milliseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) delayed_until_ms: Option<u64>,
+    /// See [`Self::holder_index`]. `None` stands for `modify_index`, which is also safe after a write by a release without this field.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    holder_index: Option<u64>,
 }
 
 /// A key that exists.
@@ -74,9 +77,17 @@ impl Record {
         self.entry.as_ref()?.holder
     }
 
+    /// The index since which the key has existed with the same holder, or without one. A comparison of holders would miss a session that
+    /// came and went, and `lock_index` is reset by every put.
+    pub(crate) fn holder_index(&self) -> u64 {
+        self.holder_index.unwrap_or(self.modify_index)
+    }
+
     /// The record that replaces this one. A lock delay outlasts puts and deletes.
     pub(crate) fn with_entry(&self, entry: Option<Entry>, at: WriteTime) -> Self {
+        let keeps_holder = matches!((&self.entry, &entry), (Some(old), Some(new)) if old.holder == new.holder);
         Self {
+            holder_index: keeps_holder.then(|| self.holder_index()),
             modify_index: at.index | u64::from(entry.is_none()),
             entry,
             delayed_until_ms: self.delayed_until_ms.filter(|until| *until > at.now_ms),
@@ -122,12 +133,12 @@ impl Record {
 #[must_use]
 pub fn with_ended_holder(key: &str, json: &str) -> Option<String> {
     let mut record: Record = decode(key.strip_prefix(KEY_PREFIX)?, json).ok()?;
-    record.entry.as_mut()?.holder.as_mut()?.session = SessionId(uuid::Uuid::nil());
+    record.entry.as_mut()?.holder.as_mut()?.session = SessionId::UNKNOWN;
     Some(encode(&record))
 }
 
 /// A key in a response.
-#[derive(Serialize)]
+#[derive(Default, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub(crate) struct Pair<'a> {
     lock_index: u64,
@@ -138,4 +149,21 @@ pub(crate) struct Pair<'a> {
     session: Option<SessionId>,
     create_index: u64,
     modify_index: u64,
+}
+
+impl<'a> Pair<'a> {
+    /// A key that does not exist.
+    pub(crate) fn empty(key: &'a Key) -> Self {
+        Self {
+            key: key.name(),
+            ..Self::default()
+        }
+    }
+}
+
+/// A key in the response to a transaction.
+#[derive(Serialize)]
+pub(crate) struct TxnResult<'a> {
+    #[serde(rename = "KV")]
+    pub(crate) kv: Pair<'a>,
 }

@@ -17,11 +17,8 @@ const MAX_LOCK_DELAY: Duration = Duration::from_secs(60);
 pub(crate) struct SessionId(pub(crate) Uuid);
 
 impl SessionId {
-    pub(crate) fn parse(field: &str, text: &str) -> Result<Self> {
-        text.parse()
-            .map(Self)
-            .map_err(|_| Error::invalid(field, text, "a session's ID"))
-    }
+    /// No session ever has this id.
+    pub(crate) const UNKNOWN: Self = Self(Uuid::nil());
 
     pub(crate) fn from_stored(key: &str) -> Option<Self> {
         key.strip_prefix(SESSION_PREFIX)?.parse().ok().map(Self)

@@ -51,7 +51,7 @@ pub(crate) enum Rejection {
     Held,
     NotHeld,
     LockDelay,
-    SessionEnded(SessionId),
+    SessionEnded,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -103,7 +103,7 @@ impl Write {
             // Locks are advisory, so anybody may write a held key. Consul then resets its `LockIndex`.
             Self::Set(content) | Self::Cas(content, _) => entry(content, 0, holder),
             Self::Acquire(..) if is_delayed => Err(Rejection::LockDelay),
-            Self::Acquire(_, session) if writer.is_none() => Err(Rejection::SessionEnded(*session)),
+            Self::Acquire(..) if writer.is_none() => Err(Rejection::SessionEnded),
             Self::Acquire(content, session) if is_held_by(session) => entry(content, locks, holder),
             Self::Acquire(..) if holder.is_some() => Err(Rejection::Held),
             Self::Acquire(content, _) => entry(content, locks.saturating_add(1), writer),

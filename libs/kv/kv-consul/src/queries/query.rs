@@ -1,14 +1,13 @@
 //! The kinds of reads, and their results as response bodies.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use bytes::Bytes;
 
 use crate::error::{Error, Result};
-use crate::keys::{Consistency, Detail, Keys};
-use crate::model::index::Fingerprint;
+use crate::keys::{Consistency, Format, Keys, Listing};
+use crate::model::index::{Fingerprint, ListDigest};
 use crate::model::record::{Key, Record};
 use crate::model::session::{Scope, Session, SessionId};
 use crate::model::{SESSION_PREFIX, encode};
@@ -26,6 +25,8 @@ pub(crate) enum Query {
     },
     Session(SessionId, Scope),
     Sessions(Scope),
+    /// JSON that never changes. A blocking query still waits, or its client would poll in a loop.
+    Constant(&'static str),
 }
 
 /// The result of a query.
@@ -36,6 +37,8 @@ pub(crate) struct View {
     pub(crate) body: Option<Bytes>,
     /// The sessions that hold its keys, or the one session that it shows. Sorted.
     pub(super) holders: Arc<[SessionId]>,
+    /// See [`Listing::has_mixed_values`].
+    pub(crate) has_mixed_values: bool,
 }
 
 impl Query {
@@ -47,6 +50,7 @@ impl Query {
             }
             Self::Session(id, _) => id.stored(),
             Self::Sessions(_) => SESSION_PREFIX.to_owned(),
+            Self::Constant(_) => String::new(),
         }
     }
 
@@ -73,23 +77,17 @@ impl Query {
                 View::of_key(&record, value.map(Bytes::from))
             }
             Self::Pairs(prefix, consistency) => {
-                let records = keys.list(prefix, Detail::Values, *consistency).await?;
-                let pairs: Vec<_> = records.iter().filter_map(|(key, record)| record.pair(key)).collect();
-                View::of_list(&records, (!pairs.is_empty()).then(|| encode(&pairs).into()))
+                let listing = keys.list(prefix, Format::Pairs, *consistency).await?;
+                View::of_list(!listing.is_empty(), listing)
             }
             Self::Names {
                 prefix,
                 separator,
                 consistency,
             } => {
-                let records = keys.list(prefix, Detail::Names, *consistency).await?;
-                let mut names: Vec<_> = existing(&records)
-                    .map(|(key, _)| up_to(separator, key.name(), prefix.name().len()))
-                    .collect();
-                names.dedup();
+                let listing = keys.list(prefix, Format::Names { separator }, *consistency).await?;
                 // In Consul, the root exists even without keys.
-                let is_found = !names.is_empty() || prefix.name().is_empty();
-                View::of_list(&records, is_found.then(|| encode(&names).into()))
+                View::of_list(!listing.is_empty() || prefix.name().is_empty(), listing)
             }
             Self::Session(id, scope) => {
                 let session = keys.sessions.get(*id).await?.filter(|session| scope.includes(session));
@@ -103,6 +101,7 @@ impl Query {
                 let _slot = keys.list_slots.acquire().await;
                 View::of_sessions(&keys.sessions.list(scope, keys.max_list_bytes).await?)
             }
+            Self::Constant(json) => View::of_key(&Record::default(), Some(Bytes::from(*json))),
         })
     }
 }
@@ -113,40 +112,29 @@ impl View {
             fingerprint: Fingerprint::Key(record.modify_index),
             body,
             holders: record.holder().iter().map(|holder| holder.session).collect(),
+            has_mixed_values: false,
         }
     }
 
-    fn of_list(records: &[(Key, Record)], body: Option<Bytes>) -> Self {
-        // Delete markers stay out of the digest, or their expiry would look like a change.
-        let items = existing(records).map(|(key, record)| (key.name().as_bytes(), record.modify_index));
-        let newest = records.iter().map(|(_, record)| record.modify_index).max();
-        let holders = records.iter().filter_map(|(_, record)| Some(record.holder()?.session));
+    fn of_list(is_found: bool, listing: Listing) -> Self {
         Self {
-            fingerprint: Fingerprint::of_list(items, newest.unwrap_or(0)),
-            body,
-            holders: BTreeSet::from_iter(holders).into_iter().collect(),
+            fingerprint: listing.digest.finish(),
+            holders: listing.held.keys().copied().collect(),
+            has_mixed_values: listing.has_mixed_values,
+            body: is_found.then(|| listing.into_json().into()),
         }
     }
 
     fn of_sessions(sessions: &[Session]) -> Self {
-        let items = sessions
-            .iter()
-            .map(|session| (session.id.0.as_bytes().as_slice(), session.index));
-        let newest = sessions.iter().map(|session| session.index).max();
+        let mut digest = ListDigest::default();
+        for session in sessions {
+            digest.add(session.id.0.as_bytes(), session.index);
+        }
         Self {
-            fingerprint: Fingerprint::of_list(items, newest.unwrap_or(0)),
+            fingerprint: digest.finish(),
             body: Some(encode(&sessions.iter().map(Session::info).collect::<Vec<_>>()).into()),
             holders: Arc::default(),
+            has_mixed_values: false,
         }
     }
-}
-
-fn existing(records: &[(Key, Record)]) -> impl Iterator<Item = &(Key, Record)> {
-    records.iter().filter(|(_, record)| record.entry.is_some())
-}
-
-/// Cuts a name after the first separator at or behind `start`.
-fn up_to<'a>(separator: &str, name: &'a str, start: usize) -> &'a str {
-    let found = name[start..].find(separator).filter(|_| !separator.is_empty());
-    found.map_or(name, |at| &name[..start + at + separator.len()])
 }

@@ -4,17 +4,19 @@ use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, HashSet};
 use std::time::Duration;
 
+use base64::prelude::{BASE64_STANDARD, Engine as _};
 use futures_util::future::join_all;
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
-use tokio::time::sleep;
+use serde::Deserialize;
+use tokio::time::{sleep, timeout};
 
-use super::rig::{Front, Rig, SEC, content, key};
+use super::rig::{Front, Rig, SEC, acquire, content, key, set};
 use crate::error::{Error, Result};
-use crate::keys::Consistency;
+use crate::keys::{Consistency, Format};
 use crate::model::record::Record;
 use crate::model::session::{Behavior, Scope, SessionId};
-use crate::model::write::{Outcome, Write};
+use crate::model::write::{Content, Outcome, Write};
 use crate::model::{decode, encode};
 use crate::queries::Query;
 use crate::sessions::Update;
@@ -244,4 +246,124 @@ async fn writes_apply_once_reads_are_snapshots_and_watchers_end_up_to_date() {
             .count();
     }
     assert!(unknown > 30, "only {unknown} outcomes were unknown");
+}
+
+const SEMAPHORE_LIMIT: usize = 2;
+
+/// The fields of a listed key that a semaphore reads.
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Listed {
+    key: String,
+    value: String,
+    session: Option<SessionId>,
+    modify_index: u64,
+}
+
+/// A client of Consul's semaphore. It holds a key of its own, and enters by adding its session to `.lock` with a CAS.
+struct Contender<'a> {
+    front: &'a Front,
+    id: SessionId,
+}
+
+impl<'a> Contender<'a> {
+    async fn join(front: &'a Front, own_key: &str) -> Self {
+        let id = front
+            .session(Behavior::Release, 999 * SEC, Duration::ZERO)
+            .await
+            .unwrap();
+        front.change(own_key, acquire(id)).await;
+        Self { front, id }
+    }
+
+    /// Evicts the sessions that hold no key in its list, and enters if there is room.
+    async fn try_enter(&self, consistency: Consistency) -> bool {
+        let Ok(list) = self.front.keys.list(&key(""), Format::Pairs, consistency).await else {
+            return false;
+        };
+        assert_eq!(list.has_mixed_values, consistency == Consistency::Snapshot);
+        let listed: Vec<Listed> = serde_json::from_str(&list.into_json()).unwrap();
+        let Some(lock) = listed.iter().find(|pair| pair.key == ".lock") else {
+            return self.enter(Vec::new(), 0).await;
+        };
+        let mut holders: Vec<SessionId> =
+            serde_json::from_slice(&BASE64_STANDARD.decode(&lock.value).unwrap()).unwrap();
+        holders.retain(|holder| listed.iter().any(|pair| pair.session == Some(*holder)));
+        holders.len() < SEMAPHORE_LIMIT && self.enter(holders, lock.modify_index).await
+    }
+
+    async fn enter(&self, mut holders: Vec<SessionId>, index: u64) -> bool {
+        holders.push(self.id);
+        let value = Content::new(encode(&holders).as_bytes(), 0).unwrap();
+        matches!(
+            self.front.write(".lock", Write::Cas(value, index)).await,
+            Outcome::Written(_)
+        )
+    }
+}
+
+/// Returns how many of two contenders get the last place. One lists slowly, and its rival joins and enters after `delay`.
+///
+/// Keys that begin with `-` sort before `.lock`, so a scan can miss the rival's key and still find its session there.
+async fn race_for_the_last_place(consistency: Consistency, delay: Duration, reuses_key: bool) -> usize {
+    let Rig { memory, fast, slow } = Rig::new(0);
+    locked(&memory).page_delay = SEC / 4;
+    let (holder, lister) = (Contender::join(&fast, "-1").await, Contender::join(&slow, "-2").await);
+    assert!(holder.enter(Vec::new(), 0).await);
+    let index = fast.get(".lock").await.modify_index;
+    if reuses_key {
+        fast.change("-0", set(0)).await;
+    }
+    let rival = async {
+        sleep(delay).await;
+        Contender::join(&fast, "-0").await.enter(vec![holder.id], index).await
+    };
+    let race = Box::pin(async { tokio::join!(lister.try_enter(consistency), rival) });
+    let (first, second) = fast.while_writing("busy", &[set(1), set(2)], race).await;
+    usize::from(first) + usize::from(second)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_list_with_mixed_values_evicts_no_live_holder_of_a_semaphore() {
+    for reuses_key in [false, true] {
+        let without_snapshot = race_for_the_last_place(Consistency::SingleScan, SEC / 2, reuses_key).await;
+        assert_eq!(without_snapshot, 2);
+        // The rival comes during each page of the last two scans, and after them.
+        for delay in (7..28).map(|pages| pages * SEC / 4) {
+            let winners = race_for_the_last_place(Consistency::Snapshot, delay, reuses_key).await;
+            assert_eq!(winners, 1, "after {delay:?}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_semaphore_keeps_its_limit_while_a_plain_value_keeps_changing() {
+    for seed in 0..SEEDS / 4 {
+        let Rig { memory, fast, slow } = Rig::new(seed);
+        locked(&memory).page_delay = SEC / 5;
+        let (inside, most_inside) = (Cell::new(0), Cell::new(0));
+        let contenders = join_all((0..CLIENTS).map(async |client| {
+            let (mut rng, own_key) = (StdRng::seed_from_u64(seed * CLIENTS + client), format!("-{client}"));
+            sleep(rng.random_range(SEC..20 * SEC)).await;
+            let contender = Contender::join(&slow, &own_key).await;
+            while !contender.try_enter(Consistency::Snapshot).await {}
+            inside.set(inside.get() + 1);
+            most_inside.set(most_inside.get().max(inside.get()));
+            sleep(rng.random_range(10 * SEC..20 * SEC)).await;
+            inside.set(inside.get() - 1);
+            if rng.random() {
+                slow.change(&own_key, Write::Delete).await;
+            } else {
+                slow.keys
+                    .sessions
+                    .update(contender.id, Update::Destroy, &Scope::All)
+                    .await
+                    .unwrap();
+            }
+        }));
+        fast.while_writing("busy", &[set(1), set(2)], timeout(300 * SEC, contenders))
+            .await
+            .unwrap();
+        assert_eq!(most_inside.get(), SEMAPHORE_LIMIT, "seed {seed}");
+    }
 }

@@ -26,6 +26,8 @@ pub(super) struct Memory {
     /// Gets and scans with this prefix fail only after a timeout, as behind a partition.
     pub(super) unreachable: Option<String>,
     pub(super) gets: usize,
+    /// Added to each page of a scan, so that a few keys take as long as a large prefix.
+    pub(super) page_delay: Duration,
     rng: StdRng,
     started: Instant,
 }
@@ -40,6 +42,7 @@ impl Memory {
             unreadable: None,
             unreachable: None,
             gets: 0,
+            page_delay: Duration::ZERO,
             rng: StdRng::seed_from_u64(seed),
             started: Instant::now(),
         }))
@@ -158,6 +161,10 @@ impl Store for Connection {
     /// One key a page, so that every scan can be torn.
     async fn scan(&self, prefix: &str, after: Option<String>) -> Result<Page, StoreError> {
         self.reach(prefix).await?;
+        let delay = locked(&self.memory).page_delay;
+        if !delay.is_zero() {
+            sleep(delay).await;
+        }
         let memory = locked(&self.memory);
         let found = memory
             .values

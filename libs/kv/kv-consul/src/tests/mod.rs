@@ -2,6 +2,7 @@
 
 mod deadlines;
 mod interleavings;
+mod lists;
 mod memory;
 mod rig;
 mod rules;

@@ -16,6 +16,7 @@ use crate::{Adapter, Options};
 
 pub(super) const SEC: Duration = Duration::from_secs(1);
 pub(super) const MAX_BLOCKED: usize = 100;
+pub(super) const MAX_LIST_BYTES: usize = 10_000;
 
 pub(super) struct Rig {
     pub(super) memory: Arc<Mutex<Memory>>,
@@ -37,7 +38,7 @@ impl Rig {
                 min_session_ttl: SEC,
                 max_clock_difference: SEC,
                 max_blocking_queries: MAX_BLOCKED,
-                max_list_bytes: 10_000,
+                max_list_bytes: MAX_LIST_BYTES,
             };
             let stop = Shutdown::new();
             Front {
@@ -106,6 +107,23 @@ impl Front {
             lifetime: Some(lifetime),
         };
         self.keys.sessions.create(spec).await
+    }
+
+    /// Runs `work` while this adapter repeats a burst of writes to a key, about ten times a second.
+    pub(super) async fn while_writing<T>(&self, name: &str, writes: &[Write], work: impl Future<Output = T>) -> T {
+        let writing = async {
+            loop {
+                for write in writes {
+                    self.write(name, write.clone()).await;
+                }
+                tokio::time::sleep(SEC / 10).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            () = writing => unreachable!(),
+            result = work => result,
+        }
     }
 
     pub(super) async fn index(&self, query: &Query) -> u64 {

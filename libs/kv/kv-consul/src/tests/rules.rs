@@ -3,9 +3,9 @@
 use futures_util::future::join_all;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::rig::{Front, MAX_BLOCKED, Rig, SEC, acquire, content, key, owner, set};
+use super::rig::{MAX_BLOCKED, Rig, SEC, acquire, content, key, owner, set};
 use crate::error::Error;
-use crate::keys::{Consistency, Detail};
+use crate::keys::Consistency;
 use crate::model::duration;
 use crate::model::session::{Behavior, Scope};
 use crate::model::write::Outcome::Rejected;
@@ -85,10 +85,7 @@ async fn the_lock_delay_starts_at_expiry_and_outlasts_puts_and_deletes() {
         sleep(49 * SEC).await;
         assert_eq!(slow.write("k", acquire(second)).await, Rejected(Rejection::LockDelay));
         sleep(2 * SEC).await;
-        assert_eq!(
-            slow.write("k", acquire(first)).await,
-            Rejected(Rejection::SessionEnded(first))
-        );
+        assert_eq!(slow.write("k", acquire(first)).await, Rejected(Rejection::SessionEnded));
         // A release starts no delay.
         for write in [acquire(second), Write::Release(content(0), second), acquire(second)] {
             slow.change("k", write).await;
@@ -226,37 +223,6 @@ async fn queries_share_one_read_and_have_a_limit() {
     assert_eq!((woken, locked(&memory).gets), (vec![Ok(new); MAX_BLOCKED], 1));
     fast.stop.stop();
     assert_eq!(timeout(SEC, fast.block(&query, new)).await, Ok(Ok(new)));
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_list_of_a_busy_prefix_pauses_local_writes_or_fails() {
-    let Rig { fast, slow, .. } = Rig::new(0);
-    for name in ["a", "b", "c", "d", "e", "f", "g", "k"] {
-        fast.change(name, set(0)).await;
-    }
-    let list = async |front: &Front, detail, consistency| {
-        front
-            .keys
-            .list(&key(""), detail, consistency)
-            .await
-            .map(|records| records.len())
-    };
-    let writes = async {
-        for n in 1..u64::MAX {
-            fast.change("k", set(n)).await;
-        }
-    };
-    let lists = async {
-        assert_eq!(list(&fast, Detail::Values, Consistency::Snapshot).await, Ok(8));
-        assert_eq!(list(&slow, Detail::Names, Consistency::Snapshot).await, Ok(8));
-        assert_eq!(list(&slow, Detail::Values, Consistency::SingleScan).await, Ok(8));
-        list(&slow, Detail::Values, Consistency::Snapshot).await.unwrap_err()
-    };
-    tokio::select! {
-        biased;
-        () = writes => unreachable!(),
-        error = lists => assert!(error.to_string().contains("kept changing"), "{error}"),
-    }
 }
 
 #[tokio::test(start_paused = true)]
