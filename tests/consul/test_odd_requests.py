@@ -3,11 +3,14 @@
 from dataclasses import dataclass
 
 import pytest
+from client import HOST
 from comparison import UNKNOWN_SESSION, Outcome, Request, Side, new_session, transaction
 from servers import HERE
 
 MANUAL = HERE.parents[1] / "docs/kv/consul.md"
 MAX_KEY_BYTES, MAX_VALUE_BYTES = 1014, 512 << 10
+# Consul looks up any 36 hexadecimal digits, and fails with 500 for other IDs.
+NOT_A_UUID = "1" * 36
 
 
 def each(start: str, *ends: str) -> list[Request]:
@@ -31,33 +34,38 @@ SAME = [
     *each("PUT /v1/kv/key?", "flags=007", "flags=1&flags=2", f"acquire={UNKNOWN_SESSION}"),
     *bodies("kv/key", b"v", b"x" * MAX_VALUE_BYTES),
     *each("DELETE /v1/kv/", "", "?recurse", "key?cas=0", "none?cas=5"),
-    *each("GET /v1/session/info/", UNKNOWN_SESSION),
+    *each("GET /v1/session/", f"info/{UNKNOWN_SESSION}", f"info/{NOT_A_UUID}", "info/", "node/other"),
+    *each("PUT /v1/session/", f"renew/{NOT_A_UUID}", f"destroy/{NOT_A_UUID}", "renew/", "destroy/"),
+    *each("PUT /v1/kv/dir/held?", f"acquire={NOT_A_UUID}", "release=x"),
     *each("PUT /v1/session/", f"renew/{UNKNOWN_SESSION}", f"destroy/{UNKNOWN_SESSION}"),
     *sessions("TTL", "0", "0s", "24h", "1.5h", "25h", "1ms", None),
     *sessions("LockDelay", 0, 5, 999, 1000, 15_000_000_000, 1.5, 1e9, "1ms", "2h", None),
     new_session(ttl="1h", LOCKDELAY="1s", Node="dronedispatch", Checks=[], ID=UNKNOWN_SESSION, Unknown=1),
-    *bodies("txn", [], [{"kv": {"verb": "get", "key": "key"}}]),
+    *bodies("txn", None, [], [{"KV": {"Verb": "get"}}], [{"kv": {"verb": "get", "key": "key"}}]),
     *(transaction(verb, "") for verb in ("set", "get", "get-tree")),
     transaction("set", "/a//b"),
     transaction("set", "key", Value=None, Session="<session 0>"),
     transaction("check-session", "key"),
+    *(transaction(verb, "key", Session=session) for verb in ("lock", "unlock") for session in (None, NOT_A_UUID)),
+    *(transaction("set", "key", Value=value) for value in ("bm\r\nV3\n", "eB==", [0, 255], [])),
+    new_session(TTL="1h", Checks=["serfHealth"]),
+    Request("GET /v1/catalog/datacenters"),
+    *bodies("catalog/register", {"Node": "dronedispatch", "Address": HOST}),
 ]
 INVALID = [
     *each("GET /v1/kv/key?", "index=x", "index=-1", "wait=5", "stale&consistent"),
     *each("PUT /v1/kv/", "a%00b", "a%0Ab", "a%zz"),
     *each("PUT /v1/kv/key?", "flags=", "flags=-1", f"flags={2**64}", "cas=", "cas=x"),
-    *each("PUT /v1/kv/key?", "acquire=", "acquire=x", "release=", "release=x"),
+    *each("PUT /v1/kv/key?", "acquire=", "release="),
     *each("PUT /v1/kv/key?acquire=<session 0>&", "cas=0", "release=<session 0>"),
     *each("DELETE /v1/kv/key?", "cas=x", "cas=1&recurse"),
-    *each("GET /v1/session/info/", "", "x"),
-    *each("PUT /v1/session/", "renew/", "renew/x", "destroy/", "destroy/x"),
     *sessions("TTL", "-1s", "10", "x", 10),
     *sessions("LockDelay", "x", ""),
     new_session(Behavior="Delete"),
     new_session(Name=5),
     *bodies("session/create", b"{", []),
-    *bodies("txn", b"", b"[", {}, None),
-    *(transaction(verb, "key") for verb in ("unknown", "lock", "unlock")),
+    *bodies("txn", b"", b"[", {}),
+    transaction("unknown", "key"),
     transaction("set", "key", Value="!"),
     transaction("set", "key", Flags=-1),
 ]
@@ -72,6 +80,9 @@ class Difference:
 
 DIFFERENCES = [
     Difference("400 with our own text", 400, INVALID),
+    Difference("is an unknown session", 200, each("", "GET /v1/session/info/x", "PUT /v1/session/destroy/x")),
+    Difference("is an unknown session", 404, [Request("PUT /v1/session/renew/x")]),
+    Difference("is an unknown session", 500, [Request("PUT /v1/kv/key?acquire=x")]),
     Difference("negative duration", 400, [Request("GET /v1/kv/key?wait=-1s"), *sessions("LockDelay", -1, "-1s")]),
     Difference("A misspelt `cas`, `acquire`", 400, each("PUT /v1/kv/key?", "CAS=1", "aquire=<session 0>")),
     Difference("A read treats `//` as `/`", 200, each("GET /v1/kv", "//key", "/dir//held")),
@@ -89,13 +100,14 @@ DIFFERENCES = [
     Difference("`NodeChecks` is empty", 200, bodies("session/create", b"", None, {}, {"NodeChecks": None})),
     Difference("`Node` is always `dronedispatch`", 200, [new_session(Node="")]),
     Difference("Only `Config.NodeName`", 200, [Request("GET /v1/agent/self")]),
-    Difference("The address that you used", 200, [Request("GET /v1/status/leader")]),
-    Difference("Other routes return 501", 501, each("GET /v1/", "catalog/nodes", "health/state/any", "status/peers")),
+    Difference("The address that you used", 200, each("GET /v1/status/", "leader", "peers")),
+    Difference("Always empty", 200, [Request("GET /v1/catalog/services")]),
+    Difference("Other routes return 501", 501, each("GET /v1/", "catalog/nodes", "health/state/any")),
     Difference("several operations", 501, bodies("txn", [{"KV": {"Verb": "set", "Key": key}} for key in "ab"])),
     Difference("`delete-tree` in a transaction", 501, [transaction("delete-tree", "dir")]),
     Difference("no service catalogue", 501, bodies("txn", [{"Node": {"Verb": "get", "Node": {"Node": "other"}}}])),
-    Difference("also `serfHealth`", 501, [new_session(Checks=["serfHealth"]), new_session(NodeChecks=["serfHealth"])]),
-    Difference("other nodes", 501, [new_session(Node="other"), Request("GET /v1/session/node/other")]),
+    Difference("needs a TTL", 501, [new_session(Checks=["serfHealth"]), new_session(NodeChecks=["serfHealth"])]),
+    Difference("other nodes", 501, [new_session(Node="other")]),
     Difference("data centres, namespaces", 501, each("PUT /v1/kv/key?", "dc=other", "ns=other")),
 ]
 
