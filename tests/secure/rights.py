@@ -5,7 +5,7 @@ import re
 
 from installation import PATIENCE_SEC, wait_for
 
-ROLES = {"customer": "customer", "viewer": "viewer", "operator": "operator", "drone": "drone:x", "kv": "kv:x", "metrics": "metrics", "admin": "admin"}
+ROLES = {"customer": "customer", "viewer": "viewer", "operator": "operator", "drone": "drone:x", "kv": "kv:x", "reader": "kv-read:x", "metrics": "metrics", "admin": "admin"}
 PUBLIC, NOBODY, ANY = "public", "nobody", " ".join(ROLES)
 STAFF = "viewer operator"
 
@@ -42,9 +42,9 @@ TABLES = {
         (r"PUT /ring|DELETE /ring/change|GET /damage|POST /damage/rescue", ""),
         (r"(GET|PUT|DELETE) /kv/(cas|incr|batch)", ""),
         (r"GET /lock/(acquire|release|renew)/x", ""),  # reads a lock named `acquire/x`, outside the prefix
-        (r"GET /(count|export)", "kv"),
-        (r"\w+ /(kv|lock)/", "kv drone"),  # refused as an empty key
-        (r"\w+ /(kv|kv/.+|lock/.+|locks|locks/watch|explain/x|watch)", "kv"),
+        (r"GET /(count|export|kv|kv/.+|lock/.+|locks|locks/watch|explain/x|watch)|POST /kv/batch", "kv reader"),  # the batch only reads
+        (r"\w+ /(kv|lock)/", "kv reader drone"),  # refused as an empty key
+        (r"\w+ /(kv|kv/.+|lock/.+)", "kv"),
     ],
     "kvstore_a": [(r"GET /ready/voting", PUBLIC), (r"POST /internal/.*", NOBODY), (r"\w+ /(kv|lock|status).*", "")],
     "distributor": [
@@ -176,6 +176,14 @@ def check_kv(checks, system):
     checks.check("it increments below its prefix", statuses(app, increments("app:count")) == {200})
     checks.check("and nowhere else", statuses(app, increments("apple")) | statuses(wide, increments("auth:count") + increments("audit:0")) == {403})
     checks.check("no prefix reaches keys or the audit log", statuses(wide, changes("auth:key:0", 1) + changes("audit:0", 1) + lists("a")) == {403})
+
+    reader, (*listings, delete_all) = system.key("kv-read:app:", "kv:app:own:"), lists("app:")
+    checks.check("kv-read:PREFIX reads below its prefix", statuses(reader, [("GET /kv/app:count", None), *listings]) == {200})
+    checks.check("it changes nothing there", statuses(reader, [*changes("app:1", 1), *increments("app:count"), delete_all]) == {403})
+    checks.check("a second role still writes", statuses(reader, changes("app:own:1", 1) + lists("app:own:")) == {200})
+    outside = [("GET /kv/apple", None), ("PUT /kv/%00app:1", {"value": 1}), *lists("app")]
+    got = statuses(reader, outside) | statuses(system.key("kv-read:"), [("GET /kv/auth:key:0", None), *lists("a")])
+    checks.check("it reaches no other keys, and no API keys", got == {403}, got)
 
 
 def check_prefix_backup(checks, system):

@@ -49,8 +49,7 @@ pub(super) async fn delete(
             "it is empty, which would delete all keys; 1 to {MAX_KEY_BYTES} bytes are expected"
         )));
     }
-    // Every role that may list all keys with a prefix may also delete each of them.
-    rights::check(&principal, &prefix, Action::List)?;
+    rights::check(&principal, &prefix, Action::DeleteAll)?;
     checks.unconditional(Call::DeletePrefix)?;
     if let Some(name) = RETRY_HEADERS.into_iter().find(|name| headers.contains_key(*name)) {
         let detail =

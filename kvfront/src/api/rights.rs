@@ -4,7 +4,7 @@ use access::drone_keys as keys;
 use access::{AUDIT_PREFIX, AUTH_PREFIX};
 use kv_api::{CasRequest, Operation, PutBody, RawValue};
 use serde_json::Value;
-use service::auth::{Principal, Role};
+use service::auth::{KvAccess, Principal, Role};
 use service::http::ApiError;
 
 use crate::scan::prefix::RESERVED;
@@ -22,8 +22,23 @@ pub(super) enum Action<'a> {
     Increment,
     /// Deletes it, or uses the lock of that name.
     Change,
-    /// Scans, watches, counts, exports or deletes all keys that begin with it.
+    /// Scans, watches, counts or exports all keys that begin with it.
     List,
+    /// Deletes all keys that begin with it.
+    DeleteAll,
+}
+
+impl Action<'_> {
+    fn access(self) -> KvAccess {
+        match self {
+            Self::Read | Self::List => KvAccess::Read,
+            Self::Write(_) | Self::Increment | Self::Change | Self::DeleteAll => KvAccess::Write,
+        }
+    }
+
+    fn is_by_prefix(self) -> bool {
+        matches!(self, Self::List | Self::DeleteAll)
+    }
 }
 
 impl<'a> From<&'a Operation> for Action<'a> {
@@ -44,9 +59,13 @@ pub(super) fn check(principal: &Principal, key: &str, action: Action<'_>) -> Res
     if principal.roles.iter().any(|role| allows(role, key, action)) {
         return Ok(());
     }
-    let prefixes: Vec<&String> = principal.roles.iter().filter_map(kv_prefix).collect();
+    let roles = principal.roles.iter();
+    let prefixes: Vec<&str> = roles.filter_map(|role| role.kv_prefix(action.access())).collect();
     Err(principal.forbidden(&match action {
-        Action::List if !prefixes.is_empty() && !prefixes.iter().any(|prefix| key.starts_with(*prefix)) => {
+        _ if action.is_by_prefix()
+            && !prefixes.is_empty()
+            && !prefixes.iter().any(|prefix| key.starts_with(*prefix)) =>
+        {
             let prefixes: Vec<String> = prefixes.iter().map(|prefix| format!("{prefix:?}")).collect();
             format!(
                 "prefix: got {key:?}; one that begins with {} is expected",
@@ -64,20 +83,16 @@ pub(super) fn check(principal: &Principal, key: &str, action: Action<'_>) -> Res
         Action::Increment => format!("no right to increment {key:?}"),
         Action::Change => format!("no right to delete or lock {key:?}"),
         Action::List => format!("no right to all keys that begin with {key:?}"),
+        Action::DeleteAll => format!("no right to delete all keys that begin with {key:?}"),
     }))
-}
-
-fn kv_prefix(role: &Role) -> Option<&String> {
-    match role {
-        Role::Kv(prefix) => Some(prefix),
-        _ => None,
-    }
 }
 
 fn allows(role: &Role, key: &str, action: Action<'_>) -> bool {
     match role {
         Role::Admin | Role::Service => true,
-        Role::Kv(prefix) => key.starts_with(prefix) && !is_reserved(key, action),
+        Role::Kv(_) => role
+            .kv_prefix(action.access())
+            .is_some_and(|prefix| key.starts_with(prefix) && !is_reserved(key, action)),
         Role::Drone(id) => {
             let is_own = keys::drone_id(key) == Some(id);
             match action {
@@ -92,7 +107,7 @@ fn allows(role: &Role, key: &str, action: Action<'_>) -> bool {
                 Action::Increment => false,
                 Action::Change => is_own,
                 // `drone:drone-1` is also the beginning of `drone:drone-10`.
-                Action::List => false,
+                Action::List | Action::DeleteAll => false,
             }
         }
         Role::Customer | Role::Viewer | Role::Operator | Role::Metrics => false,
@@ -104,10 +119,9 @@ fn is_city(key: &str) -> bool {
 }
 
 fn is_reserved(key: &str, action: Action<'_>) -> bool {
-    let is_list = matches!(action, Action::List);
     RESERVED
         .iter()
-        .any(|prefix| key.starts_with(prefix) || is_list && prefix.starts_with(key))
+        .any(|prefix| key.starts_with(prefix) || action.is_by_prefix() && prefix.starts_with(key))
 }
 
 /// Whether a drone requests an order. Ownership can only be checked after the read: see [`is_flown_by`].

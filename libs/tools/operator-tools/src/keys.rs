@@ -32,7 +32,7 @@ enum Action {
     Create {
         /// Name of the key's holder, shown in the audit log
         name: String,
-        /// customer, viewer, operator, drone:ID, kv:PREFIX, metrics or admin; repeatable
+        /// customer, viewer, operator, drone:ID, kv:PREFIX, kv-read:PREFIX, metrics or admin; repeatable
         #[arg(long, required = true, value_name = "ROLE")]
         role: Vec<Role>,
         /// Tenant that owns the key's orders, webhooks and workflows; by default `default`, the staff's tenant.

@@ -20,7 +20,7 @@ use axum::response::Response;
 
 pub use closed::{closed_marker_in, keep_closed};
 pub use principal::{Identity, Principal};
-pub use roles::{Right, Role};
+pub use roles::{KvAccess, Right, Role};
 pub use settings::{ClientArgs, SecretArgs, SecurityArgs, TlsArgs};
 pub use tenant::{DEFAULT_TENANT, TENANT_FIELD, belongs_to, check_tenant, tenant_of};
 
