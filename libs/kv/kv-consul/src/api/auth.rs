@@ -7,7 +7,7 @@ use axum::extract::Request;
 use axum::http::header::{AUTHORIZATION, COOKIE};
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use axum::response::Response;
-use service::auth::{Guard, Principal, Right, Role};
+use service::auth::{Guard, KvAccess, Principal, Right, Role};
 
 use crate::error::{Error, Result};
 use crate::model::KEY_PREFIX;
@@ -31,29 +31,32 @@ pub(super) fn present_token<B>(request: &mut Request<B>) {
 }
 
 /// Checks the right to a key, or to all keys with this prefix. Roles name the store's keys, so they mean the same in both APIs.
-pub(super) fn check_key(principal: &Principal, key: &Key) -> Result<()> {
-    check(principal, key.stored(), |prefix| key.stored().starts_with(prefix))
+pub(super) fn check_key(principal: &Principal, key: &Key, access: KvAccess) -> Result<()> {
+    check(principal, access, key.stored(), |prefix| {
+        key.stored().starts_with(prefix)
+    })
 }
 
-/// Sessions are for those who may use at least one Consul key.
+/// Sessions are for those who may write at least one Consul key.
 pub(super) fn check_any_key(principal: &Principal) -> Result<()> {
-    check(principal, "consul:kv/PREFIX", |prefix| {
+    check(principal, KvAccess::Write, "consul:kv/PREFIX", |prefix| {
         prefix.starts_with(KEY_PREFIX) || KEY_PREFIX.starts_with(prefix)
     })
 }
 
-fn check(principal: &Principal, example: &str, covers: impl Fn(&str) -> bool) -> Result<()> {
+fn check(principal: &Principal, access: KvAccess, example: &str, covers: impl Fn(&str) -> bool) -> Result<()> {
     let allows = |role: &Role| match role {
-        Role::Kv(prefix) => covers(prefix),
+        Role::Kv(_) => role.kv_prefix(access).is_some_and(&covers),
         role => matches!(role, Role::Admin | Role::Service),
     };
     if principal.roles.iter().any(allows) {
         return Ok(());
     }
+    let role = if access == KvAccess::Read { "kv-read" } else { "kv" };
     Err(Error::Forbidden(
         principal
             .forbidden(&format!(
-                "this needs the role kv:{example}, or one with a shorter prefix"
+                "this needs the role {role}:{example}, or one with a shorter prefix"
             ))
             .detail,
     ))

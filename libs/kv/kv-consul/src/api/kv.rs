@@ -119,7 +119,7 @@ fn prefix(call: &Call) -> Result<Key> {
         ));
     }
     let key = Key::new(&name)?;
-    auth::check_key(&call.principal, &key).map(|()| key)
+    auth::check_key(&call.principal, &key, call.access).map(|()| key)
 }
 
 fn key(call: &Call) -> Result<Key> {

@@ -7,7 +7,7 @@ use axum::extract::{FromRequest, Request};
 use futures_util::StreamExt as _;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use service::auth::{Guard, Principal};
+use service::auth::{Guard, KvAccess, Principal};
 use service::http::{Effect, Warnings};
 
 use super::auth::Credentials;
@@ -32,6 +32,8 @@ pub(super) struct Api {
 pub(super) struct Call {
     pub(super) api: Api,
     pub(super) principal: Principal,
+    /// The access that its method implies.
+    pub(super) access: KvAccess,
     pub(super) credentials: Option<Credentials>,
     /// Still percent-encoded.
     pub(super) path: String,
@@ -49,6 +51,11 @@ impl FromRequest<Api> for Call {
         let mut call = Self {
             api: api.clone(),
             principal: head.extensions.remove().unwrap_or(Principal::OPEN),
+            access: if head.method.is_safe() {
+                KvAccess::Read
+            } else {
+                KvAccess::Write
+            },
             credentials: None,
             path: head.uri.path().to_owned(),
             parameters: form_urlencoded::parse(query.as_bytes()).into_owned().collect(),

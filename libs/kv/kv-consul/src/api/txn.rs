@@ -6,6 +6,7 @@ use base64::engine::general_purpose::{GeneralPurpose, PAD};
 use base64::{Engine as _, alphabet};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
+use service::auth::KvAccess;
 
 use super::auth;
 use super::request::{Call, check_default};
@@ -132,11 +133,12 @@ pub(super) async fn run(mut call: Call) -> Response {
         check_default("Namespace", operation.namespace.as_deref())?;
         check_default("Partition", operation.partition.as_deref())?;
         let key = Key::new(&operation.key)?;
-        auth::check_key(&call.principal, &key)?;
         if matches!(operation.verb, Verb::Lock | Verb::Unlock) && operation.session.is_empty() {
             return Ok(render(&Verdict::RolledBack("missing session".to_owned()), true));
         }
         let write = operation.as_write(&call)?;
+        let access = write.as_ref().map_or(KvAccess::Read, |_| KvAccess::Write);
+        auth::check_key(&call.principal, &key, access)?;
         let verdict = match &write {
             _ if operation.key.is_empty() => Verdict::RolledBack("Must provide key".to_owned()),
             Some(write) => {
