@@ -7,10 +7,10 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::routing::get;
 use http_client::addressee::FOR_HEADER;
 use serde_json::json;
-use test_support::ClosedPort;
+use test_support::{ClosedPort, until_blocking};
 use tokio::net::TcpListener;
 
-use crate::{program, run};
+use crate::{program, run, text};
 
 /// A ready service with these metrics of a kvstore. Returns its port.
 async fn service(metrics: String) -> u16 {
@@ -29,7 +29,7 @@ async fn service(metrics: String) -> u16 {
 }
 
 /// A port base at which `doctor` finds nothing, whatever else runs on this machine.
-fn closed_ports() -> (u16, Vec<ClosedPort>) {
+fn closed_ports(from: u16) -> (u16, Vec<ClosedPort>) {
     const OFFSETS: [u16; 10] = [0, 80, 100, 200, 300, 400, 1_000, 1_001, 1_002, 1_003];
     let reserve = |base: u16| {
         let ports = OFFSETS
@@ -37,7 +37,7 @@ fn closed_ports() -> (u16, Vec<ClosedPort>) {
             .map(|offset| ClosedPort::at(([127, 0, 0, 1], base + offset).into()).ok());
         Some((base, ports.collect::<Option<_>>()?))
     };
-    (22_000..22_080).find_map(reserve).unwrap()
+    (from..from + 80).find_map(reserve).unwrap()
 }
 
 /// The output in the folder of the project `here`, with these outputs of `docker ps` and `docker exec`.
@@ -50,7 +50,7 @@ fn doctor((variable, port): (&str, u16), ps: &str, exec: &str) -> String {
     std::fs::write(folder.path().join("compose.yml"), "").unwrap();
     let mut command = program(&["doctor"]);
     command.current_dir(&folder).env("PATH", folder.path());
-    let (base, _ports) = closed_ports();
+    let (base, _ports) = closed_ports(22_000);
     command
         .env("COMPOSE_PROJECT_NAME", "here")
         .env("PORT_BASE", base.to_string());
@@ -113,4 +113,28 @@ async fn slow_syncs_come_with_the_settings_that_help() {
     let closed = ClosedPort::new();
     let output = doctor(("LB_PORT", closed.addr.port()), "", "");
     assert!(output.contains("ms per sync at ."), "{output}");
+}
+
+#[tokio::test]
+async fn a_healthy_kv_alone_needs_no_fixing() {
+    // Reservations can be shared, so these bases are apart from those where other tests expect nothing.
+    for (from, secure) in [(26_000, "0"), (26_020, "1")] {
+        let (folder, (base, _ports)) = (tempfile::tempdir().unwrap(), closed_ports(from));
+        let command = |args: &[&str]| {
+            let mut command = program(args);
+            command.current_dir(&folder).env("PATH", folder.path());
+            command.env("PORT_BASE", base.to_string()).env("SECURE", secure);
+            command
+        };
+        let mut up = tokio::process::Command::from(command(&["--kv-only"]));
+        let log = folder.path().join("log");
+        up.stdout(std::fs::File::create(&log).unwrap()).kill_on_drop(true);
+        let mut kv = up.spawn().unwrap();
+        until_blocking("the KV is up", || text(&log).contains("The KV is up"));
+        until_blocking("doctor passes", || {
+            let (output, _, code) = run(&mut command(&["doctor"]));
+            code == Some(0) && output.contains("the KV runs alone")
+        });
+        kv.kill().await.unwrap();
+    }
 }

@@ -10,6 +10,7 @@ mod machine;
 mod nodes;
 mod place;
 mod project;
+mod scope;
 mod security;
 mod services;
 mod syncs;
@@ -28,6 +29,7 @@ use service::auth::ClientArgs;
 pub use self::finding::{Finding, State};
 use self::place::{DEFAULT_HOST, Place};
 use self::project::Project;
+use self::scope::Scope;
 use self::services::Probes;
 use crate::connection::{Lookup, Target};
 use crate::ports::{self, PortBase};
@@ -100,7 +102,9 @@ async fn examine(args: &Args) -> anyhow::Result<u8> {
         Place::Compose => Vec::new(),
     };
     probes.add_containers(&containers);
+    let scope = probes.scope();
     if let Place::Host(host) = place
+        && scope != Scope::KvAlone
         && compose::words().is_some()
     {
         findings.extend(taken::examine(host, &containers));
@@ -111,14 +115,16 @@ async fn examine(args: &Args) -> anyhow::Result<u8> {
     match place {
         Place::Host(host) => findings.extend(security::open_ports(host, &running).await),
         // Which ports are published cannot be seen from inside.
-        Place::Compose => findings.extend(services::spares_in_compose(&credentials).await),
+        Place::Compose => findings.extend(services::spares_in_compose(scope, &credentials).await),
     }
     if let Some(problem) = broker::examine(place, &running, &containers, &credentials).await {
         findings.retain(|finding| finding.what != problem.what || finding.state != State::Ok);
         findings.push(problem);
     }
     findings.extend(city::examine(place, &running, &credentials).await);
-    findings.extend(creators::examine(place, &running, &credentials).await);
+    if scope != Scope::KvAlone {
+        findings.extend(creators::examine(place, &running, &credentials).await);
+    }
     let state = findings.iter().map(|finding| finding.state).max().unwrap_or(State::Ok);
     let diagnosis = Diagnosis { state, findings };
     let text = if args.json {

@@ -6,6 +6,7 @@ use http_client::Url;
 use kv_api::{DiskState, DiskStatus, NodeDamage, NodeRole, RingPhase, RingStatus};
 use serde::Deserialize as _;
 use serde_json::Value;
+use service::origin_check::leads_here;
 
 use super::finding::Finding;
 use crate::gateway::Gateway;
@@ -98,6 +99,16 @@ pub(super) fn is_dispensable(cluster: &Value, service: &str) -> bool {
     ring_of(cluster).is_some_and(|ring| {
         let mut staying = ring.nodes.iter().filter(|node| node.role != NodeRole::Leaving);
         ring.number > 1 && !staying.any(|node| node.name == service || is_its_host(&node.url))
+    })
+}
+
+/// Whether kvfront has a node in this container, or at this port of its own machine. If any other node is down, [`examine`] reports it.
+pub(super) fn has_local(cluster: &Value, service: &str, port: u16) -> bool {
+    let nodes = cluster["nodes"].as_array().into_iter().flatten();
+    let mut urls = nodes.filter_map(|node| Url::parse(node["url"].as_str()?).ok());
+    urls.any(|url| {
+        let host = url.host_str().unwrap_or_default();
+        host == service || leads_here(host.as_bytes()) && url.port() == Some(port)
     })
 }
 

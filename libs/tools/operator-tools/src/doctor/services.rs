@@ -17,6 +17,7 @@ use super::finding::Finding;
 use super::machine::Container;
 use super::nodes;
 use super::place::Place;
+use super::scope::{self, Scope};
 use crate::gateway;
 use crate::ports::{self, Port};
 
@@ -111,6 +112,8 @@ pub(super) enum Answer {
     Ready,
     /// Its failing checks.
     NotReady(String),
+    /// It accepts only a restore, as the distributor and the workflow service do under `--kv-only`.
+    RestoreOnly,
     /// Another program listens at its port.
     Stranger(String),
     /// Nothing listens at its port.
@@ -119,12 +122,19 @@ pub(super) enum Answer {
     Silent,
 }
 
+impl Answer {
+    fn is_from_our_service(&self) -> bool {
+        matches!(self, Self::Ready | Self::NotReady(_) | Self::RestoreOnly)
+    }
+}
+
 /// The answers of all services.
 #[derive(Debug, Default)]
 pub(super) struct Probes {
     answers: Vec<(&'static str, u16, Answer)>,
     containers: Vec<Container>,
     cluster: Option<Value>,
+    pub(super) has_city: bool,
     is_in_compose: bool,
 }
 
@@ -155,10 +165,12 @@ impl Probes {
             answers.push((service.name, port, ask(&client, place, service.name, port).await));
         }
         let kvfront = place.url("kvfront", place.port(ports::KVFRONT, port_base));
-        let cluster = nodes::ask(&gateway::Gateway::with_credentials(&kvfront, credentials)?).await;
+        let kvfront = gateway::Gateway::with_credentials(&kvfront, credentials)?;
+        let cluster = nodes::ask(&kvfront).await;
         Ok(Self {
             answers,
             containers: Vec::new(),
+            has_city: cluster.is_some() && scope::has_city(&kvfront).await,
             cluster,
             is_in_compose: place == Place::Compose,
         })
@@ -183,11 +195,44 @@ impl Probes {
 
     /// The names and ports of the services that have answered.
     pub(super) fn running(&self) -> Vec<(&'static str, u16)> {
-        let running = self
-            .answers
-            .iter()
-            .filter(|(.., answer)| matches!(answer, Answer::Ready | Answer::NotReady(_)));
+        let running = self.answers.iter().filter(|(.., answer)| answer.is_from_our_service());
         running.map(|(name, port, _)| (*name, *port)).collect()
+    }
+
+    /// The KV runs alone if there is no trace of any other service.
+    pub(super) fn scope(&self) -> Scope {
+        let answers = self.answers.iter();
+        let working = answers
+            .clone()
+            .filter(|(.., answer)| matches!(answer, Answer::Ready | Answer::NotReady(_)));
+        let containers = self.containers.iter().map(|container| container.service.as_str());
+        let found: Vec<_> = working.map(|(name, ..)| *name).chain(containers).collect();
+        // Compose's list of containers and `--kv-only` show what the user has started, whatever the KV holds.
+        let is_deliberate =
+            !self.containers.is_empty() || answers.clone().any(|(.., answer)| *answer == Answer::RestoreOnly);
+        if found.is_empty() || !found.into_iter().all(is_part_of_kv) {
+            Scope::Full
+        } else if self.has_city && !is_deliberate {
+            Scope::StoppedFleet
+        } else {
+            Scope::KvAlone
+        }
+    }
+
+    /// Whether a KV that runs alone has this service here. It can have any number of nodes, at any addresses.
+    fn kv_has(&self, name: &str, port: u16) -> bool {
+        if !KVSTORES.contains(&name) {
+            return is_part_of_kv(name);
+        }
+        let running = self.running();
+        let is_expected = match &self.cluster {
+            Some(cluster) => nodes::has_local(cluster, name, port),
+            // Several nodes on one machine are the usual three.
+            None => running.iter().filter(|(name, _)| KVSTORES.contains(name)).count() > 1,
+        };
+        is_expected
+            || running.contains(&(name, port))
+            || self.containers.iter().any(|container| container.service == name)
     }
 
     /// A finding per service, and one per node that the cluster considers faulty.
@@ -195,13 +240,17 @@ impl Probes {
         let is_up = self
             .answers
             .iter()
-            .any(|(_, _, answer)| matches!(answer, Answer::Ready | Answer::NotReady(_) | Answer::Silent));
+            .any(|(_, _, answer)| answer.is_from_our_service() || *answer == Answer::Silent);
+        let scope = self.scope();
         let mut findings = Vec::new();
         for (service, (name, port, answer)) in SERVICES.iter().zip(&self.answers) {
             if self.etcd().is_some() && KVSTORES.contains(name) {
                 continue;
             }
             if self.is_dispensable(name) && matches!(answer, Answer::Nobody | Answer::Stranger(_)) {
+                continue;
+            }
+            if scope == Scope::KvAlone && !self.kv_has(name, *port) {
                 continue;
             }
             findings.push(match answer {
@@ -227,6 +276,11 @@ impl Probes {
                     )
                 }
                 Answer::NotReady(why) => self.ill(service, format!("port {port}: not ready: {why}"), false),
+                Answer::RestoreOnly => Finding::ill(
+                    *name,
+                    format!("port {port}: not ready: it only accepts a restore"),
+                    "run `dronedispatch restore` to its end, then restart it without FOR_RESTORE",
+                ),
                 Answer::Silent => self.ill(
                     service,
                     format!("port {port}: it accepts connections but does not respond: it hangs or is paused"),
@@ -248,6 +302,7 @@ impl Probes {
                 .map(second),
         );
         findings.extend(self.nodes());
+        findings.extend(scope.finding());
         if !is_up && self.containers.is_empty() {
             let advice = "`cargo run --release`, or `docker compose up -d --build`";
             findings.push(Finding::hint("system", "nothing runs, and the ports are free", advice));
@@ -350,6 +405,7 @@ impl Probes {
             .answers
             .iter()
             .find(|(asked, ..)| *asked == name)
+            .filter(|(_, port, _)| self.scope() != Scope::KvAlone || self.kv_has(name, *port))
             .map(|(_, _, answer)| answer);
         match said {
             Some(Answer::Ready) | None => false,
@@ -389,6 +445,10 @@ impl Service {
             None => format!("containers do not need this port; {up}"),
         }
     }
+}
+
+fn is_part_of_kv(service: &str) -> bool {
+    KVSTORES.contains(&service) || ["kvfront", SECONDS[0]].contains(&service)
 }
 
 fn is_ours(service: &str) -> bool {
@@ -446,17 +506,19 @@ fn broker_finding(found: String, is_well: bool) -> Finding {
 }
 
 /// The broker and the second kvfront as a container sees them. On the host, Docker reports on them.
-pub(super) async fn spares_in_compose(credentials: &Credentials) -> [Finding; 2] {
+pub(super) async fn spares_in_compose(scope: Scope, credentials: &Credentials) -> Vec<Finding> {
     let found = |port: u16, is_well: bool| format!("port {port}: {}", if is_well { "ready" } else { "not ready" });
-    let connected = timeout(ASK_TIMEOUT, TcpStream::connect(("rabbitmq", BROKER_PORT))).await;
-    let listens = matches!(connected, Ok(Ok(_)));
     let client = gateway::client(credentials, ASK_TIMEOUT);
     let port = Place::Compose.port(ports::KVFRONT, 0);
-    let is_ready = ask(&client, Place::Compose, SECONDS[0], port).await == Answer::Ready;
-    [
-        broker_finding(found(BROKER_PORT, listens), listens),
-        second_finding(SECONDS[0], found(port, is_ready), is_ready),
-    ]
+    let answer = ask(&client, Place::Compose, SECONDS[0], port).await;
+    let is_ready = answer == Answer::Ready;
+    let second = second_finding(SECONDS[0], found(port, is_ready), is_ready);
+    if scope == Scope::KvAlone {
+        return (answer != Answer::Nobody).then_some(second).into_iter().collect();
+    }
+    let connected = timeout(ASK_TIMEOUT, TcpStream::connect(("rabbitmq", BROKER_PORT))).await;
+    let listens = matches!(connected, Ok(Ok(_)));
+    vec![broker_finding(found(BROKER_PORT, listens), listens), second]
 }
 
 async fn ask(client: &http_client::Client, place: Place<'_>, service: &str, port: u16) -> Answer {
@@ -486,8 +548,20 @@ async fn ask(client: &http_client::Client, place: Place<'_>, service: &str, port
             "another program listens there (GET /ready was answered with {status})"
         )),
         Some(ready) if ready.status == "ready" => Answer::Ready,
+        Some(_) if ["distributor", "workflow"].contains(&service) && accepts_only_restore(client, &base).await => {
+            Answer::RestoreOnly
+        }
         Some(ready) => Answer::NotReady(ready.why()),
     }
+}
+
+/// `/ready` tells this only to some API keys, but the API's rejections tell everyone.
+async fn accepts_only_restore(client: &http_client::Client, base: &str) -> bool {
+    let Ok(response) = client.get(format!("{base}/api/v1/health")).send().await else {
+        return false;
+    };
+    let body = response.bytes().await;
+    body.is_ok_and(|body| String::from_utf8_lossy(&body).contains("FOR_RESTORE"))
 }
 
 impl Ready {
@@ -524,6 +598,7 @@ impl Probes {
             answers: SERVICES.iter().map(answer).collect(),
             containers,
             cluster,
+            has_city: false,
             is_in_compose: false,
         }
     }

@@ -326,3 +326,73 @@ fn a_disk_that_hangs_is_not_taken_for_a_lost_one() {
         "{node:?}"
     );
 }
+
+/// These services are ready, and kvfront reports nodes at these addresses, if any.
+fn only(ready: &[&'static str], nodes: &[&str]) -> Probes {
+    let answers: Vec<_> = ready.iter().map(|name| (*name, Answer::Ready)).collect();
+    let node = |address| json!({"url": format!("http://{address}"), "up": true});
+    let nodes: Vec<_> = nodes.iter().map(node).collect();
+    Probes::with(
+        &answers,
+        Vec::new(),
+        (!nodes.is_empty()).then(|| json!({"nodes": nodes})),
+    )
+}
+
+fn ill(probes: &Probes) -> Vec<String> {
+    let findings = probes.findings().into_iter();
+    let ill = findings.filter(|finding| finding.state == State::Ill);
+    ill.map(|finding| finding.what).collect()
+}
+
+const LOCAL_NODES: [&str; 3] = ["127.0.0.1:9001", "127.0.0.1:9002", "127.0.0.1:9003"];
+
+#[test]
+fn a_kv_alone_is_well_wherever_its_nodes_are() {
+    for (ready, nodes) in [
+        (&ALL[..4], &LOCAL_NODES[..]),
+        (&["kvfront", "kvstore_a"], &LOCAL_NODES[..1]),
+        (&["kvfront", "kvstore_a"], &["a:9001", "b:9001", "c:9001"]),
+        (&["kvfront"], &["a:9001", "b:9001", "c:9001"]),
+        (&["kvfront"], &["kvstore-0.kvstore:9000", "kvstore-1.kvstore:9000"]),
+    ] {
+        assert!(ill(&only(ready, nodes)).is_empty(), "{nodes:?}");
+        assert!(ill(&only(ready, &[])).is_empty(), "{ready:?} without an API key");
+    }
+    let answers = [("kvfront", Answer::Ready), ("lb", Answer::Stranger(String::new()))];
+    assert!(ill(&Probes::with(&answers, Vec::new(), None)).is_empty());
+}
+
+#[test]
+fn a_kv_alone_needs_its_own_services() {
+    assert_eq!(ill(&only(&ALL[1..4], &LOCAL_NODES)), ["kvstore_a"]);
+    assert_eq!(ill(&only(&ALL[1..4], &[])), ["kvstore_a"]);
+    assert_eq!(ill(&only(&ALL[..1], &[])), ["kvfront"]);
+}
+
+#[test]
+fn any_trace_of_a_fleet_requires_a_gateway() {
+    let misses_gateway = |probes: &Probes| ill(probes).contains(&"gateway".to_owned());
+    for other in &ALL[5..] {
+        assert!(misses_gateway(&only(&["kvfront", other], &[])), "{other}");
+    }
+    let mut stopped = only(&ALL[..4], &LOCAL_NODES);
+    stopped.has_city = true;
+    assert!(misses_gateway(&stopped));
+    stopped.add_containers(&[container("kvfront", "Up")]);
+    assert!(!misses_gateway(&stopped));
+    stopped.add_containers(&[container("gateway", "Exited (0)")]);
+    assert!(misses_gateway(&stopped));
+}
+
+#[test]
+fn a_wait_for_a_restore_is_ill_only_in_a_full_system() {
+    let waiting = ("workflow", Answer::RestoreOnly);
+    let mut alone = Probes::with(&[("kvfront", Answer::Ready), waiting.clone()], Vec::new(), None);
+    alone.has_city = true;
+    assert!(ill(&alone).is_empty());
+    assert_eq!(
+        ill(&Probes::with(&all_ready_but(&[waiting]), Vec::new(), None)),
+        ["workflow"]
+    );
+}
