@@ -40,8 +40,9 @@ mod tests {
     }
 
     #[test]
-    fn this_process_has_used_some() {
-        assert!(used_by(&[std::process::id()]).is_some());
+    fn the_time_is_known_where_there_is_a_proc() {
+        let has_proc = std::path::Path::new("/proc/self/stat").exists();
+        assert_eq!(used_by(&[std::process::id()]).is_some(), has_proc);
         assert_eq!(used_by(&[]), None);
     }
 }
