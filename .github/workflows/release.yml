@@ -6,6 +6,9 @@ permissions:
   contents: read
 
 jobs:
+  test:
+    uses: ./.github/workflows/test.yml
+
   archives:
     strategy:
       matrix:
@@ -22,6 +25,7 @@ jobs:
           if-no-files-found: error
 
   images:
+    needs: [test]
     strategy:
       matrix:
         runner: [ubuntu-24.04, ubuntu-24.04-arm]

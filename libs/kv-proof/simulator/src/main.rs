@@ -15,7 +15,7 @@ use simulator::{explain, measure, repin, write_svg};
 ///
 /// A world is one cluster of nodes, coordinators and clients. It runs in one thread, and the same seed always gives the same run.
 #[derive(Debug, Parser)]
-#[command(name = "simulate-kv")]
+#[command(name = "simulate-kv", version)]
 struct Options {
     /// List the kinds of worlds, the faults (nemeses) and the mutants.
     #[arg(long)]
