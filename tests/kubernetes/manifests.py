@@ -4,6 +4,7 @@ import contextlib
 import os
 import pathlib
 import re
+import secrets
 import sys
 
 import kubernetes_validate
@@ -11,7 +12,8 @@ import yaml
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "compose"))
 
-from harness import BUILD_SEC, Checks, build, command, http, wait_for  # noqa: E402
+from harness import BUILD_SEC, ROOT, Checks, build, command, http, wait_for  # noqa: E402
+from kv_alone import Tokens, check_rights, check_serves  # noqa: E402
 
 NETWORK = f"ddpods{os.getpid()}"
 IMAGE = "dronedispatch:pods"
@@ -43,11 +45,15 @@ def check_one_node(checks: Checks) -> None:
     checks.check("they meet the Pod Security level restricted", all(map(is_restricted, pods)))
 
 
-def start_pod(stack, objects, workload, number):
+def address_of(pod):
+    return command(["docker", "inspect", "-f", "{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}", pod]).strip()
+
+
+def start_pod(stack, objects, workload, number, secret):
     """Starts one replica under the names that its Service gives it. Returns the URL of its readiness probe, if it has one."""
     template, name = workload["spec"]["template"], f"{workload['metadata']['name']}-{number}"
     [container] = template["spec"]["containers"]
-    settings = {"RABBIT_PASS": PASSWORD, "TIME_SCALE": "100"} | {entry["name"]: entry.get("value", PASSWORD) for entry in container.get("env", [])}
+    settings = secret | {"TIME_SCALE": "100"} | {entry["name"]: entry.get("value", PASSWORD) for entry in container.get("env", [])}
     flags = [f"--volume={mount['mountPath']}" for mount in container.get("volumeMounts", [])]
     for one in objects:
         if one["kind"] == "ConfigMap" and {"configMapRef": {"name": one["metadata"]["name"]}} in container.get("envFrom", []):
@@ -59,11 +65,45 @@ def start_pod(stack, objects, workload, number):
         flags += ["--read-only", "--cap-drop=ALL", f"--user={template['spec']['securityContext']['runAsUser']}", IMAGE, *container["command"]]
     else:
         flags.append(container["image"])
-    pod = command(["docker", "run", "-d", f"--network={NETWORK}", *flags]).strip()
+    pod = command(["docker", "run", "-d", f"--name={NETWORK}-{name}", f"--network={NETWORK}", *flags]).strip()
     stack.callback(command, ["docker", "rm", "-fv", pod])
-    address = command(["docker", "inspect", "-f", "{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}", pod]).strip()
     probe = container["readinessProbe"].get("httpGet")
-    return probe and f"http://{address}:{probe['port']}{probe['path']}"
+    return probe and f"http://{address_of(pod)}:{probe['port']}{probe['path']}"
+
+
+@contextlib.contextmanager
+def running(checks, objects, secret):
+    with contextlib.ExitStack() as stack:
+        workloads = [one for one in objects if one["kind"] in ("Deployment", "StatefulSet")]
+        probes = [start_pod(stack, objects, one, number, secret) for one in workloads for number in range(one["spec"]["replicas"])]
+
+        def failing():
+            return [url for url in probes if url and http("GET", url)[0] != 200]
+
+        checks.check(f"{len(probes)} pods run, and their probes pass", wait_for(lambda: not failing(), 60), failing())
+        yield
+
+
+def check_kv_alone(checks):
+    objects = list(yaml.safe_load_all(command(["kubectl", "kustomize", "deploy/kubernetes-kv"])))
+    check_schemas(checks, objects)
+    specs = {f"{one['kind']}/{one['metadata']['name']}": one.get("spec", {}) for one in objects}
+    images = {name: spec["template"]["spec"]["containers"][0]["image"] for name, spec in specs.items() if "template" in spec}
+    label = command(["docker", "inspect", "-f", '{{index .Config.Labels "org.opencontainers.image.version"}}', IMAGE]).strip()
+    expected = dict.fromkeys(["StatefulSet/kvfront", "StatefulSet/kvstore"], f"dronedispatch:{label}")
+    checks.check("only the KV runs, in the image's version", images == expected, images)
+    # Plain containers need neither of these.
+    entrances = specs["Service/kv"], *specs["NetworkPolicy/kvfront-is-public"]["ingress"]
+    checks.check("clients may use both ports", all({entry["port"] for entry in one["ports"]} == {8500, 9000} for one in entrances))
+    with running(checks, objects, {"SECRET": secrets.token_hex(32)}):
+        page = (ROOT / "docs/operations/kubernetes.md").read_text(encoding="utf-8")
+        output = command(["docker", "exec", f"{NETWORK}-kvfront-0", "sh", "-ec", re.search(r"(?s)In that shell.*?```sh(.*?)```", page)[1]])
+        checks.check("doctor passes, and sees the nodes", "3 nodes up" in output, output)
+        tokens, fronts = Tokens.printed_in(output), [address_of(f"{NETWORK}-kvfront-{number}") for number in range(2)]
+        check_serves(checks, "at first", fronts, tokens)
+        check_rights(checks, fronts[1], tokens)
+        command(["docker", "kill", f"{NETWORK}-kvstore-0"])
+        check_serves(checks, "without a kvstore", fronts, tokens)
 
 
 def check_pods(checks, objects):
@@ -73,15 +113,10 @@ def check_pods(checks, objects):
         stack.callback(command, ["docker", "rmi", IMAGE])
         command(["docker", "network", "create", NETWORK])
         stack.callback(command, ["docker", "network", "rm", NETWORK])
-        workloads = [one for one in objects if one["kind"] in ("Deployment", "StatefulSet")]
-        probes = [start_pod(stack, objects, one, number) for one in workloads for number in range(one["spec"]["replicas"])]
-
-        def failing():
-            return [url for url in probes if url and http("GET", url)[0] != 200]
-
-        checks.check(f"{len(probes)} pods run, and their probes pass", wait_for(lambda: not failing(), 60), failing())
-        orders = "/usr/local/bin/ordergen --lb-url http://lb:8080 --rate 2 --total 4 --track --verify"
-        print(command(["docker", "run", "--rm", f"--network={NETWORK}", IMAGE, *orders.split()]))
+        check_kv_alone(checks)
+        with running(checks, objects, {"RABBIT_PASS": PASSWORD}):
+            orders = "/usr/local/bin/ordergen --lb-url http://lb:8080 --rate 2 --total 4 --track --verify"
+            print(command(["docker", "run", "--rm", f"--network={NETWORK}", IMAGE, *orders.split()]))
 
 
 def main():
