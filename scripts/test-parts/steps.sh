@@ -5,7 +5,7 @@
 STEPS='
 shell      |  120 | shellcheck python3 git | shell scripts: shellcheck; links and paths in the docs; scripts/roll-kvstores
 fmt        |  120 | cargo | formatting
-lint       |  600 | python3 git | Python: ruff and mypy; JavaScript: Biome; actionlint; the rules in tests/lint
+lint       |  600 | cargo python3 git | Python: ruff and mypy; JavaScript: Biome; actionlint; the rules in tests/lint
 build      | 3600 | cargo | programs and tests, in the dev profile that all later steps share
 clippy     | 1500 | cargo | lints of the whole workspace; warnings are errors
 unit       | 2700 | cargo + python3 rabbitmq-server psql openssl etcd etcdctl sftp-server sshd pgbouncer | the tests of each crate; with --all also on real servers
@@ -25,11 +25,12 @@ packages   | 1800 | cargo docker dpkg-deb objdump strip python3 systemd-analyze 
 api        | 1500 | python3 | the public API against its own document, with generated requests
 deps       |  600 | cargo cargo-deny | licences and sources of crates; advisories from ADVISORY_DB (only when named)
 macos      | 3600 | python3 | everything compiles for macOS; a build for Windows stops with advice (only when named)
-kubernetes |  600 | docker kubectl python3 strip | the manifests against schemas, and their pods as containers (only when named)
+semver     | 7200 | cargo git python3 | the Rust API against the last release, with cargo-semver-checks (only when named)
+kubernetes |  900 | docker python3 strip | the manifests against schemas, and their pods as containers (only when named)
 '
 field() { awk -F' *[|] *' -v step="$1" -v column="$2" '$1 == step { print $column }' <<<"$STEPS"; } # STEP COLUMN
 step_names() { awk 'NF { print $1 }' <<<"$STEPS" | xargs; }
-needs_build() { ! is_in "$1" "shell fmt lint clippy deps macos"; }
+needs_build() { ! is_in "$1" "shell fmt lint clippy deps macos semver"; }
 
 export CARGO_TERM_COLOR=never
 unset PYTHONDONTWRITEBYTECODE # many CI images set it, and every start of pytest would then compile its libraries
@@ -113,7 +114,12 @@ step_terminal() { tests/terminal/run; }
 step_recorded() { tests/recorded/run; }
 step_channels() { tests/channels/run; }
 step_api() { tests/api/run; }
-step_kubernetes() { "$(tests/venv tests/kubernetes/requirements.txt)/bin/python" tests/kubernetes/manifests.py; }
+step_kubernetes() {
+  local kubectl
+  kubectl=$(tests/conda tests/kubernetes/conda.txt) # Debian 12's is too old for the overlays
+  PATH=$kubectl/bin:$PATH "$(tests/venv tests/kubernetes/requirements.txt)/bin/python" tests/kubernetes/manifests.py
+}
+step_semver() { tests/semver/run; }
 step_macos() { tests/macos/run; }
 step_deps() {
   cargo deny --workspace --locked check licenses bans sources

@@ -30,7 +30,6 @@ debian_package() { # TOOL
     etcd) echo etcd-server ;;
     etcdctl) echo etcd-client ;;
     go) echo golang-go ;;
-    kubectl) echo kubernetes-client ;;
     nginx) echo nginx-light ;;
     objdump | strip) echo binutils ;;
     pdftotext) echo poppler-utils ;;
