@@ -14,12 +14,12 @@ function item({ met, text }) {
 }
 
 export class Challenge {
-  constructor() {
+  constructor({ runDraft }) {
     this.badge = el("span", { class: "badge", role: "status", "data-testid": "steps-solved" });
     this.list = el("ul", { class: "steps-conditions", "data-testid": "steps-conditions" });
     this.allowed = code();
     const body = el("div", { class: "steps-body" }, this.list, el("p", { class: "muted" }, worded("span", "challenge.allowed"), " ", this.allowed));
-    this.root = panel("challenge", [this.badge, action("challenge.save", () => save(this.run), { class: "small" })], body).root;
+    this.root = panel("challenge", [this.badge, action("challenge.save", async () => (await runDraft()) && this.run.challenge && save(this.run), { class: "small" })], body).root;
     this.root.classList.add("steps-challenge");
   }
 

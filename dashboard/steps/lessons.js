@@ -36,15 +36,22 @@ const switchesFor = (rules, removeRule) => rules.filter(({ lesson }) => lesson).
 
 /** The lesson's title and purpose, and the switch of its own rule. */
 export class Lessons {
+  /** The last run of each challenge, so that a look at a lesson loses no moves. */
+  attempts = new Map();
+
   constructor({ lessons, challenges, rules, intro }, { open, removeRule }) {
+    const resume = (scenario) => {
+      const attempt = this.attempts.get(scenario.challenge);
+      return attempt ? open(attempt.scenario, () => attempt.steps.length - 1) : open(scenario);
+    };
     this.intro = intro;
     this.groups = Object.entries({ lessons, challenges }).map(([key, entries]) => ({ key, entries, root: el("optgroup", {}, ...entries.map(({ name }) => el("option", { value: name }))) }));
     this.own = el("option", { value: "", disabled: true });
     this.select = el("select", labelled("lesson"), ...this.groups.map(({ root }) => root), this.own);
     const scenarios = [...lessons.map(({ name }) => ({ lesson: name })), ...challenges.map(({ name }) => ({ challenge: name }))];
-    this.select.addEventListener("change", () => open(scenarios[this.select.selectedIndex]));
-    this.next = button({ class: "small" }, () => open(this.following));
-    const toChallenges = action("challenges", () => open(scenarios[lessons.length]), { class: "small" });
+    this.select.addEventListener("change", () => resume(scenarios[this.select.selectedIndex]));
+    this.next = button({ class: "small" }, () => resume(this.following));
+    const toChallenges = action("challenges", () => resume(scenarios[lessons.length]), { class: "small" });
     this.scenarios = scenarios;
     this.about = el("p", { "data-testid": "steps-about" });
     this.switches = switchesFor(rules, removeRule);
@@ -62,6 +69,7 @@ export class Lessons {
 
   /** `run` is null if the address names nothing that can run. */
   show(run) {
+    if (run?.challenge) this.attempts.set(run.challenge.name, run);
     const name = run?.scenario.lesson ?? run?.scenario.challenge ?? "";
     for (const { key, entries, root } of this.groups) {
       root.label = word(key);

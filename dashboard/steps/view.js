@@ -36,7 +36,7 @@ class Stepper {
     this.editor = new Editor(catalog, this);
     this.diagram = new Diagram(this);
     const [lessons, rules, moves] = [new Lessons(catalog, this), new Rules(catalog, this), new Moves(catalog, this)];
-    const columns = [[this.player, this.diagram, new Narration(catalog)], [new Challenge(), new Records(), new Responses(this), moves]];
+    const columns = [[this.player, this.diagram, new Narration(catalog)], [new Challenge(this), new Records(), new Responses(this), moves]];
     this.stagePanels = columns.flat();
     this.otherPanels = [lessons, rules, this.editor];
     this.stage = el("div", { class: "steps-stage" }, ...columns.map((panels) => el("div", {}, ...panels.map((panel) => panel.root))));
@@ -137,10 +137,14 @@ class Stepper {
   runText = async (script) => {
     // A challenge names its own rules.
     const without = /^\s*challenge\s/im.test(script) ? null : this.run?.scenario.without;
-    const isOpen = await this.open({ script, without }, lastStep);
-    if (isOpen && !this.run.stopped) this.revealStage();
+    const hasRun = (await this.open({ script, without }, lastStep)) && !this.run.stopped;
+    if (hasRun) this.revealStage();
     else this.editor.selectError();
+    return hasRun;
   };
+
+  /** Runs any edits in the editor. Resolves to false if they have an error. */
+  runDraft = async () => !this.editor.hasDraft || this.runText(this.editor.text.value);
 
   /** Scrolls up from the panels below the stage. The focus follows, so that it stays visible and the keys step. */
   revealStage() {

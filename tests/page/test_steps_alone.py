@@ -91,6 +91,21 @@ def test_a_challenge_is_solved_shared_saved_and_graded(page: Page, address: str,
     assert not serious_faults(page)
 
 
+def test_typed_moves_are_saved_and_survive_a_look_at_a_lesson(page: Page, address: str) -> None:
+    page.goto(f"{address}?challenge=three-copies")
+    expect_step(page, 1)
+    editor = page.get_by_role("textbox", name="Script")
+    editor.fill(f"{editor.input_value()}\ntimeout ann\nrun")
+    with page.expect_download() as download:
+        button(page, "Save my solution").click()
+    assert download.value.path().read_text(encoding="utf-8").endswith("timeout ann\nrun\n")
+    field(page, "Lesson").select_option("quorum")
+    expect_step(page, 0)
+    field(page, "Lesson").select_option("three-copies")
+    expect(part(page, "solved")).to_be_visible()
+    expect(part(page, "solved")).to_have_text("solved")
+
+
 def test_a_teachers_challenge_travels_in_the_link(page: Page, address: str) -> None:
     page.goto(f"{address}?lesson=quorum&without=majority")
     expect_step(page, 0)

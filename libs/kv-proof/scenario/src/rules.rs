@@ -258,8 +258,8 @@ pub(crate) static ROUNDS: Rule = Rule {
     name: "rounds",
     title: Text::new("Count only the current round", "Contare solo il round in corso"),
     why: Text::new(
-        "A late reply belongs to an earlier request, and says nothing about the current one.",
-        "Una risposta tardiva riguarda una richiesta precedente e non dice nulla su quella in corso.",
+        "A late reply belongs to an earlier round, and says nothing about the current one.",
+        "Una risposta tardiva riguarda un round precedente e non dice nulla su quello in corso.",
     ),
     file: "libs/kv/register/src/paxos/proposer/operation.rs",
     function: "is_current_round",

@@ -47,8 +47,8 @@ fn linearizable(entries: &[Entry], operations: &[Operation]) -> Text {
         return text;
     };
     let overlap = text!(
-        "{second} began before {first} returned, so they may take effect in either order.",
-        "{second} è iniziata prima della risposta a {first}, quindi possono avere effetto in qualunque ordine."
+        "{second} began before {first} returned, so their timing alone does not fix their order.",
+        "{second} è iniziata prima della risposta a {first}, quindi i tempi da soli non ne fissano l’ordine."
     );
     text.join(" ", &overlap)
 }
@@ -73,8 +73,8 @@ fn wrong_response(violation: &Violation, operations: &[Operation]) -> Option<Ver
     let index = returned_at(operations, returned)?;
     let (request, response) = (quoted(&operations[index]), operations[index].response.as_ref()?);
     let mut text = text!(
-        "Not linearizable: no order of the requests explains why {request}, begun at step {called}, returns “{response}” at step {returned}.",
-        "Non linearizzabile: nessun ordine delle richieste spiega perché {request}, iniziata al passo {called}, restituisca “{response}” al passo {returned}."
+        "Not linearizable: no order of the requests explains why {request}, first sent at step {called}, returns “{response}” at step {returned}.",
+        "Non linearizzabile: nessun ordine delle richieste spiega perché {request}, inviata per la prima volta al passo {called}, restituisca “{response}” al passo {returned}."
     );
     let responses = violation.history.iter().map(|entry| entry.returned);
     if let Some(step) = responses.filter(|step| *step < returned).max() {

@@ -77,16 +77,25 @@ fn grade_file<'a>(path: &Path, challenges: &'a [Challenge]) -> anyhow::Result<(&
         path.symlink_metadata()?.is_file(),
         "expected a regular file or a readable folder"
     );
+    ensure!(
+        !path
+            .extension()
+            .is_some_and(|ending| ending.eq_ignore_ascii_case("zip")),
+        "expected a script, found a ZIP archive; unpack it"
+    );
     let script = files::read(File::open(path)?)?;
     ensure!(!script.trim().is_empty(), "the file is empty");
-    ensure!(
-        !script.trim_start().starts_with("http"),
-        "expected a script, found a link; open it and press “Save my solution”"
-    );
-    let challenge = if let Some(name) = Challenge::named_in(&script)? {
+    let name = Challenge::named_in(&script).with_context(|| {
+        if script.contains("://") {
+            "expected a script, found a link; open it and press “Save my solution”"
+        } else {
+            "expected a script in plain text, with # before any remark"
+        }
+    })?;
+    let challenge = if let Some(name) = name {
         let named = challenges.iter().find(|challenge| challenge.name == name);
         named
-            .with_context(|| format!("the challenge {name} is not among those being graded; --challenge names them"))?
+            .with_context(|| format!("the challenge {name} is not among those being graded; add it with --challenge"))?
     } else if let [only] = challenges {
         only
     } else {

@@ -118,7 +118,7 @@ fn claims(lesson: &str, has_rule: bool) -> Vec<Claim> {
             ("before it is restored", "damaged 1 1>n1", ""),
             ("replace a damaged record", "1 1 1>n1", ""),
         ], &[
-            ("writes a tombstone", "tombstone 1 tombstone>n2", "bob none"),
+            ("as a tombstone", "tombstone 1 tombstone>n2", "bob none"),
             ("overwrites that copy", "tombstone tombstone tombstone>n2", ""),
             ("lost on every node", "tombstone tombstone tombstone>n2", ""),
         ]),
