@@ -30,13 +30,17 @@ def consul(address: str, token: str, line: str, body: object = None) -> tuple[in
 
 def check_serves(checks: Checks, when: str, addresses: list[str], tokens: Tokens) -> None:
     value = str(uuid.uuid4())
-    is_written = wait_for(lambda: consul(addresses[0], tokens.writer, f"PUT kv/{KEY}", value) == (200, True), TIMEOUT_SEC)
+    is_written = wait_for(
+        lambda: consul(addresses[0], tokens.writer, f"PUT kv/{KEY}", value) == (200, True), TIMEOUT_SEC
+    )
 
     def read_all() -> list[tuple[int, object]]:
         return [consul(address, tokens.reader, f"GET kv/{KEY}?raw") for address in addresses]
 
     is_read = wait_for(lambda: read_all() == [(200, value)] * len(addresses), TIMEOUT_SEC)
-    checks.check(f"{when}: a write at Consul's port is read at {len(addresses)} kvfronts", is_written and is_read, read_all())
+    checks.check(
+        f"{when}: a write at Consul's port is read at {len(addresses)} kvfronts", is_written and is_read, read_all()
+    )
 
 
 def check_rights(checks: Checks, address: str, tokens: Tokens) -> None:

@@ -51,7 +51,13 @@ def test_a_read_only_token_changes_nothing(secure: Cluster) -> None:
     assert app.put("app/read", b"kept")
     for path in ("kv/app/read?index=1&wait=1ms", "kv/app/?recurse", "kv/app/?keys", "agent/self"):
         assert reader.call(f"GET /v1/{path}").status == 200, path
-    for line in ("PUT kv/app/read", "DELETE kv/app/read", "DELETE kv/app/?recurse", "PUT session/create", "GET kv/?keys"):
+    for line in (
+        "PUT kv/app/read",
+        "DELETE kv/app/read",
+        "DELETE kv/app/?recurse",
+        "PUT session/create",
+        "GET kv/?keys",
+    ):
         assert reader.call(line.replace(" ", " /v1/")).status == 403, line
     for verb, status in {"get": 200, "get-tree": 200, "set": 403, "cas": 403, "delete": 403, "delete-cas": 403}.items():
         assert reader.call("PUT /v1/txn", [{"KV": {"Verb": verb, "Key": "app/read"}}]).status == status, verb

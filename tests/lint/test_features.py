@@ -20,4 +20,6 @@ def features(*selection: str) -> dict[str, set[str]]:
 def test_dronedispatch_and_the_workspace_enable_the_same_features() -> None:
     alone, together = features(), features("--workspace")
     assert alone
-    assert alone == {crate: together[crate] for crate in alone}, "enable the missing features in dronedispatch/Cargo.toml"
+    assert alone == {crate: together[crate] for crate in alone}, (
+        "enable the missing features in dronedispatch/Cargo.toml"
+    )

@@ -24,7 +24,11 @@ def versions(root: Path) -> dict[str, str]:
         "deploy/kubernetes/kustomization.yaml": lambda text: yaml.safe_load(text)["images"][0]["newTag"],
         "docs/*openapi.json": lambda text: json.loads(text)["info"]["version"],
     }
-    return {str(file.relative_to(root)): read(file.read_text()) for pattern, read in readers.items() for file in root.glob(pattern)}
+    return {
+        str(file.relative_to(root)): read(file.read_text())
+        for pattern, read in readers.items()
+        for file in root.glob(pattern)
+    }
 
 
 def test_all_files_state_one_version() -> None:
@@ -40,7 +44,9 @@ def test_every_crate_inherits_it_and_every_program_prints_it() -> None:
             assert re.search(r"#\[command\([^)]*\bversion[,)]", sources), f"{crate} has no --version"
 
 
-@pytest.mark.parametrize(("argument", "is_valid"), [("10.0.23", True), ("v1.2.3", False), ("1.2", False), ("1.02.3", False), ("", False)])
+@pytest.mark.parametrize(
+    ("argument", "is_valid"), [("10.0.23", True), ("v1.2.3", False), ("1.2", False), ("1.02.3", False), ("", False)]
+)
 def test_one_command_sets_it(tmp_path: Path, argument: str, is_valid: bool) -> None:
     before = versions(ROOT)
     for file in [*before, "scripts/version"]:
@@ -50,7 +56,9 @@ def test_one_command_sets_it(tmp_path: Path, argument: str, is_valid: bool) -> N
     (tmp_path / "cargo").symlink_to("/usr/bin/true")
     path = {"PATH": f"{tmp_path}:{os.environ['PATH']}"}
     result = subprocess.run([tmp_path / "scripts/version", argument], env=path, timeout=60, check=False)
-    assert (result.returncode, versions(tmp_path)) == ((0, dict.fromkeys(before, argument)) if is_valid else (2, before))
+    assert (result.returncode, versions(tmp_path)) == (
+        (0, dict.fromkeys(before, argument)) if is_valid else (2, before)
+    )
 
 
 def test_nothing_is_published_before_the_tests_pass() -> None:

@@ -1,6 +1,6 @@
 """Programs that compiled against the last release still compile, as far as cargo-semver-checks can tell.
 
-Left alone, that tool builds each crate with all its dependencies separately. Here, one build for each side describes all crates.
+That tool would build each crate separately. Here, one build for each side describes all crates.
 """
 
 import json
@@ -15,9 +15,16 @@ import pytest
 ROOT = Path(__file__).parents[2]
 WORK = ROOT / "target/semver"
 TIMEOUT_SEC = 3 * 3600
-JSON_FLAGS = "-Z unstable-options --output-format=json --document-private-items --document-hidden-items --cap-lints=allow"
+JSON_FLAGS = (
+    "-Z unstable-options --output-format=json --document-private-items --document-hidden-items --cap-lints=allow"
+)
 # Rustdoc's JSON is unstable. No C code of this build ever runs.
-ENVIRONMENT = os.environ | {"RUSTC_BOOTSTRAP": "1", "RUSTDOCFLAGS": JSON_FLAGS, "RUSTC_WORKSPACE_WRAPPER": "", "CFLAGS": "-O0"}
+ENVIRONMENT = os.environ | {
+    "RUSTC_BOOTSTRAP": "1",
+    "RUSTDOCFLAGS": JSON_FLAGS,
+    "RUSTC_WORKSPACE_WRAPPER": "",
+    "CFLAGS": "-O0",
+}
 # A release may add mutants, and arguments of benchmarks.
 ALLOWED = re.compile(
     r"\S+ enum_variant_added: variant (Shell)?Mutant:\w+"
@@ -43,7 +50,11 @@ def check_out_release() -> Path:
 def libraries(workspace: Path) -> dict[str, str]:
     """The version of each package that has a library."""
     packages = json.loads(run("cargo", "metadata", "--no-deps", "--format-version=1", folder=workspace))["packages"]
-    return {package["name"]: package["version"] for package in packages if any("lib" in target["kind"] for target in package["targets"])}
+    return {
+        package["name"]: package["version"]
+        for package in packages
+        if any("lib" in target["kind"] for target in package["targets"])
+    }
 
 
 RELEASE = check_out_release()
@@ -56,7 +67,18 @@ def describe(workspace: Path, crates: list[str], output: Path) -> Path:
     packages = [f"--package={crate}@{versions[crate]}" for crate in crates if crate in versions]
     for folder in (WORK / "doc", output):
         shutil.rmtree(folder, ignore_errors=True)
-    run("cargo", "doc", "--locked", "--lib", "--no-deps", "--all-features", "--target-dir", WORK, *packages, folder=workspace)
+    run(
+        "cargo",
+        "doc",
+        "--locked",
+        "--lib",
+        "--no-deps",
+        "--all-features",
+        "--target-dir",
+        WORK,
+        *packages,
+        folder=workspace,
+    )
     return (WORK / "doc").rename(output)
 
 
@@ -75,7 +97,9 @@ def breaks(crate: str, old: Path, new: Path) -> list[str]:
     unhide(before)
     unhide(after)
     flags = ["--release-type=minor", "--color=never", f"--baseline-rustdoc={before}", f"--current-rustdoc={after}"]
-    result = subprocess.run(["cargo", "semver-checks", *flags], capture_output=True, text=True, timeout=TIMEOUT_SEC, check=False)
+    result = subprocess.run(
+        ["cargo", "semver-checks", *flags], capture_output=True, text=True, timeout=TIMEOUT_SEC, check=False
+    )
     failures = re.findall(r"(?s)--- failure (\w+):.*?Failed in:\n(.*?)(?:\n\n|$)", result.stdout)
     assert bool(failures) == (result.returncode != 0), result.stdout + result.stderr
     lines = {f"{crate} {lint}: {item.strip()}" for lint, items in failures for item in items.splitlines()}
@@ -85,7 +109,9 @@ def breaks(crate: str, old: Path, new: Path) -> list[str]:
 @pytest.fixture(scope="module")
 def descriptions(request: pytest.FixtureRequest) -> tuple[Path, Path]:
     # With equal versions, cargo would also take one side's build for the other's.
-    assert run("scripts/version") not in RELEASED.values(), "this version is released; set the next one with scripts/version"
+    assert run("scripts/version") not in RELEASED.values(), (
+        "this version is released; set the next one with scripts/version"
+    )
     crates = [crate for crate in RELEASED if any(test.name.endswith(f"[{crate}]") for test in request.session.items)]
     return describe(RELEASE, crates, WORK / "old"), describe(ROOT, crates, WORK / "new")
 
