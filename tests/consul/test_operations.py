@@ -183,3 +183,14 @@ def test_a_restore_keeps_keys_and_ends_sessions(cluster: Cluster, processes: Pro
     assert (new.value("released"), new.value("deleted")) == (b"held", None)
     assert new.pair("released")["ModifyIndex"] > old.pair("released")["ModifyIndex"]
     assert new.put(f"released?acquire={new.create_session()}")
+
+
+def test_an_emptied_prefix_does_not_replace_its_backup(cluster: Cluster, processes: Processes) -> None:
+    consul = cluster.first.consul
+    backup = f"backup emptied.jsonl --prefix consul:kv/emptied/ --url http://{cluster.first.native.address}"
+    assert consul.put("emptied/a", b"1")
+    dronedispatch(processes, backup)
+    saved = (processes.folder / "emptied.jsonl").read_bytes()
+    assert consul.call("DELETE /v1/kv/emptied/a").json()
+    assert "no key has" in processes.start([PROGRAM.resolve(), *backup.split()], {}).finish(1)
+    assert (processes.folder / "emptied.jsonl").read_bytes() == saved

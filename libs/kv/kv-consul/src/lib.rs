@@ -27,7 +27,7 @@ mod tests;
 
 pub use self::adapter::{Adapter, Options};
 pub use self::api::serve;
-pub use self::model::record::with_ended_holder;
+pub use self::model::record::{is_delete_marker, with_ended_holder};
 pub use self::model::{KEY_PREFIX, SESSION_PREFIX};
 pub use self::store::{Observer, Page, Store, StoreError, Swap, Version, Versioned};
 

@@ -38,6 +38,8 @@ pub(super) const MARKER_LIFETIME: Duration = Duration::from_secs(30);
 const DELETE_TREE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The keys or sessions that one operation works on at a time.
 pub(crate) const PARALLEL_KEYS: usize = 32;
+/// The values that a recursive delete works on at a time. Each delete reads its value, and many large reads would time out together.
+const PARALLEL_DELETE_BYTES: usize = 1 << 20;
 /// The lists that are in memory at a time.
 const PARALLEL_LISTS: usize = 4;
 
@@ -157,6 +159,8 @@ impl Keys {
     /// Deletes the keys with a prefix one by one.
     pub(crate) async fn delete_tree(&self, prefix: &Key) -> Result<()> {
         let partial = |reason: String| {
+            // That holds only for the key that failed.
+            let reason = reason.replace("; nothing was changed", "");
             StoreError::Unknown(format!(
                 "the delete is incomplete, and can be repeated; it stopped at the next key: {reason}"
             ))
@@ -176,6 +180,8 @@ impl Keys {
 
     async fn delete_page(&self, prefix: &Key, after: Option<String>) -> Result<Option<String>> {
         let (page, mut keys) = (self.store.scan(prefix.stored(), after).await?, Vec::new());
+        let largest = page.items.iter().map(|(_, found)| found.json.len()).fold(1, usize::max);
+        let parallel = (PARALLEL_DELETE_BYTES / largest).clamp(1, PARALLEL_KEYS);
         for (key, found) in page.items {
             keys.extend(
                 decode::<Record>(&key, &found.json)?
@@ -186,7 +192,7 @@ impl Keys {
         let delete = |key| async move { self.write(&key, &Write::Delete, &Scope::All).await.map(drop) };
         stream::iter(keys)
             .map(Ok)
-            .try_for_each_concurrent(PARALLEL_KEYS, delete)
+            .try_for_each_concurrent(parallel, delete)
             .await?;
         Ok(page.next)
     }

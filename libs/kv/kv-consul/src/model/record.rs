@@ -137,6 +137,12 @@ pub fn with_ended_holder(key: &str, json: &str) -> Option<String> {
     Some(encode(&record))
 }
 
+/// Whether a key of the store only marks that a Consul key was deleted a moment ago.
+#[must_use]
+pub fn is_delete_marker(key: &str, json: &str) -> bool {
+    key.starts_with(KEY_PREFIX) && decode::<Record>(key, json).is_ok_and(|record| record.entry.is_none())
+}
+
 /// A key in a response.
 #[derive(Default, Serialize)]
 #[serde(rename_all = "PascalCase")]

@@ -196,7 +196,9 @@ impl Saving<'_> {
                 .retain(|item| scope.contains(&item.key) && !(removes_orders && item.key == BACKUP_RUNNING));
             page.items.iter().for_each(|item| city.add(item));
             self.output.write(&self.encoder.keys(&page.items)?).await?;
-            self.progress.add(page.items.len(), 0);
+            // A prefix that has only markers is empty, and must not replace the last good backup.
+            let is_key = |item: &&ExportItem| !kv_consul::is_delete_marker(&item.key, item.value.get());
+            self.progress.add(page.items.iter().filter(is_key).count(), 0);
             next = page.next;
         }
         city.check(kv).await.context("no backup was written")

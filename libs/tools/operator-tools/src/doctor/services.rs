@@ -373,10 +373,10 @@ impl Probes {
                 format!("it waits for {}: fix that first", down.join(" and ")),
             );
         }
-        let start = if is_stopped {
-            format!("start it (`docker compose start {}`); ", service.name)
-        } else {
-            String::new()
+        let start = match (is_stopped, self.is_in_compose || !self.containers.is_empty()) {
+            (true, true) => format!("start it (`docker compose start {}`); ", service.name),
+            (true, false) => "start it; ".to_owned(),
+            (false, _) => String::new(),
         };
         Finding::ill(service.name, found, format!("{start}{}", service.advice))
     }
