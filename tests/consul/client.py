@@ -15,7 +15,7 @@ HOST = "127.0.0.1"
 # Ends a test that would hang. It judges no speed.
 TIMEOUT_SEC = 120
 POLL_SEC = 0.05
-MISSED_QUORUM = re.compile(rb"\d of 3 replicas .*nothing was changed")
+MISSED_QUORUM = re.compile(rb"\d of 3 replicas .*nothing was changed|can be repeated.*\d of 3 replicas")
 
 T = TypeVar("T")
 
@@ -76,7 +76,7 @@ class Client:
         return connection
 
     def call(self, line: str, body: object = b"") -> Response:
-        """Retries only if an overloaded machine missed the KV's deadline, and the request had no effect."""
+        """Retries only if an overloaded machine missed the KV's deadline, and repeating the request is harmless."""
 
         def attempt() -> Response | None:
             response = Response.read(self.send(line, body))
