@@ -38,26 +38,30 @@ async fn cluster(folder: &Path) -> String {
     url
 }
 
-/// Measures with `flags`, and repeats until there are no failures. The cluster needs a moment at first, and a machine
-/// may pause for a whole window, which is not a fault of the benchmark.
-async fn bench(url: &str, flags: &[&str]) -> Report {
-    let windows = [
-        "bench",
-        "--url",
-        url,
-        "--rounds",
-        "1",
-        "--seconds",
-        "0.2",
-        "--warm-up-sec",
-        "0.05",
-    ];
-    let Cli { args } = Cli::try_parse_from(windows.iter().chain(flags)).unwrap();
-    let deadline = Instant::now() + Duration::from_secs(60);
+/// Measures with `flags`, and repeats with longer windows until there are no failures. The cluster needs a moment at
+/// first, and on a busy machine one operation can outlast a window. Also returns the window's length in fifths of a second.
+async fn bench(url: &str, flags: &[&str]) -> (Report, u32) {
+    let (deadline, mut fifths) = (Instant::now() + Duration::from_secs(120), 1);
     loop {
+        let seconds = (f64::from(fifths) / 5.0).to_string();
+        let windows = [
+            "bench",
+            "--url",
+            url,
+            "--rounds",
+            "1",
+            "--seconds",
+            &seconds,
+            "--warm-up-sec",
+            "0.05",
+        ];
+        let Cli { args } = Cli::try_parse_from(windows.iter().chain(flags)).unwrap();
         let trouble = match kv_bench::run(&args, &|_| {}).await {
-            Ok(report) if is_well(&report) => return report,
-            Ok(report) => report.table(),
+            Ok(report) if is_well(&report) => return (report, fifths),
+            Ok(report) => {
+                fifths *= 2;
+                report.table()
+            }
             Err(error) => format!("{error:#}"),
         };
         assert!(Instant::now() < deadline, "{trouble}");
@@ -78,7 +82,7 @@ async fn every_kind_of_work_succeeds() {
     let folder = tempfile::tempdir().unwrap();
     let url = cluster(folder.path()).await;
 
-    let closed = bench(&url, &["--clients", "3"]).await;
+    let (closed, _) = bench(&url, &["--clients", "3"]).await;
     let works: Vec<_> = closed.series.iter().map(|series| series.scenario.work).collect();
     assert_eq!(works, Work::ALL);
     for round in closed.series.iter().map(|series| &series.rounds[0]) {
@@ -99,10 +103,12 @@ async fn every_kind_of_work_succeeds() {
         "--json",
         json.to_str().unwrap(),
     ];
-    let open = bench(&url, &flags).await;
+    let (open, fifths) = bench(&url, &flags).await;
     // A slow machine may not complete everything that is due, but it must not do more.
     assert!(
-        open.series.iter().all(|series| series.rounds[0].ops <= 14),
+        open.series
+            .iter()
+            .all(|series| series.rounds[0].ops <= 10 * u64::from(fifths) + 4),
         "{}",
         open.table()
     );
