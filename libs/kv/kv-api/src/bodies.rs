@@ -18,7 +18,7 @@ pub struct Version(pub String);
 
 impl From<Ballot> for Version {
     fn from(ballot: Ballot) -> Self {
-        Self(ballot.to_text().map(char::from).iter().collect())
+        Self(ballot.to_string())
     }
 }
 

@@ -19,7 +19,7 @@ const SHOWN_CHARS: usize = 100;
 /// The `ETag` of a version.
 #[must_use]
 pub fn etag(version: &Version) -> Option<HeaderValue> {
-    HeaderValue::try_from(format!("\"{}\"", version.0)).ok()
+    HeaderValue::try_from(["\"", &version.0, "\""].concat()).ok()
 }
 
 /// The 412 for a key that has the `current` version, or is absent.

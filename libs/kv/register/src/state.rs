@@ -40,19 +40,26 @@ impl Key {
     /// The register of a user's key.
     #[must_use]
     pub fn data(name: &str) -> Self {
-        Self(format!("{}{name}", Self::DATA).into())
+        Self::in_namespace(Self::DATA, name)
     }
 
     /// The register of a lock.
     #[must_use]
     pub fn lock(name: &str) -> Self {
-        Self(format!("{}{name}", Self::LOCK).into())
+        Self::in_namespace(Self::LOCK, name)
     }
 
     /// A register of the ring itself. It belongs to one [document](crate::reconfiguration::Document), and to no partition.
     #[must_use]
     pub fn ring(name: &str) -> Self {
-        Self(format!("{}{name}", Self::RING).into())
+        Self::in_namespace(Self::RING, name)
+    }
+
+    fn in_namespace(letter: char, name: &str) -> Self {
+        let mut text = String::with_capacity(1 + name.len());
+        text.push(letter);
+        text.push_str(name);
+        Self(text.into())
     }
 
     /// A key from its text form; `None` when the namespace is unknown.
@@ -223,9 +230,8 @@ const COMPACT: u8 = 0xFF;
 const BALLOT_BYTES: usize = 16;
 /// Bytes of a request id.
 const REQUEST_BYTES: usize = 8;
-/// A change's time is encoded as the difference from the previous change, shifted left by this. The low bit says whether the incarnation
-/// differs.
-const OTHER_INCARNATION_BITS: u32 = 1;
+/// The bits of a time step that share the first byte of its varint with the flag for another incarnation.
+const FIRST_STEP_BITS: u32 = 6;
 
 /// The compact form: a mark, `since`, and for each change the time since the ballot before (a varint, with a bit that says whether its
 /// incarnation is another one, which then follows) and the request's id. Changes that follow each other closely, as those of a busy key
@@ -243,8 +249,11 @@ impl Lineage {
         let mut before = self.since;
         for (ballot, request) in &self.changes {
             let other = ballot.incarnation != before.incarnation;
-            let passed = u128::from(ballot.time.to_bits().wrapping_sub(before.time.to_bits()));
-            push_varint(&mut bytes, passed << OTHER_INCARNATION_BITS | u128::from(other));
+            push_step(
+                &mut bytes,
+                ballot.time.to_bits().wrapping_sub(before.time.to_bits()),
+                other,
+            );
             if other {
                 bytes.extend(ballot.incarnation.to_be_bytes());
             }
@@ -270,12 +279,11 @@ impl Lineage {
         let mut changes = Vec::with_capacity(rest.len() / REQUEST_BYTES);
         let mut before = since;
         while !rest.is_empty() {
-            let passed = take_varint(&mut rest)?;
+            let (passed, other) = take_step(&mut rest)?;
             let mut incarnation = before.incarnation;
-            if passed & 1 == 1 {
+            if other {
                 incarnation = u64::from_be_bytes(take(&mut rest)?);
             }
-            let passed = u64::try_from(passed >> OTHER_INCARNATION_BITS).ok()?;
             let time = HlcTime::from_bits(before.time.to_bits().wrapping_add(passed));
             before = Ballot { time, incarnation };
             changes.push((before, RequestId(u64::from_be_bytes(take(&mut rest)?))));
@@ -324,26 +332,30 @@ impl<'de> Deserialize<'de> for Lineage {
     }
 }
 
-/// LEB128: seven bits a byte, the lowest first, all but the last marked.
-#[expect(clippy::cast_possible_truncation, reason = "seven bits are meant")]
-fn push_varint(bytes: &mut Vec<u8>, mut number: u128) {
-    while number >= 0x80 {
-        bytes.push(0x80 | (number & 0x7F) as u8);
-        number >>= 7;
+/// Writes the 65 bits of `step << 1 | flag` as LEB128: seven bits a byte, the lowest first, all but the last marked.
+fn push_step(bytes: &mut Vec<u8>, step: u64, flag: bool) {
+    let mut byte = ((step << 1) & 0x7F) as u8 | u8::from(flag);
+    let mut rest = step >> FIRST_STEP_BITS;
+    while rest != 0 {
+        bytes.push(0x80 | byte);
+        byte = (rest & 0x7F) as u8;
+        rest >>= 7;
     }
-    bytes.push(number as u8);
+    bytes.push(byte);
 }
 
-fn take_varint(bytes: &mut &[u8]) -> Option<u128> {
-    let mut number = 0;
-    for shift in (0..u128::BITS - 7).step_by(7) {
-        let [byte] = take(bytes)?;
-        number |= u128::from(byte & 0x7F) << shift;
-        if byte < 0x80 {
-            return Some(number);
-        }
+/// The inverse of [`push_step`]. Returns `None` if the bytes end early, or the step exceeds 64 bits.
+fn take_step(bytes: &mut &[u8]) -> Option<(u64, bool)> {
+    let [mut byte] = take(bytes)?;
+    let (mut step, flag) = (u64::from(byte & 0x7F) >> 1, byte & 1 == 1);
+    let mut shift = FIRST_STEP_BITS;
+    while byte >= 0x80 {
+        [byte] = take(bytes)?;
+        let bits = u64::from(byte & 0x7F);
+        step |= bits.checked_shl(shift).filter(|shifted| shifted >> shift == bits)?;
+        shift += 7;
     }
-    None
+    Some((step, flag))
 }
 
 fn take<const N: usize>(bytes: &mut &[u8]) -> Option<[u8; N]> {
@@ -465,6 +477,22 @@ mod tests {
             if let Some(lineage) = Lineage::from_bytes(&bytes) {
                 prop_assert_eq!(Lineage::from_bytes(&lineage.to_bytes()), Some(lineage));
             }
+        }
+    }
+
+    #[test]
+    fn a_time_step_and_its_flag_are_one_standard_varint() {
+        for step in (0..u64::BITS).flat_map(|bit| [(1 << bit) - 1, 1 << bit, u64::MAX << bit]) {
+            for flag in [false, true] {
+                let mut bytes = Vec::new();
+                push_step(&mut bytes, step, flag);
+                let number = u128::from(step) << 1 | u128::from(flag);
+                assert_eq!(bytes, postcard::to_stdvec(&number).unwrap());
+                assert_eq!(take_step(&mut &bytes[..]), Some((step, flag)));
+            }
+        }
+        for too_large in [1_u128 << 65, 1 << 70, u128::MAX] {
+            assert_eq!(take_step(&mut &postcard::to_stdvec(&too_large).unwrap()[..]), None);
         }
     }
 

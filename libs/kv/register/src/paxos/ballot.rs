@@ -3,7 +3,7 @@
 //! A [`Ballot`] is a hybrid logical clock reading (Kulkarni et al. 2014, "Logical Physical Clocks", §3) plus the *incarnation* of its
 //! coordinator: a random id per process start. It is both the last-write-wins timestamp and the Paxos ballot.
 
-use std::fmt::{self, Write as _};
+use std::fmt;
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
@@ -137,9 +137,7 @@ impl Ballot {
 /// `tttttttttttttttt-iiiiiiiiiiiiiiii`, both parts as 16 hexadecimal digits, so that text orders like ballots.
 impl fmt::Display for Ballot {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.to_text()
-            .iter()
-            .try_for_each(|byte| f.write_char(char::from(*byte)))
+        f.write_str(str::from_utf8(&self.to_text()).expect("the text is ASCII"))
     }
 }
 

@@ -8,7 +8,8 @@
 //! A cached state is used only for proposals, never for responses: it could be older than what another coordinator has committed since.
 //! Each entry is used once, so no ballot is proposed twice. Losing entries costs a round trip and nothing else.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
+use std::hash::{Hash, Hasher};
 
 use crate::paxos::ballot::Ballot;
 use crate::state::{Key, State};
@@ -59,20 +60,30 @@ impl Reservation {
 }
 
 /// An LRU cache. Using an entry removes it, so the order of insertion is also the order of use.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Memory {
     limits: MemoryLimits,
-    entries: BTreeMap<Key, (u64, Reservation)>,
+    /// Never iterated: its order is random, and a simulation must repeat.
+    entries: HashMap<Key, (u64, Reservation)>,
     /// The keys by sequence number, oldest first.
     order: BTreeMap<u64, Key>,
     bytes: usize,
+}
+
+impl Hash for Memory {
+    fn hash<H: Hasher>(&self, hasher: &mut H) {
+        (self.limits, self.order.len()).hash(hasher);
+        for key in self.order.values() {
+            (key, self.entries.get(key)).hash(hasher);
+        }
+    }
 }
 
 impl Memory {
     pub(super) fn new(limits: MemoryLimits) -> Self {
         Self {
             limits,
-            entries: BTreeMap::new(),
+            entries: HashMap::new(),
             order: BTreeMap::new(),
             bytes: 0,
         }
