@@ -1,5 +1,6 @@
 //! A queued transaction with its types erased, so that the engines are compiled once and not for each result type.
 
+use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
@@ -37,77 +38,88 @@ pub(crate) async fn block<T: Send + 'static>(
     tokio::task::spawn_blocking(run).await.ok()
 }
 
-/// The work of one transaction, and the channel to its caller.
-pub(crate) trait Call: Send {
-    /// Runs the work. Returns false if its changes must be undone.
-    fn run(&mut self, tx: &mut dyn Transaction) -> bool;
+/// The work of one transaction. It returns a boxed `Result` of its caller's types, as an `Err` if its changes must be undone.
+pub(crate) type Work = Box<dyn FnMut(&mut dyn Transaction) -> Result<Erased, Erased> + Send>;
+pub(crate) type Erased = Box<dyn Any + Send>;
+/// The result of the work, or the error of the database.
+pub(crate) type Outcome = Result<Erased, DbError>;
 
-    /// Discards the result of the last run.
-    fn discard(&mut self);
-
-    /// Sends the caller the result of the last run, or the error that prevented the commit.
-    fn end(self: Box<Self>, committed: Result<(), DbError>);
+/// Erases the types of `work`. [`typed`] restores them.
+pub(crate) fn erased<T: Send + 'static, E: Send + 'static>(
+    mut work: impl FnMut(&mut dyn Transaction) -> Result<T, E> + Send + 'static,
+) -> Work {
+    Box::new(move |tx| {
+        let result = Box::new(work(tx));
+        if result.is_ok() { Ok(result) } else { Err(result) }
+    })
 }
 
-struct Typed<W, T, E> {
-    work: W,
-    result: Option<Result<T, E>>,
+/// The result of work that was [`erased`] with the same types.
+pub(crate) fn typed<T: 'static, E: From<DbError> + 'static>(outcome: Outcome) -> Result<T, E> {
+    *outcome?.downcast().expect("a caller gets the result of its own work")
+}
+
+/// How the work ended when it last ran.
+enum LastRun {
+    None,
+    Succeeded(Erased),
+    Failed(Outcome),
+}
+
+/// The work of one transaction, and the channel to its caller.
+pub(crate) struct Call {
+    work: Work,
+    last_run: LastRun,
     /// Those of the last run.
     actions: Vec<CommitAction>,
-    caller: oneshot::Sender<Result<T, E>>,
+    caller: oneshot::Sender<Outcome>,
 }
 
-impl<W, T, E> Call for Typed<W, T, E>
-where
-    W: FnMut(&mut dyn Transaction) -> Result<T, E> + Send,
-    T: Send,
-    E: From<DbError> + Send,
-{
-    fn run(&mut self, tx: &mut dyn Transaction) -> bool {
-        // A panic fails this call and nothing else. Its message is already logged.
-        let panicked = |_| Err(DbError::Unexpected("the transaction panicked".to_owned()).into());
-        let result = catch_unwind(AssertUnwindSafe(|| (self.work)(tx))).unwrap_or_else(panicked);
+impl Call {
+    pub(crate) fn new(work: Work) -> (Self, oneshot::Receiver<Outcome>) {
+        let (caller, outcome) = oneshot::channel();
+        let call = Self {
+            work,
+            last_run: LastRun::None,
+            actions: Vec::new(),
+            caller,
+        };
+        (call, outcome)
+    }
+
+    /// Runs the work. Returns false if its changes must be undone.
+    pub(crate) fn run(&mut self, tx: &mut dyn Transaction) -> bool {
+        self.last_run = match catch_unwind(AssertUnwindSafe(|| (self.work)(tx))) {
+            Ok(Ok(result)) => LastRun::Succeeded(result),
+            Ok(Err(result)) => LastRun::Failed(Ok(result)),
+            // A panic fails this call and nothing else. Its message is already logged.
+            Err(_) => LastRun::Failed(Err(DbError::Unexpected("the transaction panicked".to_owned()))),
+        };
         // Taken even after a failure: the next call in the same SQLite commit must not inherit them.
         self.actions = tx.commit_actions().map(std::mem::take).unwrap_or_default();
-        self.result.insert(result).is_ok()
+        matches!(self.last_run, LastRun::Succeeded(_))
     }
 
-    fn discard(&mut self) {
-        self.result = None;
+    /// Discards the result of the last run.
+    pub(crate) fn discard(&mut self) {
+        self.last_run = LastRun::None;
     }
 
-    fn end(self: Box<Self>, committed: Result<(), DbError>) {
-        let result = match (self.result, committed) {
-            (Some(Err(error)), _) => Err(error),
-            (_, Err(error)) => Err(error.into()),
-            (Some(result), Ok(())) => {
+    /// Sends the caller the result of the last run, or the error that prevented the commit.
+    pub(crate) fn end(self, committed: Result<(), DbError>) {
+        let outcome = match (self.last_run, committed) {
+            (LastRun::Failed(outcome), _) => outcome,
+            (_, Err(error)) => Err(error),
+            (LastRun::Succeeded(result), Ok(())) => {
                 for action in self.actions {
                     // A panic is already logged, and the commit stands.
                     drop(catch_unwind(AssertUnwindSafe(action)));
                 }
-                result
+                Ok(result)
             }
-            (None, Ok(())) => Err(DbError::Unexpected("the work did not run".to_owned()).into()),
+            (LastRun::None, Ok(())) => Err(DbError::Unexpected("the work did not run".to_owned())),
         };
         // A caller that has given up needs no result.
-        let _ = self.caller.send(result);
+        let _ = self.caller.send(outcome);
     }
-}
-
-/// Wraps `work` in a [`Call`]. The receiver gets its result.
-pub(crate) fn call<T, E>(
-    work: impl FnMut(&mut dyn Transaction) -> Result<T, E> + Send + 'static,
-) -> (Box<dyn Call>, oneshot::Receiver<Result<T, E>>)
-where
-    T: Send + 'static,
-    E: From<DbError> + Send + 'static,
-{
-    let (caller, result) = oneshot::channel();
-    let call = Typed {
-        work,
-        result: None,
-        actions: Vec::new(),
-        caller,
-    };
-    (Box::new(call), result)
 }

@@ -4,10 +4,11 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use futures_util::future::BoxFuture;
 use rustls::ClientConfig;
 use tokio::sync::RwLock;
 
-use crate::call::{Access, Call, call};
+use crate::call::{Access, Call, Outcome, Work, erased, typed};
 use crate::error::DbError;
 use crate::migrations::Migrations;
 use crate::postgres::Postgres;
@@ -87,7 +88,7 @@ impl Database {
         T: Send + 'static,
         E: From<DbError> + Send + 'static,
     {
-        self.run(work, Access::Write).await
+        typed(self.run(erased(work), Access::Write).await)
     }
 
     /// Runs `work`, which only reads. It sees all rows as they were at one moment, and no writer waits for it.
@@ -102,7 +103,7 @@ impl Database {
         T: Send + 'static,
         E: From<DbError> + Send + 'static,
     {
-        self.run(work, Access::Read).await
+        typed(self.run(erased(work), Access::Read).await)
     }
 
     /// Like [`read`](Self::read), for work that takes long or has effects elsewhere, such as a backup. It runs once and has no
@@ -124,7 +125,7 @@ impl Database {
             tx.query("SELECT version FROM schema_version", &[])?;
             work.take().expect("a snapshot is never retried")(tx)
         };
-        self.run(once, Access::Snapshot).await
+        typed(self.run(erased(once), Access::Snapshot).await)
     }
 
     /// Like [`write`](Self::write), for the result of a call to another service: it waits while results are on [`Hold`](crate::Hold).
@@ -139,30 +140,23 @@ impl Database {
         T: Send + 'static,
         E: From<DbError> + Send + 'static,
     {
-        let _recording = self.results.read().await;
-        self.run(work, Access::Record).await
+        typed(self.run(erased(work), Access::Record).await)
     }
 
-    async fn run<T, E>(
-        &self,
-        work: impl FnMut(&mut dyn Transaction) -> Result<T, E> + Send + 'static,
-        access: Access,
-    ) -> Result<T, E>
-    where
-        T: Send + 'static,
-        E: From<DbError> + Send + 'static,
-    {
-        let (call, result) = call(work);
-        let _counted = UnderWay::begin();
-        self.start(call, access).await;
-        result.await.unwrap_or_else(|_| Err(DbError::closed().into()))
-    }
-
-    async fn start(&self, call: Box<dyn Call>, access: Access) {
-        match &self.engine {
-            Engine::Sqlite(sqlite) => sqlite.start(call, access).await,
-            Engine::Postgres(postgres) => postgres.start(call, access).await,
-        }
+    fn run(&self, work: Work, access: Access) -> BoxFuture<'_, Outcome> {
+        Box::pin(async move {
+            let _recording = match access {
+                Access::Record => Some(self.results.read().await),
+                _ => None,
+            };
+            let (call, outcome) = Call::new(work);
+            let _counted = UnderWay::begin();
+            match &self.engine {
+                Engine::Sqlite(sqlite) => sqlite.start(call, access).await,
+                Engine::Postgres(postgres) => postgres.start(call, access).await,
+            }
+            outcome.await.unwrap_or_else(|_| Err(DbError::closed()))
+        })
     }
 
     /// Overwrites what was deleted, so that it cannot be found in the files any more. It does nothing with PostgreSQL, whose

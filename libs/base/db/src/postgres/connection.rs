@@ -178,7 +178,7 @@ impl Connection {
     }
 
     /// Runs the call in one transaction.
-    pub(super) fn attempt(&mut self, call: &mut dyn Call, access: Access) -> Result<Attempt, DbError> {
+    pub(super) fn attempt(&mut self, call: &mut Call, access: Access) -> Result<Attempt, DbError> {
         let mut open = self.begin(access);
         if access == Access::Snapshot {
             open.lift_timeouts()?;

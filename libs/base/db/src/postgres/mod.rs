@@ -80,7 +80,7 @@ impl Postgres {
     }
 
     /// Runs a call on a thread of its own.
-    pub(super) async fn start(&self, mut call: Box<dyn Call>, access: Access) {
+    pub(super) async fn start(&self, mut call: Call, access: Access) {
         let places = match access {
             Access::Snapshot => &self.0.snapshot_places,
             Access::Read | Access::Write | Access::Record => &self.0.places,
@@ -136,18 +136,18 @@ impl ResultsLock {
 
 /// A call that another process holds back.
 struct Held {
-    call: Box<dyn Call>,
+    call: Call,
     /// The error of an earlier commit that may have taken effect.
     doubt: Option<DbError>,
 }
 
 impl Pool {
     /// Runs a call and ends it, unless it is held back.
-    fn run(&self, mut call: Box<dyn Call>, access: Access, mut doubt: Option<DbError>) -> Option<Held> {
+    fn run(&self, mut call: Call, access: Access, mut doubt: Option<DbError>) -> Option<Held> {
         let begun = Instant::now();
         let failure = loop {
             call.discard();
-            let error = match self.attempt(call.as_mut(), access) {
+            let error = match self.attempt(&mut call, access) {
                 Ok(Attempt::Committed) => {
                     call.end(Ok(()));
                     return None;
@@ -177,7 +177,7 @@ impl Pool {
     }
 
     /// Runs the call in one transaction.
-    fn attempt(&self, call: &mut dyn Call, access: Access) -> Result<Attempt, DbError> {
+    fn attempt(&self, call: &mut Call, access: Access) -> Result<Attempt, DbError> {
         if access == Access::Snapshot {
             return self.connector.connect(access)?.attempt(call, access);
         }

@@ -19,7 +19,7 @@ use rusqlite::{Connection, ErrorCode, OpenFlags};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
 use self::statements::{Open, db_error};
-use crate::call::{Access, Call, SNAPSHOTS, block, call};
+use crate::call::{Access, Call, SNAPSHOTS, block, erased};
 use crate::error::DbError;
 use crate::migrations::{MigrationError, Migrations};
 
@@ -74,7 +74,7 @@ pub(super) enum OpenError {
 /// An open file. Clones share it.
 #[derive(Debug, Clone)]
 pub(super) struct Sqlite {
-    writer: mpsc::Sender<Box<dyn Call>>,
+    writer: mpsc::Sender<Call>,
     /// The writer empties the log after its next commit.
     empties_log: Arc<AtomicBool>,
     close_request: Arc<CloseRequest>,
@@ -171,17 +171,17 @@ impl Sqlite {
         let (report, closed) = oneshot::channel();
         let (request, mut report) = (Arc::clone(&self.close_request), Some(report));
         // The request passes through the queue, so that it comes after the writes that wait there.
-        let (ask, asked) = call(move |_| {
+        let (call, outcome) = Call::new(erased(move |_| {
             *request.lock().unwrap_or_else(PoisonError::into_inner) = report.take();
             Ok::<(), DbError>(())
-        });
-        self.start(ask, Access::Write).await;
-        asked.await.map_err(|_| DbError::closed())??;
+        }));
+        self.start(call, Access::Write).await;
+        outcome.await.map_err(|_| DbError::closed())??;
         closed.await.map_err(|_| DbError::closed())?
     }
 
     /// Queues a write for the writer thread, or runs a read on a read connection.
-    pub(super) async fn start(&self, call: Box<dyn Call>, access: Access) {
+    pub(super) async fn start(&self, call: Call, access: Access) {
         let places = match access {
             // If the writer has ended, the caller learns of it because the call is dropped.
             Access::Write | Access::Record => return drop(self.writer.send(call).await),
@@ -194,7 +194,7 @@ impl Sqlite {
 }
 
 impl Readers {
-    fn run(&self, mut call: Box<dyn Call>) {
+    fn run(&self, mut call: Call) {
         let idle = self.idle.read().unwrap_or_else(PoisonError::into_inner);
         if self.is_closed.load(Ordering::Relaxed) {
             return call.end(Err(DbError::closed()));
@@ -227,7 +227,7 @@ struct Writer {
 }
 
 impl Writer {
-    fn run(mut self, mut queue: mpsc::Receiver<Box<dyn Call>>) {
+    fn run(mut self, mut queue: mpsc::Receiver<Call>) {
         let mut calls = Vec::with_capacity(COMMIT_MAX);
         while queue.blocking_recv_many(&mut calls, COMMIT_MAX) > 0 {
             let committed = self.commit(&mut calls);
@@ -264,7 +264,7 @@ impl Writer {
     }
 
     /// Runs the calls and commits them together. An error fails all of them.
-    fn commit(&mut self, calls: &mut [Box<dyn Call>]) -> Result<(), DbError> {
+    fn commit(&mut self, calls: &mut [Call]) -> Result<(), DbError> {
         let connection = self.take_connection()?;
         let ran = run_together(&connection, calls);
         let is_committing = ran.is_ok();
@@ -326,7 +326,7 @@ impl Writer {
 }
 
 /// Begins a transaction and runs each call in a savepoint.
-fn run_together(connection: &Connection, calls: &mut [Box<dyn Call>]) -> Result<(), Failure> {
+fn run_together(connection: &Connection, calls: &mut [Call]) -> Result<(), Failure> {
     let execute = |sql: &str| connection.prepare_cached(sql)?.execute([]);
     execute("BEGIN IMMEDIATE")?;
     for call in calls {
