@@ -29,5 +29,5 @@ async fn rewrite(response: Response) -> Response {
             .get(RETRY_AFTER)
             .and_then(|wait| wait.to_str().ok()?.parse().ok()),
     };
-    (status, headers, axum::Json(body)).into_response()
+    (status, headers, super::Json(body)).into_response()
 }

@@ -6,7 +6,7 @@ use axum::body::Bytes;
 use axum::extract::{FromRequest, FromRequestParts, Request};
 use axum::response::{IntoResponse, Response};
 use futures_util::future::BoxFuture;
-use http::header::{ACCEPT_ENCODING, CONTENT_ENCODING};
+use http::header::{ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_TYPE};
 use http::request::Parts;
 use http::{HeaderMap, HeaderValue, StatusCode};
 use serde::Serialize;
@@ -14,7 +14,7 @@ use serde::de::DeserializeOwned;
 use text::TextError;
 
 use super::error::ApiError;
-use super::warnings::Warnings;
+use super::warnings::{Located, Warnings};
 
 /// A JSON object as the body, in any encoding that [`body_text`] reads. Malformed JSON gives 400, a wrong shape
 /// (including an array instead of an object) 422 with the path of the field, too many bytes 413, and a compressed body
@@ -126,7 +126,20 @@ pub fn body_text(packed: Packed, body: &[u8], unpacked_max_bytes: usize) -> Resu
 
 impl<T: Serialize> IntoResponse for Json<T> {
     fn into_response(self) -> Response {
-        axum::Json(self.0).into_response()
+        // axum's `Json` writes through `BytesMut`, which is slower, and compiles each type's serializer a second time.
+        json_response(serde_json::to_vec(&self.0))
+    }
+}
+
+fn json_response(body: serde_json::Result<Vec<u8>>) -> Response {
+    match body {
+        Ok(body) => {
+            let mut response = Response::new(body.into());
+            let json = const { HeaderValue::from_static("application/json") };
+            response.headers_mut().insert(CONTENT_TYPE, json);
+            response
+        }
+        Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response(),
     }
 }
 
@@ -148,23 +161,14 @@ fn expect_object(bytes: &[u8]) -> Result<(), ApiError> {
 
 fn parse_json<T: DeserializeOwned>(bytes: &[u8], warnings: &Warnings) -> Result<T, ApiError> {
     expect_object(bytes)?;
-    if let Ok(value) = warnings.parse("", bytes) {
-        return Ok(value);
-    }
-    // Parses again to find the path of the error. Doing so in every request would double the cost.
-    let mut reader = serde_json::Deserializer::from_slice(bytes);
-    let value = serde_path_to_error::deserialize(&mut reader).map_err(|error| rejection(bytes, error))?;
-    reader.end().map_err(|error| not_json(bytes, &error))?;
-    Ok(value)
+    warnings.parse("", bytes).map_err(|error| rejection(bytes, error))
 }
 
-fn rejection(bytes: &[u8], error: serde_path_to_error::Error<serde_json::Error>) -> ApiError {
-    let path = error.path().to_string();
-    let inner = error.into_inner();
-    match inner.classify() {
-        serde_json::error::Category::Data if path == "." => ApiError::invalid(inner.to_string()),
-        serde_json::error::Category::Data => ApiError::invalid(format!("{path}: {inner}")).with_field(path),
-        _ => not_json(bytes, &inner),
+fn rejection(bytes: &[u8], Located { path, error }: Located<serde_json::Error>) -> ApiError {
+    match error.classify() {
+        serde_json::error::Category::Data if path.is_empty() => ApiError::invalid(error.to_string()),
+        serde_json::error::Category::Data => ApiError::invalid(format!("{path}: {error}")).with_field(path),
+        _ => not_json(bytes, &error),
     }
 }
 

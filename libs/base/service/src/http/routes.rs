@@ -73,7 +73,7 @@ impl Server {
         let mut routes = routes.group(SERVICE_TAG, common);
         if self.guard.is_some() {
             let table = Arc::new(routes.table.rights());
-            routes = routes.get("/rights", Right::Admin, move || std::future::ready(axum::Json(table)));
+            routes = routes.get("/rights", Right::Admin, move || std::future::ready(super::Json(table)));
         }
         let checks = Arc::new(Checks {
             requests: self.requests,
@@ -195,7 +195,7 @@ pub fn with_measured_routes(
 
 /// What `/health` answers, unless a service has more to say.
 pub async fn health() -> Response {
-    axum::Json(Health::OK).into_response()
+    super::Json(Health::OK).into_response()
 }
 
 /// Runs `work` to its end even if the client disconnects, because a half-finished write is worse than an unread answer.

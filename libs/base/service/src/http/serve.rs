@@ -11,7 +11,7 @@ use futures_util::future::BoxFuture;
 use http::{Request, Response};
 use hyper::body::{Body, Incoming};
 use hyper::server::conn::http1;
-use hyper::service::Service;
+use hyper::service::{Service, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tls::{ClientCertificate, Tls};
 use tokio::net::{TcpListener, TcpStream};
@@ -92,14 +92,34 @@ pub fn serve_router(
     serve_fast_paths(listener, router.into(), limits, shutdown)
 }
 
-/// Like [`serve_router`], for a router with fast paths. The future is boxed, so that one server is compiled for all services.
+/// Like [`serve_router`], for a router with fast paths.
 pub fn serve_fast_paths(
     listener: TcpListener,
     routes: FastPaths,
     limits: Limits,
     shutdown: Shutdown,
 ) -> BoxFuture<'static, ()> {
-    Box::pin(serve(listener, move |_| routes.clone(), limits, shutdown))
+    serve_handler(
+        listener,
+        Arc::new(move |request| routes.call(request)),
+        limits,
+        shutdown,
+    )
+}
+
+/// A function that responds to every request.
+pub type RequestHandler =
+    Arc<dyn Fn(Request<Incoming>) -> BoxFuture<'static, Result<axum::response::Response, Infallible>> + Send + Sync>;
+
+/// Like [`serve_router`], for a function. It and the future are boxed, so that one server is compiled for all services.
+pub fn serve_handler(
+    listener: TcpListener,
+    handler: RequestHandler,
+    limits: Limits,
+    shutdown: Shutdown,
+) -> BoxFuture<'static, ()> {
+    let service = service_fn(move |request| handler(request));
+    Box::pin(serve(listener, move |_| service.clone(), limits, shutdown))
 }
 
 /// Like [`serve_router`], for a hyper service that is created for each connection from the client's address.

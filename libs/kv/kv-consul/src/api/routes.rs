@@ -6,10 +6,10 @@ use axum::extract::Path;
 use axum::http::Method;
 use futures_util::TryFutureExt as _;
 use futures_util::future::BoxFuture;
-use hyper::service::{Service as _, service_fn};
+use hyper::service::Service as _;
 use service::Shutdown;
 use service::auth::{Guard, Right};
-use service::http::{FastPath, Limits, Routes, Server};
+use service::http::{FastPath, Limits, RequestHandler, Routes, Server};
 use tokio::net::TcpListener;
 
 use super::request::Api;
@@ -38,16 +38,13 @@ pub fn serve(
         FastPath::prefix(&api, MAX_VALUE_BYTES, (Method::PUT, kv::PATH, KEY_ROUTE), kv::put),
     ];
     let routes = server.with_fast_paths(table().with_state(api), fast_paths);
-    let connect = move |_| {
-        let routes = routes.clone();
-        service_fn(move |mut request| {
-            if has_guard {
-                auth::present_token(&mut request);
-            }
-            routes.call(request).map_ok(response::with_text_error)
-        })
-    };
-    Box::pin(service::http::serve(listener, connect, limits, shutdown))
+    let handler: RequestHandler = Arc::new(move |mut request| {
+        if has_guard {
+            auth::present_token(&mut request);
+        }
+        Box::pin(routes.call(request).map_ok(response::with_text_error))
+    });
+    service::http::serve_handler(listener, handler, limits, shutdown)
 }
 
 fn table() -> Routes<Api> {

@@ -54,6 +54,12 @@ struct Notes {
     is_automatic: bool,
 }
 
+/// An error of a deserializer, and the path of the value that caused it. The path is empty at the top.
+pub(super) struct Located<E> {
+    pub(super) path: String,
+    pub(super) error: E,
+}
+
 impl Warnings {
     /// Adds a warning. It names the field or parameter, and says what happened instead.
     pub fn add(&self, warning: impl Into<String>) {
@@ -110,14 +116,19 @@ impl Warnings {
         deserializer: D,
     ) -> Result<T, D::Error> {
         let mut trail = Trail::below(path);
-        // The names are kept after an error too: a misspelt field explains a missing one.
         let result = T::deserialize(trail.watch(deserializer));
+        self.end_trail(trail);
+        result
+    }
+
+    /// Returns the path at which reading stopped. The names are kept after an error too: a misspelt field explains a missing one.
+    fn end_trail(&self, mut trail: Trail) -> String {
         if !trail.unknown.is_empty() {
             let unknown = &mut self.notes().unknown;
             unknown.append(&mut trail.unknown);
             unknown.truncate(UNKNOWN_MAX + 1);
         }
-        result
+        trail.into_unfinished_path()
     }
 
     /// [`deserialize`](Self::deserialize) for parsed JSON.
@@ -133,13 +144,20 @@ impl Warnings {
     /// # Errors
     /// The text is not JSON, or has another shape.
     pub fn from_str<'de, T: Deserialize<'de>>(&self, path: &str, json: &'de str) -> serde_json::Result<T> {
-        self.parse(path, json.as_bytes())
+        self.parse(path, json.as_bytes()).map_err(|located| located.error)
     }
 
-    pub(super) fn parse<'de, T: Deserialize<'de>>(&self, path: &str, json: &'de [u8]) -> serde_json::Result<T> {
+    pub(super) fn parse<'de, T: Deserialize<'de>>(
+        &self,
+        path: &str,
+        json: &'de [u8],
+    ) -> Result<T, Located<serde_json::Error>> {
         let mut reader = serde_json::Deserializer::from_slice(json);
-        let value = self.deserialize(path, &mut reader)?;
-        reader.end().map(|()| value)
+        let mut trail = Trail::below(path);
+        let result = T::deserialize(trail.watch(&mut reader));
+        let path = self.end_trail(trail);
+        let result = result.and_then(|value| reader.end().map(|()| value));
+        result.map_err(|error| Located { path, error })
     }
 
     /// Rejects a request that probably misspells one of `limits`: fields or parameters without which it would do more than

@@ -211,3 +211,62 @@ async fn a_bulk_route_takes_only_what_it_declares_and_empty_bodies() {
     }
     assert_eq!(post("/Change/bare", "a=1&dry_run=1").await.0, 400);
 }
+
+#[test]
+fn an_error_has_the_path_that_serde_path_to_error_finds() {
+    use std::collections::BTreeMap;
+
+    #[derive(Deserialize, PartialEq, Eq, PartialOrd, Ord)]
+    #[serde(deny_unknown_fields)]
+    struct Point {
+        x: u8,
+        y: u8,
+    }
+    #[derive(Deserialize, PartialEq, Eq, PartialOrd, Ord)]
+    enum Shape {
+        Empty,
+        Dot(Point),
+        Line(Point, Point),
+        Circle { radius: u8 },
+    }
+    #[derive(Deserialize, Default, PartialEq)]
+    #[serde(default)]
+    struct Drawing {
+        points: Vec<Option<Point>>,
+        pair: (u8, u8),
+        named: BTreeMap<String, Shape>,
+        numbered: BTreeMap<u8, Point>,
+        counts: BTreeMap<Shape, u8>,
+    }
+    for json in [
+        r#"{"pair":[1,2],"pair":[1,2]}"#,
+        r#"{"pair":[1]}"#,
+        r#"{"other":{"a":1},"pair":[1,-2]}"#,
+        r#"{"points":3}"#,
+        r#"{"points":[null,{"x":1}]}"#,
+        r#"{"points":[{"x":1,"x":1}]}"#,
+        r#"{"points":[{"x":1,"y":2},{"x":1,"y":"2"}]}"#,
+        r#"{"points":[{"x":1,"ž":2}]}"#,
+        r#"{"points":[[1,300]]}"#,
+        r#"{"named":{"ä":"Empty","b":"Square"}}"#,
+        r#"{"named":{"a":{"Empty":1}}}"#,
+        r#"{"named":{"a":"Dot"}}"#,
+        r#"{"named":{"a":{"Dot":{"x":true}}}}"#,
+        r#"{"named":{"a":{"Line":[[1,2],{}]}}}"#,
+        r#"{"named":{"a":{"Circle":{"radius":1}},"b":{"Circle":{"radius":-1}}}}"#,
+        r#"{"numbered":{"7":{"x":null}}}"#,
+        r#"{"counts":{"Empty":"1"}}"#,
+    ] {
+        let mut reader = serde_json::Deserializer::from_str(json);
+        let expected = serde_path_to_error::deserialize::<_, Drawing>(&mut reader)
+            .err()
+            .unwrap();
+        let found = Warnings::default().parse::<Drawing>("", json.as_bytes()).err().unwrap();
+        assert_eq!(
+            found.path,
+            expected.path().to_string().trim_start_matches('.'),
+            "{json}"
+        );
+        assert_eq!(found.error.to_string(), expected.inner().to_string());
+    }
+}

@@ -1,4 +1,5 @@
-//! A deserializer that notes the fields which a struct skips, together with the names that the struct knows.
+//! A deserializer that notes the fields which a struct skips, together with the names that the struct knows, and
+//! the path of an error.
 //!
 //! The crate `serde_ignored` finds such fields too, but not the known names. Fields behind `#[serde(flatten)]` and in
 //! untagged enums are not seen, because serde buffers them.
@@ -6,7 +7,7 @@
 use std::collections::BTreeSet;
 use std::fmt::{self, Write};
 
-use serde::de::{self, DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
+use serde::de::{self, DeserializeSeed, Deserializer, EnumAccess, MapAccess, SeqAccess, VariantAccess, Visitor};
 
 use super::UNKNOWN_MAX;
 use super::names::{Kind, Unknown};
@@ -17,6 +18,8 @@ type Names = &'static [&'static str];
 #[derive(Debug, Default)]
 pub(super) struct Trail {
     path: String,
+    /// The length of the innermost unfinished value's path. An error belongs to that value.
+    unfinished_len: usize,
     pub(super) unknown: Vec<Unknown>,
     /// Their paths without digits. An extra field in each of many items gets one warning.
     seen: BTreeSet<String>,
@@ -26,6 +29,7 @@ impl Trail {
     pub(super) fn below(path: &str) -> Self {
         Self {
             path: path.to_owned(),
+            unfinished_len: path.len(),
             ..Self::default()
         }
     }
@@ -40,6 +44,53 @@ impl Trail {
             inner,
             trail: self,
             part,
+        }
+    }
+
+    pub(super) fn into_unfinished_path(mut self) -> String {
+        self.path.truncate(self.unfinished_len);
+        self.path
+    }
+
+    fn begin_item(&mut self, parent_len: usize, index: usize) {
+        self.path.truncate(parent_len);
+        write!(self.path, "[{index}]").expect("writing to a String cannot fail");
+        self.begin_value();
+    }
+
+    fn begin_key(&mut self, parent_len: usize) {
+        self.path.truncate(parent_len);
+        if parent_len > 0 {
+            self.path.push('.');
+        }
+    }
+
+    /// Appends `text` to the path if it is a name.
+    fn visit(&mut self, part: Part, text: &str) {
+        match part {
+            Part::Key => {
+                self.path.push_str(text);
+                self.begin_value();
+            }
+            // An unknown variant is an error of the enum itself.
+            Part::Variant => self.path.push_str(text),
+            _ => {}
+        }
+    }
+
+    fn visit_integer(&mut self, part: Part, number: i128) {
+        if matches!(part, Part::Key) {
+            self.visit(part, &number.to_string());
+        }
+    }
+
+    fn begin_value(&mut self) {
+        self.unfinished_len = self.path.len();
+    }
+
+    fn end_value(&mut self, parent_len: usize, is_ok: bool) {
+        if is_ok {
+            self.unfinished_len = parent_len;
         }
     }
 
@@ -66,6 +117,8 @@ impl Trail {
 enum Part {
     /// The key of an entry. It is appended to the path.
     Key,
+    /// The name of an enum's variant. It is appended too.
+    Variant,
     /// A struct with these fields.
     Struct(Names),
     /// The value of a struct's field. The struct's path has `parent_len` bytes.
@@ -76,7 +129,7 @@ enum Part {
     Other,
 }
 
-/// Wraps a deserializer, a visitor or a seed.
+/// Wraps a deserializer, a visitor, a seed or an enum.
 pub(super) struct Watch<'t, X> {
     inner: X,
     trail: &'t mut Trail,
@@ -134,10 +187,17 @@ macro_rules! forward_visit {
 macro_rules! forward_text {
     ($($method:ident($kind:ty))*) => {$(
         fn $method<E: de::Error>(self, text: $kind) -> Result<V::Value, E> {
-            if matches!(self.part, Part::Key) {
-                self.trail.path.push_str(&text);
-            }
+            self.trail.visit(self.part, &text);
             self.inner.$method(text)
+        }
+    )*};
+}
+
+macro_rules! forward_integer {
+    ($($method:ident($kind:ty))*) => {$(
+        fn $method<E: de::Error>(self, number: $kind) -> Result<V::Value, E> {
+            self.trail.visit_integer(self.part, number.into());
+            self.inner.$method(number)
         }
     )*};
 }
@@ -151,11 +211,12 @@ impl<'de, V: Visitor<'de>> Visitor<'de> for Watch<'_, V> {
 
     forward_visit! {
         visit_none() visit_unit() visit_bool(value: bool) visit_f64(value: f64)
-        visit_i64(value: i64) visit_i128(value: i128) visit_u64(value: u64) visit_u128(value: u128)
+        visit_i128(value: i128) visit_u128(value: u128)
         visit_bytes(value: &[u8]) visit_borrowed_bytes(value: &'de [u8])
     }
 
     forward_text! { visit_str(&str) visit_borrowed_str(&'de str) visit_string(String) }
+    forward_integer! { visit_i64(i64) visit_u64(u64) }
 
     fn visit_some<D: Deserializer<'de>>(self, value: D) -> Result<V::Value, D::Error> {
         self.inner.visit_some(self.trail.wrap(value, self.part))
@@ -165,8 +226,8 @@ impl<'de, V: Visitor<'de>> Visitor<'de> for Watch<'_, V> {
         self.inner.visit_newtype_struct(self.trail.wrap(value, self.part))
     }
 
-    fn visit_enum<A: de::EnumAccess<'de>>(self, variant: A) -> Result<V::Value, A::Error> {
-        self.inner.visit_enum(variant)
+    fn visit_enum<A: EnumAccess<'de>>(self, variant: A) -> Result<V::Value, A::Error> {
+        self.inner.visit_enum(self.trail.wrap(variant, self.part))
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, inner: A) -> Result<V::Value, A::Error> {
@@ -200,6 +261,45 @@ impl<'de, S: DeserializeSeed<'de>> DeserializeSeed<'de> for Watch<'_, S> {
     }
 }
 
+impl<'de, 't, A: EnumAccess<'de>> EnumAccess<'de> for Watch<'t, A> {
+    type Error = A::Error;
+    type Variant = Watch<'t, A::Variant>;
+
+    fn variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<(S::Value, Self::Variant), A::Error> {
+        let mut part = self.part;
+        if !matches!(part, Part::Key) {
+            self.trail.begin_key(self.trail.path.len());
+            part = Part::Variant;
+        }
+        let (name, content) = self.inner.variant_seed(self.trail.wrap(seed, part))?;
+        Ok((name, self.trail.wrap(content, Part::Other)))
+    }
+}
+
+impl<'de, A: VariantAccess<'de>> VariantAccess<'de> for Watch<'_, A> {
+    type Error = A::Error;
+
+    fn unit_variant(self) -> Result<(), A::Error> {
+        self.inner.unit_variant().inspect_err(|_| self.trail.begin_value())
+    }
+
+    fn newtype_variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<S::Value, A::Error> {
+        self.trail.begin_value();
+        self.inner.newtype_variant_seed(self.trail.watch(seed))
+    }
+
+    fn tuple_variant<V: Visitor<'de>>(self, len: usize, visitor: V) -> Result<V::Value, A::Error> {
+        self.trail.begin_value();
+        self.inner.tuple_variant(len, self.trail.watch(visitor))
+    }
+
+    fn struct_variant<V: Visitor<'de>>(self, fields: Names, visitor: V) -> Result<V::Value, A::Error> {
+        self.trail.begin_value();
+        self.inner
+            .struct_variant(fields, self.trail.wrap(visitor, Part::Struct(fields)))
+    }
+}
+
 /// The items of an array whose path has `path_len` bytes.
 struct Items<'t, A> {
     inner: A,
@@ -212,10 +312,11 @@ impl<'de, A: SeqAccess<'de>> SeqAccess<'de> for Items<'_, A> {
     type Error = A::Error;
 
     fn next_element_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, A::Error> {
-        self.trail.path.truncate(self.path_len);
-        write!(self.trail.path, "[{}]", self.next).expect("writing to a String cannot fail");
+        self.trail.begin_item(self.path_len, self.next);
         self.next += 1;
-        self.inner.next_element_seed(self.trail.wrap(seed, Part::Other))
+        let item = self.inner.next_element_seed(self.trail.wrap(seed, Part::Other));
+        self.trail.end_value(self.path_len, item.is_ok());
+        item
     }
 
     fn size_hint(&self) -> Option<usize> {
@@ -235,11 +336,10 @@ impl<'de, A: MapAccess<'de>> MapAccess<'de> for Entries<'_, A> {
     type Error = A::Error;
 
     fn next_key_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, A::Error> {
-        self.trail.path.truncate(self.path_len);
-        if self.path_len > 0 {
-            self.trail.path.push('.');
-        }
-        self.inner.next_key_seed(self.trail.wrap(seed, Part::Key))
+        self.trail.begin_key(self.path_len);
+        let key = self.inner.next_key_seed(self.trail.wrap(seed, Part::Key));
+        self.trail.end_value(self.path_len, key.is_ok());
+        key
     }
 
     fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, A::Error> {
@@ -247,7 +347,10 @@ impl<'de, A: MapAccess<'de>> MapAccess<'de> for Entries<'_, A> {
             parent_len: self.path_len,
             known: self.known,
         };
-        self.inner.next_value_seed(self.trail.wrap(seed, part))
+        self.trail.begin_value();
+        let value = self.inner.next_value_seed(self.trail.wrap(seed, part));
+        self.trail.end_value(self.path_len, value.is_ok());
+        value
     }
 
     fn size_hint(&self) -> Option<usize> {
