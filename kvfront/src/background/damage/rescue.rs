@@ -3,6 +3,7 @@
 //! This breaks linearizability if the last write reached only the damaged nodes. So only an operator starts it.
 
 use kv_api::RescueAnswer;
+use register::failure::Failure;
 use register::message::Held;
 use register::reconfiguration::Stage;
 use register::{Ballot, Key, Lineage, Reply, Request, State};
@@ -28,12 +29,14 @@ pub(crate) async fn rescue(coordinator: &Coordinator, key: &Key) -> Result<Rescu
     let list = coordinator.ring.preference(key);
     let is_known = |reply: &Reply| matches!(reply, Reply::Holds(_)) || reply.is_loss();
     let reads = query_all(coordinator, key, list.voters(), Request::Read, is_known).await?;
-    let survivors: Vec<usize> = reads
-        .iter()
-        .filter(|(_, reply)| !reply.is_loss())
-        .map(|(node, _)| *node)
-        .collect();
-    if list.is_quorum(|node| survivors.contains(&node)) || !reads.iter().any(|(_, reply)| reply.is_abstention()) {
+    let (mut survivors, mut is_damaged) = (Vec::new(), false);
+    for (node, reply) in reads {
+        match reply.failure() {
+            Some(loss) => is_damaged |= loss == Failure::Damaged,
+            None => survivors.push(node),
+        }
+    }
+    if list.is_quorum(|node| survivors.contains(&node)) || !is_damaged {
         return Err(RescueError::NotNeeded(key.name().to_owned()));
     }
 

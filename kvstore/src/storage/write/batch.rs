@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use register::command::{self, Answer, Command};
-use register::damage::ABSTAINS;
+use register::failure::Failure;
 use register::message::{Reply, Request};
 use register::paxos::acceptor;
 use register::{Ballot, Key, RequestId, Standing};
@@ -87,7 +87,7 @@ impl<'a> Batch<'a> {
         };
         // The other nodes may still form a quorum, so no client would see this bug.
         if let Reply::Failed { reason } = &decision.reply
-            && reason.starts_with(register::invariant::VIOLATED)
+            && Failure::parse(reason) == Some(Failure::InvariantViolated)
         {
             tracing::error!(?key, reason, "the acceptor failed a request and stored nothing");
         }
@@ -139,7 +139,7 @@ impl<'a> Batch<'a> {
         for _ in 0..MAX_LOCAL_TRIES {
             let change = change_of(&mut self.keys, self.view, key);
             if change.damage().is_some() {
-                let reason = ABSTAINS.to_owned();
+                let reason = Failure::Damaged.reason().to_owned();
                 return Err(StoreError::Failed { reason });
             }
             let state = change.now.as_ref().and_then(|stored| stored.record.state.as_ref());

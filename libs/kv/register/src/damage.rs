@@ -5,7 +5,7 @@
 //!
 //! | request | a damaged key |
 //! |---|---|
-//! | exchange | [`Reply::Failed`] with the reason [`ABSTAINS`] |
+//! | exchange | fails with [`Failure::Damaged`] |
 //! | scan | is listed without a value, under a random digest that agrees with no other copy |
 //! | hashes | makes its leaf and its root random |
 //! | page in key order | fails the page, unless the request has the query [`LIST_DAMAGED`] |
@@ -15,34 +15,14 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::failure::Failure;
 use crate::membership::{Epoch, Standing};
 use crate::mutants::Mutant;
 use crate::paxos::ballot::{Ballot, HlcTime};
-use crate::paxos::message::Reply;
 use crate::state::Key;
 
 /// The failure reason for a damaged key.
-pub const ABSTAINS: &str =
-    "this node's record of the key is damaged, and has not been restored from the other nodes yet";
-
-/// The failure reason for a key that a refill has not restored yet.
-pub(crate) const NOT_REFILLED: &str =
-    "this node's disk was lost, and this key has not been restored from the other nodes yet";
-
-// The reasons are part of the wire format: an older coordinator could not decode a new variant.
-impl Reply {
-    /// Whether the node cannot read its record of the key.
-    #[must_use]
-    pub fn is_abstention(&self) -> bool {
-        matches!(self, Self::Failed { reason } if reason == ABSTAINS)
-    }
-
-    /// Whether the node has lost its record or its whole disk. Waiting does not help then: only the other nodes can give it the key.
-    #[must_use]
-    pub fn is_loss(&self) -> bool {
-        matches!(self, Self::Failed { reason } if reason == ABSTAINS || reason == NOT_REFILLED)
-    }
-}
+pub const ABSTAINS: &str = Failure::Damaged.reason();
 
 /// The query with which `POST /internal/page` names damaged keys instead of failing. If there are any, they follow the
 /// [`PageReply`](crate::message::PageReply) as a `Vec<Key>` in the order of the list. They count towards the limit, so the next page begins

@@ -23,7 +23,7 @@
 //! | failure detection, congestion control | [`timing.rs`](timing) |
 //! | cached scan pages | [`revalidation.rs`](revalidation) |
 //! | node and cluster identity | [`identity.rs`](identity) |
-//! | stored records and wire messages | [`state.rs`](state), [`message.rs`](message) |
+//! | stored records and wire messages | [`state.rs`](state), [`message.rs`](message), [`failure.rs`](failure) |
 //! | invariants, checked at run time | [`invariant.rs`](invariant) |
 //! | named rules, and mutation testing | [`mutants.rs`](mutants) |
 //!
@@ -108,6 +108,7 @@ pub mod damage;
 pub mod display;
 pub mod duplicates;
 pub mod expiry;
+pub mod failure;
 pub mod hash;
 pub mod identity;
 pub mod invariant;

@@ -17,7 +17,8 @@ mod rules;
 mod tests;
 
 use crate::command::lww;
-use crate::damage::NOT_REFILLED;
+use crate::failure::Failure;
+use crate::invariant::Violation;
 use crate::membership::Standing;
 use crate::mutants::setup;
 use crate::paxos::ballot::Ballot;
@@ -74,7 +75,7 @@ pub fn decide_as(standing: Standing, record: Option<&Record>, floor: Ballot, req
         Request::Accept {
             ballot, blind: false, ..
         } if *ballot > floor.max(above) => decide(record, floor.max(above), request),
-        _ => Decision::failed(NOT_REFILLED),
+        _ => Decision::failed(Failure::NotRefilled.reason()),
     }
 }
 
@@ -117,7 +118,7 @@ pub fn decide(record: Option<&Record>, floor: Ballot, request: &Request) -> Deci
     };
     match invariants::check(record, floor, request, &decision) {
         Ok(()) => decision,
-        Err(violation) => Decision::failed(&violation),
+        Err(violation) => violation.into(),
     }
 }
 
@@ -352,5 +353,11 @@ impl Decision {
             reply,
             change: Change::Nothing,
         }
+    }
+}
+
+impl From<Violation> for Decision {
+    fn from(violation: Violation) -> Self {
+        Self::failed(&violation.to_string())
     }
 }

@@ -123,7 +123,7 @@ pub enum Reply {
     },
     /// The node could not serve this key durably (disk full, I/O error): nothing was changed, and it does not count.
     Failed {
-        /// The cause, for the log and the 503.
+        /// The cause, for the log and the 503. Code decides by [`Reply::failure`].
         reason: String,
     },
     /// Two different states under one ballot: corruption. Nothing was changed.

@@ -1,7 +1,8 @@
 //! The rules that a ring change or a damaged record adds to the [acceptor](crate::paxos::acceptor)'s. A node's *floor* is an upper bound on
 //! the ballots that it has dropped, and a ring's *bar* one on the promises of earlier rings.
 
-use crate::damage::{self, ABSTAINS};
+use crate::damage;
+use crate::failure::Failure;
 use crate::invariant::ensure;
 use crate::membership::Standing;
 use crate::mutants::Mutant;
@@ -47,7 +48,7 @@ impl RingRules {
             _ => true,
         };
         if let Err(violation) = ensure(fits_stage, "records are never copied and dropped in the same phase") {
-            return Decision::failed(&violation);
+            return violation.into();
         }
         match &mut decision.reply {
             Reply::Failed { .. } => {}
@@ -73,7 +74,7 @@ impl RingRules {
             Request::Install { ballot, .. } | Request::Copy { ballot, .. } if *ballot > lost_up_to => {
                 self.decide(standing, None, lost_up_to, request)
             }
-            _ if damage::must_abstain() => Decision::failed(ABSTAINS),
+            _ if damage::must_abstain() => Decision::failed(Failure::Damaged.reason()),
             _ => self.decide(standing, None, lost_up_to, request),
         }
     }

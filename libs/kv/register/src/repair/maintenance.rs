@@ -8,6 +8,7 @@
 //! [`CollectTombstone`]: crate::repair::tombstone_gc::CollectTombstone
 //! [`Refill`]: crate::repair::refill::Refill
 
+use crate::failure::Failure;
 use crate::paxos::message::{Reply, Request};
 use crate::paxos::proposer::Event;
 
@@ -53,6 +54,8 @@ impl<M: Maintenance> Maintenance for &mut M {
 pub(crate) struct Exchange {
     /// Per rank, its response in this round.
     pub(crate) replies: Vec<Option<Reply>>,
+    /// Per rank, the known cause if that response is a failure.
+    pub(crate) failures: Vec<Option<Failure>>,
     round: u32,
     outstanding: usize,
 }
@@ -62,6 +65,7 @@ impl Exchange {
     pub(crate) fn new(nodes: usize) -> Self {
         Self {
             replies: vec![None; nodes],
+            failures: vec![None; nodes],
             round: 0,
             outstanding: 0,
         }
@@ -71,6 +75,7 @@ impl Exchange {
     pub(crate) fn send(&mut self, ranks: impl IntoIterator<Item = usize>, request: &Request) -> Vec<Action> {
         self.round += 1;
         self.replies.fill(None);
+        self.failures.fill(None);
         let send = |rank| Action::Send {
             round: self.round,
             rank,
@@ -93,6 +98,7 @@ impl Exchange {
         let Some(slot) = self.replies.get_mut(rank).filter(|_| is_awaited) else {
             return false;
         };
+        self.failures[rank] = reply.as_ref().and_then(Reply::failure);
         *slot = reply;
         self.outstanding -= 1;
         self.outstanding == 0

@@ -9,6 +9,7 @@
 //! While a ring is copying, this covers the keys of the node's future lists too: the lost disk may have voted for them while joint.
 
 use crate::damage;
+use crate::failure::Failure;
 use crate::mutants::Mutant;
 use crate::paxos::ballot::Ballot;
 use crate::paxos::message::{Reply, Request};
@@ -84,12 +85,13 @@ impl Refill {
     /// Whether the job has failed because damaged records leave the other nodes without a quorum, even if all silent ones return.
     #[must_use]
     pub fn is_blocked_by_damage(&self) -> bool {
-        let replied = |rank: usize, is: fn(&Reply) -> bool| self.exchange.replies[rank].as_ref().is_some_and(is);
         let others = (0..self.lists.voters()).filter(|rank| *rank != self.target);
-        others.clone().any(|rank| replied(rank, Reply::is_abstention))
-            && !self
-                .lists
-                .is_quorum(others.filter(|rank| !replied(*rank, Reply::is_loss)))
+        let has_survived = |rank: &usize| !self.exchange.failures[*rank].is_some_and(Failure::is_loss);
+        others.clone().any(|rank| self.abstains(rank)) && !self.lists.is_quorum(others.filter(has_survived))
+    }
+
+    fn abstains(&self, rank: usize) -> bool {
+        self.exchange.failures[rank] == Some(Failure::Damaged)
     }
 
     /// The accepted ballot that a node reported; none if it failed to respond.
@@ -180,7 +182,7 @@ impl Maintenance for Refill {
             Phase::Reading => self.evaluate(),
             Phase::Installing if self.loss == Loss::Record => end(match &self.exchange.replies[self.target] {
                 // Its floor has risen above the state.
-                Some(reply) if reply.is_abstention() => Ended::Settle,
+                _ if self.abstains(self.target) => Ended::Settle,
                 reply => Ended::Done(*reply == Some(Reply::Installed)),
             }),
             Phase::Installing => {

@@ -1,7 +1,7 @@
 //! Checks a change against the [acceptor's invariants](super) before it is stored, independently of the rules that decided it.
 
 use super::{Change, Decision};
-use crate::invariant::ensure;
+use crate::invariant::{Violation, ensure};
 use crate::paxos::ballot::Ballot;
 use crate::paxos::message::{Reply, Request};
 use crate::state::Record;
@@ -12,7 +12,7 @@ pub(super) fn check(
     floor: Ballot,
     request: &Request,
     decision: &Decision,
-) -> Result<(), String> {
+) -> Result<(), Violation> {
     let empty = Record::empty(floor);
     let old = record.unwrap_or(&empty);
     let new = match &decision.change {

@@ -33,7 +33,7 @@ impl Operation {
         basis: Basis,
     ) {
         if let Err(violation) = self.check_proposal(ballot, basis) {
-            return self.fail_on_violation(cx, &violation);
+            return self.fail_on_violation(cx, violation);
         }
         // A fallback node (spare) that has promised in place of a primary replica (home) also gets the accept. No other spare does.
         let spares = if basis == Basis::Promises {

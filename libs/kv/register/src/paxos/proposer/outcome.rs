@@ -34,7 +34,7 @@ impl Operation {
     pub(super) fn respond(&mut self, cx: &mut Context<'_>, answer: Answer, copies: usize) {
         match self.check_response(copies) {
             Ok(()) => self.end(cx, Outcome::Answered { answer, copies }),
-            Err(violation) => self.fail_on_violation(cx, &violation),
+            Err(violation) => self.fail_on_violation(cx, violation),
         }
     }
 

@@ -3,6 +3,7 @@
 
 use std::cmp::Reverse;
 
+use crate::failure::Failure;
 use crate::mutants::Mutant;
 use crate::paxos::ballot::Ballot;
 use crate::paxos::message::{Held, Reply, Request};
@@ -77,9 +78,6 @@ impl Round {
         if self.slots.get(rank) != Some(&Slot::Waiting) {
             return Ok(());
         }
-        if reply.is_abstention() {
-            self.abstaining.push(rank);
-        }
         self.slots[rank] = match reply {
             Reply::Holds(held) | Reply::Promised(held) => Slot::Held(held),
             Reply::Digest(digest) => Slot::Digest(digest),
@@ -94,6 +92,9 @@ impl Round {
                 Slot::Rejected
             }
             Reply::Failed { reason } => {
+                if Failure::parse(&reason) == Some(Failure::Damaged) {
+                    self.abstaining.push(rank);
+                }
                 self.last_error = Some(reason);
                 // It says that nothing was changed; still, its transaction may have reached the disk, so it counts as delivered.
                 Slot::Failed { delivered: true }
