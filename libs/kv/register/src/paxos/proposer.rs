@@ -9,7 +9,7 @@
 //! - *Blind writes* (put, delete) go straight to accept: last write wins needs no read.
 //! - *Fast path*: one round trip when a coordinator changes a key again, because its accept reserved the next ballot ([`memory`]).
 //! - *Spares* are fallback nodes for a home that does not respond. A spare hands its record off and drops it. It then reports a *floor*, an
-//!   upper bound on the ballots that it has dropped, so that its empty reply is not mistaken for absence (`evidence.rs`).
+//!   upper bound on the ballots that it has dropped, so that its empty reply is not mistaken for absence (`empty_reply.rs`).
 //! - *Learning*: when only some nodes accepted a change, a prepare at a higher ballot determines its outcome. If that fails, the outcome is
 //!   reported as unknown, and the change is never retried silently.
 //! - *Request ids* ([`Retry`]): a change that a client sends again takes effect once.
@@ -18,6 +18,7 @@
 
 mod accept;
 mod begin;
+mod empty_reply;
 mod evidence;
 mod fast_path;
 mod invariants;

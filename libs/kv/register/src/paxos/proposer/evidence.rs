@@ -7,11 +7,7 @@ use crate::paxos::ballot::Ballot;
 use crate::paxos::message::Held;
 use crate::state::State;
 
-/// By rank, the floors above the newest reported ballot. A node's *floor* is an upper bound on the ballots of the records that it has
-/// dropped, so these nodes may have dropped a newer state.
-///
-/// Suppose a fallback node (spare) hands a record off to both primary replicas (homes) and drops it. A home that was read *before* the
-/// handoff and the spare read *after* it both report nothing. That proves nothing until the homes are read again.
+/// By rank, the floors above the newest reported ballot. These nodes [may have dropped a newer state](super::empty_reply).
 pub(super) type UnresolvedFloors = BTreeMap<usize, Ballot>;
 
 /// A summary of one round's replies.

@@ -88,7 +88,7 @@ impl Operation {
             return;
         };
         let copies = evidence.holders.len();
-        let certain = evidence.unresolved.is_empty() && self.is_chosen(&evidence) && !evidence.lacks_fence();
+        let certain = self.is_conclusive(&evidence);
         let found = evidence.state.filter(|_| certain).and_then(|state| {
             let rejection = command::timeless_rejection(&self.command, &state, self.request())?;
             Some((state, rejection))

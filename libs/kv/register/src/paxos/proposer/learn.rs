@@ -5,7 +5,7 @@
 
 use super::evidence::Evidence;
 use super::operation::{Basis, Context, Next, Operation, Phase, Purpose, UnresolvedChange};
-use super::prepare::{already_seen, initial_tombstone};
+use super::prepare::initial_tombstone;
 use super::{Consistency, Outcome};
 use crate::mutants::Mutant;
 use crate::paxos::ballot::Ballot;
@@ -39,10 +39,7 @@ impl Operation {
             }
             return;
         };
-        if !evidence.unresolved.is_empty() && !already_seen(&evidence.unresolved, &self.unresolved) {
-            // A node may have handed off and dropped a newer state. Prepare again: the primary replicas have it by now.
-            self.unresolved = evidence.unresolved;
-            self.seen = self.seen.max(ballot);
+        if self.record_new_floors(&evidence, ballot) {
             return self.begin_learn(cx, lost.clone());
         }
         if may_have_been_collected(&evidence, lost) {

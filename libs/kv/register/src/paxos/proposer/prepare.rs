@@ -3,7 +3,7 @@
 //! The command is applied to the newest of them, and the result goes on to [phase 2](super::accept).
 
 use super::Consistency;
-use super::evidence::{Evidence, UnresolvedFloors};
+use super::evidence::Evidence;
 use super::operation::{Basis, ChosenState, Context, Next, Operation, Phase, Purpose};
 use crate::command::{self, Answer, Applied, Command};
 use crate::mutants::{Mutant, setup};
@@ -45,10 +45,7 @@ impl Operation {
             }
             return;
         };
-        if promises_may_miss_state(&evidence) && !already_seen(&evidence.unresolved, &self.unresolved) {
-            // Prepare once more: the dropped state is on the primary replicas by now, or was never chosen.
-            self.unresolved = evidence.unresolved;
-            self.seen = self.seen.max(ballot);
+        if self.record_new_floors(&evidence, ballot) {
             return self.begin_prepare(cx);
         }
         self.propose(cx, ballot, &evidence);
@@ -57,7 +54,7 @@ impl Operation {
     /// Applies the command to the state with the highest ballot among the promises, and sends the result as an accept.
     fn propose(&mut self, cx: &mut Context<'_>, ballot: Ballot, evidence: &Evidence) {
         let copies = evidence.holders.len();
-        let agreed = !promises_may_miss_state(evidence) && self.is_chosen(evidence) && !evidence.lacks_fence();
+        let agreed = self.is_conclusive(evidence);
         let state = evidence.with_fence();
         let earlier = self.earlier_attempt(state.as_ref(), evidence.floor);
         let Applied { next, answer } = match (&earlier, &state) {
@@ -121,11 +118,6 @@ impl Operation {
     }
 }
 
-/// Whether the previous prepare saw the same floors. Whatever those nodes dropped was then handed off before this round began.
-pub(super) fn already_seen(unresolved: &UnresolvedFloors, before: &UnresolvedFloors) -> bool {
-    unresolved.iter().all(|(rank, floor)| before.get(rank) == Some(floor))
-}
-
 /// The tombstone to commit when no node reported a state. Changes up to `floor` may have been dropped, so its lineage leaves them unknown.
 /// No later change is part of it.
 pub(super) fn initial_tombstone(ballot: Ballot, floor: Ballot) -> State {
@@ -146,10 +138,4 @@ pub(super) fn initial_tombstone(ballot: Ballot, floor: Ballot) -> State {
 /// take effect twice.
 fn must_deduplicate(command: &Command) -> bool {
     !command.is_read() && !Mutant::RetryTwice.is_active()
-}
-
-/// Rule: an empty promise proves nothing if the node may have dropped a newer state. It may be the only node that this quorum shares with
-/// the one that chose that state.
-fn promises_may_miss_state(evidence: &Evidence) -> bool {
-    !evidence.unresolved.is_empty() && !Mutant::ForgottenWitnessInPrepare.is_active()
 }

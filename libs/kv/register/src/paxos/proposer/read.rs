@@ -4,7 +4,6 @@
 //! full if it differs. Copies that differ lead to [read repair](super::read_repair).
 
 use super::Consistency;
-use super::evidence::Evidence;
 use super::operation::{Context, Next, Operation, Phase};
 use crate::command;
 use crate::mutants::Mutant;
@@ -42,14 +41,14 @@ impl Operation {
                 return self.advance(cx);
             }
             // A fallback node holds nothing of most keys: its empty reply counts only when no home can still respond.
-            let home_heard = self.round.held().any(|(rank, _)| rank < self.members.lists.homes());
-            if evidence.newest.is_zero() && !home_heard && self.round.waiting() > 0 {
+            let home_replied = self.round.held().any(|(rank, _)| rank < self.members.lists.homes());
+            if evidence.newest.is_zero() && !home_replied && self.round.waiting() > 0 {
                 return;
             }
             return self.respond(cx, answer, copies);
         }
         // A read cannot resolve an expired value, a possibly dropped record or a missing fence. These need a prepare.
-        if must_commit_expiry(expired) || read_may_miss_state(&evidence) || evidence.lacks_fence() {
+        if must_commit_expiry(expired) || self.may_miss_state(&evidence) || evidence.lacks_fence() {
             return self.begin_prepare(cx);
         }
         if evidence.newest.is_zero() {
@@ -76,9 +75,4 @@ impl Operation {
 /// Rule: an expiry is reported only once its tombstone is chosen. Otherwise a coordinator with a slower clock would return the value again.
 fn must_commit_expiry(is_expired: bool) -> bool {
     is_expired && !Mutant::ExpiryByOwnClock.is_active()
-}
-
-/// Rule: an empty reply proves nothing if the node may have dropped a newer state. A handoff may have moved that state between two replies.
-fn read_may_miss_state(evidence: &Evidence) -> bool {
-    !evidence.unresolved.is_empty() && !Mutant::ForgottenWitnessInRead.is_active()
 }
