@@ -225,7 +225,7 @@ fn read<'a>(segment: &Segment, from: u64, bytes: &'a mut [u8], last: bool) -> Re
     segment.read(from, bytes)?;
     let (mut rest, mut found): (&'a [u8], _) = (bytes, Vec::new());
     let mut offset = from;
-    while let Some((entry, length)) = first_entry(rest).map_err(|what| segment.damaged(offset, &what))? {
+    while let Some((entry, length)) = first_entry(rest).map_err(|error| segment.invalid_entry(offset, &error))? {
         let (bytes, behind) = rest.split_at(length);
         let location = PackedLocation::new(segment.number(), offset, length);
         let key = entry.key;

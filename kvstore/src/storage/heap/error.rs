@@ -56,3 +56,21 @@ impl HeapError {
         }
     }
 }
+
+/// A segment's entry cannot be used. With its file and offset, this becomes a [`HeapError::Damaged`].
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum EntryError {
+    #[error("the checksum is wrong")]
+    Checksum,
+    #[error("{0}")]
+    Encoding(postcard::Error),
+    /// It is truncated, or is not the one that the index or the manifest has for this offset.
+    #[error("it is not the entry that was written")]
+    Unexpected,
+    #[error("there is {found:?} instead of {expected:?}")]
+    WrongKey { found: String, expected: String },
+    #[error("its key is in no known namespace")]
+    UnknownNamespace,
+    #[error("invalid lineage of {bytes} bytes")]
+    InvalidLineage { bytes: usize },
+}

@@ -12,6 +12,7 @@ use register::repair::merkle::MerkleTree;
 use register::{Ballot, Key};
 use rusqlite::Connection;
 
+use super::error::EntryError;
 use super::extents::{Extent, read_extents};
 use super::fingerprint::Fingerprints;
 use super::index::{Index, IndexEntry, PackedLocation};
@@ -168,15 +169,15 @@ fn find_records(
             let found = expected_entry(bytes, item.checksum).and_then(|entry| {
                 let fingerprint = fingerprints.of(entry.key);
                 if index.expects(fingerprint) && !damaged.contains_key(&hash) {
-                    let key = Key::from_text(entry.key).ok_or("its key is in no known namespace")?;
+                    let key = Key::from_text(entry.key).ok_or(EntryError::UnknownNamespace)?;
                     let digest = entry.digest()?;
                     index.set(fingerprint, Some(IndexEntry { digest, ..listed }));
                     tree.change(&key, Ballot::ZERO, entry.accepted.ballot());
                 }
                 Ok(())
             });
-            if let Err(what) = found {
-                segment.suspect(&segment.damaged(begin as u64, &what));
+            if let Err(error) = found {
+                segment.suspect(&segment.invalid_entry(begin as u64, &error));
                 damaged.entry(hash).or_insert(listed);
             }
         }

@@ -18,7 +18,7 @@ use register::state::copy_digest;
 use register::{Key, Lineage, Record, State};
 use serde::{Deserialize, Serialize};
 
-use super::error::HeapError;
+use super::error::{EntryError, HeapError};
 use super::fingerprint::Fingerprint;
 use crate::storage::database::rows::{DAMAGED, Stored};
 
@@ -79,7 +79,7 @@ impl Entry<'_> {
     }
 
     /// The record. Its digest is known already.
-    pub(crate) fn stored(&self, digest: u64) -> Result<Stored, String> {
+    pub(crate) fn stored(&self, digest: u64) -> Result<Stored, EntryError> {
         let accepted = self.accepted.ballot();
         let state = if accepted.is_zero() {
             None
@@ -107,7 +107,7 @@ impl Entry<'_> {
     }
 
     /// See [`copy_digest`].
-    pub(crate) fn digest(&self) -> Result<u64, String> {
+    pub(crate) fn digest(&self) -> Result<u64, EntryError> {
         let (accepted, version) = (self.accepted.ballot(), self.version.ballot());
         if accepted.is_zero() && self.value.is_some() {
             return Ok(DAMAGED);
@@ -122,8 +122,9 @@ impl Entry<'_> {
         ))
     }
 
-    fn lineage(&self) -> Result<Lineage, String> {
-        Lineage::from_bytes(self.lineage).ok_or_else(|| format!("invalid lineage of {} bytes", self.lineage.len()))
+    fn lineage(&self) -> Result<Lineage, EntryError> {
+        let bytes = self.lineage.len();
+        Lineage::from_bytes(self.lineage).ok_or(EntryError::InvalidLineage { bytes })
     }
 
     /// Appends the entry to `to`. Returns the number of bytes it took.
@@ -168,23 +169,23 @@ fn entry_bytes(bytes: &[u8]) -> Option<usize> {
 }
 
 /// The first entry and the bytes it takes; none if there are too few bytes.
-pub(super) fn first_entry(bytes: &[u8]) -> Result<Option<(Entry<'_>, usize)>, String> {
+pub(super) fn first_entry(bytes: &[u8]) -> Result<Option<(Entry<'_>, usize)>, EntryError> {
     let (Some(taken), Some((length, checksum, rest))) = (entry_bytes(bytes), head(bytes)) else {
         return Ok(None);
     };
     let body = &rest[..length];
     if checksum != crc32fast::hash(body) {
-        return Err("the checksum is wrong".to_owned());
+        return Err(EntryError::Checksum);
     }
-    let entry = postcard::from_bytes(body).map_err(|error| error.to_string())?;
+    let entry = postcard::from_bytes(body).map_err(EntryError::Encoding)?;
     Ok(Some((entry, taken)))
 }
 
 /// The first entry, which has to be the one that was written with this checksum.
-pub(super) fn expected_entry(bytes: &[u8], checksum: u32) -> Result<Entry<'_>, String> {
+pub(super) fn expected_entry(bytes: &[u8], checksum: u32) -> Result<Entry<'_>, EntryError> {
     match first_entry(bytes)? {
         Some((entry, _)) if stored_checksum(bytes) == checksum => Ok(entry),
-        _ => Err("it is not the entry that was written".to_owned()),
+        _ => Err(EntryError::Unexpected),
     }
 }
 
@@ -295,7 +296,7 @@ impl Segment {
             chunk.truncate(left);
             self.read(offset, &mut chunk)?;
             let mut rest = &chunk[..];
-            while let Some((_, length)) = first_entry(rest).map_err(|what| self.damaged(offset, &what))? {
+            while let Some((_, length)) = first_entry(rest).map_err(|error| self.invalid_entry(offset, &error))? {
                 hash = hash.then(stored_checksum(rest));
                 (rest, offset) = (&rest[length..], offset + length as u64);
             }
@@ -366,6 +367,10 @@ impl Segment {
             path: self.path.clone(),
             what: format!("at byte {offset}: {what}"),
         }
+    }
+
+    pub(super) fn invalid_entry(&self, offset: u64, error: &EntryError) -> HeapError {
+        self.damaged(offset, &error.to_string())
     }
 
     fn failed(&self, source: std::io::Error) -> HeapError {
@@ -459,7 +464,7 @@ impl ReadBuffer {
         &mut self,
         location: &RecordLocation,
         key: &str,
-        visit: impl FnOnce(&Entry<'_>) -> Result<T, String>,
+        visit: impl FnOnce(&Entry<'_>) -> Result<T, EntryError>,
     ) -> Result<T, HeapError> {
         if location.is_damaged() {
             return Err(location.segment.damaged(location.offset, "the record is lost"));
@@ -472,15 +477,17 @@ impl ReadBuffer {
         &mut self,
         location: &RecordLocation,
         key: &str,
-        visit: impl FnOnce(&Entry<'_>) -> Result<T, String>,
+        visit: impl FnOnce(&Entry<'_>) -> Result<T, EntryError>,
     ) -> Result<T, HeapError> {
-        let damaged = |what: &str| location.segment.damaged(location.offset, what);
         let found = match expected_entry(self.bytes_of(location)?, location.checksum) {
             Ok(entry) if entry.key == key => visit(&entry),
-            Ok(entry) => Err(format!("there is {:?} instead of {key:?}", entry.key)),
-            Err(what) => Err(what),
+            Ok(entry) => Err(EntryError::WrongKey {
+                found: entry.key.to_owned(),
+                expected: key.to_owned(),
+            }),
+            Err(error) => Err(error),
         };
-        found.map_err(|what| damaged(&what))
+        found.map_err(|error| location.segment.invalid_entry(location.offset, &error))
     }
 
     fn bytes_of(&mut self, location: &RecordLocation) -> Result<&[u8], HeapError> {
