@@ -154,7 +154,7 @@ impl ClockWatch {
         inner.trouble
     }
 
-    /// The side that more than half of the senders are on, the smallest offset among them, and when one of them was last heard.
+    /// The side that more than half of the senders are on, the smallest offset among them, and the time of their last message.
     fn majority(&self, inner: &Inner) -> Option<(Direction, i64, Instant)> {
         let direction_of = |known: &SenderClock| {
             let too_far = known.offset_ms.unsigned_abs() > self.max_skew_ms;
@@ -242,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_everybody_disagrees_with_is_blamed_until_they_agree() {
+    fn skew_against_all_senders_is_reported_until_it_ends() {
         for hour in [3_600_000, -3_600_000] {
             let bench = Bench::new();
             assert_eq!(
@@ -269,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn a_coordinator_that_stands_alone_is_the_sick_one() {
+    fn one_skewed_coordinator_is_not_reported_as_local_skew() {
         for offsets_ms in [
             vec![3_600_000, 0],
             vec![3_600_000, -3_600_000],
@@ -286,7 +286,7 @@ mod tests {
     }
 
     #[test]
-    fn a_coordinator_counts_once_however_much_it_says() {
+    fn a_coordinator_counts_once_however_many_messages_it_sends() {
         let bench = Bench::new();
         for at_ms in (0..10_000).step_by(250) {
             for _ in 0..100 {
@@ -298,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn messages_that_waited_blame_nobody() {
+    fn delayed_messages_are_not_reported_as_skew() {
         let bench = Bench::new();
         // After a pause of ten seconds, all messages sent meanwhile are read at once.
         for sender in 1..=3 {

@@ -167,7 +167,7 @@ async fn what_no_coordinator_would_send_about_a_node_is_rejected() {
 }
 
 #[tokio::test]
-async fn a_node_that_is_stopping_says_that_nothing_was_done() {
+async fn a_stopping_node_reports_that_nothing_was_changed() {
     let bench = Bench::new().await;
     bench.node.store().close().await;
     let change = envelope(vec![(Key::data("a"), accept(ballot(1), "1"))]);
@@ -371,7 +371,7 @@ async fn changes_are_waited_for() {
 }
 
 #[tokio::test]
-async fn a_node_whose_clock_is_wrong_says_so() {
+async fn a_node_reports_its_clock_skew() {
     const HOUR_MS: u64 = 3_600_000;
     for (now_ms, part, rejected) in [
         (START_MS - HOUR_MS, "3600.0 s behind", true),

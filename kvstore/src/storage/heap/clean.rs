@@ -85,7 +85,7 @@ impl Heap {
                     self.cleaning.1 += taken;
                     done += taken;
                 }
-                Err(error) => self.note_damage(at, &error),
+                Err(error) => self.record_damage(at, &error),
             }
         }
         Ok(())
@@ -140,7 +140,7 @@ impl Heap {
                 self.check_copied(at, copied, live);
                 self.evacuated = Some(at).filter(|at| !self.segments[*at].is_damaged);
             }
-            Err(error) => self.note_damage(at, &error),
+            Err(error) => self.record_damage(at, &error),
         }
         Ok(())
     }
@@ -152,11 +152,11 @@ impl Heap {
             segment, is_damaged, ..
         } = &self.segments[at];
         if !is_damaged && copied < live.live_bytes_in(segment.number()) {
-            self.note_damage(at, &segment.damaged(0, "some of its records are missing"));
+            self.record_damage(at, &segment.damaged(0, "some of its records are missing"));
         }
     }
 
-    fn note_damage(&mut self, at: usize, error: &HeapError) {
+    fn record_damage(&mut self, at: usize, error: &HeapError) {
         self.segments[at].segment.suspect(error);
         self.segments[at].is_damaged = true;
     }

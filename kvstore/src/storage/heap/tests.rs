@@ -306,8 +306,8 @@ fn a_damaged_file_stays_and_the_others_are_cleaned() {
             .collect()
     };
     bench.commit(&all(0), true, true);
-    let lasting = (20, Some(stored(80)));
-    bench.commit(&[lasting.clone()].into(), true, true);
+    let unchanged = (20, Some(stored(80)));
+    bench.commit(&[unchanged.clone()].into(), true, true);
     let path = Segment::path_of(&bench.heap.database, bench.heap.segments[1].segment.number());
     let mut bytes = std::fs::read(&path).unwrap();
     bytes[5] ^= 1;
@@ -317,7 +317,7 @@ fn a_damaged_file_stays_and_the_others_are_cleaned() {
     }
     assert!(bench.heap.segments[0].is_damaged && !bench.heap.segments[1].is_damaged);
     assert!(bench.heap.segments.len() < 20, "{} parts", bench.heap.segments.len());
-    assert_eq!(bench.read(20), lasting.1);
+    assert_eq!(bench.read(20), unchanged.1);
     assert_eq!(bench.read(7), Some(stored(5_907)));
 }
 

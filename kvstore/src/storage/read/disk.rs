@@ -375,7 +375,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn on_the_spot_and_in_threads_the_same_is_read() {
+    async fn inline_and_threaded_reads_agree() {
         let (mut bench, (_dir, readers)) = (Bench::new(), readers());
         // More keys than are read directly, exactly as many, and fewer.
         for count in [MAX_INLINE_KEYS as u64 + 1, MAX_INLINE_KEYS as u64, 9] {

@@ -181,7 +181,7 @@ async fn value_of_record(store: &Store, key: &Key) -> Option<Arc<str>> {
 }
 
 #[tokio::test]
-async fn records_are_dropped_as_the_rules_say() {
+async fn records_are_dropped_according_to_the_rules() {
     let bench = Bench::new();
     let store = bench.open().await;
     let names = ["old", "new", "hint", "promise", "high"].map(Key::data);

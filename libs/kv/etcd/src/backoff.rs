@@ -1,4 +1,4 @@
-//! Pauses between attempts that fail.
+//! Exponential backoff with jitter.
 
 use std::time::Duration;
 

@@ -7,7 +7,7 @@ use futures_util::future::{join, join_all};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
-use crate::connection::Answers;
+use crate::connection::ResponseStream;
 use crate::member::{Health, Member};
 use crate::messages::{Call, WatchCreateRequest, WatchRequest, WatchResponse};
 use crate::{Connection, Error, Security};
@@ -15,7 +15,7 @@ use crate::{Connection, Error, Security};
 const STATUS_EVERY: Duration = Duration::from_millis(200);
 const STATUS_TIMEOUT: Duration = Duration::from_millis(600);
 const METRICS_EVERY: Duration = Duration::from_secs(10);
-/// For a member that hides its status, the metrics also tell its size and who leads.
+/// For a member that hides its status, the metrics also supply its size and whether it leads.
 const METRICS_WITHOUT_STATUS_EVERY: Duration = Duration::from_secs(2);
 const CALL_TIMEOUT: Duration = Duration::from_millis(1_500);
 
@@ -46,7 +46,7 @@ impl Cluster {
         }
     }
 
-    /// What is known of each member. Updates wait while the result is held.
+    /// Each member's health. Updates wait while the result is held.
     #[must_use]
     pub fn health(&self) -> watch::Ref<'_, Vec<Health>> {
         self.health.borrow()
@@ -101,9 +101,9 @@ impl Cluster {
             self.health.send_modify(|all| {
                 let health = &mut all[member];
                 match measured {
-                    Some(figures) => {
-                        health.quota_bytes = figures.quota_bytes;
-                        health.clock = figures.clock.or(health.clock);
+                    Some(metrics) => {
+                        health.quota_bytes = metrics.quota_bytes;
+                        health.clock = metrics.clock.or(health.clock);
                     }
                     None if health.is_measured => {}
                     None => tracing::warn!(
@@ -139,18 +139,18 @@ impl Cluster {
     pub async fn watch(&self, request: WatchCreateRequest) -> Result<Watch<'_>, Error> {
         let member = best(&self.health());
         let connection = self.unless_down(member, self.members[member].open()).await?;
-        let answers = timeout(
+        let responses = timeout(
             CALL_TIMEOUT,
             connection.stream(&WatchRequest {
                 create_request: Some(request),
             }),
         )
         .await;
-        let answers = answers.map_err(|late| Error::Lost(late.to_string()))??;
+        let responses = responses.map_err(|late| Error::Lost(late.to_string()))??;
         Ok(Watch {
             cluster: self,
             member,
-            answers,
+            responses,
             _connection: connection,
         })
     }
@@ -163,14 +163,14 @@ impl Cluster {
 
     async fn unless<T>(
         &self,
-        is_futile: impl FnMut(&Vec<Health>) -> bool,
+        must_abort: impl FnMut(&Vec<Health>) -> bool,
         call: impl Future<Output = Result<T, Error>>,
     ) -> Result<T, Error> {
         let mut health = self.health.subscribe();
         tokio::select! {
             biased;
-            answer = call => answer,
-            _ = health.wait_for(is_futile) => Err(Error::Lost("the member is down".to_owned())),
+            response = call => response,
+            _ = health.wait_for(must_abort) => Err(Error::Lost("the member is down".to_owned())),
         }
     }
 }
@@ -193,19 +193,19 @@ fn rank(health: &Health) -> impl Ord + use<> {
 pub struct Watch<'a> {
     cluster: &'a Cluster,
     member: usize,
-    answers: Answers,
+    responses: ResponseStream,
     _connection: Connection,
 }
 
 impl Watch<'_> {
-    /// The next answer, however long that takes. Cancel-safe.
+    /// The next response, however long that takes. Cancel-safe.
     ///
     /// # Errors
-    /// The watch has ended, also because its member is down or another one leads. A connection may die without a sign. A follower
-    /// that the leader does not hear looks healthy, but gets no more changes.
+    /// The watch has ended, also because its member is down or another one leads. A connection may die unnoticed. A follower
+    /// whose messages do not reach the leader looks healthy, but gets no more changes.
     pub async fn next(&mut self) -> Result<WatchResponse, Error> {
         let member = self.member;
         let is_behind = |all: &Vec<Health>| !all[member].is_up() || rank(&all[best(all)]) > rank(&all[member]);
-        self.cluster.unless(is_behind, self.answers.next()).await
+        self.cluster.unless(is_behind, self.responses.next()).await
     }
 }

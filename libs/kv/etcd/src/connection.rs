@@ -48,7 +48,7 @@ impl Connection {
     /// Connects to `host:port` and logs in. The future is boxed, so that HTTP/2 is compiled only in this crate.
     ///
     /// # Errors
-    /// [`Error::Unreachable`], or the member's refusal of the user.
+    /// [`Error::Unreachable`], or the member's rejection of the user.
     pub fn open<'a>(address: &'a str, security: &'a Security) -> BoxFuture<'a, Result<Self, Error>> {
         Box::pin(async move { Self::connect(address, security).await?.log_in(security).await })
     }
@@ -61,12 +61,12 @@ impl Connection {
 
     pub(crate) async fn log_in(mut self, security: &Security) -> Result<Self, Error> {
         if let Some((name, password)) = security.login.clone() {
-            let answer = match self.call(&AuthenticateRequest { name, password }).await {
+            let response = match self.call(&AuthenticateRequest { name, password }).await {
                 // This lets an operator configure the user before running `etcdctl auth enable`.
                 Err(error) if error.says("authentication is not enabled") => return Ok(self),
-                answer => answer?,
+                response => response?,
             };
-            let mut token = HeaderValue::try_from(answer.token).map_err(unreadable)?;
+            let mut token = HeaderValue::try_from(response.token).map_err(unreadable)?;
             token.set_sensitive(true);
             self.token = Some(token);
         }
@@ -106,22 +106,22 @@ impl Connection {
         Arc::ptr_eq(&self.traffic, &other.traffic)
     }
 
-    /// One request and its answer.
+    /// One request and its response.
     ///
     /// # Errors
     /// See [`Error`].
     pub async fn call<C: Call>(&self, request: &C) -> Result<C::Response, Error> {
-        let mut answers = self
+        let mut responses = self
             .start(C::PATH, request.needs_leader(), framed(request), true)
             .await?;
-        let answer = answers.next().await?;
+        let response = responses.next().await?;
         // The status comes last.
-        while answers.read_more().await? {}
-        Ok(answer)
+        while responses.read_more().await? {}
+        Ok(response)
     }
 
-    /// One request and its stream of answers.
-    pub(crate) async fn stream<C: Call>(&self, request: &C) -> Result<Answers, Error> {
+    /// One request and its stream of responses.
+    pub(crate) async fn stream<C: Call>(&self, request: &C) -> Result<ResponseStream, Error> {
         self.start(C::PATH, request.needs_leader(), framed(request), false)
             .await
     }
@@ -132,7 +132,7 @@ impl Connection {
         needs_leader: bool,
         message: Bytes,
         is_last: bool,
-    ) -> Result<Answers, Error> {
+    ) -> Result<ResponseStream, Error> {
         let uri = Uri::builder()
             .scheme(self.scheme.clone())
             .authority(self.address.clone())
@@ -149,12 +149,12 @@ impl Connection {
         }
         let unsent = |error: h2::Error| Error::Unreachable(format!("{}: {error}", self.address));
         let mut send = self.send.clone().ready().await.map_err(unsent)?;
-        let (answer, mut requests) = send
+        let (response, mut requests) = send
             .send_request(request.body(()).map_err(unreadable)?, false)
             .map_err(unsent)?;
         requests.send_data(message, is_last)?;
-        let (head, body) = answer.await?.into_parts();
-        Ok(Answers {
+        let (head, body) = response.await?.into_parts();
+        Ok(ResponseStream {
             head: head.headers,
             body,
             buffer: BytesMut::new(),
@@ -163,17 +163,17 @@ impl Connection {
     }
 }
 
-/// The answers to one request.
+/// The responses to one request.
 #[derive(Debug)]
-pub(crate) struct Answers {
+pub(crate) struct ResponseStream {
     head: HeaderMap,
     body: h2::RecvStream,
     buffer: BytesMut,
     _requests: h2::SendStream<Bytes>,
 }
 
-impl Answers {
-    /// The next answer. Cancel-safe.
+impl ResponseStream {
+    /// The next response. Cancel-safe.
     pub(crate) async fn next<M: Message + Default>(&mut self) -> Result<M, Error> {
         loop {
             if let Some([_, length @ ..]) = self.buffer.first_chunk::<PREFIX_BYTES>() {

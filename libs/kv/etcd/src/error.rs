@@ -1,20 +1,20 @@
-//! Why a call failed.
+//! The errors of a call, and their classification.
 
-/// gRPC's codes for what would fail again: invalid argument, permission denied, resource exhausted, failed precondition, data loss.
-const LASTING: [u8; 5] = [3, 7, 8, 9, 15];
+/// gRPC's codes for permanent errors: invalid argument, permission denied, resource exhausted, failed precondition, data loss.
+const PERMANENT: [u8; 5] = [3, 7, 8, 9, 15];
 pub(crate) const PERMISSION_DENIED: u8 = 7;
 const UNAUTHENTICATED: u8 = 16;
 
-/// Why a call failed. Unless it is [`Error::Unreachable`], it may have taken effect.
+/// The error of a call. Unless it is [`Error::Unreachable`], the call may have taken effect.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// Nothing was sent.
     #[error("etcd cannot be reached: {0}")]
     Unreachable(String),
-    /// The connection broke, or the answer did not come in time. The call may still take effect later.
+    /// The connection broke, or the response did not come in time. The call may still take effect later.
     #[error("no answer from etcd: {0}")]
     Lost(String),
-    /// The member has answered with an error.
+    /// The member has responded with an error.
     #[error("{message}")]
     Status {
         /// gRPC's code.
@@ -22,16 +22,16 @@ pub enum Error {
         /// The member's error message.
         message: String,
     },
-    /// The answer is longer than this client reads.
+    /// The response is longer than this client reads.
     #[error("etcd's answer is too large")]
     TooLarge,
 }
 
 impl Error {
-    /// Whether the call has ended, and sending it again would not help.
+    /// Whether the call has ended, and a retry would not help.
     #[must_use]
     pub fn is_lasting(&self) -> bool {
-        matches!(self, Self::Status { code, .. } if LASTING.contains(code))
+        matches!(self, Self::Status { code, .. } if PERMANENT.contains(code))
             && !self.needs_new_connection()
             && !self.says("too many requests")
     }

@@ -1,6 +1,6 @@
 //! A small client of etcd's v3 API (3.4 or newer). The crate `etcd-client` would bring tonic, and needs `protoc` to build.
 //!
-//! - [`messages`]: the requests and answers that we use.
+//! - [`messages`]: the requests and responses that we use.
 //! - [`Connection`]: gRPC with one member.
 //! - [`Cluster`]: follows the health of all members, and sends each call to the best one. It never sends a call twice.
 

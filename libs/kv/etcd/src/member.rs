@@ -1,4 +1,4 @@
-//! One member: the connection to it, and what it says about itself.
+//! One member: its connection and its status.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
@@ -8,34 +8,34 @@ use tokio::time::timeout;
 
 use crate::error::PERMISSION_DENIED;
 use crate::messages::{AlarmRequest, Call, RangeRequest, StatusRequest, StatusResponse};
-use crate::pages::{self, Figures};
+use crate::pages::{self, Metrics};
 use crate::session::Session;
 use crate::{Connection, Error, Security};
 
 /// Stands for the id of a leader that is not known.
 const SOME_LEADER: u64 = u64::MAX;
 
-/// What is known of a member.
+/// A member's last known health.
 #[derive(Debug, Clone, Default)]
 pub struct Health {
     /// Its URL.
     pub url: String,
     /// Its last status.
     pub status: StatusResponse,
-    /// When it last answered and had a leader.
+    /// When it last responded and had a leader.
     pub answered_at: Option<Instant>,
-    /// Why it does not answer now.
+    /// The error, while it does not respond.
     pub error: Option<Error>,
     /// The size at which its database raises `NOSPACE`.
     pub quota_bytes: Option<u64>,
     /// A reading of its clock, to the second, and when it was taken.
     pub clock: Option<(SystemTime, Instant)>,
-    /// Whether the member was asked for its quota and clock at least once.
+    /// Whether its quota and clock were requested at least once.
     pub is_measured: bool,
 }
 
 impl Health {
-    /// Whether it answers, votes and has a leader.
+    /// Whether it responds, votes and has a leader.
     #[must_use]
     pub fn is_up(&self) -> bool {
         self.error.is_none() && self.status.leader != 0 && !self.status.is_learner
@@ -61,11 +61,11 @@ impl Health {
     }
 }
 
-/// What stands in for the status of a member that shows it only to the role `root`.
+/// A substitute for the status of a member that shows it only to the role `root`.
 #[derive(Default)]
 struct Substitute {
     is_needed: bool,
-    figures: Figures,
+    metrics: Metrics,
     alarms: Vec<String>,
 }
 
@@ -97,16 +97,16 @@ impl Member {
         let connection = self.session.connection().await?;
         let address = &self.session.address;
         let late = |_| Err(Error::Lost(format!("{address} was silent for {within:?}")));
-        let answer = timeout(within, connection.call(request)).await.unwrap_or_else(late);
-        if let Err(error) = &answer
+        let response = timeout(within, connection.call(request)).await.unwrap_or_else(late);
+        if let Err(error) = &response
             && error.needs_new_connection()
         {
             self.session.discard(&connection, error);
         }
-        answer
+        response
     }
 
-    /// Its status. Some releases show that only to the role `root`. A read of `own_key` then tells whether it has a leader, and the rest
+    /// Its status. Some releases show that only to the role `root`. A read of `own_key` then shows whether it has a leader, and the rest
     /// comes from [`Self::measure`] and [`Self::list_alarms`].
     pub(crate) async fn status(&self, own_key: &Bytes, within: Duration) -> Result<StatusResponse, Error> {
         let status = self.call(&StatusRequest {}, within).await;
@@ -121,11 +121,11 @@ impl Member {
         let header = self.call(&read, within).await?.header.unwrap_or_default();
         let substitute = &mut *self.substitute();
         substitute.is_needed = true;
-        let Substitute { figures, alarms, .. } = substitute;
+        let Substitute { metrics, alarms, .. } = substitute;
         Ok(StatusResponse {
-            version: figures.version.clone(),
-            db_size: figures.db_bytes.unwrap_or(0).cast_signed(),
-            leader: if figures.is_leader {
+            version: metrics.version.clone(),
+            db_size: metrics.db_bytes.unwrap_or(0).cast_signed(),
+            leader: if metrics.is_leader {
                 header.member_id
             } else {
                 SOME_LEADER
@@ -143,10 +143,10 @@ impl Member {
     }
 
     /// Reads its metrics. Only they have its clock, and its quota before etcd 3.6.
-    pub(crate) async fn measure(&self) -> Option<Figures> {
-        let figures = pages::figures(&self.url(), &self.session.security).await?;
-        self.substitute().figures = figures.clone();
-        Some(figures)
+    pub(crate) async fn measure(&self) -> Option<Metrics> {
+        let metrics = pages::metrics(&self.url(), &self.session.security).await?;
+        self.substitute().metrics = metrics.clone();
+        Some(metrics)
     }
 
     /// Renews the alarms for a status that is hidden. After a failure the last ones stay.
@@ -168,6 +168,6 @@ impl Member {
     }
 }
 
-fn is_denied<T>(answer: &Result<T, Error>) -> bool {
-    matches!(answer, Err(Error::Status { code, .. }) if *code == PERMISSION_DENIED)
+fn is_denied<T>(response: &Result<T, Error>) -> bool {
+    matches!(response, Err(Error::Status { code, .. }) if *code == PERMISSION_DENIED)
 }

@@ -275,12 +275,12 @@ pub struct Event {
     pub kv: Option<KeyValue>,
 }
 
-/// A request, with its method and its answer.
+/// A request, with its method and its response.
 pub trait Call: Message {
     type Response: Message + Default;
     const PATH: &str;
 
-    /// Whether a member without a leader should refuse it at once, instead of letting it wait.
+    /// Whether a member without a leader should reject it at once, instead of letting it wait.
     fn needs_leader(&self) -> bool {
         true
     }
@@ -405,7 +405,7 @@ impl RequestOp {
 }
 
 impl TxnResponse {
-    /// What its first operation has read.
+    /// The result of its first operation, if that is a read.
     #[must_use]
     pub fn found(&self) -> &[KeyValue] {
         match self.responses.first().and_then(|first| first.response.as_ref()) {

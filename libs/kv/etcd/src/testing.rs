@@ -22,9 +22,9 @@ pub struct Etcd {
 /// One member.
 #[derive(Debug)]
 pub struct Member {
-    /// Where it listens for clients.
+    /// Its listen address for clients.
     pub client: SocketAddr,
-    /// Where it listens for other members.
+    /// Its listen address for other members.
     pub peer: SocketAddr,
     /// The address that other members connect to. A test may put a proxy there before the start.
     pub advertised: SocketAddr,
@@ -58,10 +58,10 @@ impl Etcd {
     /// Starts the members that do not run, and waits until all serve.
     pub fn start(&mut self, flags: &[&str]) {
         self.spawn(flags);
-        let begun = Instant::now();
+        let started = Instant::now();
         // Unlike `endpoint health`, this works while an alarm is raised.
         while !(self.control(&["endpoint", "status"]).is_ok() && self.control(&["get", "ready"]).is_ok()) {
-            assert!(begun.elapsed() < START_TIMEOUT, "etcd did not start");
+            assert!(started.elapsed() < START_TIMEOUT, "etcd did not start");
             std::thread::sleep(Duration::from_millis(50));
         }
     }
@@ -109,10 +109,10 @@ impl Etcd {
     ///
     /// # Errors
     /// Its error output, if it fails.
-    pub fn control(&self, words: &[&str]) -> Result<String, String> {
+    pub fn control(&self, args: &[&str]) -> Result<String, String> {
         let output = Command::new("etcdctl")
             .args(["--endpoints", &self.endpoints()])
-            .args(words)
+            .args(args)
             .output()
             .unwrap();
         let text = |bytes| String::from_utf8(bytes).unwrap();

@@ -96,7 +96,7 @@ async fn size_and_alarm_are_known(denied: Denied) {
         key: "k".into(),
         value: vec![0; 50_000].into(),
     };
-    let story = async {
+    let scenario = async {
         until(&cluster, |health| health.is_leader() && health.status.db_size > 0).await;
         assert_eq!(cluster.health()[0].alarms().count(), 0);
         // etcd 3.4 names no alarm in `/health`.
@@ -113,7 +113,7 @@ async fn size_and_alarm_are_known(denied: Denied) {
     };
     tokio::select! {
         () = cluster.follow(&put.key) => unreachable!("it runs for ever"),
-        ended = tokio::time::timeout(DEADLINE, story) => assert!(ended.is_ok(), "{:?}", *cluster.health()),
+        ended = tokio::time::timeout(DEADLINE, scenario) => assert!(ended.is_ok(), "{:?}", *cluster.health()),
     }
 }
 

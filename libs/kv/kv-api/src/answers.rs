@@ -1,4 +1,4 @@
-//! The register's answers in the API's terms. kvfront and kvstore both answer with these.
+//! Converts the register's results into the API's responses, for both kvfront and kvstore.
 
 use register::Ballot;
 use register::command::Answer;
@@ -7,19 +7,19 @@ use serde_json::value::RawValue;
 use crate::bodies::{CasAnswer, PutAnswer};
 use crate::lock::{LockAnswer, OkAnswer};
 
-/// Why an answer of the register cannot be passed on. Both cases mean a bug or damaged data.
+/// A result of the register cannot be converted. Both cases mean a bug or damaged data.
 #[derive(Debug, thiserror::Error)]
 pub enum AnswerError {
     /// A stored value cannot be sent.
     #[error("a stored value is not JSON: {0}")]
     NotJson(#[from] serde_json::Error),
-    /// The answer belongs to another kind of command.
+    /// The result belongs to another kind of command.
     #[error("unexpected outcome {0}")]
     Unexpected(String),
 }
 
 impl AnswerError {
-    /// Names only the answer's variant, because its fields may hold a lock's token.
+    /// Names only the result's variant, because its fields may hold a lock's token.
     #[must_use]
     pub fn unexpected(answer: &Answer) -> Self {
         Self::Unexpected(
@@ -40,7 +40,7 @@ pub fn stored_value(text: &str) -> Result<Box<RawValue>, AnswerError> {
 }
 
 impl PutAnswer {
-    /// The answer to a put that `copies` nodes have acknowledged, of `rf` that are wanted.
+    /// The response to a put that `copies` nodes have acknowledged, of `rf` that are wanted.
     ///
     /// # Errors
     /// See [`AnswerError`].
@@ -61,29 +61,29 @@ impl PutAnswer {
 }
 
 impl CasAnswer {
-    /// The answer to a compare-and-swap.
+    /// The response to a compare-and-swap.
     ///
     /// # Errors
     /// See [`AnswerError`].
     pub fn of_cas(answer: Answer) -> Result<Self, AnswerError> {
         match answer {
             Answer::Swapped { version } => Ok(Self::new(true, Some(version))),
-            other => Self::refused(other),
+            other => Self::rejected(other),
         }
     }
 
-    /// The answer to a delete.
+    /// The response to a delete.
     ///
     /// # Errors
     /// See [`AnswerError`].
     pub fn of_delete(answer: Answer) -> Result<Self, AnswerError> {
         match answer {
             Answer::Written { .. } | Answer::Swapped { .. } | Answer::Absent => Ok(Self::new(true, None)),
-            other => Self::refused(other),
+            other => Self::rejected(other),
         }
     }
 
-    fn refused(answer: Answer) -> Result<Self, AnswerError> {
+    fn rejected(answer: Answer) -> Result<Self, AnswerError> {
         match answer {
             Answer::NotSwapped { current, version } => Ok(Self {
                 current: Some(stored_value(current.as_deref().unwrap_or("null"))?),
@@ -108,7 +108,7 @@ impl CasAnswer {
 }
 
 impl OkAnswer {
-    /// The answer to the release of a lock.
+    /// The response to the release of a lock.
     ///
     /// # Errors
     /// See [`AnswerError`].
@@ -121,7 +121,7 @@ impl OkAnswer {
 }
 
 impl LockAnswer {
-    /// The answer to an acquire or a renewal. An inspection that finds a holder counts as a rejected acquire.
+    /// The response to an acquire or a renewal. An inspection that finds a holder counts as a rejected acquire.
     ///
     /// # Errors
     /// See [`AnswerError`].
@@ -188,7 +188,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_unexpected_answer_is_named_without_what_it_holds() {
+    fn an_unexpected_result_is_named_without_its_fields() {
         let answer = Answer::Locked {
             token: "s3cret".into(),
             fence: 1,

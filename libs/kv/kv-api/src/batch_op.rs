@@ -16,12 +16,12 @@ use crate::{AcquireQuery, CasBody, IncrRequest, MAX_BATCH_OPS, PutBody, REQUEST_
 pub struct BatchBody {
     /// At most [`MAX_BATCH_OPS`]. Operations on one key run in their order, others in parallel.
     pub ops: Vec<BatchOp>,
-    /// Runs all operations one after the other, and stops at the first that fails or is refused: the rest answer 424 and were not run.
+    /// Runs all operations one after the other, and stops at the first that fails or is rejected: the rest return 424 and were not run.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub ordered: bool,
 }
 
-/// Body of `POST /kv/batch` as a coordinator takes it: [`BatchBody`], with names of changes.
+/// Body of `POST /kv/batch` as a coordinator accepts it: [`BatchBody`], with request ids.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct NamedBatchBody {
     /// As in [`BatchBody`].
@@ -47,7 +47,7 @@ struct OpResult {
     status: u16,
 }
 
-/// One operation of a batch, and the name of the change it makes.
+/// One operation of a batch, and its request id.
 #[derive(Debug, Clone, Serialize)]
 pub struct NamedOp {
     /// The operation.
@@ -58,7 +58,7 @@ pub struct NamedOp {
     pub request_id: Option<String>,
 }
 
-/// One operation of a batch: the same fields as the call of its name. Fields that belong to other calls are not looked at.
+/// One operation of a batch, with the fields of its single request. Fields of other operations are ignored.
 #[derive(Debug, Clone, Serialize)]
 #[serde(tag = "op", rename_all = "lowercase")]
 pub enum BatchOp {
@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn named_operations_are_operations() {
+    fn operations_parse_with_and_without_a_request_id() {
         let text = r#"{"op":"cas","key":"k","version":null,"new":{"a":[1,2.5]},"request_id":"x"}"#;
         let named: NamedOp = serde_json::from_str(text).unwrap();
         assert_eq!(named.request_id.as_deref(), Some("x"));
@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn operations_come_back_as_they_were_written() {
+    fn operations_round_trip() {
         for text in [
             r#"{"op":"get","key":"k"}"#,
             r#"{"op":"put","key":"k","value":12345678901234567890123.10,"ttl_sec":2.5,"fence":7}"#,
@@ -264,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_named_and_fields_of_other_calls_do_not_matter() {
+    fn errors_name_the_field_and_fields_of_other_operations_are_ignored() {
         for (text, problem) in [
             (r#"{"op":"steal","key":"k"}"#, "steal"),
             (r#"{"key":"k"}"#, "missing field `op`"),

@@ -131,7 +131,7 @@ pub struct CasBody {
     /// The expected value.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub old: Option<serde_json::Value>,
-    /// The expected version; the outer option tells "not given" from `null`.
+    /// The expected version; the outer option distinguishes a missing field from `null`.
     #[serde(skip_serializing_if = "Option::is_none", default, deserialize_with = "given")]
     pub version: Option<Option<Version>>,
     /// The new value.
@@ -141,7 +141,7 @@ pub struct CasBody {
     pub fence: Option<u64>,
 }
 
-/// Tells a field that is `null` from one that is not there.
+/// Distinguishes a field that is `null` from a missing one.
 pub(crate) fn given<'de, D, T>(deserializer: D) -> Result<Option<Option<T>>, D::Error>
 where
     D: serde::Deserializer<'de>,
@@ -168,7 +168,7 @@ pub struct CasAnswer {
     pub fence_seen: Option<u64>,
 }
 
-/// Keeps a `null` value apart from a missing one: both sides write `current` whenever the swap was refused.
+/// Keeps a `null` value apart from a missing one: both sides write `current` whenever the swap was rejected.
 fn given_raw<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Option<Box<RawValue>>, D::Error> {
     Box::<RawValue>::deserialize(deserializer).map(Some)
 }
@@ -193,7 +193,7 @@ pub struct ScanQuery {
     pub reverse: bool,
 }
 
-/// A yes or no in a query, written as scripts and environments write it.
+/// A boolean in a query, in the spellings that scripts and environment variables use.
 fn flag<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<bool, D::Error> {
     match Cow::<str>::deserialize(deserializer)?.as_ref() {
         "1" | "true" => Ok(true),
@@ -249,7 +249,7 @@ pub struct WatchGap {
     pub reason: String,
 }
 
-/// The body of every error answer.
+/// The body of every error response.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct ErrorBody {
     /// What is wrong.
@@ -284,7 +284,7 @@ pub struct QuorumFailure {
     pub silent: Vec<String>,
 }
 
-/// What a kvstore shows (and takes) as a value of its own data.
+/// A value as a kvstore's own API returns and accepts it.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct StoredEnvelope {
@@ -300,7 +300,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn absent_null_and_given_are_told_apart() {
+    fn missing_null_and_present_fields_are_distinguished() {
         let cas = |text| serde_json::from_str::<CasBody>(text).unwrap();
         assert_eq!(cas(r#"{"key":"k","old":null,"new":1}"#).version, None);
         assert_eq!(cas(r#"{"key":"k","version":null,"new":1}"#).version, Some(None));
@@ -309,12 +309,12 @@ mod tests {
             "`new` has to be there"
         );
         assert_eq!(cas(r#"{"key":"k","new":null}"#).new.get(), "null");
-        let refused: CasAnswer = serde_json::from_str(r#"{"ok":false,"current":null}"#).unwrap();
-        assert_eq!(refused.current.unwrap().get(), "null");
+        let rejected: CasAnswer = serde_json::from_str(r#"{"ok":false,"current":null}"#).unwrap();
+        assert_eq!(rejected.current.unwrap().get(), "null");
     }
 
     #[test]
-    fn an_item_written_by_hand_is_what_its_type_writes() {
+    fn an_appended_item_equals_its_serialized_form() {
         let version: Ballot = "0000000000000001-0000000000000002".parse().unwrap();
         for key in ["plain", "\"quoted\"\n\\ü"] {
             let mut out = Vec::new();
@@ -330,7 +330,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_come_back_as_written() {
+    fn numbers_round_trip_exactly() {
         let text = r#"{"value":12345678901234567890123.10}"#;
         let body: PutBody = serde_json::from_str(text).unwrap();
         assert_eq!(serde_json::to_string(&body).unwrap(), text);

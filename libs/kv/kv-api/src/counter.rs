@@ -8,7 +8,7 @@ use crate::answers::AnswerError;
 use crate::bodies::Version;
 use crate::schema::{Count, Fence, Key, TtlSec};
 
-/// What an increment adds when `by` is not given.
+/// The default of `by`.
 pub const DEFAULT_INCREMENT: i64 = 1;
 
 /// Body of `POST /kv/incr`.

@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Most keys in a [`DamageReport`].
+/// Maximum keys in a [`DamageReport`].
 pub const MAX_DAMAGE_REPORT_KEYS: usize = 1_000;
 
 /// The damage on a node's disk.

@@ -7,7 +7,7 @@ use crate::answers::{AnswerError, seconds};
 use crate::lock::{LockChange, LockStatus};
 
 impl LockStatus {
-    /// The answer to an inspection of the lock of this name.
+    /// The response to an inspection of the lock of this name.
     ///
     /// # Errors
     /// See [`AnswerError`].

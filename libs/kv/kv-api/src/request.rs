@@ -1,4 +1,4 @@
-//! Names of requests: what makes a change that is sent again take effect once.
+//! Request ids, which make retries of a change idempotent.
 
 use std::fmt;
 use std::str::FromStr;
@@ -6,16 +6,16 @@ use std::str::FromStr;
 use register::RequestId;
 use register::hash::stable_hash;
 
-/// Header that names a change: a UUID of version 7, the same in every attempt at it.
+/// The header with a change's request id: a UUID of version 7, the same in every attempt.
 pub const REQUEST_ID_HEADER: &str = "Request-Id";
-/// Header that numbers the attempts at a named change, from 1. Without it, any attempt may be a repetition.
+/// The header that numbers the attempts with one request id, from 1. Without it, any attempt may be a retry.
 pub const REQUEST_ATTEMPT_HEADER: &str = "Request-Attempt";
 
-/// A change as its client named it: a UUID of version 7 (RFC 9562, §5.7), which carries the time of the first attempt.
+/// A client's request id: a UUID of version 7 (RFC 9562, §5.7), which carries the time of the first attempt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct RequestName(u128);
 
-/// A text that is no UUID of version 7.
+/// A text that is not a UUID of version 7.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("a UUID of version 7 is expected, like 019a1b2c-3d4e-7f00-8a1b-2c3d4e5f6071")]
 pub struct ParseRequestNameError;
@@ -23,10 +23,10 @@ pub struct ParseRequestNameError;
 impl RequestName {
     const VERSION: u128 = 7;
     const VARIANT: u128 = 0b10;
-    /// Where a hyphen stands in the text.
+    /// The positions of the hyphens in the text.
     const HYPHENS: [usize; 4] = [8, 13, 18, 23];
 
-    /// A name for a change that is first sent now. `random` supplies its random bits.
+    /// An id for a change that is first sent now. `random` supplies its random bits.
     #[must_use]
     pub const fn new(now_unix_ms: u64, random: u128) -> Self {
         let fixed = (now_unix_ms as u128) << 80 | Self::VERSION << 76 | Self::VARIANT << 62;
@@ -47,7 +47,7 @@ impl RequestName {
         RequestId(stable_hash(&self.0.to_be_bytes()).max(1))
     }
 
-    /// The token of a lock that is asked for under this name, so that every attempt asks for the same. As hard to guess as the name.
+    /// The token of a lock that is requested with this id, so that every attempt uses the same one. As hard to guess as the id.
     #[must_use]
     pub fn lock_token(&self) -> String {
         let half = |salt: u8| {
@@ -92,7 +92,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_uuids_of_version_7() {
+    fn request_ids_are_uuids_of_version_7() {
         // The example of RFC 9562, appendix A.6.
         let text = "017f22e2-79b0-7cc3-98c4-dc0c0c07398f";
         let name: RequestName = text.parse().unwrap();

@@ -10,7 +10,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use crate::damage::NodeDamage;
 use crate::disk::DiskStatus;
 
-/// Most nodes of a ring that `PUT /ring` accepts.
+/// Maximum nodes of a ring that `PUT /ring` accepts.
 pub const MAX_RING_NODES: usize = 64;
 
 /// Body of `PUT /ring`: the ring as it should be. Unknown fields are rejected, because a misspelt one would change another ring.

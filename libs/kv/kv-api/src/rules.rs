@@ -9,13 +9,13 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_perc
 pub const MAX_KEY_BYTES: usize = 1_024;
 /// Largest value by default, in bytes of JSON text.
 pub const MAX_VALUE_BYTES: usize = 1 << 20;
-/// Most operations in one batch.
+/// Maximum operations in one batch.
 pub const MAX_BATCH_OPS: usize = 1_024;
-/// Records a scan returns when no limit is asked for.
+/// The default limit of a scan, in records.
 pub const DEFAULT_SCAN_LIMIT: usize = 100;
-/// Most records a scan returns.
+/// Maximum records a scan returns.
 pub const MAX_SCAN_LIMIT: usize = 1_000;
-/// Time to live of a lock when none is asked for, in seconds.
+/// The default time to live of a lock, in seconds.
 pub const DEFAULT_LOCK_TTL_SEC: f64 = 30.0;
 /// Longest `wait_sec` of an acquisition, in seconds.
 pub const MAX_LOCK_WAIT_SEC: f64 = 60.0;
@@ -24,7 +24,7 @@ pub const MAX_TTL_SEC: f64 = 315_360_000.0;
 /// Longest `owner` or `token`, in bytes.
 pub const MAX_OWNER_BYTES: usize = 256;
 
-/// The answer to a key that is not there, as existing scripts match it.
+/// The error message for an absent key. Existing scripts match it.
 pub const KEY_NOT_FOUND: &str = "Key not found";
 
 /// A key, a time to live or another part of a call that cannot be used. The text names it, the value and what was expected.
@@ -61,7 +61,7 @@ pub enum ApiRuleError {
 }
 
 impl ApiRuleError {
-    /// True for what cannot be read (400); false for what can be read and is not allowed (422).
+    /// True for malformed input (400); false for well-formed input that is not allowed (422).
     #[must_use]
     pub fn is_malformed(&self) -> bool {
         matches!(self, Self::KeyNotUtf8)
@@ -84,7 +84,7 @@ pub fn check_key(key: &str) -> Result<(), ApiRuleError> {
 /// Everything but the characters that are plain in a path segment.
 const IN_PATH: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
 
-/// A key as it stands in a path: `:`, `/` and everything else that is special is percent-encoded.
+/// A key as a path segment: `:`, `/` and all other special characters are percent-encoded.
 #[must_use]
 pub fn encode_key(key: &str) -> String {
     utf8_percent_encode(key, IN_PATH).to_string()
@@ -148,7 +148,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn keys_survive_the_path() {
+    fn keys_round_trip_through_percent_encoding() {
         for key in [
             "delivery:1",
             "a/b",

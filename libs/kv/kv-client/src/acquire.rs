@@ -13,7 +13,7 @@ use crate::{Acquired, Held, Kv, KvError, LockGuard};
 pub struct LockRequest<'a> {
     /// The lock's name.
     pub name: &'a str,
-    /// What others see of the holder, such as a leader's address. If it is not empty, only the token releases the lock.
+    /// The holder's public description, such as a leader's address. If it is not empty, only the token releases the lock.
     pub owner: &'a str,
     /// How long the lock lasts once it is granted, unless it is renewed.
     pub ttl: Duration,
@@ -48,7 +48,7 @@ impl Kv {
     /// released with its token. After [`KvError::Unknown`] the lock may be held without anybody knowing its token, until `ttl` is over.
     ///
     /// # Errors
-    /// See [`KvError`]. It is no error if somebody else holds the lock; [`Self::acquire`] can wait for it, and says who it is.
+    /// See [`KvError`]. It is not an error if somebody else holds the lock; [`Self::acquire`] can wait for it, and reports the holder.
     pub async fn lock(&self, name: &str, owner: &str, ttl: Duration) -> Result<Acquired, KvError> {
         let request = LockRequest {
             name,
@@ -70,7 +70,7 @@ impl Kv {
     /// # Errors
     /// See [`KvError`]. After [`KvError::Unknown`] the lock may be held without anybody knowing its token, until `ttl` is over.
     pub async fn acquire(&self, request: LockRequest<'_>) -> Result<Acquisition, KvError> {
-        self.acquire_as(self.transport.new_name(), request).await
+        self.acquire_as(self.transport.new_request_id(), request).await
     }
 
     /// Like [`Self::acquire`], but returns `None` once `cancelled` completes. With [`crate::Options::write_retries`], it tries to release a
@@ -85,7 +85,7 @@ impl Kv {
     ) -> Result<Option<Acquisition>, KvError> {
         /// Bounds how long a cancellation waits for an unresponsive kvfront.
         const RELEASE_WITHIN: Duration = Duration::from_secs(1);
-        let name = self.transport.new_name();
+        let name = self.transport.new_request_id();
         let result = tokio::select! {
             biased;
             acquisition = self.acquire_as(name, request) => acquisition.map(Some),
@@ -110,29 +110,29 @@ impl Kv {
         }
         let route = format!("/lock/acquire/{}", encode_key(name));
         let path = format!("{route}?ttl_sec={}&owner={}", checked_ttl_sec(ttl)?, encode_key(owner));
-        let asked = Moment::now();
+        let requested_at = Moment::now();
         let response = self.transport.acquire(id, &path, wait).await?;
-        let answer: LockAnswer = response.parsed(&format!("POST {route}"))?;
-        let expires_in = duration(answer.expires_in_sec);
-        if !answer.ok {
+        let body: LockAnswer = response.parsed(&format!("POST {route}"))?;
+        let expires_in = duration(body.expires_in_sec);
+        if !body.ok {
             return Ok(Acquisition::Held(Holder {
-                owner: answer.owner.filter(|owner| !owner.is_empty()),
-                fence: answer.fence,
+                owner: body.owner.filter(|owner| !owner.is_empty()),
+                fence: body.fence,
                 expires_in,
             }));
         }
-        let (Some(token), Some(fence)) = (answer.token, answer.fence) else {
+        let (Some(token), Some(fence)) = (body.token, body.fence) else {
             return Err(KvError::decode(
                 &format!("lock {name:?}"),
                 "ok, but without token and fence",
             ));
         };
         // The time to live began no earlier than this. The response to a retry has the remaining time.
-        let waited = duration(answer.waited_sec)
+        let waited = duration(body.waited_sec)
             .unwrap_or_default()
             .min(response.sent_at.elapsed());
         let expires = response.sent_at + waited + expires_in.map_or(ttl, |left| left.min(ttl));
-        let guard = LockGuard::new(self.clone(), name.to_owned(), token, fence, asked, expires);
+        let guard = LockGuard::new(self.clone(), name.to_owned(), token, fence, requested_at, expires);
         Ok(Acquisition::Granted(guard))
     }
 }

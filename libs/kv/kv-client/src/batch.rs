@@ -1,4 +1,4 @@
-//! The results of a batch: one per operation, typed by what the operation was.
+//! The results of a batch: one per operation, typed by its kind.
 
 use http_client::StatusCode;
 use kv_api::{BatchOp, CasAnswer, Item, LockAnswer, OkAnswer, PutAnswer, RawValue, Version};
@@ -27,18 +27,18 @@ pub enum OpResult {
         /// The current version.
         version: Option<Version>,
     },
-    /// `lock`: the server's answer; `ok` says whether the lock was acquired.
+    /// `lock`: the server's response; `ok` says whether the lock was acquired.
     Lock(LockAnswer),
     /// `unlock`: whether it was released.
     Unlocked(bool),
-    /// The operation was not run, because an earlier operation of the `ordered` batch failed or was refused.
+    /// The operation was not run, because an earlier operation of the `ordered` batch failed or was rejected.
     NotRun,
     /// The operation failed. The error means the same as for the single call.
     Failed(KvError),
 }
 
 impl OpResult {
-    /// True if the operation did what it was asked to do: a `get` that got an answer, or a change that took place.
+    /// True if the operation succeeded: a `get` that got a response, or a change that took effect.
     #[must_use]
     pub fn is_done(&self) -> bool {
         match self {
@@ -46,16 +46,16 @@ impl OpResult {
             Self::Put(outcome) => matches!(outcome, Put::Done(_)),
             Self::Cas(outcome) => matches!(outcome, Swap::Done(_)),
             Self::Incr(outcome) => matches!(outcome, Incr::Done { .. }),
-            Self::Lock(answer) => answer.ok,
+            Self::Lock(response) => response.ok,
             Self::Unlocked(ok) => *ok,
             Self::DeleteRefused { .. } | Self::NotRun | Self::Failed(_) => false,
         }
     }
 
-    /// Discards the answer.
+    /// Discards the response.
     ///
     /// # Errors
-    /// The error of a failed operation. A refusal is no error.
+    /// The error of a failed operation. A rejection is not an error.
     pub fn check(self) -> Result<(), KvError> {
         match self {
             Self::Failed(error) => Err(error),
@@ -66,7 +66,7 @@ impl OpResult {
     /// The parsed value of a `get`.
     ///
     /// # Errors
-    /// The error of a failed operation. [`KvError::Decode`] if the operation was no `get`, or if the value is no `T`.
+    /// The error of a failed operation. [`KvError::Decode`] if the operation was not a `get`, or if the value is not a `T`.
     pub fn into_got<T: DeserializeOwned>(self) -> Result<Option<Versioned<T>>, KvError> {
         match self {
             Self::Got(None) => Ok(None),
@@ -86,7 +86,7 @@ impl OpResult {
     /// The outcome of a `cas`.
     ///
     /// # Errors
-    /// The error of a failed operation. [`KvError::Decode`] if the operation was no `cas`.
+    /// The error of a failed operation. [`KvError::Decode`] if the operation was not a `cas`.
     pub fn into_swap(self) -> Result<Swap, KvError> {
         match self {
             Self::Cas(swap) => Ok(swap),
@@ -122,16 +122,16 @@ struct Status {
     status: u16,
 }
 
-/// The places among `asked` whose values may have been left out of a full response. They are always fewer, so retries end.
-pub(crate) fn left_out(results: &[(BatchOp, Box<RawValue>)], asked: Vec<usize>) -> Vec<usize> {
-    /// A response with fewer bytes of values was not cut short for its own size.
+/// The indexes among `requested` whose values may have been omitted from a full response. They are always fewer, so retries end.
+pub(crate) fn omitted(results: &[(BatchOp, Box<RawValue>)], requested: Vec<usize>) -> Vec<usize> {
+    /// A response with fewer bytes of values was not truncated because of its size.
     const FULL_MIN_BYTES: usize = 512 << 10;
     let is_large =
-        |places: &[usize]| places.iter().map(|&at| results[at].1.get().len()).sum::<usize>() >= FULL_MIN_BYTES;
-    if !is_large(&asked) {
+        |indexes: &[usize]| indexes.iter().map(|&at| results[at].1.get().len()).sum::<usize>() >= FULL_MIN_BYTES;
+    if !is_large(&requested) {
         return Vec::new();
     }
-    let (unavailable, read): (Vec<_>, Vec<_>) = asked.into_iter().partition(|&at| {
+    let (unavailable, read): (Vec<_>, Vec<_>) = requested.into_iter().partition(|&at| {
         serde_json::from_str(results[at].1.get())
             .is_ok_and(|Status { status }| StatusCode::SERVICE_UNAVAILABLE == status)
     });
@@ -155,7 +155,7 @@ pub(crate) fn typed(op: &BatchOp, result: &RawValue) -> OpResult {
         }
         _ => {}
     }
-    answer(op, &what(), result).unwrap_or_else(OpResult::Failed)
+    parse_success(op, &what(), result).unwrap_or_else(OpResult::Failed)
 }
 
 /// Parses the result of a `get` directly as a `T`.
@@ -166,18 +166,18 @@ pub(crate) fn got<T: DeserializeOwned>(op: &BatchOp, result: &RawValue) -> Resul
     }
 }
 
-fn answer(op: &BatchOp, what: &str, result: &RawValue) -> Result<OpResult, KvError> {
+fn parse_success(op: &BatchOp, what: &str, result: &RawValue) -> Result<OpResult, KvError> {
     Ok(match op {
         BatchOp::Get { .. } => OpResult::Got(Some(Versioned::of_item(parse::<Item>(what, result)?)?)),
         BatchOp::Put { .. } => OpResult::Put(Put::of(what, parse::<PutAnswer>(what, result)?)?),
         BatchOp::Cas { .. } => OpResult::Cas(Swap::of(what, parse::<CasAnswer>(what, result)?)?),
         BatchOp::Delete { .. } => {
-            let answer: CasAnswer = parse(what, result)?;
-            if answer.ok {
+            let response: CasAnswer = parse(what, result)?;
+            if response.ok {
                 OpResult::Deleted
             } else {
                 OpResult::DeleteRefused {
-                    version: answer.version,
+                    version: response.version,
                 }
             }
         }

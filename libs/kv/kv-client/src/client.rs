@@ -13,8 +13,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::value::to_raw_value;
 
-use crate::batch::{OpResult, effect, got, left_out, typed};
-use crate::transport::{Effect, NONE, Transport, named, no_such_call};
+use crate::batch::{OpResult, effect, got, omitted, typed};
+use crate::transport::{Effect, NONE, Transport, call_name, missing_route};
 use crate::{KeyRange, KvError, Options, Put, Swap, Versioned, op};
 
 /// Smallest page size for a range. A range rarely has more keys than expected, and one request should be enough for them.
@@ -31,7 +31,7 @@ struct SentBatch {
 #[derive(Serialize)]
 struct SentOp {
     #[serde(flatten)]
-    named: NamedOp,
+    call_name: NamedOp,
     #[serde(skip_serializing_if = "Option::is_none")]
     ttl_sec: Option<f64>,
 }
@@ -53,7 +53,7 @@ pub struct Kv {
 pub struct PutOptions {
     /// The value expires after this time.
     pub ttl: Option<Duration>,
-    /// The fence. The put is refused if the key has seen a higher one.
+    /// The fence. The put is rejected if the key has seen a higher one.
     pub fence: Option<u64>,
 }
 
@@ -65,7 +65,7 @@ impl PutOptions {
     }
 }
 
-/// What a compare-and-swap expects to find.
+/// The condition of a compare-and-swap.
 #[derive(Debug, Clone, Copy)]
 pub enum Expected<'a> {
     /// No value.
@@ -84,7 +84,7 @@ pub struct BadItem {
     pub key: String,
     /// Its version, needed to replace or delete it.
     pub version: Option<Version>,
-    /// Where it differs from the type.
+    /// The parse error.
     pub reason: String,
 }
 
@@ -108,7 +108,7 @@ impl<T> Page<T> {
 
 impl Kv {
     /// A client of the kvfront at `base_url` (`http://host:port`). Several URLs can be given, separated by commas: the client leaves one
-    /// that fails or falls silent. This does not connect yet.
+    /// that fails or stops responding. This does not connect yet.
     ///
     /// # Errors
     /// [`KvError::Invalid`] for anything but http and https URLs.
@@ -116,7 +116,7 @@ impl Kv {
         Self::with_credentials(base_url, options, &Credentials::default())
     }
 
-    /// Like [`Self::new`], for a KV that asks for a key or a certificate.
+    /// Like [`Self::new`], for a KV that requires a key or a certificate.
     ///
     /// # Errors
     /// Like [`Self::new`].
@@ -142,7 +142,7 @@ impl Kv {
     /// Reads `key`; `None` when it is absent.
     ///
     /// # Errors
-    /// [`KvError::Decode`] if the value is no `T`. Never [`KvError::Unknown`].
+    /// [`KvError::Decode`] if the value is not a `T`. Never [`KvError::Unknown`].
     pub async fn get<T: DeserializeOwned>(&self, key: &str) -> Result<Option<Versioned<T>>, KvError> {
         let item: Option<Item> = self
             .transport
@@ -162,13 +162,13 @@ impl Kv {
     ) -> Result<Vec<Result<Option<Versioned<T>>, KvError>>, KvError> {
         let ops = keys.into_iter().map(op::get).collect();
         let mut results = self.send_batch(ops, &[], false).await?;
-        let mut open = left_out(&results, (0..results.len()).collect());
+        let mut open = omitted(&results, (0..results.len()).collect());
         while !open.is_empty() {
             let ops = open.iter().map(|&at| results[at].0.clone()).collect();
             for (&at, result) in open.iter().zip(self.send_batch(ops, &[], false).await?) {
                 results[at] = result;
             }
-            open = left_out(&results, open);
+            open = omitted(&results, open);
         }
         Ok(results.iter().map(|(op, result)| got(op, result)).collect())
     }
@@ -203,8 +203,8 @@ impl Kv {
             fence: options.fence,
         };
         let path = path_of(key)?;
-        let answer: PutAnswer = self.write(Method::PUT, &path, Some(&body)).await?;
-        Put::of(&format!("PUT {key:?}"), answer)
+        let response: PutAnswer = self.write(Method::PUT, &path, Some(&body)).await?;
+        Put::of(&format!("PUT {key:?}"), response)
     }
 
     /// Writes `new` if `key` still has the version `expected`, or if it is absent when `expected` is `None`.
@@ -247,11 +247,11 @@ impl Kv {
             ttl_sec: options.ttl_sec()?,
             fence: options.fence,
         };
-        let answer: CasAnswer = self.write(Method::POST, "/kv/cas", Some(&body)).await?;
-        Swap::of(&format!("CAS {key:?}"), answer)
+        let response: CasAnswer = self.write(Method::POST, "/kv/cas", Some(&body)).await?;
+        Swap::of(&format!("CAS {key:?}"), response)
     }
 
-    /// Deletes `key`. It is no error if the key does not exist.
+    /// Deletes `key`. It is not an error if the key does not exist.
     ///
     /// # Errors
     /// See [`KvError`].
@@ -282,7 +282,7 @@ impl Kv {
     }
 
     /// Runs up to [`MAX_BATCH_OPS`] operations in one request. Each succeeds or fails on its own; the results are in the order of the
-    /// operations. `ordered` runs them one after the other and stops at the first that fails or is refused. A batch of `get` operations
+    /// operations. `ordered` runs them one after the other and stops at the first that fails or is rejected. A batch of `get` operations
     /// only counts as a read, and is retried like one.
     ///
     /// # Errors
@@ -329,13 +329,13 @@ impl Kv {
             check_key(op.target().0)?;
         }
         let effect = effect(&ops);
-        let named = |op: BatchOp| NamedOp {
+        let call_name = |op: BatchOp| NamedOp {
             request_id: self.name_of(&op).map(|name| name.to_string()),
             op,
         };
         let mut ttls = ttls.iter().copied();
         let sent = |op| SentOp {
-            named: named(op),
+            call_name: call_name(op),
             ttl_sec: ttls.next().flatten().as_ref().map(Duration::as_secs_f64),
         };
         let body = SentBatch {
@@ -343,34 +343,39 @@ impl Kv {
             ordered,
         };
         let front = self.transport.fronts.current();
-        let answer: Option<Results> = self
+        let response: Option<Results> = self
             .transport
             .call(effect, Method::POST, "/kv/batch", Some(&body))
             .await?;
-        let results = answer.ok_or_else(|| no_such_call("POST /kv/batch"))?.results;
+        let results = response.ok_or_else(|| missing_route("POST /kv/batch"))?.results;
         if results.len() != body.ops.len() {
-            let (got, asked) = (results.len(), body.ops.len());
+            let (got, requested) = (results.len(), body.ops.len());
             return Err(KvError::decode(
                 "POST /kv/batch",
-                format_args!("{got} results for {asked} operations"),
+                format_args!("{got} results for {requested} operations"),
             ));
         }
-        let results: Vec<_> = body.ops.into_iter().map(|sent| sent.named.op).zip(results).collect();
-        // A batch is answered with 200 even by a kvfront that reaches no node.
+        let results: Vec<_> = body
+            .ops
+            .into_iter()
+            .map(|sent| sent.call_name.op)
+            .zip(results)
+            .collect();
+        // A batch returns 200 even from a kvfront that reaches no node.
         let mut outcomes = results.iter().map(|(op, result)| typed(op, result));
         if matches!(outcomes.next(), Some(OpResult::Failed(error)) if error.is_outage())
             && !outcomes.any(|outcome| outcome.is_done())
         {
-            self.transport.fronts.note_refusal(front);
+            self.transport.fronts.record_unavailable(front);
         }
         Ok(results)
     }
 
-    /// A name for a change, if changes are retried.
+    /// A request id for a change, if changes are retried.
     fn name_of(&self, op: &BatchOp) -> Option<RequestName> {
         match op {
             BatchOp::Get { .. } => None,
-            _ => self.transport.new_name(),
+            _ => self.transport.new_request_id(),
         }
     }
 
@@ -378,7 +383,7 @@ impl Kv {
     /// starting after the key `after` or at the beginning. Only [`Page::next`] shows the end: any page may be short, or even empty.
     ///
     /// # Errors
-    /// See [`KvError`]. A single unreadable value is no error: see [`Page::items`].
+    /// See [`KvError`]. A single unreadable value is not an error: see [`Page::items`].
     pub async fn scan<T: DeserializeOwned>(
         &self,
         prefix: &str,
@@ -395,11 +400,11 @@ impl Kv {
         if reverse {
             path.push_str("&reverse=true");
         }
-        let answer: Option<ScanAnswer> = self.transport.call(Effect::Read, Method::GET, &path, NONE).await?;
-        let answer = answer.ok_or_else(|| no_such_call("GET /kv"))?;
+        let response: Option<ScanAnswer> = self.transport.call(Effect::Read, Method::GET, &path, NONE).await?;
+        let response = response.ok_or_else(|| missing_route("GET /kv"))?;
         Ok(Page {
-            items: answer.items.into_iter().map(item_of).collect(),
-            next: answer.next,
+            items: response.items.into_iter().map(item_of).collect(),
+            next: response.next,
         })
     }
 
@@ -412,7 +417,7 @@ impl Kv {
         self.scan_range(prefix, &KeyRange::default(), max, max).await
     }
 
-    /// Like [`Self::scan_all`], but only for the keys in `range`. `expected` is the likely number of these keys. Each page asks for about
+    /// Like [`Self::scan_all`], but only for the keys in `range`. `expected` is the likely number of these keys. Each page requests about
     /// as many, so that few keys beyond the end of the range are read.
     ///
     /// # Errors
@@ -424,7 +429,7 @@ impl Kv {
         expected: usize,
         max: usize,
     ) -> Result<Page<T>, KvError> {
-        // If the range has no last key, only an incomplete page shows that the end was reached. So ask for one more.
+        // If the range has no last key, only an incomplete page shows that the end was reached. So request one more.
         let expected = expected + usize::from(range.through.is_none());
         let mut all = Page {
             items: Vec::new(),
@@ -436,8 +441,8 @@ impl Kv {
             if left == 0 {
                 return Ok(all);
             }
-            let asked = expected.saturating_sub(all.items.len()).max(RANGE_PAGE_MIN).min(left);
-            let page = self.scan(prefix, after.as_deref(), asked, false).await?;
+            let requested = expected.saturating_sub(all.items.len()).max(RANGE_PAGE_MIN).min(left);
+            let page = self.scan(prefix, after.as_deref(), requested, false).await?;
             let items = page.items.into_iter();
             all.items.extend(items.filter(|item| range.contains(key_of(item))));
             after = page.next.filter(|next| !range.ends_by(next));
@@ -462,8 +467,8 @@ impl Kv {
     /// See [`KvError`]; never [`KvError::Unknown`].
     pub async fn export_prefix(&self, prefix: &str, after: &str) -> Result<ExportPage, KvError> {
         let path = format!("/export?prefix={}&after={}", encode_key(prefix), encode_key(after));
-        let answer = self.transport.call(Effect::Read, Method::GET, &path, NONE).await?;
-        answer.ok_or_else(|| no_such_call("GET /export"))
+        let response = self.transport.call(Effect::Read, Method::GET, &path, NONE).await?;
+        response.ok_or_else(|| missing_route("GET /export"))
     }
 
     /// The cluster as a kvfront sees it, as JSON: nodes, ring, and which nodes are up (`GET /cluster`).
@@ -471,8 +476,8 @@ impl Kv {
     /// # Errors
     /// See [`KvError`]; never [`KvError::Unknown`].
     pub async fn cluster(&self) -> Result<Box<RawValue>, KvError> {
-        let answer: Option<Box<RawValue>> = self.transport.call(Effect::Read, Method::GET, "/cluster", NONE).await?;
-        answer.ok_or_else(|| no_such_call("GET /cluster"))
+        let response: Option<Box<RawValue>> = self.transport.call(Effect::Read, Method::GET, "/cluster", NONE).await?;
+        response.ok_or_else(|| missing_route("GET /cluster"))
     }
 
     /// Checks each URL whose server responds within `limit`.
@@ -486,10 +491,11 @@ impl Kv {
     /// Checks that a kvfront is alive.
     ///
     /// # Errors
-    /// If none answers, or if the one that does is unhealthy.
+    /// If none responds, or if the one that does is unhealthy.
     pub async fn healthy(&self) -> Result<(), KvError> {
-        let answer: Option<serde_json::Value> = self.transport.call(Effect::Read, Method::GET, "/health", NONE).await?;
-        answer.map(drop).ok_or_else(|| no_such_call("GET /health"))
+        let response: Option<serde_json::Value> =
+            self.transport.call(Effect::Read, Method::GET, "/health", NONE).await?;
+        response.map(drop).ok_or_else(|| missing_route("GET /health"))
     }
 
     pub(crate) async fn write<A: DeserializeOwned>(
@@ -498,9 +504,9 @@ impl Kv {
         path: &str,
         body: Option<&impl Serialize>,
     ) -> Result<A, KvError> {
-        let what = named(&method, path);
-        let answer = self.transport.call(Effect::Write, method, path, body).await?;
-        answer.ok_or_else(|| no_such_call(&what))
+        let what = call_name(&method, path);
+        let response = self.transport.call(Effect::Write, method, path, body).await?;
+        response.ok_or_else(|| missing_route(&what))
     }
 }
 

@@ -1,33 +1,33 @@
 //! The errors of the client, by their effect on the operation.
 
-/// Why a call failed.
+/// The error of a call.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum KvError {
-    /// Nothing was changed. The cluster refused for now (503: no quorum, shutting down, too many requests), or a read got no usable answer.
+    /// Nothing was changed. The cluster returned 503 (no quorum, shutting down, too many requests), or a read got no usable response.
     #[error("KV unavailable: {detail}")]
     Unavailable {
-        /// Which call, where, and what the server said.
+        /// The request and the server's message.
         detail: String,
     },
-    /// A write that may or may not take effect, possibly a little later. Either the server said so, or the connection broke or the time ran
+    /// A write that may or may not take effect, possibly a little later. Either the server reported that, or the connection broke or timed
     /// out after the request was sent. Read the key before you write again.
     #[error("KV outcome unknown: {detail}")]
     Unknown {
-        /// Which call, where, and what happened.
+        /// The request and the cause.
         detail: String,
     },
     /// No kvfront could be connected to. Nothing was sent.
     #[error("KV unreachable: {detail}")]
     Unreachable {
-        /// Which call, where, and why.
+        /// The request, and each URL with its connection error.
         detail: String,
     },
-    /// The server refuses this request, and would refuse it again (4xx).
+    /// The server rejects this request, and would reject it again (4xx).
     #[error("KV rejected it ({status}): {detail}")]
     Rejected {
         /// The HTTP status.
         status: u16,
-        /// What the server found wrong.
+        /// The server's message.
         detail: String,
     },
     /// The client does not send this request: a bad URL, key, time to live or number of operations, or a value that cannot be JSON.
@@ -36,10 +36,10 @@ pub enum KvError {
         /// The field, the value, what was expected.
         detail: String,
     },
-    /// An answer arrived, but it does not match the API or the requested type. A write that ends with this error was carried out.
+    /// A response arrived, but it does not match the API or the requested type. A write that ends with this error was executed.
     #[error("KV response cannot be read: {detail}")]
     Decode {
-        /// Which call or key, and where the answer differs.
+        /// The request or key, and the parse error.
         detail: String,
     },
 }
@@ -57,7 +57,7 @@ impl KvError {
         matches!(self, Self::Unknown { .. })
     }
 
-    /// True if the KV failed, and not the call: a call that may be repeated can succeed later.
+    /// True if the KV failed, and not the request: an idempotent request can succeed on a retry.
     #[must_use]
     pub fn is_outage(&self) -> bool {
         self.is_retryable() || self.is_outcome_unknown()

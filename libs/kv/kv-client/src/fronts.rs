@@ -1,7 +1,7 @@
-//! Which of several kvfronts gets the next call.
+//! Failover between several kvfronts.
 //!
-//! The client stays with one kvfront, because changes of a key are cheapest through the same one. It leaves a kvfront that cannot be
-//! reached, falls silent, or answers 503. Leaving affects only later calls: a call under way is neither ended nor sent again.
+//! The client stays with one kvfront, because changes of a key are cheapest through the same one. It fails over if that is unreachable,
+//! unresponsive (*silent*), or returns 503. A failover affects only later calls: a call in flight is neither cancelled nor retried.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -12,7 +12,7 @@ use tokio::time::{Instant, timeout};
 /// A kvfront counts as silent if a call is pending and no call to it ends for this long. The client does not leave one that is merely slow:
 /// under overload all are slow, and each switch restarts the watches.
 const SILENT_AFTER: Duration = Duration::from_millis(750);
-/// For this long a silent kvfront counts as worse than one that answers 503.
+/// For this long a silent kvfront counts as worse than one that returns 503.
 const AVOID_FOR: Duration = Duration::from_secs(5);
 /// For this long after a kvfront has served a call late, it may be silent for twice [`SILENT_AFTER`]. Otherwise, slow disks would make
 /// a client with few calls switch at each write.
@@ -83,30 +83,30 @@ impl Fronts {
                     ended.fetch_add(1, Ordering::Relaxed);
                     return result;
                 }
-                Err(_) if ended.load(Ordering::Relaxed) == before => self.note_silence(front),
+                Err(_) if ended.load(Ordering::Relaxed) == before => self.record_no_response(front),
                 Err(_) => {}
             }
         }
     }
 
-    /// Notes how long a successful call took.
-    pub(crate) fn note_served(&self, front: usize, took: Duration) {
-        if took >= SILENT_AFTER {
+    /// Records the latency of a successful call.
+    pub(crate) fn record_success(&self, front: usize, latency: Duration) {
+        if latency >= SILENT_AFTER {
             self.choice
                 .send_modify(|choice| choice.served_late_at[front] = Some(Instant::now()));
         }
     }
 
-    /// Leaves a kvfront that does not answer.
-    pub(crate) fn note_silence(&self, front: usize) {
+    /// Fails over from a kvfront that does not respond.
+    pub(crate) fn record_no_response(&self, front: usize) {
         self.choice.send_modify(|choice| {
             choice.silent_at[front] = Some(Instant::now());
             self.leave(choice, front, Duration::ZERO);
         });
     }
 
-    /// Leaves a kvfront that answers but cannot serve.
-    pub(crate) fn note_refusal(&self, front: usize) {
+    /// Fails over from a kvfront that responds but cannot serve.
+    pub(crate) fn record_unavailable(&self, front: usize) {
         self.choice.send_modify(|choice| self.leave(choice, front, AVOID_FOR));
     }
 
@@ -115,7 +115,7 @@ impl Fronts {
     fn leave(&self, choice: &mut Choice, front: usize, avoid_for: Duration) {
         let others = (1..self.urls.len()).map(|step| (front + step) % self.urls.len());
         let next = others.min_by_key(|&other| choice.silent_at[other].filter(|at| at.elapsed() < AVOID_FOR));
-        // Many calls fail together, and only the first moves the choice.
+        // Many calls fail together, and only the first causes a failover.
         if let Some(next) = next.filter(|_| choice.current == front)
             && choice.silent_at[next].is_none_or(|at| at.elapsed() >= avoid_for)
         {
@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_waiting_call_goes_on_while_later_calls_and_watches_leave() {
+    async fn a_pending_call_continues_while_later_calls_and_watches_fail_over() {
         let (fronts, since) = (fronts(2), Instant::now());
         assert!(fronts.left(0, since).now_or_never().is_none());
         let slow = async {
@@ -159,18 +159,18 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_refusal_does_not_lead_back_to_a_silent_kvfront_at_once() {
+    async fn a_503_does_not_fail_back_to_a_silent_kvfront_at_once() {
         let fronts = fronts(2);
-        fronts.note_silence(0);
-        fronts.note_refusal(1);
+        fronts.record_no_response(0);
+        fronts.record_unavailable(1);
         assert_eq!(fronts.current(), 1);
         tokio::time::advance(AVOID_FOR).await;
-        fronts.note_refusal(1);
+        fronts.record_unavailable(1);
         assert_eq!(fronts.current(), 0);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_kvfront_that_answers_other_calls_is_not_silent() {
+    async fn a_kvfront_that_responds_to_other_calls_is_not_silent() {
         let fronts = fronts(2);
         let call = |takes| fronts.waiting_for(0, tokio::time::sleep(takes));
         let quick = async {
@@ -183,11 +183,11 @@ mod tests {
     }
 
     #[test]
-    fn calls_that_fail_together_move_the_choice_once() {
+    fn concurrent_failures_cause_one_failover() {
         let fronts = fronts(3);
-        fronts.note_refusal(0);
-        fronts.note_refusal(1);
-        fronts.note_silence(0);
+        fronts.record_unavailable(0);
+        fronts.record_unavailable(1);
+        fronts.record_no_response(0);
         assert_eq!(fronts.in_order().map(|(front, _)| front).collect::<Vec<_>>(), [2, 0, 1]);
     }
 
@@ -200,7 +200,7 @@ mod tests {
             (SLOW_FOR, late, 1),
         ] {
             let fronts = fronts(2);
-            fronts.note_served(0, late);
+            fronts.record_success(0, late);
             tokio::time::advance(ago).await;
             fronts.waiting_for(0, tokio::time::sleep(takes)).await;
             assert_eq!(fronts.current(), current, "{ago:?} later, a call of {takes:?}");

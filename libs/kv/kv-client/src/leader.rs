@@ -6,13 +6,13 @@ use kv_api::{LockChange, check_key};
 
 use crate::{Kv, KvError, Watch, WatchEvent};
 
-/// Pause before a read that has failed is tried again.
+/// Delay before a failed read is retried.
 const READ_PAUSE: Duration = Duration::from_millis(500);
 
 /// The leader of one term.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Leader {
-    /// What the leader has published about itself: the lock's owner.
+    /// The leader's public description: the lock's owner.
     pub owner: Option<String>,
     /// The fence of the term. Each later term has a higher one.
     pub fence: u64,
@@ -27,7 +27,7 @@ impl Leader {
 /// An event of a [`LeaderWatch`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum LeaderEvent {
-    /// Who leads now; `None` if nobody does.
+    /// The current leader, if any.
     Changed(Option<Leader>),
     /// The watch works again after an error. Changes that happened meanwhile follow.
     Resumed,
@@ -36,14 +36,14 @@ pub enum LeaderEvent {
 /// The leaders of one election, one after the other.
 ///
 /// It combines a read with a watch. The watch begins before the read, so it can report changes that are older than what was read. Only a
-/// higher fence proves a change to be news; any other difference is checked with another read. If the read finds no leader, a term that
+/// higher fence proves a change to be new; any other difference is checked with another read. If the read finds no leader, a term that
 /// began and ended between the two is still reported, followed by its end.
 #[derive(Debug)]
 pub struct LeaderWatch {
     kv: Kv,
     name: String,
     changes: Watch<LockChange>,
-    /// What was returned last; `None` before the first time.
+    /// The last result; `None` before the first.
     reported: Option<Option<Leader>>,
     /// The fence of the latest leader that was returned.
     latest_fence: Option<u64>,
@@ -51,7 +51,7 @@ pub struct LeaderWatch {
     has_failed: bool,
 }
 
-/// Why the lock must be read.
+/// The purpose of a read of the lock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Check {
     /// To learn who leads.
@@ -86,7 +86,7 @@ impl Kv {
 }
 
 impl LeaderWatch {
-    /// Reports the current leader at first, and then waits for the next change. Renewals are no changes. After a gap in the watch, terms
+    /// Reports the current leader at first, and then waits for the next change. Renewals are not changes. After a gap in the watch, terms
     /// may be skipped, but the current one is reported. It is cancel-safe.
     ///
     /// # Errors
@@ -100,14 +100,14 @@ impl LeaderWatch {
 
     async fn try_next(&mut self) -> Result<LeaderEvent, KvError> {
         loop {
-            let news = match self.check {
+            let observed = match self.check {
                 Some(check) => Some(self.read(check).await?),
                 None => {
                     let event = self.changes.next().await?;
                     self.successor(event).map(Some)
                 }
             };
-            if let Some(leader) = news.filter(|leader| self.reported.as_ref() != Some(leader)) {
+            if let Some(leader) = observed.filter(|leader| self.reported.as_ref() != Some(leader)) {
                 self.latest_fence = leader.as_ref().map(|leader| leader.fence).or(self.latest_fence);
                 self.reported = Some(leader.clone());
                 return Ok(LeaderEvent::Changed(leader));
@@ -128,7 +128,7 @@ impl LeaderWatch {
         Ok(current.filter(|leader| check == Check::State || Some(leader.fence) == self.latest_fence))
     }
 
-    /// The new leader that an event announces. Notes if the event calls for a read.
+    /// The new leader that an event announces. Schedules a read if the event needs one.
     fn successor(&mut self, event: WatchEvent<LockChange>) -> Option<Leader> {
         let change = match event {
             WatchEvent::Change(change) => change,

@@ -4,14 +4,14 @@
 //! - Every error says what happened to the operation: either nothing was changed ([`KvError::Unavailable`], [`KvError::Unreachable`],
 //!   [`KvError::Rejected`], [`KvError::Invalid`]), or it is unknown ([`KvError::Unknown`]).
 //! - By default a write is sent once. Only if no connection to a kvfront could be made, so that nothing was sent, the next kvfront of the
-//!   list is tried. With [`Options::write_retries`] writes carry a name and are retried, and still take effect only once. Reads (get, scan,
-//!   health) are retried a few times. Retries use backoff and jitter, except the first one after a kvfront has died.
-//! - Later calls avoid a kvfront that falls silent or answers 503.
+//!   list is tried. With [`Options::write_retries`] writes carry a request id and are retried, and still take effect only once. Reads (get,
+//!   scan, health) are retried a few times. Retries use backoff and jitter, except the first one after a kvfront has died.
+//! - Later calls avoid a kvfront that stops responding or returns 503.
 //! - Locks, elections and counters fail with [`KvError::Invalid`] at a kvstore's URL. The first lock at each URL takes one more request
 //!   for that, with its own timeout.
 //! - Every call ends within a bounded time: [`Options::request_timeout`], or about twice that with retries. Waiting for a
 //!   lock and working through a prefix add their own time. A batch or a page whose kvfront is ready, and a response that keeps
-//!   arriving, are not sent again but awaited for up to five timeouts.
+//!   arriving, are not retried but awaited for up to five timeouts.
 //! - One unreadable record never hides the others: scans report errors per item.
 //!
 //! The feature `testing` adds `testing::FakeKv`, an in-memory server with the same API, for tests of programs that use this client.

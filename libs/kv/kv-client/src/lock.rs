@@ -33,7 +33,7 @@ impl Acquired {
 /// Somebody else holds the lock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Held {
-    /// The longest time the lock lasts unless it is renewed; `None` if the server did not say.
+    /// The longest time the lock lasts unless it is renewed; `None` if the server did not report it.
     pub expires_in: Option<Duration>,
 }
 
@@ -45,25 +45,25 @@ pub struct LockGuard {
     name: String,
     token: Token,
     /// The fence. It grows with each acquisition. Pass it to `cas` and `put`, so that writes of a holder who lost the lock are
-    /// refused.
+    /// rejected.
     pub fence: u64,
     /// When the lock expires unless it is renewed. Counted from before the request was sent. An `Instant` stops while the machine
-    /// sleeps, so only [`LockGuard::remaining`] tells whether the lock is still held.
+    /// sleeps, so only [`LockGuard::remaining`] shows whether the lock is still held.
     pub expires: Instant,
     /// Before the request that acquired or last renewed the lock.
-    asked: Moment,
+    requested_at: Moment,
     released: bool,
 }
 
 impl LockGuard {
-    pub(crate) fn new(kv: Kv, name: String, token: Token, fence: u64, asked: Moment, expires: Instant) -> Self {
+    pub(crate) fn new(kv: Kv, name: String, token: Token, fence: u64, requested_at: Moment, expires: Instant) -> Self {
         Self {
             kv,
             name,
             token,
             fence,
             expires,
-            asked,
+            requested_at,
             released: false,
         }
     }
@@ -77,7 +77,7 @@ impl LockGuard {
     /// How long the lock is certainly still held; zero if it may have expired. Time that the machine slept counts.
     #[must_use]
     pub fn remaining(&self) -> Duration {
-        self.asked.time_left(Moment::now(), self.expires)
+        self.requested_at.time_left(Moment::now(), self.expires)
     }
 
     /// Extends the lock to `ttl` from now. Returns whether it was still held; if not, somebody else or nobody holds it.
@@ -87,23 +87,23 @@ impl LockGuard {
     pub async fn renew(&mut self, ttl: Duration) -> Result<bool, KvError> {
         let ttl_sec = checked_ttl_sec(ttl)?;
         let (name, token) = (encode_key(&self.name), encode_key(&self.token));
-        let asked = Moment::now();
+        let requested_at = Moment::now();
         let path = format!("/lock/renew/{name}?token={token}&ttl_sec={ttl_sec}");
-        // A shorter time may take effect although no answer arrives.
-        self.expires = self.expires.min(asked.instant + ttl);
-        let answer: LockAnswer = self.kv.write(Method::POST, &path, NONE).await?;
-        if answer.ok {
-            self.expires = asked.instant + ttl;
-            self.asked = asked;
+        // A shorter time may take effect although no response arrives.
+        self.expires = self.expires.min(requested_at.instant + ttl);
+        let response: LockAnswer = self.kv.write(Method::POST, &path, NONE).await?;
+        if response.ok {
+            self.expires = requested_at.instant + ttl;
+            self.requested_at = requested_at;
         } else {
             // The lock is lost, so the drop has nothing to release.
             self.released = true;
-            self.expires = asked.instant;
+            self.expires = requested_at.instant;
         }
-        Ok(answer.ok)
+        Ok(response.ok)
     }
 
-    /// Releases the lock. Returns `false` if somebody else holds it, or a renewal was refused. An expired, free lock gives `true`.
+    /// Releases the lock. Returns `false` if somebody else holds it, or a renewal was rejected. An expired, free lock gives `true`.
     ///
     /// # Errors
     /// See [`KvError`]. The lock then expires by itself.
@@ -136,8 +136,8 @@ impl Drop for LockGuard {
 
 pub(crate) async fn release(kv: &Kv, name: &str, token: &str) -> Result<bool, KvError> {
     let path = format!("/lock/release/{}?token={}", encode_key(name), encode_key(token));
-    let answer: OkAnswer = kv.write(Method::POST, &path, NONE).await?;
-    Ok(answer.ok)
+    let response: OkAnswer = kv.write(Method::POST, &path, NONE).await?;
+    Ok(response.ok)
 }
 
 pub(crate) fn checked_ttl_sec(ttl: Duration) -> Result<f64, KvError> {

@@ -1,10 +1,10 @@
-//! Who holds which lock.
+//! Reading the holders of locks.
 
 use http_client::Method;
 use kv_api::{LockPage, LockStatus, MAX_SCAN_LIMIT, check_key, encode_key};
 
 use crate::prefix::query;
-use crate::transport::{Effect, NONE, no_such_call};
+use crate::transport::{Effect, NONE, missing_route};
 use crate::{Kv, KvError};
 
 impl Kv {
@@ -15,8 +15,8 @@ impl Kv {
     pub async fn lock_status(&self, name: &str) -> Result<LockStatus, KvError> {
         check_key(name)?;
         let path = format!("/lock/{}", encode_key(name));
-        let answer = self.transport.call(Effect::Read, Method::GET, &path, NONE).await?;
-        answer.ok_or_else(|| no_such_call("GET /lock"))
+        let response = self.transport.call(Effect::Read, Method::GET, &path, NONE).await?;
+        response.ok_or_else(|| missing_route("GET /lock"))
     }
 
     /// One page of the held locks whose name starts with `prefix`, paged like [`Self::scan`].
@@ -29,7 +29,7 @@ impl Kv {
             query(prefix, after),
             limit.clamp(1, MAX_SCAN_LIMIT)
         );
-        let answer = self.transport.call(Effect::Read, Method::GET, &path, NONE).await?;
-        answer.ok_or_else(|| no_such_call("GET /locks"))
+        let response = self.transport.call(Effect::Read, Method::GET, &path, NONE).await?;
+        response.ok_or_else(|| missing_route("GET /locks"))
     }
 }

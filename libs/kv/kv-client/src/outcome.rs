@@ -21,7 +21,7 @@ pub struct Versioned<T> {
 pub enum Put {
     /// Written.
     Done(Version),
-    /// Refused: the key has seen a higher fence.
+    /// Rejected: the key has seen a higher fence.
     FenceTooLow {
         /// The highest fence seen.
         seen: u64,
@@ -29,8 +29,8 @@ pub enum Put {
 }
 
 impl Put {
-    pub(crate) fn of(what: &str, answer: PutAnswer) -> Result<Self, KvError> {
-        match (answer.ok, answer.version, answer.fence_seen) {
+    pub(crate) fn of(what: &str, response: PutAnswer) -> Result<Self, KvError> {
+        match (response.ok, response.version, response.fence_seen) {
             (true, Some(version), _) => Ok(Self::Done(version)),
             (false, _, Some(seen)) => Ok(Self::FenceTooLow { seen }),
             (true, None, _) => Err(KvError::decode(what, "ok, but without a version")),
@@ -51,7 +51,7 @@ pub enum Swap {
         /// The current version; `None` if the key is absent.
         version: Option<Version>,
     },
-    /// Refused: the key has seen a higher fence.
+    /// Rejected: the key has seen a higher fence.
     FenceTooLow {
         /// The highest fence seen.
         seen: u64,
@@ -59,13 +59,13 @@ pub enum Swap {
 }
 
 impl Swap {
-    pub(crate) fn of(what: &str, answer: CasAnswer) -> Result<Self, KvError> {
-        match (answer.ok, answer.version, answer.fence_seen) {
+    pub(crate) fn of(what: &str, response: CasAnswer) -> Result<Self, KvError> {
+        match (response.ok, response.version, response.fence_seen) {
             (true, Some(version), _) => Ok(Self::Done(version)),
             (true, None, _) => Err(KvError::decode(what, "ok, but without a version")),
             (false, _, Some(seen)) => Ok(Self::FenceTooLow { seen }),
             (false, version, None) => Ok(Self::Refused {
-                current: answer.current,
+                current: response.current,
                 version,
             }),
         }
@@ -77,10 +77,10 @@ impl Swap {
         matches!(self, Self::Done(_))
     }
 
-    /// The current value after a refusal, parsed; `None` if the key is absent or if nothing was refused.
+    /// The current value after a rejection, parsed; `None` if the key is absent or if nothing was rejected.
     ///
     /// # Errors
-    /// [`KvError::Decode`] if the value is no `T`.
+    /// [`KvError::Decode`] if the value is not a `T`.
     pub fn found<T: DeserializeOwned>(&self, key: &str) -> Result<Option<Versioned<T>>, KvError> {
         let Self::Refused {
             current: Some(current),
@@ -116,8 +116,8 @@ pub enum Incr {
 }
 
 impl Incr {
-    pub(crate) fn of(what: &str, answer: IncrAnswer) -> Result<Self, KvError> {
-        match (answer.ok, answer.value.zip(answer.version), answer.fence_seen) {
+    pub(crate) fn of(what: &str, response: IncrAnswer) -> Result<Self, KvError> {
+        match (response.ok, response.value.zip(response.version), response.fence_seen) {
             (true, Some((value, version)), _) => Ok(Self::Done { value, version }),
             (true, None, _) => Err(KvError::decode(what, "ok, but without value and version")),
             (false, _, Some(seen)) => Ok(Self::FenceTooLow { seen }),

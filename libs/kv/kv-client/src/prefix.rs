@@ -26,7 +26,7 @@ pub struct Progress {
 pub struct InterruptedDelete {
     /// The number of keys that the request is known to have deleted. With [`KvError::Unknown`], there may be more.
     pub deleted: u64,
-    /// Why it failed.
+    /// The cause.
     pub error: KvError,
 }
 

@@ -1,4 +1,4 @@
-//! Tells a kvfront from a kvstore, also in earlier releases.
+//! Distinguishes a kvfront from a kvstore, also in earlier releases.
 //!
 //! A kvstore has the same routes, but serves them from its own replica, and one of an earlier release ignores a request's addressee.
 //! Its response to a write would reveal it too late, so each new connection is probed first.
@@ -13,13 +13,13 @@ use serde_json::Value;
 
 use crate::KvError;
 
-/// Most bytes that are read of a response.
+/// Maximum bytes that are read of a response.
 const BODY_MAX_BYTES: usize = 64 << 10;
 
 const KVFRONT: &str = "kvfront";
 const KVSTORE: &str = "kvstore";
 
-/// An HTTP client for the kvfronts at `urls`, whose requests no other service carries out. See [`Error::is_wrong_peer`].
+/// An HTTP client for the kvfronts at `urls`, whose requests no other service executes. See [`Error::is_wrong_peer`].
 #[must_use]
 pub fn kvfront_client<'a>(
     urls: impl IntoIterator<Item = &'a str>,
@@ -62,17 +62,17 @@ impl ConnectionCheck for NoKvstore {
     }
 }
 
-/// Judges a response to `/health`: only a kvfront reports `rf`.
+/// Classifies a response to `/health`: only a kvfront reports `rf`.
 fn may_be_kvstore(status: StatusCode, health: &Value) -> bool {
     status.is_success() && health["status"].is_string() && health["rf"].is_null()
 }
 
-/// Judges a response to `/ready/voting`, which only a kvstore has.
+/// Classifies a response to `/ready/voting`, which only a kvstore has.
 fn is_voting_report(status: StatusCode, body: &Value) -> bool {
     matches!(status, StatusCode::OK | StatusCode::SERVICE_UNAVAILABLE) && body["status"].is_string()
 }
 
-/// What a URL leads to, unless it is certainly wrong.
+/// The kind of server at a URL, unless it is certainly wrong.
 #[derive(Debug)]
 pub enum Probe {
     /// A kvfront, or a proxy that does not forward `/health`.
@@ -83,12 +83,12 @@ pub enum Probe {
     Silent(Error),
 }
 
-/// Asks the server at `url`, which has no trailing slash, what it is. This changes nothing and needs no role.
+/// Identifies the server at `url`, which has no trailing slash. This changes nothing and needs no role.
 ///
 /// # Errors
 /// [`KvError::Invalid`] if the URL is certainly not a kvfront's.
 pub async fn probe(client: &Client, url: &str) -> Result<Probe, KvError> {
-    let wrong = |why: &str| KvError::invalid(format!("KV URL {url:?}: {why}; the URL of a kvfront is expected"));
+    let wrong = |reason: &str| KvError::invalid(format!("KV URL {url:?}: {reason}; the URL of a kvfront is expected"));
     let (status, health) = match get(client, format!("{url}/health")).await {
         Ok(response) => response,
         Err(error) => return Ok(Probe::Silent(error)),

@@ -14,8 +14,8 @@ impl KeyRange {
     /// Whether `key` is in the range.
     #[must_use]
     pub fn contains(&self, key: &str) -> bool {
-        let begun = self.after.as_deref().is_none_or(|after| key > after);
-        begun && !self.is_behind(key)
+        let is_after_start = self.after.as_deref().is_none_or(|after| key > after);
+        is_after_start && !self.is_behind(key)
     }
 
     /// Whether `key` lies after the range.

@@ -1,4 +1,4 @@
-//! Spares a polling loop the reads that would find nothing new.
+//! Lets a polling loop skip the reads that would find nothing new.
 //!
 //! The loop keeps its interval, and with it all its deadlines. It takes no value from the watch, so a watch that lags or hangs can only
 //! delay a read, by at most [`READ_EVERY`].
@@ -12,7 +12,7 @@ use crate::{Change, Kv, KvError, Watch, WatchEvent};
 
 /// A read is due this long after the last one, whatever the watch reports.
 const READ_EVERY: Duration = Duration::from_secs(5);
-/// Most events between two turns of the loop. A busier prefix has to be read in each turn, so its watch would only add load.
+/// Maximum events between two iterations of the loop. A busier prefix is read in each iteration, so its watch would only add load.
 const EVENTS_MAX: usize = 64;
 /// How long a suspended gate has no watch.
 const SUSPEND_FOR: Duration = Duration::from_secs(10);
@@ -58,8 +58,8 @@ impl ReadGate {
         self.is_due_for(|_| true)
     }
 
-    /// Like [`Self::is_due`], but a change counts only if it `is_news`. So a loop can ignore its own writes.
-    pub fn is_due_for(&mut self, is_news: impl Fn(&Change) -> bool) -> bool {
+    /// Like [`Self::is_due`], but a change counts only if it `is_relevant`. So a loop can ignore its own writes.
+    pub fn is_due_for(&mut self, is_relevant: impl Fn(&Change) -> bool) -> bool {
         if self.events.is_none() && self.suspended_at.is_none_or(|at| at.elapsed() >= SUSPEND_FOR) {
             self.events = self.kv.as_ref().map(|kv| forward(kv.watch(&self.prefix)));
         }
@@ -67,7 +67,7 @@ impl ReadGate {
             match self.events.as_mut().map(Events::try_recv) {
                 None | Some(Err(TryRecvError::Empty)) => break,
                 Some(Ok(Ok(WatchEvent::Alive))) if self.is_watching => {}
-                Some(Ok(Ok(WatchEvent::Change(change)))) if self.is_watching && !is_news(&change) => {}
+                Some(Ok(Ok(WatchEvent::Change(change)))) if self.is_watching && !is_relevant(&change) => {}
                 Some(Ok(Ok(_))) => (self.is_watching, self.is_failing, self.read_at) = (true, false, None),
                 Some(Ok(Err(error))) => {
                     if !std::mem::replace(&mut self.is_failing, true) {
@@ -81,7 +81,7 @@ impl ReadGate {
         self.read_at.is_none_or(|at| at.elapsed() >= READ_EVERY)
     }
 
-    /// Notes a successful read that began after the last call of [`Self::is_due`]. Changes during that read make the next one due.
+    /// Records a successful read that began after the last call of [`Self::is_due`]. Changes during that read make the next one due.
     pub fn done(&mut self) {
         self.read_at = self.is_watching.then(Instant::now);
     }
@@ -132,7 +132,7 @@ mod tests {
         })
     }
 
-    /// The number of reads in three turns of a loop.
+    /// The number of reads in three iterations of a loop.
     fn reads(gate: &mut ReadGate) -> usize {
         let mut reads = 0;
         for _ in 0..3 {

@@ -10,9 +10,9 @@ use crate::client::raw;
 use crate::lock::checked_ttl_sec;
 use crate::{Expected, Kv, KvError, PutOptions, Swap};
 
-/// Most swaps of one refresh: one that meets an unconfirmed write, one that finds it expired, and one that registers again.
+/// Maximum swaps of one refresh: one that meets an unconfirmed write, one that finds it expired, and one that registers again.
 const SWAPS_MAX: usize = 3;
-/// Most refreshes in a row that take over a restored copy. A value that keeps coming back is another process's registration.
+/// Maximum refreshes in a row that take over a restored copy. A value that keeps coming back is another process's registration.
 const TAKEOVERS_MAX: usize = 3;
 
 /// A key with a time to live that is only ever changed by compare-and-swap, so that another writer's value is never overwritten. Call

@@ -23,8 +23,8 @@ use crate::{
     Acquired, Change, KeyRange, Kv, KvError, OpResult, Options, Put, PutOptions, Swap, Version, Watch, WatchEvent, op,
 };
 
-/// A server that reads part of each request, sends `answer`, and closes the connection.
-async fn broken_server(answer: &'static str) -> String {
+/// A server that reads part of each request, sends `response`, and closes the connection.
+async fn broken_server(response: &'static str) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     tokio::spawn(async move {
@@ -32,7 +32,7 @@ async fn broken_server(answer: &'static str) -> String {
             tokio::spawn(async move {
                 pass_probe(&mut stream).await;
                 let _ = stream.read(&mut [0; 1_024]).await;
-                let _ = stream.write_all(answer.as_bytes()).await;
+                let _ = stream.write_all(response.as_bytes()).await;
             });
         }
     });
@@ -88,8 +88,8 @@ async fn a_swap_needs_the_version() {
     let Swap::Done(first) = kv.cas_version("k", None, &1, None).await.unwrap() else {
         panic!("absent")
     };
-    let refused = kv.cas_version("k", None, &2, None).await.unwrap();
-    assert_eq!(refused.found::<i32>("k").unwrap().unwrap().version, first);
+    let rejected = kv.cas_version("k", None, &2, None).await.unwrap();
+    assert_eq!(rejected.found::<i32>("k").unwrap().unwrap().version, first);
     let Swap::Done(second) = kv.cas_version("k", Some(&first), &2, None).await.unwrap() else {
         panic!("current")
     };
@@ -135,7 +135,7 @@ async fn fences_and_time_to_live() {
 }
 
 #[tokio::test]
-async fn a_batch_answers_each_operation() {
+async fn a_batch_has_a_result_for_each_operation() {
     let fake = FakeKv::start().await;
     let kv = fake.client();
     fake.set("a", &1);
@@ -220,7 +220,7 @@ async fn scans_go_page_by_page_and_survive_bad_values() {
 }
 
 #[tokio::test]
-async fn ranges_cut_the_keys_into_parts_and_are_read_with_little_of_the_next() {
+async fn ranges_partition_the_keys_and_scans_read_little_beyond_them() {
     let fake = FakeKv::start().await;
     let kv = fake.client();
     for n in 0..60 {
@@ -257,7 +257,7 @@ async fn ranges_cut_the_keys_into_parts_and_are_read_with_little_of_the_next() {
 }
 
 #[tokio::test]
-async fn a_renewal_without_an_answer_counts_with_the_earlier_end() {
+async fn a_renewal_without_a_response_assumes_the_earlier_expiry() {
     let fake = FakeKv::start().await;
     let (long, short) = (Duration::from_secs(60), Duration::from_secs(5));
     let mut guard = fake.client().lock("l", "me", long).await.unwrap().guard().unwrap();
@@ -269,7 +269,7 @@ async fn a_renewal_without_an_answer_counts_with_the_earlier_end() {
 }
 
 #[tokio::test]
-async fn a_lock_is_exclusive_until_released_dropped_or_over() {
+async fn a_lock_is_exclusive_until_released_dropped_or_expired() {
     let fake = FakeKv::start().await;
     let kv = fake.client();
     let ttl = Duration::from_secs(30);
@@ -306,7 +306,7 @@ async fn a_lock_is_exclusive_until_released_dropped_or_over() {
 }
 
 #[tokio::test]
-async fn a_failed_write_says_what_became_of_it_and_is_sent_once() {
+async fn a_failed_write_reports_its_outcome_and_is_sent_once() {
     let fake = FakeKv::start().await;
     let kv = fake.client();
     fake.fail_next(Call::Put, 1, Fault::Unavailable);
@@ -337,7 +337,7 @@ async fn a_failed_write_says_what_became_of_it_and_is_sent_once() {
 }
 
 /// A client that sends changes up to three times.
-fn persistent(url: &str) -> Kv {
+fn retrying_client(url: &str) -> Kv {
     let options = Options {
         write_retries: 2,
         retry_backoff: Duration::from_millis(1),
@@ -347,9 +347,9 @@ fn persistent(url: &str) -> Kv {
 }
 
 #[tokio::test]
-async fn a_named_change_is_sent_again_and_made_once() {
+async fn a_change_with_a_request_id_is_retried_and_applied_once() {
     let fake = FakeKv::start().await;
-    let kv = persistent(&fake.url);
+    let kv = retrying_client(&fake.url);
     for fault in [
         Fault::Unavailable,
         Fault::UnknownNotDone,
@@ -358,7 +358,7 @@ async fn a_named_change_is_sent_again_and_made_once() {
     ] {
         fake.with(|store| store.remove("k"));
         fake.fail_next(Call::Cas, 2, fault);
-        // If the change were made twice, the second one would be refused.
+        // If the change were made twice, the second one would be rejected.
         assert!(
             kv.cas_version("k", None, &1, None).await.unwrap().is_done(),
             "{fault:?}"
@@ -379,10 +379,10 @@ async fn a_named_change_is_sent_again_and_made_once() {
 }
 
 #[tokio::test]
-async fn repetitions_end_and_the_worst_that_was_heard_stands() {
+async fn retries_are_limited_and_an_unknown_outcome_stays_unknown() {
     test_support::idle_clock::start();
     let fake = FakeKv::start().await;
-    let kv = persistent(&fake.url);
+    let kv = retrying_client(&fake.url);
     fake.fail_next(Call::Put, 1, Fault::UnknownDone);
     fake.fail_next(Call::Put, 2, Fault::Unavailable);
     let error = kv.put("k", &1).await.unwrap_err();
@@ -392,13 +392,13 @@ async fn repetitions_end_and_the_worst_that_was_heard_stands() {
     assert!(kv.put("k", &1).await.unwrap_err().is_retryable());
     assert_eq!(fake.count(Call::Put), 6);
     let started = tokio::time::Instant::now();
-    let kv = persistent(&broken_server("").await);
+    let kv = retrying_client(&broken_server("").await);
     assert!(kv.put("k", &1).await.unwrap_err().is_outcome_unknown());
     assert!(started.elapsed() < Duration::from_secs(3));
 }
 
 #[tokio::test]
-async fn reads_are_repeated_a_little() {
+async fn reads_are_retried_a_few_times() {
     let fake = FakeKv::start().await;
     let options = Options {
         retry_backoff: Duration::from_millis(1),
@@ -422,21 +422,21 @@ async fn reads_are_repeated_a_little() {
 
 #[tokio::test]
 async fn a_connection_that_drops_after_sending_leaves_the_write_unknown() {
-    for answer in [
+    for response in [
         "",
         "HTTP/1.1 200 OK\r\ncontent-length: 100\r\n\r\n{\"ok\":",
         "nonsense\r\n\r\n",
     ] {
-        let kv = Kv::new(&broken_server(answer).await, Options::default()).unwrap();
+        let kv = Kv::new(&broken_server(response).await, Options::default()).unwrap();
         let error = kv.put("k", &1).await.unwrap_err();
-        assert!(error.is_outcome_unknown(), "{answer:?}: {error}");
+        assert!(error.is_outcome_unknown(), "{response:?}: {error}");
         let error = kv.get::<i32>("k").await.unwrap_err();
-        assert!(matches!(error, KvError::Unavailable { .. }), "{answer:?}: {error}");
+        assert!(matches!(error, KvError::Unavailable { .. }), "{response:?}: {error}");
     }
 }
 
 #[tokio::test]
-async fn no_answer_in_time_leaves_the_write_unknown() {
+async fn a_timeout_leaves_the_write_unknown() {
     test_support::idle_clock::start();
     let fake = FakeKv::start().await;
     let options = Options {
@@ -475,7 +475,7 @@ async fn the_next_kvfront_is_tried_only_when_nothing_was_sent() {
 }
 
 #[tokio::test]
-async fn answers_have_a_limit() {
+async fn responses_have_a_size_limit() {
     let fake = FakeKv::start().await;
     fake.set("k", &"x".repeat(10_000));
     let kv = Kv::new(
@@ -517,7 +517,7 @@ fn urls_are_checked() {
 }
 
 /// The next event; errors of the feed are skipped.
-async fn told(watch: &mut Watch) -> WatchEvent {
+async fn next_event(watch: &mut Watch) -> WatchEvent {
     let event = async {
         loop {
             if let Ok(event) = watch.next().await {
@@ -531,9 +531,9 @@ async fn told(watch: &mut Watch) -> WatchEvent {
 }
 
 /// The next change, as key and value.
-async fn told_change(watch: &mut Watch) -> (String, Option<Value>) {
+async fn next_change(watch: &mut Watch) -> (String, Option<Value>) {
     loop {
-        match told(watch).await {
+        match next_event(watch).await {
             WatchEvent::Change(Change { key, value, .. }) => {
                 return (key, value.map(|value| serde_json::from_str(value.get()).unwrap()));
             }
@@ -544,15 +544,15 @@ async fn told_change(watch: &mut Watch) -> (String, Option<Value>) {
 }
 
 #[tokio::test]
-async fn a_watch_tells_what_changes_and_outlives_breaks() {
+async fn a_watch_reports_changes_and_resumes_after_disconnects() {
     let fake = FakeKv::start().await;
     let kv = fake.client();
     fake.set("w:1", &"before");
     let mut watch = kv.watch("w:");
-    assert!(matches!(told(&mut watch).await, WatchEvent::Alive));
+    assert!(matches!(next_event(&mut watch).await, WatchEvent::Alive));
     fake.set("w:1", &1);
     fake.set("other", &1);
-    assert_eq!(told_change(&mut watch).await, ("w:1".to_owned(), Some(json!(1))));
+    assert_eq!(next_change(&mut watch).await, ("w:1".to_owned(), Some(json!(1))));
     fake.with(|store| {
         store.cut_watches();
         store.set("w:2", &"meanwhile");
@@ -564,17 +564,17 @@ async fn a_watch_tells_what_changes_and_outlives_breaks() {
         "the break shows"
     );
     assert_eq!(
-        told_change(&mut watch).await,
+        next_change(&mut watch).await,
         ("w:2".to_owned(), Some(json!("meanwhile")))
     );
-    assert_eq!(told_change(&mut watch).await, ("w:1".to_owned(), None));
+    assert_eq!(next_change(&mut watch).await, ("w:1".to_owned(), None));
     fake.with(|store| {
         store.set("w:3", &"lost");
         store.forget_changes();
         store.cut_watches();
     });
     let gap = loop {
-        match told(&mut watch).await {
+        match next_event(&mut watch).await {
             WatchEvent::Gap { reason } => break reason,
             // The feed may have delivered the change before it was cut.
             WatchEvent::Change(change) => assert_eq!(change.key, "w:3"),
@@ -583,11 +583,11 @@ async fn a_watch_tells_what_changes_and_outlives_breaks() {
     };
     assert!(gap.contains("forget"), "{gap}");
     fake.set("w:4", &4);
-    assert_eq!(told_change(&mut watch).await, ("w:4".to_owned(), Some(json!(4))));
+    assert_eq!(next_change(&mut watch).await, ("w:4".to_owned(), Some(json!(4))));
 }
 
 #[tokio::test]
-async fn a_watch_asks_the_next_kvfront() {
+async fn a_watch_fails_over_to_the_next_kvfront() {
     let fake = FakeKv::start().await;
     let urls = format!("{},{}", dead_url().await, fake.url);
     let mut watch = Kv::new(&urls, Options::default()).unwrap().watch("");

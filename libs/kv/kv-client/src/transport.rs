@@ -18,42 +18,42 @@ use crate::{KvError, Options, RESTORE_UNFINISHED, kvfront_client, probe};
 
 mod slow;
 
-/// A stream without data for this long counts as broken: the server sends a sign of life every 10 s.
+/// A stream without data for this long counts as broken: the server sends a heartbeat every 10 s.
 const STREAM_SILENCE: Duration = Duration::from_secs(25);
 
 /// An exchange that makes progress may take this many request timeouts. By default, that is as long as kvfront works on a batch.
 const TIMEOUTS_MAX: u32 = 5;
 
-/// Longest part of an error answer that is quoted in an error's text, in characters.
+/// Longest part of an error response that is quoted in an error's text, in characters.
 const MAX_DETAIL_CHARS: usize = 500;
 
 type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
-/// How the paths of locks and elections begin.
+/// The path prefix of locks and elections.
 const LOCK_ROUTES: &str = "/lock";
 pub(crate) const INCR_ROUTE: &str = "/kv/incr";
 
 /// No body.
 pub(crate) const NONE: Option<&()> = None;
 
-/// The effect of a request. It decides what a failure after sending means, and whether the request may be sent again.
+/// The effect of a request. It decides what a failure after sending means, and whether the request may be retried.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Effect {
     /// Changes nothing, so a failure leaves nothing unknown.
     Read,
-    /// May change something. It is sent at most once, unless it has a name.
+    /// May change something. It is sent at most once, unless it has a request id.
     Write,
-    /// A batch that may change something. Each operation has its own name.
+    /// A batch that may change something. Each operation has its own request id.
     NamedBatch {
         /// It has a lock or a counter.
         needs_kvfront: bool,
     },
 }
 
-/// What an attempt says about itself in its headers.
+/// The headers and the extra timeout of one attempt.
 #[derive(Debug)]
 struct Attempt {
-    /// The name of a single change.
+    /// The request id of a single change.
     name: Option<RequestName>,
     /// The number of the attempt, from 1.
     number: u32,
@@ -76,14 +76,14 @@ impl Attempt {
 
 /// A response. Callers get only those with status 2xx or 404; neither is a failure of the exchange.
 #[derive(Debug)]
-pub(crate) struct Answer {
+pub(crate) struct BufferedResponse {
     pub(crate) status: StatusCode,
     pub(crate) body: Vec<u8>,
     /// A time before the attempt that got this response was sent.
     pub(crate) sent_at: Instant,
 }
 
-impl Answer {
+impl BufferedResponse {
     /// Whether this is a 404 for the path, which says nothing about a key.
     fn is_unknown_route(&self) -> bool {
         self.status == StatusCode::NOT_FOUND
@@ -93,7 +93,7 @@ impl Answer {
     /// Parses the response of a route that never returns 404 if the server has it.
     pub(crate) fn parsed<A: DeserializeOwned>(&self, what: &str) -> Result<A, KvError> {
         if self.status == StatusCode::NOT_FOUND {
-            return Err(no_such_call(what));
+            return Err(missing_route(what));
         }
         serde_json::from_slice(&self.body).map_err(|error| KvError::decode(what, error))
     }
@@ -119,7 +119,7 @@ impl From<KvError> for Failure {
 #[derive(Debug)]
 pub(crate) struct Transport {
     http: Client,
-    /// The client for streaming answers, which have no overall time limit.
+    /// The client for streaming responses, which have no overall time limit.
     streams: Client,
     /// The client for [`probe()`], which must reach any server.
     unchecked: Client,
@@ -166,7 +166,7 @@ impl Transport {
         }))
     }
 
-    /// Sends a request for `path` (with query). Returns the parsed answer for 2xx, or `None` for an absent key.
+    /// Sends a request for `path` (with query). Returns the parsed response for 2xx, or `None` for an absent key.
     pub(crate) async fn call<A: DeserializeOwned>(
         &self,
         effect: Effect,
@@ -174,20 +174,19 @@ impl Transport {
         path: &str,
         body: Option<&impl Serialize>,
     ) -> Result<Option<A>, KvError> {
-        let body = body
-            .map(serde_json::to_vec)
-            .transpose()
-            .map_err(|error| KvError::invalid(format!("{}: the value is not JSON: {error}", named(&method, path))))?;
-        let answer = self.exchange(effect, &method, path, body).await?;
-        if answer.status == StatusCode::NOT_FOUND {
+        let body = body.map(serde_json::to_vec).transpose().map_err(|error| {
+            KvError::invalid(format!("{}: the value is not JSON: {error}", call_name(&method, path)))
+        })?;
+        let response = self.exchange(effect, &method, path, body).await?;
+        if response.status == StatusCode::NOT_FOUND {
             return Ok(None);
         }
-        serde_json::from_slice(&answer.body)
+        serde_json::from_slice(&response.body)
             .map(Some)
-            .map_err(|error| KvError::decode(&named(&method, path), error))
+            .map_err(|error| KvError::decode(&call_name(&method, path), error))
     }
 
-    /// Sends a request and returns its answer. The future is boxed, so that this code is compiled once, and not for each
+    /// Sends a request and returns its response. The future is boxed, so that this code is compiled once, and not for each
     /// type of value in each program.
     fn exchange<'a>(
         &'a self,
@@ -195,31 +194,31 @@ impl Transport {
         method: &'a Method,
         path: &'a str,
         body: Option<Vec<u8>>,
-    ) -> BoxFuture<'a, Result<Answer, KvError>> {
+    ) -> BoxFuture<'a, Result<BufferedResponse, KvError>> {
         Box::pin(async move {
             self.check_restore().await?;
             let name = match effect {
-                Effect::Write => self.new_name(),
+                Effect::Write => self.new_request_id(),
                 Effect::Read | Effect::NamedBatch { .. } => None,
             };
-            let mut span = called(method, path);
+            let mut span = call_span(method, path);
             let attempt = Attempt::first(name, span.context().clone());
-            let what = named(method, path);
-            let answer = self.with_retries(effect, attempt, method, path, body, &what).await;
-            answer.inspect_err(|error| span.failed(error))
+            let what = call_name(method, path);
+            let response = self.with_retries(effect, attempt, method, path, body, &what).await;
+            response.inspect_err(|error| span.failed(error))
         })
     }
 
-    /// A restore begins only in an empty KV, so one look at a whole KV is enough.
+    /// A restore begins only in an empty KV, so one successful check is enough.
     async fn check_restore(&self) -> Result<(), KvError> {
         if !self.checks_restore.load(Ordering::Relaxed) {
             return Ok(());
         }
         let path = format!("/kv/{RESTORE_UNFINISHED}");
         let attempt = Attempt::first(None, Context::default());
-        let what = named(&Method::GET, &path);
-        let answer = Box::pin(self.with_retries(Effect::Read, attempt, &Method::GET, &path, None, &what)).await?;
-        if answer.status != StatusCode::NOT_FOUND {
+        let what = call_name(&Method::GET, &path);
+        let response = Box::pin(self.with_retries(Effect::Read, attempt, &Method::GET, &path, None, &what)).await?;
+        if response.status != StatusCode::NOT_FOUND {
             let detail = "it holds only a part of a backup; run `dronedispatch restore` again to finish it".to_owned();
             return Err(KvError::Unavailable { detail });
         }
@@ -227,8 +226,8 @@ impl Transport {
         Ok(())
     }
 
-    /// A name for a new change, if changes are retried.
-    pub(crate) fn new_name(&self) -> Option<RequestName> {
+    /// A request id for a new change, if changes are retried.
+    pub(crate) fn new_request_id(&self) -> Option<RequestName> {
         let now_ms = u64::try_from(clock::since_epoch().as_millis()).unwrap_or_default();
         (self.options.write_retries > 0).then(|| RequestName::new(now_ms, rand::random()))
     }
@@ -241,7 +240,7 @@ impl Transport {
         path: &str,
         body: Option<Vec<u8>>,
         what: &str,
-    ) -> Result<Answer, KvError> {
+    ) -> Result<BufferedResponse, KvError> {
         let started = Instant::now();
         // The request timeout limits the delays.
         let mut backoff = Backoff::new(self.options.retry_backoff, Duration::MAX);
@@ -249,18 +248,18 @@ impl Transport {
             Effect::Read => self.options.read_retries,
             Effect::Write | Effect::NamedBatch { .. } => self.options.write_retries,
         };
-        let mut lost: Option<KvError> = None;
+        let mut unknown: Option<KvError> = None;
         let mut sent = attempt.number;
         loop {
             let sent_at = tokio::time::Instant::now();
-            let error = match self.once(effect, &attempt, method, path, body.clone(), what).await {
+            let error = match self.send_once(effect, &attempt, method, path, body.clone(), what).await {
                 Err(Failure { error, .. }) if error.is_outage() => error,
-                // The refusal does not say whether an earlier attempt with unknown outcome took effect.
-                Err(Failure { error, .. }) => return Err(lost.unwrap_or(error)),
-                Ok(answer) => return Ok(answer),
+                // The rejection does not say whether an earlier attempt with unknown outcome took effect.
+                Err(Failure { error, .. }) => return Err(unknown.unwrap_or(error)),
+                Ok(response) => return Ok(response),
             };
-            // A busy key forgets a request within milliseconds, and then nobody can tell its outcome.
-            let is_urgent = error.is_outcome_unknown() && lost.is_none() && self.fronts.has_failed_over(sent_at);
+            // A busy key forgets a request id within milliseconds, and then the outcome cannot be determined.
+            let is_urgent = error.is_outcome_unknown() && unknown.is_none() && self.fronts.has_failed_over(sent_at);
             let delay = backoff.next_delay();
             let wait = if is_urgent {
                 Duration::ZERO
@@ -269,14 +268,14 @@ impl Transport {
             };
             if sent > retries || started.elapsed() + wait >= self.options.request_timeout {
                 // An unknown outcome stays unknown until an attempt succeeds.
-                return Err(lost.filter(|_| !error.is_outcome_unknown()).unwrap_or(error));
+                return Err(unknown.filter(|_| !error.is_outcome_unknown()).unwrap_or(error));
             }
             tracing::debug!(%error, wait_ms = wait.as_millis(), "sending again");
             if !is_urgent {
                 tokio::time::sleep(wait).await;
             }
             if error.is_outcome_unknown() {
-                lost = Some(error);
+                unknown = Some(error);
                 // Attempts that changed nothing do not count, or kvfront could no longer report a certain failure.
                 attempt.number += 1;
             }
@@ -285,7 +284,7 @@ impl Transport {
     }
 
     /// Sends a request once. The next kvfront is tried only if no connection was made.
-    async fn once(
+    async fn send_once(
         &self,
         effect: Effect,
         attempt: &Attempt,
@@ -293,7 +292,7 @@ impl Transport {
         path: &str,
         body: Option<Vec<u8>>,
         what: &str,
-    ) -> Result<Answer, Failure> {
+    ) -> Result<BufferedResponse, Failure> {
         let body = body.map(bytes::Bytes::from);
         let mut unreachable = Vec::new();
         let longest = self.options.request_timeout.saturating_mul(TIMEOUTS_MAX);
@@ -333,30 +332,30 @@ impl Transport {
                 sending.await
             };
             if sent.as_ref().is_err_and(|error| !matches!(error, Error::Invalid(_))) {
-                self.fronts.note_silence(front);
+                self.fronts.record_no_response(front);
             }
             match sent {
                 Ok(response) => {
                     self.was_served.store(true, Ordering::Relaxed);
                     if response.status().is_success() && attempt.extra_time.is_zero() {
-                        self.fronts.note_served(front, sent_at.elapsed());
+                        self.fronts.record_success(front, sent_at.elapsed());
                     }
-                    let answer = self.read(effect, response, sent_at, path, what).await;
-                    if answer.as_ref().is_err_and(|failure| failure.error.is_outage()) {
-                        self.fronts.note_refusal(front);
+                    let response = self.read(effect, response, sent_at, path, what).await;
+                    if response.as_ref().is_err_and(|failure| failure.error.is_outage()) {
+                        self.fronts.record_unavailable(front);
                     }
-                    if answer.as_ref().is_ok_and(Answer::is_unknown_route) {
+                    if response.as_ref().is_ok_and(BufferedResponse::is_unknown_route) {
                         let detail = format!(
                             "{}; is the URL {base} right, and is that kvfront up to date?",
                             unknown_route(what)
                         );
                         return Err(KvError::Rejected { status: 404, detail }.into());
                     }
-                    return answer;
+                    return response;
                 }
                 Err(error @ Error::Connect(_)) => unreachable.push((base, error)),
-                Err(Error::Invalid(why)) => return Err(KvError::invalid(format!("{what}: {why}")).into()),
-                Err(error) => return Err(lost(effect, what, base, &error).into()),
+                Err(Error::Invalid(reason)) => return Err(KvError::invalid(format!("{what}: {reason}")).into()),
+                Err(error) => return Err(connection_error(effect, what, base, &error).into()),
             }
         }
         if let Some(error) = unreachable
@@ -365,7 +364,10 @@ impl Transport {
         {
             return Err(error.into());
         }
-        let reasons: Vec<_> = unreachable.iter().map(|(base, why)| format!("{base}: {why}")).collect();
+        let reasons: Vec<_> = unreachable
+            .iter()
+            .map(|(base, reason)| format!("{base}: {reason}"))
+            .collect();
         let detail = format!("{what}: {}", reasons.join("; "));
         Err(KvError::Unreachable { detail }.into())
     }
@@ -388,10 +390,10 @@ impl Transport {
             .then(|| KvError::invalid(format!("KV URL {base:?}: {error}")))
     }
 
-    /// Requests `path` from one kvfront after the other until one answers, and returns its number and its answer as a stream.
+    /// Requests `path` from one kvfront after the other until one responds, and returns its index and its response as a stream.
     pub(crate) async fn stream(&self, path: &str) -> Result<(usize, Response), KvError> {
         self.check_restore().await?;
-        let what = named(&Method::GET, path);
+        let what = call_name(&Method::GET, path);
         let mut last = None;
         for (front, base) in self.fronts.in_order() {
             let sent_at = Instant::now();
@@ -408,18 +410,18 @@ impl Transport {
                     // This kvfront has too many watchers or is not ready; another one may be.
                     Err(Failure { error, .. }) if error.is_retryable() => error,
                     Err(Failure { error, .. }) => return Err(error),
-                    Ok(_) => return Err(no_such_call(&what)),
+                    Ok(_) => return Err(missing_route(&what)),
                 },
                 Err(error) => self
                     .wrong_url(Effect::Read, path, base, &error)
-                    .unwrap_or_else(|| lost(Effect::Read, &what, base, &error)),
+                    .unwrap_or_else(|| connection_error(Effect::Read, &what, base, &error)),
             };
             last = Some(error);
         }
         Err(last.unwrap_or_else(|| KvError::invalid("no kvfront is known")))
     }
 
-    /// The largest answer, or event of a stream, that the client reads.
+    /// The largest response, or event of a stream, that the client reads.
     pub(crate) fn max_answer_bytes(&self) -> usize {
         self.options.max_answer_bytes
     }
@@ -431,24 +433,24 @@ impl Transport {
         sent_at: Instant,
         path: &str,
         what: &str,
-    ) -> Result<Answer, Failure> {
+    ) -> Result<BufferedResponse, Failure> {
         let status = response.status();
         let limit = self.options.max_answer_bytes;
         let mut body = Vec::new();
-        // Only silence ends the wait: on a slow link, a second attempt would be cut off at the same place.
+        // This is an idle timeout: on a slow link, an overall one would cut off each retry at the same point.
         while body.len() <= limit {
             let chunk = timeout(self.options.request_timeout, response.chunk()).await;
             match chunk.unwrap_or(Err(Error::Timeout)) {
-                Ok(Some(piece)) => body.extend_from_slice(&piece),
+                Ok(Some(chunk)) => body.extend_from_slice(&chunk),
                 Ok(None) => break,
-                Err(error) => return Err(lost(effect, what, "while reading the response", &error).into()),
+                Err(error) => return Err(connection_error(effect, what, "while reading the response", &error).into()),
             }
         }
         if body.len() > limit {
             return Err(KvError::decode(what, format_args!("the response is longer than {limit} bytes")).into());
         }
         if status.is_success() || status == StatusCode::NOT_FOUND {
-            return Ok(Answer { status, body, sent_at });
+            return Ok(BufferedResponse { status, body, sent_at });
         }
         // Some proxies quote the URL in their error pages.
         let text = String::from_utf8_lossy(&body);
@@ -462,12 +464,12 @@ impl Transport {
 }
 
 /// The name of a call in errors, logs and traces. It leaves out the query, which may contain a lock's token.
-pub(crate) fn named(method: &Method, path: &str) -> String {
+pub(crate) fn call_name(method: &Method, path: &str) -> String {
     format!("{method} {}", without_query(path))
 }
 
 /// The error for a route that the server lacks, such as a kvfront of an earlier release.
-pub(crate) fn no_such_call(what: &str) -> KvError {
+pub(crate) fn missing_route(what: &str) -> KvError {
     KvError::Rejected {
         status: 404,
         detail: unknown_route(what),
@@ -483,7 +485,7 @@ fn without_query(path: &str) -> &str {
 }
 
 /// The span of a call, including retries, if the caller is traced.
-fn called(method: &Method, path: &str) -> Span {
+fn call_span(method: &Method, path: &str) -> Span {
     let span = trace::with_current(|scope| scope.span(Kind::Client, || format!("kv {method}")));
     let mut span = span.unwrap_or_else(|| Span::unrecorded(Context::default()));
     span.set_with("http.request.method", || method.to_string());
@@ -492,7 +494,7 @@ fn called(method: &Method, path: &str) -> Span {
 }
 
 fn check_base(text: &str) -> Result<String, KvError> {
-    let bad = |why: &str| KvError::invalid(format!("KV URL {text:?}: {why}; http://host:port is expected"));
+    let bad = |reason: &str| KvError::invalid(format!("KV URL {text:?}: {reason}; http://host:port is expected"));
     if !text.is_empty() && !text.contains(":/") && Url::parse(text).ok().is_none_or(|url| !url.has_host()) {
         return Err(bad("its scheme is missing"));
     }
@@ -513,8 +515,8 @@ fn check_base(text: &str) -> Result<String, KvError> {
 }
 
 /// The connection failed when the request may already have been sent.
-fn lost(effect: Effect, what: &str, place: &str, error: &Error) -> KvError {
-    let detail = format!("{what} ({place}): {error}");
+fn connection_error(effect: Effect, what: &str, context: &str, error: &Error) -> KvError {
+    let detail = format!("{what} ({context}): {error}");
     match effect {
         Effect::Read => KvError::Unavailable { detail },
         Effect::Write | Effect::NamedBatch { .. } => KvError::Unknown { detail },
@@ -524,12 +526,12 @@ fn lost(effect: Effect, what: &str, place: &str, error: &Error) -> KvError {
 /// The meaning of an error status. It applies to the single results of a batch too.
 pub(crate) fn failure(effect: Effect, what: &str, status: StatusCode, body: &[u8]) -> KvError {
     let parsed: Option<ErrorBody> = serde_json::from_slice(body).ok();
-    let said_unknown = parsed.as_ref().and_then(|body| body.outcome.as_deref()) == Some("unknown");
+    let reports_unknown = parsed.as_ref().and_then(|body| body.outcome.as_deref()) == Some("unknown");
     let text = parsed.map_or_else(|| String::from_utf8_lossy(body).into_owned(), |body| body.detail);
     let text: String = text.chars().take(MAX_DETAIL_CHARS).collect();
     let detail = format!("{what}: {} {text}", status.as_u16());
     match (status, effect) {
-        (StatusCode::SERVICE_UNAVAILABLE, Effect::Write | Effect::NamedBatch { .. }) if said_unknown => {
+        (StatusCode::SERVICE_UNAVAILABLE, Effect::Write | Effect::NamedBatch { .. }) if reports_unknown => {
             KvError::Unknown { detail }
         }
         (StatusCode::SERVICE_UNAVAILABLE | StatusCode::TOO_MANY_REQUESTS, _) => KvError::Unavailable { detail },

@@ -46,7 +46,7 @@ pub struct Change {
 /// A feed of the changes of all keys, or all locks, with a common prefix.
 ///
 /// It gives the guarantees of `GET /watch` in the KV API: no change of a key is missed without a [`WatchEvent::Gap`], and the changes of a
-/// key never go backwards. After an interruption the feed continues where it stopped, at any kvfront that answers.
+/// key never go backwards. After an interruption the feed continues where it stopped, at any kvfront that responds.
 #[derive(Debug)]
 pub struct Watch<C = Change> {
     transport: Arc<Transport>,
@@ -150,7 +150,7 @@ impl<C> Watch<C> {
                 () = self.transport.fronts.left(*front, *opened_at) => return Err(unavailable(self.route, "its kvfront is not responding")),
             };
             match chunk {
-                Ok(Some(piece)) => events.push(&piece).map_err(|error| KvError::decode("watch", error))?,
+                Ok(Some(chunk)) => events.push(&chunk).map_err(|error| KvError::decode("watch", error))?,
                 Ok(None) => return Err(unavailable(self.route, "it ended")),
                 Err(error) => return Err(unavailable(self.route, &error.to_string())),
             }
@@ -193,9 +193,9 @@ impl<C> Watch<C> {
     }
 }
 
-fn unavailable(route: &str, why: &str) -> KvError {
+fn unavailable(route: &str, reason: &str) -> KvError {
     KvError::Unavailable {
-        detail: format!("GET {route}: {why}"),
+        detail: format!("GET {route}: {reason}"),
     }
 }
 

@@ -13,7 +13,7 @@ use service::http::{ApiError, Query, Warnings, body_text, packed};
 use crate::limits::Call;
 use crate::wrappers::Search;
 
-/// Notes the fields of a JSON or form body as unknown, so that [`crate::Checks`] rejects an option that was sent there.
+/// Records the fields of a JSON or form body as unknown, so that [`crate::Checks`] rejects an option that was sent there.
 #[derive(Debug, Clone, Copy)]
 pub struct NoBody;
 

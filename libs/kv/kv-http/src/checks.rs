@@ -13,7 +13,7 @@ use service::http::{ApiError, Warnings};
 use crate::limits::Call;
 use crate::preconditions::{self, MATCH, NONE_MATCH};
 
-/// Most distinct unknown fields in the operations of a batch. Each is compared with all known names.
+/// Maximum distinct unknown fields in the operations of a batch. Each is compared with all known names.
 pub(crate) const IGNORED_NAMES_MAX: usize = 1_000;
 
 /// The fields of an item that look like limits of a put, and the real limits.
@@ -148,7 +148,7 @@ impl Checks {
 }
 
 pub(crate) fn ignored_limit(path: &str, usage: &str) -> ApiError {
-    /// Most characters of a name that an error repeats.
+    /// Maximum characters of a name that an error quotes.
     const SHOWN_CHARS: usize = 100;
     let path: String = path.chars().take(SHOWN_CHARS).collect();
     let detail =

@@ -1,4 +1,4 @@
-//! What kvfront and kvstore check in a request besides its fields, so that no condition is dropped in silence.
+//! The request checks that kvfront and kvstore share, so that no condition is silently ignored.
 //!
 //! Each handler passes its [`Call`] to [`Checks`]. A condition or an expiry that the call would ignore rejects the request with 400. Any
 //! other unknown name is a warning.

@@ -3,16 +3,16 @@
 use kv_api::Operation;
 use service::http::restriction;
 
-/// Most characters of a name that are compared.
+/// Maximum characters of a name that are compared.
 const NAME_MAX_CHARS: usize = 40;
-/// A synonym up to this length must be the whole name: `ex` is one, `extra` is none.
+/// A synonym up to this length must be the whole name: `ex` matches, `extra` does not.
 const SHORT_SYNONYM_CHARS: usize = 4;
 
 /// One way to limit a call. All names are in lower case and without separators.
 struct Limit {
     /// Our names. Their abbreviations and typos count too.
     names: &'static [&'static str],
-    /// The beginnings of other names for it.
+    /// The prefixes of its synonyms.
     synonyms: &'static [&'static str],
 }
 
@@ -61,7 +61,7 @@ const PREFIX: Limit = Limit {
     synonyms: &["key", "keys", "keyprefix", "startswith", "match", "pattern", "filter"],
 };
 
-/// Consul's conditions on a write. They must be the whole name: `release_date` is none.
+/// Consul's conditions on a write. They must be the whole name: `release_date` does not match.
 const LOCK_CONDITIONS: [&str; 2] = ["acquire", "release"];
 
 impl Limit {
@@ -71,7 +71,7 @@ impl Limit {
     }
 }
 
-/// Stricter than the suggestion in a warning, because it rejects a request: `force` is no typo of `fence`.
+/// Stricter than the suggestion in a warning, because it rejects a request: `force` is not a typo of `fence`.
 fn is_variant(name: &str, known: &str) -> bool {
     let has_same_initial = name.chars().next() == known.chars().next();
     let typos_max = usize::from(has_same_initial) + usize::from(known.len() > 5);
@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn other_names_are_not() {
+    fn unrelated_names_are_not_limits() {
         let names = "_ t ts id op new value extra force nonce since session comment tag time type verbose pretty limt release_date";
         for call in [Call::Put, Call::Batch, Call::Acquire, Call::Release, Call::List] {
             for name in names.split(' ') {

@@ -10,10 +10,10 @@ use service::http::{ApiError, Warnings};
 pub(crate) const MATCH: &str = "If-Match";
 pub(crate) const NONE_MATCH: &str = "If-None-Match";
 
-/// Why a delete with two conditions is rejected: their refusals have different statuses.
+/// The error for a delete with two conditions, whose failures would have different statuses.
 pub const VERSION_AND_PRECONDITION: &str = "version: give it or If-Match and If-None-Match, not both";
 
-/// Most characters of a header that an error repeats.
+/// Maximum characters of a header that an error quotes.
 const SHOWN_CHARS: usize = 100;
 
 /// The `ETag` of a version.

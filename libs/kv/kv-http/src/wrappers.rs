@@ -12,7 +12,7 @@ use service::http::{ApiError, Json, Warnings};
 use crate::checks::{IGNORED_NAMES_MAX, ignored_limit};
 use crate::limits::Call;
 
-/// Most levels of objects and arrays that are searched in an unknown field. Each level parses its text again.
+/// Maximum levels of objects and arrays that are searched in an unknown field. Each level parses its text again.
 const DEPTH_MAX: usize = 4;
 
 /// The JSON body of a call that changes keys.

@@ -306,9 +306,9 @@ mod tests {
     #[test]
     fn the_backlog_of_other_nodes_comes_last_and_stuck_keys_come_seldom() {
         let mut node = Node::new([(1, "own"), (2, "other")]);
-        for lap_ms in [0, 800] {
-            assert_eq!(node.names(lap_ms), ["own"]);
-            assert_eq!(node.names(lap_ms + 400), ["other", "own"]);
+        for cycle_ms in [0, 800] {
+            assert_eq!(node.names(cycle_ms), ["own"]);
+            assert_eq!(node.names(cycle_ms + 400), ["other", "own"]);
         }
         let poll = node.poll(1_200);
         assert_eq!((poll.keys, poll.again_in), (vec![], Some(STUCK_PAUSE)));

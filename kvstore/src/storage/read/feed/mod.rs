@@ -321,7 +321,7 @@ mod tests {
         /// For every sequence of appends and every limit: a watcher that resumes where the last response ended gets every change once and in
         /// order, or learns that some are lost.
         #[test]
-        fn nothing_is_missed_without_saying_so(
+        fn no_change_is_missed_without_a_reported_gap(
             appends in proptest::collection::vec((0u64..4, 0u64..3, 0usize..400, 0u32..2), 1..60),
             polls in proptest::collection::vec((any::<bool>(), 1usize..5), 60),
             max_changes in 1usize..20,

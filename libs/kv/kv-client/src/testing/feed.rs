@@ -19,15 +19,15 @@ use super::store::{Logged, Reply, invalid};
 /// The feed of one watcher. An event's id is the number of changes up to it.
 struct Feed {
     inner: Arc<Mutex<Inner>>,
-    news: watch::Receiver<()>,
-    /// Which of the two feeds this is.
+    updates: watch::Receiver<()>,
+    /// The feed's route.
     call: Call,
     prefix: String,
     /// Number of changes sent or skipped so far.
     at: usize,
-    /// The store's count of cuts when this feed began. The feed ends when the count has changed.
-    cuts: u64,
-    greeted: bool,
+    /// The store's count of disconnects when this feed began. The feed ends when the count has changed.
+    disconnects: u64,
+    has_sent_position: bool,
 }
 
 /// The response to either request.
@@ -41,12 +41,12 @@ pub(super) fn serve(inner: &Arc<Mutex<Inner>>, call: Call, uri: &Uri) -> Result<
         };
         Feed {
             inner: Arc::clone(inner),
-            news: held.store.news(),
+            updates: held.store.subscribe(),
             call,
             prefix: query.prefix,
             at,
-            cuts: held.store.cuts(),
-            greeted: false,
+            disconnects: held.store.disconnects(),
+            has_sent_position: false,
         }
     };
     let events = futures_util::stream::unfold(feed, |mut feed| async {
@@ -60,18 +60,18 @@ impl Feed {
     /// The next events; none at the end of the feed.
     async fn next(&mut self) -> Option<String> {
         loop {
-            self.news.borrow_and_update();
+            self.updates.borrow_and_update();
             let text = self.events()?;
             if !text.is_empty() {
                 return Some(text);
             }
-            self.news.changed().await.ok()?;
+            self.updates.changed().await.ok()?;
         }
     }
 
     fn events(&mut self) -> Option<String> {
         let inner = lock(&self.inner);
-        if inner.store.cuts() != self.cuts {
+        if inner.store.disconnects() != self.disconnects {
             return None;
         }
         let mut text = String::new();
@@ -81,11 +81,11 @@ impl Feed {
                 let reason = "made to forget by the test".to_owned();
                 event(&mut text, "gap", len, &WatchGap { reason });
             }
-            Some(news) => {
-                if !self.greeted {
+            Some(changes) => {
+                if !self.has_sent_position {
                     event(&mut text, "position", self.at, &serde_json::Map::new());
                 }
-                for (number, logged) in (self.at + 1..).zip(news) {
+                for (number, logged) in (self.at + 1..).zip(changes) {
                     match (logged, self.call) {
                         (Logged::Key(change), Call::Watch) if change.key.starts_with(&self.prefix) => {
                             event(&mut text, "change", number, change);
@@ -98,7 +98,7 @@ impl Feed {
                 }
             }
         }
-        self.greeted = true;
+        self.has_sent_position = true;
         self.at = len;
         Some(text)
     }

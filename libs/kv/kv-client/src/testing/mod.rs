@@ -1,8 +1,8 @@
 //! An in-memory server of the KV API for tests, over real HTTP on a free port of the loopback interface.
 //!
 //! It behaves like the real server as far as one client can tell: versions, CAS by version and by value, deletes, scans, batches (also
-//! ordered), time to live, counters, requests on a prefix, locks, named changes, and watches (which do not report expiry by time).
-//! Tests can also make it fail, slow it down, or let another client change something just before a call is carried out.
+//! ordered), time to live, counters, requests on a prefix, locks, request ids, and watches (which do not report expiry by time).
+//! Tests can also make it fail, slow it down, or let another client change something just before a call is executed.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -84,8 +84,8 @@ impl FakeKv {
     }
 
     /// Reads or changes the data directly, like another client. Keep it short, because calls wait meanwhile.
-    pub fn with<R>(&self, act: impl FnOnce(&mut Store) -> R) -> R {
-        act(&mut lock(&self.inner).store)
+    pub fn with<R>(&self, action: impl FnOnce(&mut Store) -> R) -> R {
+        action(&mut lock(&self.inner).store)
     }
 
     /// Writes `key` directly.
@@ -102,7 +102,7 @@ impl FakeKv {
     /// The value of `key` as a `T`; `None` if it is absent.
     ///
     /// # Panics
-    /// If it is no `T`. The test has failed then.
+    /// If it is not a `T`. The test has failed then.
     #[must_use]
     pub fn record<T: DeserializeOwned>(&self, key: &str) -> Option<T> {
         self.value(key)
@@ -147,9 +147,9 @@ impl FakeKv {
         lock(&self.inner).waits
     }
 
-    /// Runs `act` just before the next call of this kind is carried out, like another client that wins a race.
-    pub fn before_next(&self, call: Call, act: impl FnOnce(&mut Store) + Send + 'static) {
-        lock(&self.inner).hooks.push((call, Box::new(act)));
+    /// Runs `act` just before the next call of this kind is executed, like another client that wins a race.
+    pub fn before_next(&self, call: Call, action: impl FnOnce(&mut Store) + Send + 'static) {
+        lock(&self.inner).hooks.push((call, Box::new(action)));
     }
 
     /// Number of connections that clients have probed.
@@ -181,7 +181,7 @@ async fn handle(
     let name = headers.get(REQUEST_ID_HEADER).and_then(|name| name.to_str().ok());
     let (call, key) = match route(&method, uri.path()) {
         Ok(route) => route,
-        Err(reply) => return answer(reply),
+        Err(reply) => return respond(reply),
     };
     // Delays, faults and counts are for a test's own calls, and not for the probe of a new connection.
     if call == Call::Health && headers.get(FOR_HEADER).is_some_and(|services| services == ANY) {
@@ -232,7 +232,7 @@ async fn handle(
         (fault, reply)
     };
     if matches!(call, Call::Watch | Call::WatchLocks) && fault.is_none() {
-        return feed::serve(&inner, call, &uri).unwrap_or_else(answer);
+        return feed::serve(&inner, call, &uri).unwrap_or_else(respond);
     }
     if let Some(waited) = waited.filter(|_| reply.1["ok"] == true) {
         reply.1["waited_sec"] = waited.as_secs_f64().into();
@@ -240,13 +240,13 @@ async fn handle(
     match fault {
         Some(Fault::UnknownAfter(_)) if call == Call::DeletePrefix => {
             let deleted = &reply.1["deleted"];
-            answer((
+            respond((
                 503,
                 json!({"detail": "made to fail by the test", "outcome": "unknown", "deleted": deleted, "next": null}),
             ))
         }
         Some(Fault::UnknownDone | Fault::UnknownNotDone | Fault::UnknownAfter(_)) => {
-            answer((503, json!({"detail": "made to fail by the test", "outcome": "unknown"})))
+            respond((503, json!({"detail": "made to fail by the test", "outcome": "unknown"})))
         }
         Some(Fault::LostAnswer) => {
             // An error in the middle of the body makes the server break the connection.
@@ -254,11 +254,11 @@ async fn handle(
             let parts = [Ok(Bytes::from_static(b"{")), Err(broken)];
             Body::from_stream(futures_util::stream::iter(parts)).into_response()
         }
-        _ => answer(reply),
+        _ => respond(reply),
     }
 }
 
-/// Carries out a call. At most `ops_max` operations of a batch, or deletes of a prefix, are carried out.
+/// Executes a call. At most `ops_max` operations of a batch, or deletes of a prefix, are executed.
 fn run(store: &mut Store, call: Call, key: &str, uri: &Uri, body: &[u8], ops_max: usize) -> Result<Reply, Reply> {
     fn json<B: DeserializeOwned>(body: &[u8]) -> Result<B, Reply> {
         serde_json::from_slice(body).map_err(|error| invalid(&error))
@@ -296,7 +296,7 @@ fn cluster(silent: usize) -> Value {
     })
 }
 
-fn answer((status, body): Reply) -> Response {
+fn respond((status, body): Reply) -> Response {
     let status = StatusCode::from_u16(status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
     (status, axum::Json(body)).into_response()
 }

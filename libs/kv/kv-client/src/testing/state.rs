@@ -1,4 +1,4 @@
-//! What a test and the fake server share: the data, the planned faults, and the calls so far.
+//! The state that a test shares with the fake server: the data, the planned faults, and the calls so far.
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, PoisonError};
@@ -54,11 +54,11 @@ pub enum Fault {
     Unavailable,
     /// 503 with `"outcome":"unknown"`; nothing is changed.
     UnknownNotDone,
-    /// 503 with `"outcome":"unknown"`; the call is carried out nevertheless.
+    /// 503 with `"outcome":"unknown"`; the call is executed nevertheless.
     UnknownDone,
-    /// The call is carried out, but the connection breaks in the middle of the answer.
+    /// The call is executed, but the connection breaks in the middle of the response.
     LostAnswer,
-    /// 503 with `"outcome":"unknown"`; only this many operations of a batch or deletes of a prefix are carried out, and no other call.
+    /// 503 with `"outcome":"unknown"`; only this many operations of a batch or deletes of a prefix are executed, and no other call.
     UnknownAfter(usize),
 }
 

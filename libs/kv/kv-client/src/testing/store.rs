@@ -23,7 +23,7 @@ mod locks;
 /// Number of copies that the fake reports.
 const RF: usize = 2;
 
-/// An answer: status and body.
+/// A response: status and body.
 pub(super) type Reply = (u16, Value);
 
 #[derive(Debug)]
@@ -49,8 +49,8 @@ pub struct Store {
     /// The highest fence of each key. It outlives the key.
     fences: BTreeMap<String, u64>,
     locks: BTreeMap<String, Lock>,
-    /// The answers to named changes that took effect.
-    answered: HashMap<String, Reply>,
+    /// The responses to changes that took effect, by request id.
+    replies: HashMap<String, Reply>,
     /// Source of versions, tokens and fences.
     counter: u64,
     /// Every change, for watchers.
@@ -58,9 +58,9 @@ pub struct Store {
     /// Number of changes that reconnecting watchers can no longer get.
     forgotten: usize,
     /// Incremented to end all open feeds.
-    cuts: u64,
+    disconnects: u64,
     /// Wakes watchers.
-    news: watch::Sender<()>,
+    updates: watch::Sender<()>,
 }
 
 /// A change as watchers get it.
@@ -102,8 +102,8 @@ impl Store {
 
     /// Ends every open feed. Watchers may reconnect.
     pub fn cut_watches(&mut self) {
-        self.cuts += 1;
-        self.news.send_replace(());
+        self.disconnects += 1;
+        self.updates.send_replace(());
     }
 
     /// Forgets all changes so far. Reconnecting watchers learn that they may have missed some.
@@ -111,13 +111,13 @@ impl Store {
         self.forgotten = self.log.len();
     }
 
-    pub(super) fn news(&self) -> watch::Receiver<()> {
-        self.news.subscribe()
+    pub(super) fn subscribe(&self) -> watch::Receiver<()> {
+        self.updates.subscribe()
     }
 
     /// How often all feeds were ended.
-    pub(super) fn cuts(&self) -> u64 {
-        self.cuts
+    pub(super) fn disconnects(&self) -> u64 {
+        self.disconnects
     }
 
     /// The changes from number `from` on; `None` if some of them are forgotten.
@@ -149,7 +149,7 @@ impl Store {
 
     fn announce(&mut self, change: Logged) {
         self.log.push(change);
-        self.news.send_replace(());
+        self.updates.send_replace(());
     }
 
     /// The keys that start with `prefix`, in order.
@@ -212,9 +212,9 @@ impl Store {
         None
     }
 
-    /// Carries out a change. If a change with this name has taken effect before, only repeats its answer.
+    /// Applies a change. If a change with this request id has taken effect before, only repeats its response.
     pub(super) fn once(&mut self, name: Option<&str>, change: impl FnOnce(&mut Self) -> Reply) -> Reply {
-        if let Some(reply) = name.and_then(|name| self.answered.get(name)) {
+        if let Some(reply) = name.and_then(|name| self.replies.get(name)) {
             return reply.clone();
         }
         let reply = change(self);
@@ -222,7 +222,7 @@ impl Store {
             && reply.0 == 200
             && reply.1["ok"] == true
         {
-            self.answered.insert(name.to_owned(), reply.clone());
+            self.replies.insert(name.to_owned(), reply.clone());
         }
         reply
     }
@@ -271,17 +271,17 @@ impl Store {
             Some(expected) => *expected == version,
             None => ExactJson::new(body.old.as_deref().map_or("null", RawValue::get)).equals(current.get()),
         };
-        let refused = |fence_seen| CasAnswer {
+        let rejected = |fence_seen| CasAnswer {
             ok: false,
             current: Some(current),
             version,
             fence_seen,
         };
         if !expected {
-            return ok(&refused(None));
+            return ok(&rejected(None));
         }
         if let Some(seen) = self.fenced(&body.key, body.fence) {
-            return ok(&refused(Some(seen)));
+            return ok(&rejected(Some(seen)));
         }
         let version = self.write(&body.key, body.new, body.ttl_sec);
         ok(&CasAnswer {
@@ -338,12 +338,12 @@ impl Store {
     pub(super) fn batch(&mut self, body: NamedBatchBody) -> Reply {
         let mut results = Vec::with_capacity(body.ops.len());
         let mut stopped = false;
-        for named in body.ops {
+        for call_name in body.ops {
             let (status, mut result) = if stopped {
                 (424, json!({"detail": "not run: an earlier operation failed"}))
             } else {
-                let name = named.request_id.as_deref();
-                self.once(name, |store| store.run(named.op))
+                let name = call_name.request_id.as_deref();
+                self.once(name, |store| store.run(call_name.op))
             };
             stopped |= body.ordered && (status != 200 || result["ok"] == Value::Bool(false));
             result["status"] = status.into();
@@ -402,9 +402,9 @@ fn item(key: &str, entry: &Entry) -> Item {
     }
 }
 
-pub(super) fn ok(answer: &impl Serialize) -> Reply {
+pub(super) fn ok(response: &impl Serialize) -> Reply {
     // Goes through text, because a `RawValue` cannot be put into a `Value` directly.
-    let text = serde_json::to_string(answer).unwrap_or_default();
+    let text = serde_json::to_string(response).unwrap_or_default();
     (200, serde_json::from_str(&text).unwrap_or_default())
 }
 

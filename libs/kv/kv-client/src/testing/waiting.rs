@@ -13,19 +13,19 @@ use super::state::{Inner, lock};
 pub(super) async fn for_lock(inner: &Mutex<Inner>, name: &str, uri: &Uri) -> Option<Duration> {
     let wait = Duration::try_from_secs_f64(query::<WaitingAcquireQuery>(uri).ok()?.wait_sec?).ok()?;
     let arrived = Instant::now();
-    let mut news = {
+    let mut updates = {
         let mut inner = lock(inner);
         if inner.ignores_wait || !inner.store.is_locked(name) {
             return None;
         }
         inner.waits += 1;
-        inner.store.news()
+        inner.store.subscribe()
     };
     loop {
         let expires = lock(inner).store.locked_until(name);
         let Some(expires) = expires.filter(|_| arrived.elapsed() < wait) else {
             return Some(arrived.elapsed());
         };
-        let _ = tokio::time::timeout_at(expires.min(arrived + wait).into(), news.changed()).await;
+        let _ = tokio::time::timeout_at(expires.min(arrived + wait).into(), updates.changed()).await;
     }
 }

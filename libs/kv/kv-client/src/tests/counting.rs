@@ -6,7 +6,7 @@ use crate::{Incr, Kv, KvError, OpResult, Options, PutOptions, op};
 #[tokio::test]
 async fn an_increment_counts_once_although_its_response_is_lost() {
     let fake = FakeKv::start().await;
-    let kv = super::persistent(&fake.url);
+    let kv = super::retrying_client(&fake.url);
     fake.fail_next(Call::Incr, 1, Fault::LostAnswer);
     let sum = kv.incr("n", 5, PutOptions::default()).await.unwrap();
     assert!(matches!(sum, Incr::Done { value: 5, .. }), "{sum:?}");
@@ -32,7 +32,7 @@ async fn an_increment_is_rejected_for_a_low_fence_or_another_type() {
 #[tokio::test]
 async fn a_prefix_delete_is_retried_only_if_it_changed_nothing() {
     let fake = FakeKv::start().await;
-    let kv = super::persistent(&fake.url);
+    let kv = super::retrying_client(&fake.url);
     for number in 0..5 {
         fake.set(&format!("a &/{number}"), &number);
     }

@@ -42,21 +42,21 @@ async fn a_write_to_a_paused_kvfront_stays_unknown_and_the_next_goes_elsewhere()
 }
 
 #[tokio::test]
-async fn a_watch_passes_a_paused_kvfront() {
+async fn a_watch_skips_a_paused_kvfront() {
     test_support::idle_clock::start();
     let (_paused, _second, kv) = two().await;
     assert!(matches!(kv.watch("").next().await, Ok(WatchEvent::Alive)));
 }
 
 #[tokio::test]
-async fn a_kvfront_that_answers_503_is_left_also_within_a_batch() {
+async fn a_503_causes_a_failover_also_within_a_batch() {
     test_support::idle_clock::start();
-    for answer in [
+    for response in [
         (StatusCode::SERVICE_UNAVAILABLE, "no quorum"),
         (StatusCode::OK, r#"{"results":[{"status":503}]}"#),
     ] {
         let (first, _second, kv) = two().await;
-        tokio::spawn(axum::serve(first, axum::Router::new().fallback(async move || answer)).into_future());
+        tokio::spawn(axum::serve(first, axum::Router::new().fallback(async move || response)).into_future());
         let is_written = async || {
             kv.batch(vec![op::put("k", &1).unwrap()], true)
                 .await
@@ -67,7 +67,7 @@ async fn a_kvfront_that_answers_503_is_left_also_within_a_batch() {
 }
 
 #[tokio::test]
-async fn a_lock_passes_a_paused_kvfront_and_probes_the_next_once() {
+async fn a_lock_skips_a_paused_kvfront_and_probes_the_next_once() {
     test_support::idle_clock::start();
     let (_paused, second, kv) = two().await;
     let guard = kv.lock("job", "", Duration::from_secs(600)).await.unwrap().guard();
@@ -76,7 +76,7 @@ async fn a_lock_passes_a_paused_kvfront_and_probes_the_next_once() {
 }
 
 #[tokio::test]
-async fn increments_leave_a_dying_kvfront_without_a_pause() {
+async fn increments_fail_over_from_a_dying_kvfront_without_backoff() {
     let (dying, second) = (super::broken_server("").await, FakeKv::start().await);
     // A retry that pauses would not fit into the timeout.
     let options = Options {

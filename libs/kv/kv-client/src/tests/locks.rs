@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use test_support::until;
 use tokio::net::TcpListener;
 
-use super::persistent;
+use super::retrying_client;
 use crate::testing::{Call, FakeKv, Fault};
 use crate::{Acquisition, Kv, Leader, LeaderEvent, LeaderWatch, LockGuard, LockRequest, Options};
 
@@ -44,7 +44,7 @@ async fn a_rejected_acquire_and_the_list_name_the_holder() {
 async fn the_time_to_live_counts_from_the_grant() {
     let fake = FakeKv::start().await;
     let (kv, ann) = (fake.client(), hold(&fake, "job", "ann").await);
-    let (asked, long) = (Instant::now(), Duration::from_millis(50));
+    let (requested_at, long) = (Instant::now(), Duration::from_millis(50));
     let release = async {
         until("bob waits", async || fake.waits() == 1).await;
         let since = Instant::now();
@@ -54,8 +54,8 @@ async fn the_time_to_live_counts_from_the_grant() {
     let (Ok(Acquisition::Granted(bob)), ()) = tokio::join!(kv.acquire(WAITING), release) else {
         panic!("bob gets it")
     };
-    let really = fake.with(|store| store.locked_until("job")).unwrap();
-    assert!(asked + long + TTL <= bob.expires && bob.expires <= really);
+    let actual = fake.with(|store| store.locked_until("job")).unwrap();
+    assert!(requested_at + long + TTL <= bob.expires && bob.expires <= actual);
     assert_eq!(fake.count(Call::Acquire), 2, "one of ann, one of bob");
 }
 
@@ -63,7 +63,7 @@ async fn the_time_to_live_counts_from_the_grant() {
 async fn a_grant_whose_response_is_lost_is_recovered() {
     let fake = FakeKv::start().await;
     fake.fail_next(Call::Acquire, 1, Fault::LostAnswer);
-    let acquisition = persistent(&fake.url).acquire(WAITING).await;
+    let acquisition = retrying_client(&fake.url).acquire(WAITING).await;
     assert!(matches!(acquisition, Ok(Acquisition::Granted(_))), "{acquisition:?}");
 }
 

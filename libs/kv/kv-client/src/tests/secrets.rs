@@ -10,13 +10,13 @@ use test_support::until;
 use trace::testing::{Kept, Log, listen};
 use trace::{Context, Scope, Tracer};
 
-use super::persistent;
+use super::retrying_client;
 
 const TOKEN: &str = "s3cret";
 const PARENT: &[u8] = b"00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
 
-/// A server that grants every lock, and answers everything else with an error page that repeats the URL.
-async fn talkative_server() -> String {
+/// A server that grants every lock, and responds to everything else with an error page that quotes the URL.
+async fn url_quoting_server() -> String {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     let router = Router::new().fallback(|uri: Uri| async move {
@@ -46,7 +46,7 @@ async fn a_locks_token_is_in_no_error_log_or_span() {
     let tracer = Tracer::new(Box::new(spans.clone()), 1.0, Arc::new(|| 7));
     let scope = Scope::new(Context::read(Some(PARENT), None, None), &tracer);
 
-    let kv = persistent(&talkative_server().await);
+    let kv = retrying_client(&url_quoting_server().await);
     let ttl = Duration::from_secs(30);
     let lock = async || kv.lock("l", "me", ttl).await.unwrap().guard().unwrap();
     let mut shown = trace::within(scope, async {

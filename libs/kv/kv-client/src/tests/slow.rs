@@ -72,16 +72,16 @@ async fn batches_and_pages_are_awaited_while_their_kvfront_is_ready() {
 #[tokio::test]
 async fn a_response_is_read_while_it_keeps_arriving() {
     test_support::idle_clock::start();
-    for (pieces, gap, expected) in [
+    for (chunks, gap, expected) in [
         (4, TIMEOUT / 2, (true, 2)),
         (99, TIMEOUT / 2, (false, 5)),
         (1, EVER, (false, 1)),
     ] {
-        let piece = move |_| async move {
+        let chunk = move |_| async move {
             sleep(gap).await;
             Ok::<_, Infallible>("1")
         };
-        let trickle = async move || Body::from_stream(stream::iter(0..pieces).then(piece));
+        let trickle = async move || Body::from_stream(stream::iter(0..chunks).then(chunk));
         let (kv, start) = (
             client_of(Router::new().route("/cluster", get(trickle))).await,
             Instant::now(),

@@ -8,14 +8,14 @@ use serde_json::value::to_raw_value;
 
 use super::{Reply, Store, invalid, ok};
 
-/// Most keys that one request on a prefix handles. The real server has a time limit instead.
+/// Maximum keys that one request on a prefix handles. The real server has a time limit instead.
 const KEYS_PER_REQUEST: usize = 100;
 /// A prefix delete leaves these keys alone.
 const RESERVED: [&str; 2] = ["auth:", "audit:"];
 
 impl Store {
     pub(in crate::testing) fn incr(&mut self, body: &IncrRequest) -> Result<Reply, Reply> {
-        let conflict = |why: &str| (409, json!({"detail": format!("key {:?}: {why}", body.key)}));
+        let conflict = |reason: &str| (409, json!({"detail": format!("key {:?}: {reason}", body.key)}));
         body.ttl_sec
             .map(kv_api::ttl_ms)
             .transpose()

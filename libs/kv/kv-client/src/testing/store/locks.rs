@@ -17,7 +17,7 @@ impl Store {
         self.held(name).is_some()
     }
 
-    /// Ends the lock `name` as if it had expired, and tells watchers.
+    /// Ends the lock `name` as if it had expired, and notifies watchers.
     pub fn expire_lock(&mut self, name: &str) {
         if self.locks.remove(name).is_some() {
             self.log_lock(name);
