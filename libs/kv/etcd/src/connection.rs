@@ -15,6 +15,7 @@ use tls::{Stream, Tls};
 use tokio::task::JoinSet;
 
 use crate::Error;
+use crate::error::Cause;
 use crate::messages::{AuthenticateRequest, Call};
 
 /// How long a caller waits for a connection.
@@ -63,7 +64,7 @@ impl Connection {
         if let Some((name, password)) = security.login.clone() {
             let response = match self.call(&AuthenticateRequest { name, password }).await {
                 // This lets an operator configure the user before running `etcdctl auth enable`.
-                Err(error) if error.says("authentication is not enabled") => return Ok(self),
+                Err(error) if error.known_cause() == Some(Cause::AuthenticationDisabled) => return Ok(self),
                 response => response?,
             };
             let mut token = HeaderValue::try_from(response.token).map_err(unreadable)?;

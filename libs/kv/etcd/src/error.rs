@@ -27,45 +27,70 @@ pub enum Error {
     TooLarge,
 }
 
+/// The errors that etcd distinguishes only by their messages.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Cause {
+    NoSpace,
+    RequestTooLarge,
+    TooManyOperations,
+    TooManyRequests,
+    /// The token is outdated or missing.
+    LoginNeeded,
+    AuthenticationDisabled,
+}
+
+/// A part of each such message.
+const CAUSES: [(&str, Cause); 8] = [
+    ("database space exceeded", Cause::NoSpace),
+    ("request is too large", Cause::RequestTooLarge),
+    ("received message larger than max", Cause::RequestTooLarge),
+    ("too many operations", Cause::TooManyOperations),
+    ("too many requests", Cause::TooManyRequests),
+    (" is old", Cause::LoginNeeded),
+    ("user name is empty", Cause::LoginNeeded),
+    ("authentication is not enabled", Cause::AuthenticationDisabled),
+];
+
 impl Error {
     /// Whether the call has ended, and a retry would not help.
     #[must_use]
     pub fn is_lasting(&self) -> bool {
         matches!(self, Self::Status { code, .. } if PERMANENT.contains(code))
             && !self.needs_new_connection()
-            && !self.says("too many requests")
+            && self.known_cause() != Some(Cause::TooManyRequests)
     }
 
     /// Whether the quota is used up. The write that raises this alarm gets the error although it was done.
     #[must_use]
     pub fn is_no_space(&self) -> bool {
-        self.says("database space exceeded")
+        self.known_cause() == Some(Cause::NoSpace)
     }
 
     /// Whether the request exceeds `--max-request-bytes`. etcd and its gRPC server each have a message for that.
     #[must_use]
     pub fn is_request_too_large(&self) -> bool {
-        self.says("request is too large") || self.says("received message larger than max")
+        self.known_cause() == Some(Cause::RequestTooLarge)
     }
 
     /// Whether the transaction exceeds `--max-txn-ops`.
     #[must_use]
     pub fn has_too_many_operations(&self) -> bool {
-        self.says("too many operations")
+        self.known_cause() == Some(Cause::TooManyOperations)
     }
 
-    /// Whether the error message contains this text. Many of etcd's errors differ only in their messages.
-    pub(crate) fn says(&self, words: &str) -> bool {
-        matches!(self, Self::Status { message, .. } if message.contains(words))
+    pub(crate) fn known_cause(&self) -> Option<Cause> {
+        let Self::Status { message, .. } = self else {
+            return None;
+        };
+        let (_, cause) = CAUSES.iter().find(|(text, _)| message.contains(text))?;
+        Some(*cause)
     }
 
     /// Whether the connection or its token is of no further use. Tokens expire, and end when a user or role changes.
     pub(crate) fn needs_new_connection(&self) -> bool {
         match self {
             Self::Unreachable(_) | Self::Lost(_) => true,
-            Self::Status { code, .. } => {
-                *code == UNAUTHENTICATED || self.says(" is old") || self.says("user name is empty")
-            }
+            Self::Status { code, .. } => *code == UNAUTHENTICATED || self.known_cause() == Some(Cause::LoginNeeded),
             Self::TooLarge => false,
         }
     }
