@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_reported_is_never_below_what_was_taken() {
+    fn the_reported_time_is_never_below_an_accepted_one() {
         let stored = HlcTime::from_unix_ms(NOW_MS + 300);
         let (clock, now_ms) = bench(stored);
         assert_eq!(clock.read(), stored);

@@ -103,7 +103,7 @@ async fn a_node_reports_its_standing_and_counts_only_when_admitted() {
 }
 
 #[tokio::test]
-async fn what_no_coordinator_would_send_about_a_node_is_rejected() {
+async fn invalid_node_requests_are_rejected() {
     let bench = Bench::new().await;
     let peer = |name: String| Peer {
         name: name.into(),
@@ -295,7 +295,7 @@ async fn hashes_report_where_replicas_differ() {
 }
 
 #[tokio::test]
-async fn what_may_be_collected_is_listed() {
+async fn collectable_records_are_listed() {
     let bench = Bench::new().await;
     bench.put("/kv/a", r#"{"value":1}"#).await;
     bench.put("/kv/b", r#"{"value":1,"ttl_sec":1}"#).await;

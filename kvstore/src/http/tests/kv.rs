@@ -307,7 +307,7 @@ async fn batches() {
 }
 
 #[tokio::test]
-async fn what_cannot_be_used_is_named() {
+async fn errors_name_the_invalid_input() {
     let bench = Bench::new().await;
     let large = format!(r#"{{"value":"{}"}}"#, "x".repeat(1_000));
     let huge = format!(r#"{{"value":"{}"}}"#, "x".repeat(70_000));

@@ -308,7 +308,7 @@ mod tests {
     }
 
     #[test]
-    fn the_log_begins_again_and_again_however_much_is_written() {
+    fn the_log_keeps_restarting_under_any_write_load() {
         let mut bench = Bench::new();
         let (mut most, mut again) = (0, 0);
         for number in 0..20 * DUE_FRAMES {

@@ -322,7 +322,7 @@ fn a_damaged_file_stays_and_the_others_are_cleaned() {
 }
 
 #[test]
-fn what_was_not_marked_does_not_count_for_the_next_process() {
+fn entries_after_the_last_checkpoint_are_ignored_on_reopening() {
     let mut bench = Bench::new();
     let one = |commit| [(1, Some(stored(commit)))].into();
     bench.commit(&one(1), true, true);

@@ -251,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_read_once_does_not_drive_out_others() {
+    fn a_record_that_is_read_once_evicts_no_other() {
         let mut cache = Cache::new(CacheLimits {
             items: 2,
             bytes: usize::MAX,

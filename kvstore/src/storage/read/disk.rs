@@ -398,7 +398,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_disk_that_is_waited_for_is_waited_for_in_threads() {
+    async fn slow_disk_reads_move_to_threads() {
         let (mut bench, (_dir, readers)) = (Bench::new(), readers());
         let inline_reads = &readers.inline_reads;
         let (slow, fast) = (SLOW_READ * 2, SLOW_READ / 2);

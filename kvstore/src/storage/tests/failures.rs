@@ -296,7 +296,7 @@ async fn lists_and_changes_fail_and_reads_go_on_while_the_database_cannot_be_ope
 }
 
 #[tokio::test]
-async fn what_is_queued_at_the_stop_is_still_done() {
+async fn shutdown_drains_the_queue() {
     let bench = Bench::new();
     let store = bench.open().await;
     let writes: Vec<_> = (1..=50u64)

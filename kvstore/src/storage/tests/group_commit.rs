@@ -28,7 +28,7 @@ async fn requests_of_one_batch_see_each_other() {
 }
 
 #[tokio::test]
-async fn what_changes_nothing_costs_no_commit() {
+async fn a_request_without_a_change_costs_no_commit() {
     let bench = Bench::new();
     let store = bench.open().await;
     let key = Key::data("a");
@@ -47,7 +47,7 @@ async fn what_changes_nothing_costs_no_commit() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_queues_up_is_committed_together() {
+async fn queued_requests_are_committed_together() {
     let bench = Bench::new();
     let store = bench.open().await;
     let mut writes = tokio::task::JoinSet::new();

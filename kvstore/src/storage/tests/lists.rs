@@ -17,7 +17,7 @@ async fn names(store: &Store, list: List, limit: usize) -> (Vec<String>, bool, u
 }
 
 #[tokio::test]
-async fn what_has_ended_is_listed_in_commit_order_and_nothing_else() {
+async fn only_ended_records_are_listed_in_commit_order() {
     let bench = Bench::new();
     let store = bench.open().await;
     let requests = vec![
@@ -205,7 +205,7 @@ async fn the_feed_reports_every_accepted_state_once_and_in_order() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_waits_for_changes_gets_all_of_them() {
+async fn a_long_poll_gets_all_changes() {
     const WRITERS: u64 = 4;
     const WRITES: u64 = 50;
     let bench = Bench::new();

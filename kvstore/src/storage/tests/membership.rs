@@ -236,7 +236,7 @@ async fn records_are_dropped_according_to_the_rules() {
 }
 
 #[tokio::test]
-async fn a_full_disk_leaves_the_node_what_it_was() {
+async fn a_full_disk_leaves_the_membership_state_unchanged() {
     let bench = Bench::new();
     let store = bench.open().await;
     let key = Key::data("a");
@@ -264,7 +264,7 @@ async fn a_full_disk_leaves_the_node_what_it_was() {
 }
 
 #[tokio::test]
-async fn whom_a_node_remembers_is_bounded() {
+async fn the_number_of_remembered_peers_is_bounded() {
     let bench = Bench::new();
     let store = bench.open().await;
     let remember = |range: std::ops::Range<usize>| NodeRequest::Remember {

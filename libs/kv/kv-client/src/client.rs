@@ -31,7 +31,7 @@ struct SentBatch {
 #[derive(Serialize)]
 struct SentOp {
     #[serde(flatten)]
-    call_name: NamedOp,
+    named: NamedOp,
     #[serde(skip_serializing_if = "Option::is_none")]
     ttl_sec: Option<f64>,
 }
@@ -329,13 +329,13 @@ impl Kv {
             check_key(op.target().0)?;
         }
         let effect = effect(&ops);
-        let call_name = |op: BatchOp| NamedOp {
+        let with_id = |op: BatchOp| NamedOp {
             request_id: self.name_of(&op).map(|name| name.to_string()),
             op,
         };
         let mut ttls = ttls.iter().copied();
         let sent = |op| SentOp {
-            call_name: call_name(op),
+            named: with_id(op),
             ttl_sec: ttls.next().flatten().as_ref().map(Duration::as_secs_f64),
         };
         let body = SentBatch {
@@ -355,12 +355,7 @@ impl Kv {
                 format_args!("{got} results for {requested} operations"),
             ));
         }
-        let results: Vec<_> = body
-            .ops
-            .into_iter()
-            .map(|sent| sent.call_name.op)
-            .zip(results)
-            .collect();
+        let results: Vec<_> = body.ops.into_iter().map(|sent| sent.named.op).zip(results).collect();
         // A batch returns 200 even from a kvfront that reaches no node.
         let mut outcomes = results.iter().map(|(op, result)| typed(op, result));
         if matches!(outcomes.next(), Some(OpResult::Failed(error)) if error.is_outage())

@@ -1,6 +1,6 @@
 //! Typed client of the KV API: get, put, cas, batch, scan, watch, counters, locks, leaders and registrations.
 //!
-//! What callers can rely on:
+//! Guarantees:
 //! - Every error says what happened to the operation: either nothing was changed ([`KvError::Unavailable`], [`KvError::Unreachable`],
 //!   [`KvError::Rejected`], [`KvError::Invalid`]), or it is unknown ([`KvError::Unknown`]).
 //! - By default a write is sent once. Only if no connection to a kvfront could be made, so that nothing was sent, the next kvfront of the

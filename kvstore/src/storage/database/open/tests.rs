@@ -56,7 +56,7 @@ fn a_file_in_place_of_the_directory_and_a_directory_in_place_of_the_file_are_rej
 }
 
 #[test]
-fn what_is_no_database_is_left_untouched() {
+fn a_file_that_is_not_a_database_is_left_untouched() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("kv.db");
     std::fs::write(&path, "dear diary").unwrap();
@@ -174,7 +174,7 @@ fn new_files_are_their_owners_alone_and_others_follow_the_database() {
 
 /// This matters only on macOS, where a plain fsync leaves data in the drive's cache.
 #[test]
-fn who_writes_syncs_fully() {
+fn writing_connections_sync_fully() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("kv.db");
     let opened = open(&path, &Fingerprints::default(), 1, false).unwrap();

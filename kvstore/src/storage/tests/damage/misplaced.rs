@@ -46,7 +46,7 @@ async fn with_previous_entry(bench: &Bench) -> Store {
 }
 
 #[tokio::test]
-async fn whatever_meets_a_previous_entry_first_rejects_it() {
+async fn every_reader_rejects_a_previous_entry() {
     for first in ["get", "write", "page", "scan", "scrub", "cleaning", "start"] {
         let bench = uncached();
         let mut store = with_previous_entry(&bench).await;

@@ -147,7 +147,7 @@ impl FakeKv {
         lock(&self.inner).waits
     }
 
-    /// Runs `act` just before the next call of this kind is executed, like another client that wins a race.
+    /// Runs `action` just before the next call of this kind is executed, like another client that wins a race.
     pub fn before_next(&self, call: Call, action: impl FnOnce(&mut Store) + Send + 'static) {
         lock(&self.inner).hooks.push((call, Box::new(action)));
     }

@@ -338,12 +338,12 @@ impl Store {
     pub(super) fn batch(&mut self, body: NamedBatchBody) -> Reply {
         let mut results = Vec::with_capacity(body.ops.len());
         let mut stopped = false;
-        for call_name in body.ops {
+        for named in body.ops {
             let (status, mut result) = if stopped {
                 (424, json!({"detail": "not run: an earlier operation failed"}))
             } else {
-                let name = call_name.request_id.as_deref();
-                self.once(name, |store| store.run(call_name.op))
+                let name = named.request_id.as_deref();
+                self.once(name, |store| store.run(named.op))
             };
             stopped |= body.ordered && (status != 200 || result["ok"] == Value::Bool(false));
             result["status"] = status.into();
