@@ -109,11 +109,16 @@ pub(crate) fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// The error message for a wall clock that was ahead and has been corrected. The nodes keep rejecting this kvfront until it restarts.
-pub(crate) fn set_back_error(ahead_ms: u64) -> String {
-    format!(
+/// This machine's wall clock cannot be trusted.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ClockError {
+    /// It was ahead and has been corrected. The nodes keep rejecting this kvfront until it restarts.
+    #[error(
         "this machine's clock was set back, and versions issued earlier are {ahead_ms} ms ahead of it; restart this kvfront"
-    )
+    )]
+    SetBack { ahead_ms: u64 },
+    #[error("clock skew: this machine's clock is about {off_ms} ms off those of etcd (MAX_CLOCK_SKEW_MS)")]
+    DiffersFromEtcd { off_ms: u64 },
 }
 
 #[cfg(test)]

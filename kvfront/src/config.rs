@@ -301,14 +301,14 @@ impl Program for Config {
 #[cfg(test)]
 mod tests {
     use service::program::Program;
-    use service::settings::try_parse_from;
+    use service::settings::{SettingError, try_parse_from};
 
     use super::Config;
 
-    fn parse(args: &[&str]) -> Result<Config, String> {
+    fn parse(args: &[&str]) -> Result<Config, SettingError> {
         let args = ["kvfront"].iter().chain(args).copied();
-        let config: Config = try_parse_from(args).map_err(|e| e.to_string())?;
-        config.validate().map_err(|e| e.to_string())?;
+        let config: Config = try_parse_from(args)?;
+        config.validate()?;
         Ok(config)
     }
 
@@ -371,7 +371,7 @@ mod tests {
                 vec!["DEFAULT_CONSISTENCY", "quorum"],
             ),
         ] {
-            let error = parse(&args).unwrap_err();
+            let error = parse(&args).unwrap_err().to_string();
             for part in parts {
                 assert!(error.contains(part), "{error:?} should contain {part:?}");
             }

@@ -21,6 +21,7 @@ use super::rights::{self, Action};
 use super::state::Api;
 use crate::coordinator::Coordinator;
 use crate::ring::quorum_of;
+use crate::transport::NodeError;
 
 #[derive(Debug, Deserialize, JsonSchema)]
 pub(super) struct ExplainQuery {
@@ -186,12 +187,12 @@ async fn copy_of(
         error: None,
         ballot: None,
     };
-    match held(coordinator, key, node).await {
+    match read_record(coordinator, key, node).await {
         Ok(Some(record)) => copy.take(record, with_value),
         Ok(None) => {}
-        Err(reason) => {
+        Err(error) => {
             copy.has = Held::Unknown;
-            copy.error = Some(reason);
+            copy.error = Some(error.to_string());
         }
     }
     // Taken after the request, because its result updates the node's health.
@@ -200,20 +201,16 @@ async fn copy_of(
 }
 
 /// The record of exactly this key, as the node holds it.
-async fn held(coordinator: &Coordinator, key: &Key, node: usize) -> Result<Option<PageRecord>, String> {
+async fn read_record(coordinator: &Coordinator, key: &Key, node: usize) -> Result<Option<PageRecord>, NodeError> {
     // The key sorts before all others that begin with it. Unlike a read, a page also names a hint's target node.
     let list = List::Keys {
         prefix: key.as_text().to_owned(),
         after: None,
         reverse: false,
     };
-    let page = coordinator
-        .transport
-        .key_page(node, list, 1)
-        .await
-        .map_err(|e| e.reason)?;
+    let page = coordinator.transport.key_page(node, list, 1).await?;
     if page.damaged.contains(key) {
-        return Err(register::damage::ABSTAINS.to_owned());
+        return Err(NodeError::DamagedRecord);
     }
     Ok(page.readable.records.into_iter().find(|record| record.key == *key))
 }

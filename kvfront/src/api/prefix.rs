@@ -87,14 +87,13 @@ fn forward(prefix: String, after: Option<String>) -> Result<ScanRange, ApiError>
 impl From<Interrupted> for ApiError {
     fn from(Interrupted { cause, progress }: Interrupted) -> Self {
         let is_unchanged = progress.deleted == 0 && !matches!(cause, OpError::Unknown(_));
+        let reason = cause.reason();
         let mut error = Self::from(cause).with_fields(&progress);
         if is_unchanged {
             return error;
         }
-        // The cause describes one key, and what it says about changes is not true of the request.
-        let cause = error.detail.replace("; nothing was changed", "");
         error.detail = format!(
-            "the delete stopped after at least {} keys; repeat it to delete the rest: {cause}",
+            "the delete stopped after at least {} keys; repeat it to delete the rest: {reason}",
             progress.deleted
         );
         error.with_unknown_outcome()

@@ -18,6 +18,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::worker::{Worker, WorkerState, sleep_or_update};
 use crate::coordinator::Coordinator;
+use crate::transport::NodeError;
 use crate::transport::expired::ExpiredClient;
 
 /// The bounds of the number of keys in one node's batch.
@@ -70,7 +71,7 @@ impl Expiry {
                 let own = ring.first_of(|node| self.is_up(node)).swap_remove(node);
                 client.poll(transport, node, own, limit).await
             } else {
-                Err("the node or a quorum is unavailable".to_owned())
+                Err(NodeError::Unavailable)
             };
             match polled {
                 // A node that is stopping responds at once.
@@ -81,8 +82,12 @@ impl Expiry {
                     drop(timeout(BATCH_WAIT, self.start(keys)).await);
                     limit = next_limit(count, began.elapsed());
                 }
-                Err(reason) => {
-                    tracing::debug!(node, reason, "cannot fetch expired keys from a node");
+                Err(error) => {
+                    tracing::debug!(
+                        node,
+                        reason = error.to_string(),
+                        "cannot fetch expired keys from a node"
+                    );
                     sleep_or_update(backoff.next_delay(), &mut updates).await;
                 }
             }

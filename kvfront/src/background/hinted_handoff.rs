@@ -33,7 +33,7 @@ use super::rest::{MAX_REST, Rest};
 use super::worker::{Worker, WorkerState, jittered};
 use crate::coordinator::Coordinator;
 use crate::ring::Preference;
-use crate::transport::why_not_voting;
+use crate::transport::{NodeError, check_voting};
 
 /// Hints per page.
 const PAGE_RECORDS: u32 = 256;
@@ -123,7 +123,7 @@ impl HintedHandoff {
         let ring = Arc::clone(&self.coordinator.ring);
         for node in (0..self.cursors.len()).filter(|node| ring.is_in_settled(*node)) {
             if let Err(error) = self.flush_node(node).await {
-                failed.push(error);
+                failed.push(format!("{}: {error}", ring.backends()[node]));
             }
         }
         // The pass counts as healthy as long as no more nodes failed than may be missing.
@@ -134,11 +134,11 @@ impl HintedHandoff {
         }
     }
 
-    async fn flush_node(&mut self, node: usize) -> Result<(), String> {
+    async fn flush_node(&mut self, node: usize) -> Result<(), NodeError> {
         let (coordinator, cursor) = (&self.coordinator, &mut self.cursors[node]);
         let backend = &coordinator.ring.backends()[node];
         if coordinator.transport.is_suspected(node) {
-            return Err(format!("{backend}: suspected to be down"));
+            return Err(NodeError::Suspected);
         }
         let mut pace = RepairPace::default();
         // Until the end of the list, the hints after the current page are not counted. So the last count stands, unless it is too low.
@@ -153,15 +153,11 @@ impl HintedHandoff {
             let list = List::Hints {
                 after_commit: cursor.after_commit,
             };
-            let page = coordinator
-                .transport
-                .page(node, list, PAGE_RECORDS)
-                .await
-                .map_err(|e| format!("{backend}: {}", e.reason))?;
-            if let Some(why) = why_not_voting(page.standing) {
+            let page = coordinator.transport.page(node, list, PAGE_RECORDS).await?;
+            if let Err(error) = check_voting(page.standing) {
                 // A node that does not vote may be running on an old copy of its disk.
                 *cursor = Cursor::default();
-                return Err(format!("{backend}: {why}"));
+                return Err(error.into());
             }
             let last = page.records.iter().map(|record| record.commit).max();
             let listed = cursor.left_before + page.records.len();

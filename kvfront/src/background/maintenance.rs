@@ -10,13 +10,13 @@ use register::paxos::proposer::{Event, Outcome};
 use register::repair::maintenance::{Action, Ended, Maintenance};
 use register::repair::refill::Refill;
 use register::timing::RepairPace;
-use register::{Key, Reply, Request, State};
+use register::{Ballot, Key, Reply, Request, State};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::clocks::millis;
 use crate::coordinator::Coordinator;
 use crate::ring::Preference;
-use crate::transport::{Mailbox, Sender, Ticket};
+use crate::transport::{Mailbox, NodeError, Sender, Ticket};
 
 /// The most steps of one protocol run: far more than any needs.
 const STEPS_MAX: usize = 64;
@@ -26,6 +26,43 @@ const SETTLES_PER_KEY: usize = 4;
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// The size that is assumed for a value that no page has shown.
 pub(super) const UNKNOWN_BYTES: usize = 16 << 10;
+
+/// The failure of background work on one key.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum MaintenanceError {
+    #[error("{reason}")]
+    NoQuorum { reason: String },
+    #[error("{reason}")]
+    UnknownOutcome { reason: String },
+    #[error("two different states are stored under ballot {ballot}")]
+    Corrupt { ballot: Ballot },
+    #[error("{node}: {cause}")]
+    Node { node: Arc<str>, cause: NodeError },
+    #[error("{node} holds another state under ballot {ballot}")]
+    ConflictingState { node: Arc<str>, ballot: Ballot },
+    #[error("{node} has sent a reply that does not fit the request")]
+    UnexpectedReply { node: Arc<str> },
+    #[error("not all of {} have answered", .nodes.join(", "))]
+    MissingReplies { nodes: Vec<Arc<str>> },
+    #[error("the home nodes did not accept a record from {spare}")]
+    HandoffFailed { spare: Arc<str> },
+}
+
+impl MaintenanceError {
+    /// The error for a node's failure, or for a reply that the caller did not expect.
+    pub(crate) fn of_reply(coordinator: &Coordinator, node: usize, reply: Result<Reply, NodeError>) -> Self {
+        let node = Arc::clone(&coordinator.ring.backends()[node].name);
+        match reply {
+            Err(cause) => Self::Node { node, cause },
+            Ok(Reply::Failed { reason }) => Self::Node {
+                node,
+                cause: NodeError::Failed { reason },
+            },
+            Ok(Reply::Corrupt { ballot }) => Self::ConflictingState { node, ballot },
+            Ok(_) => Self::UnexpectedReply { node },
+        }
+    }
+}
 
 /// The size of a listed record.
 pub(super) fn size_of(held: &Held) -> usize {
@@ -120,11 +157,12 @@ pub(super) async fn settle(coordinator: &Coordinator, key: &Key, value_bytes: us
 }
 
 /// The result of an operation, or the reason for its failure.
-pub(crate) fn into_result(outcome: Outcome) -> Result<Answer, String> {
+pub(crate) fn into_result(outcome: Outcome) -> Result<Answer, MaintenanceError> {
     match outcome {
         Outcome::Answered { answer, .. } => Ok(answer),
-        Outcome::Unavailable { reason, .. } | Outcome::Unknown { reason } => Err(reason),
-        Outcome::Corrupt { ballot } => Err(format!("two different states are stored under ballot {ballot}")),
+        Outcome::Unavailable { reason, .. } => Err(MaintenanceError::NoQuorum { reason }),
+        Outcome::Unknown { reason } => Err(MaintenanceError::UnknownOutcome { reason }),
+        Outcome::Corrupt { ballot } => Err(MaintenanceError::Corrupt { ballot }),
     }
 }
 
@@ -140,7 +178,7 @@ pub(super) async fn request(coordinator: &Coordinator, node: usize, key: &Key, r
 pub(crate) async fn request_many(
     coordinator: &Coordinator,
     requests: Vec<(usize, Key, Request)>,
-) -> Vec<Result<Reply, String>> {
+) -> Vec<Result<Reply, NodeError>> {
     let (mailbox, mut outbox, now) = (Mailbox::new(), coordinator.transport.outbox(), Instant::now());
     let (mut left, mut replies) = (requests.len(), Vec::new());
     replies.resize_with(left, || None);
@@ -161,22 +199,14 @@ pub(crate) async fn request_many(
         for event in events {
             match event {
                 Event::Reply { rank, reply, .. } => replies[rank] = Some(Ok(reply)),
-                Event::Failed { rank, reason, .. } => replies[rank] = Some(Err(reason)),
+                Event::Failed { rank, reason, .. } => replies[rank] = Some(Err(NodeError::Failed { reason })),
                 Event::Start | Event::Wake { .. } => continue,
             }
             left -= 1;
         }
     }
-    let late = || Err(format!("no answer within {} s", TIMEOUT.as_secs()));
-    replies.into_iter().map(|reply| reply.unwrap_or_else(late)).collect()
-}
-
-/// Describes a node's failure or unexpected reply, for an error message.
-pub(crate) fn describe(coordinator: &Coordinator, node: usize, reply: Result<Reply, String>) -> String {
-    let name = &coordinator.ring.backends()[node].name;
-    match reply {
-        Ok(Reply::Failed { reason }) | Err(reason) => format!("{name}: {reason}"),
-        Ok(Reply::Corrupt { ballot }) => format!("{name} holds another state under ballot {ballot}"),
-        Ok(_) => format!("{name} has sent a reply that does not fit the request"),
-    }
+    replies
+        .into_iter()
+        .map(|reply| reply.unwrap_or(Err(NodeError::Timeout(TIMEOUT))))
+        .collect()
 }

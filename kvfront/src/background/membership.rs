@@ -22,7 +22,7 @@ use super::report::Report;
 use super::status_poll::{may_plan, query_all, votes};
 use super::worker::{Worker, WorkerState, sleep_or_update};
 use crate::coordinator::Coordinator;
-use crate::transport::why_not_voting;
+use crate::transport::check_voting;
 
 /// The interval between status polls, unless a change of a node's state triggers one sooner.
 pub(super) const MEMBERSHIP_EVERY: Duration = Duration::from_secs(1);
@@ -155,11 +155,11 @@ fn missing_votes(coordinator: &Coordinator, statuses: &[Option<NodeStatus>]) -> 
     let why = |(node, status): (usize, &Option<NodeStatus>)| {
         let why = match status {
             Some(status) => {
-                let why = why_not_voting(status.standing)?;
+                let why = check_voting(status.standing).err()?;
                 coordinator
                     .transport
                     .why_not_refillable(node)
-                    .unwrap_or_else(|| why.to_owned())
+                    .unwrap_or_else(|| why.to_string())
             }
             None => coordinator
                 .transport

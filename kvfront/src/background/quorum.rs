@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use super::rest::Rest;
 use super::worker::{Worker, WorkerState};
-use crate::clocks::set_back_error;
+use crate::clocks::ClockError;
 use crate::coordinator::Coordinator;
 use crate::transport::NodeStatus;
 
@@ -108,7 +108,7 @@ fn missing(coordinator: &Coordinator) -> Option<String> {
         ));
     }
     let clock_error = match coordinator.clocks.ahead_of_wall_ms() {
-        Some(ahead_ms) => Some(set_back_error(ahead_ms)),
+        Some(ahead_ms) => Some(ClockError::SetBack { ahead_ms }.to_string()),
         None => own_clock_error(&statuses, coordinator.ring.may_be_missing()),
     };
     Some(match clock_error {

@@ -38,7 +38,8 @@ use super::throttle::Throttle;
 use super::worker::{Worker, WorkerState, sleep_or_update};
 use crate::coordinator::{Coordinator, follow_successor};
 use crate::model::command::KeyCommand;
-use crate::transport::why_not_voting;
+use crate::ring::Backend;
+use crate::transport::{NodeError, check_voting};
 
 /// The interval between checks for a node to fill, unless a change of a node's state triggers one sooner.
 const POLL_EVERY: Duration = Duration::from_secs(1);
@@ -55,6 +56,35 @@ const FAILED_KEY_RETRIES: usize = 4;
 
 /// A key, and the bytes of its value.
 type SizedKey = (Key, usize);
+
+/// The failure of one pass.
+#[derive(Debug, thiserror::Error)]
+enum RefillError {
+    /// A failure of the node that is being filled.
+    #[error(transparent)]
+    Target(#[from] NodeError),
+    #[error("{peer}: {cause}")]
+    Peer { peer: Backend, cause: NodeError },
+    #[error("{peer} rejected the request: {request:?}")]
+    Rejected { peer: Backend, request: NodeRequest },
+    #[error("too many nodes have lost their disks: {}", .nodes.join(", "))]
+    TooManyLost { nodes: Vec<String> },
+    #[error("its refill was restarted in the meantime")]
+    Restarted,
+    #[error("it cannot abstain for keys whose other copies are damaged: {0}")]
+    CannotAbstain(NodeError),
+    #[error("{count} keys could not be filled")]
+    TooManyFailedKeys { count: usize },
+    #[error("{count} keys could not be filled, among them {first:?}")]
+    RetriesExhausted { count: usize, first: Key },
+}
+
+impl RefillError {
+    fn of_peer(peer: &Backend, cause: NodeError) -> Self {
+        let peer = peer.clone();
+        Self::Peer { peer, cause }
+    }
+}
 
 /// The progress of refilling a node.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, JsonSchema)]
@@ -143,7 +173,7 @@ impl RefillWorker {
                 }
                 Ok(false) => {}
                 Err(error) => {
-                    tracing::debug!(node = %backend, error, "the node is not filled yet");
+                    tracing::debug!(node = %backend, error = error.to_string(), "the node is not filled yet");
                     self.progress
                         .update(|nodes| nodes[node].get_or_insert_default().passes += 1);
                     failed = Some(format!("filling {backend}: {error}"));
@@ -154,10 +184,10 @@ impl RefillWorker {
     }
 
     /// One pass for one node; false when it does not need it any more.
-    async fn fill(&self, node: usize) -> Result<bool, String> {
+    async fn fill(&self, node: usize) -> Result<bool, RefillError> {
         let coordinator = &self.coordinator;
         let reply = coordinator.transport.call_node(node, NodeRequest::Status).await;
-        let status = reply.map_err(|e| e.reason)?.status;
+        let status = reply.map_err(NodeError::from)?.status;
         let Standing::Filling { above } = status.standing else {
             return Ok(false);
         };
@@ -201,7 +231,7 @@ impl RefillWorker {
             }
         }
         if coordinator.transport.has_lost_too_many(lost.len()) {
-            return Err(format!("too many nodes have lost their disks: {}", lost.join(", ")));
+            return Err(RefillError::TooManyLost { nodes: lost });
         }
         pass.retry_failed(failed_keys).await?;
         vote(coordinator, node, &status, above, &others).await?;
@@ -216,7 +246,7 @@ async fn vote(
     status: &NodeStatus,
     above: Ballot,
     others: &[usize],
-) -> Result<(), String> {
+) -> Result<(), RefillError> {
     let peer = Peer {
         name: Arc::clone(&coordinator.ring.backends()[node].name),
         generation: status.generation,
@@ -231,8 +261,8 @@ async fn vote(
     };
     match coordinator.transport.call_node(node, vote).await {
         Ok(response) if response.done => Ok(()),
-        Ok(_) => Err("its refill was restarted in the meantime".to_owned()),
-        Err(error) => Err(error.reason),
+        Ok(_) => Err(RefillError::Restarted),
+        Err(error) => Err(RefillError::Target(error.into())),
     }
 }
 
@@ -261,13 +291,16 @@ async fn retrying<T, E, F: Future<Output = Result<T, E>>>(call: impl Fn() -> F) 
 }
 
 /// Sends a request to each of these nodes. Fails unless all apply it.
-async fn send_to_all(coordinator: &Coordinator, nodes: &[usize], request: &NodeRequest) -> Result<(), String> {
+async fn send_to_all(coordinator: &Coordinator, nodes: &[usize], request: &NodeRequest) -> Result<(), RefillError> {
     let sent = nodes.iter().map(|&node| async move {
         let backend = &coordinator.ring.backends()[node];
         match coordinator.transport.call_node(node, request.clone()).await {
             Ok(response) if response.done => Ok(()),
-            Ok(_) => Err(format!("{backend} rejected the request: {request:?}")),
-            Err(error) => Err(format!("{backend}: {}", error.reason)),
+            Ok(_) => Err(RefillError::Rejected {
+                peer: backend.clone(),
+                request: request.clone(),
+            }),
+            Err(error) => Err(RefillError::of_peer(backend, error.into())),
         }
     });
     join_all(sent).await.into_iter().collect()
@@ -287,7 +320,7 @@ impl Pass<'_> {
     /// Visits every key with this prefix that `other` holds, and adds failed keys to `failed_keys`. Returns false if `other` is being filled
     /// itself and so has lost its data. The remaining nodes hold everything that was chosen, as long as no more nodes have lost their disks
     /// than may be missing.
-    async fn walk(&self, other: usize, prefix: &str, failed_keys: &mut Vec<SizedKey>) -> Result<bool, String> {
+    async fn walk(&self, other: usize, prefix: &str, failed_keys: &mut Vec<SizedKey>) -> Result<bool, RefillError> {
         let coordinator = &self.worker.coordinator;
         let backend = &coordinator.ring.backends()[other];
         let (mut after, mut pace) = (None, RepairPace::default());
@@ -299,13 +332,11 @@ impl Pass<'_> {
                 reverse: false,
             };
             let page = retrying(|| coordinator.transport.key_page(other, list.clone(), PAGE_RECORDS)).await;
-            let page = page.map_err(|e| format!("{backend}: {}", e.reason))?;
+            let page = page.map_err(|e| RefillError::of_peer(backend, e.into()))?;
             if matches!(page.readable.standing, Standing::Filling { .. }) {
                 return Ok(false);
             }
-            if let Some(why) = why_not_voting(page.readable.standing) {
-                return Err(format!("{backend}: {why}"));
-            }
+            check_voting(page.readable.standing).map_err(|e| RefillError::of_peer(backend, e.into()))?;
             after = page.continues_after().map(|key| key.as_text().to_owned());
             let held = page
                 .readable
@@ -318,7 +349,9 @@ impl Pass<'_> {
                 .collect();
             self.fill_keys(&mut pace, keys, failed_keys).await?;
             if failed_keys.len() > FAILED_KEYS_MAX {
-                return Err(format!("{} keys could not be filled", failed_keys.len()));
+                return Err(RefillError::TooManyFailedKeys {
+                    count: failed_keys.len(),
+                });
             }
             if after.is_none() {
                 return Ok(true);
@@ -331,7 +364,7 @@ impl Pass<'_> {
         pace: &mut RepairPace,
         keys: Vec<SizedKey>,
         failed_keys: &mut Vec<SizedKey>,
-    ) -> Result<(), String> {
+    ) -> Result<(), RefillError> {
         let jobs = keys
             .iter()
             .map(|(key, bytes)| (*bytes, self.fill_key(key, *bytes)))
@@ -355,7 +388,7 @@ impl Pass<'_> {
             keys: unrestorable,
         };
         let sent = self.worker.coordinator.transport.abstain(self.node, abstain).await;
-        sent.map_err(|why| format!("it cannot abstain for keys whose other copies are damaged: {why}"))
+        sent.map_err(RefillError::CannotAbstain)
     }
 
     async fn fill_key(&self, key: &Key, bytes: usize) -> Refilled {
@@ -383,7 +416,7 @@ impl Pass<'_> {
     }
 
     /// Retries the failed keys until all have succeeded.
-    async fn retry_failed(&self, mut failed_keys: Vec<SizedKey>) -> Result<(), String> {
+    async fn retry_failed(&self, mut failed_keys: Vec<SizedKey>) -> Result<(), RefillError> {
         for _ in 0..FAILED_KEY_RETRIES {
             if failed_keys.is_empty() {
                 return Ok(());
@@ -395,10 +428,10 @@ impl Pass<'_> {
         }
         match failed_keys.first() {
             None => Ok(()),
-            Some((key, _)) => Err(format!(
-                "{} keys could not be filled, among them {key:?}",
-                failed_keys.len()
-            )),
+            Some((key, _)) => Err(RefillError::RetriesExhausted {
+                count: failed_keys.len(),
+                first: key.clone(),
+            }),
         }
     }
 }

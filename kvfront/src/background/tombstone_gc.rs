@@ -32,7 +32,7 @@ use super::maintenance;
 use super::report::Report;
 use super::worker::{Worker, WorkerState, jittered};
 use crate::coordinator::Coordinator;
-use crate::transport::why_not_voting;
+use crate::transport::{NodeError, check_voting};
 
 /// The most records processed concurrently.
 const PARALLEL_RECORDS: usize = 64;
@@ -149,10 +149,10 @@ impl TombstoneGc {
         }
     }
 
-    async fn collect_from(&mut self, node: usize, counts: &mut CollectionCounts) -> Result<(), String> {
+    async fn collect_from(&mut self, node: usize, counts: &mut CollectionCounts) -> Result<(), NodeError> {
         let (coordinator, after_commit) = (&self.coordinator, &mut self.after_commits[node]);
         if coordinator.transport.is_suspected(node) {
-            return Err("suspected to be down".to_owned());
+            return Err(NodeError::Suspected);
         }
         for _ in 0..PAGES_PER_PASS {
             let lists_values = !coordinator.transport.reports_expiry(node);
@@ -164,11 +164,8 @@ impl TombstoneGc {
                     0
                 },
             };
-            let page = coordinator.transport.page(node, list, PAGE_RECORDS).await;
-            let page = page.map_err(|error| error.reason)?;
-            if let Some(why) = why_not_voting(page.standing) {
-                return Err(why.to_owned());
-            }
+            let page = coordinator.transport.page(node, list, PAGE_RECORDS).await?;
+            check_voting(page.standing)?;
             let last = page.records.iter().map(|record| record.commit).max();
             let (keep, beat) = (self.keep, &self.beat);
             let visits: Vec<Visit> = stream::iter(page.records)

@@ -16,6 +16,20 @@ use crate::transport::{OwnCluster, RingCallError};
 /// The pause between two attempts to ask the nodes for a stored ring.
 const SEEDS_PAUSE: Duration = Duration::from_millis(100);
 
+/// The reason why the seeds gave no ring document.
+#[derive(Debug, thiserror::Error)]
+enum NoStoredRing {
+    #[error("they have not stored a ring to use instead")]
+    Absent,
+    #[error("no stored ring was found to use instead; {}", describe(.0))]
+    Unreachable(Vec<(Backend, RingCallError)>),
+}
+
+fn describe(failures: &[(Backend, RingCallError)]) -> String {
+    let each = failures.iter().map(|(backend, error)| format!("{backend}: {error}"));
+    each.collect::<Vec<_>>().join("; ")
+}
+
 /// Document 1, if `BACKENDS` has enough nodes for `RF`. With fewer, they can only be the seeds of a ring that they have stored.
 ///
 /// # Errors
@@ -39,21 +53,21 @@ pub(crate) async fn find(config: &Config, own: &OwnCluster) -> anyhow::Result<Ar
     }
 }
 
-/// The document that these nodes have stored, or why none was found.
-async fn stored(backends: &[Backend], own: &OwnCluster) -> Result<Document, String> {
+/// The document that these nodes have stored.
+async fn stored(backends: &[Backend], own: &OwnCluster) -> Result<Document, NoStoredRing> {
     let deadline = Instant::now() + SEEDS_TIMEOUT;
     loop {
         // New connections, because the last ones may have led to wrong nodes.
         let callers: Vec<_> = backends.iter().map(|backend| own.caller(backend)).collect();
-        let responses = join_all(callers.iter().map(|caller| caller.identify())).await;
+        let results = join_all(callers.iter().map(|caller| caller.identify())).await;
         let is_late = Instant::now() >= deadline;
-        let (mut heard, mut silent) = (Vec::new(), Vec::new());
-        for (backend, response) in backends.iter().zip(responses) {
-            heard.push(match response {
+        let (mut responses, mut failures) = (Vec::new(), Vec::new());
+        for (backend, result) in backends.iter().zip(results) {
+            responses.push(match result {
                 Ok(reply) => SeedResponse::Reply(Box::new(reply)),
                 Err(RingCallError::Unsupported) => SeedResponse::Absent,
                 Err(error) => {
-                    silent.push(format!("{backend}: {error}"));
+                    failures.push((backend.clone(), error));
                     if is_late {
                         SeedResponse::Absent
                     } else {
@@ -62,19 +76,14 @@ async fn stored(backends: &[Backend], own: &OwnCluster) -> Result<Document, Stri
                 }
             });
         }
-        match seeds::elect(backends, None, &heard) {
+        match seeds::elect(backends, None, &responses) {
             Some((report, document)) => {
                 own.join(report);
                 own.inherit(document);
                 return Ok(document.clone());
             }
-            None if silent.is_empty() => return Err("they have not stored a ring to use instead".to_owned()),
-            None if is_late => {
-                return Err(format!(
-                    "no stored ring was found to use instead; {}",
-                    silent.join("; ")
-                ));
-            }
+            None if failures.is_empty() => return Err(NoStoredRing::Absent),
+            None if is_late => return Err(NoStoredRing::Unreachable(failures)),
             None => sleep(SEEDS_PAUSE).await,
         }
     }

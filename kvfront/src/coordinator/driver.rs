@@ -120,6 +120,15 @@ pub(crate) fn members_of(preference: &Preference, transport: &Transport) -> (Mem
     (members, comparison)
 }
 
+/// Adds an earlier failure to the message of a failed outcome, without repeating text that it has already.
+fn append_failure(outcome: &mut Outcome, failure: &str) {
+    if let Outcome::Unknown { reason } | Outcome::Unavailable { reason, .. } = outcome
+        && !reason.contains(failure)
+    {
+        *reason = format!("{reason}; an earlier failure: {failure}");
+    }
+}
+
 /// The purpose of a timer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Timer {
@@ -319,11 +328,8 @@ impl<'a> Driver<'a> {
         };
         self.running_now -= 1;
         // The operation knows only the failures of its last round. On full disks, that may be a prepare that succeeded.
-        if let (Outcome::Unknown { reason } | Outcome::Unavailable { reason, .. }, Some(last_failure)) =
-            (&mut outcome, &running.last_failure)
-            && !reason.contains(last_failure)
-        {
-            *reason = format!("{reason}; an earlier failure: {last_failure}");
+        if let Some(failure) = &running.last_failure {
+            append_failure(&mut outcome, failure);
         }
         self.metrics.op_done(running.kind, &outcome, running.started.elapsed());
         if let Outcome::Corrupt { ballot } = &outcome {

@@ -10,6 +10,7 @@
 use std::time::Duration;
 
 use register::command::{self, Answer, Applied, Command};
+use register::paxos::ballot::SkewError;
 use register::paxos::proposer::{Consistency, Retry};
 use register::{Ballot, HlcTime, Key, State};
 use tokio::time::{Instant, sleep, timeout_at};
@@ -54,6 +55,17 @@ pub(crate) enum CellError {
     /// The cell cannot be decoded.
     #[error("{0}")]
     Damaged(String),
+}
+
+/// The reason why a command cannot be applied to a cell.
+#[derive(Debug, thiserror::Error)]
+enum ApplyError {
+    #[error(transparent)]
+    ClockSkew(#[from] SkewError),
+    #[error("{}", command::RESULT_FORGOTTEN)]
+    ResultForgotten,
+    #[error("the key no longer remembers whether an earlier attempt took effect")]
+    AttemptForgotten,
 }
 
 /// The storage interface that operations need.
@@ -112,7 +124,9 @@ impl<'a> Operation<'a> {
             self.checked = checked_at_first(self.retry);
         }
         loop {
-            let Applied { next, answer } = self.apply(&cell).map_err(CellError::Rejected)?;
+            let Applied { next, answer } = self
+                .apply(&cell)
+                .map_err(|error| CellError::Rejected(error.to_string()))?;
             let Some(next) = next.filter(|_| self.consistency() == Consistency::Quorum) else {
                 return Ok(answer);
             };
@@ -167,12 +181,12 @@ impl<'a> Operation<'a> {
         cell.state.as_ref()?.lineage.made_by(self.retry.request())
     }
 
-    fn apply(&mut self, cell: &Cell) -> Result<Applied, String> {
+    fn apply(&mut self, cell: &Cell) -> Result<Applied, ApplyError> {
         let (command, state) = (&self.command.command, cell.state.as_ref());
         let newest = state.map(last_change);
         let observed = self.clocks.observe(newest.unwrap_or_default().time);
         if !command.is_read() {
-            observed.map_err(|skew| skew.to_string())?;
+            observed?;
         }
         let ballot = Ballot {
             time: self.clocks.tick(),
@@ -182,7 +196,7 @@ impl<'a> Operation<'a> {
             let repeated = command::repeated(command, state, made, ballot);
             if repeated.answer == Answer::ResultForgotten {
                 self.unresolved_swaps += 1;
-                return Err(command::RESULT_FORGOTTEN.to_owned());
+                return Err(ApplyError::ResultForgotten);
             }
             return Ok(repeated);
         }
@@ -195,7 +209,7 @@ impl<'a> Operation<'a> {
             !command.is_read() && (self.unresolved_swaps > 0 || !matches!(self.retry, Retry::Never(_)));
         if may_be_applied && self.checked.is_some_and(|checked| forgotten > checked) {
             self.unresolved_swaps += 1;
-            return Err("the key no longer remembers whether an earlier attempt took effect".to_owned());
+            return Err(ApplyError::AttemptForgotten);
         }
         self.checked = self.checked.or(Some(ago(remembered_ms / 2))).max(newest);
 

@@ -116,7 +116,7 @@ impl EtcdEngine {
         // Limit each wait, so that the operation has time left for its own calls. Otherwise a whole long queue would time out.
         let longest_wait = self.max_wait / 2;
         let _ = timeout(longest_wait, self.store.cluster.measured()).await;
-        self.check_clock().map_err(not_started)?;
+        self.check_clock().map_err(|error| not_started(error.to_string()))?;
         let _turn = if is_change {
             let turn = self
                 .key_queues

@@ -13,7 +13,7 @@ use service::{Heartbeat, Shutdown};
 
 use super::EtcdEngine;
 use crate::api::cluster_report::{Cluster, EngineName, EtcdMember, Member, NodeState, Phase, Standing};
-use crate::clocks::set_back_error;
+use crate::clocks::ClockError;
 use crate::model::response::{CommandResponse, OpError};
 
 const CHECK_EVERY: Duration = Duration::from_millis(250);
@@ -50,13 +50,14 @@ impl EtcdEngine {
         let check = async {
             loop {
                 // A successful read proves that there is a quorum, and that we may access the keys.
-                let read = self.store.header().await.map_err(|error| error.to_string());
-                if read.is_ok() {
+                if let Err(error) = self.store.header().await {
+                    beat.failed(error);
+                } else {
                     self.store.mark_if_requested().await;
-                }
-                match read.and_then(|_| self.check_clock()) {
-                    Ok(()) => beat.ok(),
-                    Err(error) => beat.failed(error),
+                    match self.check_clock() {
+                        Ok(()) => beat.ok(),
+                        Err(error) => beat.failed(error),
+                    }
                 }
                 self.set_gauges(&gauges);
                 tokio::time::sleep(CHECK_EVERY).await;
@@ -100,9 +101,9 @@ impl EtcdEngine {
     }
 
     /// Fails if the local clock was set back or differs from most members. Its versions would block keys, and locks would expire early.
-    pub(super) fn check_clock(&self) -> Result<(), String> {
+    pub(super) fn check_clock(&self) -> Result<(), ClockError> {
         if let Some(ahead_ms) = self.clocks.ahead_of_wall_ms() {
-            return Err(set_back_error(ahead_ms));
+            return Err(ClockError::SetBack { ahead_ms });
         }
         let members = self.store.cluster.health();
         let bound_ms = self.clocks.max_skew_ms() + CLOCK_PRECISION_MS;
@@ -111,10 +112,9 @@ impl EtcdEngine {
             .filter_map(|member| self.clock_ahead_ms(member))
             .filter(|ms| ms.unsigned_abs() > bound_ms);
         match wrong.nth(members.iter().filter(|member| member.clock.is_some()).count() / 2) {
-            Some(ms) => Err(format!(
-                "clock skew: this machine's clock is about {} ms off those of etcd (MAX_CLOCK_SKEW_MS)",
-                ms.abs()
-            )),
+            Some(ms) => Err(ClockError::DiffersFromEtcd {
+                off_ms: ms.unsigned_abs(),
+            }),
             None => Ok(()),
         }
     }

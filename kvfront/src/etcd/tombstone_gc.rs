@@ -101,7 +101,8 @@ impl EtcdEngine {
 
     /// Processes the page after the cursor. Advances the cursor, or resets it to `None` after the last page.
     async fn sweep_page(&self, sweep: Sweep, cursor: &mut Option<Bytes>) -> Result<(), CellError> {
-        self.check_clock().map_err(CellError::Rejected)?;
+        self.check_clock()
+            .map_err(|error| CellError::Rejected(error.to_string()))?;
         let mut range = self.due_in(sweep);
         range.key = range.key.max(cursor.clone().unwrap_or_default());
         let page = self.store.first(PAGE, range).await?;

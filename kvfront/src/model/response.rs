@@ -14,6 +14,8 @@ use crate::coordinator::NotStarted;
 
 /// Most characters of a stored value that an error repeats.
 const SHOWN_CHARS: usize = 60;
+/// The clause by which an error says that its operation had no effect.
+const UNCHANGED: &str = "; nothing was changed";
 
 /// The failure of an operation.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -44,18 +46,16 @@ pub enum OpError {
         max: usize,
     },
     /// The store rejects a request of this size.
-    #[error("value: it is too large for etcd's --max-request-bytes; nothing was changed")]
+    #[error("value: it is too large for etcd's --max-request-bytes{UNCHANGED}")]
     TooLargeForEtcd,
     /// `If-Match` or `If-None-Match` does not hold for this version, or for an absent key.
     #[error("the precondition does not hold")]
     PreconditionFailed(Option<Ballot>),
     /// An increment found this value, which is shortened.
-    #[error(
-        "key: its value is {0}; a signed 64-bit integer without fraction or exponent is expected; nothing was changed"
-    )]
+    #[error("key: its value is {0}; a signed 64-bit integer without fraction or exponent is expected{UNCHANGED}")]
     NotAnInteger(String),
     /// The result of an increment would be out of range.
-    #[error("by: {by} added to {current} does not fit a signed 64-bit integer; nothing was changed")]
+    #[error("by: {by} added to {current} does not fit a signed 64-bit integer{UNCHANGED}")]
     Overflow {
         /// The value found.
         current: i64,
@@ -66,7 +66,7 @@ pub enum OpError {
     #[error(transparent)]
     NotStarted(#[from] NotStarted),
     /// Too few replicas responded; nothing was changed.
-    #[error("{answered} of {of} replicas answered, {needed} are needed{}: {reason}; nothing was changed", silent_suffix(.silent))]
+    #[error("{answered} of {of} replicas answered, {needed} are needed{}: {reason}{UNCHANGED}", silent_suffix(.silent))]
     Unavailable {
         /// Replicas that responded.
         answered: usize,
@@ -80,17 +80,24 @@ pub enum OpError {
         reason: String,
     },
     /// It failed for another reason than a missing quorum, for example because etcd rejects it.
-    #[error("{0}; nothing was changed")]
+    #[error("{0}{UNCHANGED}")]
     Refused(String),
     /// It may or may not have taken effect.
     #[error("the outcome is not known, it may or may not take effect: {0}")]
     Unknown(String),
     /// Two states under one ballot.
-    #[error("corruption: the replicas hold two different states under version {0}; nothing was changed, see the log")]
+    #[error("corruption: the replicas hold two different states under version {0}{UNCHANGED}, see the log")]
     Corrupt(Ballot),
     /// An internal error, such as a result that does not match the command.
     #[error("internal error: {0}")]
     Internal(String),
+}
+
+impl OpError {
+    /// The message without [`UNCHANGED`], for a request that may have changed other keys before this failure.
+    pub(crate) fn reason(&self) -> String {
+        self.to_string().replace(UNCHANGED, "")
+    }
 }
 
 impl From<AnswerError> for OpError {
@@ -249,5 +256,20 @@ impl CommandResponse {
     /// True when the lock is free.
     pub(crate) fn for_release(self) -> Result<bool, OpError> {
         Ok(OkAnswer::of_release(self.answer)?.ok)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_reason_does_not_claim_that_nothing_was_changed() {
+        let rejected = OpError::Refused("no space".to_owned());
+        assert_eq!(rejected.to_string(), "no space; nothing was changed");
+        assert_eq!(rejected.reason(), "no space");
+        // `NotStarted` words its own message.
+        let overloaded = OpError::from(NotStarted::Busy(1));
+        assert!(overloaded.reason().ends_with("MAX_CONCURRENT_OPS), try again shortly"));
     }
 }

@@ -10,6 +10,7 @@ use register::timing::RepairPace;
 use service::Heartbeat;
 use tokio::time::Instant;
 
+use crate::background::maintenance::MaintenanceError;
 use crate::background::throttle::Throttle;
 use crate::clocks::millis;
 
@@ -32,20 +33,20 @@ pub(super) struct Tally {
     /// Keys that failed.
     pub(super) failed: u64,
     /// The reason for one of the failures.
-    failure: Option<String>,
+    failure: Option<MaintenanceError>,
     /// Bytes of the largest value among them.
     pub(super) largest_bytes: usize,
 }
 
 impl Tally {
-    pub(super) fn count(&mut self, key: &Key, result: Result<(), String>) {
+    pub(super) fn count(&mut self, key: &Key, result: Result<(), MaintenanceError>) {
         match result {
             Ok(()) => self.done += 1,
-            Err(why) => {
+            Err(error) => {
                 self.failed += 1;
                 // The key is only logged, because the status is visible to callers who may not read keys.
-                tracing::debug!(?key, why, "a key is left for the next pass");
-                self.failure = Some(why);
+                tracing::debug!(?key, why = error.to_string(), "a key is left for the next pass");
+                self.failure = Some(error);
             }
         }
     }
@@ -57,11 +58,20 @@ impl Tally {
         self.largest_bytes = self.largest_bytes.max(other.largest_bytes);
     }
 
-    /// A message that says how many keys could not be `verb`, if any failed.
-    pub(super) fn failure_message(&self, verb: &str) -> Option<String> {
-        let why = self.failure.as_ref()?;
-        Some(format!("{} key(s) could not be {verb}: {why}", self.failed))
+    /// The keys that could not be `verb`, if any.
+    pub(super) fn error(&self, verb: &'static str) -> Option<FailedKeys> {
+        let count = self.failed;
+        self.failure.clone().map(|cause| FailedKeys { count, verb, cause })
     }
+}
+
+/// The failures in a [`Tally`], with the cause of one.
+#[derive(Debug, thiserror::Error)]
+#[error("{count} key(s) could not be {verb}: {cause}")]
+pub(super) struct FailedKeys {
+    count: u64,
+    verb: &'static str,
+    cause: MaintenanceError,
 }
 
 /// See the [module](self).

@@ -16,15 +16,16 @@ use register::message::{Held, List};
 use register::{Ballot, Key, Reply, Request};
 use tokio::time::timeout;
 
-use super::batches::{Batches, Tally};
+use super::batches::{Batches, FailedKeys, Tally};
 use super::context::Context;
 use super::listing::{Row, unreadable};
 use super::merkle_diff::{Reported, TreeComparison};
 use super::nodes::AvailableNodes;
 use crate::background::hinted_handoff::hand_over_record;
-use crate::background::maintenance::{self, into_result};
+use crate::background::maintenance::{self, MaintenanceError, into_result};
 use crate::coordinator::Coordinator;
 use crate::ring::Preference;
+use crate::transport::NodeError;
 
 /// Keys per token of the throttle. Dropping a record moves no value, and so costs less than a copy.
 const KEYS_PER_TOKEN: u32 = 2;
@@ -36,6 +37,15 @@ const RECHECK_AFTER: Duration = Duration::from_secs(2);
 const PAGE_RECORDS: u32 = 256;
 /// Handoff attempts per record. The first may only settle the key.
 const HAND_OVER_TRIES: usize = 2;
+
+/// The failure of [`clear_hint_marks`].
+#[derive(Debug, thiserror::Error)]
+enum HintMarksError {
+    #[error("cannot list the hints of {node}: {cause}")]
+    List { node: Arc<str>, cause: NodeError },
+    #[error(transparent)]
+    Settle(FailedKeys),
+}
 
 /// Runs the cleanup to completion.
 pub(super) async fn drive(context: &Context) {
@@ -66,7 +76,7 @@ pub(super) async fn drive(context: &Context) {
                 clean_up_keys(coordinator, rows)
             })
             .await;
-        match absent.or_else(|| tally.as_ref()?.failure_message("tidied")) {
+        match absent.or_else(|| Some(tally.as_ref()?.error("tidied")?.to_string())) {
             Some(why) => {
                 context.wait(why).await;
                 // A node may be down for days.
@@ -76,8 +86,8 @@ pub(super) async fn drive(context: &Context) {
         }
     }
     for node in 0..coordinator.transport.len() {
-        while let Err(why) = clear_hint_marks(coordinator, node, &batches).await {
-            context.wait(why).await;
+        while let Err(error) = clear_hint_marks(coordinator, node, &batches).await {
+            context.wait(error.to_string()).await;
         }
     }
     while let Some(why) = context.sweeping(0..coordinator.transport.len()) {
@@ -118,7 +128,7 @@ async fn clean_up_keys(coordinator: &Coordinator, rows: Vec<Row>) -> Tally {
 }
 
 /// Returns the size of the key's state.
-async fn clean_up_key(coordinator: &Coordinator, (key, listed): &Row) -> Result<usize, String> {
+async fn clean_up_key(coordinator: &Coordinator, (key, listed): &Row) -> Result<usize, MaintenanceError> {
     let list = coordinator.ring.preference(key);
     let (homes, mut bytes) = (&list.nodes[..list.lists.homes()], 0);
     for rank in (homes.len()..list.nodes.len()).filter(|rank| !listed[list.nodes[*rank]].is_zero()) {
@@ -138,7 +148,12 @@ async fn clean_up_key(coordinator: &Coordinator, (key, listed): &Row) -> Result<
 }
 
 /// Hands off the record of the spare at this rank, and returns its size.
-async fn empty_spare(coordinator: &Coordinator, key: &Key, list: &Preference, rank: usize) -> Result<usize, String> {
+async fn empty_spare(
+    coordinator: &Coordinator,
+    key: &Key,
+    list: &Preference,
+    rank: usize,
+) -> Result<usize, MaintenanceError> {
     let held = read(coordinator, list.nodes[rank], key).await?;
     let Some(state) = held.state else { return Ok(0) };
     for _ in 0..HAND_OVER_TRIES {
@@ -146,22 +161,21 @@ async fn empty_spare(coordinator: &Coordinator, key: &Key, list: &Preference, ra
             return Ok(state.size_bytes());
         }
     }
-    Err(format!(
-        "the home nodes did not accept a record from {}",
-        list.names[rank]
-    ))
+    Err(MaintenanceError::HandoffFailed {
+        spare: Arc::clone(&list.names[rank]),
+    })
 }
 
-async fn read(coordinator: &Coordinator, node: usize, key: &Key) -> Result<Held, String> {
+async fn read(coordinator: &Coordinator, node: usize, key: &Key) -> Result<Held, MaintenanceError> {
     let mut replies = maintenance::request_many(coordinator, vec![(node, key.clone(), Request::Read)]).await;
     match replies.remove(0) {
         Ok(Reply::Holds(held)) => Ok(held),
-        other => Err(maintenance::describe(coordinator, node, other)),
+        other => Err(MaintenanceError::of_reply(coordinator, node, other)),
     }
 }
 
 /// Settles the keys of which this node holds a hint although it is their home.
-async fn clear_hint_marks(coordinator: &Coordinator, node: usize, batches: &Batches) -> Result<(), String> {
+async fn clear_hint_marks(coordinator: &Coordinator, node: usize, batches: &Batches) -> Result<(), HintMarksError> {
     let name = &coordinator.ring.backends()[node].name;
     let mut after_commit = 0;
     loop {
@@ -169,7 +183,10 @@ async fn clear_hint_marks(coordinator: &Coordinator, node: usize, batches: &Batc
             .transport
             .page(node, List::Hints { after_commit }, PAGE_RECORDS)
             .await;
-        let page = page.map_err(|error| format!("cannot list the hints of {name}: {}", error.reason))?;
+        let page = page.map_err(|error| HintMarksError::List {
+            node: Arc::clone(name),
+            cause: error.into(),
+        })?;
         after_commit = page.records.last().map_or(after_commit, |record| record.commit);
         let mut keys: Vec<Key> = page.records.into_iter().map(|record| record.key).collect();
         keys.retain(|key| {
@@ -177,8 +194,8 @@ async fn clear_hint_marks(coordinator: &Coordinator, node: usize, batches: &Batc
             list.rank_of(node).is_some_and(|rank| rank < list.lists.homes())
         });
         let tally = batches.run(keys, |keys| settle_keys(coordinator, keys), || false).await;
-        if let Some(why) = tally.and_then(|tally| tally.failure_message("settled")) {
-            return Err(why);
+        if let Some(failed) = tally.and_then(|tally| tally.error("settled")) {
+            return Err(HintMarksError::Settle(failed));
         }
         if page.end {
             return Ok(());

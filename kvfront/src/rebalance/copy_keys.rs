@@ -12,7 +12,7 @@ use super::batches::Tally;
 use super::copy_plan::{CopyPlan, plan_copy};
 use super::listing::{Row, unreadable};
 use super::nodes::{AvailableNodes, is_bypassed};
-use crate::background::maintenance;
+use crate::background::maintenance::{self, MaintenanceError};
 use crate::coordinator::Coordinator;
 use crate::model::command::KeyCommand;
 
@@ -103,7 +103,7 @@ async fn copy_bulk(coordinator: &Coordinator, jobs: Vec<Bulk>) -> Tally {
                     sent.push(job);
                 }
             }
-            other => tally.count(&job.key, Err(maintenance::describe(coordinator, job.from, other))),
+            other => tally.count(&job.key, Err(MaintenanceError::of_reply(coordinator, job.from, other))),
         }
     }
     let mut replies = maintenance::request_many(coordinator, copies).await.into_iter();
@@ -111,7 +111,7 @@ async fn copy_bulk(coordinator: &Coordinator, jobs: Vec<Bulk>) -> Tally {
         let mut result = Ok(());
         for (node, reply) in job.to.iter().zip(replies.by_ref()) {
             if reply != Ok(Reply::Installed) {
-                result = Err(maintenance::describe(coordinator, *node, reply));
+                result = Err(MaintenanceError::of_reply(coordinator, *node, reply));
             }
         }
         tally.count(&job.key, result);
@@ -136,7 +136,7 @@ async fn get_all(coordinator: &Coordinator, keys: Vec<Key>) -> Tally {
 }
 
 /// Settling forwards the key to its future homes, and the next Merkle comparison shows whether it arrived.
-async fn copy_one(coordinator: &Coordinator, key: Key, rereads_first: bool) -> (Key, Result<(), String>) {
+async fn copy_one(coordinator: &Coordinator, key: Key, rereads_first: bool) -> (Key, Result<(), MaintenanceError>) {
     let preference = Arc::clone(coordinator.ring.preference(&key));
     let ended = if rereads_first {
         maintenance::run(coordinator, &key, &preference, CopyKey::new(preference.lists.clone())).await
@@ -145,7 +145,9 @@ async fn copy_one(coordinator: &Coordinator, key: Key, rereads_first: bool) -> (
     };
     let result = match ended {
         Ended::Done(true) => Ok(()),
-        Ended::Done(false) => Err(format!("not all of {} have answered", preference.names.join(", "))),
+        Ended::Done(false) => Err(MaintenanceError::MissingReplies {
+            nodes: preference.names.clone(),
+        }),
         Ended::Settle => maintenance::into_result(coordinator.settle(&key).await).map(drop),
     };
     (key, result)

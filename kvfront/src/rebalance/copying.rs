@@ -82,10 +82,10 @@ pub(super) async fn drive(context: &Context) {
             failed = tally.failed,
             "ring change: a pass over the keys has ended"
         );
-        match tally.failure_message("copied") {
-            Some(why) => {
+        match tally.error("copied") {
+            Some(error) => {
                 passes = Passes::default();
-                context.wait(why).await;
+                context.wait(error.to_string()).await;
             }
             None if is_complete => passes.record(tally.done),
             None => {}
@@ -190,7 +190,7 @@ async fn pass(context: &Context, leaves: &[Leaf], present: &AvailableNodes, batc
         let keys = jobs.len();
         let tally = copy_keys(coordinator, jobs).await;
         advance(keys, tally.done);
-        shared_progress.wait_for(tally.failure_message("copied"));
+        shared_progress.wait_for(tally.error("copied").map(|error| error.to_string()));
         tally
     };
     context.pass((leaves, present), batches, plan, work).await

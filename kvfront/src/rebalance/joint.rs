@@ -15,7 +15,7 @@ use super::copying::copied_by_earlier_documents;
 use super::listing::Listing;
 use super::merkle_diff::{Leaf, TreeComparison};
 use super::nodes::{AvailableNodes, CHECK_EVERY, partitions};
-use crate::background::maintenance::into_result;
+use crate::background::maintenance::{MaintenanceError, into_result};
 use crate::coordinator::Coordinator;
 use crate::model::command::KeyCommand;
 use crate::transport::SUSPECT_AFTER;
@@ -193,7 +193,7 @@ async fn transfer_differing(
     }
 }
 
-async fn transfer(coordinator: &Coordinator, keys: &[Key]) -> Result<(), String> {
+async fn transfer(coordinator: &Coordinator, keys: &[Key]) -> Result<(), MaintenanceError> {
     let gets = keys.iter().cloned().map(KeyCommand::get).collect();
     let outcomes = coordinator.run_all(gets, keys.len()).await;
     let left = keys

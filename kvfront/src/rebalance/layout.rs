@@ -277,15 +277,10 @@ mod tests {
         Document::first(Layout { nodes, rf: 2 }, Epoch(1))
     }
 
-    fn next(body: Value) -> Result<Vec<String>, String> {
+    fn next(body: Value) -> Result<Vec<String>, LayoutError> {
         let layout = next_ring(&document(), &serde_json::from_value(body).unwrap(), &Backend::parse);
         let describe = |node: &Member| format!("{} {} {}", node.name, node.url, node.seat);
-        Ok(layout
-            .map_err(|error| error.to_string())?
-            .nodes
-            .iter()
-            .map(describe)
-            .collect())
+        Ok(layout?.nodes.iter().map(describe).collect())
     }
 
     #[test]
@@ -343,7 +338,7 @@ mod tests {
             (json!(["a", new("d", "a")]), "which is listed too"),
             (json!([new("d", "a"), new("e", "a")]), "nodes[1]: a is replaced twice"),
         ] {
-            let error = next(json!({ "nodes": nodes })).unwrap_err();
+            let error = next(json!({ "nodes": nodes })).unwrap_err().to_string();
             assert!(error.contains(words), "{nodes}: {error}");
         }
     }

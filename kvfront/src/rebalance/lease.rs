@@ -9,7 +9,7 @@ use register::command::{Answer, Command};
 use register::paxos::proposer::Consistency;
 
 use super::progress::Progress;
-use crate::background::maintenance::into_result;
+use crate::background::maintenance::{MaintenanceError, into_result};
 use crate::coordinator::Coordinator;
 use crate::model::command::KeyCommand;
 
@@ -39,7 +39,7 @@ impl Lease {
     }
 
     /// Takes the lock if it is free; true when this kvfront holds it.
-    pub(super) async fn take(&self) -> Result<bool, String> {
+    pub(super) async fn take(&self) -> Result<bool, MaintenanceError> {
         // A read does not write to the nodes' disks, and does not get in the way of the holder's renewals.
         if let Answer::Value { value, .. } = self.run(&self.lock_key, Command::Get).await? {
             // An earlier attempt may have succeeded without a response.
@@ -61,7 +61,7 @@ impl Lease {
     }
 
     /// False when the lock has been lost.
-    pub(super) async fn renew(&self) -> Result<bool, String> {
+    pub(super) async fn renew(&self) -> Result<bool, MaintenanceError> {
         let renew = Command::Renew {
             token: Arc::clone(&self.token),
             ttl_ms: self.ttl_ms(),
@@ -69,10 +69,10 @@ impl Lease {
         Ok(matches!(self.run(&self.lock_key, renew).await?, Answer::Renewed { .. }))
     }
 
-    pub(super) async fn publish(&self, progress: &Progress) -> Result<(), String> {
+    pub(super) async fn publish(&self, progress: &Progress) -> Result<(), MaintenanceError> {
         let put = Command::Put {
             value: serde_json::to_string(progress)
-                .map_err(|error| error.to_string())?
+                .expect("progress has no map, so it is always valid JSON")
                 .into(),
             ttl_ms: None,
             fence: None,
@@ -81,7 +81,7 @@ impl Lease {
     }
 
     /// The progress last published under this document.
-    pub(super) async fn published(&self) -> Result<Option<Progress>, String> {
+    pub(super) async fn published(&self) -> Result<Option<Progress>, MaintenanceError> {
         let Answer::Value { value, .. } = self.run(&self.progress_key, Command::Get).await? else {
             return Ok(None);
         };
@@ -98,7 +98,7 @@ impl Lease {
         TTL_MS + TTL_WRITES * speed.write_ms()
     }
 
-    async fn run(&self, key: &Key, command: Command) -> Result<Answer, String> {
+    async fn run(&self, key: &Key, command: Command) -> Result<Answer, MaintenanceError> {
         let command = KeyCommand {
             key: key.clone(),
             command,

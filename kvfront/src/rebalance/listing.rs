@@ -14,7 +14,7 @@ use tokio::time::Instant;
 use super::merkle_diff::Leaf;
 use super::nodes::AvailableNodes;
 use crate::coordinator::Coordinator;
-use crate::transport::{CallError, KeyPage, why_not_voting};
+use crate::transport::{CallError, KeyPage, check_voting};
 
 /// Records of a node's first page. A node reads the values that it leaves out, and these may be large.
 const FIRST_PAGE_RECORDS: u32 = 64;
@@ -107,8 +107,8 @@ impl Source {
         if page.records.len() >= self.page_records as usize && started.elapsed() < QUICK_PAGE {
             self.page_records = (2 * self.page_records).min(MAX_PAGE_RECORDS);
         }
-        if let Some(why) = why_not_voting(page.standing) {
-            let reason = why.to_owned();
+        if let Err(error) = check_voting(page.standing) {
+            let reason = error.to_string();
             return Err(CallError { node, reason });
         }
         self.after = after;

@@ -12,6 +12,7 @@ use super::estimate::Speed;
 use super::lease::Lease;
 use super::progress::SharedProgress;
 use super::{cleanup, copying, joint};
+use crate::background::maintenance::MaintenanceError;
 use crate::background::throttle::Throttle;
 use crate::background::worker::{Worker, WorkerState};
 use crate::coordinator::{Coordinator, CoordinatorHandle};
@@ -86,7 +87,7 @@ impl Rebalancer {
     }
 
     /// Reads the driver's progress. True when there is no driver, and this kvfront has become it.
-    async fn follow(&self) -> Result<bool, String> {
+    async fn follow(&self) -> Result<bool, MaintenanceError> {
         match self.lease.published().await? {
             Some(published) => self.context.shared_progress.follow(published),
             None => self.context.shared_progress.wait_for(None),

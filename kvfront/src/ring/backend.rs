@@ -48,6 +48,29 @@ pub enum RingError {
     },
 }
 
+/// The problem of a [`RingError::BadUrl`].
+#[derive(Debug, thiserror::Error)]
+enum EntryError {
+    #[error("{0:?} is not a valid name (1 to {NAME_MAX_CHARS} letters, digits, `_`, `.` and `-`)")]
+    Name(String),
+    #[error("not a URL ({0})")]
+    NotAUrl(http::uri::InvalidUri),
+    #[error("scheme https needs TLS_CERT, TLS_KEY and TLS_CA")]
+    NeedsTls,
+    #[error("scheme {0} is not supported")]
+    Scheme(String),
+    #[error("the scheme is missing")]
+    NoScheme,
+    #[error("the host is missing")]
+    NoHost,
+    #[error("user names are not supported")]
+    UserName,
+    #[error("the path {0:?} is not supported")]
+    Path(String),
+    #[error("the port {0:?} is not a number up to 65535")]
+    Port(String),
+}
+
 /// A node's name and address. Displayed as its name, followed by the URL if that differs.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Backend {
@@ -114,9 +137,9 @@ impl Backend {
     /// # Errors
     /// [`RingError::BadUrl`], saying what is wrong with the entry.
     pub fn parse(entry: &str) -> Result<Self, RingError> {
-        let bad = |problem: String| RingError::BadUrl {
+        let bad = |problem: EntryError| RingError::BadUrl {
             entry: entry.to_owned(),
-            problem,
+            problem: problem.to_string(),
         };
         // A `=` after a `:` is part of the URL (where it is invalid too).
         let (name, url) = match entry.trim().split_once('=') {
@@ -124,9 +147,7 @@ impl Backend {
             _ => (None, entry.trim()),
         };
         if let Some(name) = name.filter(|name| !is_name(name)) {
-            return Err(bad(format!(
-                "{name:?} is not a valid name (1 to {NAME_MAX_CHARS} letters, digits, `_`, `.` and `-`)"
-            )));
+            return Err(bad(EntryError::Name(name.to_owned())));
         }
         let authority = authority_of(url).map_err(bad)?;
         let url: Arc<str> = format!("http://{authority}").into();
@@ -173,31 +194,29 @@ fn is_name(name: &str) -> bool {
     fits && name.bytes().all(|b| b.is_ascii_alphanumeric() || b"_.-".contains(&b))
 }
 
-/// The `host:port` of a plain URL, or the problem with it.
-fn authority_of(url: &str) -> Result<String, String> {
-    let uri: http::Uri = url.parse().map_err(|e| format!("not a URL ({e})"))?;
+/// The `host:port` of a plain URL.
+fn authority_of(url: &str) -> Result<String, EntryError> {
+    let uri: http::Uri = url.parse().map_err(EntryError::NotAUrl)?;
     match uri.scheme_str() {
         Some("http") => {}
-        Some("https") => return Err("scheme https needs TLS_CERT, TLS_KEY and TLS_CA".to_owned()),
-        Some(other) => return Err(format!("scheme {other} is not supported")),
-        None => return Err("the scheme is missing".to_owned()),
+        Some("https") => return Err(EntryError::NeedsTls),
+        Some(other) => return Err(EntryError::Scheme(other.to_owned())),
+        None => return Err(EntryError::NoScheme),
     }
-    let authority = uri.authority().ok_or("the host is missing")?;
+    let authority = uri.authority().ok_or(EntryError::NoHost)?;
     if authority.as_str().contains('@') {
-        return Err("user names are not supported".to_owned());
+        return Err(EntryError::UserName);
     }
     if authority.host().is_empty() {
-        return Err("the host is missing".to_owned());
+        return Err(EntryError::NoHost);
     }
     if uri.path() != "/" || uri.query().is_some() {
-        return Err(format!("the path {:?} is not supported", uri.path()));
+        return Err(EntryError::Path(uri.path().to_owned()));
     }
     // Not `authority.port()`, which is silent about a port that is no number.
     let after_host = authority.as_str().strip_prefix(authority.host()).unwrap_or_default();
     let port = match after_host.strip_prefix(':') {
-        Some(port) => port
-            .parse::<u16>()
-            .map_err(|_| format!("the port {port:?} is not a number up to 65535"))?,
+        Some(port) => port.parse::<u16>().map_err(|_| EntryError::Port(port.to_owned()))?,
         None => 80,
     };
     Ok(format!("{}:{port}", authority.host().to_ascii_lowercase()))

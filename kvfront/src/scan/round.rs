@@ -14,7 +14,7 @@ use crate::coordinator::{Coordinator, CoordinatorHandle};
 use crate::model::key_space::KeySpace;
 use crate::model::response::OpError;
 use crate::ring::Ring;
-use crate::transport::{ScanPage, why_not_voting};
+use crate::transport::{NodeError, ScanPage, check_voting};
 
 /// The most attempts at a range. It is retried if a floor rose, or if a node that was to send values did not respond.
 const PAGE_ROUNDS_MAX: usize = 4;
@@ -91,17 +91,17 @@ async fn stable_pages(
         .map(|node| coordinator.transport.status(node).0.floor)
         .collect();
     // By node, why its request failed in an earlier round.
-    let mut failed: Vec<Option<String>> = vec![None; nodes];
+    let mut failed: Vec<Option<NodeError>> = vec![None; nodes];
     for _ in 0..PAGE_ROUNDS_MAX {
         // Skip suspected nodes, which would only delay the scan, and non-voting nodes, whose responses do not count. Query them anyway if
         // too many nodes are unavailable.
-        let unavailable: Vec<Option<&str>> = (0..nodes).map(|node| why_unavailable(coordinator, node)).collect();
+        let unavailable: Vec<_> = (0..nodes).map(|node| why_unavailable(coordinator, node)).collect();
         let skip = ring.has_quorums(|node| unavailable[node].is_none());
         let why_left_out = |node: usize| {
-            let unavailable = unavailable[node].filter(|_| skip || !ring.is_voter(node));
-            failed[node].clone().or_else(|| unavailable.map(str::to_owned))
+            let unavailable = unavailable[node].as_ref().filter(|_| skip || !ring.is_voter(node));
+            failed[node].as_ref().or(unavailable).cloned()
         };
-        let leave_out: Vec<Option<String>> = (0..nodes).map(why_left_out).collect();
+        let leave_out: Vec<Option<NodeError>> = (0..nodes).map(why_left_out).collect();
         let all_available = voters(ring).all(|node| leave_out[node].is_none());
         let with_values = coordinator.ring.first_of(|node| leave_out[node].is_none());
         // A round ends with its shortest page, so longer ones would only waste the link.
@@ -109,7 +109,7 @@ async fn stable_pages(
         let wanted = queried
             .map(|node| coordinator.transport.scan_limit(node))
             .fold(wanted, usize::min);
-        let query = |((node, why_not), with_values): ((usize, &Option<String>), Partitions)| {
+        let query = |((node, why_not), with_values): ((usize, &Option<NodeError>), Partitions)| {
             let why_not = why_not.clone();
             // Where a home is missing, spares may have any share.
             let share = if all_available { homes[node] } else { PARTITIONS };
@@ -170,14 +170,15 @@ fn voters(ring: &Ring) -> impl Iterator<Item = usize> {
 }
 
 /// The reason not to expect a usable page from a node, if any.
-fn why_unavailable(coordinator: &Coordinator, node: usize) -> Option<&'static str> {
+fn why_unavailable(coordinator: &Coordinator, node: usize) -> Option<NodeError> {
     if !coordinator.ring.is_voter(node) {
-        return Some("it is joining the ring");
+        return Some(NodeError::Joining);
     }
     if coordinator.transport.is_suspected(node) {
-        return Some("suspected to be down");
+        return Some(NodeError::Suspected);
     }
-    coordinator.transport.status(node).0.standing.and_then(why_not_voting)
+    let standing = coordinator.transport.status(node).0.standing?;
+    check_voting(standing).err().map(NodeError::from)
 }
 
 async fn page(
@@ -187,7 +188,7 @@ async fn page(
     with_values: Partitions,
     limit: usize,
     cached: &[Option<ScanPage>],
-) -> Result<ScanPage, String> {
+) -> Result<ScanPage, NodeError> {
     let text = |name: &str| range.space.key(name).as_text().to_owned();
     let range = scan::ScanRange {
         prefix: text(&range.prefix),
@@ -199,13 +200,13 @@ async fn page(
     let page = coordinator
         .transport
         .scan(node, range, limit, cached.get(node).and_then(Option::as_ref))
-        .await
-        .map_err(|e| e.reason)?;
+        .await?;
     // The records of a node that does not vote prove nothing.
-    why_not_voting(page.head.standing).map_or(Ok(page), |why| Err(why.to_owned()))
+    check_voting(page.head.standing)?;
+    Ok(page)
 }
 
-fn too_few(coordinator: &Coordinator, pages: &[Result<ScanPage, String>]) -> OpError {
+fn too_few(coordinator: &Coordinator, pages: &[Result<ScanPage, NodeError>]) -> OpError {
     let nodes = voters(&coordinator.ring).count();
     let failed: Vec<_> = voters(&coordinator.ring)
         .filter_map(|node| pages[node].as_ref().err().map(|e| (node, e)))

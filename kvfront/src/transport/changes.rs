@@ -6,13 +6,13 @@
 
 use std::time::Duration;
 
-use bytes::Bytes;
 use http::StatusCode;
 use register::message::{ChangesReply, ChangesRequest};
 use tokio::time::Instant;
 
 use super::Transport;
-use super::connection::{Connection, connected};
+use super::connection::{Connection, connected, encode, unreadable};
+use super::error::NodeError;
 use super::rejection::is_ring_rejection;
 
 /// The path of the feed.
@@ -63,15 +63,12 @@ impl Default for ChangesClient {
 
 impl ChangesClient {
     /// Requests a part of a node's feed, and merges the clock of its response.
-    ///
-    /// # Errors
-    /// The cause, for the log.
     pub(crate) async fn poll(
         &mut self,
         transport: &Transport,
         node: usize,
         range: FeedRange,
-    ) -> Result<Polled, String> {
+    ) -> Result<Polled, NodeError> {
         let (mut slot, requested_at) = (self.slot.take(), Instant::now());
         let request = ChangesRequest {
             clock: transport.clocks.tick(),
@@ -82,7 +79,7 @@ impl ChangesClient {
             limit: self.limit,
             wait_ms: u32::try_from(range.wait.as_millis()).unwrap_or(u32::MAX),
         };
-        let body = postcard::to_stdvec(&request).map_err(|e| format!("cannot be encoded: {e}"))?;
+        let body = encode(&request)?;
         let authority = &transport.nodes[node].backend.authority;
         let exchange = async {
             let addressee = transport.nodes[node].addressee().await?;
@@ -92,7 +89,7 @@ impl ChangesClient {
                     authority,
                     addressee.as_ref(),
                     CHANGES_PATH,
-                    Bytes::from(body),
+                    body,
                     range.wait + RESPONSE_TIMEOUT,
                 )
                 .await;
@@ -102,19 +99,17 @@ impl ChangesClient {
         if response.as_ref().is_err_and(|error| error.timed_out || error.too_large) {
             self.limit = 1;
         }
-        let (status, body) = response.map_err(|e| e.reason)?;
+        let (status, body) = response?;
         if is_ring_rejection(status, &body) {
             // The caller retries, under this document or under the newer one that this finds.
-            let reconciled = transport.nodes[node].reconcile(request.epoch, &body).await;
-            reconciled.map_err(|e| e.reason)?;
+            transport.nodes[node].reconcile(request.epoch, &body).await?;
         }
         if status != StatusCode::OK {
             let detail: String = String::from_utf8_lossy(&body).chars().take(200).collect();
-            return Err(format!("the node answered {status}: {detail}"));
+            return Err(NodeError::Status { status, detail });
         }
-        let reply: ChangesReply =
-            postcard::from_bytes(&body).map_err(|e| format!("cannot decode the response: {e}"))?;
-        transport.clocks.observe(reply.clock).map_err(|e| e.to_string())?;
+        let reply: ChangesReply = postcard::from_bytes(&body).map_err(unreadable)?;
+        transport.clocks.observe(reply.clock)?;
         self.slot = slot;
 
         let bytes: usize = reply.changes.iter().map(|change| change.state.size_bytes()).sum();

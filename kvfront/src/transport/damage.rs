@@ -6,14 +6,13 @@ use register::{Key, Standing};
 
 use super::Transport;
 use super::connection::{PostError, REQUEST_TIMEOUT, encode, unreadable};
+use super::error::NodeError;
 use super::node::Timeouts;
 use super::send_queue::lock;
 
 /// Damaged keys per page.
 const PAGE_KEYS: u32 = 1_024;
 
-/// Why a salvaged node stays out of a ring with one copy of each key.
-const ONLY_COPIES: &str = "its database was damaged, and no other node has copies of its keys: save all nodes with `dronedispatch backup --from-nodes`, then restore that file into a new, empty cluster";
 /// The way out if too many nodes wait for a refill.
 const TOO_MANY_LOST: &str = "too many disks are lost or old for a refill: start these nodes on their newest files; if those are gone, save all nodes with `dronedispatch backup --from-nodes`, then restore that file into a new, empty cluster";
 
@@ -24,20 +23,20 @@ impl Transport {
     }
 
     /// Makes a node that is being filled abstain for some keys.
-    pub(crate) async fn abstain(&self, node: usize, abstain: Abstain) -> Result<(), String> {
+    pub(crate) async fn abstain(&self, node: usize, abstain: Abstain) -> Result<(), NodeError> {
         let reply = self.request_damage(node, Some(abstain), None, 1).await;
-        reply.map(drop).map_err(|error| error.reason)
+        reply.map(drop).map_err(NodeError::from)
     }
 
     /// Fails unless it is certain that a refill would not drop the only copies of salvaged records.
-    pub(crate) async fn check_refillable(&self, node: usize) -> Result<(), String> {
+    pub(crate) async fn check_refillable(&self, node: usize) -> Result<(), NodeError> {
         if !self.has_only_copies(node) {
             return Ok(());
         }
         match self.request_damage(node, None, None, 1).await {
-            Ok(reply) if reply.status.salvaged => Err(ONLY_COPIES.to_owned()),
+            Ok(reply) if reply.status.salvaged => Err(NodeError::SalvagedOnlyCopies),
             // An older release rejects the call, and salvages nothing.
-            Err(error) if !error.rejected || lock(&self.nodes[node].damage).salvaged => Err(error.reason),
+            Err(error) if !error.rejected || lock(&self.nodes[node].damage).salvaged => Err(error.into()),
             _ => Ok(()),
         }
     }
@@ -45,7 +44,7 @@ impl Transport {
     /// Why a node's refill waits for an operator, and the way out, by the nodes' last reports.
     pub(crate) fn why_not_refillable(&self, node: usize) -> Option<String> {
         if self.has_only_copies(node) && lock(&self.nodes[node].damage).salvaged {
-            return Some(ONLY_COPIES.to_owned());
+            return Some(NodeError::SalvagedOnlyCopies.to_string());
         }
         let is_filling = |node: &usize| matches!(self.status(*node).0.standing, Some(Standing::Filling { .. }));
         let mut settled = (0..self.len()).filter(|node| self.ring.is_in_settled(*node));

@@ -8,7 +8,8 @@ use register::expiry::{ExpiredReply, ExpiredRequest};
 use register::scan::Partitions;
 
 use super::Transport;
-use super::connection::{Connection, PostError, encode, unreadable};
+use super::connection::{Connection, encode, unreadable};
+use super::error::NodeError;
 use super::node::Timeouts;
 
 /// How long a node waits for an expiry before it responds with none.
@@ -24,16 +25,13 @@ pub(crate) struct ExpiredClient {
 
 impl ExpiredClient {
     /// Waits for at most `limit` expired keys. The node reports those of the partitions `own` first.
-    ///
-    /// # Errors
-    /// Why there was no usable response, for the log.
     pub(crate) async fn poll(
         &mut self,
         transport: &Transport,
         node: usize,
         own: Partitions,
         limit: usize,
-    ) -> Result<Vec<Key>, String> {
+    ) -> Result<Vec<Key>, NodeError> {
         let request = ExpiredRequest {
             clock: transport.clocks.tick(),
             sender: transport.clocks.incarnation(),
@@ -54,12 +52,12 @@ impl ExpiredClient {
                 .into_body();
             let reply: ExpiredReply = postcard::from_bytes(&body).map_err(unreadable)?;
             node.observe(reply.clock)?;
-            Ok::<_, PostError>(reply.keys)
+            Ok::<_, NodeError>(reply.keys)
         };
         let keys = exchange.await;
         node.reports_expiry.store(keys.is_ok(), Ordering::Relaxed);
         self.slot = slot.filter(|_| keys.is_ok());
-        keys.map_err(|error| error.reason)
+        keys
     }
 }
 

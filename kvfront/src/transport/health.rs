@@ -262,11 +262,9 @@ impl Health {
             suspected,
             learnt: state.learnt,
             last_answer_ms_ago: state.last_response.map(|at| millis(at.elapsed())),
-            error: hung.or_else(|| state.error.clone()).or_else(|| {
-                report
-                    .and_then(|report| why_not_voting(report.standing))
-                    .map(str::to_owned)
-            }),
+            error: hung
+                .or_else(|| state.error.clone())
+                .or_else(|| check_voting(report?.standing).err().map(|error| error.to_string())),
             clock_ahead_ms: state.clock_ahead_ms,
             clock_refusals: state.clock_refusals,
             is_skewed: self.is_skewed(),
@@ -295,13 +293,24 @@ impl State {
     }
 }
 
-/// The reason why a node of this standing does not vote.
-pub(crate) fn why_not_voting(standing: Standing) -> Option<&'static str> {
+/// The reason why a node does not vote.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum NotVoting {
+    #[error("the cluster is being set up: this node is new and not admitted yet")]
+    Blank,
+    #[error("the cluster is being set up: this node has restarted and is being verified")]
+    Returned,
+    #[error("its disk was lost, and it is being filled from the others")]
+    Filling,
+}
+
+/// Fails unless a node of this standing votes.
+pub(crate) fn check_voting(standing: Standing) -> Result<(), NotVoting> {
     match standing {
-        Standing::Voting => None,
-        Standing::Blank => Some("the cluster is being set up: this node is new and not admitted yet"),
-        Standing::Returned => Some("the cluster is being set up: this node has restarted and is being verified"),
-        Standing::Filling { .. } => Some("its disk was lost, and it is being filled from the others"),
+        Standing::Voting => Ok(()),
+        Standing::Blank => Err(NotVoting::Blank),
+        Standing::Returned => Err(NotVoting::Returned),
+        Standing::Filling { .. } => Err(NotVoting::Filling),
     }
 }
 

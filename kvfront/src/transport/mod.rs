@@ -12,7 +12,7 @@
 //! - Other requests: `calls`, `scan`, `ring_call`, `damage`, `disk`, and the long polls `changes` and `expired`.
 //! - `health`: failure detection. `congestion` and `downlink`: slow nodes and full links.
 //! - `identity`: checks that a URL leads to the right node.
-//! - `pool`: the tasks of each node. `rejection`: a node's error responses.
+//! - `pool`: the tasks of each node. `rejection`: a node's error responses. `error`: a failure as the callers see it.
 
 mod calls;
 pub(crate) mod changes;
@@ -21,6 +21,7 @@ mod connection;
 mod damage;
 mod disk;
 mod downlink;
+mod error;
 mod exchange;
 pub(crate) mod expired;
 mod health;
@@ -52,8 +53,9 @@ pub use self::calls::CallError;
 pub(crate) use self::calls::KeyPage;
 pub(crate) use self::congestion::{LinkPermit, Traffic};
 pub use self::connection::REQUEST_TIMEOUT;
+pub(crate) use self::error::NodeError;
 pub use self::health::NodeStatus;
-pub(crate) use self::health::why_not_voting;
+pub(crate) use self::health::check_voting;
 pub(crate) use self::identity::cluster::{ForeignNode, OwnCluster};
 pub(crate) use self::node::{BULK_BYTES, SUSPECT_AFTER};
 pub(crate) use self::ring_call::RingCaller;

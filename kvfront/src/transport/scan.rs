@@ -24,6 +24,17 @@ enum Message<'a> {
     Conditional(&'a ScanRequest, Condition),
 }
 
+/// A page whose records cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum InvalidPage {
+    #[error("a record cannot be read: {0}")]
+    Undecodable(postcard::Error),
+    #[error("{key:?} is out of order")]
+    OutOfOrder { key: String },
+    #[error("{found} records, {announced} were announced")]
+    WrongCount { found: usize, announced: usize },
+}
+
 /// A page of a scan.
 #[derive(Debug, Clone)]
 pub(crate) struct ScanPage {
@@ -64,22 +75,21 @@ impl NodeResponse for ScanPage {
 
 impl ScanPage {
     /// Decodes the records without copying them.
-    ///
-    /// # Errors
-    /// The records cannot be decoded, their number differs from the announced one, or they are out of scan order.
-    pub(crate) fn records(&self, reverse: bool) -> Result<Vec<ScanRecord<'_>>, String> {
+    pub(crate) fn records(&self, reverse: bool) -> Result<Vec<ScanRecord<'_>>, InvalidPage> {
         let count = self.head.records as usize;
         let room = count.min(self.records.len() / SCAN_RECORD_MIN_BYTES);
         let mut records: Vec<ScanRecord<'_>> = Vec::with_capacity(room);
         let mut rest = self.records.as_ref();
         while !rest.is_empty() {
             let (record, remaining): (ScanRecord<'_>, _) =
-                postcard::take_from_bytes(rest).map_err(|e| format!("a record cannot be read: {e}"))?;
+                postcard::take_from_bytes(rest).map_err(InvalidPage::Undecodable)?;
             let in_order = records
                 .last()
                 .is_none_or(|last| (last.key < record.key) != reverse && last.key != record.key);
             if !in_order {
-                return Err(format!("{:?} is out of order", record.key));
+                return Err(InvalidPage::OutOfOrder {
+                    key: record.key.to_owned(),
+                });
             }
             records.push(record);
             rest = remaining;
@@ -87,7 +97,10 @@ impl ScanPage {
         if records.len() == count {
             Ok(records)
         } else {
-            Err(format!("{} records, {count} were announced", records.len()))
+            Err(InvalidPage::WrongCount {
+                found: records.len(),
+                announced: count,
+            })
         }
     }
 

@@ -270,8 +270,8 @@ impl Tail {
                             Duration::ZERO
                         }
                     }
-                    Err(reason) => {
-                        tracing::debug!(node, reason, "cannot fetch changes from a node");
+                    Err(error) => {
+                        tracing::debug!(node, reason = error.to_string(), "cannot fetch changes from a node");
                         backoff.next_delay()
                     }
                 };

@@ -8,7 +8,7 @@ use register::message::Held;
 use register::reconfiguration::Stage;
 use register::{Ballot, Key, Lineage, Reply, Request, State};
 
-use crate::background::maintenance::{describe, into_result, request_many};
+use crate::background::maintenance::{MaintenanceError, into_result, request_many};
 use crate::coordinator::Coordinator;
 
 /// Why a key was not rescued.
@@ -17,14 +17,25 @@ pub(crate) enum RescueError {
     #[error("key: {0:?} needs no rescue; expected a key and kind that GET /damage lists as not restorable")]
     NotNeeded(String),
     #[error("the rescue did not finish, and can be repeated: {0}")]
-    Interrupted(String),
+    Interrupted(#[from] Interruption),
+}
+
+/// The cause of [`RescueError::Interrupted`].
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Interruption {
+    #[error("the ring is in its joint phase")]
+    JointPhase,
+    #[error("another request for the key came first")]
+    Preempted,
+    #[error(transparent)]
+    Failed(#[from] MaintenanceError),
 }
 
 /// Makes the newest surviving copy, or the key's absence, its current state.
 pub(crate) async fn rescue(coordinator: &Coordinator, key: &Key) -> Result<RescueAnswer, RescueError> {
     if coordinator.ring.stage() == Stage::Joint {
         // The old list alone may still have a quorum, and the change returns to it.
-        return Err(RescueError::Interrupted("the ring is in its joint phase".to_owned()));
+        return Err(Interruption::JointPhase.into());
     }
     let list = coordinator.ring.preference(key);
     let is_known = |reply: &Reply| matches!(reply, Reply::Holds(_)) || reply.is_loss();
@@ -68,7 +79,7 @@ pub(crate) async fn rescue(coordinator: &Coordinator, key: &Key) -> Result<Rescu
     )
     .await;
     // A quorum is enough: it restores the remaining nodes.
-    into_result(coordinator.settle(key).await).map_err(RescueError::Interrupted)?;
+    into_result(coordinator.settle(key).await).map_err(Interruption::Failed)?;
     Ok(RescueAnswer { found, source })
 }
 
@@ -107,15 +118,13 @@ async fn query_all(
     nodes: &[usize],
     request: Request,
     is_expected: fn(&Reply) -> bool,
-) -> Result<Vec<(usize, Reply)>, RescueError> {
+) -> Result<Vec<(usize, Reply)>, Interruption> {
     let requests = nodes.iter().map(|node| (*node, key.clone(), request.clone())).collect();
     let replies = request_many(coordinator, requests).await;
     let check = |(node, reply)| match reply {
         Ok(reply) if is_expected(&reply) => Ok((node, reply)),
-        Ok(Reply::Refused { .. }) => Err(RescueError::Interrupted(
-            "another request for the key came first".to_owned(),
-        )),
-        other => Err(RescueError::Interrupted(describe(coordinator, node, other))),
+        Ok(Reply::Refused { .. }) => Err(Interruption::Preempted),
+        other => Err(MaintenanceError::of_reply(coordinator, node, other).into()),
     };
     nodes.iter().copied().zip(replies).map(check).collect()
 }

@@ -2,6 +2,9 @@
 
 use crate::store::StoreError;
 
+/// The clause by which an error, ours or the store's, says that its operation had no effect.
+const UNCHANGED: &str = "; nothing was changed";
+
 pub(crate) type Result<T> = std::result::Result<T, Error>;
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -45,7 +48,18 @@ impl Error {
         Self::Store(StoreError::Unavailable(reason.into()))
     }
 
+    /// Like [`Self::unavailable`], and says that nothing was changed.
+    pub(crate) fn unchanged(reason: &str) -> Self {
+        Self::unavailable(format!("{reason}{UNCHANGED}"))
+    }
+
     pub(crate) fn contended() -> Self {
-        Self::unavailable("timed out behind other writes to the same key; nothing was changed")
+        Self::unchanged("timed out behind other writes to the same key")
+    }
+
+    /// The message without [`UNCHANGED`], for a request that may have changed other keys before this failure.
+    /// [`StoreError`] carries only text, so the clause has to be cut out.
+    pub(crate) fn reason(&self) -> String {
+        self.to_string().replace(UNCHANGED, "")
     }
 }

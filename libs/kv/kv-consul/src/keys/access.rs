@@ -159,8 +159,6 @@ impl Keys {
     /// Deletes the keys with a prefix one by one.
     pub(crate) async fn delete_tree(&self, prefix: &Key) -> Result<()> {
         let partial = |reason: String| {
-            // That holds only for the key that failed.
-            let reason = reason.replace("; nothing was changed", "");
             StoreError::Unknown(format!(
                 "the delete is incomplete, and can be repeated; it stopped at the next key: {reason}"
             ))
@@ -170,7 +168,7 @@ impl Keys {
             after = self
                 .delete_page(prefix, after)
                 .await
-                .map_err(|error| partial(error.to_string()))?;
+                .map_err(|error| partial(error.reason()))?;
             if after.is_none() {
                 return Ok(());
             }

@@ -325,7 +325,7 @@ async fn respond(waiters: impl IntoIterator<Item = Waiter>, result: &Result<View
 impl Topic {
     async fn fail(&self, reason: &str) {
         let waiters = std::mem::take(&mut locked(&self.state).waiters);
-        let error = Error::unavailable(format!("{reason}; nothing was changed"));
+        let error = Error::unchanged(reason);
         respond(waiters.into_values(), &Err(error)).await;
     }
 }

@@ -1,0 +1,51 @@
+//! The reasons for which a node gives no usable response.
+
+use std::time::Duration;
+
+use http::StatusCode;
+use register::paxos::ballot::SkewError;
+
+use super::calls::CallError;
+use super::connection::PostError;
+use super::health::NotVoting;
+
+/// A request to one node failed, or was not sent. The message leaves naming the node to the caller.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum NodeError {
+    /// The node or its connection reported a failure. [`CallError`] and `register`'s events carry that only as text.
+    #[error("{reason}")]
+    Failed { reason: String },
+    #[error("no answer within {} s", .0.as_secs())]
+    Timeout(Duration),
+    #[error("the node answered {status}: {detail}")]
+    Status { status: StatusCode, detail: String },
+    #[error(transparent)]
+    ClockSkew(#[from] SkewError),
+    #[error(transparent)]
+    NotVoting(#[from] NotVoting),
+    #[error("suspected to be down")]
+    Suspected,
+    #[error("it is joining the ring")]
+    Joining,
+    #[error("the node or a quorum is unavailable")]
+    Unavailable,
+    #[error("{}", register::damage::ABSTAINS)]
+    DamagedRecord,
+    /// A salvaged node stays out of a ring with one copy of each key.
+    #[error(
+        "its database was damaged, and no other node has copies of its keys: save all nodes with `dronedispatch backup --from-nodes`, then restore that file into a new, empty cluster"
+    )]
+    SalvagedOnlyCopies,
+}
+
+impl From<CallError> for NodeError {
+    fn from(CallError { reason, .. }: CallError) -> Self {
+        Self::Failed { reason }
+    }
+}
+
+impl From<PostError> for NodeError {
+    fn from(PostError { reason, .. }: PostError) -> Self {
+        Self::Failed { reason }
+    }
+}
