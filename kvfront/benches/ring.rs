@@ -1,4 +1,4 @@
-//! What it costs to find out where a key lives, and to make the table that says so.
+//! The cost of looking up a key's nodes, and of building the ring's table.
 
 use std::hint::black_box;
 

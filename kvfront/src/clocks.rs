@@ -144,11 +144,11 @@ mod tests {
         clocks.observe(HlcTime::from_unix_ms(NOW_MS + MAX_SKEW_MS)).unwrap();
         assert_eq!(clocks.ahead_of_wall_ms(), None, "a node may be that far ahead");
         now_ms.store(NOW_MS + HOUR_MS, Ordering::Relaxed);
-        let drawn = clocks.tick();
+        let issued = clocks.tick();
         assert_eq!(clocks.ahead_of_wall_ms(), None, "it does not know of itself");
         now_ms.store(NOW_MS, Ordering::Relaxed);
         assert_eq!(clocks.ahead_of_wall_ms(), Some(HOUR_MS));
-        assert!(clocks.tick() > drawn, "no ballot is drawn twice");
+        assert!(clocks.tick() > issued, "no ballot is drawn twice");
         now_ms.store(NOW_MS + HOUR_MS - MAX_SKEW_MS, Ordering::Relaxed);
         assert_eq!(clocks.ahead_of_wall_ms(), None, "time has caught up with it");
     }

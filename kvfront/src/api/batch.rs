@@ -271,7 +271,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_body_written_by_hand_is_what_the_types_write() {
+    fn the_manual_serialization_matches_serde() {
         let version = "0000000000000001-0000000000000002".parse().unwrap();
         let found = OpResponse::Found(Found {
             value: "7".into(),

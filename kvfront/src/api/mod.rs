@@ -1,6 +1,6 @@
 //! The HTTP API: `routes` has the route table, and the other modules have the handlers.
 //!
-//! A client that hangs up never cancels an operation: each runs in a task of its own.
+//! A client that disconnects never cancels an operation: each runs in a task of its own.
 
 mod admin;
 mod batch;

@@ -16,7 +16,7 @@ use crate::model::response::OpError;
 use crate::scan::ScanRange;
 use crate::scan::prefix::{self, Interrupted};
 
-/// Headers by which a sender means to make a retry do nothing.
+/// Headers that carry an idempotency key.
 const RETRY_HEADERS: [&str; 2] = [REQUEST_ID_HEADER, "Idempotency-Key"];
 
 pub(super) async fn count(

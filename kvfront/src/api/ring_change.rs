@@ -90,7 +90,7 @@ impl From<Rejection> for ApiError {
             Rejection::Obstacle(_)
             | Rejection::Overtaken
             | Rejection::Node { .. }
-            | Rejection::ReceiverAway(_)
+            | Rejection::ReceiverDown(_)
             | Rejection::NoNextQuorum(_)
             | Rejection::NoChange
             | Rejection::Completed => Self::conflict(detail),

@@ -165,7 +165,7 @@ impl Discovery {
                 }
                 (Verdict::Reject(mismatch), _) => self.reject(node, &mismatch.to_string()),
                 (Verdict::Silent, Response::Foreign(foreign)) => self.reject(node, &foreign.to_string()),
-                (Verdict::Silent, Response::Failed(error)) => transport.note_unreached(node, error),
+                (Verdict::Silent, Response::Failed(error)) => transport.record_unreachable(node, error),
                 (Verdict::Silent, _) => {}
             }
         }
@@ -177,7 +177,7 @@ impl Discovery {
             match transport.assign(node, &assignment).await {
                 Ok(true) => assigned.push((node, assignment.identity)),
                 Ok(false) => break,
-                Err(error) => transport.note_unreached(node, &error),
+                Err(error) => transport.record_unreachable(node, &error),
             }
         }
         // Together, so that a new cluster begins with all its nodes.

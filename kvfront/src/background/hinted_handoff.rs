@@ -267,8 +267,8 @@ pub(crate) mod tests {
     use crate::transport::Transport;
     use crate::transport::tests::empty_node;
 
-    /// Over these nodes, once those that are there response.
-    pub(crate) async fn coordinator_of(nodes: &[SocketAddr], there: usize) -> Arc<Coordinator> {
+    /// A coordinator over these nodes, once the running ones respond.
+    pub(crate) async fn coordinator_of(nodes: &[SocketAddr], running: usize) -> Arc<Coordinator> {
         let backends = nodes
             .iter()
             .map(|node| Backend::parse(&format!("http://{node}")).unwrap());
@@ -278,20 +278,20 @@ pub(crate) mod tests {
         let transport = Transport::start(ring, clocks, &metrics);
         let responding = || (0..nodes.len()).filter(|&node| !transport.is_suspected(node)).count();
         let mut updates = transport.updates();
-        let all = tokio::time::timeout(Duration::from_secs(10), updates.wait_for(|()| responding() == there));
-        assert!(all.await.is_ok(), "they answer");
+        let all = tokio::time::timeout(Duration::from_secs(10), updates.wait_for(|()| responding() == running));
+        assert!(all.await.is_ok(), "they respond");
         Arc::new(Coordinator::new(transport, metrics, Limits::default(), true, 16))
     }
 
     #[tokio::test]
-    async fn each_hint_that_is_worked_on_shows_that_the_loop_is_not_stuck() {
-        let away = std::net::TcpListener::bind("127.0.0.1:0")
+    async fn each_processed_hint_renews_the_heartbeat() {
+        let down = std::net::TcpListener::bind("127.0.0.1:0")
             .unwrap()
             .local_addr()
             .unwrap();
         let nodes = [empty_node().await, empty_node().await, empty_node().await];
-        for (nodes, there) in [(nodes, 3), ([nodes[0], nodes[1], away], 2)] {
-            let coordinator = coordinator_of(&nodes, there).await;
+        for (nodes, running) in [(nodes, 3), ([nodes[0], nodes[1], down], 2)] {
+            let coordinator = coordinator_of(&nodes, running).await;
             let state = State {
                 value: None,
                 version: Ballot::ZERO,
@@ -326,7 +326,7 @@ pub(crate) mod tests {
             if let Some(job) = hand_over(&coordinator, &beat, spare, hint) {
                 job.await;
             }
-            assert_eq!(tasks.readiness().is_ready(), there == 3, "{there} nodes are there");
+            assert_eq!(tasks.readiness().is_ready(), running == 3, "{running} nodes run");
         }
     }
 }

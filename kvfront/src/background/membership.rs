@@ -315,16 +315,16 @@ mod tests {
     }
 
     fn seen(statuses: Vec<Option<NodeStatus>>) -> Vec<ObservedNode> {
-        let named = |(place, status)| ObservedNode {
-            name: format!("n{place}").into(),
+        let named = |(index, status)| ObservedNode {
+            name: format!("n{index}").into(),
             status,
         };
         statuses.into_iter().enumerate().map(named).collect()
     }
 
-    fn peer(place: usize, incarnation: u64, commit: u64) -> Peer {
+    fn peer(index: usize, incarnation: u64, commit: u64) -> Peer {
         Peer {
-            name: format!("n{place}").into(),
+            name: format!("n{index}").into(),
             generation: 1,
             incarnation,
             commit,
@@ -332,7 +332,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_shows_less_than_it_showed_us_is_filled() {
+    fn a_node_whose_commit_number_went_back_is_refilled() {
         let above = Ballot {
             time: HlcTime::from_unix_ms(9),
             incarnation: u64::MAX,
@@ -379,32 +379,32 @@ mod tests {
     }
 
     #[test]
-    fn a_new_incarnation_is_sent_at_once_and_progress_now_and_then() {
+    fn a_new_incarnation_is_sent_at_once_and_progress_periodically() {
         let mut other = status(20, 8, Standing::Voting);
         other.peers = vec![peer(0, 10, 3)];
         let seen = seen(vec![Some(status(10, 5, Standing::Voting)), Some(other)]);
-        let say = |progress: &mut LastProgress, peer: Peer, now| {
+        let is_sent = |progress: &mut LastProgress, peer: Peer, now| {
             let planned = vec![(1, NodeRequest::Remember { peers: vec![peer] })];
             !progress.due(planned, &seen, now, |_| PROGRESS_EVERY).is_empty()
         };
         let (mut progress, start) = (LastProgress::default(), Instant::now());
-        assert!(say(&mut progress, peer(0, 10, 5), start));
-        assert!(!say(&mut progress, peer(0, 10, 6), start + PROGRESS_EVERY / 2));
+        assert!(is_sent(&mut progress, peer(0, 10, 5), start));
+        assert!(!is_sent(&mut progress, peer(0, 10, 6), start + PROGRESS_EVERY / 2));
         assert!(
-            say(&mut progress, peer(0, 11, 1), start + PROGRESS_EVERY / 2),
+            is_sent(&mut progress, peer(0, 11, 1), start + PROGRESS_EVERY / 2),
             "another incarnation"
         );
-        assert!(say(&mut progress, peer(0, 10, 6), start + PROGRESS_EVERY * 2));
+        assert!(is_sent(&mut progress, peer(0, 10, 6), start + PROGRESS_EVERY * 2));
     }
 
     #[test]
-    fn memories_of_several_nodes_go_in_one_request() {
+    fn remember_requests_for_one_node_are_merged() {
         let seen = seen(vec![None, None, Some(status(1, 1, Standing::Blank))]);
-        let remember = |place| {
+        let remember = |index| {
             (
                 2,
                 NodeRequest::Remember {
-                    peers: vec![peer(place, 7, 1)],
+                    peers: vec![peer(index, 7, 1)],
                 },
             )
         };
@@ -413,10 +413,10 @@ mod tests {
             commit: 0,
         };
         let planned = vec![remember(0), (2, admit.clone()), remember(1)];
-        let said = LastProgress::default().due(planned, &seen, Instant::now(), |_| PROGRESS_EVERY);
+        let sent = LastProgress::default().due(planned, &seen, Instant::now(), |_| PROGRESS_EVERY);
         let both = NodeRequest::Remember {
             peers: vec![peer(0, 7, 1), peer(1, 7, 1)],
         };
-        assert_eq!(said, [(2, vec![both, admit])]);
+        assert_eq!(sent, [(2, vec![both, admit])]);
     }
 }

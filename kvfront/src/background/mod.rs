@@ -92,23 +92,23 @@ pub(crate) struct Reports {
 
 impl Reports {
     /// Carries the reports over from `before` to `ring`, matching nodes by name.
-    fn carried(&self, before: &Ring, ring: &Ring, now_unix_ms: u64) -> Self {
+    fn carry_over(&self, before: &Ring, ring: &Ring, now_unix_ms: u64) -> Self {
         Self {
             members: by_name(&self.members, before, ring),
             hints: by_name(&self.hints, before, ring),
-            // A refill begins anew under each document.
+            // A refill restarts under each document.
             refills: Report::new(vec![None; ring.backends().len()]),
             collection: self.collection.clone(),
             repair: self.repair.clone(),
-            change: self.change.carried(ring.document(), now_unix_ms),
+            change: self.change.carry_over(ring.document(), now_unix_ms),
         }
     }
 }
 
 fn by_name<T: Clone>(report: &Report<Vec<Option<T>>>, before: &Ring, ring: &Ring) -> Report<Vec<Option<T>>> {
     let known = report.snapshot();
-    let carried = |backend: &Backend| known[before.node_named(&backend.name)?].clone();
-    Report::new(ring.backends().iter().map(carried).collect())
+    let carry_over = |backend: &Backend| known[before.node_named(&backend.name)?].clone();
+    Report::new(ring.backends().iter().map(carry_over).collect())
 }
 
 /// The reports of the workers of the newest ring document.
@@ -142,11 +142,11 @@ impl Workers {
         if ring.epoch() == coordinator.ring.epoch() {
             return Arc::clone(reports);
         }
-        let carried = Arc::new(reports.carried(ring, &coordinator.ring, coordinator.clocks.now_unix_ms()));
+        let carry_over = Arc::new(reports.carry_over(ring, &coordinator.ring, coordinator.clocks.now_unix_ms()));
         if coordinator.ring.document().number > ring.document().number {
-            *newest = (Arc::clone(&coordinator.ring), Arc::clone(&carried));
+            *newest = (Arc::clone(&coordinator.ring), Arc::clone(&carry_over));
         }
-        carried
+        carry_over
     }
 
     /// The progress of the ring change under this coordinator's document.

@@ -1,4 +1,4 @@
-//! Checks whether a quorum of nodes is available. It updates `/ready` and the gauges, and tells a wrong local clock from failing nodes.
+//! Checks whether a quorum is available. It updates `/ready` and the gauges, and distinguishes local clock skew from failing nodes.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -88,16 +88,16 @@ fn missing(coordinator: &Coordinator) -> Option<String> {
             .metrics
             .voting(&backend.name, status.standing == Some(Standing::Voting));
     }
-    let away = |node: usize| {
+    let is_unavailable = |node: usize| {
         let status = &statuses[node];
         // A stalled disk still serves reads. If too many stay so, the membership check fails.
         let is_silent = status.suspected && !coordinator.transport.timing(node).is_disk_hung();
         coordinator.ring.is_voter(node) && (is_silent || status.standing != Some(Standing::Voting))
     };
-    if coordinator.ring.has_quorums(|node| !away(node)) && coordinator.is_ready() {
+    if coordinator.ring.has_quorums(|node| !is_unavailable(node)) && coordinator.is_ready() {
         return None;
     }
-    let names = coordinator.describe_nodes(away);
+    let names = coordinator.describe_nodes(is_unavailable);
     let is_filling = |node: usize| matches!(statuses[node].standing, Some(Standing::Filling { .. }));
     let lost = (0..statuses.len())
         .filter(|&node| coordinator.ring.is_in_settled(node) && is_filling(node))
@@ -123,11 +123,11 @@ fn own_clock_error(statuses: &[NodeStatus], may_be_missing: usize) -> Option<Str
     let mut ahead_ms: Vec<i64> = skewed.filter_map(|status| status.clock_ahead_ms).collect();
     ahead_ms.sort_unstable();
     let median_ms = *ahead_ms.get(ahead_ms.len() / 2)?;
-    let alike = ahead_ms.iter().filter(|ms| ms.signum() == median_ms.signum()).count();
+    let same_direction = ahead_ms.iter().filter(|ms| ms.signum() == median_ms.signum()).count();
     let direction = if median_ms > 0 { "behind" } else { "ahead of" };
-    (alike > may_be_missing).then(|| {
+    (same_direction > may_be_missing).then(|| {
         let (by_ms, nodes) = (median_ms.unsigned_abs(), statuses.len());
-        format!("this machine's clock is {by_ms} ms {direction} the clocks of {alike} of {nodes} nodes")
+        format!("this machine's clock is {by_ms} ms {direction} the clocks of {same_direction} of {nodes} nodes")
     })
 }
 
@@ -152,16 +152,16 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_of_our_own_that_is_off_is_distinguished_from_a_node_s() {
-        let fine = || status(Some(3), false);
+    fn local_clock_skew_is_distinguished_from_a_node_s() {
+        let in_sync = || status(Some(3), false);
         let off = |ms| status(Some(ms), true);
         assert_eq!(
-            own_clock_error(&[fine(), fine(), off(60_000)], 1),
+            own_clock_error(&[in_sync(), in_sync(), off(60_000)], 1),
             None,
             "one sick node"
         );
         assert_eq!(
-            own_clock_error(&[off(-60_000), fine(), off(60_000)], 1),
+            own_clock_error(&[off(-60_000), in_sync(), off(60_000)], 1),
             None,
             "two sick nodes"
         );
@@ -170,7 +170,7 @@ mod tests {
             ahead,
             "this machine's clock is 60000 ms ahead of the clocks of 3 of 3 nodes"
         );
-        let behind = own_clock_error(&[off(700), fine(), off(800)], 1).unwrap();
+        let behind = own_clock_error(&[off(700), in_sync(), off(800)], 1).unwrap();
         assert!(behind.contains("800 ms behind the clocks of 2 of 3"), "{behind}");
         assert_eq!(own_clock_error(&[status(None, true)], 0), None);
     }

@@ -60,11 +60,11 @@ mod tests {
             "the pass may have seen trouble that is over"
         );
 
-        let trouble = async {
+        let fault = async {
             tokio::time::sleep(Duration::from_secs(3)).await;
             all_clear.send_replace(false);
         };
-        assert_eq!(tokio::join!(waited(&mut rest), trouble).0, 3);
+        assert_eq!(tokio::join!(waited(&mut rest), fault).0, 3);
         assert_eq!(waited(&mut rest).await, 1);
     }
 }

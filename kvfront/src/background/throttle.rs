@@ -71,7 +71,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn a_loop_that_waits_long_for_its_turn_is_not_stuck() {
+    async fn a_throttled_worker_renews_its_heartbeat() {
         let tasks = Tasks::new(Shutdown::new());
         let beat = tasks.check("repair", 2 * BEAT_EVERY);
         let throttle = Throttle::new(1);
@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn no_more_than_so_many_a_second() {
+    fn the_rate_is_limited() {
         let throttle = Throttle::new(100);
         let start = Instant::now() + Duration::from_secs(10);
         let last = (0..205)

@@ -35,7 +35,7 @@ pub(crate) trait Worker: Send + 'static {
         WorkerState::Busy
     }
 
-    /// One piece of work. The stop of the service or a newer ring document may end it at any `await`.
+    /// One piece of work. Shutdown or a newer ring document may end it at any `await`.
     fn work(&mut self) -> impl Future<Output = WorkerState> + Send;
 
     /// Waits for `pause`. A worker that is woken by something returns earlier.
@@ -111,7 +111,7 @@ mod tests {
 
     use super::*;
 
-    /// Goes through these states, and tells when it works.
+    /// Goes through these states, and reports each call of `work`.
     struct Scripted {
         states: Vec<WorkerState>,
         worked: mpsc::UnboundedSender<Instant>,
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_worker_works_and_rests_as_it_says() {
+    async fn a_worker_runs_and_idles_according_to_its_state() {
         let tasks = Tasks::new(Shutdown::new());
         let started = Instant::now();
         let states = vec![
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn the_stop_ends_a_worker_that_rests_and_one_that_works() {
+    async fn shutdown_ends_idle_and_busy_workers() {
         for states in [vec![WorkerState::Idle(Duration::from_secs(3_600))], vec![]] {
             let tasks = Tasks::new(Shutdown::new());
             let mut worked = start_scripted(&tasks, states);

@@ -13,7 +13,7 @@ use crate::ring::seeds::{self, SEEDS_TIMEOUT, SeedResponse};
 use crate::ring::{Backend, EmbeddedSettings, NewestRing, Ring, RingError};
 use crate::transport::{OwnCluster, RingCallError};
 
-/// The pause between two attempts to ask the nodes for a stored ring.
+/// The pause between two attempts to query the nodes for a stored ring.
 const SEEDS_PAUSE: Duration = Duration::from_millis(100);
 
 /// The reason why the seeds gave no ring document.

@@ -76,7 +76,7 @@ pub(crate) struct Running {
 }
 
 impl Running {
-    /// Gives it its room on the links. Small reads do not queue behind a get of a large value.
+    /// Attaches its link permit. Small reads do not queue behind a get of a large value.
     pub(crate) fn admitted(mut self: Box<Self>, permit: LinkPermit, traffic: Traffic) -> Box<Self> {
         self.permit = permit;
         if matches!(self.kind, OpKind::Get) && traffic.fetched >= BULK_BYTES {

@@ -130,8 +130,8 @@ impl KeyQueues {
     }
 
     fn release(self: &Arc<Self>, key: &Key, hold: Hold) {
-        let nobody_came = self.lock().release(key, hold);
-        if nobody_came {
+        let is_unclaimed = self.lock().release(key, hold);
+        if is_unclaimed {
             self.wake_next(key, None);
         }
     }
@@ -204,10 +204,10 @@ mod tests {
                 });
             }
             drop(responding);
-            let asked = Instant::now();
+            let started = Instant::now();
             Rejections(rejections).delivered().await;
             // The timer goes in steps of a millisecond.
-            let took = asked.elapsed();
+            let took = started.elapsed();
             assert!(took >= waited && took <= HOLD + Duration::from_millis(1), "{took:?}");
         }
     }

@@ -65,7 +65,7 @@ impl Waiters {
     /// Takes the lock as soon as it is free, or returns the rejection when the time is up. Dropping the future ends the wait.
     pub(crate) async fn acquire(self: &Arc<Self>, acquisition: Acquisition) -> Result<LockAnswer, OpError> {
         let (client, response) = oneshot::channel();
-        // In a task, so that a client that hangs up cancels no attempt.
+        // In a task, so that a client that disconnects cancels no attempt.
         match self.enter(acquisition.command.key.clone(), acquisition.retry.request()) {
             Some(entry) => {
                 release_admission();
@@ -113,7 +113,7 @@ impl Waiter {
     async fn serve(mut self, mut client: Client) {
         let result = self.wait(&mut client).await;
         self.turn = None;
-        let is_granted = result.as_ref().is_ok_and(|answer| answer.ok);
+        let is_granted = result.as_ref().is_ok_and(|response| response.ok);
         let is_unknown = matches!(result, Err(OpError::Unknown(_)));
         let is_delivered = client.send(result).is_ok();
         // With a `Request-Id`, the lock must not be released: a retry may have got its token, and would not notice the release.
@@ -135,20 +135,20 @@ impl Waiter {
                 step = self.next_request() => step,
             };
             let (began, updates) = (Instant::now(), self.entry.queue.updates());
-            let answer = match self.send(step).await {
-                Ok(answer) => answer,
+            let reply = match self.send(step).await {
+                Ok(reply) => reply,
                 Err(error) => {
                     self.record_failure(error, step)?;
                     continue;
                 }
             };
             self.has_failed = false;
-            let (left_ms, is_final) = self.apply_answer(&answer)?;
+            let (left_ms, is_final) = self.apply_reply(&reply)?;
             self.entry.queue.record_response(updates, left_ms);
-            is_free = matches!(answer, Answer::Inspected { holder: None, .. });
+            is_free = matches!(reply, Answer::Inspected { holder: None, .. });
             let is_resolved = step == LockRequest::Acquire || !is_free && !self.may_hold();
             if is_final || is_resolved && Instant::now() >= deadline {
-                let mut response = LockAnswer::of_lock(answer)?;
+                let mut response = LockAnswer::of_lock(reply)?;
                 // Rounded down, and the TTL starts after the attempt began: the holder never overestimates its time.
                 let waited = Duration::from_millis(millis(began - self.acquisition.arrived));
                 response.waited_sec = response.ok.then_some(waited.as_secs_f64());
@@ -186,11 +186,11 @@ impl Waiter {
     async fn send(&self, step: LockRequest) -> Result<Answer, OpError> {
         let (engine, command) = (self.engine(), &self.acquisition.command);
         let _slot = engine.admit(1).await?;
-        let answer = match step {
+        let response = match step {
             LockRequest::Acquire => engine.run_as(command.clone(), self.retry()).await,
             LockRequest::Inspect => engine.run(inspection(command.key.clone())).await,
         };
-        Ok(answer?.into_inner())
+        Ok(response?.into_inner())
     }
 
     /// The retry information with which the store detects other attempts of this request.
@@ -219,8 +219,8 @@ impl Waiter {
     }
 
     /// Returns how long the lock is held, in milliseconds, and whether the response ends the wait.
-    fn apply_answer(&mut self, answer: &Answer) -> Result<(u64, bool), OpError> {
-        match *answer {
+    fn apply_reply(&mut self, reply: &Answer) -> Result<(u64, bool), OpError> {
+        match *reply {
             Answer::Locked { expires_in_ms, .. } => Ok((expires_in_ms, true)),
             Answer::LockHeld {
                 expires_in_ms,
@@ -233,7 +233,7 @@ impl Waiter {
                 Ok((expires_in_ms, was_granted || *self.entry.took_effect.borrow()))
             }
             Answer::Inspected { expires_in_ms, .. } => Ok((expires_in_ms, false)),
-            _ => Err(AnswerError::unexpected(answer).into()),
+            _ => Err(AnswerError::unexpected(reply).into()),
         }
     }
 

@@ -84,9 +84,9 @@ impl Waiters {
     /// Makes a single attempt when too many are waiting, because a free lock needs no queue entry.
     pub(super) async fn without_waiting(&self, command: KeyCommand) -> Result<LockAnswer, OpError> {
         let _slot = self.ops.engine.admit(1).await?;
-        let answer = self.ops.engine.run(command).await?.for_lock()?;
-        if answer.ok {
-            return Ok(answer);
+        let response = self.ops.engine.run(command).await?.for_lock()?;
+        if response.ok {
+            return Ok(response);
         }
         self.rejected.inc();
         Err(OpError::Refused(format!(

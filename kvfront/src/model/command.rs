@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_first_attempt_that_begins_late_is_a_repetition() {
+    fn a_first_attempt_that_begins_late_counts_as_a_retry() {
         let id = RequestId(7);
         let request = ClientRequest {
             id,

@@ -137,7 +137,7 @@ impl Batches {
     fn resize(&self, largest_bytes: usize, in_flight: usize, took: Duration) {
         let mut pace = self.pace.lock().unwrap_or_else(PoisonError::into_inner);
         pace.record((in_flight * largest_bytes) as u64, millis(took));
-        let carried = usize::try_from(pace.bytes()).unwrap_or(usize::MAX) / largest_bytes.max(1);
+        let link_capacity = usize::try_from(pace.bytes()).unwrap_or(usize::MAX) / largest_bytes.max(1);
         let keys_in = |span| {
             self.throttle
                 .tokens_in(span)
@@ -146,7 +146,7 @@ impl Batches {
         let full_batch = (BATCH_BYTES / largest_bytes.max(1)).clamp(1, BATCH_MAX_KEYS);
         let doubled = 2 * self.window.load(Ordering::Relaxed);
         let window = doubled
-            .min(carried)
+            .min(link_capacity)
             .min(keys_in(WINDOW_SPAN))
             .clamp(1, WINDOW_BATCHES * full_batch);
         self.window.store(window, Ordering::Relaxed);
@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn batches_keep_the_pace_and_are_small_in_time_and_in_bytes() {
+    async fn batches_keep_the_rate_and_are_limited_in_time_and_bytes() {
         for (value_bytes, largest) in [(256, 20), (100_000, 2), (1 << 20, 1)] {
             let (sizes, took) = sizes(value_bytes).await;
             assert_eq!(sizes.iter().sum::<usize>(), 2_000);

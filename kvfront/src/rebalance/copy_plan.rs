@@ -97,7 +97,7 @@ mod tests {
     const EMPTY: Option<u8> = Some(0);
 
     #[test]
-    fn what_a_quorum_shows_goes_to_the_future_homes_only() {
+    fn a_chosen_state_is_copied_only_to_the_future_homes() {
         assert_eq!(
             planned([0, 3, 4], [NEW, NEW, EMPTY, EMPTY, EMPTY]),
             copy(vec![0, 1], vec![3])
@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn a_future_home_is_no_witness() {
+    fn a_future_home_does_not_count_for_the_old_quorum() {
         assert_eq!(planned([0, 3, 4], [NEW, Some(5), EMPTY, NEW, NEW]), CopyPlan::NoQuorum);
     }
 

@@ -104,8 +104,8 @@ fn obstacle(context: &Context, present: &AvailableNodes, absences: &Absences) ->
     }
     let nodes = 0..coordinator.transport.len();
     let records = nodes.clone().filter_map(|node| Some(context.reply_of(node)?.records));
-    let detour = context.throttle.time_for(records.max().unwrap_or(0));
-    let is_awaited = |node| absences.is_awaited(node, role(ring, node), detour);
+    let bypass_time = context.throttle.time_for(records.max().unwrap_or(0));
+    let is_awaited = |node| absences.is_awaited(node, role(ring, node), bypass_time);
     if nodes.clone().any(is_awaited) {
         let awaited = coordinator.describe_nodes(is_awaited);
         return Some(match advice(coordinator) {
@@ -239,7 +239,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn copying_ends_when_few_keys_differ_or_when_it_gets_no_closer() {
+    fn copying_ends_when_few_keys_differ_or_progress_stalls() {
         let mut passes = Passes::default();
         assert!(passes.are_enough(0) && !passes.are_enough(1));
         passes.record(700_000);

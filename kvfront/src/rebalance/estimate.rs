@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn the_time_left_follows_the_pace_until_a_speed_is_measured() {
+    async fn the_time_left_follows_the_rate_limit_until_a_speed_is_measured() {
         let mut speed = Speed::default();
         assert_eq!(speed.seconds_left(10_000, 2_000), 5);
         tokio::time::advance(Duration::from_secs(2)).await;

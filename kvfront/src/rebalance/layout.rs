@@ -312,7 +312,7 @@ mod tests {
     fn a_body_that_describes_no_ring_is_rejected_with_its_field() {
         let new =
             |name: &str, replaces: &str| json!({"name": name, "url": format!("http://{name}:9"), "replaces": replaces});
-        for (nodes, words) in [
+        for (nodes, phrase) in [
             (json!(null), "nodes: it is missing"),
             (json!([]), "nodes: it has 0 entries"),
             (json!(vec!["a"; 65]), "expected 1 to 64"),
@@ -339,7 +339,7 @@ mod tests {
             (json!([new("d", "a"), new("e", "a")]), "nodes[1]: a is replaced twice"),
         ] {
             let error = next(json!({ "nodes": nodes })).unwrap_err().to_string();
-            assert!(error.contains(words), "{nodes}: {error}");
+            assert!(error.contains(phrase), "{nodes}: {error}");
         }
     }
 }

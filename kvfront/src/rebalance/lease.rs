@@ -15,7 +15,7 @@ use crate::model::command::KeyCommand;
 
 /// Another kvfront takes over after this long without a renewal.
 const TTL_MS: u64 = 3_000;
-/// The times of a write that are added, because a renewal and a report take that many on busy disks.
+/// The TTL grows by this many write latencies, which a renewal and a report need on busy disks.
 const TTL_WRITES: u64 = 6;
 
 /// This kvfront's claim to drive under one document.

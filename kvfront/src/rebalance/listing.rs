@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_is_given_out_once_every_node_has_passed_it() {
+    fn a_key_is_returned_once_every_node_has_passed_it() {
         let mut sources = [
             source(&["a", "c", "e"], false),
             source(&["b", "c"], false),

@@ -120,12 +120,12 @@ impl Absences {
         }
     }
 
-    /// Whether copying waits for this node. `detour` is the time that bypassing a member would take.
-    pub(super) fn is_awaited(&self, node: usize, role: NodeRole, detour: Duration) -> bool {
+    /// Whether copying waits for this node. `bypass_time` is the time that bypassing a member would take.
+    pub(super) fn is_awaited(&self, node: usize, role: NodeRole, bypass_time: Duration) -> bool {
         self.0[node].is_some_and(|since| match role {
             NodeRole::Joining => true,
             NodeRole::Leaving => since.elapsed() < LEAVING_TIMEOUT,
-            NodeRole::Member => since.elapsed() < detour.clamp(MIN_ABSENCE_TIMEOUT, MAX_ABSENCE_TIMEOUT),
+            NodeRole::Member => since.elapsed() < bypass_time.clamp(MIN_ABSENCE_TIMEOUT, MAX_ABSENCE_TIMEOUT),
         })
     }
 }
@@ -137,7 +137,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn a_newcomer_is_awaited_always_a_member_for_a_while_and_a_leaving_node_hardly() {
+    async fn the_wait_for_an_unavailable_node_depends_on_its_role() {
         let mut absences = Absences::new(1);
         let awaited = |absences: &Absences| {
             let roles = [NodeRole::Joining, NodeRole::Member, NodeRole::Leaving];

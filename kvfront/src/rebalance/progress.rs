@@ -34,11 +34,11 @@ impl Progress {
     /// The initial progress under a newly adopted document. `before` is the progress under this kvfront's last document, if it has served
     /// under one.
     fn under(document: &Document, before: Option<Self>, now_unix_ms: u64) -> Self {
-        let is_witnessed = before.is_some();
+        let saw_transition = before.is_some();
         let before = before.filter(|before| before.began_unix_ms == document.began_unix_ms);
         let before = before.unwrap_or_default();
         let mut phases = before.phases;
-        if is_witnessed {
+        if saw_transition {
             phases.push(PhaseSeen {
                 number: document.number,
                 phase: document.stage().into(),
@@ -71,7 +71,7 @@ impl SharedProgress {
     }
 
     /// The progress carried over to a newly adopted document.
-    pub(crate) fn carried(&self, document: &Document, now_unix_ms: u64) -> Self {
+    pub(crate) fn carry_over(&self, document: &Document, now_unix_ms: u64) -> Self {
         Self(Arc::new(Mutex::new(Progress::under(
             document,
             Some(self.snapshot()),

@@ -22,7 +22,7 @@ pub(crate) enum Rejection {
     #[error("the node {node} {problem}")]
     Node { node: Backend, problem: NodeProblem },
     #[error("{0} is down, and would have to receive keys; start it, or remove or replace it in the same request")]
-    ReceiverAway(Arc<str>),
+    ReceiverDown(Arc<str>),
     #[error("the next ring would have no quorum without {}; start them, or remove or replace them in the same request", .0.join(", "))]
     NoNextQuorum(Vec<Arc<str>>),
     #[error("no ring change is in progress")]

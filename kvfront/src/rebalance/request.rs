@@ -117,7 +117,7 @@ fn check_absent(proposal: &Document, seen: &[ObservedNode]) -> Result<(), Reject
     }
     let mut receivers = lists().flat_map(|list| list.lists.future_homes().iter().map(|&rank| &list.names[rank]));
     match receivers.find(|name| absent.contains(name)) {
-        Some(name) => Err(Rejection::ReceiverAway(Arc::clone(name))),
+        Some(name) => Err(Rejection::ReceiverDown(Arc::clone(name))),
         None => Ok(()),
     }
 }

@@ -227,7 +227,7 @@ mod tests {
     use super::{Backend, RingError};
 
     #[test]
-    fn urls_have_one_form() {
+    fn urls_are_normalized() {
         for (given, url) in [
             ("http://A:9000", "http://a:9000"),
             (" http://a:9000/ ", "http://a:9000"),
@@ -271,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn bad_lists_are_named() {
+    fn invalid_lists_are_rejected_with_a_reason() {
         assert_eq!(Backend::parse_list(" , "), Err(RingError::NoBackends));
         assert_eq!(
             Backend::parse_list("http://a:1,http://A:1/"),

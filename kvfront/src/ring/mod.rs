@@ -139,10 +139,10 @@ impl Ring {
         let backends: Vec<Backend> = document.members().into_iter().map(backend).collect();
         let settled = Circle::of(&document.ring, &backends);
         let next = document.next_ring().map(|next| Circle::of(next, &backends));
-        let deciders = (0..backends.len()).filter(|&node| settled.has(node)).collect();
+        let settled_nodes = (0..backends.len()).filter(|&node| settled.has(node)).collect();
         Ok(Self {
             table: table_of(&settled, next.as_ref(), document.stage(), &backends),
-            own: Preference::new((document.own_lists(), deciders), &backends),
+            own: Preference::new((document.own_lists(), settled_nodes), &backends),
             document,
             backends,
             settled,
@@ -295,13 +295,13 @@ impl Ring {
     /// [`Self::has_quorums`] holds.
     #[must_use]
     pub fn first_of(&self, is_available: impl Fn(usize) -> bool) -> Vec<Partitions> {
-        let mut firsts = vec![Partitions::default(); self.backends.len()];
+        let mut first_partitions = vec![Partitions::default(); self.backends.len()];
         for (partition, list) in self.table.iter().enumerate() {
             if let Some(&first) = list.voters().iter().find(|&&node| is_available(node)) {
-                firsts[first].insert(partition);
+                first_partitions[first].insert(partition);
             }
         }
-        firsts
+        first_partitions
     }
 
     /// For each node, the number of partitions that it is a home of in the settled ring.

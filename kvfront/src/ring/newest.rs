@@ -109,7 +109,7 @@ impl NewestRing {
         }
     }
 
-    /// Notes that this kvfront serves, with the nodes of these incarnations.
+    /// Records that this kvfront serves, with the nodes of these incarnations.
     pub(crate) fn began_to_serve(&self, voters: Vec<u64>) {
         self.first_voters.get_or_init(|| voters);
     }
@@ -184,8 +184,8 @@ impl Settings {
     /// Logs the values that the settings should have, once for each ring that differs from them.
     fn compare_with(&mut self, ring: &Ring) {
         let layout = &ring.document().ring;
-        let is_alike = self.rf == layout.rf && layout.nodes.iter().map(|node| &node.name).eq(&self.names);
-        if self.compared.replace(layout.clone()).as_ref() == Some(layout) || is_alike {
+        let is_same = self.rf == layout.rf && layout.nodes.iter().map(|node| &node.name).eq(&self.names);
+        if self.compared.replace(layout.clone()).as_ref() == Some(layout) || is_same {
             return;
         }
         let entries: Vec<_> = ring.backends().iter().map(Backend::entry).collect();

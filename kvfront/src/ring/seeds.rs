@@ -34,23 +34,24 @@ impl SeedResponse {
     }
 }
 
-/// The newest document of the cluster that has a majority of the seeds, however the pending ones respond, and the node that has it. `heard`
-/// is in the order of `seeds`. Nodes of no cluster do not count. `settings` is the epoch of document 1, if the settings describe one.
+/// The newest document of the cluster that has a majority of the seeds, however the pending ones respond, and the node that has it.
+/// `responses` is in the order of `seeds`. Nodes of no cluster do not count.
+/// `settings` is the epoch of document 1, if the settings describe one.
 pub(crate) fn elect<'a>(
     seeds: &[Backend],
     settings: Option<Epoch>,
-    heard: &'a [SeedResponse],
+    responses: &'a [SeedResponse],
 ) -> Option<(&'a IdentityReport, &'a Document)> {
-    let replies = || heard.iter().filter_map(SeedResponse::reply);
+    let replies = || responses.iter().filter_map(SeedResponse::reply);
     let under_first = replies().filter(|reply| reply.document.is_none() && reply.status.epoch.is_some());
-    let may_be_leftovers = 2 * under_first.count() <= seeds.len();
+    let may_be_removed_nodes = 2 * under_first.count() <= seeds.len();
     let is_elected = |(holder, document): &(&IdentityReport, &Document)| {
-        let vote = |(seed, heard)| vote(holder, document, seed, heard, may_be_leftovers);
+        let vote = |(seed, response)| vote(holder, document, seed, response, may_be_removed_nodes);
         let (votes_for, votes_against): (Vec<_>, Vec<_>) =
-            seeds.iter().zip(heard).filter_map(vote).partition(|is_for| *is_for);
+            seeds.iter().zip(responses).filter_map(vote).partition(|is_for| *is_for);
         let has_member = replies().any(|report| !report.status.is_unused() && report.is_related_to(holder));
         votes_for.len() > votes_against.len()
-            && (has_member || are_former_settings(holder, document, settings, seeds, heard))
+            && (has_member || are_former_settings(holder, document, settings, seeds, responses))
     };
     let documents = replies().filter_map(|report| Some((report, report.document.as_ref()?)));
     documents
@@ -64,11 +65,11 @@ fn are_former_settings(
     document: &Document,
     settings: Option<Epoch>,
     seeds: &[Backend],
-    heard: &[SeedResponse],
+    responses: &[SeedResponse],
 ) -> bool {
     let listed = || document.members().into_iter().chain(&document.left);
-    let fits = |seed: &Backend, heard: &SeedResponse| {
-        let stored_name = heard
+    let is_match = |seed: &Backend, response: &SeedResponse| {
+        let stored_name = response
             .reply()
             .filter(|report| report.is_related_to(holder))
             .and_then(IdentityReport::name);
@@ -79,12 +80,15 @@ fn are_former_settings(
             (None, None) => settings == Some(document.origin),
         }
     };
-    let misfits: Vec<_> = seeds
+    let mismatched: Vec<_> = seeds
         .iter()
-        .zip(heard)
-        .filter(|(seed, heard)| !fits(seed, heard))
+        .zip(responses)
+        .filter(|(seed, response)| !is_match(seed, response))
         .collect();
-    2 * misfits.len() < seeds.len() && misfits.iter().all(|(_, heard)| matches!(heard, SeedResponse::Absent))
+    2 * mismatched.len() < seeds.len()
+        && mismatched
+            .iter()
+            .all(|(_, response)| matches!(response, SeedResponse::Absent))
 }
 
 /// Whether a node counts for the document's cluster or against it. `None` if it does not count.
@@ -92,10 +96,10 @@ fn vote(
     holder: &IdentityReport,
     document: &Document,
     seed: &Backend,
-    heard: &SeedResponse,
-    may_be_leftovers: bool,
+    response: &SeedResponse,
+    may_be_removed_nodes: bool,
 ) -> Option<bool> {
-    let reply = match heard {
+    let reply = match response {
         SeedResponse::Pending => return Some(false),
         // By URL, because clusters with the same settings have the same names.
         SeedResponse::Silent => {
@@ -120,6 +124,6 @@ fn vote(
         return Some(true);
     }
     // It may have been removed long ago, without being notified.
-    let is_leftover = may_be_leftovers && peers().all(|peer| peer.name != seed.name);
-    (!is_leftover).then_some(false)
+    let is_removed = may_be_removed_nodes && peers().all(|peer| peer.name != seed.name);
+    (!is_removed).then_some(false)
 }

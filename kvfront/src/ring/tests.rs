@@ -72,7 +72,7 @@ fn another_ring_has_another_epoch() {
 }
 
 #[test]
-fn ranges_tell_every_partitions_list() {
+fn ranges_give_the_list_of_every_partition() {
     let ring = ring(THREE, 2);
     let ranges = ring.ranges();
     assert_eq!(ranges[0].0, 0);
@@ -238,7 +238,7 @@ fn the_newest_ring_goes_neither_back_nor_to_another_cluster() {
 }
 
 #[test]
-fn an_override_gives_way_to_a_url_that_a_change_sets() {
+fn a_url_set_by_a_ring_change_replaces_an_override() {
     let newest = NewestRing::first(ring("a=http://proxy:1,b=http://proxy:2,c=http://d:1", 2));
     let urls = || {
         newest
@@ -288,7 +288,7 @@ fn the_seeds_elect_the_cluster_that_most_of_them_belong_to() {
         ..second.clone()
     };
     let seeds = Backend::parse_list("a=http://a:1,b=http://b:1,x=http://x:1").unwrap();
-    let elect = |heard: [SeedResponse; 3]| elect(&seeds, None, &heard).map(|(_, document)| document.clone());
+    let elect = |responses: [SeedResponse; 3]| elect(&seeds, None, &responses).map(|(_, document)| document.clone());
     let of = |reply| SeedResponse::Reply(Box::new(reply));
     let with = |document: &Document| of(with(document));
     let under_first = |incarnation| {

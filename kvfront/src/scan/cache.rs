@@ -1,6 +1,6 @@
 //! An LRU cache of the nodes' pages, for ranges that are scanned repeatedly. Every use is [revalidated](register::revalidation).
 //!
-//! A range earns its memory in steps. Its first scan is only noted, as most pages of a long listing are never read again. Later scans keep
+//! A range is cached in steps. Its first scan is only noted, as most pages of a long listing are never read again. Later scans keep
 //! the pages. The response is kept once all of them have been confirmed.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

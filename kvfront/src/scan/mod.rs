@@ -369,7 +369,7 @@ mod tests {
     }
 
     #[test]
-    fn a_page_written_by_hand_is_what_its_type_writes() {
+    fn the_manual_serialization_of_a_page_matches_serde() {
         for (keys, next) in [(&[][..], None), (&["a", "b\""], Some("b\""))] {
             let mut items = Items::new(2);
             keys.iter().for_each(|key| items.add(key, "1.50", ballot(1)));
@@ -426,7 +426,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_a_quorum_agrees_on_is_taken_as_it_is() {
+    fn only_a_value_on_a_quorum_is_resolved_without_a_read() {
         let resolve = |copies: &[KeyCopy<'static>], responded: &[usize]| {
             resolve(&preference(), copies, |node| responded.contains(&node), 1_000)
         };
@@ -520,13 +520,13 @@ mod tests {
         assert!(is_value(joint, &[0, 1, 3]));
     }
 
-    /// A page of these keys, all of them held alike.
+    /// A page of these keys, all with the same state.
     fn page(keys: &'static [&'static str], end: bool) -> ScanPage {
         let records: Vec<_> = keys.iter().map(|key| ScanRecord { key, ..nothing() }).collect();
         ScanPage::of(end, &records)
     }
 
-    /// The keys that are judged, with the nodes that hold them, and the bound.
+    /// The keys that are resolved, with the nodes that hold them, and the bound.
     fn merged(pages: &[Option<ScanPage>], reverse: bool, wanted: usize) -> (Vec<(String, Vec<usize>)>, Option<String>) {
         let records: Vec<_> = pages
             .iter()
@@ -553,7 +553,7 @@ mod tests {
     }
 
     #[test]
-    fn only_keys_that_every_page_reaches_are_judged() {
+    fn only_keys_that_every_page_reaches_are_resolved() {
         let expected = |keys: &[(&str, &[usize])]| -> Vec<(String, Vec<usize>)> {
             keys.iter()
                 .map(|(key, nodes)| ((*key).to_owned(), nodes.to_vec()))
@@ -578,7 +578,7 @@ mod tests {
     }
 
     #[test]
-    fn a_page_out_of_order_is_no_page() {
+    fn a_page_out_of_order_is_rejected() {
         assert!(page(&["da", "db"], true).records(false).is_ok());
         assert!(page(&["db", "da"], true).records(true).is_ok());
         for (keys, reverse) in [

@@ -234,7 +234,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_is_asked_for_its_share_and_some() {
+    fn a_page_limit_is_the_node_s_share_plus_a_margin() {
         assert_eq!(page_limit(PARTITIONS, 100), 100 + 16);
         assert_eq!(page_limit(PARTITIONS / 2, 1_000), 500 + 3 * 15 + 16);
         assert_eq!(page_limit(PARTITIONS / 2, 1), 16);

@@ -18,7 +18,7 @@ const FREE_BYTES: usize = 512;
 /// The same for fetched values. The limit is higher, because a single large one takes all the room.
 const FREE_FETCHED_BYTES: usize = 4 << 10;
 /// A read waits this long for the only node whose link is narrow. The others can then still serve it in time.
-const LONE_LINK_WAIT: Duration = Duration::from_millis(1_200);
+const SINGLE_LINK_WAIT: Duration = Duration::from_millis(1_200);
 /// A round trip of this many milliseconds makes a link slow, whatever its bandwidth.
 const LONG_ROUND_TRIP_MS: u64 = 100;
 
@@ -70,7 +70,7 @@ impl Transport {
         )
     }
 
-    /// What makes a node slow at present. A measurement of bandwidth expires, because no large transfer may follow to correct it.
+    /// A node's current bottleneck. A measurement of bandwidth expires, because no large transfer may follow to correct it.
     pub(crate) fn bottleneck(&self, node: usize) -> Option<Bottleneck> {
         let timing = self.timing(node);
         let has_long_round_trips = timing.typical_ms(Access::Read) >= Some(LONG_ROUND_TRIP_MS);
@@ -97,7 +97,7 @@ impl Transport {
         let target = &self.nodes[node];
         let is_receiving =
             target.slow_transfer.is_busy() || lock(&target.large_head_at).is_some_and(|at| at.elapsed() < BUSY_FOR);
-        self.is_link_busy() && !self.is_suspected(node) || is_receiving && waited < LONE_LINK_WAIT
+        self.is_link_busy() && !self.is_suspected(node) || is_receiving && waited < SINGLE_LINK_WAIT
     }
 
     /// The size of a key's value, if the link is narrow. With `may_guess`, an unknown one counts like the recent ones.

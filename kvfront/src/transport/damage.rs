@@ -13,7 +13,7 @@ use super::send_queue::lock;
 /// Damaged keys per page.
 const PAGE_KEYS: u32 = 1_024;
 
-/// The way out if too many nodes wait for a refill.
+/// The remedy if too many nodes wait for a refill.
 const TOO_MANY_LOST: &str = "too many disks are lost or old for a refill: start these nodes on their newest files; if those are gone, save all nodes with `dronedispatch backup --from-nodes`, then restore that file into a new, empty cluster";
 
 impl Transport {
@@ -41,7 +41,7 @@ impl Transport {
         }
     }
 
-    /// Why a node's refill waits for an operator, and the way out, by the nodes' last reports.
+    /// Why a node's refill waits for an operator, and the remedy, by the nodes' last reports.
     pub(crate) fn why_not_refillable(&self, node: usize) -> Option<String> {
         if self.has_only_copies(node) && lock(&self.nodes[node].damage).salvaged {
             return Some(NodeError::SalvagedOnlyCopies.to_string());

@@ -27,7 +27,7 @@ const SIZES_MAX: NonZeroUsize = NonZeroUsize::new(4_096).expect("it is not zero"
 pub(super) struct SlowTransfer(Mutex<Option<Instant>>);
 
 impl SlowTransfer {
-    pub(super) fn note(&self) {
+    pub(super) fn mark(&self) {
         *lock(&self.0) = Some(Instant::now());
     }
 
@@ -40,7 +40,7 @@ impl SlowTransfer {
     }
 }
 
-/// The way from all nodes to this kvfront.
+/// The link from all nodes to this kvfront.
 #[derive(Debug)]
 pub(super) struct Downlink {
     sizes: Mutex<Sizes>,
@@ -117,7 +117,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_slow_transfer_is_forgotten() {
         let transfer = SlowTransfer::default();
-        transfer.note();
+        transfer.mark();
         for (wait, expected) in [
             (Duration::ZERO, (true, true)),
             (BUSY_FOR, (false, true)),

@@ -241,15 +241,15 @@ pub(super) async fn run_probe(node: Arc<Node>, stop: Shutdown) {
     let mut slot = None;
     let work = async {
         loop {
-            if node.health.is_in_doubt(PROBE_QUIET_AFTER) {
+            if node.health.needs_probe(PROBE_QUIET_AFTER) {
                 node.probe(&mut slot).await;
             }
             let pause = if !node.health.is_clock_known() {
                 PROBE_UNKNOWN_EVERY
-            } else if node.health.is_in_doubt(PROBE_QUIET_AFTER) {
+            } else if node.health.needs_probe(PROBE_QUIET_AFTER) {
                 PROBE_SUSPECTED_EVERY
             } else {
-                node.health.until_in_doubt(PROBE_QUIET_AFTER).await;
+                node.health.until_probe_needed(PROBE_QUIET_AFTER).await;
                 FIRST_PROBE_AFTER
             };
             tokio::time::sleep(pause).await;

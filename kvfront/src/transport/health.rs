@@ -1,7 +1,7 @@
 //! Failure detection: a node is suspected after failures or silence, and trusted again on its first good response of the same
 //! kind. [`register::timing`] has the rules.
 //!
-//! A slow node cannot be told from a dead one, so a suspicion may be wrong. That costs time but never correctness, which rests on quorums.
+//! A slow node looks like a dead one, so a suspicion may be wrong. That costs time but never correctness, which rests on quorums.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard};
@@ -35,7 +35,7 @@ pub(super) struct SelfReport {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct HealthChange {
     /// The node was suspected until now.
-    pub(super) came_back: bool,
+    pub(super) recovered: bool,
     /// It had another incarnation or standing.
     pub(super) changed: bool,
 }
@@ -75,7 +75,7 @@ pub(super) struct Health {
     created: Instant,
     skewed: AtomicBool,
     /// Notified when the node becomes suspected or skewed.
-    worsened: Notify,
+    degraded: Notify,
     state: Mutex<State>,
 }
 
@@ -98,7 +98,7 @@ impl Health {
             timing: Mutex::default(),
             created: Instant::now(),
             skewed: AtomicBool::new(false),
-            worsened: Notify::new(),
+            degraded: Notify::new(),
             state: Mutex::default(),
         }
     }
@@ -145,15 +145,15 @@ impl Health {
         state.down_until = None;
         self.skewed.store(false, Ordering::Relaxed);
         HealthChange {
-            changed: state.note(report, now_unix_ms),
-            came_back: self.recover(&mut state, |timing| timing.responded(access)),
+            changed: state.store_report(report, now_unix_ms),
+            recovered: self.recover(&mut state, |timing| timing.responded(access)),
         }
     }
 
     /// See [`NodeTiming::writer_responded`].
     pub(super) fn writer_responded(&self) -> HealthChange {
         HealthChange {
-            came_back: self.recover(&mut lock(&self.state), NodeTiming::writer_responded),
+            recovered: self.recover(&mut lock(&self.state), NodeTiming::writer_responded),
             changed: false,
         }
     }
@@ -174,8 +174,8 @@ impl Health {
         let mut state = lock(&self.state);
         self.skewed.store(false, Ordering::Relaxed);
         HealthChange {
-            came_back: false,
-            changed: state.note(report, now_unix_ms),
+            recovered: false,
+            changed: state.store_report(report, now_unix_ms),
         }
     }
 
@@ -184,7 +184,7 @@ impl Health {
         let mut state = lock(&self.state);
         state.clock_refusals += 1;
         self.skewed.store(true, Ordering::Relaxed);
-        self.worsened.notify_one();
+        self.degraded.notify_one();
         state.clock_ahead_ms = ahead_ms.or(state.clock_ahead_ms);
     }
 
@@ -199,7 +199,7 @@ impl Health {
         state.error = Some(reason.to_owned());
         let was_suspected = timing.is_suspected();
         record(&mut timing);
-        self.worsened.notify_one();
+        self.degraded.notify_one();
         !was_suspected
     }
 
@@ -216,7 +216,7 @@ impl Health {
     }
 
     /// Whether the node is suspected or skewed, or has served no read for `silence`. Only reads show the time of the link alone.
-    pub(super) fn is_in_doubt(&self, silence: Duration) -> bool {
+    pub(super) fn needs_probe(&self, silence: Duration) -> bool {
         self.trusted_until(silence).is_none()
     }
 
@@ -225,10 +225,10 @@ impl Health {
         lock(&self.state).last_read.is_some_and(|at| at.elapsed() < span)
     }
 
-    /// Waits until [`Self::is_in_doubt`]. Only one task may wait.
-    pub(super) async fn until_in_doubt(&self, silence: Duration) {
+    /// Waits until [`Self::needs_probe`]. Only one task may wait.
+    pub(super) async fn until_probe_needed(&self, silence: Duration) {
         while let Some(until) = self.trusted_until(silence) {
-            let _ = timeout_at(until, self.worsened.notified()).await;
+            let _ = timeout_at(until, self.degraded.notified()).await;
         }
     }
 
@@ -278,7 +278,7 @@ impl Health {
 
 impl State {
     /// Stores a node's report. Returns true if its incarnation or standing has changed.
-    fn note(&mut self, report: SelfReport, now_unix_ms: u64) -> bool {
+    fn store_report(&mut self, report: SelfReport, now_unix_ms: u64) -> bool {
         let before = self.last_report.replace(report);
         self.learnt |= report.standing == Standing::Voting;
         let clock_ms = report.clock.unix_ms().cast_signed();
@@ -339,13 +339,13 @@ mod tests {
     }
 
     #[test]
-    fn a_node_is_learnt_once_it_votes_and_changes_are_reported() {
+    fn a_node_s_clock_is_known_once_it_votes_and_changes_are_reported() {
         let health = Health::new();
         let updates = health.record_response(Access::Read, report(1, 0, Standing::Blank), 1_000);
-        assert!(updates.came_back && updates.changed && !health.is_clock_known());
+        assert!(updates.recovered && updates.changed && !health.is_clock_known());
         assert!(health.status().error.unwrap().contains("being set up"));
         let again = health.record_response(Access::Read, report(1, 0, Standing::Blank), 1_000);
-        assert!(!again.came_back && !again.changed);
+        assert!(!again.recovered && !again.changed);
         assert!(health.reported(report(1, 1, Standing::Voting), 900).changed);
         assert!(health.is_clock_known());
         assert_eq!(
@@ -365,7 +365,7 @@ mod tests {
         for (event, after_sec) in events.into_iter().zip([5, 1, 1]) {
             let (health, began) = (Health::new(), Instant::now());
             health.record_response(Access::Read, report(1, 0, Standing::Voting), 0);
-            tokio::join!(health.until_in_doubt(Duration::from_secs(5)), async {
+            tokio::join!(health.until_probe_needed(Duration::from_secs(5)), async {
                 tokio::time::sleep(Duration::from_secs(1)).await;
                 event(&health);
             });
@@ -397,7 +397,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rejected_clock_is_read_out_of_the_rejection() {
+    fn the_skew_is_parsed_from_a_clock_rejection() {
         let rejection = SkewError {
             ahead_ms: 3_600_000,
             max_ms: 500,

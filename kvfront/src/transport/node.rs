@@ -339,7 +339,7 @@ impl Node {
         if is_large {
             *lock(&self.large_head_at) = Some(Instant::now());
         }
-        let response = read_body(head, timeouts.lost_after, timeouts.body, || self.slow_transfer.note()).await?;
+        let response = read_body(head, timeouts.lost_after, timeouts.body, || self.slow_transfer.mark()).await?;
         if is_large {
             *lock(&self.large_head_at) = None;
         }
@@ -351,7 +351,7 @@ impl Node {
                 millis(sent_at.elapsed()),
             );
             if sent_bytes >= BULK_BYTES as u64 / 2 && timing.bottleneck() == Some(Bottleneck::Link) {
-                self.slow_transfer.note();
+                self.slow_transfer.mark();
             }
         }
         Ok(response)
@@ -451,24 +451,24 @@ impl Node {
     }
 
     fn publish(&self, updates: HealthChange) {
-        if updates.came_back {
+        if updates.recovered {
             tracing::info!(node = %self.backend, "node answers");
         }
         if updates.changed {
             self.join_cluster();
         }
-        if updates.came_back || updates.changed {
+        if updates.recovered || updates.changed {
             self.updates.send_replace(());
         }
     }
 
-    /// Notes a rejection that says nothing about the node's health.
+    /// Records a rejection that says nothing about the node's health.
     pub(super) fn record_rejection(&self, call: &'static str, reason: &str) {
         self.metrics.node_error(&self.backend.name, call);
         tracing::debug!(node = %self.backend, call, reason, "the node rejected a request");
     }
 
-    /// Notes a failure in health and metrics.
+    /// Records a failure in health and metrics.
     pub(super) fn failed(&self, call: &'static str, access: Access, error: &PostError) {
         self.metrics.node_error(&self.backend.name, call);
         self.suspect(&error.reason, |timing| {

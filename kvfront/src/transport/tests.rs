@@ -118,7 +118,7 @@ async fn a_request_whose_connection_breaks_is_not_sent_again() {
     let (listener, addr) = listener().await;
     let seen = Arc::new(AtomicUsize::new(0));
     let count = Arc::clone(&seen);
-    // Reads whole requests and hangs up without a word, after a first good response on each connection.
+    // Reads whole requests and closes the connection without a response, after a first good response on each connection.
     tokio::spawn(async move {
         while let Ok((mut stream, _)) = listener.accept().await {
             let count = Arc::clone(&count);
@@ -263,7 +263,7 @@ async fn only_a_rejection_that_every_copy_would_get_is_not_delivered() {
 }
 
 #[tokio::test]
-async fn a_node_that_has_left_a_ring_behind_rejects_for_good_unless_it_saw_another_copy() {
+async fn a_rejection_of_an_old_ring_is_final_unless_the_node_saw_a_duplicate() {
     for is_duplicate in [false, true] {
         let (listener, addr) = listener().await;
         let serve = move |mut stream: TcpStream| async move {
@@ -307,13 +307,17 @@ async fn a_silent_node_is_suspected_and_its_messages_fail_in_time() {
     });
     let transport = transport_to(addr);
     let mailbox = Mailbox::new();
-    let asked = Instant::now();
+    let sent_at = Instant::now();
     transport.send(0, Key::data("k"), Request::Read, &mailbox, 0, 0);
     assert!(matches!(
         one_event(&mailbox).await,
         Event::Failed { delivered: true, .. }
     ));
-    assert!(asked.elapsed() < Duration::from_millis(1_500), "{:?}", asked.elapsed());
+    assert!(
+        sent_at.elapsed() < Duration::from_millis(1_500),
+        "{:?}",
+        sent_at.elapsed()
+    );
     transport.stop().await;
 }
 
@@ -324,7 +328,7 @@ pub(crate) async fn empty_node() -> SocketAddr {
     addr
 }
 
-/// A node that is well, and takes `page_after` for each page.
+/// A healthy node that takes `page_after` for each page.
 fn slow_at_pages(listener: TcpListener, page_after: Duration) {
     let serve = move |mut stream: TcpStream| async move {
         while let Some((head, body)) = read_request(&mut stream).await {
@@ -361,7 +365,7 @@ fn slow_at_pages(listener: TcpListener, page_after: Duration) {
 }
 
 #[tokio::test]
-async fn calls_that_wait_for_each_other_are_no_sign_against_their_node() {
+async fn queued_calls_do_not_make_their_node_suspected() {
     test_support::idle_clock::start();
     let (listener, addr) = listener().await;
     let page_after = SUSPECT_AFTER / 2;
@@ -382,13 +386,13 @@ async fn calls_that_wait_for_each_other_are_no_sign_against_their_node() {
     };
     let in_time = CALLS_PER_NODE * usize::try_from(REQUEST_TIMEOUT.as_millis() / page_after.as_millis()).unwrap();
     let pages = join_all((0..2 * in_time).map(|_| transport.page(0, list.clone(), 1)));
-    let question = async {
+    let background_call = async {
         // With a single queue for all calls, this one would wait behind all the pages.
         tokio::task::yield_now().await;
         transport.call_node(0, NodeRequest::Status).await
     };
-    let (pages, question) = tokio::join!(pages, question);
-    question.expect("background work does not wait for the scans of clients");
+    let (pages, background_call) = tokio::join!(pages, background_call);
+    background_call.expect("background work does not wait for the scans of clients");
     let rejected: Vec<_> = pages.iter().filter_map(|page| page.as_ref().err()).collect();
     assert!(
         (in_time..2 * in_time).contains(&rejected.len()),
@@ -465,7 +469,7 @@ async fn envelopes_keep_their_limits_and_lose_nothing() {
 }
 
 #[tokio::test]
-async fn a_second_lane_takes_only_when_there_is_plenty() {
+async fn a_second_lane_sends_only_when_the_queue_is_long() {
     let (queue, mailbox) = (Queue::default(), Mailbox::new());
     let later = Instant::now() + Duration::from_secs(60);
     let push = |count: usize| (0..count).for_each(|_| push(&queue, pending(&mailbox, 0, 0, later)));
@@ -475,7 +479,7 @@ async fn a_second_lane_takes_only_when_there_is_plenty() {
     push(1);
     assert_eq!(second.await.len(), EXTRA_LANE_REQUESTS);
 
-    // What one envelope leaves behind is taken by the next lane that may.
+    // Messages that do not fit one envelope go to the next eligible lane.
     push(EXTRA_LANE_REQUESTS + 1);
     assert_eq!(queue.take(LaneRole::Main, 1).await.len(), 1);
     assert_eq!(
@@ -488,7 +492,7 @@ async fn a_second_lane_takes_only_when_there_is_plenty() {
 }
 
 #[tokio::test]
-async fn what_is_late_or_too_much_is_turned_away_as_not_delivered() {
+async fn expired_and_excess_messages_fail_as_not_delivered() {
     let (queue, mailbox) = (Queue::default(), Mailbox::new());
     let (now, later) = (Instant::now(), Instant::now() + Duration::from_secs(60));
     push(&queue, pending(&mailbox, 1, 0, now));

@@ -44,8 +44,8 @@ pub(super) struct Feeds {
     pub(super) next: OnceLock<Arc<Self>>,
     /// Changes whenever a tail has grown.
     moved: watch::Sender<()>,
-    /// The time of the last [`Self::hurry`].
-    hurried_at: watch::Sender<Instant>,
+    /// The time of the last [`Self::request_short_polls`].
+    short_polls_requested_at: watch::Sender<Instant>,
     /// Zero of [`Self::ms_of`].
     pub(super) started: Instant,
     /// Ends all watchers.
@@ -83,7 +83,7 @@ impl Feeds {
             ring: RingView::of(coordinator.ring.document()),
             coordinator,
             moved: watch::Sender::new(()),
-            hurried_at: watch::Sender::new(Instant::now()),
+            short_polls_requested_at: watch::Sender::new(Instant::now()),
             started: Instant::now(),
             stop: Shutdown::new(),
         }
@@ -123,7 +123,7 @@ impl Feeds {
         let pace = || {
             Pace::new(
                 self.coordinator.transport.all_clear(),
-                self.hurried_at.subscribe(),
+                self.short_polls_requested_at.subscribe(),
                 listeners,
             )
         };
@@ -133,8 +133,8 @@ impl Feeds {
     }
 
     /// Makes the tails advance soon, even if nothing is committed.
-    pub(super) fn hurry(&self) {
-        self.hurried_at.send_replace(Instant::now());
+    pub(super) fn request_short_polls(&self) {
+        self.short_polls_requested_at.send_replace(Instant::now());
     }
 
     /// Waits for the permits to resolve a key of this size.

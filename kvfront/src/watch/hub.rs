@@ -199,7 +199,7 @@ impl Hub {
             if self.is_watched() {
                 let tails_stop = stop.child();
                 tokio::join!(feeds.follow(previous, &self.listeners, &tails_stop), async {
-                    self.until_nobody_watches(beat, stop).await;
+                    self.until_no_watchers(beat, stop).await;
                     tails_stop.stop();
                 });
             }
@@ -212,7 +212,7 @@ impl Hub {
         }
     }
 
-    async fn until_nobody_watches(&self, beat: &Heartbeat, stop: &Shutdown) {
+    async fn until_no_watchers(&self, beat: &Heartbeat, stop: &Shutdown) {
         let mut last_seen = Instant::now();
         while last_seen.elapsed() < LINGER {
             beat.ok();

@@ -108,9 +108,9 @@ pub(super) struct Merger {
     /// By key hash: the time of the newest version that was idle since the key's last delivery.
     idle_of: HashMap<u64, HlcTime>,
     /// Like `idle_of`, for idle versions that were forgotten, by this merger or before the resume.
-    unsure: HashMap<u64, HlcTime>,
-    /// Like `unsure`, but one bound for all keys. It replaces the entries when there are too many.
-    unsure_all: HlcTime,
+    undecided_up_to: HashMap<u64, HlcTime>,
+    /// Like `undecided_up_to`, but one bound for all keys. It replaces the entries when there are too many.
+    all_undecided_up_to: HlcTime,
     /// The last deliveries.
     recent: VecDeque<RecentDelivery>,
     /// Keys to evaluate.
@@ -155,8 +155,8 @@ impl Merger {
             newest: position.newest,
             idle: VecDeque::new(),
             idle_of: HashMap::new(),
-            unsure: position.unsure.iter().copied().collect(),
-            unsure_all: position.unsure_all,
+            undecided_up_to: position.undecided_up_to.iter().copied().collect(),
+            all_undecided_up_to: position.all_undecided_up_to,
             recent: position.delivered.iter().map(RecentDelivery::before).collect(),
             ready: VecDeque::new(),
             held: HashSet::new(),
@@ -318,8 +318,8 @@ impl Merger {
         self.delivered.record_gap(self.newest);
         self.idle.clear();
         self.idle_of.clear();
-        self.unsure.clear();
-        self.unsure_all = HlcTime::ZERO;
+        self.undecided_up_to.clear();
+        self.all_undecided_up_to = HlcTime::ZERO;
         self.open.clear();
         (self.open_versions, self.open_bytes) = (0, 0);
         self.ready.clear();
@@ -459,43 +459,43 @@ impl Merger {
             Some((newest.key, newest.version))
         };
         let delivered: BTreeMap<u64, Ballot> = named.filter_map(newest_of).collect();
-        let (unsure, unsure_all) = self.unsure_now();
+        let (undecided_up_to, all_undecided_up_to) = self.undecided_bounds();
         let known = |(feed, cursor): (&FeedProgress, &Option<Cursor>)| cursor.map(|cursor| (feed.name_hash, cursor));
         let mut cursors: Vec<_> = self.feeds.iter().zip(&cursors).filter_map(known).collect();
         Position {
             ring: Some(self.mark(&mut cursors)),
             cursors,
             newest: self.newest,
-            unsure,
-            unsure_all,
+            undecided_up_to,
+            all_undecided_up_to,
             delivered: delivered.into_iter().collect(),
         }
     }
 
     /// The position's bounds on undecided versions: one per key, and one for all keys.
-    fn unsure_now(&self) -> (Vec<(u64, HlcTime)>, HlcTime) {
+    fn undecided_bounds(&self) -> (Vec<(u64, HlcTime)>, HlcTime) {
         let mut by_key: BTreeMap<u64, HlcTime> = BTreeMap::new();
-        for (key, time) in self.idle_of.iter().chain(&self.unsure) {
-            let unsure = by_key.entry(*key).or_default();
-            *unsure = (*time).max(*unsure);
+        for (key, time) in self.idle_of.iter().chain(&self.undecided_up_to) {
+            let undecided_up_to = by_key.entry(*key).or_default();
+            *undecided_up_to = (*time).max(*undecided_up_to);
         }
         if by_key.len() <= MAX_NAMED {
-            return (by_key.into_iter().collect(), self.unsure_all);
+            return (by_key.into_iter().collect(), self.all_undecided_up_to);
         }
         let newest = by_key.values().copied().max().unwrap_or_default();
-        (Vec::new(), self.unsure_all.max(newest))
+        (Vec::new(), self.all_undecided_up_to.max(newest))
     }
 
     /// A version of the key up to this may have been chosen without having been reported since.
-    fn unsure_of(&self, key: &Key) -> HlcTime {
-        if self.unsure.is_empty() {
-            return self.unsure_all;
+    fn undecided_bound_of(&self, key: &Key) -> HlcTime {
+        if self.undecided_up_to.is_empty() {
+            return self.all_undecided_up_to;
         }
-        self.unsure
+        self.undecided_up_to
             .get(&hash(key))
             .copied()
             .unwrap_or_default()
-            .max(self.unsure_all)
+            .max(self.all_undecided_up_to)
     }
 
     fn last(&self, key: &Key) -> Option<LastDelivery> {
@@ -547,11 +547,11 @@ impl Merger {
     fn forget_idle(&mut self, key: &Key, version: Ballot) {
         let Some(open_key) = self.open.get(key) else { return };
         if open_key.versions.get(&version).is_some_and(|seen| seen.idle) {
-            let unsure = self.unsure.entry(hash(key)).or_default();
-            *unsure = version.time.max(*unsure);
-            if self.unsure.len() > MAX_IDLE {
-                let newest = self.unsure.drain().map(|(_, time)| time).max();
-                self.unsure_all = self.unsure_all.max(newest.unwrap_or_default());
+            let undecided_up_to = self.undecided_up_to.entry(hash(key)).or_default();
+            *undecided_up_to = version.time.max(*undecided_up_to);
+            if self.undecided_up_to.len() > MAX_IDLE {
+                let newest = self.undecided_up_to.drain().map(|(_, time)| time).max();
+                self.all_undecided_up_to = self.all_undecided_up_to.max(newest.unwrap_or_default());
             }
             self.drop_version(key, version);
             self.close_if_empty(key);

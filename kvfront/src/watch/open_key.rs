@@ -66,7 +66,7 @@ pub(super) struct OpenKey {
 
 /// The outcome of a version that was not proven itself.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Fate {
+pub(super) enum VersionOutcome {
     /// A chosen version descends from it.
     TookEffect,
     /// No read can have seen it, and none will.
@@ -105,32 +105,32 @@ impl OpenKey {
 
     /// The outcome of `version`, which is older than something proven at ballot `proven_ballot`. `is_complete` says that a node's feed has no
     /// hole that could hide it, `is_past` that such a feed has also passed the time of the proof.
-    pub(super) fn fate(
+    pub(super) fn outcome(
         &self,
         version: Ballot,
         proven_ballot: Ballot,
         is_complete: impl Fn(usize) -> bool,
         is_past: impl Fn(usize) -> bool,
-    ) -> Fate {
+    ) -> VersionOutcome {
         let Some(seen) = self.versions.get(&version) else {
-            return Fate::Dead;
+            return VersionOutcome::Dead;
         };
         let later = self.versions.range(version..).skip(1);
         for (_, proven) in later.filter(|(_, seen)| seen.proven.is_some()) {
             match proven.change.state.lineage.descent(version) {
-                Descent::Part => return Fate::TookEffect,
+                Descent::Part => return VersionOutcome::TookEffect,
                 // If it had been chosen, every later change that ran a prepare would descend from it. (A blind write has no known ancestor,
                 // so its lineage returns `Unknown`.)
-                Descent::NotPart => return Fate::Dead,
+                Descent::NotPart => return VersionOutcome::Dead,
                 Descent::Unknown => {}
             }
         }
         if version <= self.bar {
-            return Fate::Untraceable;
+            return VersionOutcome::Untraceable;
         }
         // It may have been chosen by the old list alone, before the joint phase.
         if self.preference.lists.is_joint() {
-            return Fate::Undecided;
+            return VersionOutcome::Undecided;
         }
         // A node that has accepted the proven ballot, or more, accepts nothing older any more.
         let passed = |acceptance: &Acceptance| {
@@ -142,9 +142,9 @@ impl OpenKey {
         };
         let has_it = |node: &usize| seen.acceptances.iter().any(|acceptance| acceptance.node == *node);
         if self.preference.is_quorum(|node| has_it(&node) || !is_out(&node)) {
-            Fate::Undecided
+            VersionOutcome::Undecided
         } else {
-            Fate::Dead
+            VersionOutcome::Dead
         }
     }
 

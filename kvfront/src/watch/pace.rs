@@ -14,7 +14,7 @@ const SHORT_WAIT: Duration = Duration::from_millis(300);
 /// A poll's timeout otherwise.
 const LONG_WAIT: Duration = Duration::from_secs(3);
 /// Polls stay short for this long after a watcher needed that. Abandoning a long one costs a connection.
-const HURRY_FOR: Duration = Duration::from_secs(2);
+const SHORT_POLLS_FOR: Duration = Duration::from_secs(2);
 /// A feed is busy while its changes are closer than this on average: 200 a second.
 const BUSY_GAP: Duration = Duration::from_millis(5);
 /// Changes beyond that rate that do not make it busy yet.
@@ -26,7 +26,7 @@ const BUSY_POLL_EVERY: Duration = Duration::from_millis(10);
 pub(super) struct Pace {
     all_clear: watch::Receiver<bool>,
     /// When a watcher last waited for the feeds to advance.
-    hurried_at: watch::Receiver<Instant>,
+    short_polls_requested_at: watch::Receiver<Instant>,
     /// Has one owner, and one more for each listener. Listeners hand over locks, so nothing is delayed while there is one.
     listeners: Weak<()>,
     /// A leaky bucket: when the changes so far would have ended if they were [`BUSY_GAP`] apart.
@@ -36,12 +36,12 @@ pub(super) struct Pace {
 impl Pace {
     pub(super) fn new(
         all_clear: watch::Receiver<bool>,
-        hurried_at: watch::Receiver<Instant>,
+        short_polls_requested_at: watch::Receiver<Instant>,
         listeners: &Arc<()>,
     ) -> Self {
         Self {
             all_clear,
-            hurried_at,
+            short_polls_requested_at,
             listeners: Arc::downgrade(listeners),
             drained_at: Instant::now(),
         }
@@ -49,8 +49,8 @@ impl Pace {
 
     /// The timeout of the next poll.
     pub(super) fn next_wait(&mut self) -> Duration {
-        let is_hurried = self.hurried_at.borrow_and_update().elapsed() < HURRY_FOR;
-        if *self.all_clear.borrow_and_update() && !is_hurried {
+        let needs_short_polls = self.short_polls_requested_at.borrow_and_update().elapsed() < SHORT_POLLS_FOR;
+        if *self.all_clear.borrow_and_update() && !needs_short_polls {
             LONG_WAIT
         } else {
             SHORT_WAIT
@@ -64,7 +64,7 @@ impl Pace {
         }
         tokio::select! {
             _ = self.all_clear.changed() => {}
-            _ = self.hurried_at.changed() => {}
+            _ = self.short_polls_requested_at.changed() => {}
         }
         sleep_until(requested_at + SHORT_WAIT).await;
     }
@@ -90,11 +90,15 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn trouble_or_a_waiting_watcher_ends_a_long_poll() {
-        let (all_clear, hurried_at) = (watch::Sender::new(true), watch::Sender::new(Instant::now()));
-        let mut pace = Pace::new(all_clear.subscribe(), hurried_at.subscribe(), &Arc::default());
-        for is_trouble in [false, true] {
-            advance(HURRY_FOR).await;
+    async fn an_unhealthy_cluster_or_a_waiting_watcher_ends_a_long_poll() {
+        let (all_clear, short_polls_requested_at) = (watch::Sender::new(true), watch::Sender::new(Instant::now()));
+        let mut pace = Pace::new(
+            all_clear.subscribe(),
+            short_polls_requested_at.subscribe(),
+            &Arc::default(),
+        );
+        for is_unhealthy in [false, true] {
+            advance(SHORT_POLLS_FOR).await;
             assert_eq!(pace.next_wait(), LONG_WAIT);
             assert!(
                 timeout(LONG_WAIT, pace.interrupted(Instant::now(), LONG_WAIT))
@@ -103,15 +107,15 @@ mod tests {
             );
 
             let began = Instant::now();
-            if is_trouble {
+            if is_unhealthy {
                 all_clear.send_replace(false);
             } else {
-                hurried_at.send_replace(began);
+                short_polls_requested_at.send_replace(began);
             }
             pace.interrupted(began, LONG_WAIT).await;
             assert_eq!((began.elapsed(), pace.next_wait()), (SHORT_WAIT, SHORT_WAIT));
 
-            hurried_at.send_replace(Instant::now());
+            short_polls_requested_at.send_replace(Instant::now());
             assert!(timeout(LONG_WAIT, pace.interrupted(began, SHORT_WAIT)).await.is_err());
         }
     }

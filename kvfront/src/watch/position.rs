@@ -32,9 +32,9 @@ pub(crate) struct Position {
     /// Versions that were delivered although they lie after the cursors, by key hash. The list is bounded: others may be delivered again.
     pub(crate) delivered: Vec<(u64, Ballot)>,
     /// By the hash of the key: a version up to this was reported and is undecided, so it may have been chosen without being reported again.
-    pub(crate) unsure: Vec<(u64, HlcTime)>,
-    /// Like `unsure`, but one bound for all keys.
-    pub(crate) unsure_all: HlcTime,
+    pub(crate) undecided_up_to: Vec<(u64, HlcTime)>,
+    /// Like `undecided_up_to`, but one bound for all keys.
+    pub(crate) all_undecided_up_to: HlcTime,
     /// Follows the other fields in the text, where releases without ring documents neither write nor read it.
     #[serde(skip)]
     pub(crate) ring: Option<RingMark>,
@@ -114,8 +114,8 @@ mod tests {
             newest: ballot.time,
             cursors: vec![(1, cursor), (2, cursor), (3, cursor)],
             delivered: vec![(7, ballot); 16],
-            unsure: vec![(7, ballot.time)],
-            unsure_all: HlcTime::ZERO,
+            undecided_up_to: vec![(7, ballot.time)],
+            all_undecided_up_to: HlcTime::ZERO,
             ring: Some(RingMark {
                 number: 4,
                 members: 3,

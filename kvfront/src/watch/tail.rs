@@ -160,7 +160,7 @@ impl Tail {
         }
     }
 
-    /// Notifies `wake` of each change of a prefix, and when the log starts anew.
+    /// Notifies `wake` of each change of a prefix, and when the log restarts.
     pub(super) fn subscribe(&self, prefix: &Key, wake: &Arc<Notify>) {
         let State { log, watched } = &mut *locked(&self.state);
         let watched = watched.get_or_insert_with(prefix.as_text(), || Watched {
@@ -258,11 +258,12 @@ impl Tail {
                     Ok(polled) if polled.reply.standing != Standing::Voting => PAUSE_AFTER_FAILURE,
                     Ok(polled) => {
                         let reply = &polled.reply;
-                        let came_early = reply.changes.is_empty() && !reply.lost && requested_at.elapsed() < wait / 2;
+                        let returned_early =
+                            reply.changes.is_empty() && !reply.lost && requested_at.elapsed() < wait / 2;
                         let (changes, is_at_end) = (reply.changes.len(), polled.is_complete);
                         self.append(polled, start, requested_at);
                         moved.send_replace(());
-                        if came_early {
+                        if returned_early {
                             PAUSE_AFTER_NOTHING
                         } else if is_at_end {
                             pace.pause_after(requested_at, changes)

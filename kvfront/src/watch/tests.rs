@@ -62,7 +62,7 @@ struct Message {
 
 /// The true history of a key.
 #[derive(Debug, Default)]
-struct Truth {
+struct KeyHistory {
     /// All acceptances, by ballot.
     accepted: BTreeMap<Ballot, (BTreeSet<usize>, State)>,
     /// Versions a quorum read could have seen, in order; a deletion after a deletion is no change.
@@ -71,7 +71,7 @@ struct Truth {
     effective: BTreeSet<Ballot>,
 }
 
-impl Truth {
+impl KeyHistory {
     fn accept(&mut self, node: usize, ballot: Ballot, state: &State) {
         let entry = self
             .accepted
@@ -99,7 +99,7 @@ struct World {
     clocks: Vec<Clock>,
     nodes: Vec<Node>,
     messages: Vec<Message>,
-    truth: BTreeMap<Key, Truth>,
+    histories: BTreeMap<Key, KeyHistory>,
     requests: u64,
 }
 
@@ -112,7 +112,7 @@ impl World {
             clocks: vec![clock(1), clock(2)],
             nodes: (0..NODES).map(|_| Node::default()).collect(),
             messages: Vec::new(),
-            truth: BTreeMap::new(),
+            histories: BTreeMap::new(),
             requests: 0,
         }
     }
@@ -120,7 +120,7 @@ impl World {
     fn ballot(&mut self) -> Ballot {
         let clock = self.rng.random_range(0..self.clocks.len());
         let seen = self.clocks.iter().map(Clock::last).max().unwrap();
-        // Sometimes behind what the other has drawn, as clocks are.
+        // Clock skew: sometimes behind the other's last ballot.
         let seen = if self.rng.random_bool(0.7) { seen } else { HlcTime::ZERO };
         let now_ms = self.now_ms;
         let seen = Ballot {
@@ -138,7 +138,7 @@ impl World {
             let before = node.records.get(key).map_or(Ballot::ZERO, |record| record.accepted);
             if record.accepted > before {
                 let state = record.state.clone().unwrap();
-                self.truth
+                self.histories
                     .entry(key.clone())
                     .or_default()
                     .accept(to, record.accepted, &state);
@@ -300,7 +300,7 @@ struct Watch {
     merger: Merger,
     got: Vec<Got>,
     start: Position,
-    place: Arc<Preference>,
+    preference: Arc<Preference>,
     /// Nodes whose hole is to be filled.
     holes: BTreeSet<usize>,
     gaps: usize,
@@ -325,7 +325,7 @@ impl Watch {
             merger: Merger::new(ring(), &start),
             start,
             got: Vec::new(),
-            place: Arc::new(Preference {
+            preference: Arc::new(Preference {
                 nodes: vec![0, 1, 2],
                 names: ["x", "y", "z"].map(Arc::from).to_vec(),
                 lists: register::Lists::one(2, 3),
@@ -361,7 +361,7 @@ impl Watch {
             .collect();
         for change in &after {
             self.merger
-                .record_from_feed(world.now_ms, node, &Arc::new((*change).clone()), &self.place);
+                .record_from_feed(world.now_ms, node, &Arc::new((*change).clone()), &self.preference);
         }
         let (commit, as_of_ms) = match after.last() {
             Some(last) if after.len() == most => (last.commit, None),
@@ -370,7 +370,7 @@ impl Watch {
         self.merger.reached(node, Cursor { commit, ..cursor }, as_of_ms);
     }
 
-    /// No node has forgotten anything that the watcher has not taken, or made up for.
+    /// No node has forgotten anything that the watcher has not consumed or recovered.
     fn is_complete(&self, world: &World) -> bool {
         let has_all = |node: usize| self.merger.cursor(node).unwrap().commit >= world.nodes[node].begins_after;
         self.holes.is_empty() && (0..NODES).all(has_all)
@@ -406,7 +406,7 @@ impl Watch {
                     state: state.clone(),
                 };
                 self.merger
-                    .record_from_read(world.now_ms, node, &Arc::new(change), &self.place);
+                    .record_from_read(world.now_ms, node, &Arc::new(change), &self.preference);
             }
         }
         self.merger.hole_filled(node, world.now_ms);
@@ -510,9 +510,9 @@ fn run(seed: u64, plan: Plan) -> (World, Watch) {
     (world, watch)
 }
 
-fn history(truth: &Truth, got: &[&Got]) -> String {
+fn history(histories: &KeyHistory, got: &[&Got]) -> String {
     let mut lines = Vec::new();
-    for (ballot, (nodes, state)) in &truth.accepted {
+    for (ballot, (nodes, state)) in &histories.accepted {
         lines.push(format!(
             "{ballot} of {nodes:?}: version {} value {:?}, made of {:?}",
             state.version,
@@ -525,7 +525,7 @@ fn history(truth: &Truth, got: &[&Got]) -> String {
                 .collect::<Vec<_>>()
         ));
     }
-    for (version, deleted) in &truth.visible {
+    for (version, deleted) in &histories.visible {
         lines.push(format!("visible {version} {deleted}"));
     }
     for got in got {
@@ -535,7 +535,7 @@ fn history(truth: &Truth, got: &[&Got]) -> String {
 }
 
 fn check(seed: u64, world: &World, watch: &Watch, may_repeat: bool) {
-    for (key, truth) in &world.truth {
+    for (key, histories) in &world.histories {
         let got: Vec<&Got> = watch.got.iter().filter(|got| got.key == *key).collect();
         for pair in got.windows(2) {
             let forwards = pair[0].version < pair[1].version || may_repeat && pair[0].version == pair[1].version;
@@ -543,14 +543,14 @@ fn check(seed: u64, world: &World, watch: &Watch, may_repeat: bool) {
         }
         for got in &got {
             assert!(
-                truth.effective.contains(&got.version),
+                histories.effective.contains(&got.version),
                 "seed {seed}: {key:?}: never took effect: {got:?}"
             );
         }
         if watch.gaps > 0 {
             continue;
         }
-        for (version, deleted) in &truth.visible {
+        for (version, deleted) in &histories.visible {
             let next = got.iter().find(|got| got.version >= *version);
             let exactly = next.is_some_and(|next| next.version == *version || next.conflated);
             // Gone already.
@@ -559,10 +559,10 @@ fn check(seed: u64, world: &World, watch: &Watch, may_repeat: bool) {
             assert!(
                 is_reported,
                 "seed {seed}: {key:?}: {version} was visible; next {next:?}\n{}",
-                history(truth, &got)
+                history(histories, &got)
             );
         }
-        let last = truth.visible.iter().rev().find(|(_, deleted)| !deleted);
+        let last = histories.visible.iter().rev().find(|(_, deleted)| !deleted);
         assert!(last.is_none_or(|(version, _)| got.iter().any(|got| got.version >= *version)));
     }
     let open = watch.merger.position();
@@ -599,7 +599,7 @@ fn every_visible_state_is_delivered_in_order() {
 }
 
 #[test]
-fn feeds_that_lag_may_conflate_and_say_so() {
+fn lagging_feeds_may_conflate_and_report_it() {
     let plan = Plan {
         taking: 0.02,
         resuming: 0.0,
@@ -643,7 +643,7 @@ fn nodes_that_forget_their_feeds_one_at_a_time_cost_nothing() {
 }
 
 #[test]
-fn what_cannot_be_made_up_for_is_a_gap_and_nothing_goes_backwards() {
+fn unrecoverable_changes_cause_a_gap_and_nothing_goes_backwards() {
     let mut gaps = 0;
     for seed in 0..600 {
         let plan = Plan {
@@ -681,7 +681,7 @@ fn a_merger_that_absorbs_another_serves_the_clients_of_both() {
                 HlcTime::from_unix_ms(world.now_ms),
             );
             if kept.merger.absorb(&other.merger, started_ms, finished) {
-                // They part again at once, as when one client stops reading.
+                // They split again at once, as when one client stops reading.
                 other.merger = kept.merger.clone();
                 absorbed += 1;
             }

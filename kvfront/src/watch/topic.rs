@@ -169,7 +169,7 @@ impl Topic {
         self.groups.retain_mut(|group| group.clients.has_clients());
         if self.groups.len() > 1 {
             // They can be combined only once the feeds were read past their start.
-            feeds.hurry();
+            feeds.request_short_polls();
         }
     }
 

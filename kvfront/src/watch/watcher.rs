@@ -266,7 +266,7 @@ impl Watcher {
             self.deliver(sink);
         }
         if self.merger.is_holding() || self.resolving > 0 || !self.is_up_to_date() {
-            self.feeds().hurry();
+            self.feeds().request_short_polls();
         }
         self.merger.shrink();
         self.is_draining = sink.is_full();

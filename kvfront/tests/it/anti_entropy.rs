@@ -8,9 +8,9 @@ use crate::support::{Cluster, eventually, metric, now, until};
 /// Compares almost at once, and collects nothing meanwhile.
 const QUICKLY: [&str; 2] = ["--repair-every-sec", "0.3"];
 
-/// Waits until exactly the homes hold each key, alike.
-async fn alike(cluster: &Cluster, keys: &[String], value: impl Fn(usize) -> serde_json::Value) {
-    eventually("exactly the homes hold each key, and alike", || async {
+/// Waits until exactly the homes hold each key, with the same state.
+async fn until_converged(cluster: &Cluster, keys: &[String], value: impl Fn(usize) -> serde_json::Value) {
+    eventually("exactly the homes hold each key, with the same state", || async {
         for (n, key) in keys.iter().enumerate() {
             let homes = cluster.list_of(key);
             for (node, copy) in cluster.copies(key).await.into_iter().enumerate() {
@@ -33,7 +33,7 @@ async fn a_replica_that_lost_rows_gets_them_back() {
     }
     // A node would notice rows that were deleted from its files, and rebuild them by itself.
     cluster.whole().await;
-    alike(&cluster, &keys, |n| json!(n)).await;
+    until_converged(&cluster, &keys, |n| json!(n)).await;
     let (store, epoch) = (&cluster.stores[0], cluster.ring().epoch());
     for record in store.records(epoch).await {
         if record.key.name().starts_with("k1") {
@@ -45,7 +45,7 @@ async fn a_replica_that_lost_rows_gets_them_back() {
         }
     }
     // Nobody reads these keys: only a comparison finds what is missing.
-    alike(&cluster, &keys, |n| json!(n)).await;
+    until_converged(&cluster, &keys, |n| json!(n)).await;
     let (_, report) = eventually("the report tells", || async {
         let report = cluster.client.get("/cluster").await;
         let repair = &report.1["repair"];
@@ -57,7 +57,7 @@ async fn a_replica_that_lost_rows_gets_them_back() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_a_spare_should_not_hold_moves_home() {
+async fn records_on_a_spare_move_to_their_homes() {
     let mut cluster = Cluster::with(3, &QUICKLY).await;
     let keys: Vec<_> = (0..60).map(|n| format!("k{n}")).collect();
     for (n, key) in keys.iter().enumerate() {
@@ -73,11 +73,11 @@ async fn what_a_spare_should_not_hold_moves_home() {
     for store in [0, 1] {
         cluster.stores[store].start_again().await;
     }
-    alike(&cluster, &keys, |n| json!(n)).await;
+    until_converged(&cluster, &keys, |n| json!(n)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn while_a_node_is_away_nothing_is_judged() {
+async fn nothing_is_compared_while_a_node_is_down() {
     let mut cluster = Cluster::with(3, &QUICKLY).await;
     for n in 0..10 {
         cluster.client.put(&format!("k{n}"), json!(n)).await;
@@ -96,42 +96,45 @@ async fn while_a_node_is_away_nothing_is_judged() {
     .await;
     cluster.stores[2].start_again().await;
     let keys: Vec<_> = (0..10).map(|n| format!("k{n}")).collect();
-    alike(&cluster, &keys, |n| json!(n + 1)).await;
+    until_converged(&cluster, &keys, |n| json!(n + 1)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn copies_on_nodes_outside_of_the_list_go_unless_nobody_else_has_them() {
+async fn copies_outside_the_list_are_dropped_unless_they_are_the_last() {
     let mut cluster = Cluster::with(5, &QUICKLY).await;
     let keys: Vec<_> = (0..60).map(|n| format!("k{n}")).collect();
     for (n, key) in keys.iter().enumerate() {
         cluster.client.put(key, json!(n)).await;
     }
-    let stranger_of = |key: &String| !cluster.list_of(key).contains(&1);
-    assert!(keys.iter().any(|key| cluster.list_of(key)[0] == 0 && stranger_of(key)));
-    let lone = (0..).map(|n| format!("lone{n}")).find(stranger_of).unwrap();
+    let excludes_node_1 = |key: &String| !cluster.list_of(key).contains(&1);
+    assert!(
+        keys.iter()
+            .any(|key| cluster.list_of(key)[0] == 0 && excludes_node_1(key))
+    );
+    let orphan = (0..).map(|n| format!("lone{n}")).find(excludes_node_1).unwrap();
     // Node 1 is given copies of all that node 0 holds, in its list or not, and a key that no other node has.
     for store in [0, 1] {
         cluster.stores[store].stop().await;
     }
     let mut copies = cluster.stores[0].copies().await;
-    let mut lone_copy = copies[0].1.clone();
-    if let Request::Install { ballot, .. } = &mut lone_copy {
+    let mut orphan_copy = copies[0].1.clone();
+    if let Request::Install { ballot, .. } = &mut orphan_copy {
         // A slow put may have used node 1 as a spare. The handoff then raised its floor, and it ignores older copies.
         ballot.time = now();
     }
-    copies.push((Key::data(&lone), lone_copy));
+    copies.push((Key::data(&orphan), orphan_copy));
     cluster.stores[1].give(copies).await;
     for store in [0, 1] {
         cluster.stores[store].start_again().await;
     }
-    assert!(cluster.stores[1].own(&lone).await.is_some(), "the copy was stored");
-    alike(&cluster, &keys, |n| json!(n)).await;
-    until("what is left is told", async || {
+    assert!(cluster.stores[1].own(&orphan).await.is_some(), "the copy was stored");
+    until_converged(&cluster, &keys, |n| json!(n)).await;
+    until("the remaining copy is reported", async || {
         let (_, report) = cluster.client.get("/cluster").await;
         report["repair"]["strays"] == 1
     })
     .await;
-    assert!(cluster.copies(&lone).await[1].is_some(), "it may be all that is left");
+    assert!(cluster.copies(&orphan).await[1].is_some(), "it may be all that is left");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,4 +1,4 @@
-//! Conditions and options count, or the request is rejected. Numbers are compared and returned with all their digits.
+//! Conditions and options are enforced, or the request is rejected. Numbers are compared and returned with all their digits.
 
 use reqwest::header::HeaderMap;
 use serde_json::{Value, json};
@@ -50,7 +50,7 @@ async fn until_absent(client: &Client, key: &str) {
     until("the value expires", async || client.value(key).await.is_none()).await;
 }
 
-async fn preconditions_count(cluster: Cluster) {
+async fn preconditions_are_enforced(cluster: Cluster) {
     let client = &cluster.client;
     let stale = put_and_tag(client, "k", json!("first")).await;
     for (name, template, holds) in [
@@ -97,8 +97,11 @@ async fn preconditions_count(cluster: Cluster) {
         send(client, "PUT /kv/new", &two_lines, low).await.json()["fence_seen"],
         7
     );
-    let brief = r#"{"value":2,"ttl_sec":0.2}"#;
-    assert_eq!(send(client, "PUT /kv/new", &two_lines, brief).await.json()["ok"], true);
+    let short_lived = r#"{"value":2,"ttl_sec":0.2}"#;
+    assert_eq!(
+        send(client, "PUT /kv/new", &two_lines, short_lived).await.json()["ok"],
+        true
+    );
     until_absent(client, "new").await;
 }
 
@@ -149,7 +152,7 @@ async fn a_cas_sets_an_expiry_and_a_delete_in_a_batch_has_a_fence(cluster: Clust
     assert_eq!(client.value("f").await, Some(json!(1)));
 }
 
-async fn every_digit_counts(cluster: Cluster) {
+async fn numbers_keep_their_precision(cluster: Cluster) {
     let client = &cluster.client;
     client.put_raw("/kv/k", format!(r#"{{"value":{{"id":{BIG}}}}}"#)).await;
     let cas = |old: &str| format!(r#"{{"op":"cas","key":"k","old":{{"id":{old}}},"new":{{"id":{NEXT}}}}}"#);
@@ -170,10 +173,10 @@ async fn every_digit_counts(cluster: Cluster) {
 }
 
 crate::support::on_both_engines!(
-    preconditions_count,
+    preconditions_are_enforced,
     of_racing_conditional_puts_one_wins,
     a_cas_sets_an_expiry_and_a_delete_in_a_batch_has_a_fence,
-    every_digit_counts,
+    numbers_keep_their_precision,
 );
 
 /// A kvfront, and the API of a node for its own data.
@@ -252,7 +255,7 @@ async fn a_limit_inside_an_unknown_field_rejects_the_request() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_renewal_without_a_token_says_so() {
+async fn a_renewal_without_a_token_is_rejected_with_the_reason() {
     let cluster = Cluster::start().await;
     for client in &both_servers(&cluster) {
         let response = send(client, "POST /lock/renew/k?ttl_sec=5", &[], "").await;
@@ -325,7 +328,7 @@ async fn a_node_applies_conditions_to_its_own_data() {
     let ops = format!(r#"{{"ops":[{{"op":"cas","key":"k","old":{NEXT},"new":1}},{{"op":"get","key":"k"}}]}}"#);
     let response = send(node, "POST /kv/batch", &[], &ops).await;
     assert_eq!(response.text.matches(BIG).count(), 2, "{response:?}");
-    let brief = format!(r#"{{"key":"k","old":{BIG},"new":1,"ttl_sec":0.2}}"#);
-    assert_eq!(send(node, "POST /kv/cas", &[], &brief).await.json()["ok"], true);
+    let short_lived = format!(r#"{{"key":"k","old":{BIG},"new":1,"ttl_sec":0.2}}"#);
+    assert_eq!(send(node, "POST /kv/cas", &[], &short_lived).await.json()["ok"], true);
     until_absent(node, "k").await;
 }

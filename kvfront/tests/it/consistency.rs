@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use crate::support::{Cluster, until};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn by_default_one_response_is_enough_when_it_is_set_so_and_never_for_a_swap() {
+async fn a_default_consistency_of_one_applies_but_never_to_a_swap() {
     let mut cluster = Cluster::with(3, &["--default-consistency", "one"]).await;
     cluster.whole().await;
     let client = cluster.client.clone();

@@ -39,7 +39,7 @@ async fn a_counter_starts_at_zero_and_keeps_every_digit(cluster: Cluster) {
     assert_eq!(metric(client, r#"ops_total{op="incr",outcome="answered"}"#).await, 6);
 }
 
-async fn what_cannot_be_counted_changes_nothing(cluster: Cluster) {
+async fn an_invalid_increment_changes_nothing(cluster: Cluster) {
     let client = &cluster.client;
     let long = format!("\"{}\"", "ü".repeat(5_000));
     for (value, field) in [
@@ -178,7 +178,7 @@ async fn a_batch_counts_in_order_and_once(cluster: Cluster) {
 
 crate::support::on_both_engines!(
     a_counter_starts_at_zero_and_keeps_every_digit,
-    what_cannot_be_counted_changes_nothing,
+    an_invalid_increment_changes_nothing,
     fence_and_expiry_apply,
     a_retry_returns_its_original_value_on_any_kvfront,
     a_first_attempt_that_arrives_after_its_retry_does_not_count_again,

@@ -63,7 +63,7 @@ async fn a_wiped_node_is_filled_and_then_any_other_may_be_lost() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_old_copy_of_a_disk_is_seen_and_filled() {
+async fn an_old_copy_of_a_disk_is_detected_and_refilled() {
     let mut cluster = Cluster::start().await;
     let keys: Vec<_> = (0..60).map(|n| format!("k{n}")).collect();
     for key in &keys {
@@ -86,7 +86,7 @@ async fn an_old_copy_of_a_disk_is_seen_and_filled() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_is_not_filled_while_another_is_away() {
+async fn a_node_is_not_refilled_while_another_is_down() {
     let mut cluster = Cluster::start().await;
     for n in 0..20 {
         cluster.client.put(&format!("k{n}"), json!(n)).await;
@@ -101,7 +101,7 @@ async fn a_node_is_not_filled_while_another_is_away() {
         cluster.report_of(0).await["standing"] == "filling"
     })
     .await;
-    // Node 2 alone holds what was acknowledged, and nobody may say of any key that it is not there.
+    // Node 2 alone holds what was acknowledged, so no key may be reported absent.
     let reads = (0..20).map(|n| {
         let client = cluster.client.clone();
         async move { client.get(&format!("/kv/k{n}")).await.0 }

@@ -17,7 +17,7 @@ async fn stop_all(cluster: &mut Cluster) {
     }
 }
 
-async fn founds_nothing(client: &Client) {
+async fn assert_no_new_cluster(client: &Client) {
     until("it names the way out", async || {
         let (status, response) = client.get("/kv/k").await;
         assert_eq!(status, 503, "{response}");
@@ -40,7 +40,7 @@ async fn a_running_kvfront_waits_for_the_disks_of_all_nodes_or_of_two_beside_a_s
         for store in &mut cluster.stores[..empty] {
             store.restart_on(&[]).await;
         }
-        founds_nothing(&cluster.client).await;
+        assert_no_new_cluster(&cluster.client).await;
         for (store, disk) in cluster.stores.iter_mut().zip(&disks) {
             store.restart_on(disk).await;
         }
@@ -50,7 +50,7 @@ async fn a_running_kvfront_waits_for_the_disks_of_all_nodes_or_of_two_beside_a_s
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_new_kvfront_starts_anew_under_another_id() {
+async fn a_new_kvfront_creates_a_cluster_with_another_id() {
     for (nodes, rf, changed_to) in [(1, 1, None), (3, 2, None), (2, 1, Some(1)), (3, 2, Some(2))] {
         let flags = ["--rf", &rf.to_string()];
         let mut cluster = with_a_key(nodes, &flags).await;
@@ -61,7 +61,7 @@ async fn a_new_kvfront_starts_anew_under_another_id() {
         for store in &mut cluster.stores {
             store.restart_on(&[]).await;
         }
-        founds_nothing(&cluster.client).await;
+        assert_no_new_cluster(&cluster.client).await;
         let restarted = Client::ready(&cluster.addrs(), &flags).await;
         assert_eq!(restarted.value("k").await, None);
         assert_eq!(
@@ -73,16 +73,16 @@ async fn a_new_kvfront_starts_anew_under_another_id() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn two_empty_nodes_name_the_way_out_and_their_disks_may_return() {
+async fn two_empty_nodes_report_the_remedy_and_their_disks_may_return() {
     let mut cluster = with_a_key(3, &[]).await;
     cluster.stores[1].stop().await;
     let mut disks = Vec::new();
-    for (store, way_out) in [(0, "start that node"), (1, "backup --from-nodes")] {
+    for (store, remedy) in [(0, "start that node"), (1, "backup --from-nodes")] {
         disks.push(cluster.stores[store].restart_on(&[]).await);
-        until(way_out, async || {
+        until(remedy, async || {
             cluster.client.get("/cluster").await.1["change"]
                 .to_string()
-                .contains(way_out)
+                .contains(remedy)
         })
         .await;
     }
@@ -117,7 +117,7 @@ async fn a_disk_that_returns_during_the_refill_of_its_node_is_an_old_copy() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn disks_that_this_kvfront_saw_replaced_do_not_vouch_for_each_other() {
+async fn disks_that_this_kvfront_saw_replaced_do_not_confirm_each_other() {
     let mut cluster = Cluster::start().await;
     cluster.whole().await;
     let mut disks = Vec::new();

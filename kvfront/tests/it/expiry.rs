@@ -40,9 +40,9 @@ async fn expire(client: &Client, prefix: &str, keys: usize) {
 async fn values_and_locks_expire_with_two_kvfronts_and_while_a_node_is_down() {
     let mut cluster = Cluster::with(3, &NO_COLLECTION).await;
     let second = Client::ready(&cluster.addrs(), &NO_COLLECTION).await;
-    let lasting = json!({"value": 1, "ttl_sec": 3_600}).to_string();
+    let long_lived = json!({"value": 1, "ttl_sec": 3_600}).to_string();
     until("a lock and a lasting value are written", async || {
-        second.put_raw("/kv/lasting", lasting.clone()).await.0 == 200
+        second.put_raw("/kv/lasting", long_lived.clone()).await.0 == 200
             && second.post("/lock/acquire/l?ttl_sec=0.1", json!({})).await.0 == 200
     })
     .await;

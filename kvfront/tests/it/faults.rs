@@ -1,4 +1,4 @@
-//! Nodes that are silent, mute, skewed or broken: stand-ins around the real acceptor.
+//! Nodes that are unresponsive, skewed or broken: stand-ins around the real acceptor.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -36,8 +36,8 @@ async fn serves_only_once_it_knows_the_clocks_of_a_quorum() {
     }
     let (status, ready) = client.get("/ready").await;
     assert_eq!(status, 503);
-    for says in ["waiting", "the cluster is being set up"] {
-        assert!(ready.to_string().contains(says), "{ready}");
+    for phrase in ["waiting", "the cluster is being set up"] {
+        assert!(ready.to_string().contains(phrase), "{ready}");
     }
     assert_eq!(client.get("/health").await.0, 200);
     two.set(Behaviour::Well);
@@ -54,9 +54,13 @@ async fn a_silent_node_costs_little_and_two_make_a_503_that_names_them() {
     for (i, node) in nodes.iter().enumerate() {
         node.set(Behaviour::Silent);
         for n in 0..4 {
-            let asked = Instant::now();
+            let sent_at = Instant::now();
             client.put(&format!("k{n}"), json!(i)).await;
-            assert!(asked.elapsed() < Duration::from_millis(900), "{:?}", asked.elapsed());
+            assert!(
+                sent_at.elapsed() < Duration::from_millis(900),
+                "{:?}",
+                sent_at.elapsed()
+            );
             assert_eq!(client.value(&format!("k{n}")).await, Some(json!(i)));
         }
         node.set(Behaviour::Well);
@@ -81,13 +85,13 @@ async fn a_silent_node_costs_little_and_two_make_a_503_that_names_them() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_change_that_only_mute_nodes_took_is_of_unknown_outcome() {
+async fn a_write_whose_replies_are_dropped_has_an_unknown_outcome() {
     let (nodes, addrs) = StandIn::three().await;
     let client = Client::ready(&addrs, &[]).await;
     client.put("k", json!(1)).await;
-    nodes[0].set(Behaviour::Mute);
-    nodes[1].set(Behaviour::Mute);
-    nodes[2].set(Behaviour::Mute);
+    nodes[0].set(Behaviour::DropsReplies);
+    nodes[1].set(Behaviour::DropsReplies);
+    nodes[2].set(Behaviour::DropsReplies);
     let (status, response) = client.put_raw("/kv/k", "{\"value\":2}").await;
     assert_eq!((status, &response["outcome"]), (503, &json!("unknown")), "{response}");
     assert!(response["detail"].as_str().unwrap().contains("not known"), "{response}");
@@ -111,12 +115,12 @@ async fn a_change_that_every_node_rejects_until_the_deadline_is_not_done() {
     nodes.iter().for_each(|node| node.set(Behaviour::Unauthorized));
     let put = async |n: &u32| client.put_raw(&format!("/kv/k{n}"), "{\"value\":1}").await;
     let deadline = Instant::now() + DEADLINE;
-    let mut asked: Vec<u32> = (0..16).collect();
-    while !asked.is_empty() {
-        assert!(Instant::now() < deadline, "not known of {asked:?}");
-        let responses = futures_util::future::join_all(asked.iter().map(put)).await;
+    let mut unresolved: Vec<u32> = (0..16).collect();
+    while !unresolved.is_empty() {
+        assert!(Instant::now() < deadline, "not known of {unresolved:?}");
+        let responses = futures_util::future::join_all(unresolved.iter().map(put)).await;
         let mut again = Vec::new();
-        for (n, (status, response)) in asked.into_iter().zip(responses) {
+        for (n, (status, response)) in unresolved.into_iter().zip(responses) {
             assert_eq!(status, 503, "{response}");
             if response["outcome"] == "unknown" {
                 // A rejection was on its way when the deadline came. On a busy machine some may take longer than the 250 ms that kvfront
@@ -131,12 +135,12 @@ async fn a_change_that_every_node_rejects_until_the_deadline_is_not_done() {
                 "{response}"
             );
         }
-        asked = again;
+        unresolved = again;
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_kvfront_whose_clock_is_rejected_says_so_at_once_and_serves_again() {
+async fn a_kvfront_whose_clock_is_rejected_fails_fast_and_recovers() {
     let (nodes, addrs) = StandIn::three().await;
     let client = Client::ready(&addrs, &[]).await;
     nodes[0].set(Behaviour::Skewed);
@@ -145,10 +149,10 @@ async fn a_kvfront_whose_clock_is_rejected_says_so_at_once_and_serves_again() {
     let put = || client.put_raw("/kv/k", "{\"value\":2}");
     // Of the first ones the third node may have taken some, which is reported at their timeout.
     let response = eventually("it is not tried any more", || async {
-        let asked = Instant::now();
+        let sent_at = Instant::now();
         let (status, response) = put().await;
         assert_eq!(status, 503, "{response}");
-        (asked.elapsed() < Duration::from_secs(1)).then_some(response)
+        (sent_at.elapsed() < Duration::from_secs(1)).then_some(response)
     })
     .await;
     assert_eq!(response.get("outcome"), None, "{response}");
@@ -202,7 +206,7 @@ async fn broken_nodes_give_no_response() {
 }
 
 #[tokio::test]
-async fn what_queues_up_travels_together() {
+async fn queued_messages_are_batched() {
     test_support::idle_clock::start();
     let (nodes, addrs) = StandIn::three().await;
     let client = Client::ready(&addrs, &[]).await;
@@ -222,7 +226,7 @@ async fn what_queues_up_travels_together() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn too_much_at_once_is_turned_away() {
+async fn requests_beyond_the_concurrency_limit_are_rejected() {
     let (nodes, addrs) = StandIn::three().await;
     let client = Client::ready(&addrs, &["--max-concurrent-ops", "1"]).await;
     for node in &nodes {
@@ -240,7 +244,7 @@ async fn too_much_at_once_is_turned_away() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_operation_ends_though_its_client_hangs_up() {
+async fn an_operation_completes_after_its_client_disconnects() {
     let (nodes, addrs) = StandIn::three().await;
     let client = Client::ready(&addrs, &[]).await;
     nodes.iter().for_each(|node| node.set(Behaviour::Held));
@@ -254,10 +258,10 @@ async fn an_operation_ends_though_its_client_hangs_up() {
     );
     stream.write_all(request.as_bytes()).await.unwrap();
     until("it is under way", async || {
-        nodes.iter().any(|node| node.was_asked_about(&Key::data("k")))
+        nodes.iter().any(|node| node.has_request_for(&Key::data("k")))
     })
     .await;
-    // A swap takes two rounds, and the nodes have not responded to the first when kvfront lets go of the connection.
+    // A swap takes two rounds, and the nodes have not responded to the first when kvfront closes the connection.
     stream.shutdown().await.unwrap();
     let mut response = Vec::new();
     let _ = stream.read_to_end(&mut response).await;
@@ -293,10 +297,10 @@ async fn with_rf_1_and_with_five_nodes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_wrong_clock_of_its_own_is_distinguished_from_sick_nodes() {
+async fn local_clock_skew_is_distinguished_from_failing_nodes() {
     let (nodes, addrs) = StandIn::three().await;
     let client = Client::ready(&addrs, &[]).await;
-    let says = async |text: &str| {
+    let until_reported = async |text: &str| {
         until(text, async || {
             client.get("/kv/k").await;
             let (status, ready) = client.get("/ready").await;
@@ -307,11 +311,11 @@ async fn a_wrong_clock_of_its_own_is_distinguished_from_sick_nodes() {
     for node in &nodes {
         node.set(Behaviour::Skewed);
     }
-    says("this machine's clock is 60000 ms ahead of the clocks of 3 of 3 nodes").await;
+    until_reported("this machine's clock is 60000 ms ahead of the clocks of 3 of 3 nodes").await;
     for node in &nodes {
         node.set(Behaviour::Ahead);
     }
-    says("ms behind the clocks of 3 of 3 nodes").await;
+    until_reported("ms behind the clocks of 3 of 3 nodes").await;
     let (_, report) = client.get("/cluster").await;
     assert!(report["nodes"][0]["clock_refusals"].as_u64() > Some(0), "{report}");
     let (_, metrics) = client.get("/metrics").await;

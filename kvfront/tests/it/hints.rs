@@ -16,11 +16,11 @@ async fn hints_are_delivered(cluster: &Cluster) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_home_that_was_away_gets_what_it_missed() {
+async fn a_home_that_was_down_gets_the_writes_it_missed() {
     // The periodic repair must not do the work of the hints.
     let flags = ["--repair-every-sec=86400"];
     let mut cluster = Cluster::with(3, &flags).await;
-    // A second kvfront flushes the same hints at the same time: doing it twice is doing it once.
+    // A second kvfront flushes the same hints at the same time: the handoff is idempotent.
     let other = Client::ready(&cluster.addrs(), &flags).await;
     let keys: Vec<_> = (0..30).map(|i| format!("k:{i}")).collect();
     for key in &keys {
@@ -44,7 +44,7 @@ async fn a_home_that_was_away_gets_what_it_missed() {
 
     cluster.stores[0].start_again().await;
     let back = Instant::now();
-    eventually("exactly the homes hold each key, and alike", || async {
+    eventually("exactly the homes hold each key, with the same state", || async {
         for key in &keys {
             let homes = cluster.list_of(key);
             for (node, copy) in cluster.copies(key).await.into_iter().enumerate() {
@@ -67,34 +67,34 @@ async fn a_home_that_was_away_gets_what_it_missed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_was_deleted_meanwhile_stays_deleted() {
+async fn keys_deleted_during_an_outage_stay_deleted() {
     let mut cluster = Cluster::start().await;
     let keys: Vec<_> = (0..12).map(|i| format!("gone:{i}")).collect();
     for key in &keys {
         cluster.client.put(key, json!(1)).await;
     }
-    for away in 0..3 {
-        cluster.stores[away].stop().await;
-        for key in &keys[away * 4..away * 4 + 4] {
+    for down in 0..3 {
+        cluster.stores[down].stop().await;
+        for key in &keys[down * 4..down * 4 + 4] {
             assert_eq!(cluster.client.delete(&format!("/kv/{key}")).await.0, 200);
         }
-        cluster.stores[away].start_again().await;
+        cluster.stores[down].start_again().await;
         hints_are_delivered(&cluster).await;
-        for key in &keys[..away * 4 + 4] {
+        for key in &keys[..down * 4 + 4] {
             assert_eq!(cluster.client.value(key).await, None, "{key}");
         }
         let (_, page) = cluster.client.get("/kv?prefix=gone").await;
-        assert_eq!(page["items"].as_array().unwrap().len(), keys.len() - away * 4 - 4);
+        assert_eq!(page["items"].as_array().unwrap().len(), keys.len() - down * 4 - 4);
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn changes_go_on_while_any_one_node_is_away() {
+async fn writes_continue_while_any_one_node_is_down() {
     let mut cluster = Cluster::start().await;
     let mut n = 0;
     cluster.client.put("cas", json!(0)).await;
-    for away in 0..3 {
-        cluster.stores[away].stop().await;
+    for down in 0..3 {
+        cluster.stores[down].stop().await;
         for _ in 0..5 {
             let (status, response) = cluster
                 .client
@@ -105,17 +105,17 @@ async fn changes_go_on_while_any_one_node_is_away() {
         }
         let (_, lock) = cluster
             .client
-            .post(&format!("/lock/acquire/away:{away}"), json!(null))
+            .post(&format!("/lock/acquire/away:{down}"), json!(null))
             .await;
         assert_eq!(lock["ok"], true, "{lock}");
-        cluster.stores[away].start_again().await;
+        cluster.stores[down].start_again().await;
         hints_are_delivered(&cluster).await;
     }
     assert_eq!(cluster.client.value("cas").await, Some(json!(n)));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_keys_journey_is_reported_while_a_home_is_away_and_after() {
+async fn explain_shows_the_replicas_during_and_after_the_outage_of_a_home() {
     let mut cluster = Cluster::start().await;
     let key = "drone:7/x";
     cluster.client.put("drone:7", json!("another key")).await;
@@ -136,30 +136,30 @@ async fn a_keys_journey_is_reported_while_a_home_is_away_and_after() {
     let home = cluster.list_of(key)[0];
     cluster.stores[home].stop().await;
     let put = cluster.client.put(key, json!("meanwhile")).await;
-    let (_, away) = cluster.client.get(path).await;
-    assert_eq!(away["key"], key);
-    assert_eq!(away["nodes"][0]["name"], names[0].as_str());
+    let (_, degraded) = cluster.client.get(path).await;
+    assert_eq!(degraded["key"], key);
+    assert_eq!(degraded["nodes"][0]["name"], names[0].as_str());
     assert_eq!(
-        (&away["nodes"][0]["has"], &away["nodes"][0]["version"]),
+        (&degraded["nodes"][0]["has"], &degraded["nodes"][0]["version"]),
         (&json!("unknown"), &json!(null)),
-        "{away}"
+        "{degraded}"
     );
     assert!(
-        away["nodes"][0]["error"].is_string() && away["nodes"][0]["state"] != "up",
-        "{away}"
+        degraded["nodes"][0]["error"].is_string() && degraded["nodes"][0]["state"] != "up",
+        "{degraded}"
     );
     assert_eq!(
-        (&away["version"], &away["copies"]),
+        (&degraded["version"], &degraded["copies"]),
         (&put["version"], &json!(2)),
-        "{away}"
+        "{degraded}"
     );
-    let spare = &away["nodes"][2];
+    let spare = &degraded["nodes"][2];
     assert_eq!(
         (&spare["role"], &spare["has"]),
         (&json!("spare"), &json!("newest")),
-        "{away}"
+        "{degraded}"
     );
-    assert_eq!(spare["hint_for"], names[0].as_str(), "{away}");
+    assert_eq!(spare["hint_for"], names[0].as_str(), "{degraded}");
     until("a node that stays silent is called down", async || {
         cluster.report_of(home).await["state"] == "down"
     })
@@ -184,7 +184,7 @@ async fn a_keys_journey_is_reported_while_a_home_is_away_and_after() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_ring_and_what_was_counted_are_reported() {
+async fn the_ring_and_the_counters_are_reported() {
     let cluster = Cluster::start().await;
     cluster.client.put("cas", json!(1)).await;
     for old in [2, 3] {

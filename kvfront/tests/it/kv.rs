@@ -282,7 +282,7 @@ async fn concurrent_counters_lose_nothing(cluster: Cluster) {
     assert_eq!(cluster.client.value("counter").await, Some(json!(90)));
 }
 
-async fn puts_of_one_key_side_by_side_are_all_done_and_the_last_one_stays(cluster: Cluster) {
+async fn concurrent_puts_of_one_key_all_succeed_and_the_last_one_wins(cluster: Cluster) {
     let writers = (0..16).map(|writer| {
         let client = cluster.client.clone();
         tokio::spawn(async move {
@@ -345,7 +345,7 @@ async fn deletes_and_times_to_live(cluster: Cluster) {
     );
 }
 
-async fn fences_refuse_what_is_late(cluster: Cluster) {
+async fn stale_fences_are_rejected(cluster: Cluster) {
     let client = &cluster.client;
     assert_eq!(client.put_raw("/kv/f", "{\"value\":1,\"fence\":5}").await.1["ok"], true);
     let (status, late) = client.put_raw("/kv/f", "{\"value\":2,\"fence\":4}").await;
@@ -373,8 +373,8 @@ crate::support::on_both_engines!(
     of_racing_cas_exactly_one_wins_each_time,
     of_cas_racing_through_several_kvfronts_exactly_one_wins_each_time,
     concurrent_counters_lose_nothing,
-    puts_of_one_key_side_by_side_are_all_done_and_the_last_one_stays,
+    concurrent_puts_of_one_key_all_succeed_and_the_last_one_wins,
     counters_through_several_kvfronts_lose_nothing,
     deletes_and_times_to_live,
-    fences_refuse_what_is_late
+    stale_fences_are_rejected
 );

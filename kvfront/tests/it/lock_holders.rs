@@ -23,7 +23,7 @@ pub(crate) async fn as_holder(client: &Client, verb: &str, name: &str, grant: &V
 }
 
 /// The body without the remaining time, which must be positive.
-fn timeless(mut body: Value) -> Value {
+fn without_time_left(mut body: Value) -> Value {
     let left = body.as_object_mut().unwrap().remove("expires_in_sec");
     assert!(left.unwrap().as_f64().unwrap() > 0.0, "{body}");
     body
@@ -37,12 +37,12 @@ async fn holders_are_shown(client: &Client) {
     let grant = acquire(client, "s/1?owner=ann&ttl_sec=600").await;
     let (fence, expires_at) = (&grant["fence"], &grant["expires_at"]);
     assert_eq!(
-        timeless(client.get("/lock/s%2F1").await.1),
+        without_time_left(client.get("/lock/s%2F1").await.1),
         json!({"name": "s/1", "held": true, "owner": "ann", "fence": fence, "expires_at": expires_at})
     );
     let rejected = json!({"ok": false, "owner": "ann", "fence": fence, "expires_at": expires_at});
     assert_eq!(
-        timeless(client.post("/lock/acquire/s/1", Value::Null).await.1),
+        without_time_left(client.post("/lock/acquire/s/1", Value::Null).await.1),
         rejected
     );
     let (_, batch) = client
@@ -79,7 +79,7 @@ async fn held_locks_are_listed(client: &Client) {
             .unwrap()
             .iter()
             .cloned()
-            .map(timeless)
+            .map(without_time_left)
             .collect()
     };
     assert_eq!(items(&first), [held("p:a", &grants[1]), held("p:c", &grants[0])]);
@@ -109,7 +109,7 @@ async fn changes_of_locks_are_watched(cluster: &Cluster) {
     seen.push(events.change().await);
     as_holder(client, "release", "w:1", &grant).await;
     seen.push(events.change().await);
-    let brief = acquire(client, "w:1?ttl_sec=0.05").await;
+    let short_lived = acquire(client, "w:1?ttl_sec=0.05").await;
     seen.extend([events.change().await, events.change().await]);
 
     let versions: Vec<_> = seen
@@ -121,7 +121,7 @@ async fn changes_of_locks_are_watched(cluster: &Cluster) {
         json!({"name": "w:1", "held": true, "owner": "ann", "fence": grant["fence"], "expires_at": grant["expires_at"]}),
         json!({"name": "w:1", "held": true, "owner": "ann", "fence": grant["fence"], "expires_at": renewal["expires_at"]}),
         json!({"name": "w:1", "held": false}),
-        json!({"name": "w:1", "held": true, "fence": brief["fence"], "expires_at": brief["expires_at"]}),
+        json!({"name": "w:1", "held": true, "fence": short_lived["fence"], "expires_at": short_lived["expires_at"]}),
         json!({"name": "w:1", "held": false}),
     ];
     for (event, expected) in seen.iter().zip(expected) {

@@ -51,12 +51,15 @@ async fn a_wait_ends_with_the_time_or_the_holders_expiry(client: &Client) {
     let rejected = json!({"ok": false, "owner": "ann", "fence": held["fence"], "expires_at": held["expires_at"]});
     assert_eq!((status, body), (200, rejected));
 
-    let brief = acquire(client, "e?ttl_sec=0.2").await;
+    let short_lived = acquire(client, "e?ttl_sec=0.2").await;
     let sent_at = now().unix_sec();
     let grant = granted(wait(client, "e", None)).await;
     let number = |body: &Value, field: &str| body[field].as_f64().unwrap();
     let started_at = number(&grant, "expires_at") - 600.0;
-    assert!(started_at + 0.002 >= number(&brief, "expires_at"), "{brief} {grant}");
+    assert!(
+        started_at + 0.002 >= number(&short_lived, "expires_at"),
+        "{short_lived} {grant}"
+    );
     assert!(
         sent_at + number(&grant, "waited_sec") <= started_at + 0.002,
         "{sent_at} {grant}"
@@ -187,7 +190,7 @@ async fn waits_and_watches_outlast_an_outage_and_a_change_of_the_ring() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn waiters_hold_no_slot_and_are_sent_away_at_the_stop() {
+async fn waiters_hold_no_slot_and_are_rejected_at_shutdown() {
     const SLOTS: u64 = 2;
     let cluster = Cluster::start().await;
     let backends: Vec<_> = cluster.stores.iter().map(|store| store.url()).collect();

@@ -4,15 +4,15 @@ use serde_json::{Value, json};
 
 use crate::support::{Cluster, eventually};
 
-async fn a_lock_goes_from_hand_to_hand(cluster: Cluster) {
+async fn a_lock_passes_from_one_holder_to_the_next(cluster: Cluster) {
     let client = &cluster.client;
     let post = |path: &'static str| client.post(path, Value::Null);
 
-    let asked = std::time::Instant::now();
+    let sent_at = std::time::Instant::now();
     let (_, first) = post("/lock/acquire/job%2F1?owner=a").await;
     assert_eq!(first["ok"], true);
     assert!(
-        (first["expires_in_sec"].as_f64().unwrap() - 30.0).abs() < 0.5 + asked.elapsed().as_secs_f64(),
+        (first["expires_in_sec"].as_f64().unwrap() - 30.0).abs() < 0.5 + sent_at.elapsed().as_secs_f64(),
         "{first}"
     );
     let (status, rejected) = post("/lock/acquire/job%2F1?owner=b").await;
@@ -51,7 +51,7 @@ async fn a_lock_goes_from_hand_to_hand(cluster: Cluster) {
     assert_eq!(client.value("job/1").await, None, "locks are no keys");
 }
 
-async fn a_lock_ends_by_itself(cluster: Cluster) {
+async fn a_lock_expires(cluster: Cluster) {
     let client = &cluster.client;
     let (_, first) = client.post("/lock/acquire/l?ttl_sec=0.4&owner=a", Value::Null).await;
     assert_eq!(first["ok"], true);
@@ -79,12 +79,12 @@ async fn a_lock_ends_by_itself(cluster: Cluster) {
     assert_eq!(client.post("/lock/acquire/l?ttl_sec=x", Value::Null).await.0, 422);
 }
 
-async fn of_many_that_want_a_lock_one_gets_it(cluster: Cluster) {
-    let wanting = (0..8).map(|_| {
+async fn one_of_many_contenders_gets_the_lock(cluster: Cluster) {
+    let contenders = (0..8).map(|_| {
         let client = cluster.client.clone();
         async move { client.post("/lock/acquire/one?owner=x", Value::Null).await }
     });
-    let responses = futures_util::future::join_all(wanting).await;
+    let responses = futures_util::future::join_all(contenders).await;
     let got = responses
         .iter()
         .filter(|(status, response)| *status == 200 && response["ok"] == true)
@@ -93,7 +93,7 @@ async fn of_many_that_want_a_lock_one_gets_it(cluster: Cluster) {
 }
 
 crate::support::on_both_engines!(
-    a_lock_goes_from_hand_to_hand,
-    a_lock_ends_by_itself,
-    of_many_that_want_a_lock_one_gets_it
+    a_lock_passes_from_one_holder_to_the_next,
+    a_lock_expires,
+    one_of_many_contenders_gets_the_lock
 );

@@ -37,7 +37,7 @@ async fn read_round(watcher: usize, events: &mut Events, round: usize) -> String
     }
 }
 
-async fn a_crowd_gets_its_changes_and_resumes_at_another_kvfront(cluster: Cluster) {
+async fn many_watchers_get_their_changes_and_resume_at_another_kvfront(cluster: Cluster) {
     let client = &cluster.client;
     let write = async |round: usize| {
         for key in 0..PREFIXES {
@@ -119,7 +119,7 @@ async fn clients_resume_from_many_positions_at_once(cluster: Cluster) {
 }
 
 crate::support::on_both_engines!(
-    a_crowd_gets_its_changes_and_resumes_at_another_kvfront,
+    many_watchers_get_their_changes_and_resume_at_another_kvfront,
     a_stalled_client_delays_nobody_and_misses_nothing,
     clients_resume_from_many_positions_at_once,
 );

@@ -9,7 +9,7 @@ use test_support::speed;
 use crate::support::{Client, Cluster, eventually, until};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_first_start_takes_one_missing_node_as_it_comes() {
+async fn a_node_that_missed_the_first_start_is_admitted_later() {
     let begun = Instant::now();
     let mut cluster = Cluster::without_the_last(3, &[]).await;
     speed::check_time("the first start", begun.elapsed(), Duration::from_secs(3));
@@ -24,7 +24,7 @@ async fn a_first_start_takes_one_missing_node_as_it_comes() {
         (&report["standing"], &report["generation"]),
         (&json!("voting"), &json!(1))
     );
-    // It counts: without another one, everything is still there.
+    // It votes: with another node down, all keys are still readable.
     cluster.stores[0].stop().await;
     for n in 0..20 {
         assert_eq!(cluster.client.value(&format!("k{n}")).await, Some(json!(n)));
@@ -32,13 +32,13 @@ async fn a_first_start_takes_one_missing_node_as_it_comes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn one_node_alone_is_not_set_up_and_says_so() {
+async fn one_node_alone_is_not_set_up_and_reports_why() {
     let mut cluster = Cluster::start().await;
     cluster.client.put("k", json!(1)).await;
     for store in &mut cluster.stores {
         store.stop().await;
     }
-    // A new kvfront knows nothing, and the one node that is there cannot say that its disk is not an old copy.
+    // A new kvfront knows nothing, and the only running node cannot prove that its disk is not an old copy.
     cluster.stores[0].start_again().await;
     let client = Client::start(&cluster.addrs(), &[]).await;
     let detail = eventually("it says what it waits for", || async {
@@ -62,7 +62,7 @@ async fn one_node_alone_is_not_set_up_and_says_so() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nodes_remember_each_other_and_how_far_they_got() {
+async fn nodes_record_each_other_s_progress() {
     let cluster = Cluster::start().await;
     for n in 0..10 {
         cluster.client.put(&format!("k{n}"), json!(n)).await;
@@ -92,9 +92,9 @@ async fn another_ring_is_rejected_and_reported() {
         let (status, ready) = other.get("/ready").await;
         let (kv_status, response) = other.get("/kv/k").await;
         assert_eq!((status, kv_status), (503, 503));
-        let told = |text: String| text.contains("the node rejects this kvfront") && text.contains("ring");
+        let names_mismatch = |text: String| text.contains("the node rejects this kvfront") && text.contains("ring");
         let (_, report) = other.get("/cluster").await;
-        told(ready.to_string()) && told(response.to_string()) && told(report.to_string())
+        names_mismatch(ready.to_string()) && names_mismatch(response.to_string()) && names_mismatch(report.to_string())
     })
     .await;
     assert_eq!(cluster.client.value("k").await, Some(json!(1)), "the others go on");

@@ -14,10 +14,10 @@ fn blank(value: &mut Value) {
         Value::Array(items) => items.iter_mut().for_each(blank),
         Value::Object(fields) => {
             for (name, field) in fields {
-                let is_drawn = ["version", "token", "written"].contains(&name.as_str())
+                let is_random = ["version", "token", "written"].contains(&name.as_str())
                     || name.starts_with("expires_")
                     || name == "fence" && field.as_u64() > Some(9);
-                if is_drawn {
+                if is_random {
                     *field = Value::Null;
                 } else {
                     blank(field);
@@ -29,16 +29,16 @@ fn blank(value: &mut Value) {
 }
 
 async fn random_calls(client: &Client) -> Vec<HttpResponse> {
-    let (mut dice, mut responses) = (StdRng::seed_from_u64(1), Vec::new());
+    let (mut rng, mut responses) = (StdRng::seed_from_u64(1), Vec::new());
     let (mut version, mut token) = (Value::Null, String::new());
     for _ in 0..600 {
-        let [name, other] = [(); 2].map(|()| *["a", "a\0", "ab", "b/ü", "\u{10FFFF}", ""].choose(&mut dice).unwrap());
+        let [name, other] = [(); 2].map(|()| *["a", "a\0", "ab", "b/ü", "\u{10FFFF}", ""].choose(&mut rng).unwrap());
         let (key, other) = (kv_api::encode_key(name), kv_api::encode_key(other));
         let (value, fence) = (
-            dice.random_range(0..3),
-            dice.random_bool(0.2).then(|| dice.random_range(1..9)),
+            rng.random_range(0..3),
+            rng.random_bool(0.2).then(|| rng.random_range(1..9)),
         );
-        let mut response = match dice.random_range(0..12) {
+        let mut response = match rng.random_range(0..12) {
             0 | 1 => client.get(&format!("/kv/{key}")).await,
             2 => {
                 client
@@ -60,7 +60,7 @@ async fn random_calls(client: &Client) -> Vec<HttpResponse> {
                     .get(&format!(
                         "/kv?prefix={key}&after={other}&limit={}&reverse={}",
                         value + 1,
-                        dice.random_bool(0.5)
+                        rng.random_bool(0.5)
                     ))
                     .await
             }
@@ -105,7 +105,7 @@ async fn the_same_calls_get_the_same_responses() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs etcd"]
-async fn a_full_quota_is_named_and_writes_go_on_once_it_is_mended() {
+async fn a_full_quota_is_reported_and_writes_resume_once_it_is_fixed() {
     let cluster = Cluster::on_etcd(&["--quota-backend-bytes=4000000"]).await;
     let (client, etcd) = (&cluster.client, cluster.etcd.as_ref().unwrap());
     let mut written = 0;
@@ -209,7 +209,7 @@ async fn watchers_share_one_log_in_also_after_a_restart() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs etcd"]
-async fn a_failure_that_a_retry_would_meet_again_is_no_503() {
+async fn a_permanent_failure_is_not_a_503() {
     let mut etcd = Etcd::new(1).expect("etcd must be installed");
     etcd.start(&["--max-request-bytes=10000"]);
     let client = Client::on(&etcd.backends(), &[]).await;

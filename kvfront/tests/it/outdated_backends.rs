@@ -1,4 +1,4 @@
-//! A URL in `BACKENDS` leads to another node than the ring means.
+//! A URL in `BACKENDS` leads to a different node than the ring's URL.
 
 use register::Standing;
 use serde_json::{Value, json};
@@ -29,7 +29,7 @@ async fn until_kv2(client: &Client, what: &str, holds: impl Fn(&Value) -> bool) 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_empty_node_does_not_get_the_name_of_a_living_one() {
+async fn an_empty_node_does_not_get_the_name_of_a_live_one() {
     let nodes = changed(1).await;
     let stale = kvfront_on([0, 1, 3].map(|node| nodes.url(node))).await;
     until_kv2(&stale, "the ring's URL is used", |kv2| kv2["url"] == nodes.url(2)).await;
@@ -79,7 +79,7 @@ async fn a_wiped_node_at_a_new_url_is_filled() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_empty_node_at_the_ring_s_url_does_not_replace_a_moved_one_that_is_away() {
+async fn an_empty_node_at_the_ring_s_url_does_not_replace_a_moved_one_that_is_down() {
     // No kvfront may use the ring's URL, so the one that made the ring has to end.
     let dir = tempfile::tempdir().unwrap();
     let mut stores = Vec::new();
@@ -110,7 +110,7 @@ async fn an_empty_node_at_the_ring_s_url_does_not_replace_a_moved_one_that_is_aw
     stores[2].stop().await;
     let client = kvfront_on(urls(&stores)).await;
     client.put("k", json!(1)).await;
-    // Each probe fails 50 ms after the last, so by then the ring's URL has been asked.
+    // Each probe fails 50 ms after the last, so by then the ring's URL has been queried.
     until("the node is missed for a while", async || {
         metric(&client, "node_errors_total").await >= 30
     })
@@ -129,7 +129,7 @@ async fn one_node_of_a_cluster_with_the_same_settings_is_not_followed() {
         store.stop().await;
     }
     let client = kvfront_on([own.url(0), own.url(1), other.url(2)]).await;
-    until("it has asked the stranger", async || {
+    until("it has queried the foreign node", async || {
         client.get("/cluster").await.1["nodes"][2]["error"]
             .to_string()
             .contains("waiting for a majority")

@@ -219,7 +219,7 @@ async fn without_a_quorum_nothing_is_deleted_and_the_error_says_so() {
 
 /// On a fast machine the delete may end before the nodes do. What its response says must be true either way.
 #[tokio::test(flavor = "multi_thread")]
-async fn an_interrupted_delete_says_how_far_it_got() {
+async fn an_interrupted_delete_reports_its_progress() {
     const KEYS: usize = 1_000;
     let mut cluster = Cluster::start().await;
     let client = cluster.client.clone();

@@ -40,8 +40,8 @@ impl Program {
             .find_map(|line| line.split_once("listening on http://")?.1.trim().parse().ok())
             .expect("it says where it listens");
         let log = Arc::new(Mutex::new(String::new()));
-        let said = Arc::clone(&log);
-        std::thread::spawn(move || lines.for_each(|line| said.lock().unwrap().push_str(&(line + "\n"))));
+        let shared_log = Arc::clone(&log);
+        std::thread::spawn(move || lines.for_each(|line| shared_log.lock().unwrap().push_str(&(line + "\n"))));
         Self { process, addr, log }
     }
 
@@ -75,8 +75,8 @@ async fn more_connections_are_served_than_files_may_be_open_at_first() {
             .await
             .unwrap();
         let mut start = [0; 12];
-        let answered = timeout(DEADLINE, stream.read_exact(&mut start)).await;
-        answered
+        let responded = timeout(DEADLINE, stream.read_exact(&mut start)).await;
+        responded
             .unwrap_or_else(|_| panic!("{} were answered", open.len()))
             .unwrap();
         assert_eq!(&start, b"HTTP/1.1 200");
@@ -85,7 +85,7 @@ async fn more_connections_are_served_than_files_may_be_open_at_first() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn no_log_tells_a_locks_token() {
+async fn lock_tokens_are_never_logged() {
     let (nodes, addrs) = StandIn::three().await;
     let program = Program::start(&addrs, 1_024, &["--log", "trace"]);
     let client = Client::of(format!("http://{}", program.addr));

@@ -7,7 +7,7 @@ use crate::support::{Cluster, until};
 /// With one copy of each key, an old copy of a disk cannot be filled from anywhere. It counts as it is: dropping what it still holds would
 /// only lose more.
 #[tokio::test(flavor = "multi_thread")]
-async fn an_old_copy_of_what_nobody_else_holds_is_kept() {
+async fn an_old_disk_with_the_only_copies_is_kept() {
     let mut cluster = Cluster::with(3, &["--rf", "1"]).await;
     let keys: Vec<_> = (0..30).map(|n| format!("k{n}")).collect();
     for key in &keys {

@@ -36,7 +36,7 @@ pub(crate) async fn attempt(
     client.send(request).await
 }
 
-async fn a_repetition_gets_the_first_answer_and_changes_nothing(cluster: Cluster) {
+async fn a_retry_gets_the_first_response_and_changes_nothing(cluster: Cluster) {
     let client = &cluster.client;
     // Another kvfront knows nothing of what the first has done.
     let other = cluster.another_kvfront().await;
@@ -59,25 +59,25 @@ async fn a_repetition_gets_the_first_answer_and_changes_nothing(cluster: Cluster
     attempt(client, ("DELETE", "/kv/c"), &Value::Null, &delete, Some(1)).await;
     client.put("c", json!(4)).await;
     let (status, again) = attempt(client, ("DELETE", "/kv/c"), &Value::Null, &delete, Some(2)).await;
-    // The put in between was blind: whether it replaced what the deletion had left cannot be told.
+    // The put in between was blind: whether it replaced what the deletion had left is unknown.
     assert!(status == 200 || again["outcome"] == "unknown", "{again}");
     assert_eq!(client.value("c").await, Some(json!(4)));
 }
 
-async fn a_lock_that_is_asked_for_twice_is_held_once_and_by_who_asked(cluster: Cluster) {
+async fn a_retried_acquisition_takes_the_lock_once(cluster: Cluster) {
     let client = &cluster.client;
-    let asked = name().to_string();
+    let request_id = name().to_string();
     let call = ("POST", "/lock/acquire/l?ttl_sec=30&owner=me");
-    let (_, first) = attempt(client, call, &Value::Null, &asked, Some(1)).await;
+    let (_, first) = attempt(client, call, &Value::Null, &request_id, Some(1)).await;
     assert_eq!(first["ok"], true);
-    let (_, again) = attempt(client, call, &Value::Null, &asked, Some(2)).await;
+    let (_, again) = attempt(client, call, &Value::Null, &request_id, Some(2)).await;
     assert_eq!(
         (&again["token"], &again["fence"]),
         (&first["token"], &first["fence"]),
         "{again}"
     );
-    let (_, somebody) = attempt(client, call, &Value::Null, &name().to_string(), Some(1)).await;
-    assert_eq!(somebody["ok"], false);
+    let (_, contender) = attempt(client, call, &Value::Null, &name().to_string(), Some(1)).await;
+    assert_eq!(contender["ok"], false);
     let release = name().to_string();
     let path = format!("/lock/release/l?token={}", first["token"].as_str().unwrap());
     for number in [1, 2] {
@@ -86,7 +86,7 @@ async fn a_lock_that_is_asked_for_twice_is_held_once_and_by_who_asked(cluster: C
     }
 }
 
-async fn operations_of_a_batch_are_named_one_by_one(cluster: Cluster) {
+async fn each_operation_of_a_batch_has_its_own_request_id(cluster: Cluster) {
     let client = &cluster.client;
     let (one, two, lock) = (name().to_string(), name().to_string(), name().to_string());
     let body = json!({"ops": [
@@ -110,7 +110,7 @@ async fn operations_of_a_batch_are_named_one_by_one(cluster: Cluster) {
     assert_eq!(client.value("b").await, None, "nothing of it was done");
 }
 
-async fn names_that_cannot_be_used_are_refused(cluster: Cluster) {
+async fn invalid_request_ids_are_rejected(cluster: Cluster) {
     let client = &cluster.client;
     let put = |name: String, number: Option<u32>| async move {
         attempt(client, ("PUT", "/kv/n"), &json!({"value": 1}), &name, number).await
@@ -135,9 +135,9 @@ async fn names_that_cannot_be_used_are_refused(cluster: Cluster) {
     assert_eq!(client.value("n").await, None);
 }
 
-async fn what_cannot_be_told_any_more_is_unknown(cluster: Cluster) {
+async fn a_retry_older_than_the_key_s_history_has_an_unknown_outcome(cluster: Cluster) {
     let client = &cluster.client;
-    // First sent an hour ago, as it says; since then the key was written blindly.
+    // Its id says that it was first sent an hour ago; since then the key was written blindly.
     let old = RequestName::new(now_ms() - 3_600_000, rand::random()).to_string();
     client.put("k", json!(1)).await;
     let (status, response) = attempt(client, ("PUT", "/kv/k"), &json!({"value": 2}), &old, Some(2)).await;
@@ -154,9 +154,9 @@ async fn a_change_whose_responses_were_lost_is_resolved_by_its_retry() {
     client.put("k", json!(0)).await;
     let increment = name().to_string();
     let body = json!({"key": "k", "old": 0, "new": 1});
-    // Done by the nodes, or by some, without a response.
+    // Applied by some or all nodes, without a response.
     for node in &nodes {
-        node.set(Behaviour::Mute);
+        node.set(Behaviour::DropsReplies);
     }
     let (status, lost) = attempt(&client, ("POST", "/kv/cas"), &body, &increment, Some(1)).await;
     assert_eq!(status, 503, "{lost}");
@@ -174,9 +174,9 @@ async fn a_change_whose_responses_were_lost_is_resolved_by_its_retry() {
 }
 
 crate::support::on_both_engines!(
-    a_repetition_gets_the_first_answer_and_changes_nothing,
-    a_lock_that_is_asked_for_twice_is_held_once_and_by_who_asked,
-    operations_of_a_batch_are_named_one_by_one,
-    names_that_cannot_be_used_are_refused,
-    what_cannot_be_told_any_more_is_unknown
+    a_retry_gets_the_first_response_and_changes_nothing,
+    a_retried_acquisition_takes_the_lock_once,
+    each_operation_of_a_batch_has_its_own_request_id,
+    invalid_request_ids_are_rejected,
+    a_retry_older_than_the_key_s_history_has_an_unknown_outcome
 );

@@ -18,7 +18,7 @@ async fn until_resting(cluster: &Cluster) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn workers_rest_until_a_node_is_in_trouble() {
+async fn workers_skip_their_polls_until_a_node_fails() {
     let mut cluster = Cluster::start().await;
     until_resting(&cluster).await;
     cluster.client.put("k", json!(1)).await;

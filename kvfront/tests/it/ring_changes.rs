@@ -6,7 +6,7 @@ use kvfront::ring::Ring;
 use register::Key;
 use serde_json::{Value, json};
 
-use self::rig::{CRAWL, FAST, KEYS, Rig, SLOW};
+use self::rig::{FAST, KEYS, Rig, SLOW, VERY_SLOW};
 use crate::prefixes;
 use crate::support::{metric, until};
 
@@ -47,7 +47,7 @@ async fn two_nodes_join_under_writes_and_leave_again() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn prefixes_are_counted_and_deleted_while_keys_are_copied() {
-    let mut rig = Rig::start(3, 2, 4, CRAWL).await;
+    let mut rig = Rig::start(3, 2, 4, VERY_SLOW).await;
     rig.begin(&[1, 2, 3], 2).await;
     rig.copied(1).await;
     for prefix in ["k1", "k2", "k3", "k4"] {
@@ -82,7 +82,7 @@ async fn a_dead_node_is_replaced_and_then_another_is_removed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_member_that_stays_away_does_not_stop_the_change_and_is_filled_afterwards() {
+async fn a_member_that_stays_down_does_not_stop_the_change_and_is_filled_afterwards() {
     let mut rig = Rig::start(3, 2, 5, FAST).await;
     rig.stores[0].stop().await;
     rig.begin(&[0, 1, 2, 3, 4], 2).await;
@@ -125,7 +125,7 @@ async fn one_node_with_large_values_grows_to_three() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn when_the_newcomers_die_the_change_waits_is_abandoned_and_begins_again_with_them() {
-    let mut rig = Rig::start(3, 2, 5, CRAWL).await;
+    let mut rig = Rig::start(3, 2, 5, VERY_SLOW).await;
     rig.begin(&[0, 1, 2, 3, 4], 2).await;
     rig.copied(2).await;
     for store in [3, 4] {
@@ -166,7 +166,7 @@ async fn an_abandoned_removal_leaves_no_copies_behind() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_kvfront_shows_the_progress_and_another_drives_when_the_driver_dies() {
-    let mut rig = Rig::start(3, 2, 4, CRAWL).await;
+    let mut rig = Rig::start(3, 2, 4, VERY_SLOW).await;
     rig.begin(&[0, 1, 2, 3], 2).await;
     rig.copied(1).await;
     rig.start_kvfront(FAST).await;
@@ -210,7 +210,7 @@ async fn after_a_restart_of_everything_no_key_is_copied_again() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn deleted_keys_stay_deleted_and_a_lock_is_held_through_the_change() {
-    let mut rig = Rig::start(3, 2, 6, CRAWL).await;
+    let mut rig = Rig::start(3, 2, 6, VERY_SLOW).await;
     let acquire = async |rig: &Rig| rig.client().post("/lock/acquire/l?ttl_sec=600", json!({})).await.1;
     let held = acquire(&rig).await;
     assert_eq!(held["ok"], true, "{held}");
@@ -244,7 +244,7 @@ async fn deleted_keys_stay_deleted_and_a_lock_is_held_through_the_change() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_newcomer_and_a_member_that_lose_their_disks_while_copying_are_filled() {
     for wiped in [3, 0] {
-        let mut rig = Rig::start(3, 2, 4, CRAWL).await;
+        let mut rig = Rig::start(3, 2, 4, VERY_SLOW).await;
         rig.begin(&[0, 1, 2, 3], 2).await;
         rig.copied(2).await;
         rig.stores[wiped].stop().await;
@@ -258,7 +258,7 @@ async fn a_newcomer_and_a_member_that_lose_their_disks_while_copying_are_filled(
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_joint_ring_whose_newcomers_are_dead_goes_back_to_copying() {
-    let mut rig = Rig::start(3, 2, 5, CRAWL).await;
+    let mut rig = Rig::start(3, 2, 5, VERY_SLOW).await;
     rig.begin(&[0, 1, 2, 3, 4], 2).await;
     rig.copied(1).await;
     rig.stop_kvfront().await;
@@ -284,8 +284,8 @@ async fn a_joint_ring_whose_newcomers_are_dead_goes_back_to_copying() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_look_carries_over_what_copying_has_left() {
-    let mut rig = Rig::start(3, 2, 6, CRAWL).await;
+async fn the_joint_phase_transfers_the_keys_that_copying_has_left() {
+    let mut rig = Rig::start(3, 2, 6, VERY_SLOW).await;
     rig.begin(&[3, 4, 5], 2).await;
     rig.copied(1).await;
     rig.stop_kvfront().await;

@@ -38,7 +38,7 @@ async fn is_over(client: &Client, began: Instant) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn scans_and_exports_are_whole_in_every_phase() {
+async fn scans_and_exports_are_complete_in_every_phase() {
     let nodes = Nodes::start(3, 2, &[]).await;
     let client = &nodes.client;
     nodes.fill("k", KEYS).await;
@@ -100,7 +100,7 @@ async fn count_through_change(client: &Client, first: u64) -> BTreeMap<String, u
     last
 }
 
-/// Reads until each key has its last value, and checks that no value was skipped in silence. Returns the number of gaps.
+/// Reads until each key has its last value, and checks that no value was skipped silently. Returns the number of gaps.
 async fn follow(events: &mut Events, last: &BTreeMap<String, u64>, first: u64) -> usize {
     let mut missing: BTreeSet<&str> = last.keys().map(String::as_str).collect();
     let (mut changes, mut seen) = (Vec::<Event>::new(), BTreeMap::new());

@@ -7,11 +7,11 @@ use crate::ring_support::{MANY_KEYS, Nodes, SLOW, put_ring};
 use crate::support::{Client, Cluster, HttpResponse, Store, any_port, listen, until};
 
 #[track_caller]
-fn assert_rejected((status, body): &HttpResponse, expected: u16, words: &str) {
+fn assert_rejected((status, body): &HttpResponse, expected: u16, phrase: &str) {
     let detail = body["detail"].as_str().unwrap_or_default();
     assert!(
-        *status == expected && detail.contains(words),
-        "{words}: {status} {body}"
+        *status == expected && detail.contains(phrase),
+        "{phrase}: {status} {body}"
     );
 }
 
@@ -19,8 +19,8 @@ fn column(rows: &Value, field: &str) -> Value {
     rows.as_array().unwrap().iter().map(|row| row[field].clone()).collect()
 }
 
-/// A server that is no kvstore, and has something to hide.
-async fn stranger(status: StatusCode) -> String {
+/// A server that is not a kvstore, and whose responses must not be quoted.
+async fn foreign_server(status: StatusCode) -> String {
     let listener = listen(any_port()).await;
     let url = format!("http://{}", listener.local_addr().unwrap());
     let router = axum::Router::new().fallback(move || async move { (status, r#"{"detail":"private"}"#) });
@@ -39,7 +39,7 @@ async fn a_request_that_cannot_work_is_rejected_with_its_reason_and_changes_noth
     let alias = |node: usize| nodes.url(node).replace("127.0.0.1", "localhost");
     let twice = json!({"nodes": ["kv0", "kv1", format!("a={}", nodes.url(3)), format!("b={}", alias(3))]});
     let moved = json!({"nodes": ["kv0", "kv1", format!("kv2={}", nodes.url(3))]});
-    for (body, status, words) in [
+    for (body, status, phrase) in [
         (json!({"node": ["kv0"], "rf": 1}), 422, "unknown field `node`"),
         (
             json!({"nodes": ["kv0", "kv1", "kv9"]}),
@@ -55,12 +55,16 @@ async fn a_request_that_cannot_work_is_rejected_with_its_reason_and_changes_noth
         (with(&alias(0)), 409, "kv0 and new are the same node"),
         (twice, 409, "a and b are the same node"),
         (moved, 409, "is not the node that has this name"),
-        (with(&stranger(StatusCode::NOT_FOUND).await), 409, "not of a kvfront"),
-        (with(&stranger(StatusCode::OK).await), 409, "not from a kvstore"),
-        (with(&stranger(StatusCode::CONFLICT).await), 409, "answered 409"),
+        (
+            with(&foreign_server(StatusCode::NOT_FOUND).await),
+            409,
+            "not of a kvfront",
+        ),
+        (with(&foreign_server(StatusCode::OK).await), 409, "not from a kvstore"),
+        (with(&foreign_server(StatusCode::CONFLICT).await), 409, "answered 409"),
     ] {
         let response = put_ring(&nodes.client, &body).await;
-        assert_rejected(&response, status, words);
+        assert_rejected(&response, status, phrase);
         assert!(!response.1.to_string().contains("private"), "{response:?}");
     }
     let dry_run = nodes.client.put_raw("/ring?dry_run=1", r#"{"rf":3}"#).await;

@@ -24,7 +24,7 @@ use crate::program::Program;
 use crate::stand_in::StandIn;
 use crate::support::{Client, Cluster, any_port, eventually, listen, now, until};
 
-/// A coordinator without upkeep: it learns of a document only when a node rejects one of its messages.
+/// A coordinator without background workers: it learns of a document only when a node rejects one of its messages.
 fn start_coordinators(nodes: &[SocketAddr]) -> Arc<CoordinatorHandle> {
     let backends = nodes
         .iter()
@@ -85,7 +85,7 @@ async fn count_until(client: &Client, key: &str, is_done: &AtomicBool) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn no_call_fails_while_nodes_come_and_go() {
+async fn no_request_fails_while_nodes_join_and_leave() {
     let mut cluster = whole_cluster().await;
     let other = cluster.another_kvfront().await;
     cluster.start_spare().await;
@@ -113,7 +113,7 @@ async fn no_call_fails_while_nodes_come_and_go() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_operation_that_is_rejected_goes_on_under_the_newer_document() {
+async fn a_rejected_operation_continues_under_the_newer_document() {
     let mut cluster = whole_cluster().await;
     let coordinator = start_coordinators(&cluster.addrs()).current();
     drop(coordinator.admit(1).await.unwrap());
@@ -153,17 +153,17 @@ async fn a_document_that_was_chosen_but_never_announced_is_finished() {
         reserve: None,
         hint_for: None,
     };
-    // The kvfront may find it at any moment, so it gets to one node only. Any read that hears this node makes it chosen.
+    // The kvfront may find it at any moment, so it gets to one node only. Any read that reaches this node makes it chosen.
     let reply = cluster.stores[0]
         .request(first.epoch, first.successor_key(), accept)
         .await;
     assert_eq!(reply, Reply::Accepted { reserved: false });
     cluster.stores[1].stop().await;
-    let told = eventually("the newcomer is told", || async {
+    let adopted = eventually("the newcomer has the document", || async {
         cluster.stores[newcomer].ring_reply().await.document
     })
     .await;
-    assert_eq!(told.cluster, second.cluster);
+    assert_eq!(adopted.cluster, second.cluster);
     assert_eq!(cluster.client.value("k").await, Some(json!(1)));
 }
 
@@ -180,7 +180,7 @@ async fn a_dead_newcomer_costs_nothing_and_a_node_that_was_down_is_updated() {
     cluster.stores[newcomer].stop().await;
     cluster.stores[0].stop().await;
     assert_eq!(coordinators.propose(&second).await.unwrap(), second);
-    // The nodes are behind: this tells them.
+    // The nodes are behind: this sends them the document.
     let read = coordinators.current().run(KeyCommand::get(Key::data("k"))).await;
     assert!(matches!(read, Outcome::Answered { .. }), "{read:?}");
     let late = Client::ready(&cluster.addrs()[..3], &[]).await;
@@ -217,16 +217,16 @@ async fn nodes_of_an_older_release_serve_and_get_no_key_of_the_ring() {
     };
     let error = coordinators.propose(&second).await.unwrap_err().to_string();
     assert!(error.contains("supports ring documents"), "{error}");
-    assert!(!nodes.iter().any(|node| node.was_asked_about(&first.successor_key())));
+    assert!(!nodes.iter().any(|node| node.has_request_for(&first.successor_key())));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_kvfront_that_slept_through_a_change_never_responds_with_an_old_value() {
+async fn a_kvfront_that_missed_a_change_never_responds_with_an_old_value() {
     let mut cluster = whole_cluster().await;
     let program = Program::start(&cluster.addrs(), 1_024, &[]);
-    let sleeper = Client::of(format!("http://{}", program.addr));
-    sleeper.until_ready().await;
-    sleeper.put("k", json!(2)).await;
+    let paused_client = Client::of(format!("http://{}", program.addr));
+    paused_client.until_ready().await;
+    paused_client.put("k", json!(2)).await;
     program.signal("STOP");
     cluster.start_spare().await;
     cluster.start_spare().await;
@@ -239,7 +239,7 @@ async fn a_kvfront_that_slept_through_a_change_never_responds_with_an_old_value(
         store.start_again().await;
     }
     program.signal("CONT");
-    assert_eq!(sleeper.value("k").await, Some(json!(3)));
+    assert_eq!(paused_client.value("k").await, Some(json!(3)));
     let mut urls: Vec<_> = cluster.stores[2..].iter().map(|store| store.url()).collect();
     urls.sort();
     let advice = format!("set BACKENDS={} RF=2", urls.join(","));
@@ -274,7 +274,7 @@ async fn any_settings_that_name_a_member_find_the_stored_ring() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn too_few_backends_without_a_stored_ring_end_the_start() {
+async fn too_few_backends_without_a_stored_ring_fail_the_startup() {
     let cluster = whole_cluster().await;
     let args = ["kvfront", "--backends", &cluster.stores[0].url()];
     let config = service::settings::try_parse_from(args).unwrap();
@@ -321,7 +321,7 @@ async fn a_node_of_another_cluster_is_named_and_not_followed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_url_in_backends_that_leads_nowhere_gives_way_to_the_ring_s() {
+async fn an_unreachable_url_in_backends_falls_back_to_the_ring_s() {
     let mut cluster = Cluster::with(1, &["--rf", "1"]).await;
     for _ in 0..4 {
         cluster.start_spare().await;

@@ -62,7 +62,7 @@ async fn scans_are_complete_ordered_and_current(mut cluster: Cluster) {
         assert_eq!(client.get(&format!("/kv?{bad}")).await.0, 422, "{bad}");
     }
 
-    // With one node away all is still there; what is written then is, too.
+    // With one node down, a scan is still complete, including new writes.
     cluster.stop_node(0).await;
     cluster.client.put("s:999", json!(999)).await;
     let all: Vec<_> = left().chain([999]).collect();
@@ -70,7 +70,7 @@ async fn scans_are_complete_ordered_and_current(mut cluster: Cluster) {
         scan_all(&client, "prefix=s%3A&limit=7").await,
         expected(all.iter().copied())
     );
-    // With two nodes away, the scan fails.
+    // With two nodes down, the scan fails.
     cluster.stop_node(1).await;
     let (status, response) = client.get("/kv?prefix=s%3A").await;
     assert_eq!(
@@ -127,7 +127,7 @@ async fn a_page_ends_early_when_deleted_keys_must_be_read_one_by_one() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_a_scan_shows_is_not_unread_by_a_later_get() {
+async fn a_get_is_never_older_than_an_earlier_scan() {
     const KEYS: usize = 4;
     let mut cluster = Cluster::start().await;
     let writing = Arc::new(AtomicBool::new(true));
@@ -182,7 +182,7 @@ async fn what_a_scan_shows_is_not_unread_by_a_later_get() {
     }
 }
 
-async fn a_batch_answers_each_operation_on_its_own(cluster: Cluster) {
+async fn a_batch_has_a_response_for_each_operation(cluster: Cluster) {
     let (status, response) = cluster
         .client
         .post(
@@ -229,7 +229,7 @@ async fn a_batch_answers_each_operation_on_its_own(cluster: Cluster) {
     assert!(response["detail"].as_str().unwrap().contains("jump"), "{response}");
 }
 
-async fn an_ordered_batch_stops_at_the_first_refusal(cluster: Cluster) {
+async fn an_ordered_batch_stops_at_the_first_rejection(cluster: Cluster) {
     let ops = json!([
         { "op": "put", "key": "x", "value": 1 },
         { "op": "cas", "key": "y", "old": 5, "new": 6 },
@@ -257,6 +257,6 @@ async fn an_ordered_batch_stops_at_the_first_refusal(cluster: Cluster) {
 
 crate::support::on_both_engines!(
     scans_are_complete_ordered_and_current,
-    a_batch_answers_each_operation_on_its_own,
-    an_ordered_batch_stops_at_the_first_refusal
+    a_batch_has_a_response_for_each_operation,
+    an_ordered_batch_stops_at_the_first_rejection
 );

@@ -33,8 +33,8 @@ pub(crate) enum Behaviour {
     Silent,
     /// Takes requests, and continues with them as soon as its behaviour changes.
     Held,
-    /// Does what it is asked, and never responds.
-    Mute,
+    /// Applies requests, and never responds.
+    DropsReplies,
     /// Rejects every envelope as skewed.
     Skewed,
     /// Rejects every envelope, as it has another secret.
@@ -57,7 +57,7 @@ struct Inner {
     status: NodeStatus,
     behaviour: Behaviour,
     envelopes: Vec<usize>,
-    asked_about: BTreeSet<Key>,
+    requested_keys: BTreeSet<Key>,
 }
 
 impl StandIn {
@@ -70,7 +70,7 @@ impl StandIn {
             },
             behaviour: Behaviour::Well,
             envelopes: Vec::new(),
-            asked_about: BTreeSet::new(),
+            requested_keys: BTreeSet::new(),
         };
         let listener = listen(any_port()).await;
         let node = Self {
@@ -103,8 +103,8 @@ impl StandIn {
     }
 
     /// Whether a request about this key has arrived.
-    pub(crate) fn was_asked_about(&self, key: &Key) -> bool {
-        self.inner.lock().unwrap().asked_about.contains(key)
+    pub(crate) fn has_request_for(&self, key: &Key) -> bool {
+        self.inner.lock().unwrap().requested_keys.contains(key)
     }
 
     fn behaviour(&self) -> Behaviour {
@@ -138,7 +138,7 @@ async fn injected_response(node: &StandIn) -> Option<Response> {
         }
         Behaviour::Unauthorized => Some(StatusCode::UNAUTHORIZED.into_response()),
         Behaviour::Broken => Some((StatusCode::INTERNAL_SERVER_ERROR, "no JSON").into_response()),
-        Behaviour::Well | Behaviour::Held | Behaviour::Mute | Behaviour::Ahead => None,
+        Behaviour::Well | Behaviour::Held | Behaviour::DropsReplies | Behaviour::Ahead => None,
     }
 }
 
@@ -163,7 +163,7 @@ async fn node_itself(State(node): State<StandIn>, body: Bytes) -> Response {
             status: inner.status.clone(),
         }
     };
-    if node.behaviour() == Behaviour::Mute {
+    if node.behaviour() == Behaviour::DropsReplies {
         std::future::pending::<()>().await;
     }
     postcard::to_stdvec(&reply).unwrap().into_response()
@@ -172,7 +172,7 @@ async fn node_itself(State(node): State<StandIn>, body: Bytes) -> Response {
 async fn exchange(State(node): State<StandIn>, body: Bytes) -> Response {
     let envelope: Envelope = postcard::from_bytes(&body).unwrap();
     let keys = envelope.requests.iter().map(|(key, _)| key.clone());
-    node.inner.lock().unwrap().asked_about.extend(keys);
+    node.inner.lock().unwrap().requested_keys.extend(keys);
     if let Some(rejection) = injected_response(&node).await {
         return rejection;
     }
@@ -217,7 +217,7 @@ async fn exchange(State(node): State<StandIn>, body: Bytes) -> Response {
             replies,
         }
     };
-    if node.behaviour() == Behaviour::Mute {
+    if node.behaviour() == Behaviour::DropsReplies {
         std::future::pending::<()>().await;
     }
     postcard::to_stdvec(&reply).unwrap().into_response()
@@ -228,7 +228,7 @@ async fn page(State(node): State<StandIn>, body: Bytes) -> Response {
     if let Some(rejection) = injected_response(&node).await {
         return rejection;
     }
-    if node.behaviour() == Behaviour::Mute {
+    if node.behaviour() == Behaviour::DropsReplies {
         std::future::pending::<()>().await;
     }
     let clock = node.clock();
@@ -289,7 +289,7 @@ async fn scan(State(node): State<StandIn>, body: Bytes) -> Response {
     if let Some(rejection) = injected_response(&node).await {
         return rejection;
     }
-    if node.behaviour() == Behaviour::Mute {
+    if node.behaviour() == Behaviour::DropsReplies {
         std::future::pending::<()>().await;
     }
     let (clock, range) = (node.clock(), &request.range);

@@ -39,28 +39,32 @@ async fn a_cluster_that_does_not_get_ready_is_reported_at_the_deadline() {
     let (nodes, addrs) = StandIn::three().await;
     nodes.iter().for_each(|node| node.set(Behaviour::Skewed));
     let client = Client::start(&addrs, &["--max-concurrent-ops", "4"]).await;
-    let asked = Instant::now();
+    let sent_at = Instant::now();
     let calls = (0..5).map(|n| {
         let client = client.clone();
         async move { client.get(&format!("/kv/k{n}")).await }
     });
     let responses = futures_util::future::join_all(calls).await;
     assert!(
-        asked.elapsed() > Duration::from_secs(1),
+        sent_at.elapsed() > Duration::from_secs(1),
         "{:?}: they waited",
-        asked.elapsed()
+        sent_at.elapsed()
     );
-    let said = |text: &str| {
-        let says =
+    let count_errors = |text: &str| {
+        let has_text =
             |(status, response): &&(u16, Value)| *status == 503 && response["detail"].as_str().unwrap().contains(text);
-        responses.iter().filter(says).count()
+        responses.iter().filter(has_text).count()
     };
     assert_eq!(
-        said("starting: waiting for the clocks of a quorum of nodes"),
+        count_errors("starting: waiting for the clocks of a quorum of nodes"),
         4,
         "{responses:?}"
     );
-    assert_eq!(said("MAX_CONCURRENT_OPS"), 1, "waiting takes room: {responses:?}");
+    assert_eq!(
+        count_errors("MAX_CONCURRENT_OPS"),
+        1,
+        "waiting takes room: {responses:?}"
+    );
     nodes.iter().for_each(|node| node.set(Behaviour::Well));
     until("served", async || client.get("/kv/k").await.0 == 404).await;
 }

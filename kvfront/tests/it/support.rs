@@ -124,7 +124,7 @@ impl Store {
         &self.file
     }
 
-    /// Its database and what lies beside it, by name.
+    /// Its database and the other files in its folder, by name.
     pub(crate) fn disk(&self) -> Vec<(PathBuf, Vec<u8>)> {
         let (folder, name) = (self.file().parent().unwrap(), self.file().file_name().unwrap());
         let files = std::fs::read_dir(folder).unwrap().map(|file| file.unwrap().path());
@@ -164,7 +164,7 @@ impl Store {
         before
     }
 
-    /// Runs statements on its database behind its back.
+    /// Runs statements directly on its database.
     pub(crate) fn edit(&self, sql: &str) {
         let database = rusqlite::Connection::open(self.file()).unwrap();
         database.execute_batch(sql).unwrap();
@@ -201,7 +201,7 @@ impl Store {
         page.records.into_iter().filter_map(copy).collect()
     }
 
-    /// Gives it copies behind everybody's back.
+    /// Installs copies directly, bypassing kvfront.
     pub(crate) async fn give(&self, copies: Vec<(Key, Request)>) {
         let storage = self.open();
         for (key, copy) in copies {
@@ -211,7 +211,7 @@ impl Store {
         storage.close().await;
     }
 
-    async fn ask<Q: Serialize, R: DeserializeOwned>(&self, path: &str, message: &Q) -> R {
+    async fn call_internal<Q: Serialize, R: DeserializeOwned>(&self, path: &str, message: &Q) -> R {
         let url = format!("http://{}/internal/{path}", self.addr);
         let body = postcard::to_stdvec(message).unwrap();
         let response = reqwest::Client::new().post(url).body(body).send().await.unwrap();
@@ -228,7 +228,9 @@ impl Store {
             epoch,
             request: NodeRequest::Status,
         };
-        self.ask::<_, NodeEnvelopeReply>("node", &envelope).await.status
+        self.call_internal::<_, NodeEnvelopeReply>("node", &envelope)
+            .await
+            .status
     }
 
     /// Its response to a request about its ring document, which it gives under any ring.
@@ -236,7 +238,7 @@ impl Store {
         self.adopt(None).await
     }
 
-    /// Tells it a document, as a coordinator would.
+    /// Sends it a document, as a coordinator would.
     pub(crate) async fn adopt(&self, adoption: Option<Adoption>) -> RingReply {
         let request = RingRequest {
             clock: now(),
@@ -244,7 +246,7 @@ impl Store {
             epoch: Epoch::default(),
             adoption,
         };
-        self.ask("ring", &request).await
+        self.call_internal("ring", &request).await
     }
 
     pub(crate) fn url(&self) -> String {
@@ -267,7 +269,7 @@ impl Store {
                 list,
                 limit: 1_000,
             };
-            let page: PageReply = self.ask("page", &request).await;
+            let page: PageReply = self.call_internal("page", &request).await;
             records.extend(page.records);
             if page.end {
                 return records;
@@ -283,7 +285,7 @@ impl Store {
             epoch,
             requests: vec![(key, request)],
         };
-        let mut response: EnvelopeReply = self.ask("exchange", &envelope).await;
+        let mut response: EnvelopeReply = self.call_internal("exchange", &envelope).await;
         response.replies.remove(0)
     }
 
@@ -314,7 +316,7 @@ pub(crate) struct Client {
 pub(crate) type HttpResponse = (u16, Value);
 
 impl Client {
-    /// Of a kvfront that listens there.
+    /// A client of the kvfront at this URL.
     pub(crate) fn of(base: String) -> Self {
         Self {
             base,
@@ -392,11 +394,11 @@ impl Client {
 
     /// Writes a value; must succeed at the first attempt, and in the benchmark within `limit`.
     pub(crate) async fn put_once(&self, key: &str, value: Value, limit: Duration) {
-        let asked = std::time::Instant::now();
+        let sent_at = std::time::Instant::now();
         let path = format!("/kv/{}", kv_api::encode_key(key));
         let (status, body) = self.put_raw(&path, json!({ "value": value }).to_string()).await;
         assert_eq!((status, &body["ok"]), (200, &json!(true)), "{body}");
-        speed::check_time("a write", asked.elapsed(), limit);
+        speed::check_time("a write", sent_at.elapsed(), limit);
     }
 
     /// Reads a value; `None` when it is not there.
@@ -493,7 +495,7 @@ impl Cluster {
         }
     }
 
-    /// A new cluster, whose kvfront has responded `/health` and nothing else yet.
+    /// A new cluster, whose kvfront has responded to `/health` and nothing else yet.
     pub(crate) async fn just_started() -> Self {
         let (stores, dir) = Self::stores(3).await;
         let client = Client::start(&stores.iter().map(|s| s.addr).collect::<Vec<_>>(), &[]).await;
@@ -506,7 +508,7 @@ impl Cluster {
         }
     }
 
-    /// A cluster of which one node was never there: it can be started later.
+    /// A cluster of which one node has never run: it can be started later.
     pub(crate) async fn without_the_last(nodes: usize, flags: &[&str]) -> Self {
         let (mut stores, dir) = Self::stores(nodes).await;
         let last = stores.last_mut().unwrap();
@@ -530,13 +532,13 @@ impl Cluster {
         (stores, dir)
     }
 
-    /// Starts an empty kvstore that is in no ring. Returns its place in `stores`.
+    /// Starts an empty kvstore that is in no ring. Returns its index in `stores`.
     pub(crate) async fn start_spare(&mut self) -> usize {
-        let place = self.stores.len();
+        let index = self.stores.len();
         let dir = self.dir.as_ref().expect("a cluster of kvstores");
         self.stores
-            .push(Store::start(dir.path(), &format!("node{place}")).await);
-        place
+            .push(Store::start(dir.path(), &format!("node{index}")).await);
+        index
     }
 
     /// The newest document that a running node has. `None` while that is document 1.
@@ -548,14 +550,14 @@ impl Cluster {
         documents.into_iter().max_by_key(|document| document.number)
     }
 
-    /// Asks for a ring of the stores at these places, with `rf` copies.
+    /// Requests a ring of the stores at these indexes, with `rf` copies.
     pub(crate) async fn propose(&self, stores: &[usize], rf: usize) -> HttpResponse {
-        let nodes: Vec<_> = stores.iter().map(|&place| self.stores[place].url()).collect();
+        let nodes: Vec<_> = stores.iter().map(|&index| self.stores[index].url()).collect();
         let body = json!({ "nodes": nodes, "rf": rf });
         self.client.put_raw("/ring", body.to_string()).await
     }
 
-    /// Changes the ring as [`Self::propose`] asks, and waits until the change is complete. Returns the settled document.
+    /// Changes the ring with [`Self::propose`], and waits until the change is complete. Returns the settled document.
     pub(crate) async fn change_to(&self, stores: &[usize], rf: usize) -> Document {
         let before = self.document().await.map_or(1, |document| document.number);
         let (status, body) = self.propose(stores, rf).await;
@@ -572,8 +574,8 @@ impl Cluster {
         eventually("all nodes vote and no hint is left", || async {
             let (_, report) = self.client.get("/cluster").await;
             let nodes = report["nodes"].as_array()?;
-            let fine = |node: &Value| node["up"] == true && node["standing"] == "voting";
-            (report["hints_waiting"] == 0 && nodes.iter().all(fine)).then_some(())
+            let is_healthy = |node: &Value| node["up"] == true && node["standing"] == "voting";
+            (report["hints_waiting"] == 0 && nodes.iter().all(is_healthy)).then_some(())
         })
         .await;
     }
@@ -586,7 +588,7 @@ impl Cluster {
         nodes.iter().find(|node| node["url"] == *url).unwrap().clone()
     }
 
-    /// Every record that any running node holds, with the node's place.
+    /// Every record that any running node holds, with the node's index.
     pub(crate) async fn records(&self) -> Vec<(usize, PageRecord)> {
         let mut all = Vec::new();
         for (node, store) in self.stores.iter().enumerate() {
@@ -608,7 +610,7 @@ impl Cluster {
         self.stores.iter().map(|store| store.addr).collect()
     }
 
-    /// Places in `stores`, homes of the key first.
+    /// Indexes into `stores`, homes of the key first.
     pub(crate) fn list_of(&self, key: &str) -> Vec<usize> {
         let ring = self.ring();
         let names = &ring.preference(&Key::data(key)).names;

@@ -13,7 +13,7 @@ async fn nothing_is_left(cluster: &Cluster) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn tombstones_ended_values_and_released_locks_leave_all_nodes() {
+async fn tombstones_expired_values_and_released_locks_leave_all_nodes() {
     let cluster = Cluster::with(3, &QUICKLY).await;
     for n in 0..40 {
         cluster.client.put(&format!("k{n}"), json!(n)).await;
@@ -37,7 +37,7 @@ async fn tombstones_ended_values_and_released_locks_leave_all_nodes() {
         let line = format!("kvfront_collected_total{{kind=\"{kind}\"}}");
         assert!(metrics.as_str().unwrap().contains(&line), "{metrics}");
     }
-    // A key that was collected may be made anew, and a lock's fence still grows.
+    // A key that was collected can be created again, and a lock's fence still grows.
     cluster.client.put("k0", json!("anew")).await;
     assert_eq!(cluster.client.value("k0").await, Some(json!("anew")));
     let (_, again) = cluster.client.post("/lock/acquire/l", json!({})).await;
@@ -45,7 +45,7 @@ async fn tombstones_ended_values_and_released_locks_leave_all_nodes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_slept_through_a_thousand_deletes_brings_none_back() {
+async fn a_node_that_missed_a_thousand_deletes_resurrects_no_key() {
     const KEYS: usize = 1_000;
     let mut cluster = Cluster::with(3, &QUICKLY).await;
     let batch = async |cluster: &Cluster, op: &dyn Fn(usize) -> serde_json::Value| {
@@ -84,7 +84,7 @@ async fn a_node_that_slept_through_a_thousand_deletes_brings_none_back() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_promise_that_nothing_followed_is_dropped() {
+async fn a_promise_without_an_accept_is_dropped() {
     let cluster = Cluster::with(3, &QUICKLY).await;
     let ballot = Ballot {
         time: now(),
@@ -93,7 +93,7 @@ async fn a_promise_that_nothing_followed_is_dropped() {
     let (key, epoch) = (Key::data("promised"), cluster.ring().epoch());
     for store in &cluster.stores {
         let reply = store.request(epoch, key.clone(), Request::Prepare { ballot }).await;
-        // Promised is stored; on a busy machine one may be gone again before the next has responded.
+        // Promises are stored, but on a busy machine one may be collected before the next has responded.
         assert!(matches!(reply, Reply::Promised(_)), "{reply:?}");
     }
     nothing_is_left(&cluster).await;

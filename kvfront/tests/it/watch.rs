@@ -10,7 +10,7 @@ use crate::support::{Client, Cluster, DEADLINE, eventually, metric, until};
 /// `MAX_WATCHERS` in the test of that limit.
 const WATCHERS_MAX: u64 = 5;
 
-/// An event as it came.
+/// A received event.
 #[derive(Debug, Clone)]
 pub(crate) struct Event {
     pub(crate) id: String,
@@ -75,7 +75,7 @@ impl Events {
         }
     }
 
-    /// The next change; signs of life are passed over, gaps are not.
+    /// The next change; heartbeats are skipped, gaps are not.
     pub(crate) async fn change(&mut self) -> Event {
         loop {
             let event = self.next().await;
@@ -218,21 +218,21 @@ async fn a_watcher_resumes_at_another_kvfront_after_a_node_was_restarted(mut clu
     eventually("the nodes vote again", put).await;
     for (from, first) in [(&last, 10), (&start.id, 0)] {
         let mut events = Events::open(&client, &format!("prefix=k&after={from}")).await;
-        let mut told: BTreeMap<String, Value> = BTreeMap::new();
+        let mut received: BTreeMap<String, Value> = BTreeMap::new();
         let value = |n: i32| if n == 3 { Value::Null } else { json!(n) };
-        let is_told = |told: &BTreeMap<String, Value>, n| told.get(&format!("k{n}")) == Some(&value(n));
+        let is_received = |received: &BTreeMap<String, Value>, n| received.get(&format!("k{n}")) == Some(&value(n));
         // Changes of different keys may arrive in any order.
         let all = async {
-            while !(first..16).chain([3]).all(|n| is_told(&told, n)) {
+            while !(first..16).chain([3]).all(|n| is_received(&received, n)) {
                 let event = events.change().await;
-                told.insert(
+                received.insert(
                     event.data["key"].as_str().unwrap().to_owned(),
                     event.data["value"].clone(),
                 );
             }
         };
         let in_time = timeout(DEADLINE, all).await;
-        assert!(in_time.is_ok(), "{told:?}");
+        assert!(in_time.is_ok(), "{received:?}");
     }
 }
 
@@ -264,7 +264,7 @@ async fn when_all_nodes_have_forgotten_the_newest_is_reported_or_a_gap() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_reader_that_is_slower_than_the_nodes_remember_gets_a_gap() {
+async fn a_reader_behind_the_retention_of_the_nodes_gets_a_gap() {
     let cluster = Cluster::start().await;
     let client = &cluster.client;
     let (mut events, mut last) = Events::from_now(client, "").await;
@@ -334,7 +334,7 @@ async fn a_reader_that_is_slower_than_the_nodes_remember_gets_a_gap() {
     .await;
 }
 
-async fn watchers_and_what_they_are_told_are_counted(cluster: Cluster) {
+async fn watchers_and_their_events_are_counted(cluster: Cluster) {
     let client = &cluster
         .another_kvfront_with(&["--max-watchers", &WATCHERS_MAX.to_string()])
         .await;
@@ -362,7 +362,7 @@ async fn watchers_and_what_they_are_told_are_counted(cluster: Cluster) {
     assert_eq!(metric(client, "watchers ").await, WATCHERS_MAX);
 }
 
-async fn what_is_no_position_is_refused(cluster: Cluster) {
+async fn an_invalid_position_is_rejected(cluster: Cluster) {
     let (status, response) = cluster.client.get("/watch?after=yesterday").await;
     assert_eq!((status, &response["field"]), (422, &json!("after")), "{response}");
     let path = format!("/watch?prefix={}", "p".repeat(kv_api::MAX_KEY_BYTES + 1));
@@ -378,7 +378,7 @@ async fn what_is_no_position_is_refused(cluster: Cluster) {
     );
 }
 
-async fn a_scan_meanwhile_shows_every_key_that_stays_exactly_once(mut cluster: Cluster) {
+async fn a_concurrent_scan_returns_every_remaining_key_exactly_once(mut cluster: Cluster) {
     let stay: Vec<String> = (0..60).map(|n| format!("s:{n:02}")).collect();
     for key in &stay {
         cluster.client.put(key, json!(0)).await;
@@ -433,7 +433,7 @@ async fn a_scan_meanwhile_shows_every_key_that_stays_exactly_once(mut cluster: C
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs etcd"]
-async fn on_etcd_an_expiry_needs_no_reader_and_a_lost_past_is_a_gap() {
+async fn on_etcd_an_expiry_needs_no_reader_and_lost_history_is_a_gap() {
     let cluster = Cluster::on_etcd(&[]).await;
     let client = Client::on(
         &cluster.etcd.as_ref().unwrap().backends(),
@@ -465,7 +465,7 @@ crate::support::on_both_engines!(
     changes_of_the_prefix_come_in_order_and_locks_do_not,
     no_change_is_missed_while_nodes_stop_and_come_back,
     a_watcher_resumes_at_another_kvfront_after_a_node_was_restarted,
-    watchers_and_what_they_are_told_are_counted,
-    what_is_no_position_is_refused,
-    a_scan_meanwhile_shows_every_key_that_stays_exactly_once
+    watchers_and_their_events_are_counted,
+    an_invalid_position_is_rejected,
+    a_concurrent_scan_returns_every_remaining_key_exactly_once
 );

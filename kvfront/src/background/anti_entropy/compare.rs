@@ -11,9 +11,9 @@ pub(super) fn differs(preference: &Preference, sums: &[Option<u64>], may_drop: b
     let of_list: Option<Vec<u64>> = preference.voters().iter().map(|&node| sums[node]).collect();
     let (homes, spares) = of_list.as_ref()?.split_at(preference.homes());
     let homes_differ = homes.windows(2).any(|pair| pair[0] != pair[1]);
-    let outsiders = sums.iter().enumerate();
-    let outsiders = outsiders.filter(|(node, _)| preference.rank_of(*node).is_none());
-    let strays = outsiders.filter_map(|(_, sum)| *sum).any(|sum| sum != 0);
+    let non_homes = sums.iter().enumerate();
+    let non_homes = non_homes.filter(|(node, _)| preference.rank_of(*node).is_none());
+    let strays = non_homes.filter_map(|(_, sum)| *sum).any(|sum| sum != 0);
     Some(homes_differ || may_drop && (spares.iter().any(|sum| *sum != 0) || strays))
 }
 
@@ -53,7 +53,7 @@ mod tests {
 
     use super::*;
 
-    /// Homes 2 and 0, spare 3; node 1 is a stranger.
+    /// Homes 2 and 0, spare 3; node 1 is not in the list.
     fn preference() -> Preference {
         Preference {
             nodes: vec![2, 0, 3],
@@ -63,7 +63,7 @@ mod tests {
     }
 
     #[test]
-    fn homes_are_alike_and_nobody_else_holds_anything() {
+    fn homes_must_agree_and_other_nodes_must_be_empty() {
         let differs = |sums: [Option<u64>; 4]| differs(&preference(), &sums, true);
         assert_eq!(differs([Some(7), Some(0), Some(7), Some(0)]), Some(false));
         assert_eq!(differs([Some(7), Some(0), Some(8), Some(0)]), Some(true), "homes");
@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_is_judged_by_its_list() {
+    fn a_key_is_compared_by_its_preference_list() {
         let ballot = |n| Ballot {
             time: HlcTime::from_unix_ms(n),
             incarnation: 1,
@@ -96,13 +96,13 @@ mod tests {
             let accepted = held.map(|n| if n == 0 { Ballot::ZERO } else { ballot(n) });
             find_differences(&preference(), &accepted, true)
         };
-        let fine = Differences {
+        let no_differences = Differences {
             homes_differ: false,
             spares: vec![],
             strays: vec![],
         };
-        assert_eq!(find_differences([5, 0, 5, 0]), fine);
-        assert_eq!(find_differences([0, 0, 0, 0]), fine);
+        assert_eq!(find_differences([5, 0, 5, 0]), no_differences);
+        assert_eq!(find_differences([0, 0, 0, 0]), no_differences);
         assert!(find_differences([5, 0, 0, 0]).homes_differ);
         assert_eq!(find_differences([5, 0, 5, 4]).spares, [2]);
         assert_eq!(find_differences([5, 6, 5, 0]).strays, [1]);

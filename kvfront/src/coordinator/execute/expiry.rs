@@ -27,7 +27,7 @@ impl Coordinator {
                 Some(turn),
                 Scope::AnyDocument,
             );
-            // No client has asked for it.
+            // No client has requested it.
             read.kind = OpKind::Settle;
             driver.start(number, read);
         }

@@ -97,7 +97,7 @@ impl OwnCluster {
         self.has(report)
     }
 
-    /// Notes a stored document that this kvfront finds at its start.
+    /// Records a stored document that this kvfront finds at its start.
     pub(crate) fn inherit(&self, document: &Document) {
         let listed = document
             .members()

@@ -60,7 +60,7 @@ impl Transport {
         self.nodes[node].ring_calls.identify().await
     }
 
-    /// Whether this kvfront has seen that its cluster exists, so that it [founds no other](register::membership::may_set_up).
+    /// Whether this kvfront has seen that its cluster exists, so that it [creates no other](register::membership::may_set_up).
     pub(crate) fn knows_cluster(&self) -> bool {
         self.ring.document().number > 1
             || (0..self.len()).any(|node| self.is_clock_known(node))
@@ -92,7 +92,7 @@ impl Transport {
     }
 
     /// Records that the identity request failed. An earlier grant stays valid.
-    pub(crate) fn note_unreached(&self, node: usize, error: &RingCallError) {
+    pub(crate) fn record_unreachable(&self, node: usize, error: &RingCallError) {
         let node = &self.nodes[node];
         if !matches!(*node.identity_state.borrow(), IdentityState::Granted(_)) {
             node.set_identity_state(&IdentityState::Unreached(error.to_string().into()));

@@ -8,7 +8,7 @@
 //!   read past that time to intersect every quorum. If a version is idle (reported, but not chosen so far), any one node may have completed
 //!   its quorum, so all must.
 //!
-//! The combined merger remembers the deliveries of both, so that a node that reports a version late causes no repetition.
+//! The combined merger remembers the deliveries of both, so that a node that reports a version late causes no duplicate.
 
 use register::HlcTime;
 
@@ -46,7 +46,8 @@ impl Merger {
             .zip(&self.ring.nodes)
             .filter(|(_, node)| node.is_member);
         let unread = members.filter(|(feed, _)| feed.as_of_ms <= Some(started_ms)).count();
-        let has_idle = !self.open.is_empty() || !self.unsure.is_empty() || self.unsure_all > HlcTime::ZERO;
+        let has_idle =
+            !self.open.is_empty() || !self.undecided_up_to.is_empty() || self.all_undecided_up_to > HlcTime::ZERO;
         let is_past_responses = |feed: &FeedProgress| feed.responded_ms.is_none() || feed.as_of_ms > feed.responded_ms;
         let is_idle = |open_key: &OpenKey| !open_key.skipped && open_key.versions.values().all(|seen| seen.idle);
         self.is_continuous()
@@ -60,7 +61,7 @@ impl Merger {
             .iter()
             .zip(&other.feeds)
             .all(|(ours, theirs)| ours.cursor == theirs.cursor)
-            && (&self.unsure, self.unsure_all) == (&other.unsure, other.unsure_all)
+            && (&self.undecided_up_to, self.all_undecided_up_to) == (&other.undecided_up_to, other.all_undecided_up_to)
             && self.open.len() == other.open.len()
             && self.open.iter().all(|(key, ours)| {
                 let theirs = other.open.get(key);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use register::{Ballot, HlcTime, Key};
 
 use super::super::delivered::LastDelivery;
-use super::super::open_key::{Acceptance, Fate, Resolution};
+use super::super::open_key::{Acceptance, Resolution, VersionOutcome};
 use super::{Delivery, HOLD_MS, MAX_NAMED, Merger, RESOLVE_AFTER_MS, RecentDelivery, hash};
 
 impl Merger {
@@ -19,7 +19,7 @@ impl Merger {
                 let was_deleted = last.is_some_and(|last| last.deleted);
                 let last_time = last.map_or(HlcTime::ZERO, |last| last.version.time);
                 // A version that was forgotten may have been chosen since.
-                let follows = follows && last_time >= self.unsure_of(&key);
+                let follows = follows && last_time >= self.undecided_bound_of(&key);
                 let delivery = self.deliver(&key, version, follows);
                 self.ready.push_front(key);
                 // A tombstone after a tombstone is no change.
@@ -36,7 +36,7 @@ impl Merger {
     /// The version of a key to deliver next, and whether it certainly follows the last one.
     fn choose(&mut self, now_ms: u64, key: &Key) -> Option<(Ballot, bool)> {
         self.held.remove(key);
-        let (unsure, hidden_up_to) = (self.unsure_of(key), self.hidden_up_to());
+        let (undecided_up_to, hidden_up_to) = (self.undecided_bound_of(key), self.hidden_up_to());
         loop {
             let last = self.last(key);
             let open_key = self.open.get_mut(key)?;
@@ -59,20 +59,20 @@ impl Merger {
                 return Some((oldest, follows));
             }
             let is_past = |node| is_complete(node) && feeds[node].as_of_ms > Some(proven_ms);
-            let fate = open_key.fate(first, proven_ballot, is_complete, is_past);
+            let outcome = open_key.outcome(first, proven_ballot, is_complete, is_past);
             // A version from before the resume may already have been delivered, followed by newer ones. Or its other acceptances were reported
             // before the resume.
             let is_old = last.is_none() && self.delivered.may_be_old(first);
-            match fate {
-                Fate::TookEffect if !is_old => {
+            match outcome {
+                VersionOutcome::TookEffect if !is_old => {
                     let follows = open_key.follows(first, last, is_complete);
                     if !follows && !open_key.skipped && may_wait {
                         return self.hold(key, proven_ms + HOLD_MS);
                     }
                     return Some((first, follows));
                 }
-                Fate::Undecided if may_wait => return self.hold(key, proven_ms + HOLD_MS),
-                Fate::Dead if first.time > unsure => {}
+                VersionOutcome::Undecided if may_wait => return self.hold(key, proven_ms + HOLD_MS),
+                VersionOutcome::Dead if first.time > undecided_up_to => {}
                 _ => open_key.skipped = true,
             }
             self.drop_version(key, first);
@@ -131,9 +131,9 @@ impl Merger {
             open_key.skipped = false;
         }
         self.close_if_empty(key);
-        for unsure in [&mut self.idle_of, &mut self.unsure] {
-            if !unsure.is_empty() && unsure.get(&hash(key)).is_some_and(|time| *time <= version.time) {
-                unsure.remove(&hash(key));
+        for bounds in [&mut self.idle_of, &mut self.undecided_up_to] {
+            if !bounds.is_empty() && bounds.get(&hash(key)).is_some_and(|time| *time <= version.time) {
+                bounds.remove(&hash(key));
             }
         }
         let deleted = change.state.is_tombstone();

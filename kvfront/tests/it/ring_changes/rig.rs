@@ -15,9 +15,9 @@ use crate::support::{Client, Store, any_port, listen, until};
 
 /// Keys that a rig begins with.
 pub(super) const KEYS: usize = 150;
-/// A pace at which a change takes far longer than a test waits.
-pub(super) const CRAWL: u32 = 1;
-/// A pace at which a change takes a few seconds.
+/// A rate at which a change takes far longer than a test waits.
+pub(super) const VERY_SLOW: u32 = 1;
+/// A rate at which a change takes a few seconds.
 pub(super) const SLOW: u32 = 50;
 pub(super) const FAST: u32 = 20_000;
 
@@ -27,9 +27,9 @@ const PARALLEL_CALLS: usize = 8;
 const POLL_EVERY: Duration = Duration::from_millis(100);
 
 /// Polls until the response is as expected. A failure shows the last response.
-async fn poll<T: Debug>(what: &str, ask: impl AsyncFn() -> T, mut holds: impl FnMut(&T) -> bool) -> T {
+async fn poll<T: Debug>(what: &str, request: impl AsyncFn() -> T, mut holds: impl FnMut(&T) -> bool) -> T {
     let check = async || {
-        let response = ask().await;
+        let response = request().await;
         if holds(&response) {
             Ok(response)
         } else {
@@ -119,7 +119,7 @@ impl Rig {
         task.await.unwrap().unwrap();
     }
 
-    /// Replaces the only kvfront by one with another pace.
+    /// Replaces the only kvfront by one with another rate.
     pub(super) async fn set_pace(&mut self, pace: u32) {
         self.stop_kvfront().await;
         self.start_kvfront(pace).await;
@@ -137,13 +137,13 @@ impl Rig {
 
     pub(super) async fn request(&self, body: Value) {
         // On a loaded machine a node may seem not to respond. Repeating the request is harmless.
-        let ask = async || self.client().put_raw("/ring", body.to_string()).await;
-        poll("the change begins", ask, |(status, _)| *status == 202).await;
+        let request = async || self.client().put_raw("/ring", body.to_string()).await;
+        poll("the change begins", request, |(status, _)| *status == 202).await;
     }
 
     pub(super) async fn abandon(&self) {
-        let ask = async || self.client().delete("/ring/change").await;
-        poll("an answer", ask, |(status, _)| *status != 503).await;
+        let request = async || self.client().delete("/ring/change").await;
+        poll("a response", request, |(status, _)| *status != 503).await;
     }
 
     /// Writes a key, or deletes it.
@@ -154,7 +154,7 @@ impl Rig {
 
     async fn send(&self, key: &str, value: &Option<Value>) {
         let path = format!("/kv/{key}");
-        let ask = async || match value {
+        let request = async || match value {
             Some(value) => {
                 self.client()
                     .put_raw(&path, json!({ "value": value }).to_string())
@@ -162,13 +162,13 @@ impl Rig {
             }
             None => self.client().delete(&path).await,
         };
-        poll("the write is acknowledged", ask, |(status, _)| *status == 200).await;
+        poll("the write is acknowledged", request, |(status, _)| *status == 200).await;
     }
 
     /// Waits for a status of which `holds` is true.
     pub(super) async fn status(&self, what: &str, holds: impl FnMut(&Value) -> bool) -> Value {
-        let ask = async || self.client().get("/ring/change").await.1;
-        poll(what, ask, holds).await
+        let request = async || self.client().get("/ring/change").await.1;
+        poll(what, request, holds).await
     }
 
     /// Waits until at least so many keys are copied, and the change is still copying.
@@ -195,8 +195,8 @@ impl Rig {
 
     pub(super) async fn check_values(&self) {
         let check = async |(key, value): (&String, &Option<Value>)| {
-            let ask = async || self.client().get(&format!("/kv/{key}")).await;
-            let (status, body) = poll("an answer", ask, |(status, _)| *status != 503).await;
+            let request = async || self.client().get(&format!("/kv/{key}")).await;
+            let (status, body) = poll("a response", request, |(status, _)| *status != 503).await;
             let found = (status != 404).then(|| body["value"].clone());
             assert_eq!(found, *value, "{key}: {status}");
         };

@@ -48,7 +48,7 @@ impl Sessions {
     pub(crate) async fn get(&self, id: SessionId) -> Result<Option<Session>> {
         let key = id.stored();
         self.failures
-            .note(self.store.get(&key).await)?
+            .observe(self.store.get(&key).await)?
             .map(|found| decode(&key, &found.json))
             .transpose()
     }
@@ -81,7 +81,7 @@ impl Sessions {
     pub(crate) async fn list(&self, scope: &Scope, max_bytes: usize) -> Result<Vec<Session>> {
         let (mut sessions, mut bytes, mut after) = (Vec::new(), 0, None);
         loop {
-            let page = self.failures.note(self.store.scan(SESSION_PREFIX, after).await)?;
+            let page = self.failures.observe(self.store.scan(SESSION_PREFIX, after).await)?;
             for (key, found) in page.items {
                 let session = decode(&key, &found.json)?;
                 if scope.includes(&session) {

@@ -60,7 +60,7 @@ pub enum StoreError {
 pub(crate) struct ReadFailures(Notify);
 
 impl ReadFailures {
-    pub(crate) fn note<T>(&self, result: Result<T, StoreError>) -> Result<T, StoreError> {
+    pub(crate) fn observe<T>(&self, result: Result<T, StoreError>) -> Result<T, StoreError> {
         result.inspect_err(|_| self.0.notify_waiters())
     }
 

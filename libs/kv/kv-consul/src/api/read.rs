@@ -63,11 +63,11 @@ fn render(query: &Query, view: View, known_index: u64) -> Response {
         (None, _) => (StatusCode::NOT_FOUND, index, READ_HEADERS).into_response(),
         (Some(value), Query::Raw(_)) => {
             // A browser must not run a stored value as a page.
-            let inert = [
+            let without_effect = [
                 (X_CONTENT_TYPE_OPTIONS, "nosniff"),
                 (CONTENT_SECURITY_POLICY, "sandbox"),
             ];
-            (index, READ_HEADERS, [(CONTENT_TYPE, TEXT)], inert, value).into_response()
+            (index, READ_HEADERS, [(CONTENT_TYPE, TEXT)], without_effect, value).into_response()
         }
         (Some(json), _) => (index, READ_HEADERS, [(CONTENT_TYPE, JSON)], Extension(FixedBody), json).into_response(),
     }

@@ -241,7 +241,7 @@ impl Keys {
     }
 
     async fn read(&self, key: &Key) -> Result<State> {
-        self.parse(key, self.failures.note(self.store.get(key.stored()).await)?)
+        self.parse(key, self.failures.observe(self.store.get(key.stored()).await)?)
     }
 
     fn parse(&self, key: &Key, found: Option<Versioned>) -> Result<State> {

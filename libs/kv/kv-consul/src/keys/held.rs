@@ -21,16 +21,16 @@ const CHECKS_PER_SEC: usize = 200;
 pub(crate) struct HeldKeys {
     /// The holder of each key, and the index at which it was seen.
     holders: HashMap<Key, (SessionId, u64)>,
-    sessions: BTreeMap<SessionId, Holdings>,
+    sessions: BTreeMap<SessionId, SessionKeys>,
 }
 
-struct Holdings {
+struct SessionKeys {
     keys: HashSet<Key>,
     check_at: Instant,
 }
 
 impl HeldKeys {
-    /// Notes a record that was read or written, unless a newer one was noted before.
+    /// Records a record that was read or written, unless a newer one was noted before.
     pub(super) fn observe(&mut self, key: &Key, record: &Record) {
         let holder = record.holder().map(|holder| holder.session);
         if let Some((session, index)) = self.holders.get_mut(key) {
@@ -43,7 +43,7 @@ impl HeldKeys {
         }
         if let Some(session) = holder.filter(|_| self.holders.len() < MAX_KEYS) {
             self.holders.insert(key.clone(), (session, record.modify_index));
-            let new = || Holdings {
+            let new = || SessionKeys {
                 keys: HashSet::new(),
                 check_at: Instant::now() + CHECK_EVERY,
             };
@@ -56,11 +56,11 @@ impl HeldKeys {
     }
 
     pub(super) fn forget(&mut self, session: SessionId, key: &Key) {
-        if let Some(holdings) = self.sessions.get_mut(&session)
-            && holdings.keys.remove(key)
+        if let Some(session_keys) = self.sessions.get_mut(&session)
+            && session_keys.keys.remove(key)
         {
             self.holders.remove(key);
-            if holdings.keys.is_empty() {
+            if session_keys.keys.is_empty() {
                 self.sessions.remove(&session);
             }
         }
@@ -70,7 +70,7 @@ impl HeldKeys {
         self.sessions
             .get(&session)
             .into_iter()
-            .flat_map(|holdings| &holdings.keys)
+            .flat_map(|session_keys| &session_keys.keys)
             .cloned()
             .collect()
     }
@@ -79,9 +79,9 @@ impl HeldKeys {
     pub(crate) fn take_due(&mut self) -> Vec<SessionId> {
         let rounds = u32::try_from(self.sessions.len().div_ceil(CHECKS_PER_SEC)).unwrap_or(u32::MAX);
         let (now, mut due) = (Instant::now(), Vec::new());
-        for (session, holdings) in &mut self.sessions {
-            if holdings.check_at <= now {
-                holdings.check_at = now + CHECK_EVERY * rounds;
+        for (session, session_keys) in &mut self.sessions {
+            if session_keys.check_at <= now {
+                session_keys.check_at = now + CHECK_EVERY * rounds;
                 due.push(*session);
             }
         }
@@ -90,10 +90,10 @@ impl HeldKeys {
 
     /// Brings a session's next check forward.
     pub(crate) fn check_within(&mut self, session: SessionId, delay: Duration) {
-        if let Some(holdings) = self.sessions.get_mut(&session)
+        if let Some(session_keys) = self.sessions.get_mut(&session)
             && let Some(at) = Instant::now().checked_add(delay)
         {
-            holdings.check_at = holdings.check_at.min(at);
+            session_keys.check_at = session_keys.check_at.min(at);
         }
     }
 }

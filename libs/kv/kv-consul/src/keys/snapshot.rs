@@ -76,7 +76,7 @@ impl Keys {
         // A list has two summaries at a time.
         let (mut listing, mut summary, mut after) = (Listing::default(), Summary::new(self.max_list_bytes / 2), None);
         loop {
-            let page = self.failures.note(self.store.scan(prefix.stored(), after).await)?;
+            let page = self.failures.observe(self.store.scan(prefix.stored(), after).await)?;
             for (key, found) in page.items {
                 let key = Key::from_stored(&key);
                 let record = self.observe(&key, &found)?;

@@ -355,7 +355,7 @@ impl TopicState {
     /// Removes the waiters that get this result.
     fn take_outdated(&mut self, result: &Result<View>, first_late: u64) -> Vec<Waiter> {
         let found = result.as_ref().ok().map(|view| view.fingerprint);
-        // An unchanged result concerns only newcomers. Otherwise each arrival would cost as much as there are waiters.
+        // An unchanged result concerns only new waiters. Otherwise each arrival would cost as much as there are waiters.
         let first = self
             .compared
             .filter(|(last, _)| Some(*last) == found)

@@ -3,15 +3,15 @@
 use futures_util::future::join_all;
 use tokio::time::{sleep, timeout};
 
-use super::rig::{Front, MAX_BLOCKED, Rig, SEC, acquire, key};
+use super::rig::{MAX_BLOCKED, Rig, SEC, TestAdapter, acquire, key};
 use crate::keys::Consistency;
 use crate::locked;
 use crate::model::session::{Behavior, SessionId};
 use crate::queries::Query;
 
-async fn hold(front: &Front, name: String) -> SessionId {
-    let id = front.session(Behavior::Release, 999 * SEC, SEC).await.unwrap();
-    front.change(&name, acquire(id)).await;
+async fn hold(instance: &TestAdapter, name: String) -> SessionId {
+    let id = instance.session(Behavior::Release, 999 * SEC, SEC).await.unwrap();
+    instance.change(&name, acquire(id)).await;
     id
 }
 
@@ -33,7 +33,7 @@ async fn other_held_keys_do_not_delay_the_failure_of_a_query() {
     }
 }
 
-/// A client repeats a failed query before it gives up its lock, so the repetition must fail in time too.
+/// A client repeats a failed query before it gives up its lock, so the retry must fail in time too.
 #[tokio::test(start_paused = true)]
 async fn other_queries_do_not_delay_the_failure_of_a_read() {
     let Rig { memory, fast, .. } = Rig::new(0);

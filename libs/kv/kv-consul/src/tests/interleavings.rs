@@ -11,7 +11,7 @@ use rand::{RngExt as _, SeedableRng as _};
 use serde::Deserialize;
 use tokio::time::{sleep, timeout};
 
-use super::rig::{Front, Rig, SEC, acquire, content, key, set};
+use super::rig::{Rig, SEC, TestAdapter, acquire, content, key, set};
 use crate::error::{Error, Result};
 use crate::keys::{Consistency, Format};
 use crate::model::record::Record;
@@ -71,9 +71,9 @@ impl Run {
         locked(&self.rig.memory).log.len()
     }
 
-    async fn read(&self, front: &Front, prefix: &'static str, known: u64) -> Result<u64> {
+    async fn read(&self, instance: &TestAdapter, prefix: &'static str, known: u64) -> Result<u64> {
         let (query, started) = (query(prefix), self.now());
-        let view = front.queries.block(&query, known, 9_999 * SEC).await?;
+        let view = instance.queries.block(&query, known, 9_999 * SEC).await?;
         let body = view
             .body
             .map_or("[]".to_owned(), |body| String::from_utf8(body.to_vec()).unwrap());
@@ -89,7 +89,7 @@ impl Run {
         let (mut rng, mut session) = (StdRng::seed_from_u64(self.seed * CLIENTS + client), None);
         for flags in client * STEPS..(client + 1) * STEPS {
             sleep(Duration::from_millis(rng.random_range(0..20))).await;
-            let front = if rng.random() { &self.rig.fast } else { &self.rig.slow };
+            let instance = if rng.random() { &self.rig.fast } else { &self.rig.slow };
             let name = NAMES[rng.random_range(0..NAMES.len())];
             let Some(id) = session else {
                 let behavior = if rng.random() {
@@ -97,31 +97,31 @@ impl Run {
                 } else {
                     Behavior::Delete
                 };
-                session = front.session(behavior, SEC / 2, Duration::ZERO).await.ok();
+                session = instance.session(behavior, SEC / 2, Duration::ZERO).await.ok();
                 continue;
             };
             let write = match rng.random_range(0..10) {
                 0 => Write::Set(content(flags)),
-                1 => Write::Cas(content(flags), self.read(front, name, 0).await.unwrap_or(0)),
+                1 => Write::Cas(content(flags), self.read(instance, name, 0).await.unwrap_or(0)),
                 2 | 3 => Write::Acquire(content(flags), id),
                 4 => Write::Release(content(flags), id),
                 5 => Write::Delete,
                 6 => {
-                    let _ = self.read(front, "", 0).await;
+                    let _ = self.read(instance, "", 0).await;
                     continue;
                 }
                 choice => {
                     let update = if choice == 7 { Update::Destroy } else { Update::Renew };
                     // A renewal races with it.
                     let racing =
-                        [update, Update::Renew].map(|update| front.keys.sessions.update(id, update, &Scope::All));
+                        [update, Update::Renew].map(|update| instance.keys.sessions.update(id, update, &Scope::All));
                     if matches!(join_all(racing).await[0], Ok(None)) {
                         session = None;
                     }
                     continue;
                 }
             };
-            let result = front.keys.write(&key(name), &write, &Scope::All).await;
+            let result = instance.keys.write(&key(name), &write, &Scope::All).await;
             self.writes.borrow_mut().insert(flags, (write, result));
         }
     }
@@ -262,23 +262,23 @@ struct Listed {
 
 /// A client of Consul's semaphore. It holds a key of its own, and enters by adding its session to `.lock` with a CAS.
 struct Contender<'a> {
-    front: &'a Front,
+    instance: &'a TestAdapter,
     id: SessionId,
 }
 
 impl<'a> Contender<'a> {
-    async fn join(front: &'a Front, own_key: &str) -> Self {
-        let id = front
+    async fn join(instance: &'a TestAdapter, own_key: &str) -> Self {
+        let id = instance
             .session(Behavior::Release, 999 * SEC, Duration::ZERO)
             .await
             .unwrap();
-        front.change(own_key, acquire(id)).await;
-        Self { front, id }
+        instance.change(own_key, acquire(id)).await;
+        Self { instance, id }
     }
 
     /// Evicts the sessions that hold no key in its list, and enters if there is room.
     async fn try_enter(&self, consistency: Consistency) -> bool {
-        let Ok(list) = self.front.keys.list(&key(""), Format::Pairs, consistency).await else {
+        let Ok(list) = self.instance.keys.list(&key(""), Format::Pairs, consistency).await else {
             return false;
         };
         assert_eq!(list.has_mixed_values, consistency == Consistency::Snapshot);
@@ -296,16 +296,16 @@ impl<'a> Contender<'a> {
         holders.push(self.id);
         let value = Content::new(encode(&holders).as_bytes(), 0).unwrap();
         matches!(
-            self.front.write(".lock", Write::Cas(value, index)).await,
+            self.instance.write(".lock", Write::Cas(value, index)).await,
             Outcome::Written(_)
         )
     }
 }
 
-/// Returns how many of two contenders get the last place. One lists slowly, and its rival joins and enters after `delay`.
+/// Returns how many of two contenders get the last slot. One lists slowly, and its rival joins and enters after `delay`.
 ///
 /// Keys that begin with `-` sort before `.lock`, so a scan can miss the rival's key and still find its session there.
-async fn race_for_the_last_place(consistency: Consistency, delay: Duration, reuses_key: bool) -> usize {
+async fn race_for_the_last_slot(consistency: Consistency, delay: Duration, reuses_key: bool) -> usize {
     let Rig { memory, fast, slow } = Rig::new(0);
     locked(&memory).page_delay = SEC / 4;
     let (holder, lister) = (Contender::join(&fast, "-1").await, Contender::join(&slow, "-2").await);
@@ -326,11 +326,11 @@ async fn race_for_the_last_place(consistency: Consistency, delay: Duration, reus
 #[tokio::test(start_paused = true)]
 async fn a_list_with_mixed_values_evicts_no_live_holder_of_a_semaphore() {
     for reuses_key in [false, true] {
-        let without_snapshot = race_for_the_last_place(Consistency::SingleScan, SEC / 2, reuses_key).await;
+        let without_snapshot = race_for_the_last_slot(Consistency::SingleScan, SEC / 2, reuses_key).await;
         assert_eq!(without_snapshot, 2);
         // The rival comes during each page of the last two scans, and after them.
         for delay in (7..28).map(|pages| pages * SEC / 4) {
-            let winners = race_for_the_last_place(Consistency::Snapshot, delay, reuses_key).await;
+            let winners = race_for_the_last_slot(Consistency::Snapshot, delay, reuses_key).await;
             assert_eq!(winners, 1, "after {delay:?}");
         }
     }

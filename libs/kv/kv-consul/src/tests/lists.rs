@@ -2,7 +2,7 @@
 
 use tokio::time::sleep;
 
-use super::rig::{Front, MAX_LIST_BYTES, Rig, SEC, acquire, content, key, set};
+use super::rig::{MAX_LIST_BYTES, Rig, SEC, TestAdapter, acquire, content, key, set};
 use crate::error::{Error, Result};
 use crate::keys::Consistency::{self, Atomic, SingleScan, Snapshot};
 use crate::keys::{Format, Listing};
@@ -13,17 +13,17 @@ use crate::model::write::Write;
 const NAMES: Format<'_> = Format::Names { separator: "" };
 const FOLDERS: Format<'_> = Format::Names { separator: "/" };
 
-async fn list(front: &Front, format: Format<'_>, consistency: Consistency) -> Result<Listing> {
-    front.keys.list(&key(""), format, consistency).await
+async fn list(instance: &TestAdapter, format: Format<'_>, consistency: Consistency) -> Result<Listing> {
+    instance.keys.list(&key(""), format, consistency).await
 }
 
-async fn json(front: &Front, format: Format<'_>) -> Result<String> {
-    list(front, format, Snapshot).await.map(Listing::into_json)
+async fn json(instance: &TestAdapter, format: Format<'_>) -> Result<String> {
+    list(instance, format, Snapshot).await.map(Listing::into_json)
 }
 
-async fn fill(front: &Front, prefix: &str, keys: usize) {
+async fn fill(instance: &TestAdapter, prefix: &str, keys: usize) {
     for n in 0..keys {
-        front.change(&format!("{prefix}{n:04}"), set(0)).await;
+        instance.change(&format!("{prefix}{n:04}"), set(0)).await;
     }
 }
 
@@ -45,7 +45,8 @@ async fn values_are_mixed_only_if_a_full_snapshot_fails() {
     for is_held in [false, true] {
         let (Rig { fast, slow, .. }, id) = slow_scans().await;
         fast.change("k", if is_held { acquire(id) } else { set(0) }).await;
-        let is_mixed = async |front, format, mode| list(front, format, mode).await.map(|list| list.has_mixed_values);
+        let is_mixed =
+            async |instance, format, mode| list(instance, format, mode).await.map(|list| list.has_mixed_values);
         let lists = async {
             // The writer's own adapter pauses it.
             assert_eq!(is_mixed(&fast, Format::Pairs, Snapshot).await, Ok(false));

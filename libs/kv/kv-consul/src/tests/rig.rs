@@ -21,8 +21,8 @@ pub(super) const MAX_LIST_BYTES: usize = 10_000;
 pub(super) struct Rig {
     pub(super) memory: Arc<Mutex<Memory>>,
     /// Its clock is a second ahead of the other's.
-    pub(super) fast: Front,
-    pub(super) slow: Front,
+    pub(super) fast: TestAdapter,
+    pub(super) slow: TestAdapter,
 }
 
 impl Rig {
@@ -41,7 +41,7 @@ impl Rig {
                 max_list_bytes: MAX_LIST_BYTES,
             };
             let stop = Shutdown::new();
-            Front {
+            TestAdapter {
                 adapter: Adapter::start(
                     store,
                     options,
@@ -56,18 +56,18 @@ impl Rig {
     }
 }
 
-pub(super) struct Front {
+pub(super) struct TestAdapter {
     adapter: Arc<Adapter>,
     pub(super) stop: Shutdown,
 }
 
-impl Drop for Front {
+impl Drop for TestAdapter {
     fn drop(&mut self) {
         self.stop.stop();
     }
 }
 
-impl std::ops::Deref for Front {
+impl std::ops::Deref for TestAdapter {
     type Target = Adapter;
 
     fn deref(&self) -> &Adapter {
@@ -75,7 +75,7 @@ impl std::ops::Deref for Front {
     }
 }
 
-impl Front {
+impl TestAdapter {
     pub(super) async fn get(&self, name: &str) -> Record {
         self.keys.get(&key(name)).await.unwrap()
     }
