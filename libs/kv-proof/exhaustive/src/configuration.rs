@@ -261,8 +261,8 @@ impl Configuration {
                 ));
             }
         }
-        self.ring.validate()?;
-        succession::placements(&self.ring.steps)?;
+        self.ring.validate().map_err(|error| error.to_string())?;
+        succession::placements(&self.ring.steps).map_err(|error| error.to_string())?;
         let of_operations = self
             .operations
             .iter()

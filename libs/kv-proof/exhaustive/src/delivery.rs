@@ -1,6 +1,7 @@
 //! The delivery of messages: to nodes, and to the processes that wait for answers. Also drops messages that no longer matter.
 
 use crate::engine::{Engine, Input};
+use crate::error::SafetyError;
 use crate::message::{Body, NOBODY};
 use crate::process::Process;
 use crate::topology::MAX_NODES;
@@ -22,13 +23,13 @@ impl Engine<'_> {
         let deliver = Transition::Deliver(number);
         let receiver = self.receiver(world, number).map_err(|rule| (deliver, rule))?;
         let asked = self.ask(receiver, number);
-        if asked.broken && self.plan.judge_nodes {
+        if asked.is_violation && self.plan.judge_nodes {
             return Err((deliver, self.rule_violated(receiver, number)));
         }
         let changed = asked.node != world.nodes[node];
         let contradicted = |other| other != node && self.contradict(asked.node, world.nodes[other]);
         if changed && self.plan.judge_nodes && (0..MAX_NODES).any(contradicted) {
-            return Err((deliver, "two nodes hold different states under one ballot".to_owned()));
+            return Err((deliver, SafetyError::NodesDisagree));
         }
         let mut after = *world;
         after.nodes[node] = asked.node;
@@ -58,7 +59,7 @@ impl Engine<'_> {
     ///
     /// # Errors
     /// The rule that the node violates when it is told.
-    pub(crate) fn receiver(&mut self, world: &World, request: u32) -> Result<u32, String> {
+    pub(crate) fn receiver(&mut self, world: &World, request: u32) -> Result<u32, SafetyError> {
         let message = self.messages.thing(request);
         self.told(world, message.node, message.document)
     }

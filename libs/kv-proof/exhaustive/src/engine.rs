@@ -13,6 +13,7 @@ use register::reconfiguration::Document;
 
 use crate::configuration::Configuration;
 use crate::documents::Placement;
+use crate::error::SafetyError;
 use crate::fingerprint::{Fingerprint, Interner, Map};
 use crate::history::{ClientAnswer, History};
 use crate::message::{Body, Message, NOBODY};
@@ -69,7 +70,7 @@ pub(crate) struct Step {
     /// The step exceeded the bound of rounds.
     pub(crate) beyond: bool,
     /// A rule that the step violated.
-    pub(crate) broken: Option<String>,
+    pub(crate) broken: Option<SafetyError>,
 }
 
 /// The effect of a request on a node, with parts given by their numbers.
@@ -79,7 +80,7 @@ pub(crate) struct DecidedIds {
     /// The answer; none if nobody awaits it.
     pub(crate) answer: Option<u32>,
     pub(crate) inert: bool,
-    pub(crate) broken: bool,
+    pub(crate) is_violation: bool,
 }
 
 #[derive(Debug)]
@@ -99,13 +100,13 @@ pub(crate) struct Engine<'a> {
     pub(crate) after_looking: Map<(u32, usize, u32), u32>,
     pub(crate) after_carrying: Map<u32, u32>,
     asked: Map<(u32, u32), DecidedIds>,
-    broken: Map<(u32, u32), String>,
+    node_violations: Map<(u32, u32), SafetyError>,
     steps: Vec<Step>,
     by_cause: Map<StepInput, u32>,
     awaited: Map<(u32, u32), bool>,
     next_histories: Map<(u32, usize, u32), u32>,
     /// For each history: why it is not linearizable, if so.
-    judged: Vec<Option<String>>,
+    judged: Vec<Option<SafetyError>>,
     /// For each node: its last accepted ballot, and the fingerprint of its state.
     holds: Vec<Option<(Ballot, Fingerprint)>>,
 }
@@ -127,7 +128,7 @@ impl<'a> Engine<'a> {
             after_looking: Map::default(),
             after_carrying: Map::default(),
             asked: Map::default(),
-            broken: Map::default(),
+            node_violations: Map::default(),
             steps: Vec::new(),
             by_cause: Map::default(),
             awaited: Map::default(),
@@ -191,15 +192,16 @@ impl<'a> Engine<'a> {
             node,
             answer: None,
             inert: true,
-            broken: false,
+            is_violation: false,
         };
         let mut answer = Body::Rejected;
         if !self.rejects(node, &message) {
             let done = self.nodes.thing(node).ask(question);
             asked.node = self.node(done.node);
             asked.inert = done.inert && (self.plan.drop_refused || question.is_read());
-            asked.broken = done.broken.is_some();
-            self.broken.extend(done.broken.map(|rule| ((node, request), rule)));
+            asked.is_violation = done.broken.is_some();
+            self.node_violations
+                .extend(done.broken.map(|rule| ((node, request), rule)));
             answer = Body::Reply(done.reply);
         }
         asked.answer = (message.from != NOBODY).then(|| self.messages.number(message.answered(answer)));
@@ -207,9 +209,9 @@ impl<'a> Engine<'a> {
         asked
     }
 
-    /// The rule that the node violated when it processed this request.
-    pub(crate) fn rule_violated(&self, node: u32, request: u32) -> String {
-        self.broken.get(&(node, request)).cloned().unwrap_or_default()
+    /// The rule that the node violated when it processed this request. [`DecidedIds::is_violation`] must be set.
+    pub(crate) fn rule_violated(&self, node: u32, request: u32) -> SafetyError {
+        self.node_violations[&(node, request)].clone()
     }
 
     /// Whether the process still awaits this answer, or the answer to this request. If it does not, it never will again: a machine's round
@@ -296,8 +298,8 @@ impl<'a> Engine<'a> {
     }
 
     /// Why this history is not linearizable, if so.
-    pub(crate) fn wrong_with(&self, history: u32) -> Option<&str> {
-        self.judged[history as usize].as_deref()
+    pub(crate) fn wrong_with(&self, history: u32) -> Option<&SafetyError> {
+        self.judged[history as usize].as_ref()
     }
 
     pub(crate) fn all_histories(&self) -> BTreeSet<String> {

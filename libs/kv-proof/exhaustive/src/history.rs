@@ -7,6 +7,7 @@ use register::command::Answer;
 use register::paxos::proposer::Outcome;
 
 use crate::configuration::{Configuration, FIRST_VALUE, MAX_PROCESSES, Start};
+use crate::error::SafetyError;
 use crate::verb::Verb;
 
 /// What a client learned about its operation.
@@ -87,11 +88,9 @@ impl History {
         self
     }
 
-    /// Checks whether the history is linearizable. The error says why not.
-    pub(crate) fn judge(&self, plan: &Configuration) -> Result<(), String> {
-        check(&self.entries(plan))
-            .map(|_| ())
-            .map_err(|wrong| wrong.to_string())
+    /// Checks whether the history is linearizable.
+    pub(crate) fn judge(&self, plan: &Configuration) -> Result<(), SafetyError> {
+        check(&self.entries(plan)).map(|_| ()).map_err(SafetyError::History)
     }
 
     /// The history as one line, for comparing explorations.
@@ -171,13 +170,13 @@ fn ending(verb: Verb) -> Option<u32> {
 ///
 /// # Errors
 /// If the protocol must never give this outcome to a client.
-pub(crate) fn client_answer(verb: Verb, outcome: &Outcome) -> Result<ClientAnswer, String> {
+pub(crate) fn client_answer(verb: Verb, outcome: &Outcome) -> Result<ClientAnswer, SafetyError> {
     let answer = match outcome {
         Outcome::Answered { answer, .. } => answer,
         Outcome::Unavailable { .. } => return Ok(ClientAnswer::NoEffect),
         Outcome::Unknown { .. } if verb == Verb::Get => return Ok(ClientAnswer::NoEffect),
         Outcome::Unknown { .. } => return Ok(ClientAnswer::Pending),
-        Outcome::Corrupt { ballot } => return Err(format!("two states under {ballot}")),
+        Outcome::Corrupt { ballot } => return Err(SafetyError::CorruptOutcome(*ballot)),
     };
     let op = match (verb, answer) {
         (Verb::Get, Answer::Value { value, .. }) => Op::Read(Some(number(value)?)),
@@ -193,13 +192,19 @@ pub(crate) fn client_answer(verb: Verb, outcome: &Outcome) -> Result<ClientAnswe
             expected,
             found: current.as_deref().map(number).transpose()?,
         },
-        _ => return Err(format!("{verb} was answered with {answer:?}")),
+        _ => {
+            return Err(SafetyError::UnexpectedResponse {
+                verb,
+                found: Box::new(answer.clone()),
+            });
+        }
     };
     Ok(ClientAnswer::Answer(op))
 }
 
-fn number(text: &str) -> Result<u32, String> {
-    text.parse().map_err(|_| format!("a value that nobody wrote: {text:?}"))
+fn number(text: &str) -> Result<u32, SafetyError> {
+    text.parse()
+        .map_err(|_| SafetyError::UnwrittenValue { value: text.to_owned() })
 }
 
 #[cfg(test)]

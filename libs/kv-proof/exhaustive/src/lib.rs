@@ -74,6 +74,7 @@ mod configuration;
 mod delivery;
 mod documents;
 mod engine;
+mod error;
 mod fingerprint;
 mod history;
 mod message;

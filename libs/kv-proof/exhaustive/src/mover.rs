@@ -8,6 +8,7 @@ use register::Ballot;
 use register::reconfiguration::Document;
 
 use crate::engine::{Engine, Input};
+use crate::error::SafetyError;
 use crate::process::{ENDED, Process};
 use crate::ring_change::RingStep;
 use crate::transitions::{Changes, StepResult, small};
@@ -103,7 +104,7 @@ impl Engine<'_> {
     ///
     /// # Errors
     /// The rule that the node violates.
-    pub(crate) fn told(&mut self, world: &World, index: usize, number: u8) -> Result<u32, String> {
+    pub(crate) fn told(&mut self, world: &World, index: usize, number: u8) -> Result<u32, SafetyError> {
         let node = world.nodes[index];
         if number == 1 {
             return Ok(node);
@@ -115,7 +116,7 @@ impl Engine<'_> {
         let before = self.nodes.thing(node);
         let after = before.told(index, self.documents.thing(document))?;
         if let Some(broken) = before.broken_by_adoption(&after).filter(|_| self.plan.judge_nodes) {
-            return Err(broken.to_owned());
+            return Err(broken);
         }
         let after = self.node(after);
         self.after_telling.insert((node, index, document), after);

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use register::invariant::VIOLATED;
 use register::membership::NodeStatus;
 use register::mutants::take_violation;
 use register::paxos::acceptor::{Change, Decision};
@@ -11,6 +10,7 @@ use register::scan::Partitions;
 use register::{Ballot, HlcTime, Record, Reply, Request, Standing};
 
 use crate::documents::{self, ORIGIN, key};
+use crate::error::SafetyError;
 
 /// The node's durable record of the key. A crash loses nothing but messages.
 #[derive(Debug, Clone)]
@@ -46,12 +46,12 @@ pub(crate) struct Decided {
     /// The request changed nothing and never will, because the ballots that prevent it only grow.
     pub(crate) inert: bool,
     /// The acceptor rule that this decision violated, if any.
-    pub(crate) broken: Option<String>,
+    pub(crate) broken: Option<SafetyError>,
 }
 
 /// The check in `register` that has just failed, if any. The failed request alone would look like a tolerated fault.
-pub(crate) fn violated_invariant() -> Option<String> {
-    take_violation().map(|invariant| format!("{VIOLATED}: {invariant}"))
+pub(crate) fn violated_invariant() -> Option<SafetyError> {
+    take_violation().map(SafetyError::Invariant)
 }
 
 impl Node {
@@ -89,7 +89,7 @@ impl Node {
     ///
     /// # Errors
     /// The node rejects the document.
-    pub(crate) fn told(&self, index: usize, document: &Arc<Document>) -> Result<Self, String> {
+    pub(crate) fn told(&self, index: usize, document: &Arc<Document>) -> Result<Self, SafetyError> {
         let place = self.document.as_deref().map(|own| NodeRingState {
             document: own.clone(),
             name: documents::name(index),
@@ -97,7 +97,7 @@ impl Node {
         });
         let adoption = documents::adoption(document, index);
         match adopt(&self.status(index), place.as_ref(), &adoption, 0) {
-            Err(error) => Err(format!("a node rejected a document of its own ring: {error}")),
+            Err(error) => Err(SafetyError::DocumentRejected(Box::new(error))),
             Ok(None) => Ok(self.clone()),
             Ok(Some(adopted)) => Ok(Self {
                 record: self.record.clone().filter(|_| !adopted.place.is_stale(&key())),
@@ -131,17 +131,14 @@ impl Node {
     }
 
     /// The rule that the node violates if a document turns it into `after`.
-    pub(crate) fn broken_by_adoption(&self, after: &Self) -> Option<&'static str> {
+    pub(crate) fn broken_by_adoption(&self, after: &Self) -> Option<SafetyError> {
         let (old, new) = (self.rules(), after.rules());
         [
-            (
-                after.document() < self.document(),
-                "a node went back to an older document",
-            ),
-            (new.bar < old.bar, "the ring's bar fell"),
-            (new.floor < old.floor, "the ring's floor fell"),
-            (after.floor < self.floor, "a node's floor fell"),
-            (after.floor < new.floor, "a node's floor is below the ring's"),
+            (after.document() < self.document(), SafetyError::OlderDocument),
+            (new.bar < old.bar, decreased("the ring's bar")),
+            (new.floor < old.floor, decreased("the ring's floor")),
+            (after.floor < self.floor, decreased("a node's floor")),
+            (after.floor < new.floor, SafetyError::FloorBelowRing),
         ]
         .into_iter()
         .find_map(|(is_broken, rule)| is_broken.then_some(rule))
@@ -159,25 +156,27 @@ impl Node {
         self.record.as_ref().map_or(self.floor, of_record).max(self.rules().bar)
     }
 
-    fn broken_by(&self, after: &Self, reply: &Reply) -> Option<String> {
+    fn broken_by(&self, after: &Self, reply: &Reply) -> Option<SafetyError> {
         if let Reply::Corrupt { ballot } = reply {
-            return Some(format!("a node was given two states under {ballot}"));
+            return Some(SafetyError::CorruptReply(*ballot));
         }
         if after.floor < self.floor {
-            return Some("a node's floor fell".to_owned());
+            return Some(decreased("a node's floor"));
         }
         if after.bar() < self.bar() {
-            return Some("a node takes again what it refused before".to_owned());
+            return Some(SafetyError::PromiseLost);
         }
         let (before, now) = (self.accepted(), after.accepted());
         match (before, now) {
-            (Some((before, _)), Some((now, _))) if now < before => Some("an accepted ballot fell".to_owned()),
-            (Some((before, _)), None) if after.floor < before => {
-                Some("a node dropped a record and kept no floor for it".to_owned())
-            }
+            (Some((before, _)), Some((now, _))) if now < before => Some(decreased("an accepted ballot")),
+            (Some((before, _)), None) if after.floor < before => Some(SafetyError::DroppedWithoutFloor),
             _ => None,
         }
     }
+}
+
+const fn decreased(field: &'static str) -> SafetyError {
+    SafetyError::Decreased { field }
 }
 
 #[cfg(test)]
@@ -205,8 +204,9 @@ mod tests {
         };
         let [joint, settled, unbarred] =
             [joint, settled, unbarred].map(|document| Node::default().told(1, &Arc::new(document)).unwrap());
-        assert_eq!(joint.broken_by_adoption(&settled), None);
-        assert!(settled.broken_by_adoption(&joint).unwrap().contains("older document"));
-        assert!(settled.broken_by_adoption(&unbarred).unwrap().contains("bar fell"));
+        assert!(joint.broken_by_adoption(&settled).is_none());
+        let message = |after| settled.broken_by_adoption(after).unwrap().to_string();
+        assert!(message(&joint).contains("older document"));
+        assert!(message(&unbarred).contains("bar fell"));
     }
 }

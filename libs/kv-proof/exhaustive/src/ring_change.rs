@@ -40,6 +40,17 @@ pub struct RingChange {
     pub looks_after_chores: bool,
 }
 
+/// The reason why a [`RingChange`] is invalid.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum RingChangeError {
+    #[error("a list needs {NODES} distinct nodes below {MAX_NODES}")]
+    InvalidList,
+    #[error("there is no document {document} to start under")]
+    UnknownStart { document: u8 },
+    #[error("{step:?} cannot follow document {document}")]
+    InvalidStep { step: RingStep, document: u64 },
+}
+
 impl RingChange {
     /// These steps, from document 1 on.
     #[must_use]
@@ -96,13 +107,15 @@ impl RingChange {
         })
     }
 
-    pub(crate) fn validate(&self) -> Result<(), String> {
+    pub(crate) fn validate(&self) -> Result<(), RingChangeError> {
         let repeats = |list: &[usize; NODES]| (1..NODES).any(|rank| list[..rank].contains(&list[rank]));
         if self.nodes() > MAX_NODES || self.lists().any(|list| repeats(&list)) {
-            return Err(format!("a list needs {NODES} distinct nodes below {MAX_NODES}"));
+            return Err(RingChangeError::InvalidList);
         }
         if !self.has_document(self.starts_under.max(1)) {
-            return Err(format!("there is no document {} to start under", self.starts_under));
+            return Err(RingChangeError::UnknownStart {
+                document: self.starts_under,
+            });
         }
         Ok(())
     }

@@ -137,7 +137,7 @@ impl<'a> Search<'a> {
             rest = behind;
             let world = World::read(words);
             if let Err((last, wrong)) = self.engine.next(&world, next) {
-                self.report.wrong = Some(self.describe(*number, last, wrong));
+                self.report.wrong = Some(self.describe(*number, last, wrong.to_string()));
                 return deeper;
             }
             self.report.transitions += next.worlds.len() as u64;

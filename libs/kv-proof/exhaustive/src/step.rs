@@ -7,6 +7,7 @@ use register::{Request, RequestId};
 
 use crate::configuration::{Chore, JUMP_MS};
 use crate::engine::{EPOCH_MS, Engine, Input, Step, StepInput};
+use crate::error::SafetyError;
 use crate::history;
 use crate::message::{Body, Message};
 use crate::mistake::Mistake;
@@ -49,7 +50,7 @@ impl Engine<'_> {
         let verb = self.plan.operations.get(cause.place).map(|planned| planned.verb);
         let answer = match (&output.outcome, verb) {
             (Some(outcome), Some(verb)) => history::client_answer(verb, outcome).map(Some),
-            (Some(Outcome::Corrupt { ballot }), None) => Err(format!("two states under {ballot}")),
+            (Some(Outcome::Corrupt { ballot }), None) => Err(SafetyError::CorruptOutcome(*ballot)),
             _ => Ok(None),
         };
         let is_answered = matches!(output.outcome, Some(Outcome::Answered { .. }));

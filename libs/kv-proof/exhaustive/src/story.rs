@@ -103,7 +103,7 @@ fn delivery(engine: &mut Engine<'_>, world: &World, number: u32, remark: &str) -
             let answer = match engine.receiver(world, number) {
                 Ok(node) if engine.rejects(node, &message) => REJECTED.to_owned(),
                 Ok(node) => reply(&engine.nodes.thing(node).ask(request).reply),
-                Err(rule) => rule,
+                Err(rule) => rule.to_string(),
             };
             let under = under(engine, message.document);
             format!(

@@ -5,7 +5,7 @@ use register::reconfiguration::{Document, Verification};
 
 use crate::documents::{Placement, first, layout, name};
 use crate::node::Node;
-use crate::ring_change::RingStep;
+use crate::ring_change::{RingChangeError, RingStep};
 use crate::topology::MAX_NODES;
 
 /// The document after this step. None if the step does not fit the phase, or changes nothing.
@@ -30,12 +30,15 @@ pub(crate) fn successor(document: &Document, step: RingStep, verification: &Veri
 ///
 /// # Errors
 /// A step does not fit the document before it.
-pub(crate) fn placements(steps: &[RingStep]) -> Result<Vec<Placement>, String> {
+pub(crate) fn placements(steps: &[RingStep]) -> Result<Vec<Placement>, RingChangeError> {
     let mut document = first();
     let mut placements = vec![Placement::under(&document)];
     for step in steps {
         let next = successor(&document, *step, &Verification::default());
-        document = next.ok_or_else(|| format!("{step:?} cannot follow document {}", document.number))?;
+        document = next.ok_or(RingChangeError::InvalidStep {
+            step: *step,
+            document: document.number,
+        })?;
         placements.push(Placement::under(&document));
     }
     Ok(placements)

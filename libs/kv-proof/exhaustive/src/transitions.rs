@@ -222,7 +222,7 @@ impl Engine<'_> {
         if has_answer {
             after.history = self.with_answer(world.history, place, number);
             if let Some(wrong) = self.wrong_with(after.history) {
-                return Err((transition, wrong.to_owned()));
+                return Err((transition, wrong.clone()));
             }
         }
         if after.processes[place] == ENDED {

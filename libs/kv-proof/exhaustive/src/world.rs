@@ -2,6 +2,7 @@
 
 use crate::bounds::MAX_MESSAGES;
 use crate::configuration::{Configuration, MAX_COORDINATORS, MAX_PROCESSES};
+use crate::error::SafetyError;
 use crate::fingerprint::Fingerprint;
 use crate::process::{ENDED, NOT_BEGUN, RETIRED, Timer};
 use crate::topology::MAX_NODES;
@@ -68,7 +69,7 @@ pub(crate) struct Successors {
 }
 
 /// A transition that violates a rule, and the rule.
-pub(crate) type WrongTransition = (Transition, String);
+pub(crate) type WrongTransition = (Transition, SafetyError);
 
 impl World {
     pub(crate) fn new(nodes: [u32; MAX_NODES], coordinators: &[u32], history: u32, mover: u32) -> Self {

@@ -6,6 +6,7 @@ use register::repair::refill::Refill;
 use register::repair::tombstone_gc::{CollectTombstone, may_be_collected};
 use register::{Key, Lists, Reply};
 
+use crate::error::StepError;
 use crate::history::History;
 use crate::names::{HOMES, Lane, MessageId, NODES, NodeId, ProposerId};
 use crate::narration::{self, Cause, Fault, Sentence};
@@ -13,7 +14,7 @@ use crate::network::{Network, Packet};
 use crate::node::Node;
 use crate::notation::Notation;
 use crate::proposer::{Machine, Output, Proposer, Reaction, Timer, TimerKind};
-use crate::script::{Action, Job, key_name};
+use crate::script::{Action, Job};
 use crate::switch::{self, Switch};
 use crate::trace::{Fate, NodeState, Wait};
 use crate::waiting::{self, Outage};
@@ -64,7 +65,7 @@ impl Cluster {
     }
 
     /// Takes the next step. An error ends the run.
-    pub(crate) fn apply(&mut self, action: &Action) -> Result<Sentence, String> {
+    pub(crate) fn apply(&mut self, action: &Action) -> Result<Sentence, StepError> {
         self.step += 1;
         match *action {
             Action::Request(client, ref request) => {
@@ -96,15 +97,13 @@ impl Cluster {
                 Ok(Fault::NodeCrashed(node).sentence())
             }
             Action::Crash(Lane::Proposer(id)) => self.crash_proposer(id),
-            Action::Restart(node) if !self.nodes[node.0].is_down => {
-                Err(format!("{node} is up; expected a node that has crashed"))
-            }
+            Action::Restart(node) if !self.nodes[node.0].is_down => Err(StepError::NodeUp(node)),
             Action::Restart(node) => {
                 self.nodes[node.0].is_down = false;
                 Ok(Fault::Restarted(node).sentence())
             }
             Action::Damage(node, ref key) if self.nodes[node.0].record(key).is_none() => {
-                Err(format!("{node} has no intact record of {}", key_name(key)))
+                Err(StepError::NoRecord { node, key: key.clone() })
             }
             Action::Damage(node, ref key) => {
                 self.nodes[node.0].damage(key);
@@ -153,12 +152,9 @@ impl Cluster {
         }
     }
 
-    fn repair(&mut self, job: Job, key: &Key) -> Result<Sentence, String> {
+    fn repair(&mut self, job: Job, key: &Key) -> Result<Sentence, StepError> {
         if !self.history.keys.contains(key) {
-            return Err(format!(
-                "expected a key that a request has used, found {:?}",
-                key_name(key)
-            ));
+            return Err(StepError::UnknownKey { key: key.clone() });
         }
         self.admit(ProposerId::REPAIR)?;
         Ok(match self.job(job, key) {
@@ -167,17 +163,20 @@ impl Cluster {
         })
     }
 
-    fn expect_up(&self, node: NodeId) -> Result<(), String> {
+    fn expect_up(&self, node: NodeId) -> Result<(), StepError> {
         if self.nodes[node.0].is_down {
-            return Err(format!("{node} is down; expected \"restart {node}\" first"));
+            return Err(StepError::NodeDown(node));
         }
         Ok(())
     }
 
     /// Admits a new request or job. The clock ticks, so that a later request gets a higher ballot.
-    fn admit(&mut self, id: ProposerId) -> Result<(), String> {
+    fn admit(&mut self, id: ProposerId) -> Result<(), StepError> {
         if let Some(wait) = self.wait_of(id) {
-            return Err(format!("{id} is still waiting, and has one request at a time: {wait}"));
+            return Err(StepError::Busy {
+                id,
+                wait: Box::new(wait),
+            });
         }
         self.advance_clock(self.now_ms + 1);
         Ok(())
@@ -194,11 +193,12 @@ impl Cluster {
         })
     }
 
-    fn crash_proposer(&mut self, id: ProposerId) -> Result<Sentence, String> {
+    fn crash_proposer(&mut self, id: ProposerId) -> Result<Sentence, StepError> {
         if !self.proposers[id.0].is_busy() {
-            return Err(format!(
-                "{id} has no request in progress, so a crash would change nothing"
-            ));
+            return Err(StepError::Idle {
+                id,
+                consequence: "so a crash would change nothing",
+            });
         }
         self.proposers[id.0].crash();
         let reason = "the coordinator crashed".to_owned();
@@ -206,15 +206,18 @@ impl Cluster {
         Ok(Fault::ProposerCrashed(id).sentence())
     }
 
-    fn fire_timer(&mut self, id: ProposerId, timer: Option<Timer>) -> Result<Sentence, String> {
-        let timer = timer.ok_or_else(|| format!("{id} has no request in progress, and so no timer"))?;
+    fn fire_timer(&mut self, id: ProposerId, timer: Option<Timer>) -> Result<Sentence, StepError> {
+        let timer = timer.ok_or(StepError::Idle {
+            id,
+            consequence: "and so no timer",
+        })?;
         self.advance_clock(timer.due_ms);
         Ok(self.drive(id, &Cause::Timer(timer.kind), &|proposer, now_ms| {
             proposer.fire(timer, now_ms)
         }))
     }
 
-    fn deliver(&mut self, id: MessageId) -> Result<Sentence, String> {
+    fn deliver(&mut self, id: MessageId) -> Result<Sentence, StepError> {
         let mut packet = self.network.in_flight(id)?;
         let is_refused = packet.reply.is_none() && self.nodes[packet.node.0].is_down;
         let fate = if is_refused { Fate::NodeDown } else { Fate::Delivered };

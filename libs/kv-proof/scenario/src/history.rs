@@ -7,9 +7,10 @@ use register::command::{Answer, Command, Expect};
 use register::paxos::proposer::{Outcome, Retry};
 use register::{HlcTime, Key, RequestId};
 
+use crate::error::StepError;
 use crate::names::ProposerId;
 use crate::proposer::Machine;
-use crate::script::{ClientRequest, Verb, key_name};
+use crate::script::{ClientRequest, Verb};
 use crate::trace::Operation;
 
 /// The lease of every lock.
@@ -62,9 +63,9 @@ impl History {
         request: &ClientRequest,
         step: usize,
         now_ms: u64,
-    ) -> Result<Machine, String> {
+    ) -> Result<Machine, StepError> {
         if self.is_full() {
-            return Err(format!("too many requests; expected at most {MAX_REQUESTS}"));
+            return Err(StepError::TooManyRequests { max: MAX_REQUESTS });
         }
         let number = small(self.calls.len() + 1);
         let (command, op) = self.translate(client, request, number)?;
@@ -93,10 +94,8 @@ impl History {
     }
 
     /// Records another attempt at the client's last request. For the checker, all attempts are one operation.
-    pub(crate) fn retry(&mut self, client: ProposerId, step: usize) -> Result<(ClientRequest, Machine), String> {
-        let call = self
-            .unresolved(client)
-            .ok_or_else(|| format!("{client} has nothing to retry; expected a cas or incr whose outcome is unknown"))?;
+    pub(crate) fn retry(&mut self, client: ProposerId, step: usize) -> Result<(ClientRequest, Machine), StepError> {
+        let call = self.unresolved(client).ok_or(StepError::NothingToRetry(client))?;
         let machine = call.machine(Retry::Repeated {
             request: call.id,
             not_before: HlcTime::from_unix_ms(call.called_ms),
@@ -210,22 +209,22 @@ impl History {
         });
     }
 
-    fn key_number(&mut self, key: &Key) -> Result<u32, String> {
+    fn key_number(&mut self, key: &Key) -> Result<u32, StepError> {
         if let Some(index) = self.keys.iter().position(|known| known == key) {
             return Ok(small(index));
         }
         if self.keys.len() == MAX_KEYS {
-            return Err(format!(
-                "{} is one too many; expected at most {MAX_KEYS} keys and locks",
-                key_name(key)
-            ));
+            return Err(StepError::TooManyKeys {
+                key: key.clone(),
+                max: MAX_KEYS,
+            });
         }
         self.keys.push(key.clone());
         Ok(small(self.keys.len() - 1))
     }
 
     /// The request as the proposer's command and as the checker's operation. `number` is unique, and serves as a lock's token.
-    fn translate(&self, client: ProposerId, request: &ClientRequest, number: u32) -> Result<(Command, Op), String> {
+    fn translate(&self, client: ProposerId, request: &ClientRequest, number: u32) -> Result<(Command, Op), StepError> {
         let text = |number: u32| number.to_string().into();
         let put = |value, fence| {
             (
@@ -238,8 +237,10 @@ impl History {
             )
         };
         let grant = |lock| {
-            self.last_grant(client, lock)
-                .ok_or_else(|| format!("\"{request}\" needs a lock that {client} has been granted"))
+            self.last_grant(client, lock).ok_or_else(|| StepError::NoLock {
+                client,
+                request: request.clone(),
+            })
         };
         Ok(match request.verb {
             Verb::Get => (Command::Get, Op::Read(None)),

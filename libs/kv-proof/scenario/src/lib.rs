@@ -15,12 +15,13 @@
 //! | execution | `runner` turns lines into steps of the `cluster`, which connects each `proposer` and `node` through the `network` |
 //! | removing a rule | `rules`, `switch` |
 //! | the verdict | `history`, `verdict`, and for a challenge `assessment` |
-//! | output | `trace`, `narration`, `notation`, `choices`, `waiting`, `transcript` |
+//! | output | `trace`, `narration`, `notation`, `choices`, `waiting`, `transcript`, `error` |
 
 mod assessment;
 mod challenges;
 mod choices;
 mod cluster;
+mod error;
 #[cfg(test)]
 mod exercises;
 mod history;

@@ -2,6 +2,7 @@
 
 use register::{Key, Reply, Request};
 
+use crate::error::{InFlight, StepError};
 use crate::names::{Lane, MessageId, NodeId, ProposerId};
 use crate::trace::{Fate, Message};
 
@@ -60,25 +61,31 @@ impl Network {
         matching.map(|(packet, message)| (MessageId(message.id), packet))
     }
 
-    pub(crate) fn oldest(&self, from: Lane, to: Lane) -> Result<MessageId, String> {
+    pub(crate) fn oldest(&self, from: Lane, to: Lane) -> Result<MessageId, StepError> {
         match self
             .with_fate(Fate::InFlight)
             .find(|(_, packet)| packet.route() == (from, to))
         {
             Some((id, _)) => Ok(id),
-            None => Err(self.not_in_flight(&format!("from {} to {}", from.name(), to.name()))),
+            None => Err(StepError::EmptyRoute {
+                from,
+                to,
+                others: self.suggestions(),
+            }),
         }
     }
 
-    pub(crate) fn in_flight(&self, id: MessageId) -> Result<Packet, String> {
-        self.find(id, Fate::InFlight)
-            .ok_or_else(|| self.not_in_flight(&id.to_string()))
+    pub(crate) fn in_flight(&self, id: MessageId) -> Result<Packet, StepError> {
+        self.find(id, Fate::InFlight).ok_or_else(|| StepError::NotInFlight {
+            id,
+            others: self.suggestions(),
+        })
     }
 
     /// A request that may arrive a second time.
-    pub(crate) fn replayable(&self, id: MessageId) -> Result<Packet, String> {
+    pub(crate) fn replayable(&self, id: MessageId) -> Result<Packet, StepError> {
         let request = self.find(id, Fate::Delivered).filter(|packet| packet.reply.is_none());
-        request.ok_or_else(|| format!("expected a request that a node has received, found {id}"))
+        request.ok_or(StepError::NotReplayable(id))
     }
 
     /// Takes a message that is in flight out of the network.
@@ -97,16 +104,8 @@ impl Network {
         (message.fate == fate).then(|| packet.clone())
     }
 
-    fn not_in_flight(&self, wanted: &str) -> String {
-        let describe = |(id, packet): (MessageId, &Packet)| {
-            let (from, to) = packet.route();
-            format!("{id} ({} to {})", from.name(), to.name())
-        };
-        let others: Vec<_> = self.with_fate(Fate::InFlight).take(MAX_LISTED).map(describe).collect();
-        if others.is_empty() {
-            format!("no message {wanted} is in flight; the network is empty")
-        } else {
-            format!("no message {wanted} is in flight; try {}", others.join(", "))
-        }
+    fn suggestions(&self) -> Vec<InFlight> {
+        let oldest = self.with_fate(Fate::InFlight).take(MAX_LISTED);
+        oldest.map(|(id, packet)| (id, packet.route())).collect()
     }
 }

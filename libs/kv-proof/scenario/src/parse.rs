@@ -6,6 +6,7 @@ use std::str::SplitWhitespace;
 
 use register::Key;
 
+use crate::error::SyntaxError;
 use crate::names::{Lane, MessageId, NodeId, ProposerId};
 use crate::script::{
     Action, ClientRequest, Goal, Instruction, Job, LOCK_PREFIX, MAX_VALUE, MOVES, Scope, Script, Subject, Task, Verb,
@@ -38,13 +39,13 @@ pub(crate) fn parse(source: &str, without: Option<Switch>) -> Result<Script, Lin
     let (mut script, mut left_out) = (Script::default(), Script::default());
     let mut code_lines = Vec::new();
     while let Some((line, content)) = lines.next() {
-        let error = |message| LineError { line, message };
+        let error = |error: SyntaxError| LineError::new(line, error.to_string());
         let (applies, content) = condition(content, script.subject, without).map_err(error)?;
         let script = if applies { &mut script } else { &mut left_out };
         let (word, en) = split_first_word(content);
         match word.as_str() {
             "title" | "about" | "note" if en.is_empty() => {
-                return Err(error(format!("expected a text after {word:?}")));
+                return Err(error(SyntaxError::MissingText { keyword: word }));
             }
             "title" | "about" | "note" => {
                 let translation = lines.next_if(
@@ -59,10 +60,10 @@ pub(crate) fn parse(source: &str, without: Option<Switch>) -> Result<Script, Lin
                 }
             }
             "it" => {
-                return Err(LineError::new(
-                    line,
-                    "\"it\" needs a text, and a title, about or note in the line above",
-                ));
+                return Err(error(missing_context(
+                    "it",
+                    "a text, and a title, about or note in the line above",
+                )));
             }
             _ => {
                 let code = content.split_once('#').map_or(content, |(code, _comment)| code);
@@ -94,14 +95,15 @@ pub(crate) fn parse(source: &str, without: Option<Switch>) -> Result<Script, Lin
 }
 
 /// Whether a line applies to this run, and the line without its condition.
-fn condition(line: &str, subject: Subject, without: Option<Switch>) -> Result<(bool, &str), String> {
+fn condition(line: &str, subject: Subject, without: Option<Switch>) -> Result<(bool, &str), SyntaxError> {
     let (word, rest) = split_first_word(line);
     match (word.as_str(), subject) {
         ("with" | "without", Subject::WithAndWithout(rule)) if !rest.is_empty() => {
             Ok(((word == "without") == (without == Some(rule)), rest))
         }
-        ("with" | "without", _) => Err(format!(
-            "{word:?} needs an instruction after it, and \"rule NAME\" in an earlier line; a challenge removes a rule with \"remove NAME\""
+        ("with" | "without", _) => Err(missing_context(
+            &word,
+            "an instruction after it, and \"rule NAME\" in an earlier line; a challenge removes a rule with \"remove NAME\"",
         )),
         _ => Ok((true, line)),
     }
@@ -139,7 +141,7 @@ fn split_first_word(line: &str) -> (String, &str) {
 }
 
 /// `code_lines` are all lines so far, including this one.
-fn add_line(script: &mut Script, line: usize, code: &str, code_lines: &[(usize, String)]) -> Result<(), String> {
+fn add_line(script: &mut Script, line: usize, code: &str, code_lines: &[(usize, String)]) -> Result<(), SyntaxError> {
     let mut words = Words(code.split_whitespace().peekable());
     let (first, task) = (words.0.next().unwrap_or_default(), &mut script.task);
     match first.to_ascii_lowercase().as_str() {
@@ -147,30 +149,31 @@ fn add_line(script: &mut Script, line: usize, code: &str, code_lines: &[(usize, 
             return Err(unexpected("only moves after \"start\"", Some(first)));
         }
         "challenge" if code_lines.len() > 1 => {
-            return Err("expected \"challenge\" once, before all other instructions".to_owned());
+            return Err(SyntaxError::MisplacedChallenge);
         }
         "challenge" => {
             let expected = format!("a name of up to {MAX_CHALLENGE_CHARS} letters, digits, - and _");
             let name = words.take(&expected, |word| plain(word, MAX_CHALLENGE_CHARS))?;
             (task.name, task.start_line) = (Some(name.to_lowercase()), line);
         }
-        "remove" if task.without.is_some() => return Err("expected at most one rule to remove".to_owned()),
+        "remove" if task.without.is_some() => return Err(SyntaxError::DuplicateRemove),
         "remove" => task.without = Some(words.switch()?),
         "goal" => task.goals.push(words.goal()?),
         "then" if matches!(task.goals.last(), Some(Goal::Returns { .. })) => {
             task.goals.push(words.response_goal(true)?)
         }
-        "then" => return Err("\"then\" needs a goal with a response before it".to_owned()),
+        "then" => return Err(missing_context("then", "a goal with a response before it")),
         "allow" => {
             let (verb, limit) = words.allowance()?;
             if task.allowed.insert(verb, limit).is_some() {
-                return Err(format!("expected only one \"allow {verb}\""));
+                return Err(SyntaxError::DuplicateAllow { verb });
             }
         }
         "start" if task.name.is_none() || task.goals.is_empty() => {
-            return Err(
-                "\"start\" needs \"challenge NAME\" and a goal before it; \"restart\" starts a node".to_owned(),
-            );
+            return Err(missing_context(
+                "start",
+                "\"challenge NAME\" and a goal before it; \"restart\" starts a node",
+            ));
         }
         "start" => {
             task.setup = mem::take(&mut script.instructions);
@@ -186,33 +189,36 @@ fn add_line(script: &mut Script, line: usize, code: &str, code_lines: &[(usize, 
     }
 }
 
-fn unexpected(expected: &str, found: Option<&str>) -> String {
-    match found {
-        Some(word) => {
-            let quoted: String = word.chars().take(MAX_QUOTED_CHARS).collect();
-            format!("expected {expected}, found {quoted:?}")
-        }
-        None => format!("expected {expected}, found the end of the line"),
+fn unexpected(expected: &str, found: Option<&str>) -> SyntaxError {
+    let expected = expected.to_owned();
+    match found.map(|word| word.chars().take(MAX_QUOTED_CHARS).collect()) {
+        Some(found) => SyntaxError::UnexpectedWord { expected, found },
+        None => SyntaxError::UnexpectedEnd { expected },
     }
+}
+
+fn missing_context(keyword: &str, needs: &'static str) -> SyntaxError {
+    let keyword = keyword.to_owned();
+    SyntaxError::MissingContext { keyword, needs }
 }
 
 /// The remaining words of a line.
 struct Words<'a>(Peekable<SplitWhitespace<'a>>);
 
 impl<'a> Words<'a> {
-    fn take<T>(&mut self, expected: &str, read: fn(&'a str) -> Option<T>) -> Result<T, String> {
+    fn take<T>(&mut self, expected: &str, read: fn(&'a str) -> Option<T>) -> Result<T, SyntaxError> {
         let word = self.0.next();
         word.and_then(read).ok_or_else(|| unexpected(expected, word))
     }
 
-    fn switch(&mut self) -> Result<Switch, String> {
+    fn switch(&mut self) -> Result<Switch, SyntaxError> {
         let names: Vec<_> = Switch::ALL.iter().map(|switch| switch.rule().name).collect();
         self.take(&format!("one of {}", names.join(", ")), |word| {
             word.to_ascii_lowercase().parse().ok()
         })
     }
 
-    fn goal(&mut self) -> Result<Goal, String> {
+    fn goal(&mut self) -> Result<Goal, SyntaxError> {
         if self.skip("violation") {
             return Ok(Goal::Violation);
         }
@@ -228,7 +234,7 @@ impl<'a> Words<'a> {
         })
     }
 
-    fn response_goal(&mut self, follows: bool) -> Result<Goal, String> {
+    fn response_goal(&mut self, follows: bool) -> Result<Goal, SyntaxError> {
         let client = self
             .0
             .next_if(|word| proposer(word).is_some_and(|id| id != ProposerId::REPAIR));
@@ -247,7 +253,7 @@ impl<'a> Words<'a> {
         })
     }
 
-    fn allowance(&mut self) -> Result<(&'static str, Option<usize>), String> {
+    fn allowance(&mut self) -> Result<(&'static str, Option<usize>), SyntaxError> {
         let verb = self.take(&format!("one of {}", MOVES.join(", ")), |word| one_of(MOVES, word))?;
         let limit = self
             .0
@@ -257,7 +263,7 @@ impl<'a> Words<'a> {
         Ok((verb, limit.transpose()?))
     }
 
-    fn instruction(&mut self, first: &str) -> Result<Instruction, String> {
+    fn instruction(&mut self, first: &str) -> Result<Instruction, SyntaxError> {
         match first.to_ascii_lowercase().as_str() {
             "run" => self.scope().map(Instruction::Run),
             "deliver" => self.message_action(Action::Deliver),
@@ -266,7 +272,7 @@ impl<'a> Words<'a> {
         }
     }
 
-    fn action(&mut self, first: &str) -> Result<Action, String> {
+    fn action(&mut self, first: &str) -> Result<Action, SyntaxError> {
         Ok(match first.to_ascii_lowercase().as_str() {
             "replay" => Action::Replay(self.take("a message such as m3", message)?),
             "crash" => Action::Crash(self.take(LANES, lane)?),
@@ -291,7 +297,7 @@ impl<'a> Words<'a> {
         })
     }
 
-    fn request(&mut self) -> Result<ClientRequest, String> {
+    fn request(&mut self) -> Result<ClientRequest, SyntaxError> {
         let word = self.0.next();
         let (name, verb) = match word.map(str::to_ascii_lowercase).as_deref() {
             Some("get") => (self.name()?, Verb::Get),
@@ -327,7 +333,7 @@ impl<'a> Words<'a> {
         Ok(ClientRequest { key, verb })
     }
 
-    fn message_action(&mut self, action: fn(MessageId) -> Action) -> Result<Instruction, String> {
+    fn message_action(&mut self, action: fn(MessageId) -> Action) -> Result<Instruction, SyntaxError> {
         let word = self.0.next();
         if let Some(id) = word.and_then(message) {
             return Ok(Instruction::Action(action(id)));
@@ -338,7 +344,7 @@ impl<'a> Words<'a> {
         Ok(Instruction::OnOldest { from, to, action })
     }
 
-    fn scope(&mut self) -> Result<Scope, String> {
+    fn scope(&mut self) -> Result<Scope, SyntaxError> {
         let mut scope = Scope::default();
         while self.0.peek().is_some() {
             match self.take(LANES, lane)? {
@@ -354,13 +360,13 @@ impl<'a> Words<'a> {
         self.0.next_if(|next| next.eq_ignore_ascii_case(word)).is_some()
     }
 
-    fn keyword(&mut self, word: &str) -> Result<(), String> {
+    fn keyword(&mut self, word: &str) -> Result<(), SyntaxError> {
         self.skip(word)
             .then_some(())
             .ok_or_else(|| unexpected(&format!("{word:?}"), self.0.next()))
     }
 
-    fn node(&mut self) -> Result<NodeId, String> {
+    fn node(&mut self) -> Result<NodeId, SyntaxError> {
         self.take("n1, n2 or n3", |word| {
             NodeId::ALL
                 .into_iter()
@@ -368,14 +374,14 @@ impl<'a> Words<'a> {
         })
     }
 
-    fn name(&mut self) -> Result<&'a str, String> {
+    fn name(&mut self) -> Result<&'a str, SyntaxError> {
         self.take(
             &format!("a name of up to {MAX_KEY_CHARS} letters, digits, - and _"),
             name,
         )
     }
 
-    fn key_or_lock(&mut self) -> Result<Key, String> {
+    fn key_or_lock(&mut self) -> Result<Key, SyntaxError> {
         self.take("a key such as x, or a lock such as lock:door", |word| {
             match word.split_at_checked(LOCK_PREFIX.len()) {
                 Some((prefix, lock)) if prefix.eq_ignore_ascii_case(LOCK_PREFIX) => name(lock).map(Key::lock),
@@ -384,7 +390,7 @@ impl<'a> Words<'a> {
         })
     }
 
-    fn value(&mut self, expected: &str) -> Result<u32, String> {
+    fn value(&mut self, expected: &str) -> Result<u32, SyntaxError> {
         self.take(&format!("{expected} from 0 to {MAX_VALUE}"), |word| {
             word.parse().ok().filter(|value| *value <= MAX_VALUE)
         })

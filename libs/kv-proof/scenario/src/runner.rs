@@ -4,6 +4,7 @@ use crate::assessment::{assess, restrict_choices};
 use crate::challenges::{self, Challenge};
 use crate::choices::choices;
 use crate::cluster::Cluster;
+use crate::error::StepError;
 use crate::names::{Lane, ProposerId};
 use crate::narration::{self, Sentence};
 use crate::parse::parse;
@@ -124,7 +125,7 @@ impl Runner {
                 .and_then(|id| self.step(&action(id))),
             Instruction::Run(scope) => self.deliver_all(&scope),
         };
-        result.map_err(|message| LineError { line, message })
+        result.map_err(|error| LineError::new(line, error.to_string()))
     }
 
     pub(crate) fn finish(mut self, stopped: Option<LineError>) -> Trace {
@@ -159,7 +160,7 @@ impl Runner {
     }
 
     /// Delivers messages, oldest first. When none is left, a coordinator that has backed off retries.
-    fn deliver_all(&mut self, scope: &Scope) -> Result<(), String> {
+    fn deliver_all(&mut self, scope: &Scope) -> Result<(), StepError> {
         let mut retries = [0; ProposerId::ALL.len()];
         loop {
             let next = self
@@ -184,9 +185,9 @@ impl Runner {
         }
     }
 
-    fn step(&mut self, action: &Action) -> Result<(), String> {
+    fn step(&mut self, action: &Action) -> Result<(), StepError> {
         if self.steps.len() > MAX_STEPS {
-            return Err(format!("the scenario is too long; expected at most {MAX_STEPS} steps"));
+            return Err(StepError::TooManySteps { max: MAX_STEPS });
         }
         let sentence = self.cluster.apply(action)?;
         self.record(Some(action), sentence);

@@ -76,8 +76,14 @@ struct Options {
 /// Seeds of each kind.
 const DEFAULT_SEEDS: u64 = 1_000;
 
-fn kind(name: &str) -> Result<&'static Kind, String> {
-    Kind::named(name).ok_or_else(|| format!("unknown kind of world {name:?}; see --list"))
+#[derive(Debug, thiserror::Error)]
+#[error("unknown kind of world {name:?}; see --list")]
+struct UnknownKind {
+    name: String,
+}
+
+fn kind(name: &str) -> Result<&'static Kind, UnknownKind> {
+    Kind::named(name).ok_or_else(|| UnknownKind { name: name.to_owned() })
 }
 
 fn main() -> ExitCode {

@@ -21,8 +21,17 @@ const HEALING_ROUNDS: usize = 8;
 const FRONTS: usize = 3;
 const EPOCH: Epoch = Epoch(1);
 
-/// `Err` says which rule was broken.
-type Checked = Result<(), String>;
+#[derive(Debug, thiserror::Error)]
+enum Violation {
+    #[error("node {receiver} is taken for a lost disk")]
+    FalseDiskLoss { receiver: usize },
+    #[error("node {receiver} accepted a message for node {to}")]
+    WrongRecipient { receiver: usize, to: usize },
+    #[error("the cluster does not recover: {nodes:#?}")]
+    NoRecovery { nodes: Vec<IdentityReport> },
+}
+
+type Checked = Result<(), Violation>;
 
 #[derive(Clone)]
 enum Message {
@@ -183,7 +192,7 @@ impl World {
             }
             Message::Request(addressee, request) if check_addressee(node.identity.as_ref(), &addressee).is_ok() => {
                 if matches!(request, NodeRequest::Refill { .. }) {
-                    return Err(format!("node {receiver} is taken for a lost disk"));
+                    return Err(Violation::FalseDiskLoss { receiver });
                 }
                 if let Some(status) = membership::decide(&node.status, &request, 0, EPOCH).status {
                     node.status = status;
@@ -194,7 +203,7 @@ impl World {
         if receiver == to {
             Ok(())
         } else {
-            Err(format!("node {receiver} accepted a message for node {to}"))
+            Err(Violation::WrongRecipient { receiver, to })
         }
     }
 
@@ -264,7 +273,7 @@ impl World {
         if is_whole {
             Ok(())
         } else {
-            Err(format!("the cluster does not recover: {own:#?}"))
+            Err(Violation::NoRecovery { nodes: own.to_vec() })
         }
     }
 }
