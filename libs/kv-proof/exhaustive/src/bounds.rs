@@ -5,16 +5,16 @@
 pub struct Bounds {
     /// Rounds of messages that an operation may begin. An operation that would need more counts as stopped for ever.
     pub rounds: u8,
-    /// Timeouts while operations wait for nodes, over all operations. After a timeout an operation asks the spare, or continues without the
-    /// missing answers. Deadlines and pauses are not counted. [`ANY`] means no bound.
+    /// Timeouts while operations wait for nodes, over all operations. After a timeout an operation contacts the spare, or continues without
+    /// the missing responses. Deadlines and pauses are not counted. [`ANY`] means no bound.
     pub timeouts: u8,
-    /// Lost answers to requests that changed a node. This matters only with prompt answers; otherwise an answer is lost by never arriving.
-    /// [`ANY`] means no bound.
+    /// Lost responses to requests that changed a node. This matters only with prompt responses; otherwise a response is lost by never
+    /// arriving. [`ANY`] means no bound.
     pub lost_answers: u8,
-    /// Requests that reach their node a second time after they were answered.
+    /// Requests that reach their node a second time after their response.
     pub duplicates: u8,
-    /// Requests that reach their node a second time *before* the delivery that is answered, as with a transport that resends requests by
-    /// itself. The protocol does not tolerate that (see the [crate documentation](crate)); this bound serves to show it.
+    /// Requests that reach their node a second time *before* the delivery that gets the response, as with a transport that resends requests
+    /// by itself. The protocol does not tolerate that (see the [crate documentation](crate)); this bound serves to show it.
     pub transport_repeats: u8,
     /// Requests that a node does not accept because it is down. The sender learns of it.
     pub refused_connections: u8,
@@ -25,7 +25,7 @@ pub struct Bounds {
 }
 
 impl Bounds {
-    /// Limits the number of timeouts and lost answers.
+    /// Limits the number of timeouts and lost responses.
     #[must_use]
     pub const fn faults(mut self, timeouts: u8, lost_answers: u8) -> Self {
         self.timeouts = timeouts;

@@ -9,7 +9,7 @@ use crate::verb::Verb;
 
 /// Most coordinators in a configuration.
 pub const MAX_COORDINATORS: usize = 4;
-/// Most operations and chores together in a configuration.
+/// Most operations and background tasks together in a configuration.
 pub const MAX_PROCESSES: usize = 6;
 /// The value that exists at the start of [`Start::Holding`].
 pub const FIRST_VALUE: u32 = 1;
@@ -20,11 +20,11 @@ pub const JUMP_MS: u64 = 200;
 /// An operation of a client.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Planned {
-    /// What it does.
+    /// The action.
     pub verb: Verb,
     /// The coordinator that runs it.
     pub coordinator: usize,
-    /// The operations that must end before this one is called, by an answer or by their deadline. They are given as indices into
+    /// The operations that must end before this one is called, by a response or by their deadline. They are given as indices into
     /// [`Configuration::operations`], all lower than this one's. Once they have ended, the operation may be called at any moment.
     pub after: Vec<usize>,
     /// The number of the ring document under which it is called. That may be any time after the document was written.
@@ -33,7 +33,7 @@ pub struct Planned {
     pub moves_to: Vec<u8>,
     /// Its own bound in place of [`Bounds::rounds`].
     pub rounds: Option<u8>,
-    /// Nodes that it cannot reach, and that its coordinator suspects. So it asks the spares at once if a home is among them.
+    /// Nodes that it cannot reach, and that its coordinator suspects. So it contacts the spares at once if a home is among them.
     pub cut_off_from: Vec<usize>,
 }
 
@@ -64,25 +64,25 @@ pub enum Chore {
     Carry,
 }
 
-/// A chore, which lies wholly under one ring document.
+/// A background task, which lies wholly under one ring document.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PlannedChore {
-    /// What it does.
+    /// The action.
     pub chore: Chore,
     /// The number of the document.
     pub document: u8,
 }
 
-/// What the nodes hold at the start.
+/// The nodes' initial state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Start {
     /// Nothing, and nothing was ever written.
     Empty,
-    /// [`FIRST_VALUE`] (or a tombstone), which was written to two nodes while the third did not answer.
+    /// [`FIRST_VALUE`] (or a tombstone), which was written to two nodes while the third did not respond.
     Holding {
         /// Whether it is a tombstone instead of the value.
         tombstone: bool,
-        /// The rank of the node that did not answer. The request to it was lost.
+        /// The rank of the node that did not respond. The request to it was lost.
         without: usize,
     },
 }
@@ -90,7 +90,7 @@ pub enum Start {
 /// A small cluster and everything that may happen in it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Configuration {
-    /// What the nodes hold at the start.
+    /// The nodes' initial state.
     pub start: Start,
     /// The clients' operations.
     pub operations: Vec<Planned>,
@@ -99,19 +99,19 @@ pub struct Configuration {
     /// How the ring changes.
     pub ring: RingChange,
     /// How far the clock of each coordinator is ahead of the first one's, in milliseconds. There is one entry per coordinator; the last
-    /// coordinator does the chores.
+    /// coordinator does the background tasks.
     pub clocks_ahead_ms: Vec<u64>,
     /// Whether coordinators reserve their next ballot.
     pub reserve: bool,
     /// The bounds of the exploration.
     pub bounds: Bounds,
-    /// Whether the nodes are checked too, and not only the answers to clients: ballots and floors must never fall, and a ballot must have
+    /// Whether the nodes are checked too, and not only the responses to clients: ballots and floors must never fall, and a ballot must have
     /// only one state. Switch it off to see what a wrong protocol looks like to its clients.
     pub judge_nodes: bool,
-    /// Whether to drop requests that their node refuses and whose answer nobody awaits. A correct acceptor never accepts later what it has
-    /// refused, so nothing is missed. A wrong protocol whose acceptor forgets what it refused needs these requests.
+    /// Whether to drop requests that their node rejects and whose response no process awaits. A correct acceptor never accepts later what
+    /// it has rejected, so nothing is missed. A wrong protocol whose acceptor forgets what it rejected needs these requests.
     pub drop_refused: bool,
-    /// Whether answers arrive at once or never. The [crate documentation](crate) explains why this misses no wrong history.
+    /// Whether responses arrive at once or never. The [crate documentation](crate) explains why this misses no wrong history.
     pub prompt_answers: bool,
 }
 
@@ -151,7 +151,7 @@ impl Configuration {
         self
     }
 
-    /// Adds a chore, done by a coordinator that runs no client's operation.
+    /// Adds a background task, done by a coordinator that runs no client's operation.
     #[must_use]
     pub fn with(self, chore: Chore) -> Self {
         self.with_under(chore, 1)
@@ -181,41 +181,41 @@ impl Configuration {
         self
     }
 
-    /// Lets the operation at this place [move](Planned::moves_to) to these documents.
+    /// Lets the operation at index `place` [move](Planned::moves_to) to these documents.
     #[must_use]
     pub fn moving(mut self, place: usize, documents: &[u8]) -> Self {
         self.operations[place].moves_to = documents.to_vec();
         self
     }
 
-    /// Gives the operation at this place its own [bound of rounds](Planned::rounds).
+    /// Gives the operation at index `place` its own [bound of rounds](Planned::rounds).
     #[must_use]
     pub fn with_rounds(mut self, place: usize, rounds: u8) -> Self {
         self.operations[place].rounds = Some(rounds);
         self
     }
 
-    /// [Cuts](Planned::cut_off_from) the operation at this place off from these nodes.
+    /// [Cuts](Planned::cut_off_from) the operation at index `place` off from these nodes.
     #[must_use]
     pub fn cutting_off(mut self, place: usize, nodes: &[usize]) -> Self {
         self.operations[place].cut_off_from = nodes.to_vec();
         self
     }
 
-    /// The nodes that the process at this place cannot reach.
-    pub(crate) fn unreachable_for(&self, place: usize) -> &[usize] {
-        self.operations.get(place).map_or(&[], |planned| &planned.cut_off_from)
+    /// The nodes that the process in this slot cannot reach.
+    pub(crate) fn unreachable_for(&self, slot: usize) -> &[usize] {
+        self.operations.get(slot).map_or(&[], |planned| &planned.cut_off_from)
     }
 
-    /// How many rounds the process at this place may begin.
-    pub(crate) fn rounds_of(&self, place: usize) -> u8 {
-        let own = self.operations.get(place).and_then(|planned| planned.rounds);
+    /// How many rounds the process in this slot may begin.
+    pub(crate) fn rounds_of(&self, slot: usize) -> u8 {
+        let own = self.operations.get(slot).and_then(|planned| planned.rounds);
         own.unwrap_or(self.bounds.rounds)
     }
 
-    /// The chore at this place. The places of the chores follow those of the operations.
-    pub(crate) fn chore(&self, place: usize) -> Option<PlannedChore> {
-        self.chores.get(place.checked_sub(self.operations.len())?).copied()
+    /// The background task in this slot. The slots of the background tasks follow those of the operations.
+    pub(crate) fn chore(&self, slot: usize) -> Option<PlannedChore> {
+        self.chores.get(slot.checked_sub(self.operations.len())?).copied()
     }
 
     /// Makes coordinators reserve ballots.
@@ -225,7 +225,7 @@ impl Configuration {
         self
     }
 
-    /// Checks only the answers to clients. Keeps refused requests in flight, because a faulty acceptor may forget its refusal.
+    /// Checks only the responses to clients. Keeps rejected requests in flight, because a faulty acceptor may forget its rejection.
     #[must_use]
     pub fn as_clients_see(mut self) -> Self {
         self.judge_nodes = false;
@@ -233,7 +233,7 @@ impl Configuration {
         self
     }
 
-    /// Makes answers arrive at once or never.
+    /// Makes responses arrive at once or never.
     #[must_use]
     pub fn promptly(mut self) -> Self {
         self.prompt_answers = true;
@@ -243,7 +243,7 @@ impl Configuration {
     /// Checks that the parts of the configuration fit together.
     ///
     /// # Errors
-    /// What does not fit.
+    /// The first inconsistency.
     pub fn validate(&self) -> Result<(), String> {
         let (operations, coordinators) = (self.operations.len(), self.clocks_ahead_ms.len());
         if operations + self.chores.len() > MAX_PROCESSES || coordinators > MAX_COORDINATORS {
@@ -254,10 +254,10 @@ impl Configuration {
         if self.bounds.messages > MAX_MESSAGES {
             return Err(format!("at most {MAX_MESSAGES} messages"));
         }
-        for (place, planned) in self.operations.iter().enumerate() {
-            if planned.coordinator >= coordinators || planned.after.iter().any(|before| *before >= place) {
+        for (slot, planned) in self.operations.iter().enumerate() {
+            if planned.coordinator >= coordinators || planned.after.iter().any(|before| *before >= slot) {
                 return Err(format!(
-                    "operation {place} is at no coordinator, or after a later operation"
+                    "operation {slot} is at no coordinator, or after a later operation"
                 ));
             }
         }
@@ -289,13 +289,13 @@ impl fmt::Display for Configuration {
                 write!(f, "[{what} without n{without}] ")?;
             }
         }
-        for (place, planned) in self.operations.iter().enumerate() {
-            if place > 0 {
+        for (slot, planned) in self.operations.iter().enumerate() {
+            if slot > 0 {
                 let joint = if planned.after.is_empty() { " ∥ " } else { "; " };
                 f.write_str(joint)?;
             }
             write!(f, "{}", planned.verb)?;
-            if planned.coordinator != place {
+            if planned.coordinator != slot {
                 write!(f, "@{}", planned.coordinator + 1)?;
             }
             if changes {

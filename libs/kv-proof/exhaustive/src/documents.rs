@@ -37,7 +37,7 @@ pub(crate) struct Placement {
     pub(crate) nodes: Vec<usize>,
     /// The list in the last settled ring.
     pub(crate) settled: Vec<usize>,
-    /// The nodes that are believed not to answer.
+    /// The nodes that are suspected to be down.
     suspected: Vec<usize>,
 }
 
@@ -109,7 +109,7 @@ pub(crate) fn first() -> Document {
     Document::first(layout(FIRST_LIST), ORIGIN)
 }
 
-/// The document as it is told to this node.
+/// The document as it is sent to this node.
 pub(crate) fn adoption(document: &Document, node: usize) -> Adoption {
     let mut keeps = Partitions::default();
     if list_in(&document.ring).contains(&node) {

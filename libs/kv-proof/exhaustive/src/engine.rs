@@ -1,6 +1,6 @@
 //! Stores every distinct part of a world once, under a number, and computes every distinct step once.
 //!
-//! The parts of a world (nodes, processes, coordinators, messages) have thousands of forms, which occur in millions of combinations. So a
+//! The parts of a world (nodes, processes, coordinators, messages) have thousands of states, which occur in millions of combinations. So a
 //! world is an array of part numbers (the "collapse compression" of SPIN, Holzmann 1997). The state machines are pure functions, so they
 //! run only for new combinations of parts; otherwise the stored result is used.
 
@@ -15,8 +15,8 @@ use crate::configuration::Configuration;
 use crate::documents::Placement;
 use crate::error::SafetyError;
 use crate::fingerprint::{Fingerprint, Interner, Map};
-use crate::history::{ClientAnswer, History};
-use crate::message::{Body, Message, NOBODY};
+use crate::history::{ClientResult, History};
+use crate::message::{Body, Message, NO_SENDER};
 use crate::mistake::Mistake;
 use crate::mover::state::Mover;
 use crate::node::Node;
@@ -34,11 +34,11 @@ const CALLED: u32 = u32::MAX;
 pub(crate) enum Input {
     /// An operation is called.
     Call,
-    /// A chore begins, based on the record of this node if it needs one.
+    /// A background task begins, based on the record of this node if it needs one.
     Begin(Option<u32>),
     /// An operation goes on under the document of this number.
     Move(u8),
-    /// This answer arrives.
+    /// This response arrives.
     Reply(u32),
     /// This request did not reach its node.
     NotDelivered(u32),
@@ -48,7 +48,7 @@ pub(crate) enum Input {
 /// Everything that the result of a step depends on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) struct StepInput {
-    pub(crate) place: usize,
+    pub(crate) slot: usize,
     pub(crate) process: u32,
     pub(crate) coordinator: u32,
     /// The coordinator's clock has jumped.
@@ -62,24 +62,24 @@ pub(crate) struct Step {
     pub(crate) process: u32,
     pub(crate) coordinator: u32,
     pub(crate) sent: Vec<u32>,
-    pub(crate) answer: Option<ClientAnswer>,
+    pub(crate) response: Option<ClientResult>,
     /// The step has brought the key to both quorums of the joint document of this number.
-    pub(crate) carried_under: Option<u8>,
+    pub(crate) transferred_under: Option<u8>,
     /// The step changed nothing.
     pub(crate) nothing: bool,
     /// The step exceeded the bound of rounds.
     pub(crate) beyond: bool,
     /// A rule that the step violated.
-    pub(crate) broken: Option<SafetyError>,
+    pub(crate) violation: Option<SafetyError>,
 }
 
 /// The effect of a request on a node, with parts given by their numbers.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct DecidedIds {
     pub(crate) node: u32,
-    /// The answer; none if nobody awaits it.
-    pub(crate) answer: Option<u32>,
-    pub(crate) inert: bool,
+    /// The response; none if no process awaits it.
+    pub(crate) response: Option<u32>,
+    pub(crate) is_no_op: bool,
     pub(crate) is_violation: bool,
 }
 
@@ -96,17 +96,17 @@ pub(crate) struct Engine<'a> {
     pub(crate) histories: Interner<History>,
     pub(crate) documents: Interner<Arc<Document>>,
     pub(crate) movers: Interner<Mover>,
-    pub(crate) after_telling: Map<(u32, usize, u32), u32>,
-    pub(crate) after_looking: Map<(u32, usize, u32), u32>,
-    pub(crate) after_carrying: Map<u32, u32>,
-    asked: Map<(u32, u32), DecidedIds>,
+    pub(crate) after_adoption: Map<(u32, usize, u32), u32>,
+    pub(crate) after_inspection: Map<(u32, usize, u32), u32>,
+    pub(crate) after_transfer: Map<u32, u32>,
+    decided: Map<(u32, u32), DecidedIds>,
     node_violations: Map<(u32, u32), SafetyError>,
     steps: Vec<Step>,
     by_cause: Map<StepInput, u32>,
     awaited: Map<(u32, u32), bool>,
     next_histories: Map<(u32, usize, u32), u32>,
     /// For each history: why it is not linearizable, if so.
-    judged: Vec<Option<SafetyError>>,
+    history_violations: Vec<Option<SafetyError>>,
     /// For each node: its last accepted ballot, and the fingerprint of its state.
     holds: Vec<Option<(Ballot, Fingerprint)>>,
 }
@@ -124,16 +124,16 @@ impl<'a> Engine<'a> {
             histories: Interner::new(),
             documents: Interner::new(),
             movers: Interner::new(),
-            after_telling: Map::default(),
-            after_looking: Map::default(),
-            after_carrying: Map::default(),
-            asked: Map::default(),
+            after_adoption: Map::default(),
+            after_inspection: Map::default(),
+            after_transfer: Map::default(),
+            decided: Map::default(),
             node_violations: Map::default(),
             steps: Vec::new(),
             by_cause: Map::default(),
             awaited: Map::default(),
             next_histories: Map::default(),
-            judged: Vec::new(),
+            history_violations: Vec::new(),
             holds: Vec::new(),
         };
         let first = [Process::NotBegun, Process::Ended].map(|process| engine.processes.number(process));
@@ -142,11 +142,11 @@ impl<'a> Engine<'a> {
     }
 
     /// The coordinator that runs a process. Chores belong to the last one.
-    pub(crate) fn coordinator_of(&self, place: usize) -> usize {
+    pub(crate) fn coordinator_of(&self, slot: usize) -> usize {
         let last = self.plan.clocks_ahead_ms.len() - 1;
         self.plan
             .operations
-            .get(place)
+            .get(slot)
             .map_or(last, |planned| planned.coordinator)
     }
 
@@ -155,15 +155,15 @@ impl<'a> Engine<'a> {
         &self.placements[usize::from(document) - 1]
     }
 
-    /// Whether a node of this form rejects the request because of its document. It will then do so for ever.
+    /// Whether a node in this state rejects the request because of its document. It will then do so for ever.
     pub(crate) fn rejects(&self, node: u32, request: &Message) -> bool {
-        request.document < self.nodes.thing(node).document() && self.mistake != Some(Mistake::OldMessagesTaken)
+        request.document < self.nodes.get(node).document() && self.mistake != Some(Mistake::OldMessagesTaken)
     }
 
     pub(crate) fn node(&mut self, node: Node) -> u32 {
         let holds = node
             .accepted()
-            .map(|(ballot, state)| (ballot, Fingerprint::of_form(state)));
+            .map(|(ballot, state)| (ballot, Fingerprint::of_debug(state)));
         let number = self.nodes.number(node);
         if number as usize == self.holds.len() {
             self.holds.push(holds);
@@ -179,34 +179,34 @@ impl<'a> Engine<'a> {
         }
     }
 
-    /// Applies the request to the node, which must have been told the request's document.
-    pub(crate) fn ask(&mut self, node: u32, request: u32) -> DecidedIds {
-        if let Some(asked) = self.asked.get(&(node, request)) {
-            return *asked;
+    /// Applies the request to the node, which must have adopted the request's document.
+    pub(crate) fn decide(&mut self, node: u32, request: u32) -> DecidedIds {
+        if let Some(decided) = self.decided.get(&(node, request)) {
+            return *decided;
         }
-        let message = self.messages.thing(request).clone();
-        let Body::Request(question) = &message.body else {
+        let message = self.messages.get(request).clone();
+        let Body::Request(body) = &message.body else {
             unreachable!("only requests are given to nodes");
         };
-        let mut asked = DecidedIds {
+        let mut decided = DecidedIds {
             node,
-            answer: None,
-            inert: true,
+            response: None,
+            is_no_op: true,
             is_violation: false,
         };
-        let mut answer = Body::Rejected;
+        let mut response = Body::Rejected;
         if !self.rejects(node, &message) {
-            let done = self.nodes.thing(node).ask(question);
-            asked.node = self.node(done.node);
-            asked.inert = done.inert && (self.plan.drop_refused || question.is_read());
-            asked.is_violation = done.broken.is_some();
+            let done = self.nodes.get(node).decide(body);
+            decided.node = self.node(done.node);
+            decided.is_no_op = done.is_no_op && (self.plan.drop_refused || body.is_read());
+            decided.is_violation = done.violation.is_some();
             self.node_violations
-                .extend(done.broken.map(|rule| ((node, request), rule)));
-            answer = Body::Reply(done.reply);
+                .extend(done.violation.map(|rule| ((node, request), rule)));
+            response = Body::Reply(done.reply);
         }
-        asked.answer = (message.from != NOBODY).then(|| self.messages.number(message.answered(answer)));
-        self.asked.insert((node, request), asked);
-        asked
+        decided.response = (message.from != NO_SENDER).then(|| self.messages.number(message.response(response)));
+        self.decided.insert((node, request), decided);
+        decided
     }
 
     /// The rule that the node violated when it processed this request. [`DecidedIds::is_violation`] must be set.
@@ -214,8 +214,8 @@ impl<'a> Engine<'a> {
         self.node_violations[&(node, request)].clone()
     }
 
-    /// Whether the process still awaits this answer, or the answer to this request. If it does not, it never will again: a machine's round
-    /// numbers only grow, and it takes one answer per node and round.
+    /// Whether the process still awaits this response, or the response to this request. If it does not, it never will again: a machine's
+    /// round numbers only grow, and it takes one response per node and round.
     pub(crate) fn awaits(&mut self, process: u32, message: u32) -> bool {
         if process == ENDED {
             return false;
@@ -223,24 +223,24 @@ impl<'a> Engine<'a> {
         if let Some(awaited) = self.awaited.get(&(process, message)) {
             return *awaited;
         }
-        let awaited = self.is_awaited(process, self.messages.thing(message));
+        let awaited = self.is_awaited(process, self.messages.get(message));
         self.awaited.insert((process, message), awaited);
         awaited
     }
 
     fn is_awaited(&self, process: u32, message: &Message) -> bool {
-        let Process::Running(running) = self.processes.thing(process) else {
+        let Process::Running(running) = self.processes.get(process) else {
             return false;
         };
-        if running.life != message.life {
+        if running.machine_number != message.machine_number {
             return false;
         }
-        if message.is_request() && !running.is_told_of_failures() {
+        if message.is_request() && !running.handles_failures() {
             return true;
         }
         let mut probe = running.clone();
         let output = probe.handle(&mut process::coordinator(0, false), EPOCH_MS, message.event());
-        !output.is_nothing() || Fingerprint::of_form(&probe) != Fingerprint::of_form(running)
+        !output.is_nothing() || Fingerprint::of_debug(&probe) != Fingerprint::of_debug(running)
     }
 
     /// The number of the step with this input.
@@ -259,53 +259,53 @@ impl<'a> Engine<'a> {
         &self.steps[step as usize]
     }
 
-    pub(crate) fn call(&mut self, history: u32, place: usize) -> u32 {
-        if let Some(called) = self.next_histories.get(&(history, place, CALLED)) {
+    pub(crate) fn call(&mut self, history: u32, slot: usize) -> u32 {
+        if let Some(called) = self.next_histories.get(&(history, slot, CALLED)) {
             return *called;
         }
-        let called = self.histories.thing(history).call(place);
-        let number = self.judged_number(called);
-        self.next_histories.insert((history, place, CALLED), number);
+        let called = self.histories.get(history).call(slot);
+        let number = self.intern_history(called);
+        self.next_histories.insert((history, slot, CALLED), number);
         number
     }
 
     pub(crate) fn may_end(&mut self, history: u32) -> u32 {
-        let ending = self.histories.thing(history).may_end();
-        self.judged_number(ending)
+        let ending = self.histories.get(history).may_end();
+        self.intern_history(ending)
     }
 
-    /// The history after a step that answered a client.
-    pub(crate) fn with_answer(&mut self, history: u32, place: usize, step: u32) -> u32 {
-        if let Some(answer) = self.next_histories.get(&(history, place, step)) {
-            return *answer;
+    /// The history after a step that responded to a client.
+    pub(crate) fn with_response(&mut self, history: u32, slot: usize, step: u32) -> u32 {
+        if let Some(after) = self.next_histories.get(&(history, slot, step)) {
+            return *after;
         }
-        let before = self.histories.thing(history);
-        let answer = self
+        let before = self.histories.get(history);
+        let after = self
             .taken(step)
-            .answer
-            .map_or(*before, |answer| before.with_answer(place, answer));
-        let number = self.judged_number(answer);
-        self.next_histories.insert((history, place, step), number);
+            .response
+            .map_or(*before, |response| before.with_response(slot, response));
+        let number = self.intern_history(after);
+        self.next_histories.insert((history, slot, step), number);
         number
     }
 
-    pub(crate) fn judged_number(&mut self, history: History) -> u32 {
+    pub(crate) fn intern_history(&mut self, history: History) -> u32 {
         let number = self.histories.number(history);
-        if number as usize == self.judged.len() {
-            self.judged.push(history.judge(self.plan).err());
+        if number as usize == self.history_violations.len() {
+            self.history_violations.push(history.check(self.plan).err());
         }
         number
     }
 
     /// Why this history is not linearizable, if so.
-    pub(crate) fn wrong_with(&self, history: u32) -> Option<&SafetyError> {
-        self.judged[history as usize].as_ref()
+    pub(crate) fn history_violation(&self, history: u32) -> Option<&SafetyError> {
+        self.history_violations[history as usize].as_ref()
     }
 
     pub(crate) fn all_histories(&self) -> BTreeSet<String> {
-        let histories = (0..self.judged.len()).filter_map(|number| u32::try_from(number).ok());
+        let histories = (0..self.history_violations.len()).filter_map(|number| u32::try_from(number).ok());
         histories
-            .map(|number| self.histories.thing(number).line(self.plan))
+            .map(|number| self.histories.get(number).line(self.plan))
             .collect()
     }
 

@@ -25,17 +25,17 @@ impl Fingerprint {
 
     /// The fingerprint of any value, computed from its `Debug` text. A derived `Debug` shows all fields, so values with the same text are
     /// equal. This is slow, but it requires nothing else of the types. Parts are fingerprinted a thousand times less often than worlds.
-    pub(crate) fn of_form(thing: &impl Debug) -> Self {
-        let mut form = Form {
+    pub(crate) fn of_debug(value: &impl Debug) -> Self {
+        let mut hasher = DebugHasher {
             lanes: Lanes::new(),
             block: [0; 8],
             filled: 0,
             length: 0,
         };
         // Writing into a fingerprint cannot fail, and a derived `Debug` only passes on the errors of its writer.
-        let _ = write!(form, "{thing:?}");
-        form.lanes.add(u64::from_le_bytes(form.block));
-        form.lanes.end(form.length)
+        let _ = write!(hasher, "{value:?}");
+        hasher.lanes.add(u64::from_le_bytes(hasher.block));
+        hasher.lanes.end(hasher.length)
     }
 }
 
@@ -68,14 +68,14 @@ fn fold(a: u64, b: u64) -> u64 {
 }
 
 /// Fingerprints the text written to it.
-struct Form {
+struct DebugHasher {
     lanes: Lanes,
     block: [u8; 8],
     filled: usize,
     length: usize,
 }
 
-impl Write for Form {
+impl Write for DebugHasher {
     fn write_str(&mut self, text: &str) -> std::fmt::Result {
         for byte in text.bytes() {
             self.block[self.filled] = byte;
@@ -98,14 +98,14 @@ pub(crate) type FingerprintSet = std::collections::HashSet<Fingerprint, FixedSta
 /// Gives equal values the same number, counting from 0.
 #[derive(Debug)]
 pub(crate) struct Interner<T> {
-    things: Vec<T>,
+    values: Vec<T>,
     numbers: Map<Fingerprint, u32>,
 }
 
 impl<T: Debug> Interner<T> {
     pub(crate) fn new() -> Self {
         Self {
-            things: Vec::new(),
+            values: Vec::new(),
             numbers: Map::default(),
         }
     }
@@ -114,21 +114,21 @@ impl<T: Debug> Interner<T> {
     ///
     /// # Panics
     /// If there are more than 2^32 distinct values. Memory runs out long before.
-    pub(crate) fn number(&mut self, thing: T) -> u32 {
-        let Self { things, numbers } = self;
-        *numbers.entry(Fingerprint::of_form(&thing)).or_insert_with(|| {
-            things.push(thing);
-            u32::try_from(things.len() - 1).expect("fewer than 2^32 things fit into memory")
+    pub(crate) fn number(&mut self, value: T) -> u32 {
+        let Self { values, numbers } = self;
+        *numbers.entry(Fingerprint::of_debug(&value)).or_insert_with(|| {
+            values.push(value);
+            u32::try_from(values.len() - 1).expect("fewer than 2^32 things fit into memory")
         })
     }
 
     /// The value with this number.
-    pub(crate) fn thing(&self, number: u32) -> &T {
-        &self.things[number as usize]
+    pub(crate) fn get(&self, number: u32) -> &T {
+        &self.values[number as usize]
     }
 
     pub(crate) fn len(&self) -> usize {
-        self.things.len()
+        self.values.len()
     }
 }
 
@@ -150,12 +150,12 @@ mod tests {
     }
 
     #[test]
-    fn equal_things_have_one_number() {
+    fn equal_values_have_one_number() {
         let mut interner = Interner::new();
         let words = ["", "a", "b", "a longer one than a block", "a longer one than a blocK"];
         let numbers = words.map(|word| interner.number(word));
         assert_eq!(numbers, [0, 1, 2, 3, 4]);
         assert_eq!(words.map(|word| interner.number(word)), numbers);
-        assert_eq!(*interner.thing(3), words[3]);
+        assert_eq!(*interner.get(3), words[3]);
     }
 }

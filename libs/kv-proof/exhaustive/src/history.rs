@@ -10,23 +10,23 @@ use crate::configuration::{Configuration, FIRST_VALUE, MAX_PROCESSES, Start};
 use crate::error::SafetyError;
 use crate::verb::Verb;
 
-/// What a client learned about its operation.
+/// An operation's result, as its client knows it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub(crate) enum ClientAnswer {
+pub(crate) enum ClientResult {
     /// Nothing yet, or that the outcome is unknown. The operation may take effect at any time, or never.
     Pending,
-    /// The answer.
-    Answer(Op),
+    /// The response.
+    Completed(Op),
     /// That nothing was changed. For a read: that it failed.
     NoEffect,
 }
 
-impl fmt::Display for ClientAnswer {
+impl fmt::Display for ClientResult {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Pending => f.write_str("that its outcome is unknown"),
             Self::NoEffect => f.write_str("that nothing was done"),
-            Self::Answer(op) => write!(f, "{}", Entry::new(0, 0, 0, 0, *op)),
+            Self::Completed(op) => write!(f, "{}", Entry::new(0, 0, 0, 0, *op)),
         }
     }
 }
@@ -34,10 +34,10 @@ impl fmt::Display for ClientAnswer {
 /// One operation of a history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) struct ObservedOperation {
-    /// The operations that had been answered when this one was called, one bit each. Nothing else about the order of events matters: an order
-    /// of the operations explains the history exactly if it never puts an operation before one that was answered before it was called.
+    /// The operations that had returned when this one was called, one bit each. Nothing else about the order of events matters: an order
+    /// of the operations explains the history exactly if it never puts an operation before one that returned before it was called.
     before: u8,
-    answer: ClientAnswer,
+    response: ClientResult,
 }
 
 /// The operations that were called. The last entry stands for the expiry of a value.
@@ -49,21 +49,21 @@ pub(crate) struct History {
 const END: usize = MAX_PROCESSES;
 /// A time after all calls.
 const LAST: u64 = 1_000;
-/// Time between two calls, with room for answers.
+/// Time between two calls, with room for responses.
 const GAP: u64 = 10;
 
 impl History {
-    fn answered(&self) -> u8 {
-        let answered = |line: &Option<ObservedOperation>| matches!(line, Some(line) if matches!(line.answer, ClientAnswer::Answer(_)));
-        let places = self.lines.iter().enumerate().filter(|(_, line)| answered(line));
-        places.fold(0, |all, (place, _)| all | 1 << place)
+    fn completed(&self) -> u8 {
+        let completed = |line: &Option<ObservedOperation>| matches!(line, Some(line) if matches!(line.response, ClientResult::Completed(_)));
+        let slots = self.lines.iter().enumerate().filter(|(_, line)| completed(line));
+        slots.fold(0, |all, (slot, _)| all | 1 << slot)
     }
 
     /// Adds the call of an operation.
-    pub(crate) fn call(mut self, place: usize) -> Self {
-        self.lines[place] = Some(ObservedOperation {
-            before: self.answered(),
-            answer: ClientAnswer::Pending,
+    pub(crate) fn call(mut self, slot: usize) -> Self {
+        self.lines[slot] = Some(ObservedOperation {
+            before: self.completed(),
+            response: ClientResult::Pending,
         });
         self
     }
@@ -77,11 +77,11 @@ impl History {
         }
     }
 
-    /// Adds the answer to an operation.
-    pub(crate) fn with_answer(mut self, place: usize, answer: ClientAnswer) -> Self {
-        if let Some(line) = &mut self.lines[place] {
-            line.answer = answer;
-            if answer == ClientAnswer::NoEffect {
+    /// Adds the response to an operation.
+    pub(crate) fn with_response(mut self, slot: usize, response: ClientResult) -> Self {
+        if let Some(line) = &mut self.lines[slot] {
+            line.response = response;
+            if response == ClientResult::NoEffect {
                 line.before = 0;
             }
         }
@@ -89,7 +89,7 @@ impl History {
     }
 
     /// Checks whether the history is linearizable.
-    pub(crate) fn judge(&self, plan: &Configuration) -> Result<(), SafetyError> {
+    pub(crate) fn check(&self, plan: &Configuration) -> Result<(), SafetyError> {
         check(&self.entries(plan)).map(|_| ()).map_err(SafetyError::History)
     }
 
@@ -108,40 +108,40 @@ impl History {
         if let Start::Holding { tombstone, .. } = plan.start {
             entries.push(Entry::new(0, 0, 0, 0, Op::Write((!tombstone).then_some(FIRST_VALUE))));
         }
-        for (place, line) in self.lines.iter().enumerate() {
+        for (slot, line) in self.lines.iter().enumerate() {
             let Some(line) = line else { continue };
-            let op = match (line.answer, plan.operations.get(place)) {
-                (ClientAnswer::NoEffect, _) => continue,
-                (ClientAnswer::Answer(op), _) => op,
-                (ClientAnswer::Pending, Some(planned)) => match pending(planned.verb) {
+            let op = match (line.response, plan.operations.get(slot)) {
+                (ClientResult::NoEffect, _) => continue,
+                (ClientResult::Completed(op), _) => op,
+                (ClientResult::Pending, Some(planned)) => match pending(planned.verb) {
                     Some(op) => op,
                     None => continue,
                 },
-                (ClientAnswer::Pending, None) => {
+                (ClientResult::Pending, None) => {
                     match plan.operations.iter().find_map(|planned| ending(planned.verb)) {
                         Some(value) => Op::End(value),
                         None => continue,
                     }
                 }
             };
-            let client = u32::try_from(place + 1).unwrap_or(u32::MAX);
-            entries.push(Entry::new(client, 0, called(line), self.returned(place, line), op));
+            let client = u32::try_from(slot + 1).unwrap_or(u32::MAX);
+            entries.push(Entry::new(client, 0, called(line), self.returned(slot, line), op));
         }
         entries
     }
 
-    /// A time just before the first call that came after this answer.
-    fn returned(&self, place: usize, line: &ObservedOperation) -> u64 {
-        if line.answer == ClientAnswer::Pending {
+    /// A time just before the first call that came after this response.
+    fn returned(&self, slot: usize, line: &ObservedOperation) -> u64 {
+        if line.response == ClientResult::Pending {
             return NEVER;
         }
-        let saw = |other: &&ObservedOperation| other.before & 1 << place != 0;
+        let saw = |other: &&ObservedOperation| other.before & 1 << slot != 0;
         let first = self.lines.iter().flatten().filter(saw).map(called).min();
         first.map_or(LAST, |first| first - GAP / 2)
     }
 }
 
-/// The time of an operation's call. The set of answered operations only grows, so its size at each call gives the order of the calls.
+/// The time of an operation's call. The set of completed operations only grows, so its size at each call gives the order of the calls.
 fn called(line: &ObservedOperation) -> u64 {
     GAP + GAP * u64::from(line.before.count_ones())
 }
@@ -166,19 +166,19 @@ fn ending(verb: Verb) -> Option<u32> {
     }
 }
 
-/// What the client learns from an outcome.
+/// The client's result for an outcome.
 ///
 /// # Errors
 /// If the protocol must never give this outcome to a client.
-pub(crate) fn client_answer(verb: Verb, outcome: &Outcome) -> Result<ClientAnswer, SafetyError> {
-    let answer = match outcome {
-        Outcome::Answered { answer, .. } => answer,
-        Outcome::Unavailable { .. } => return Ok(ClientAnswer::NoEffect),
-        Outcome::Unknown { .. } if verb == Verb::Get => return Ok(ClientAnswer::NoEffect),
-        Outcome::Unknown { .. } => return Ok(ClientAnswer::Pending),
+pub(crate) fn client_result(verb: Verb, outcome: &Outcome) -> Result<ClientResult, SafetyError> {
+    let response = match outcome {
+        Outcome::Answered { answer: response, .. } => response,
+        Outcome::Unavailable { .. } => return Ok(ClientResult::NoEffect),
+        Outcome::Unknown { .. } if verb == Verb::Get => return Ok(ClientResult::NoEffect),
+        Outcome::Unknown { .. } => return Ok(ClientResult::Pending),
         Outcome::Corrupt { ballot } => return Err(SafetyError::CorruptOutcome(*ballot)),
     };
-    let op = match (verb, answer) {
+    let op = match (verb, response) {
         (Verb::Get, Answer::Value { value, .. }) => Op::Read(Some(number(value)?)),
         (Verb::Get, Answer::Absent) => Op::Read(None),
         (Verb::Put(value) | Verb::PutEnding(value), Answer::Written { .. }) => Op::Write(Some(value)),
@@ -195,11 +195,11 @@ pub(crate) fn client_answer(verb: Verb, outcome: &Outcome) -> Result<ClientAnswe
         _ => {
             return Err(SafetyError::UnexpectedResponse {
                 verb,
-                found: Box::new(answer.clone()),
+                found: Box::new(response.clone()),
             });
         }
     };
-    Ok(ClientAnswer::Answer(op))
+    Ok(ClientResult::Completed(op))
 }
 
 fn number(text: &str) -> Result<u32, SafetyError> {
@@ -212,43 +212,47 @@ mod tests {
     use super::*;
     use crate::bounds::Bounds;
 
-    const PUT: ClientAnswer = ClientAnswer::Answer(Op::Write(Some(10)));
+    const PUT: ClientResult = ClientResult::Completed(Op::Write(Some(10)));
 
     fn plan() -> Configuration {
         Configuration::concurrent(&[Verb::Put(10), Verb::Get, Verb::Get], Bounds::rounds(1))
     }
 
-    fn saw(value: Option<u32>) -> ClientAnswer {
-        ClientAnswer::Answer(Op::Read(value))
+    fn saw(value: Option<u32>) -> ClientResult {
+        ClientResult::Completed(Op::Read(value))
     }
 
     #[test]
-    fn what_was_read_once_must_not_be_unread() {
-        let once = History::default().call(0).call(1).with_answer(1, saw(Some(10))).call(2);
-        assert!(once.with_answer(2, saw(Some(10))).judge(&plan()).is_ok());
-        assert!(once.with_answer(2, saw(None)).judge(&plan()).is_err());
+    fn a_later_read_must_not_return_an_older_value() {
+        let once = History::default()
+            .call(0)
+            .call(1)
+            .with_response(1, saw(Some(10)))
+            .call(2);
+        assert!(once.with_response(2, saw(Some(10))).check(&plan()).is_ok());
+        assert!(once.with_response(2, saw(None)).check(&plan()).is_err());
     }
 
     #[test]
     fn concurrent_reads_may_see_either() {
         let both = History::default().call(0).call(1).call(2);
-        let either = both.with_answer(1, saw(Some(10))).with_answer(2, saw(None));
-        assert!(either.judge(&plan()).is_ok());
-        assert!(either.with_answer(0, PUT).judge(&plan()).is_ok());
+        let either = both.with_response(1, saw(Some(10))).with_response(2, saw(None));
+        assert!(either.check(&plan()).is_ok());
+        assert!(either.with_response(0, PUT).check(&plan()).is_ok());
         let no_effect = both
-            .with_answer(0, ClientAnswer::NoEffect)
-            .with_answer(1, saw(Some(10)));
-        assert!(no_effect.judge(&plan()).is_err(), "nobody wrote it");
+            .with_response(0, ClientResult::NoEffect)
+            .with_response(1, saw(Some(10)));
+        assert!(no_effect.check(&plan()).is_err(), "nobody wrote it");
     }
 
     #[test]
-    fn the_order_of_answers_between_calls_is_forgotten() {
+    fn the_order_of_responses_between_calls_is_ignored() {
         let called = History::default().call(0).call(1);
-        let put_first = called.with_answer(0, PUT).with_answer(1, saw(None)).call(2);
-        let get_first = called.with_answer(1, saw(None)).with_answer(0, PUT).call(2);
+        let put_first = called.with_response(0, PUT).with_response(1, saw(None)).call(2);
+        let get_first = called.with_response(1, saw(None)).with_response(0, PUT).call(2);
         assert_eq!(put_first, get_first);
         assert!(
-            put_first.with_answer(2, saw(None)).judge(&plan()).is_err(),
+            put_first.with_response(2, saw(None)).check(&plan()).is_err(),
             "it was written before"
         );
     }

@@ -4,16 +4,16 @@ use register::{Reply, Request};
 
 use crate::process::ProcessEvent;
 
-/// Marks the second copy of a request: no process awaits its answer.
-pub(crate) const NOBODY: usize = usize::MAX;
+/// Marks the second copy of a request: no process awaits its response.
+pub(crate) const NO_SENDER: usize = usize::MAX;
 
-/// A request to a node, or the answer to it.
+/// A request to a node, or the response to it.
 #[derive(Debug, Clone)]
 pub(crate) struct Message {
     /// The process that sent the request.
     pub(crate) from: usize,
     /// The process may run several state machines one after the other. This is the number of the one that sent the request.
-    pub(crate) life: u8,
+    pub(crate) machine_number: u8,
     /// The machine's round.
     pub(crate) round: u32,
     /// The rank of the node, as the machine counts.
@@ -29,7 +29,7 @@ pub(crate) struct Message {
 pub(crate) enum Body {
     Request(Request),
     Reply(Reply),
-    /// The node is under a newer ring document, and has not looked at the request.
+    /// The node is under a newer ring document, and has not processed the request.
     Rejected,
 }
 
@@ -38,17 +38,17 @@ impl Message {
         matches!(self.body, Body::Request(_))
     }
 
-    /// A copy of the request. Nobody gets its answer, because a machine takes one answer per request.
-    pub(crate) fn echo(&self) -> Self {
+    /// A copy of the request. No process gets its response, because a machine takes one response per request.
+    pub(crate) fn duplicate(&self) -> Self {
         Self {
-            from: NOBODY,
-            life: 0,
+            from: NO_SENDER,
+            machine_number: 0,
             round: 0,
             ..self.clone()
         }
     }
 
-    /// What the sender makes of an answer. For a request: what it makes of a refused connection.
+    /// The sender's event for this response. For a request, it is the event of a refused connection.
     pub(crate) fn event(&self) -> ProcessEvent {
         let (round, rank) = (self.round, self.rank);
         match &self.body {
@@ -61,7 +61,7 @@ impl Message {
         }
     }
 
-    pub(crate) fn answered(&self, body: Body) -> Self {
+    pub(crate) fn response(&self, body: Body) -> Self {
         Self { body, ..self.clone() }
     }
 }

@@ -30,11 +30,11 @@ impl Engine<'_> {
 
     /// The number of the last document that the mover has written.
     pub(crate) fn newest(&self, mover: u32) -> u8 {
-        small(self.movers.thing(mover).written.len())
+        small(self.movers.get(mover).written.len())
     }
 
     fn document(&self, mover: &Mover, number: usize) -> &Arc<Document> {
-        self.documents.thing(mover.written[number - 1])
+        self.documents.get(mover.written[number - 1])
     }
 
     /// Writes every document that may be written by now. `has_passed` says that the key has passed the verification under the newest one.
@@ -52,86 +52,86 @@ impl Engine<'_> {
     }
 
     /// Whether the mover waits for the key to pass the verification. Nothing else holds it up.
-    pub(crate) fn is_looking(&self, mover: u32) -> bool {
+    pub(crate) fn is_verifying(&self, mover: u32) -> bool {
         usize::from(self.newest(mover)) <= self.plan.ring.steps.len()
     }
 
-    /// Whether the verification under this document has heard enough nodes, and still has not found the key alike on them.
-    pub(crate) fn has_to_carry(&self, mover: u32, document: u8) -> bool {
+    /// Whether the verification under this document has responses from enough nodes, and they still disagree on the key.
+    pub(crate) fn needs_transfer(&self, mover: u32, document: u8) -> bool {
         let placement = self.placement(document);
-        let verification = &self.movers.thing(mover).verification;
-        self.is_looking(mover)
+        let verification = &self.movers.get(mover).verification;
+        self.is_verifying(mover)
             && self.newest(mover) == document
             && verification.covers(&placement.lists, &placement.nodes)
     }
 
     /// The mover after an operation under this document has brought the key to both quorums.
-    pub(crate) fn carried(&mut self, mover: u32, document: u8) -> u32 {
-        if !self.has_to_carry(mover, document) {
+    pub(crate) fn transferred(&mut self, mover: u32, document: u8) -> u32 {
+        if !self.needs_transfer(mover, document) {
             return mover;
         }
-        if let Some(after) = self.after_carrying.get(&mover) {
+        if let Some(after) = self.after_transfer.get(&mover) {
             return *after;
         }
-        let after = self.write_documents(self.movers.thing(mover).clone(), true);
-        self.after_carrying.insert(mover, after);
+        let after = self.write_documents(self.movers.get(mover).clone(), true);
+        self.after_transfer.insert(mover, after);
         after
     }
 
-    /// The mover after it has looked at node `index`, whose form is `node`. Only the first look at a node asks for its status, because a
-    /// status that is older than the ballot shown gives the lowest bar and floor.
-    pub(crate) fn looked(&mut self, mover: u32, index: usize, node: u32) -> u32 {
-        if let Some(after) = self.after_looking.get(&(mover, index, node)) {
+    /// The mover after it has inspected node `index`, whose state is `node`. Only the first inspection of a node requests its status,
+    /// because a status that is older than the ballot shown gives the lowest bar and floor.
+    pub(crate) fn inspect(&mut self, mover: u32, index: usize, node: u32) -> u32 {
+        if let Some(after) = self.after_inspection.get(&(mover, index, node)) {
             return *after;
         }
-        let (mut after, form) = (self.movers.thing(mover).clone(), self.nodes.thing(node));
-        let accepted = form.accepted().map_or(Ballot::ZERO, |(ballot, _)| ballot);
+        let (mut after, state) = (self.movers.get(mover).clone(), self.nodes.get(node));
+        let accepted = state.accepted().map_or(Ballot::ZERO, |(ballot, _)| ballot);
         if after.shown[index].replace(accepted).is_none() {
             after
                 .verification
-                .observe(index, form.clock.unwrap_or_default(), &form.status(index));
+                .observe(index, state.clock.unwrap_or_default(), &state.status(index));
         }
         let placement = self.placement(self.newest(mover));
         let quorums_agree = after
             .verification
             .quorums_agree(&placement.lists, &placement.nodes, |index| after.shown[index]);
         let after = self.write_documents(after, quorums_agree);
-        self.after_looking.insert((mover, index, node), after);
+        self.after_inspection.insert((mover, index, node), after);
         after
     }
 
-    /// The form of node `index` after it was told the document of this number.
+    /// The state of node `index` after it has adopted the document of this number.
     ///
     /// # Errors
     /// The rule that the node violates.
-    pub(crate) fn told(&mut self, world: &World, index: usize, number: u8) -> Result<u32, SafetyError> {
+    pub(crate) fn adopt(&mut self, world: &World, index: usize, number: u8) -> Result<u32, SafetyError> {
         let node = world.nodes[index];
         if number == 1 {
             return Ok(node);
         }
-        let document = self.movers.thing(world.mover).written[usize::from(number) - 1];
-        if let Some(after) = self.after_telling.get(&(node, index, document)) {
+        let document = self.movers.get(world.mover).written[usize::from(number) - 1];
+        if let Some(after) = self.after_adoption.get(&(node, index, document)) {
             return Ok(*after);
         }
-        let before = self.nodes.thing(node);
-        let after = before.told(index, self.documents.thing(document))?;
-        if let Some(broken) = before.broken_by_adoption(&after).filter(|_| self.plan.judge_nodes) {
-            return Err(broken);
+        let before = self.nodes.get(node);
+        let after = before.adopt(index, self.documents.get(document))?;
+        if let Some(violation) = before.violated_by_adoption(&after).filter(|_| self.plan.judge_nodes) {
+            return Err(violation);
         }
         let after = self.node(after);
-        self.after_telling.insert((node, index, document), after);
+        self.after_adoption.insert((node, index, document), after);
         Ok(after)
     }
 
-    /// The transitions of the ring: a node takes a document, or the mover looks at a node.
+    /// The transitions of the ring: a node adopts a document, or the mover inspects a node.
     pub(crate) fn change_ring(&mut self, world: &World, next: &mut Successors) -> Result<(), WrongTransition> {
         let newest = self.newest(world.mover);
         if !self.plan.ring.lazy_nodes {
-            // Older documents are told too: a node must not take them.
+            // Older documents are sent too: a node must not adopt them.
             for (index, number) in (0..self.plan.ring.nodes()).flat_map(|node| (2..=newest).map(move |n| (node, n))) {
                 let transition = Transition::Adopts(small(index), number);
                 let mut after = *world;
-                after.nodes[index] = self.told(world, index, number).map_err(|rule| (transition, rule))?;
+                after.nodes[index] = self.adopt(world, index, number).map_err(|rule| (transition, rule))?;
                 if after.nodes[index] != world.nodes[index] {
                     self.reach(transition, StepResult::To(after), Changes::node(index), next);
                 }
@@ -144,15 +144,15 @@ impl Engine<'_> {
             .zip(&world.processes[self.plan.operations.len()..]);
         let waits = self.plan.ring.looks_after_chores
             && chores.any(|(planned, process)| planned.document < newest && *process != ENDED);
-        if waits || !self.is_looking(world.mover) {
+        if waits || !self.is_verifying(world.mover) {
             return Ok(());
         }
         for rank in 0..self.placement(newest).nodes.len() {
             let index = self.placement(newest).nodes[rank];
-            let transition = Transition::Looks(small(index));
+            let transition = Transition::Inspects(small(index));
             let mut after = *world;
-            after.nodes[index] = self.told(world, index, newest).map_err(|rule| (transition, rule))?;
-            after.mover = self.looked(world.mover, index, after.nodes[index]);
+            after.nodes[index] = self.adopt(world, index, newest).map_err(|rule| (transition, rule))?;
+            after.mover = self.inspect(world.mover, index, after.nodes[index]);
             if after.mover != world.mover {
                 self.reach(transition, StepResult::To(after), Changes::node(index), next);
             }
@@ -164,20 +164,20 @@ impl Engine<'_> {
     pub(crate) fn move_operation(
         &mut self,
         world: &World,
-        place: usize,
+        slot: usize,
         next: &mut Successors,
     ) -> Result<(), WrongTransition> {
         let (plan, newest) = (self.plan, self.newest(world.mover));
         let (Some(planned), Process::Running(running)) =
-            (plan.operations.get(place), self.processes.thing(world.processes[place]))
+            (plan.operations.get(slot), self.processes.get(world.processes[slot]))
         else {
             return Ok(());
         };
         let newer = running.document + 1..=newest;
         for &number in planned.moves_to.iter().filter(|number| newer.contains(number)) {
-            let transition = Transition::Moves(small(place), number);
-            let result = self.go_on(world, place, Input::Move(number), transition)?;
-            self.reach(transition, result, Changes::place(place), next);
+            let transition = Transition::Moves(small(slot), number);
+            let result = self.advance(world, slot, Input::Move(number), transition)?;
+            self.reach(transition, result, Changes::slot(slot), next);
         }
         Ok(())
     }

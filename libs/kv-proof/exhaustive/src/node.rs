@@ -17,8 +17,8 @@ use crate::error::SafetyError;
 pub(crate) struct Node {
     pub(crate) record: Option<Record>,
     pub(crate) floor: Ballot,
-    /// The lowest reading that its clock can have: the newest one in a request that changed the node. None if no verification will ask for
-    /// it, because it would tell worlds apart for nothing.
+    /// The lowest reading that its clock can have: the newest one in a request that changed the node. None if no verification will request
+    /// it, because it would distinguish equivalent worlds.
     pub(crate) clock: Option<HlcTime>,
     /// A node that has to be refilled stays blank.
     standing: Standing,
@@ -44,9 +44,9 @@ pub(crate) struct Decided {
     pub(crate) node: Node,
     pub(crate) reply: Reply,
     /// The request changed nothing and never will, because the ballots that prevent it only grow.
-    pub(crate) inert: bool,
+    pub(crate) is_no_op: bool,
     /// The acceptor rule that this decision violated, if any.
-    pub(crate) broken: Option<SafetyError>,
+    pub(crate) violation: Option<SafetyError>,
 }
 
 /// The check in `register` that has just failed, if any. The failed request alone would look like a tolerated fault.
@@ -55,7 +55,7 @@ pub(crate) fn violated_invariant() -> Option<SafetyError> {
 }
 
 impl Node {
-    pub(crate) fn ask(&self, request: &Request) -> Decided {
+    pub(crate) fn decide(&self, request: &Request) -> Decided {
         let Decision { reply, change } = self
             .rules()
             .decide(self.standing, self.record.as_ref(), self.floor, request);
@@ -72,31 +72,31 @@ impl Node {
         if !unchanged {
             node.clock = self.clock.map(|clock| clock.max(request.newest()));
         }
-        let inert = unchanged
+        let is_no_op = unchanged
             && (request.is_read()
                 || matches!(request, Request::Install { .. } | Request::Copy { .. })
                 || matches!(reply, Reply::Refused { .. } | Reply::Failed { .. }));
         Decided {
-            broken: violated_invariant().or_else(|| self.broken_by(&node, &reply)),
+            violation: violated_invariant().or_else(|| self.violated_by(&node, &reply)),
             node,
             reply,
-            inert,
+            is_no_op,
         }
     }
 
-    /// The node after it was told a document. `index` is its number. It drops a stale record at once: until a real node has done so, its
+    /// The node after it has adopted a document. `index` is its number. It drops a stale record at once: until a real node has done so, its
     /// requests fail, which is the same as losing them.
     ///
     /// # Errors
     /// The node rejects the document.
-    pub(crate) fn told(&self, index: usize, document: &Arc<Document>) -> Result<Self, SafetyError> {
-        let place = self.document.as_deref().map(|own| NodeRingState {
+    pub(crate) fn adopt(&self, index: usize, document: &Arc<Document>) -> Result<Self, SafetyError> {
+        let ring_state = self.document.as_deref().map(|own| NodeRingState {
             document: own.clone(),
             name: documents::name(index),
             stale: Partitions::default(),
         });
         let adoption = documents::adoption(document, index);
-        match adopt(&self.status(index), place.as_ref(), &adoption, 0) {
+        match adopt(&self.status(index), ring_state.as_ref(), &adoption, 0) {
             Err(error) => Err(SafetyError::DocumentRejected(Box::new(error))),
             Ok(None) => Ok(self.clone()),
             Ok(Some(adopted)) => Ok(Self {
@@ -109,7 +109,7 @@ impl Node {
         }
     }
 
-    /// What the node of this number says of itself.
+    /// The status that the node of this number reports.
     pub(crate) fn status(&self, index: usize) -> NodeStatus {
         NodeStatus {
             generation: 1,
@@ -131,7 +131,7 @@ impl Node {
     }
 
     /// The rule that the node violates if a document turns it into `after`.
-    pub(crate) fn broken_by_adoption(&self, after: &Self) -> Option<SafetyError> {
+    pub(crate) fn violated_by_adoption(&self, after: &Self) -> Option<SafetyError> {
         let (old, new) = (self.rules(), after.rules());
         [
             (after.document() < self.document(), SafetyError::OlderDocument),
@@ -141,7 +141,7 @@ impl Node {
             (after.floor < new.floor, SafetyError::FloorBelowRing),
         ]
         .into_iter()
-        .find_map(|(is_broken, rule)| is_broken.then_some(rule))
+        .find_map(|(is_violated, rule)| is_violated.then_some(rule))
     }
 
     /// The last accepted state and its ballot.
@@ -156,7 +156,7 @@ impl Node {
         self.record.as_ref().map_or(self.floor, of_record).max(self.rules().bar)
     }
 
-    fn broken_by(&self, after: &Self, reply: &Reply) -> Option<SafetyError> {
+    fn violated_by(&self, after: &Self, reply: &Reply) -> Option<SafetyError> {
         if let Reply::Corrupt { ballot } = reply {
             return Some(SafetyError::CorruptReply(*ballot));
         }
@@ -188,7 +188,7 @@ mod tests {
     use crate::succession;
 
     #[test]
-    fn a_document_or_a_bar_that_falls_is_noticed() {
+    fn an_older_document_or_a_lower_bar_is_a_violation() {
         let copying = succession::successor(
             &documents::first(),
             RingStep::Begin([1, 2, 3]),
@@ -197,16 +197,16 @@ mod tests {
         .unwrap();
         let joint = copying.join().unwrap();
         let settled = joint.complete(&Verification::default()).unwrap();
-        let unbarred = Document {
+        let without_bar = Document {
             number: 5,
             bar: Ballot::ZERO,
             ..settled.clone()
         };
-        let [joint, settled, unbarred] =
-            [joint, settled, unbarred].map(|document| Node::default().told(1, &Arc::new(document)).unwrap());
-        assert!(joint.broken_by_adoption(&settled).is_none());
-        let message = |after| settled.broken_by_adoption(after).unwrap().to_string();
+        let [joint, settled, without_bar] =
+            [joint, settled, without_bar].map(|document| Node::default().adopt(1, &Arc::new(document)).unwrap());
+        assert!(joint.violated_by_adoption(&settled).is_none());
+        let message = |after| settled.violated_by_adoption(after).unwrap().to_string();
         assert!(message(&joint).contains("older document"));
-        assert!(message(&unbarred).contains("bar fell"));
+        assert!(message(&without_bar).contains("bar fell"));
     }
 }

@@ -1,4 +1,4 @@
-//! Processes: the real state machine of an operation or a chore, with its timers.
+//! Processes: the real state machine of an operation or a background task, with its timers.
 
 use register::command::Command;
 use register::paxos::proposer::memory::MemoryLimits;
@@ -73,8 +73,8 @@ pub(crate) enum Process {
 #[derive(Debug, Clone)]
 pub(crate) struct Running {
     machine: Machine,
-    /// Which machine of the process this is, counted from 1.
-    pub(crate) life: u8,
+    /// The number of the process's current state machine, counted from 1.
+    pub(crate) machine_number: u8,
     /// The number of the ring document under which it sends.
     pub(crate) document: u8,
     /// The node of each rank.
@@ -114,38 +114,38 @@ pub(crate) enum ProcessEvent {
     Cross(u8),
 }
 
-/// What a process wants to do after an event.
+/// The actions of a process after an event.
 #[derive(Debug, Default)]
 pub(crate) struct ProcessOutput {
     /// Round, rank, request.
     pub(crate) sends: Vec<(u32, usize, Request)>,
     pub(crate) outcome: Option<Outcome>,
-    /// Set when a chore ends. True if an operation has to settle the key next.
-    pub(crate) chore_over: Option<bool>,
+    /// Set when a background task ends. True if an operation has to settle the key next.
+    pub(crate) task_ended: Option<bool>,
     pub(crate) armed: bool,
     pub(crate) rounds: u8,
 }
 
 impl ProcessOutput {
     pub(crate) fn is_nothing(&self) -> bool {
-        self.sends.is_empty() && self.outcome.is_none() && self.chore_over.is_none() && !self.armed
+        self.sends.is_empty() && self.outcome.is_none() && self.task_ended.is_none() && !self.armed
     }
 
-    fn note_chore(&mut self, actions: Vec<maintenance::Action>) {
+    fn note_task(&mut self, actions: Vec<maintenance::Action>) {
         for action in actions {
             match action {
                 maintenance::Action::Send { round, rank, request } => self.sends.push((round, rank, request)),
-                maintenance::Action::End(ended) => self.chore_over = Some(ended == Ended::Settle),
+                maintenance::Action::End(ended) => self.task_ended = Some(ended == Ended::Settle),
             }
         }
     }
 }
 
 impl Running {
-    fn new(machine: Machine, life: u8, document: u8, nodes: &[usize]) -> Self {
+    fn new(machine: Machine, machine_number: u8, document: u8, nodes: &[usize]) -> Self {
         Self {
             machine,
-            life,
+            machine_number,
             document,
             nodes: nodes.to_vec(),
             timers: [None; Timer::ALL.len()],
@@ -182,9 +182,9 @@ impl Running {
         Self::new(Machine::Copy(CopyKey::new(at.lists.clone())), 1, at.document, &at.nodes)
     }
 
-    /// Whether the process is told when a node is down. For a hand-over and a collection, a failure is the same as a missing answer: they
-    /// end without effect.
-    pub(crate) fn is_told_of_failures(&self) -> bool {
+    /// Whether the process is notified when a node is down. For a handoff and a collection, a failure is the same as a missing response:
+    /// they end without effect.
+    pub(crate) fn handles_failures(&self) -> bool {
         matches!(self.machine, Machine::Operation(_) | Machine::Copy(_))
     }
 
@@ -194,7 +194,7 @@ impl Running {
 
     /// Whether both are equal except for their timers.
     pub(crate) fn is_same_machine(&self, other: &Self) -> bool {
-        Fingerprint::of_form(&self.machine) == Fingerprint::of_form(&other.machine)
+        Fingerprint::of_debug(&self.machine) == Fingerprint::of_debug(&other.machine)
     }
 
     pub(crate) fn handle(&mut self, coordinator: &mut Coordinator, now_ms: u64, event: ProcessEvent) -> ProcessOutput {
@@ -202,7 +202,7 @@ impl Running {
         let event = match event {
             ProcessEvent::Start => Event::Start,
             ProcessEvent::Reply { round, rank, reply } => Event::Reply { round, rank, reply },
-            ProcessEvent::NotDelivered { .. } if !self.is_told_of_failures() => return output,
+            ProcessEvent::NotDelivered { .. } if !self.handles_failures() => return output,
             ProcessEvent::NotDelivered { round, rank } => Event::Failed {
                 round,
                 rank,
@@ -224,9 +224,9 @@ impl Running {
                 let actions = operation.handle(coordinator, now_ms, event);
                 self.note_actions(actions, &mut output);
             }
-            Machine::HandOver(machine) => output.note_chore(machine.handle(event)),
-            Machine::Collect(machine) => output.note_chore(machine.handle(event)),
-            Machine::Copy(machine) => output.note_chore(machine.handle(event)),
+            Machine::HandOver(machine) => output.note_task(machine.handle(event)),
+            Machine::Collect(machine) => output.note_task(machine.handle(event)),
+            Machine::Copy(machine) => output.note_task(machine.handle(event)),
         }
         output.rounds = self.rounds;
         output

@@ -7,7 +7,7 @@ use crate::topology::{MAX_NODES, NODES};
 /// The key's list under document 1, homes first.
 pub const FIRST_LIST: [usize; NODES] = [0, 1, 2];
 
-/// What leads from one ring document to the next.
+/// A step from one ring document to the next.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RingStep {
     /// Copying begins, towards a ring in which the key has this list, homes first.
@@ -34,9 +34,9 @@ pub struct RingChange {
     pub asleep: Option<usize>,
     /// Other keys have raised the floors of all nodes above the ballot of the first value.
     pub high_floors: bool,
-    /// A node takes a document only when a message under that document reaches it. Otherwise it may also take one at any other moment.
+    /// A node adopts a document only when a message under that document reaches it. Otherwise it may also take one at any other moment.
     pub lazy_nodes: bool,
-    /// The verification begins only when every chore under an earlier document has ended.
+    /// The verification begins only when every background task under an earlier document has ended.
     pub looks_after_chores: bool,
 }
 

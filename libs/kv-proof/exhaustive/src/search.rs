@@ -9,8 +9,8 @@ use crate::configuration::Configuration;
 use crate::engine::Engine;
 use crate::fingerprint::FingerprintSet;
 use crate::mistake::Mistake;
+use crate::narration;
 use crate::start;
-use crate::story;
 use crate::world::{MAX_WORDS, Successors, Transition, World};
 
 /// A violation, and how it comes about.
@@ -178,7 +178,7 @@ impl<'a> Search<'a> {
         path.reverse();
         Counterexample {
             wrong,
-            steps: story::describe(&mut self.engine, &self.first, &path),
+            steps: narration::describe(&mut self.engine, &self.first, &path),
         }
     }
 }

@@ -46,7 +46,7 @@ pub(crate) fn world(engine: &mut Engine<'_>) -> World {
     let coordinators: Vec<u32> = coordinators
         .map(|number| engine.coordinators.number(process::coordinator(number, reserve)))
         .collect();
-    let history = engine.judged_number(History::default());
+    let history = engine.intern_history(History::default());
     let mut world = World::new(nodes, &coordinators, history, engine.first_mover());
     for document in 2..=engine.plan.ring.starts_under {
         enter(engine, &mut world, document);
@@ -60,7 +60,7 @@ fn enter(engine: &mut Engine<'_>, world: &mut World, document: u8) {
     let awake = (0..ring.nodes()).filter(|node| document == 2 || ring.asleep != Some(*node));
     for node in awake.clone() {
         if engine.newest(world.mover) < document {
-            world.mover = engine.looked(world.mover, node, world.nodes[node]);
+            world.mover = engine.inspect(world.mover, node, world.nodes[node]);
         }
     }
     assert!(
@@ -69,7 +69,7 @@ fn enter(engine: &mut Engine<'_>, world: &mut World, document: u8) {
     );
     for node in awake {
         world.nodes[node] = engine
-            .told(world, node, document)
+            .adopt(world, node, document)
             .expect("a node takes the next document");
     }
     let placement = engine.placement(document).clone();
@@ -87,9 +87,9 @@ fn copy(engine: &mut Engine<'_>, world: &mut World, at: &Placement) {
             maintenance::Action::End(ended) => assert_eq!(ended, Ended::Done(true), "a quorum holds the first value"),
             maintenance::Action::Send { round, rank, request } => {
                 let node = &mut world.nodes[at.nodes[rank]];
-                let asked = engine.nodes.thing(*node).ask(&request);
-                *node = engine.node(asked.node);
-                let reply = asked.reply;
+                let decided = engine.nodes.get(*node).decide(&request);
+                *node = engine.node(decided.node);
+                let reply = decided.reply;
                 actions.extend(job.handle(Event::Reply { round, rank, reply }));
             }
         }
@@ -123,7 +123,7 @@ fn written(tombstone: bool, without: usize) -> [Node; MAX_NODES] {
                 continue;
             };
             let event = if rank == without {
-                // Reported as a failure, so that the operation asks the spare.
+                // Reported as a failure, so that the operation contacts the spare.
                 Event::Failed {
                     round,
                     rank,
@@ -131,12 +131,12 @@ fn written(tombstone: bool, without: usize) -> [Node; MAX_NODES] {
                     reason: String::new(),
                 }
             } else {
-                let asked = nodes[rank].ask(&request);
-                nodes[rank] = asked.node;
+                let decided = nodes[rank].decide(&request);
+                nodes[rank] = decided.node;
                 Event::Reply {
                     round,
                     rank,
-                    reply: asked.reply,
+                    reply: decided.reply,
                 }
             };
             more.extend(operation.handle(&mut writer, EPOCH_MS - AGO_MS, event));
@@ -152,7 +152,7 @@ mod tests {
     use crate::topology::NODES;
 
     #[test]
-    fn the_two_that_answered_hold_it() {
+    fn the_two_nodes_that_responded_hold_the_value() {
         for without in 0..NODES {
             let holds = written(false, without).map(|node| node.accepted().is_some());
             for (rank, holds) in holds.into_iter().enumerate() {

@@ -1,4 +1,4 @@
-//! What the operations of clients do.
+//! The commands of client operations.
 
 use std::fmt;
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use register::command::{Command, Expect};
 /// Time to live of [`Verb::PutEnding`], in milliseconds.
 pub const TTL_MS: u64 = 100;
 
-/// What an operation does. The checker tells writes apart by their values, so every write of a configuration needs a value of its own.
+/// An operation's command. The checker distinguishes writes by their values, so every write of a configuration needs a value of its own.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Verb {
     /// Read.

@@ -11,22 +11,22 @@ use crate::topology::MAX_NODES;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Transition {
     Call(u8),
-    /// A chore begins, based on the record of this node if it needs one.
+    /// A background task begins, based on the record of this node if it needs one.
     Begin(u8, Option<u8>),
     Deliver(u32),
     /// A request is delivered, and a copy of it stays in flight.
     DeliverAndKeep(u32),
     /// A copy of a request is delivered, and the request itself stays in flight.
     DeliverCopy(u32),
-    /// A request is delivered, and its answer is lost.
-    DeliverLosingAnswer(u32),
+    /// A request is delivered, and its response is lost.
+    DeliverLosingResponse(u32),
     NotDelivered(u32),
     Fires(u8, Timer),
     ClockJumps(u8),
     /// A node takes the ring document of this number.
     Adopts(u8, u8),
-    /// The mover looks at a node under the joint document.
-    Looks(u8),
+    /// The mover inspects a node under the joint document.
+    Inspects(u8),
     /// An operation goes on under the document of this number.
     Moves(u8, u8),
 }
@@ -53,8 +53,8 @@ pub(crate) struct World {
     pub(crate) mover: u32,
     pub(crate) spent: BoundsUsed,
     /// Messages in flight, in ascending order. Equal numbers are copies of a message.
-    pub(crate) flying: [u32; MAX_MESSAGES],
-    pub(crate) flying_count: usize,
+    pub(crate) in_flight: [u32; MAX_MESSAGES],
+    pub(crate) in_flight_count: usize,
 }
 
 /// Most words of a world.
@@ -80,15 +80,15 @@ impl World {
             history,
             mover,
             spent: BoundsUsed::default(),
-            flying: [0; MAX_MESSAGES],
-            flying_count: 0,
+            in_flight: [0; MAX_MESSAGES],
+            in_flight_count: 0,
         };
         world.coordinators[..coordinators.len()].copy_from_slice(coordinators);
         world
     }
 
-    pub(crate) fn flying(&self) -> &[u32] {
-        &self.flying[..self.flying_count]
+    pub(crate) fn in_flight(&self) -> &[u32] {
+        &self.in_flight[..self.in_flight_count]
     }
 
     /// Encodes the world as words. Returns their number.
@@ -112,7 +112,7 @@ impl World {
                 u32::from_le_bytes([transport_repeats, jumped, 0, 0]),
                 self.mover,
             ],
-            self.flying(),
+            self.in_flight(),
         ];
         let mut at = 0;
         for part in parts {
@@ -143,9 +143,9 @@ impl World {
             jumped,
         };
         world.mover = words[3];
-        let flying = &words[4..];
-        world.flying[..flying.len()].copy_from_slice(flying);
-        world.flying_count = flying.len();
+        let in_flight = &words[4..];
+        world.in_flight[..in_flight.len()].copy_from_slice(in_flight);
+        world.in_flight_count = in_flight.len();
         world
     }
 
@@ -161,18 +161,18 @@ impl World {
 
     /// Adds a message; none if there is no room.
     pub(crate) fn with_message(mut self, message: u32, most: usize) -> Option<Self> {
-        if self.flying_count >= most {
+        if self.in_flight_count >= most {
             return None;
         }
-        self.flying[self.flying_count] = message;
-        self.flying_count += 1;
+        self.in_flight[self.in_flight_count] = message;
+        self.in_flight_count += 1;
         Some(self)
     }
 
     pub(crate) fn without_message(mut self, message: u32) -> Self {
-        if let Some(at) = self.flying().iter().position(|other| *other == message) {
-            self.flying_count -= 1;
-            self.flying[at] = self.flying[self.flying_count];
+        if let Some(at) = self.in_flight().iter().position(|other| *other == message) {
+            self.in_flight_count -= 1;
+            self.in_flight[at] = self.in_flight[self.in_flight_count];
         }
         self
     }

@@ -15,16 +15,16 @@ pub(crate) fn known_at(history: &[Entry], time: Time) -> impl Iterator<Item = (u
         .iter()
         .enumerate()
         .filter(move |(_, entry)| entry.called <= time);
-    called.filter_map(move |(place, entry)| {
+    called.filter_map(move |(position, entry)| {
         if entry.returned <= time {
-            Some((place, *entry))
+            Some((position, *entry))
         } else {
-            forgotten(*entry).map(|entry| (place, entry))
+            forgotten(*entry).map(|entry| (position, entry))
         }
     })
 }
 
-/// The operation without its answer; `None` if the answer says that it changed nothing.
+/// The operation without its response; `None` if the response says that it changed nothing.
 fn forgotten(mut entry: Entry) -> Option<Entry> {
     if changes_nothing(&entry) {
         return None;

@@ -1,4 +1,4 @@
-//! Histories: the operations of the clients and their answers.
+//! Histories: the operations of the clients and their responses.
 
 use std::fmt;
 use std::num::NonZeroU32;
@@ -6,13 +6,13 @@ use std::num::NonZeroU32;
 /// A point in time, in any unit that only grows (simulated milliseconds, monotonic nanoseconds, …). All clients must use the same clock.
 pub type Time = u64;
 
-/// The time of an answer that never came. As the time of a call: the operation was never called.
+/// The time of a response that never came. As the time of a call: the operation was never called.
 pub const NEVER: Time = u64::MAX;
 
 /// An interned value; `None` means absent. The result is correct in any case, but the search is fast only if every write has its own value.
 pub type Value = Option<u32>;
 
-/// What others learn about the holder of a lock.
+/// The holder of a lock, as reported to other clients.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Holder {
     /// The token of its acquisition, if that was owned. So each owned acquisition has to use a name of its own.
@@ -21,7 +21,7 @@ pub struct Holder {
     pub fence: u64,
 }
 
-/// An operation and its answer.
+/// An operation and its response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Op {
     /// A read, and the value it returned.
@@ -48,7 +48,7 @@ pub enum Op {
     },
     /// Adds to the value, which is then a number and no mere name. An absent value counts as 0. The sum must fit a value.
     Incr {
-        /// What is added.
+        /// The amount to add.
         by: NonZeroU32,
         /// The value it made; `None`: unknown.
         result: Option<u32>,
@@ -70,7 +70,7 @@ pub enum Op {
     Release {
         /// The token of the lock. `None` releases it for any holder, unless the lock is owned.
         token: Option<u32>,
-        /// True if the answer was that the lock is free, even if it already was. False if somebody else holds it. `None`: unknown.
+        /// True if the response was that the lock is free, even if it already was. False if another client holds it. `None`: unknown.
         freed: Option<bool>,
     },
     /// Extends the time of a lock.
@@ -99,7 +99,7 @@ impl Op {
         }
     }
 
-    /// The holder that the answer names.
+    /// The holder that the response names.
     pub(crate) fn holder(&self) -> Option<Holder> {
         match *self {
             Self::AcquireMissed(holder) => Some(holder),
@@ -119,7 +119,7 @@ impl Op {
 
 /// One operation of one client on one key.
 ///
-/// Leave an operation out of the history if it certainly had no effect (*unavailable*), or if it is a read without an answer.
+/// Leave an operation out of the history if it certainly had no effect (*unavailable*), or if it is a read without a response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Entry {
     /// The client. It matters only for drawings.
@@ -128,12 +128,12 @@ pub struct Entry {
     pub key: u32,
     /// The time of the call. Entries with [`NEVER`] are ignored.
     pub called: Time,
-    /// The time of the answer. [`NEVER`] means that the operation is pending for ever or that its outcome is unknown: it may take effect
+    /// The time of the response. [`NEVER`] means that the operation is pending for ever or that its outcome is unknown: it may take effect
     /// once, at any time after `called`, or never. An entry whose `op` has an unknown outcome counts as pending, whatever this field says.
     pub returned: Time,
     /// The fence of a write, or the fence that an acquisition got.
     pub fence: Option<u64>,
-    /// The highest fence of the key, if this change was refused because of it. It changed nothing then.
+    /// The highest fence of the key, if this change was rejected because of it. It changed nothing then.
     pub refused_below: Option<u64>,
     /// The operation.
     pub op: Op,
@@ -161,7 +161,7 @@ impl Entry {
         self
     }
 
-    /// Marks the operation as refused because the key had seen the fence `seen`.
+    /// Marks the operation as rejected because the key had seen the fence `seen`.
     #[must_use]
     pub const fn refused(mut self, seen: u64) -> Self {
         self.refused_below = Some(seen);
@@ -170,7 +170,7 @@ impl Entry {
 
     /// True if every explanation has to include the operation: it has returned, and its outcome is known.
     pub(crate) fn is_certain(&self) -> bool {
-        let told = !matches!(
+        let is_known = !matches!(
             self.op,
             Op::Cas { swapped: None, .. }
                 | Op::Incr { result: None, .. }
@@ -178,7 +178,7 @@ impl Entry {
                 | Op::Release { freed: None, .. }
                 | Op::Renew { held: None, .. }
         );
-        self.returned != NEVER && (told || self.refused_below.is_some())
+        self.returned != NEVER && (is_known || self.refused_below.is_some())
     }
 
     /// True for an increment that may or may not take effect. It may make any value.
@@ -201,9 +201,9 @@ impl ModelKind {
     /// register.
     #[must_use]
     pub fn of(history: &[Entry]) -> Option<Self> {
-        let mut asked = history.iter().filter_map(|entry| entry.op.is_of_lock());
-        let lock = asked.next().unwrap_or(false);
-        asked
+        let mut models = history.iter().filter_map(|entry| entry.op.is_of_lock());
+        let lock = models.next().unwrap_or(false);
+        models
             .all(|other| other == lock)
             .then_some(if lock { Self::Lock } else { Self::Register })
     }
@@ -225,7 +225,7 @@ impl fmt::Display for Holder {
 }
 
 impl fmt::Display for Op {
-    /// The operation without its answer: `cas 3→7`.
+    /// The operation without its response: `cas 3→7`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match *self {
             Self::Read(_) => f.write_str("read"),
@@ -246,7 +246,7 @@ impl fmt::Display for Op {
 }
 
 impl fmt::Display for Entry {
-    /// The operation with its answer: `cas 3→7 fence 5 ok`.
+    /// The operation with its response: `cas 3→7 fence 5 ok`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.op)?;
         if let Some(fence) = self.fence {
@@ -255,7 +255,7 @@ impl fmt::Display for Entry {
         if let Some(seen) = self.refused_below {
             return write!(f, " refused below {seen}");
         }
-        let known = |yes: bool| if yes { " ok" } else { " failed" };
+        let known = |succeeded: bool| if succeeded { " ok" } else { " failed" };
         match self.op {
             Op::End(_) => Ok(()),
             _ if !self.is_certain() => f.write_str(" ?"),

@@ -1,10 +1,10 @@
-//! Expiring locks: checks that no two clients can believe to hold the same lock.
+//! Expiring locks: checks that no two clients can rely on holding the same lock.
 
 use crate::history::{Entry, NEVER, Op, Time};
 use crate::violation::{Violation, ViolationKind};
 
-/// Checks that a lock never has two holders at once, as far as this is guaranteed. A client holds a lock from the answer to its acquisition
-/// or renewal until the duration `certain` has passed since it sent that request, or until anybody sends a release for it.
+/// Checks that a lock never has two holders at once, as far as this is guaranteed. A client holds a lock from the response to its
+/// acquisition or renewal until the duration `certain` has passed since it sent that request, or until any client sends a release for it.
 ///
 /// `certain` is the time to live minus the largest difference between clocks, in the history's unit.
 ///
@@ -104,7 +104,7 @@ fn violation(history: &[Entry], first: Hold, second: Hold) -> Violation {
         .iter()
         .enumerate()
         .filter(|(_, entry)| names(entry, first) || names(entry, second))
-        .map(|(place, _)| place)
+        .map(|(position, _)| position)
         .collect();
     let explanation = format!(
         "token {} holds it for certain from {} until {}, and token {} from {} until {}",

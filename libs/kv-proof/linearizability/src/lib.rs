@@ -1,26 +1,26 @@
-//! Checks whether a single register (or lock) could have given the answers that clients got.
+//! Checks whether a single register (or lock) could have given the responses that clients got.
 //!
 //! # What is checked
 //!
-//! Clients call operations of a store and get answers. Each operation lasts from its call to its answer, and may overlap others. The
-//! history is *linearizable* if one can choose a moment for each operation, between its call and its answer, such that a single register
-//! that runs the operations one by one at these moments gives exactly the same answers. Then nobody can distinguish the store from a single
-//! register, however many nodes it has and whatever fails. Each key can be checked separately: if the history of every key is linearizable,
-//! the whole history is.
+//! Clients call operations of a store and get responses. Each operation lasts from its call to its response, and may overlap others. The
+//! history is *linearizable* if one can choose a moment for each operation, between its call and its response, such that a single register
+//! that runs the operations one by one at these moments gives exactly the same responses. Then nobody can distinguish the store from a
+//! single register, however many nodes it has and whatever fails. Each key can be checked separately: if the history of every key is
+//! linearizable, the whole history is.
 //!
-//! An operation with an unknown outcome has [`NEVER`] as the time of its answer: it may take effect once at any time after its call, or not
-//! at all. An operation that certainly had no effect does not belong in the history.
+//! An operation with an unknown outcome has [`NEVER`] as the time of its response: it may take effect once at any time after its call, or
+//! not at all. An operation that certainly had no effect does not belong in the history.
 //!
 //! There are two specifications ([`ModelKind`]). The operations of a key determine which one applies:
 //!
 //! - a *register* with reads, writes, deletes, compare-and-swap and increments. Its state is a value, and the highest fence of a change. A
-//!   change with a lower fence must be refused with exactly that number. A change without a fence is always allowed and keeps the number.
+//!   change with a lower fence must be rejected with exactly that number. A change without a fence is always allowed and keeps the number.
 //! - a *lock*. Its state is the holder's token, whether it is owned, and the last fence. An acquisition requires a free lock and gets a
 //!   higher fence than all before it. The lock is released by its token, without a token if it has no owner, or by an [`Op::End`]. An
 //!   inspection and a rejected acquisition must name the holder's owner and fence.
 //!
-//! An [`Op::End`] stands for the expiry of a value or a lock; no client calls it. [`one_holder`] answers a separate question: who may
-//! believe to hold an expiring lock at a given time.
+//! An [`Op::End`] stands for the expiry of a value or a lock; no client calls it. [`one_holder`] checks separately which clients may
+//! rely on holding an expiring lock at a given time.
 //!
 //! ```
 //! use linearizability::{Entry, Op, check};
@@ -32,7 +32,7 @@
 //! ];
 //! assert!(check(&history).is_ok());
 //!
-//! history[2].called = 10; // after the CAS had been answered: 3 was gone
+//! history[2].called = 10; // after the CAS had returned: 3 was gone
 //! let violation = check(&history).unwrap_err();
 //! assert_eq!(violation.history[violation.stuck[0]].op, Op::Read(Some(3)));
 //! ```
@@ -51,11 +51,11 @@
 //!   12          ┴    c2 ◂ read → 3  ✗
 //! ```
 //!
-//! There is one lane per client; an operation lasts from its call (`┬`) to its answer (`┴`). Time flows down and is not to scale. `✗` marks
-//! the first answer that makes the history impossible to explain. The numbers `#1`, `#2` give an order that explains all answers before it.
-//! There may be other such orders, and operations without a number need not have happened. To find the mistake, look for an earlier answer
-//! that contradicts the marked one. Here it is the CAS: it was answered before the read was called, so no read may return 3 again. `?`
-//! stands for an answer that never came, `∅` for an absent value, and the lane `·` for values that may expire from then on.
+//! There is one lane per client; an operation lasts from its call (`┬`) to its response (`┴`). Time flows down and is not to scale. `✗`
+//! marks the first response that makes the history impossible to explain. The numbers `#1`, `#2` give an order that explains all responses
+//! before it. There may be other such orders, and operations without a number need not have happened. To find the mistake, look for an
+//! earlier response that contradicts the marked one. Here it is the CAS: it returned before the read was called, so no read may return 3
+//! again. `?` stands for a response that never came, `∅` for an absent value, and the lane `·` for values that may expire from then on.
 //!
 //! # How it works
 //!

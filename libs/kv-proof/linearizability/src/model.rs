@@ -1,4 +1,4 @@
-//! The two specifications: the effect of an operation on a state, if its answer is possible there.
+//! The two specifications: the effect of an operation on a state, if its response is possible there.
 
 use std::fmt;
 
@@ -12,7 +12,7 @@ pub(crate) struct State {
     pub(crate) owned: bool,
     /// Register: the highest fence of a write. Lock: the fence of the last acquisition.
     pub(crate) fence: u64,
-    /// The lock is held, and no answer has named its fence yet. `fence` is then the lowest possible one.
+    /// The lock is held, and no response has named its fence yet. `fence` is then the lowest possible one.
     pub(crate) fence_is_open: bool,
 }
 
@@ -35,7 +35,7 @@ impl fmt::Display for State {
     }
 }
 
-/// The state after `entry` took effect in `state`; `None` if its answer is impossible there.
+/// The state after `entry` took effect in `state`; `None` if its response is impossible there.
 ///
 /// If the outcome is unknown, the state determines it.
 #[inline]
@@ -58,8 +58,8 @@ pub(crate) fn after(entry: &Entry, state: State) -> Option<State> {
 
 fn change(entry: &Entry, state: State) -> Option<State> {
     if let Some(seen) = entry.refused_below {
-        let refused = entry.fence.is_some_and(|fence| fence < seen) && state.fence == seen;
-        return refused.then_some(state);
+        let rejected = entry.fence.is_some_and(|fence| fence < seen) && state.fence == seen;
+        return rejected.then_some(state);
     }
     if entry.fence.is_some_and(|fence| fence < state.fence) {
         return None;
@@ -86,7 +86,7 @@ fn change(entry: &Entry, state: State) -> Option<State> {
     }
 }
 
-/// The first answer that names an open fence determines it.
+/// The first response that names an open fence determines it.
 fn held_by(holder: Holder, state: State) -> Option<State> {
     let token = state.value?;
     let fence_fits = holder.fence == state.fence || state.fence_is_open && holder.fence > state.fence;
@@ -132,7 +132,7 @@ fn release(token: Option<u32>, freed: Option<bool>, state: State) -> Option<Stat
     Some(state)
 }
 
-/// True for an operation that leaves every state unchanged, given its answer. One that names a holder may still determine an open fence,
+/// True for an operation that leaves every state unchanged, given its response. One that names a holder may still determine an open fence,
 /// which only restricts what can follow.
 pub(crate) fn changes_nothing(entry: &Entry) -> bool {
     entry.refused_below.is_some()

@@ -5,13 +5,13 @@ use crate::history::{Entry, ModelKind};
 /// The kind of a violation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum ViolationKind {
-    /// No order of the operations explains every answer.
+    /// No order of the operations explains every response.
     NotLinearizable,
     /// Two clients held the lock at once.
     TwoHolders,
     /// The search used up its budget without a result. This must never count as a pass.
     Undecided,
-    /// The history is malformed: an answer before its call, or operations of both a lock and a register on one key.
+    /// The history is malformed: a response before its call, or operations of both a lock and a register on one key.
     Malformed,
 }
 
@@ -20,7 +20,7 @@ pub enum ViolationKind {
 pub struct Violation {
     /// The key.
     pub key: u32,
-    /// What is wrong.
+    /// The kind of violation.
     pub kind: ViolationKind,
     /// The specification of the key; `None` if its operations do not determine it.
     pub model: Option<ModelKind>,

@@ -1,4 +1,4 @@
-//! The grader of `docs/learn/exercises.md`. It judges only behaviour, because a student's rule has no mutant.
+//! The grader of `docs/learn/exercises.md`. It checks only behaviour, because a student's rule has no mutant.
 
 use proptest::test_runner::TestRunner;
 

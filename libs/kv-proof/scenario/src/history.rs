@@ -185,7 +185,7 @@ impl History {
     }
 
     /// Whether a write was rejected for the higher fence of an unfinished write. The store allows that, because the fence proves that
-    /// the lock has a newer holder. The checker knows only the fences of writes that took effect, so it cannot judge this response.
+    /// the lock has a newer holder. The checker knows only the fences of writes that took effect, so it cannot check this response.
     fn is_early_rejection(&self, rejected: &Entry) -> bool {
         let entries = self.calls.iter().map(|call| &call.entry);
         let mut causes = entries.filter(|other| other.key == rejected.key && other.fence == rejected.refused_below);

@@ -148,13 +148,13 @@ impl World<'_> {
         let wall_ms = self.wall_ms(self.nodes[index].offset_ms);
         let node = &mut self.nodes[index];
         if node.up && !node.paused {
-            for place in &mut node.disk.records {
-                let is_old = place.as_ref().is_some_and(|record| {
+            for entry in &mut node.disk.records {
+                let is_old = entry.as_ref().is_some_and(|record| {
                     let dead = record.state.as_ref().is_some_and(register::State::is_tombstone);
                     dead && record.accepted.time.unix_ms() + OLD_MS < wall_ms
                 });
                 if is_old {
-                    *place = None;
+                    *entry = None;
                 }
             }
         }

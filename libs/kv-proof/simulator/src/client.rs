@@ -359,8 +359,8 @@ fn record_response(entry: &mut Entry, command: &Command, answer: &Answer) -> Opt
             *result = Some(u32::try_from(*value).ok()?);
             (*result, Some(*version))
         }
-        (Op::Release { freed, .. }, Answer::Released(yes)) => {
-            *freed = Some(*yes);
+        (Op::Release { freed, .. }, Answer::Released(released)) => {
+            *freed = Some(*released);
             (None, None)
         }
         (Op::Renew { held, .. }, Answer::Renewed { .. }) => {

@@ -105,7 +105,7 @@ impl World<'_> {
     }
 
     fn key_divergence(&self, key: usize) -> Option<String> {
-        let place = &self.placements[key];
+        let placement = &self.placements[key];
         let view = self.newest_view();
         let ranked = &view.keys[key];
         let (homes, spares) = ranked.nodes.split_at(ranked.lists.homes());
@@ -125,11 +125,11 @@ impl World<'_> {
             return Some(format!("a spare still holds key {key}:{}", all()));
         }
         // A node that was down when it was removed may never learn of its removal.
-        let knows_its_place = |node: &usize| {
+        let knows_its_ring = |node: &usize| {
             let own = self.nodes[*node].disk.place.as_ref();
             view.members.contains(*node) || own.is_some_and(|own| !own.is_member())
         };
-        let mut others = (0..self.nodes.len()).filter(knows_its_place).map(small);
+        let mut others = (0..self.nodes.len()).filter(knows_its_ring).map(small);
         if let Some(node) = others.find(|node| !ranked.nodes.contains(node) && record(*node).is_some()) {
             return Some(format!(
                 "node {node} still holds key {key}, and is not in its list:{}",
@@ -140,7 +140,7 @@ impl World<'_> {
             .iter()
             .any(|home| record(*home).is_some_and(|record| record.state.is_none()));
         let collectable = held(homes[0]).is_some_and(|(accepted, state)| {
-            register::repair::tombstone_gc::may_be_collected(&place.key, accepted, state)
+            register::repair::tombstone_gc::may_be_collected(&placement.key, accepted, state)
         });
         if dead || collectable {
             return Some(format!("key {key} is gone, but not from everywhere:{}", all()));
@@ -158,13 +158,13 @@ impl World<'_> {
             return;
         }
         for key in 0..self.placements.len() {
-            let place = &self.placements[key];
+            let placement = &self.placements[key];
             let home = usize::from(self.newest_view().keys[key].nodes[0]);
             let state = self.nodes[home].disk.records[key]
                 .as_ref()
                 .and_then(|record| record.state.as_ref());
             let value = state.and_then(|state| state.value.as_ref());
-            let op = if place.is_lock {
+            let op = if placement.is_lock {
                 let found = state.and_then(LockHolder::of);
                 Op::Inspect(found.map(|found| holder(found.owner.as_deref(), found.fence)))
             } else {

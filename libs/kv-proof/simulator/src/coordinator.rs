@@ -391,8 +391,8 @@ impl World<'_> {
         self.request_clocks(index);
         self.ring_pass_soon(index);
         // Its messages are still in flight, but their responses find no receiver.
-        let died = self.machines().ids(|machine| usize::from(machine.front) == index);
-        for id in died {
+        let aborted = self.machines().ids(|machine| usize::from(machine.front) == index);
+        for id in aborted {
             if let Some(Machine {
                 running: Running::Operation(_, Owner::Call(call, _)),
                 ..
@@ -404,8 +404,8 @@ impl World<'_> {
         for call in std::mem::take(&mut self.fronts[index].scans).waiting.into_keys() {
             self.call_ended(call, Outcome::Unknown { reason: String::new() });
         }
-        for place in 0..self.placements.len() {
-            for call in queues.abandon(&self.placements[place].key) {
+        for position in 0..self.placements.len() {
+            for call in queues.abandon(&self.placements[position].key) {
                 self.call_ended(call, Outcome::Unknown { reason: String::new() });
             }
         }

@@ -295,8 +295,8 @@ impl World<'_> {
     pub(crate) fn resume_node(&mut self, node: usize) {
         self.nodes[node].paused = false;
         let deferred = std::mem::take(&mut self.nodes[node].deferred);
-        for (place, what) in (0..).zip(deferred) {
-            self.after(place, what);
+        for (position, what) in (0..).zip(deferred) {
+            self.after(position, what);
         }
     }
 

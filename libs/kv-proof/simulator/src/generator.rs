@@ -187,12 +187,12 @@ impl World<'_> {
     fn choose_lock(&mut self, number: u32, seen: LastSeen) -> NextCall {
         let ttl_ms = self.kind.work.lock_ttl_ms;
         match (self.rng.below(100), seen.value) {
-            (0..25, Some(mine)) => {
+            (0..25, Some(own_token)) => {
                 let release = Command::Release {
-                    token: Some(self.arena.text(mine)),
+                    token: Some(self.arena.text(own_token)),
                 };
                 let op = Op::Release {
-                    token: Some(mine),
+                    token: Some(own_token),
                     freed: None,
                 };
                 NextCall::new(op, release)
@@ -211,8 +211,8 @@ impl World<'_> {
                 };
                 NextCall::new(op, Command::Release { token: None })
             }
-            (dice, _) => {
-                let owned = dice % 2 == 0;
+            (random, _) => {
+                let owned = random % 2 == 0;
                 let acquire = Command::Acquire {
                     token: self.arena.text(number),
                     owner: owned.then(|| self.arena.text(number)),
@@ -251,12 +251,12 @@ fn cas(seen: LastSeen, number: u32, new: Arc<str>, by_version: bool, fence: Opti
     NextCall::new(op, Command::Cas { expect, new, fence })
 }
 
-/// The index of the weight that `dice` falls on.
-fn draw(dice: u64, weights: &[u32]) -> usize {
-    let mut left = dice;
-    for (place, weight) in weights.iter().enumerate() {
+/// The index of the weight that `random` falls on.
+fn draw(random: u64, weights: &[u32]) -> usize {
+    let mut left = random;
+    for (position, weight) in weights.iter().enumerate() {
         match left.checked_sub(u64::from(*weight)) {
-            None => return place,
+            None => return position,
             Some(rest) => left = rest,
         }
     }

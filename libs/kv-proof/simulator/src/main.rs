@@ -216,8 +216,8 @@ fn measure_mutants(options: &Options, seed: u64, cores: usize) -> ExitCode {
     };
     print_line(&format!("seed {seed}\n\n{TABLE_HEAD}"));
     let mut all_found = true;
-    let wanted = |mutant: &&Catalogued| options.mutant.is_none_or(|wrong| wrong == mutant.wrong);
-    for mutant in MUTANTS.iter().filter(wanted) {
+    let is_selected = |mutant: &&Catalogued| options.mutant.is_none_or(|wrong| wrong == mutant.wrong);
+    for mutant in MUTANTS.iter().filter(is_selected) {
         let measured = measure(mutant, &effort);
         all_found &= measured.found.iter().all(Option::is_some);
         print_line(&measured.row());

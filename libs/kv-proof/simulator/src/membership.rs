@@ -256,16 +256,16 @@ impl World<'_> {
         let shell = &self.fronts[index];
         hide_empty_nodes(&mut seen, shell.has_seen_voter || view.document.number > 1);
         let mut requests = plan(&seen, view.document.ring.may_be_missing(), above);
-        plan_refills(&mut requests, &seen, above, |place| {
-            shell.commits.get(members[place])?.rolled_back()
+        plan_refills(&mut requests, &seen, above, |position| {
+            shell.commits.get(members[position])?.rolled_back()
         });
         let all_vote = seen.iter().all(|seen| {
             seen.status
                 .as_ref()
                 .is_some_and(|status| status.standing == Standing::Voting)
         });
-        for (place, request) in requests {
-            self.send_node_request(index, members[place], request);
+        for (position, request) in requests {
+            self.send_node_request(index, members[position], request);
         }
         if view.document.stage() != Stage::Joint {
             self.fill(index, &view, &seen);
@@ -311,9 +311,9 @@ impl World<'_> {
         let Some(filling) = &self.fronts[front].filling else {
             return;
         };
-        let lacking = NodeSet(view.settled.0 & !filling.raised);
-        if lacking != NodeSet::default() {
-            for other in lacking.iter() {
+        let missing = NodeSet(view.settled.0 & !filling.raised);
+        if missing != NodeSet::default() {
+            for other in missing.iter() {
                 self.send_node_request(front, other, NodeRequest::Raise { floor: above });
             }
             return;

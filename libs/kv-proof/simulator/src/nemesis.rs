@@ -49,8 +49,8 @@ impl Nemeses {
         let mut set = Self::default();
         for letter in letters.chars() {
             let known = LETTERS.iter().position(|(known, _)| *known == letter);
-            let place = known.ok_or_else(|| format!("unknown nemesis {letter:?}; see --list"))?;
-            set.0 |= 1 << place;
+            let position = known.ok_or_else(|| format!("unknown nemesis {letter:?}; see --list"))?;
+            set.0 |= 1 << position;
         }
         Ok(set)
     }
@@ -67,7 +67,7 @@ impl Nemeses {
     pub(crate) fn iter(self) -> impl Iterator<Item = Nemesis> {
         (0_u8..)
             .take(LETTERS.len())
-            .filter(move |place| self.0 >> place & 1 == 1)
+            .filter(move |position| self.0 >> position & 1 == 1)
             .map(Nemesis)
     }
 }

@@ -12,7 +12,7 @@ use crate::time::{MAX_OFFSET_MS, US_PER_MS};
 const MIN_FAULT_US: u64 = 10 * US_PER_MS;
 /// Shortest time between two background passes of a coordinator, in microseconds.
 const MIN_BACKGROUND_US: u64 = 20 * US_PER_MS;
-/// With ring changes, the statuses are requested this many times as often: each change waits for the admission of its newcomers.
+/// With ring changes, the statuses are requested this many times as often: each change waits for the admission of its joining nodes.
 const RING_POLL_FACTOR: u64 = 4;
 
 /// The parameters of one world.
@@ -122,13 +122,13 @@ impl Plan {
     }
 
     pub(crate) fn delay_us(&self, rng: &mut Rng) -> u64 {
-        let dice = rng.next();
+        let random = rng.next();
         // The low bits choose the kind of delay, the high bits its length.
-        let (way, time) = ((dice & 0x3ff) * 1_000 / 0x400, dice >> 32);
-        let most = if way >= u64::from(self.slow_per_mille) {
+        let (speed_draw, time) = ((random & 0x3ff) * 1_000 / 0x400, random >> 32);
+        let most = if speed_draw >= u64::from(self.slow_per_mille) {
             2_000
         } else {
-            match dice >> 10 & 3 {
+            match random >> 10 & 3 {
                 0 | 1 => 20 * US_PER_MS,
                 2 => self.slowest_us / 4,
                 _ => self.slowest_us,

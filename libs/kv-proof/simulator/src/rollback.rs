@@ -35,11 +35,11 @@ impl World<'_> {
             .map(|front| front.commits[index].highest(incarnation))
             .min()
             .flatten();
-        let is_noticed = |disk: &Disk| disk.status.incarnation == incarnation && known > Some(disk.status.commit);
+        let is_detected = |disk: &Disk| disk.status.incarnation == incarnation && known > Some(disk.status.commit);
         let Some(disk) = node
             .backup
             .take()
-            .filter(|disk| disk.status.has_data() && is_noticed(disk))
+            .filter(|disk| disk.status.has_data() && is_detected(disk))
         else {
             return false;
         };

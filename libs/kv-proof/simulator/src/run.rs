@@ -215,7 +215,7 @@ fn check_history(kind: &Kind, checker: &mut Checker, history: &[Entry]) -> Resul
 /// Removes from the history the rejections that may stem from the fence of an operation that has not taken effect (yet).
 ///
 /// A fence counts as soon as any node has *seen* it. If a write reached only one node, its fence is kept, because nobody can tell whether
-/// the write was chosen. Its value may appear later, or never. So such a rejection is correct if somebody has used that fence by then. It
+/// the write was chosen. Its value may appear later, or never. So such a rejection is correct if a client has used that fence by then. It
 /// says nothing about the value, which the other operations check. A rejection due to a fence that had taken effect stays in the history and
 /// is checked in full.
 fn without_early_rejections(history: &[Entry]) -> Result<Vec<Entry>, Failure> {

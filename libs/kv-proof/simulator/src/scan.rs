@@ -1,7 +1,7 @@
 //! Scans with [cached pages](register::revalidation), modelled on kvfront and kvstore.
 //!
 //! A scan promises for each key what a get does. So here it serves a client's get, from pages around that key, and the linearizability
-//! checker judges the result. The world also fails as soon as a cached page or response differs from a fresh one.
+//! checker verifies the result. The world also fails as soon as a cached page or response differs from a fresh one.
 
 pub(crate) mod state;
 
@@ -116,13 +116,13 @@ impl World<'_> {
         let node = &mut self.nodes[node];
         let lag = usize::from(!self.rules.logs_changes_atomically());
         let logged = node.disk.changed_keys.len().saturating_sub(lag);
-        for place in node
+        for placement in node
             .disk
             .changed_keys
             .drain(..logged)
             .filter_map(|key| self.placements.get(key))
         {
-            node.changes.record(place.key.clone());
+            node.changes.record(placement.key.clone());
         }
         node.changes.validate(&range, condition.as_ref())
     }

@@ -38,8 +38,8 @@ impl<T> Slab<T> {
 
     pub(crate) fn insert(&mut self, value: T) -> Id {
         if let Some(slot) = self.free.pop() {
-            let (turn, place) = &mut self.slots[slot as usize];
-            *place = Some(value);
+            let (turn, entry) = &mut self.slots[slot as usize];
+            *entry = Some(value);
             return Id { slot, turn: *turn };
         }
         self.slots.push((0, Some(value)));
@@ -68,10 +68,10 @@ impl<T> Slab<T> {
         Some(value)
     }
 
-    /// The ids of all values that `wanted` accepts, in the order of their slots.
-    pub(crate) fn ids(&self, wanted: impl Fn(&T) -> bool) -> Vec<Id> {
+    /// The ids of all values that `is_selected` accepts, in the order of their slots.
+    pub(crate) fn ids(&self, is_selected: impl Fn(&T) -> bool) -> Vec<Id> {
         let all = (0..).zip(&self.slots);
-        all.filter(|(_, (_, value))| value.as_ref().is_some_and(&wanted))
+        all.filter(|(_, (_, value))| value.as_ref().is_some_and(&is_selected))
             .map(|(slot, (turn, _))| Id { slot, turn: *turn })
             .collect()
     }

@@ -13,8 +13,8 @@ pub(crate) const US_PER_MS: u64 = 1_000;
 
 /// The time on a clock with this error and this resolution, in Unix milliseconds.
 pub(crate) fn wall_ms(now_us: u64, offset_ms: i64, step_ms: u64) -> u64 {
-    let fine_ms = (EPOCH_MS + now_us / US_PER_MS).saturating_add_signed(offset_ms);
-    fine_ms - fine_ms % step_ms
+    let exact_ms = (EPOCH_MS + now_us / US_PER_MS).saturating_add_signed(offset_ms);
+    exact_ms - exact_ms % step_ms
 }
 
 /// Replacing a node's disk takes at least this long, in microseconds. This is longer than a coordinator's pass over all nodes. A

@@ -103,13 +103,13 @@ impl World {
             1 => (world.cluster(true), None),
             _ => (world.cluster(true), Some(ClusterId::Founded(world.draw()))),
         };
-        for (node, mut card) in others.into_iter().enumerate() {
-            card.identity = id.map(|cluster| Identity {
+        for (node, mut report) in others.into_iter().enumerate() {
+            report.identity = id.map(|cluster| Identity {
                 cluster,
                 name: Some(name(node)),
             });
-            card.process = Some(ProcessId(world.draw()));
-            world.nodes.push(card);
+            report.process = Some(ProcessId(world.draw()));
+            world.nodes.push(report);
         }
         world
     }
@@ -133,29 +133,29 @@ impl World {
                 commit: 0,
             })
             .collect();
-        let card = |own: &Peer| {
-            let mut card = IdentityReport::default();
-            (card.process, card.status.incarnation) = (Some(ProcessId(own.incarnation)), own.incarnation);
+        let report = |own: &Peer| {
+            let mut report = IdentityReport::default();
+            (report.process, report.status.incarnation) = (Some(ProcessId(own.incarnation)), own.incarnation);
             if is_set_up {
-                (card.status.generation, card.status.standing, card.status.epoch) =
+                (report.status.generation, report.status.standing, report.status.epoch) =
                     (1, Standing::Returned, Some(EPOCH));
-                card.status.peers = peers.iter().filter(|peer| *peer != own).cloned().collect();
+                report.status.peers = peers.iter().filter(|peer| *peer != own).cloned().collect();
             }
-            card
+            report
         };
-        peers.iter().map(card).collect()
+        peers.iter().map(report).collect()
     }
 
-    /// One round of a coordinator's upkeep.
+    /// One round of a coordinator's membership checks.
     fn coordinate(&mut self, sender: usize, loses: bool) {
         let responds: Vec<_> = (0..self.size).map(|_| !loses || self.below(3) > 0).collect();
         let front = &mut self.fronts[sender];
-        let cards: Vec<_> = (0..self.size)
+        let reports: Vec<_> = (0..self.size)
             .map(|to| responds[to].then(|| &self.nodes[front.routes[to]]))
             .collect();
-        let reached: Vec<_> = cards
+        let reached: Vec<_> = reports
             .iter()
-            .map(|card| card.map_or(Reached::Nobody, Reached::Node))
+            .map(|report| report.map_or(Reached::Nobody, Reached::Node))
             .collect();
         let survey = identify(&self.ring, &reached, &front.known);
         front.known = survey.known;
@@ -168,8 +168,8 @@ impl World {
             }
         }
         let status = |to: usize| {
-            check_addressee(cards[to]?.identity.as_ref(), front.granted[to].as_ref()?).ok()?;
-            Some(cards[to]?.status.clone())
+            check_addressee(reports[to]?.identity.as_ref(), front.granted[to].as_ref()?).ok()?;
+            Some(reports[to]?.status.clone())
         };
         let seen: Vec<_> = (0..self.size)
             .map(|to| ObservedNode {
@@ -231,12 +231,12 @@ impl World {
         match self.below(6) {
             0 if is_set_up => self.misconfigure(front),
             0 | 1 => self.coordinate(front, true),
-            fate if !self.in_flight.is_empty() => {
-                let place = self.below(self.in_flight.len());
-                let message = if fate == 2 {
-                    self.in_flight[place].clone()
+            choice if !self.in_flight.is_empty() => {
+                let position = self.below(self.in_flight.len());
+                let message = if choice == 2 {
+                    self.in_flight[position].clone()
                 } else {
-                    self.in_flight.swap_remove(place)
+                    self.in_flight.swap_remove(position)
                 };
                 if self.below(8) > 0 {
                     self.deliver(message)?;
@@ -266,8 +266,8 @@ impl World {
             self.finish_round(front)?;
         }
         let own = &self.nodes[..self.size];
-        let is_whole = own.iter().enumerate().all(|(place, node)| {
-            let is_used = self.fronts.iter().all(|front| front.granted[place] == node.identity);
+        let is_whole = own.iter().enumerate().all(|(position, node)| {
+            let is_used = self.fronts.iter().all(|front| front.granted[position] == node.identity);
             is_used && node.status.standing == Standing::Voting && node.cluster() == own[0].cluster()
         });
         if is_whole {

@@ -22,7 +22,7 @@ pub(crate) fn load(path: &Path, catalog: &Catalog) -> anyhow::Result<String> {
     })
 }
 
-/// Also runs the setup, so that an error in it is not blamed on a solution.
+/// Also runs the setup, so that an error in it is not attributed to a solution.
 pub(crate) fn load_challenge(path: &Path, catalog: &Catalog) -> anyhow::Result<Challenge> {
     let checked = load(path, catalog).and_then(|script| {
         scenario::run(&script, None)?;

@@ -34,8 +34,8 @@ fn alphabet(start: Start, own: u32, other: u32) -> [Verb; 5] {
 pub(crate) fn pairs(start: Start, bounds: Bounds) -> Vec<Configuration> {
     let (first, second) = (alphabet(start, 10, 11), alphabet(start, 11, 10));
     let mut plans = Vec::new();
-    for (place, a) in first.iter().enumerate() {
-        for b in &second[place..] {
+    for (slot, a) in first.iter().enumerate() {
+        for b in &second[slot..] {
             let plan = Configuration::concurrent(&[*a, *b], bounds).then(Verb::Get, 2);
             plans.push(plan.starting(start).promptly());
         }
@@ -43,8 +43,8 @@ pub(crate) fn pairs(start: Start, bounds: Bounds) -> Vec<Configuration> {
     plans
 }
 
-/// Each operation concurrent with a hand-over, followed by a read.
-pub(crate) fn hand_overs(bounds: Bounds) -> Vec<Configuration> {
+/// Each operation concurrent with a handoff, followed by a read.
+pub(crate) fn handoffs(bounds: Bounds) -> Vec<Configuration> {
     let beside = |verb| {
         Configuration::concurrent(&[verb], bounds)
             .then(Verb::Get, 1)
@@ -90,12 +90,12 @@ pub(crate) fn reserving(bounds: Bounds) -> Vec<Configuration> {
 /// The first and last of `verbs` run one after the other at the first coordinator, the others one after the other at the second.
 pub(crate) fn two_by_two(verbs: [Verb; 4], bounds: Bounds) -> Configuration {
     let mut plan = Configuration::concurrent(&verbs, bounds).reserving().promptly();
-    for (place, (coordinator, after)) in [(0, None), (1, None), (1, Some(1)), (0, Some(0))]
+    for (slot, (coordinator, after)) in [(0, None), (1, None), (1, Some(1)), (0, Some(0))]
         .into_iter()
         .enumerate()
     {
-        plan.operations[place].coordinator = coordinator;
-        plan.operations[place].after = after.into_iter().collect();
+        plan.operations[slot].coordinator = coordinator;
+        plan.operations[slot].after = after.into_iter().collect();
     }
     plan.clocks_ahead_ms.truncate(2);
     plan
@@ -112,7 +112,7 @@ pub(crate) fn ending(bounds: Bounds) -> Configuration {
 }
 
 /// Operations one after the other, each at its own coordinator.
-pub(crate) fn in_turn(verbs: &[Verb], bounds: Bounds) -> Configuration {
+pub(crate) fn sequential(verbs: &[Verb], bounds: Bounds) -> Configuration {
     let mut plan = Configuration::concurrent(&verbs[..1], bounds);
     for (coordinator, verb) in verbs.iter().enumerate().skip(1) {
         plan = plan.then(*verb, coordinator);

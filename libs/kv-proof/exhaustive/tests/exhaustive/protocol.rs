@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use exhaustive::{Bounds, Configuration, Report, Start, Verb, explore};
 
-use crate::plans::{HELD, HINTED, collections, ending, hand_overs, pairs, reserving};
+use crate::plans::{HELD, HINTED, collections, ending, handoffs, pairs, reserving};
 
 const MOST_STATES: u64 = 60_000_000;
 
@@ -29,17 +29,17 @@ fn pairs_on_an_empty_key() {
 }
 
 #[test]
-fn pairs_on_a_key_that_is_there() {
+fn pairs_on_an_existing_key() {
     all_are_right(&pairs(HELD, Bounds::rounds(3).faults(1, 0)));
 }
 
 #[test]
-fn operations_beside_a_hand_over() {
-    all_are_right(&hand_overs(Bounds::rounds(3).faults(1, 0)));
+fn operations_during_a_handoff() {
+    all_are_right(&handoffs(Bounds::rounds(3).faults(1, 0)));
 }
 
 #[test]
-fn operations_beside_a_collection() {
+fn operations_during_a_collection() {
     all_are_right(&collections(Bounds::rounds(3).faults(1, 0)));
 }
 
@@ -49,11 +49,11 @@ fn changes_at_reserved_ballots() {
 }
 
 #[test]
-fn a_value_that_ends() {
+fn a_value_that_expires() {
     is_right(&ending(Bounds::rounds(3).faults(1, 0)));
 }
 
-/// Without any reduction: any number of timeouts, and answers that arrive at any time.
+/// Without any reduction: any number of timeouts, and responses that arrive at any time.
 #[test]
 fn two_rounds_of_anything() {
     let pair = |a, b| Configuration::concurrent(&[a, b], Bounds::rounds(2)).then(Verb::Get, 2);
@@ -87,7 +87,7 @@ fn larger_pairs_on_an_empty_key() {
 
 #[test]
 #[ignore = "takes many minutes; run it with --release"]
-fn larger_pairs_on_a_key_that_is_there() {
+fn larger_pairs_on_an_existing_key() {
     larger(&pairs(HELD, Bounds::rounds(4).faults(1, 1)));
 }
 
@@ -99,9 +99,9 @@ fn larger_pairs_on_a_key_that_is_hinted() {
 
 #[test]
 #[ignore = "takes many minutes; run it with --release"]
-fn larger_chores_reservations_and_ends() {
+fn larger_background_tasks_reservations_and_expiries() {
     let bounds = Bounds::rounds(4).faults(1, 1);
-    larger(&hand_overs(bounds));
+    larger(&handoffs(bounds));
     larger(&collections(bounds));
     larger(&[ending(bounds)]);
     larger(&reserving(Bounds::rounds(3).faults(1, 0)));
@@ -114,7 +114,7 @@ fn usual_set() {
     let bounds = Bounds::rounds(3).faults(1, 0);
     larger(&pairs(Start::Empty, bounds));
     larger(&pairs(HELD, bounds));
-    larger(&hand_overs(bounds));
+    larger(&handoffs(bounds));
     larger(&collections(bounds));
     larger(&reserving(Bounds::rounds(2).faults(1, 0)));
     larger(&[ending(bounds)]);

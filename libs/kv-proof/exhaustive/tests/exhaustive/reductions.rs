@@ -14,9 +14,9 @@ fn histories(plan: &Configuration) -> BTreeSet<String> {
     report.histories
 }
 
-/// Clients observe exactly the same histories with prompt answers and dropped refused messages as without these reductions.
+/// Clients observe exactly the same histories with prompt responses and dropped rejected messages as without these reductions.
 #[test]
-fn clients_see_the_same() {
+fn reductions_preserve_all_histories() {
     let pair = |a, b| Configuration::concurrent(&[a, b], Bounds::rounds(2)).then(Verb::Get, 2);
     let plans = [
         pair(Verb::Put(10), Verb::Get),

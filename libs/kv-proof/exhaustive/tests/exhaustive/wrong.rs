@@ -3,7 +3,7 @@
 use exhaustive::{Bounds, Chore, Configuration, Counterexample, Start, Verb, explore};
 use register::mutants::Mutant;
 
-use crate::plans::{DELETED, HELD, HINTED, ending, in_turn};
+use crate::plans::{DELETED, HELD, HINTED, ending, sequential};
 
 const MOST_STATES: u64 = 3_000_000;
 
@@ -25,7 +25,7 @@ const fn bounds(rounds: u8, timeouts: u8) -> Bounds {
 
 #[test]
 fn a_quorum_that_is_too_small() {
-    let plan = in_turn(&[Verb::Put(10), Verb::Get], bounds(1, 0));
+    let plan = sequential(&[Verb::Put(10), Verb::Get], bounds(1, 0));
     let found = finds(Mutant::SmallQuorum, &plan);
     assert_eq!(found.steps.len(), 4, "call, accept, call, read of the other: {found}");
 }
@@ -44,21 +44,21 @@ fn a_promise_that_is_ignored() {
 }
 
 #[test]
-fn a_change_that_is_sent_again_in_doubt() {
+fn a_change_that_is_resent_after_an_unknown_outcome() {
     let plan = Configuration::concurrent(&[Verb::Put(10), Verb::Cas(Some(10), 11)], bounds(3, 2)).then(Verb::Get, 2);
     finds(Mutant::SilentRetry, &plan.promptly());
 }
 
 #[test]
-fn silence_that_is_taken_for_never() {
+fn a_timeout_that_is_treated_as_not_delivered() {
     finds(
         Mutant::SilenceIsNever,
-        &in_turn(&[Verb::Put(10), Verb::Get], bounds(2, 2)),
+        &sequential(&[Verb::Put(10), Verb::Get], bounds(2, 2)),
     );
 }
 
 fn beside_a_hand_over(verb: Verb, bounds: Bounds) -> Configuration {
-    let plan = in_turn(&[verb], bounds);
+    let plan = sequential(&[verb], bounds);
     plan.starting(HINTED).with(Chore::HandOver)
 }
 
@@ -95,37 +95,37 @@ fn a_spare_that_forgets_before_the_home_knows() {
 
 #[test]
 fn a_hint_over_newer_data() {
-    let plan = in_turn(&[Verb::Put(10), Verb::Get], bounds(2, 1));
+    let plan = sequential(&[Verb::Put(10), Verb::Get], bounds(2, 1));
     finds(Mutant::HintOverNewer, &plan.starting(HINTED).with(Chore::HandOver));
 }
 
 #[test]
-fn a_refusal_from_memory() {
-    let mut plan = in_turn(&[Verb::Put(10), Verb::Put(11)], bounds(2, 0));
+fn a_rejection_from_cached_state() {
+    let mut plan = sequential(&[Verb::Put(10), Verb::Put(11)], bounds(2, 0));
     plan = plan.then(Verb::Cas(None, 12), 0).reserving();
     finds(Mutant::RefusalFromMemory, &plan);
 }
 
 #[test]
 fn a_tombstone_collected_without_a_floor() {
-    let mut plan = in_turn(&[Verb::Put(10), Verb::Delete, Verb::Get], bounds(2, 0)).with(Chore::Collect);
+    let mut plan = sequential(&[Verb::Put(10), Verb::Delete, Verb::Get], bounds(2, 0)).with(Chore::Collect);
     plan.bounds.duplicates = 1;
     finds(Mutant::CollectedWithoutFloor, &plan);
 }
 
 #[test]
 fn a_tombstone_collected_early() {
-    let plan = in_turn(&[Verb::Delete, Verb::Get], bounds(4, 1)).starting(HELD);
+    let plan = sequential(&[Verb::Delete, Verb::Get], bounds(4, 1)).starting(HELD);
     finds(Mutant::CollectedEarly, &plan.with(Chore::Collect));
 }
 
 #[test]
-fn an_end_by_the_own_clock() {
+fn an_expiry_by_the_local_clock() {
     finds(Mutant::ExpiryByOwnClock, &ending(bounds(2, 0)));
 }
 
-/// This protocol has no deliberate mistake, but the transport resends a request by itself and passes on the second answer. If a node
-/// accepted the first copy of a change and refuses the second because of a later change, it looks as if the change had never been sent.
+/// This protocol has no deliberate mistake, but the transport resends a request by itself and passes on the second response. If a node
+/// accepted the first copy of a change and rejects the second because of a later change, it looks as if the change had never been sent.
 #[test]
 fn a_transport_that_sends_twice() {
     let mut plan = Configuration::concurrent(&[Verb::Put(10), Verb::Cas(Some(10), 11)], bounds(2, 0)).promptly();
@@ -141,7 +141,7 @@ fn an_acceptor_that_forgets_is_seen_before_its_clients_see_it() {
     let report = explore(&plan, Some(Mutant::ForgetWithoutFloor), MOST_STATES);
     let found = report.wrong.expect("the acceptor broke a rule");
     assert!(found.wrong.contains("takes again what it refused"), "{found}");
-    let deleted = in_turn(&[Verb::Get], bounds(2, 0)).starting(DELETED);
+    let deleted = sequential(&[Verb::Get], bounds(2, 0)).starting(DELETED);
     let collected = explore(
         &deleted.with(Chore::Collect),
         Some(Mutant::CollectedWithoutFloor),

@@ -1,4 +1,4 @@
-//! Finds the answer that makes a history wrong.
+//! Finds the response that makes a history wrong.
 
 use super::Checker;
 use super::explore::SearchResult;
@@ -13,11 +13,13 @@ pub(super) fn key_of(history: &[Entry]) -> u32 {
 
 pub(super) fn malformed(history: &[Entry]) -> Violation {
     let early = |entry: &Entry| entry.returned < entry.called;
-    let stuck: Vec<usize> = (0..history.len()).filter(|&place| early(&history[place])).collect();
+    let stuck: Vec<usize> = (0..history.len())
+        .filter(|&position| early(&history[position]))
+        .collect();
     let explanation = match stuck.first() {
-        Some(&place) => format!(
+        Some(&position) => format!(
             "`{}` of client {} was answered before it was asked",
-            history[place], history[place].client
+            history[position], history[position].client
         ),
         None => "operations of a lock and of a register on one key".to_owned(),
     };
@@ -33,19 +35,19 @@ pub(super) fn malformed(history: &[Entry]) -> Violation {
 }
 
 impl Checker {
-    /// The violation of a history that is not linearizable: the first answer that makes it so, and an order that explains everything
+    /// The violation of a history that is not linearizable: the first response that makes it so, and an order that explains everything
     /// before.
     pub(super) fn explain(&mut self, history: &[Entry], model: ModelKind) -> Violation {
-        let mut answers: Vec<Time> = history.iter().filter(|e| e.is_certain()).map(|e| e.returned).collect();
-        answers.sort_unstable();
-        answers.dedup();
-        let wrong = self.first_wrong(history, model, &answers);
-        let time = answers.get(wrong).copied();
-        let answered_then = |entry: &Entry| entry.is_certain() && Some(entry.returned) == time;
+        let mut return_times: Vec<Time> = history.iter().filter(|e| e.is_certain()).map(|e| e.returned).collect();
+        return_times.sort_unstable();
+        return_times.dedup();
+        let wrong = self.first_wrong(history, model, &return_times);
+        let time = return_times.get(wrong).copied();
+        let returned_then = |entry: &Entry| entry.is_certain() && Some(entry.returned) == time;
         let stuck: Vec<usize> = (0..history.len())
-            .filter(|&place| answered_then(&history[place]))
+            .filter(|&position| returned_then(&history[position]))
             .collect();
-        let before = wrong.checked_sub(1).map(|before| answers[before]);
+        let before = wrong.checked_sub(1).map(|before| return_times[before]);
         let (order, state) = self.order_until(history, model, before);
         let mut explanation = match before {
             Some(before) => format!(
@@ -53,8 +55,8 @@ impl Checker {
             ),
             None => format!("a key that starts with {state} cannot give"),
         };
-        for &place in &stuck {
-            let entry = &history[place];
+        for &position in &stuck {
+            let entry = &history[position];
             explanation += &format!(" `{entry}` of client {}", entry.client);
         }
         explanation += &format!(", answered at {}", time.unwrap_or_default());
@@ -69,12 +71,14 @@ impl Checker {
         }
     }
 
-    /// The index of the first answer that makes the history wrong. The whole history is known to be wrong, so there is one.
-    fn first_wrong(&mut self, history: &[Entry], model: ModelKind, answers: &[Time]) -> usize {
-        let (mut right, mut wrong) = (0, answers.len().saturating_sub(1));
+    /// The index of the first response that makes the history wrong. The whole history is known to be wrong, so there is one.
+    fn first_wrong(&mut self, history: &[Entry], model: ModelKind, return_times: &[Time]) -> usize {
+        let (mut right, mut wrong) = (0, return_times.len().saturating_sub(1));
         while right < wrong {
             let middle = right.midpoint(wrong);
-            let known: Vec<Entry> = known_at(history, answers[middle]).map(|(_, entry)| entry).collect();
+            let known: Vec<Entry> = known_at(history, return_times[middle])
+                .map(|(_, entry)| entry)
+                .collect();
             if self.search(&known, model) == SearchResult::NoOrder {
                 wrong = middle;
             } else {
@@ -84,17 +88,17 @@ impl Checker {
         wrong
     }
 
-    /// An order of the operations known at `time`, as places in `history`, and the state that it leads to.
+    /// An order of the operations known at `time`, as indices in `history`, and the state that it leads to.
     fn order_until(&mut self, history: &[Entry], model: ModelKind, time: Option<Time>) -> (Vec<usize>, State) {
         let Some(time) = time else {
             return (Vec::new(), State::default());
         };
-        let (places, known): (Vec<usize>, Vec<Entry>) = known_at(history, time).unzip();
+        let (positions, known): (Vec<usize>, Vec<Entry>) = known_at(history, time).unzip();
         let found = self.search(&known, model);
         let order = self.explorer.order(&self.steps, found);
-        let state = order.iter().fold(State::default(), |state, &place| {
-            after(&known[place], state).unwrap_or(state)
+        let state = order.iter().fold(State::default(), |state, &position| {
+            after(&known[position], state).unwrap_or(state)
         });
-        (order.into_iter().map(|place| places[place]).collect(), state)
+        (order.into_iter().map(|position| positions[position]).collect(), state)
     }
 }

@@ -21,7 +21,7 @@ use crate::model::{State, after};
 /// The result of a search.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum SearchResult {
-    /// There is an order that explains every answer.
+    /// There is an order that explains every response.
     Order,
     /// There is none.
     NoOrder,
@@ -100,7 +100,7 @@ impl Explorer {
                 let placed = steps.placed();
                 self.dead_ends.insert(Configuration { placed, state: from });
                 self.nodes.pop();
-                self.retreat(steps, trail);
+                self.backtrack(steps, trail);
                 continue;
             }
             if self.steps >= budget_steps {
@@ -116,7 +116,7 @@ impl Explorer {
         SearchResult::NoOrder
     }
 
-    /// The placed operations as places in the history: the complete order after [`SearchResult::Order`], otherwise the longest attempt.
+    /// The placed operations as indices in the history: the complete order after [`SearchResult::Order`], otherwise the longest attempt.
     pub(super) fn order(&self, steps: &Steps, found: SearchResult) -> Vec<usize> {
         let order = if found == SearchResult::Order {
             &self.trail
@@ -125,7 +125,7 @@ impl Explorer {
         };
         order
             .iter()
-            .map(|&step| steps.all[step as usize].place as usize)
+            .map(|&step| steps.all[step as usize].position as usize)
             .collect()
     }
 
@@ -179,7 +179,7 @@ impl Explorer {
     }
 
     /// Goes back to the configuration with `trail` placed operations.
-    fn retreat(&mut self, steps: &mut Steps, trail: usize) {
+    fn backtrack(&mut self, steps: &mut Steps, trail: usize) {
         if self.trail.len() > self.longest.len() {
             self.longest.clone_from(&self.trail);
         }
@@ -190,7 +190,7 @@ impl Explorer {
 
     /// Enters a new configuration. Returns true if all certain operations are placed. `trail` says how far to go back from here.
     fn arrive(&mut self, steps: &mut Steps, state: State, trail: usize) -> bool {
-        let hopeless = self.place_idle_steps(steps, state);
+        let is_dead_end = self.place_idle_steps(steps, state);
         if steps.following(steps.certain_head()) == steps.certain_head() {
             return true;
         }
@@ -198,8 +198,8 @@ impl Explorer {
             let placed = steps.placed();
             !self.dead_ends.is_empty() && self.dead_ends.contains(&Configuration { placed, state })
         };
-        if hopeless || seen() {
-            self.retreat(steps, trail);
+        if is_dead_end || seen() {
+            self.backtrack(steps, trail);
             return false;
         }
         let choices = self.choices.len();
@@ -249,7 +249,7 @@ impl Explorer {
         self.choose_certain(steps, state, first_return, blind_too);
         if let Some(step) = unseen
             && let Some(to) = after(&steps.all[step as usize].entry, state)
-            && !steps.spoils(step as usize, state, to)
+            && !steps.blocks_remaining(step as usize, state, to)
         {
             self.choices.push(Choice::Unseen);
         }
@@ -260,11 +260,11 @@ impl Explorer {
         for i in 0..self.open.len() {
             let step = self.open[i];
             let of = &steps.all[step as usize];
-            // An answer that names a holder may determine its fence.
+            // A response that names a holder may determine its fence.
             if (!of.pure || of.entry.op.holder().is_some())
                 && (blind_too || !is_blind(of))
                 && let Some(to) = after(&of.entry, state)
-                && !steps.spoils(step as usize, state, to)
+                && !steps.blocks_remaining(step as usize, state, to)
             {
                 self.offer(steps, (first, first_return), step, to);
             }
@@ -274,12 +274,12 @@ impl Explorer {
     }
 
     /// Adds a choice, unless there is an equivalent one since `first`. Of two equivalent operations that can both come next, the one that
-    /// returned first can always take the earlier place: swapping them changes no answer, and leaves fewer restrictions.
+    /// returned first can always take the earlier place: swapping them changes no response, and leaves fewer restrictions.
     fn offer(&mut self, steps: &Steps, (first, first_return): (usize, Time), step: u32, to: State) {
         let returned = steps.all[step as usize].entry.returned;
         for choice in &mut self.choices[first..] {
             if let Choice::One { step: other, .. } = *choice
-                && steps.are_alike(other, step, first_return)
+                && steps.are_equivalent(other, step, first_return)
             {
                 if returned < steps.all[other as usize].entry.returned {
                     *choice = Choice::One { step, to };
@@ -304,8 +304,8 @@ impl Explorer {
             let of = &steps.all[step];
             if (blind_too || !is_blind(of))
                 && let Some(to) = after(&of.entry, state).filter(|to| *to != state)
-                && !steps.spoils(step, state, to)
-                && self.is_noticed(steps, step, state, to, first_return)
+                && !steps.blocks_remaining(step, state, to)
+                && self.is_observed(steps, step, state, to, first_return)
             {
                 #[expect(clippy::cast_possible_truncation, reason = "as in `place`")]
                 self.offer(steps, (first, first_return), step as u32, to);
@@ -315,7 +315,7 @@ impl Explorer {
     }
 
     /// Whether some operation that can come next notices that the optional `step` led from `from` to `to`.
-    fn is_noticed(&self, steps: &Steps, step: usize, from: State, to: State, first_return: Time) -> bool {
+    fn is_observed(&self, steps: &Steps, step: usize, from: State, to: State, first_return: Time) -> bool {
         let notices = |other: usize| {
             let entry = &steps.all[other].entry;
             let Some(both) = after(entry, to) else { return false };
@@ -336,7 +336,7 @@ impl Explorer {
             }
         }
         let next = self.open.iter().map(|&other| other as usize).chain(optional);
-        may_count_on && increments::lead_somewhere(to, next.map(|other| &steps.all[other].entry))
+        may_count_on && increments::may_reach_needed_state(to, next.map(|other| &steps.all[other].entry))
     }
 }
 
@@ -345,7 +345,7 @@ fn is_blind(step: &Step) -> bool {
     matches!(step.entry.op, Op::Write(_)) && step.entry.refused_below.is_none()
 }
 
-/// True if the key's fence has already passed the fence of this operation. Fences only grow, so its answer is no longer possible.
+/// True if the key's fence has already passed the fence of this operation. Fences only grow, so its response is no longer possible.
 fn is_too_late(step: &Step, state: State) -> bool {
     let failed = step.pure && matches!(step.entry.op, Op::Cas { .. } | Op::CasMissed { .. });
     failed && step.entry.refused_below.is_none() && step.entry.fence.is_some_and(|fence| fence < state.fence)

@@ -1,4 +1,4 @@
-//! What fences say about the order of operations.
+//! The constraints that fences put on the order of operations.
 
 use crate::history::{Entry, ModelKind, Op};
 
@@ -7,8 +7,8 @@ use crate::history::{Entry, ModelKind, Op};
 pub(super) enum FenceUse {
     /// It raised the fence, or kept it.
     Raised,
-    /// It was refused because of exactly this fence.
-    Refused,
+    /// It was rejected because of exactly this fence.
+    Rejected,
 }
 
 impl FenceUse {
@@ -18,7 +18,7 @@ impl FenceUse {
             return None;
         }
         if let Some(seen) = entry.refused_below {
-            return Some((Self::Refused, seen));
+            return Some((Self::Rejected, seen));
         }
         let raises = matches!(
             entry.op,
@@ -76,12 +76,12 @@ impl Fences {
             let lowest = self.fences_by_use[fence_use as usize].get(placed);
             lowest.is_some_and(|&lowest| fence.saturating_add(rise) > lowest)
         };
-        passed(FenceUse::Raised, self.rise) || passed(FenceUse::Refused, 0)
+        passed(FenceUse::Raised, self.rise) || passed(FenceUse::Rejected, 0)
     }
 
-    /// True if an operation was certainly refused because of exactly this fence.
-    pub(super) fn refused_somebody(&self, fence: u64) -> bool {
-        self.fences_by_use[FenceUse::Refused as usize]
+    /// True if an operation was certainly rejected because of exactly this fence.
+    pub(super) fn caused_rejection(&self, fence: u64) -> bool {
+        self.fences_by_use[FenceUse::Rejected as usize]
             .binary_search(&fence)
             .is_ok()
     }

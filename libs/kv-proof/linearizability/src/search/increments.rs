@@ -10,7 +10,7 @@ use crate::model::State;
 
 /// Whether optional increments that follow `state` may lead to a state that one of the other operations in `next` needs. `next` are the
 /// operations that can come next.
-pub(super) fn lead_somewhere<'a>(state: State, next: impl Iterator<Item = &'a Entry> + Clone) -> bool {
+pub(super) fn may_reach_needed_state<'a>(state: State, next: impl Iterator<Item = &'a Entry> + Clone) -> bool {
     let added = |entry: &Entry| match entry.op {
         Op::Incr { by, .. } if entry.is_open_increment() => u64::from(by.get()),
         _ => 0,

@@ -1,4 +1,4 @@
-//! The search for an order of the operations that explains every answer.
+//! The search for an order of the operations that explains every response.
 
 mod explain;
 mod explore;
@@ -80,9 +80,9 @@ impl Checker {
         let mut sorted = std::mem::take(&mut self.sorted);
         sorted.clear();
         sorted.extend(history.iter().filter(|entry| entry.called != NEVER));
-        let place = |entry: &Entry| (entry.key, entry.called);
-        if !sorted.is_sorted_by_key(place) {
-            sorted.sort_by_key(place);
+        let position = |entry: &Entry| (entry.key, entry.called);
+        if !sorted.is_sorted_by_key(position) {
+            sorted.sort_by_key(position);
         }
         let result = self.check_sorted(&sorted);
         self.sorted = sorted;

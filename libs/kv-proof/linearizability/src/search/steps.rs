@@ -14,9 +14,9 @@ const EXACT_SET: usize = u128::BITS as usize;
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Step {
     pub(super) entry: Entry,
-    /// Its place in the key's history.
-    pub(super) place: u32,
-    /// It leaves every state unchanged, given its answer.
+    /// Its index in the key's history.
+    pub(super) position: u32,
+    /// It leaves every state unchanged, given its response.
     pub(super) pure: bool,
     /// A certain blind write that no other operation notices; see [`Steps::mark_unseen`].
     pub(super) unseen: bool,
@@ -50,15 +50,15 @@ pub(super) struct Steps {
     /// For each value: how many remaining certain steps need it.
     needed: Vec<u32>,
     /// For each value: how many remaining steps may write it.
-    makers: Vec<u32>,
+    writers: Vec<u32>,
     /// For each value: how many operations name it other than by writing it.
     named: Vec<u32>,
     /// For each value: the earliest time at which it may expire.
     ends: Vec<Time>,
     fences: Fences,
-    /// An increment may have made any value, so the counts of `makers` prove nothing.
+    /// An increment may have made any value, so the counts of `writers` prove nothing.
     has_open_increments: bool,
-    /// An answer names the fence of a holder.
+    /// A response names the fence of a holder.
     names_holders: bool,
     /// The set of placed steps.
     placed: u128,
@@ -70,14 +70,14 @@ impl Steps {
         self.clear();
         let numbers = self.values.load(history);
         self.needed.resize(numbers, 0);
-        self.makers.resize(numbers, 0);
+        self.writers.resize(numbers, 0);
         self.named.resize(numbers, 0);
         self.ends.resize(numbers, NEVER);
         for certain in [true, false] {
-            for (place, entry) in (0_u32..).zip(history) {
-                // Skip unanswered operations that cannot change the state: they give no information.
+            for (position, entry) in (0_u32..).zip(history) {
+                // Skip pending operations that cannot change the state: they give no information.
                 if entry.is_certain() == certain && (certain || !changes_nothing(entry)) {
-                    self.push(place, entry);
+                    self.push(position, entry);
                 }
             }
             if certain {
@@ -88,8 +88,8 @@ impl Steps {
         self.has_open_increments = history.iter().any(Entry::is_open_increment);
         self.names_holders = history.iter().any(|entry| entry.op.holder().is_some());
         self.count_names();
-        if model == ModelKind::Register && !self.has_vague_failure() {
-            self.drop_useless_options();
+        if model == ModelKind::Register && !self.has_opaque_failure() {
+            self.drop_unobserved_optional_steps();
             self.mark_unseen();
         }
         self.link();
@@ -98,17 +98,17 @@ impl Steps {
     fn clear(&mut self) {
         self.all.clear();
         self.needed.clear();
-        self.makers.clear();
+        self.writers.clear();
         self.named.clear();
         self.ends.clear();
         self.placed = 0;
         self.certain = 0;
     }
 
-    fn push(&mut self, place: u32, entry: &Entry) {
-        let refused = entry.refused_below.is_some();
+    fn push(&mut self, position: u32, entry: &Entry) {
+        let rejected = entry.refused_below.is_some();
         let needs = match entry.op {
-            _ if refused || !entry.is_certain() => NO_VALUE,
+            _ if rejected || !entry.is_certain() => NO_VALUE,
             Op::Read(value) | Op::CasMissed { found: value, .. } => self.values.number_of(value),
             Op::Cas {
                 expected,
@@ -144,7 +144,7 @@ impl Steps {
         };
         self.all.push(Step {
             entry: *entry,
-            place,
+            position,
             pure: changes_nothing(entry),
             unseen: false,
             anonymous: false,
@@ -158,7 +158,7 @@ impl Steps {
     }
 
     /// Counts for each value how many operations name it other than by writing it, and finds out when it may expire. Marks the operations
-    /// that write a value which nobody names.
+    /// that write a value which no operation names.
     fn count_names(&mut self) {
         for i in 0..self.all.len() {
             let entry = self.all[i].entry;
@@ -183,25 +183,26 @@ impl Steps {
             self.named[number] += 1;
         }
         for step in &self.all {
-            if let Some(count) = self.makers.get_mut(step.makes as usize) {
+            if let Some(count) = self.writers.get_mut(step.makes as usize) {
                 *count += 1;
             }
         }
         for step in &mut self.all {
             let makes = step.makes as usize;
             // An increment with an unknown result may have built on any value.
-            let nameless = makes != ABSENT as usize && self.named.get(makes) == Some(&0) && !self.has_open_increments;
+            let unreferenced =
+                makes != ABSENT as usize && self.named.get(makes) == Some(&0) && !self.has_open_increments;
             step.ends = self.ends.get(makes).copied().unwrap_or(NEVER);
             // If two operations write the same expiring value, they share one expiry. So they are not equivalent to those with an expiry of
             // their own.
-            step.anonymous = nameless && (step.ends == NEVER || self.makers[makes] == 1);
+            step.anonymous = unreferenced && (step.ends == NEVER || self.writers[makes] == 1);
         }
-        self.makers.fill(0);
+        self.writers.fill(0);
     }
 
-    /// True if there is a failed CAS that did not say what it found. Such a vague failure is possible with every value but the expected
-    /// one.
-    fn has_vague_failure(&self) -> bool {
+    /// True if there is a failed CAS that did not report the current value. Such an opaque failure is possible with every value but the
+    /// expected one.
+    fn has_opaque_failure(&self) -> bool {
         self.all.iter().any(|step| {
             step.entry.refused_below.is_none()
                 && matches!(
@@ -222,25 +223,25 @@ impl Steps {
     /// Removes optional operations that no other operation can have noticed.
     ///
     /// Take an order that explains the history and contains such an operation P, which wrote the value v. No operation needs v, and there
-    /// are no vague failures. So between P and the next change there are only refusals. That change is blind, or it is a certain expiry,
-    /// which may also find nothing to do. If no refusal names P's fence, all refusals after P are due to a later fence. So the order
+    /// are no opaque failures. So between P and the next change there are only rejections. That change is blind, or it is a certain expiry,
+    /// which may also find nothing to do. If no rejection names P's fence, all rejections after P are due to a later fence. So the order
     /// without P explains the history too: each of these operations finds what it found before, or a lower fence, which it also passes.
-    fn drop_useless_options(&mut self) {
+    fn drop_unobserved_optional_steps(&mut self) {
         let fences = &self.fences;
-        let mut place = 0;
+        let mut position = 0;
         self.all.retain(|step| {
-            place += 1;
-            let refuses = |fence| fences.refused_somebody(fence);
-            place <= self.certain || !Self::is_unwanted(step) || step.entry.fence.is_some_and(refuses)
+            position += 1;
+            let rejects = |fence| fences.caused_rejection(fence);
+            position <= self.certain || !Self::is_unwanted(step) || step.entry.fence.is_some_and(rejects)
         });
     }
 
     /// Marks the writes that can be placed as soon as any other blind write can.
     ///
-    /// Let u be a certain write without a fence, of a value that no operation needs, in a history without vague failures. Take an order
+    /// Let u be a certain write without a fence, of a value that no operation needs, in a history without opaque failures. Take an order
     /// that explains the history, and that places a blind write w at a moment when u could be placed. Then u can be moved to just before w:
-    /// no operation noticed u at its old place, for the reasons given at [`Self::drop_useless_options`], and nothing is between u and w at
-    /// the new one.
+    /// no operation noticed u at its old place, for the reasons given at [`Self::drop_unobserved_optional_steps`], and nothing is between u
+    /// and w at the new one.
     fn mark_unseen(&mut self) {
         for step in &mut self.all[..self.certain] {
             step.unseen =
@@ -255,7 +256,7 @@ impl Steps {
             if let Some(count) = self.needed.get_mut(step.needs as usize) {
                 *count += 1;
             }
-            if let Some(count) = self.makers.get_mut(step.makes as usize) {
+            if let Some(count) = self.writers.get_mut(step.makes as usize) {
                 *count += 1;
             }
         }
@@ -328,7 +329,7 @@ impl Steps {
         if let Some(count) = self.needed.get_mut(needs as usize) {
             *count -= 1;
         }
-        if let Some(count) = self.makers.get_mut(makes as usize) {
+        if let Some(count) = self.writers.get_mut(makes as usize) {
             *count -= 1;
         }
     }
@@ -355,13 +356,13 @@ impl Steps {
         if let Some(count) = self.needed.get_mut(needs as usize) {
             *count += 1;
         }
-        if let Some(count) = self.makers.get_mut(makes as usize) {
+        if let Some(count) = self.writers.get_mut(makes as usize) {
             *count += 1;
         }
     }
 
     /// True if placing `step`, which changes the state from `from` to `to`, makes a remaining operation impossible.
-    pub(super) fn spoils(&self, step: usize, from: State, to: State) -> bool {
+    pub(super) fn blocks_remaining(&self, step: usize, from: State, to: State) -> bool {
         self.loses_a_needed_value(step, from, to) || self.fences.are_passed(self.all[step].fence_use, to.fence)
     }
 
@@ -372,15 +373,15 @@ impl Steps {
         }
         let Step { needs, makes, .. } = self.all[step];
         let value = self.values.number_of(from.value);
-        let left = |counts: &[u32], mine: u32| counts[value as usize] - u32::from(mine == value);
-        left(&self.needed, needs) > 0 && left(&self.makers, makes) == 0
+        let left = |counts: &[u32], own: u32| counts[value as usize] - u32::from(own == value);
+        left(&self.needed, needs) > 0 && left(&self.writers, makes) == 0
     }
 
     /// True if a certain operation needs a value that no operation may have written.
     pub(super) fn lack_a_value(&self) -> bool {
-        let made = |(needed, makers): (&u32, &u32)| *needed == 0 || *makers > 0;
+        let made = |(needed, writers): (&u32, &u32)| *needed == 0 || *writers > 0;
         // The first value is the absent one, which is there at the start.
-        !self.has_open_increments && !self.needed.iter().zip(&self.makers).skip(1).all(made)
+        !self.has_open_increments && !self.needed.iter().zip(&self.writers).skip(1).all(made)
     }
 
     /// True if the step has nothing left to remove: its value is not in `state`, and no remaining operation can write it again.
@@ -388,30 +389,30 @@ impl Steps {
         let removes = self.all[step].removes;
         removes != NO_VALUE
             && !self.has_open_increments
-            && self.makers[removes as usize] == 0
+            && self.writers[removes as usize] == 0
             && self.values.number_of(state.value) != removes
     }
 
     /// True if two steps that can both come next are interchangeable in every order from here on. They must be equal, or differ only in
     /// values that no operation names. Such values must have the same earliest expiry time, or both times must be at or before
     /// `first_return`. No remaining operation returns before `first_return`.
-    pub(super) fn are_alike(&self, a: u32, b: u32, first_return: Time) -> bool {
+    pub(super) fn are_equivalent(&self, a: u32, b: u32, first_return: Time) -> bool {
         let (a, b) = (&self.all[a as usize], &self.all[b as usize]);
-        let ends_alike = a.ends == b.ends || a.ends.max(b.ends) <= first_return;
-        let alike = a.entry.op == b.entry.op
-            || a.anonymous && b.anonymous && ends_alike && same_but_for_value(a.entry.op, b.entry.op);
-        alike && a.entry.fence == b.entry.fence
+        let same_expiry = a.ends == b.ends || a.ends.max(b.ends) <= first_return;
+        let is_equivalent = a.entry.op == b.entry.op
+            || a.anonymous && b.anonymous && same_expiry && same_but_for_value(a.entry.op, b.entry.op);
+        is_equivalent && a.entry.fence == b.entry.fence
     }
 
     /// True if everything that can follow `worse` can also follow `better`: the states are equal, or `better` has a lower fence and no
-    /// refusal names the higher one. Where answers name a holder's fence, the lower one must also be open.
+    /// rejection names the higher one. Where responses name a holder's fence, the lower one must also be open.
     pub(super) fn is_as_good(&self, better: State, worse: State) -> bool {
         if self.names_holders && better.value.is_some() && !better.fence_is_open {
             return better == worse;
         }
         better.value == worse.value
             && better.owned == worse.owned
-            && (better.fence == worse.fence || better.fence < worse.fence && !self.fences.refused_somebody(worse.fence))
+            && (better.fence == worse.fence || better.fence < worse.fence && !self.fences.caused_rejection(worse.fence))
     }
 }
 

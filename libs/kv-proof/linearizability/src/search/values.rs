@@ -39,7 +39,10 @@ impl Values {
     /// The number of a value in the history; [`NO_VALUE`] for any other.
     pub(super) fn number_of(&self, value: Value) -> u32 {
         let Some(value) = value else { return ABSENT };
-        let place = self.sorted.binary_search(&value).map_or(usize::MAX, |place| place + 1);
-        u32::try_from(place).unwrap_or(NO_VALUE)
+        let position = self
+            .sorted
+            .binary_search(&value)
+            .map_or(usize::MAX, |position| position + 1);
+        u32::try_from(position).unwrap_or(NO_VALUE)
     }
 }

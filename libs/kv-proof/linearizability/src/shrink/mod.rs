@@ -20,7 +20,7 @@ const ATTEMPT_BUDGET_STEPS: u64 = 1_000_000;
 
 /// A short history of one key that is also wrong, and that proves the whole history wrong.
 ///
-/// It consists of operations of `history`, but some are weakened: an operation whose answer came after the mistake is pending, and a CAS
+/// It consists of operations of `history`, but some are weakened: an operation whose response came after the mistake is pending, and a CAS
 /// or an increment may have become a plain write of its new value. A history that is correct or could not be decided is returned unchanged.
 #[must_use]
 pub fn shrink(history: &[Entry]) -> Vec<Entry> {
@@ -33,7 +33,7 @@ pub fn shrink(history: &[Entry]) -> Vec<Entry> {
     let mistake = violation
         .stuck
         .iter()
-        .map(|&place| violation.history[place].returned)
+        .map(|&position| violation.history[position].returned)
         .max();
     let mut shrinking = Shrinking {
         checker,
@@ -78,25 +78,25 @@ impl Shrinking {
 
     /// Removes as many operations as possible, in smaller and smaller pieces.
     fn leave_out(&mut self) {
-        let mut piece = self.shortest.len();
-        while piece > 0 {
+        let mut chunk = self.shortest.len();
+        while chunk > 0 {
             let mut end = self.shortest.len();
             while end > 0 {
-                let start = end.saturating_sub(piece);
+                let start = end.saturating_sub(chunk);
                 let shorter = without(&self.shortest, start..end, self.model);
                 if shorter.len() < self.shortest.len() {
                     self.try_replace(shorter);
                 }
                 end = start.min(self.shortest.len());
             }
-            piece /= 2;
+            chunk /= 2;
         }
     }
 
     /// Turns each successful CAS and increment into a plain write of its new value. The value before is then no longer needed, so the write
     /// of that value can be removed.
     fn relax(&mut self) {
-        for place in 0..self.shortest.len() {
+        for position in 0..self.shortest.len() {
             if let Op::Cas {
                 new,
                 swapped: Some(true),
@@ -104,10 +104,10 @@ impl Shrinking {
             }
             | Op::Incr {
                 result: new @ Some(_), ..
-            } = self.shortest[place].op
+            } = self.shortest[position].op
             {
                 let mut other = self.shortest.clone();
-                other[place].op = Op::Write(new);
+                other[position].op = Op::Write(new);
                 self.try_replace(other);
             }
         }
@@ -117,12 +117,12 @@ impl Shrinking {
 /// The history without those operations in `range` that can be removed safely.
 ///
 /// Operations that change nothing can always be removed. So can operations whose value no other operation names: nobody can have noticed
-/// them (see `Steps::drop_useless_options`), unless an operation failed while the value was there and did not say what it found. In the
-/// history of a lock, all operations that name the same token are removed together. For everybody else the lock is then free where it was
-/// held. Only a client that was refused the lock at that time would notice.
+/// them (see `Steps::drop_unobserved_optional_steps`), unless an operation failed while the value was there and did not report the current
+/// value. In the history of a lock, all operations that name the same token are removed together. For everybody else the lock is then free
+/// where it was held. Only a client that was denied the lock at that time would notice.
 fn without(history: &[Entry], range: Range<usize>, model: ModelKind) -> Vec<Entry> {
     let mut left: Vec<(usize, Entry)> = history.iter().copied().enumerate().collect();
-    left.retain(|(place, entry)| !(range.contains(place) && changes_nothing(entry)));
+    left.retain(|(position, entry)| !(range.contains(position) && changes_nothing(entry)));
     loop {
         let before = left.len();
         match model {
@@ -136,10 +136,10 @@ fn without(history: &[Entry], range: Range<usize>, model: ModelKind) -> Vec<Entr
 }
 
 fn leave_out_unnamed(left: &mut Vec<(usize, Entry)>, range: &Range<usize>) {
-    let (mut names, mut makers, mut refusals) = (HashSet::new(), HashSet::new(), HashSet::new());
+    let (mut names, mut writers, mut rejections) = (HashSet::new(), HashSet::new(), HashSet::new());
     for (_, entry) in left.iter() {
         if let Some(seen) = entry.refused_below {
-            refusals.insert(seen);
+            rejections.insert(seen);
             continue;
         }
         if let Op::Read(named) | Op::CasMissed { found: named, .. } | Op::Cas { expected: named, .. } = entry.op {
@@ -152,35 +152,35 @@ fn leave_out_unnamed(left: &mut Vec<(usize, Entry)>, range: &Range<usize>) {
             names.extend([Some(found), (found > 0).then_some(found)]);
         }
         if let Op::Write(made) | Op::Cas { new: made, .. } | Op::Incr { result: made, .. } = entry.op {
-            makers.insert(made);
+            writers.insert(made);
         }
     }
-    let vague_failures = vague_failures(left);
+    let opaque_failures = opaque_failures(left);
     let may_make_any = left.iter().any(|(_, entry)| entry.is_open_increment());
     let blind: Vec<Entry> = left.iter().map(|(_, entry)| *entry).filter(overwrites).collect();
     let removable = |entry: &Entry| match entry.op {
-        _ if entry.fence.is_some_and(|fence| refusals.contains(&fence)) => false,
+        _ if entry.fence.is_some_and(|fence| rejections.contains(&fence)) => false,
         Op::Write(made)
         | Op::Cas { new: made, .. }
         | Op::Incr {
             result: made @ Some(_), ..
-        } => !names.contains(&made) && !is_noticed(entry.called, gone_by(entry, &blind), &vague_failures),
+        } => !names.contains(&made) && !is_observed(entry.called, replaced_by(entry, &blind), &opaque_failures),
         // An expiry can be removed if nothing wrote its value, or if no operation would notice that the value is gone.
         Op::End(value) => {
-            let looked = names.contains(&None) || is_noticed(entry.called, NEVER, &vague_failures);
-            !may_make_any && !makers.contains(&Some(value)) || !looked
+            let may_be_observed = names.contains(&None) || is_observed(entry.called, NEVER, &opaque_failures);
+            !may_make_any && !writers.contains(&Some(value)) || !may_be_observed
         }
         _ => false,
     };
-    // Remove one at a time if there are vague failures: another removable operation may be the one that replaced its value.
-    if let Some(place) = left
+    // Remove one at a time if there are opaque failures: another removable operation may be the one that replaced its value.
+    if let Some(position) = left
         .iter()
-        .position(|(place, entry)| range.contains(place) && removable(entry))
+        .position(|(position, entry)| range.contains(position) && removable(entry))
     {
-        if vague_failures.is_empty() {
-            left.retain(|(place, entry)| !(range.contains(place) && removable(entry)));
+        if opaque_failures.is_empty() {
+            left.retain(|(position, entry)| !(range.contains(position) && removable(entry)));
         } else {
-            left.remove(place);
+            left.remove(position);
         }
     }
 }
@@ -189,21 +189,21 @@ fn overwrites(entry: &Entry) -> bool {
     matches!(entry.op, Op::Write(_)) && entry.refused_below.is_none() && entry.is_certain()
 }
 
-/// The time by which the operation has taken effect, if it does at all. An answer that leaves the outcome unknown sets no limit.
+/// The time by which the operation has taken effect, if it does at all. A response that leaves the outcome unknown sets no limit.
 fn done_by(entry: &Entry) -> Time {
     if entry.is_certain() { entry.returned } else { NEVER }
 }
 
 /// The time by which the value written by `entry` was certainly replaced.
-fn gone_by(entry: &Entry, blind: &[Entry]) -> Time {
+fn replaced_by(entry: &Entry, blind: &[Entry]) -> Time {
     let later = blind.iter().filter(|later| later.called > done_by(entry));
     later.map(|later| later.returned).min().unwrap_or(NEVER)
 }
 
-/// The times of the vague failures: operations that failed without saying what they found. An increment with an unknown outcome and an
-/// answer that names a holder without owner count too, because they also depend on a value that they do not name.
-fn vague_failures(left: &[(usize, Entry)]) -> Vec<(Time, Time)> {
-    let is_vague = |entry: &Entry| {
+/// The times of the opaque failures: operations that failed without reporting the current value. An increment with an unknown outcome and
+/// a response that names a holder without owner count too, because they also depend on a value that they do not name.
+fn opaque_failures(left: &[(usize, Entry)]) -> Vec<(Time, Time)> {
+    let is_opaque = |entry: &Entry| {
         entry.refused_below.is_none()
             && matches!(
                 entry.op,
@@ -220,26 +220,26 @@ fn vague_failures(left: &[(usize, Entry)]) -> Vec<(Time, Time)> {
         if entry.is_open_increment() {
             return Some((entry.called, NEVER));
         }
-        (entry.is_certain() && is_vague(entry)).then_some((entry.called, entry.returned))
+        (entry.is_certain() && is_opaque(entry)).then_some((entry.called, entry.returned))
     };
     left.iter().filter_map(times).collect()
 }
 
-fn is_noticed(from: Time, until: Time, vague_failures: &[(Time, Time)]) -> bool {
-    vague_failures
+fn is_observed(from: Time, until: Time, opaque_failures: &[(Time, Time)]) -> bool {
+    opaque_failures
         .iter()
         .any(|&(called, returned)| called <= until && from <= returned)
 }
 
 fn leave_out_tokens(left: &mut Vec<(usize, Entry)>, range: &Range<usize>) {
-    let vague_failures = vague_failures(left);
+    let opaque_failures = opaque_failures(left);
     let mut removable: Vec<u32> = Vec::new();
-    for (_, entry) in left.iter().filter(|(place, _)| range.contains(place)) {
+    for (_, entry) in left.iter().filter(|(position, _)| range.contains(position)) {
         if let Some(token) = token_of(entry)
             && !removable.contains(&token)
         {
             let (from, until) = held(left, token);
-            if !is_noticed(from, until, &vague_failures) {
+            if !is_observed(from, until, &opaque_failures) {
                 removable.push(token);
             }
         }

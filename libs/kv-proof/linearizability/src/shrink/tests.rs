@@ -68,8 +68,8 @@ fn history(rng: &mut StdRng, model: ModelKind) -> Vec<Entry> {
                 ModelKind::Lock => lock(rng),
             };
             let called = rng.random_range(0..15);
-            let answered = rng.random_bool(0.8);
-            let returned = if answered {
+            let has_response = rng.random_bool(0.8);
+            let returned = if has_response {
                 called + rng.random_range(0..10)
             } else {
                 NEVER
@@ -78,8 +78,8 @@ fn history(rng: &mut StdRng, model: ModelKind) -> Vec<Entry> {
             if rng.random_bool(0.3) {
                 entry.fence = Some(rng.random_range(1..5));
             }
-            let refused = answered && rng.random_bool(0.3) && matches!(op, Op::Write(_) | Op::Cas { .. });
-            entry.refused_below = entry.fence.filter(|_| refused).map(|fence| fence + 1);
+            let rejected = has_response && rng.random_bool(0.3) && matches!(op, Op::Write(_) | Op::Cas { .. });
+            entry.refused_below = entry.fence.filter(|_| rejected).map(|fence| fence + 1);
             entry
         })
         .collect();
@@ -89,7 +89,7 @@ fn history(rng: &mut StdRng, model: ModelKind) -> Vec<Entry> {
 
 /// Shrinking depends on this: a correct history stays correct.
 #[test]
-fn no_step_makes_a_right_history_wrong() {
+fn every_step_preserves_linearizability() {
     let (mut right, mut left_out) = (0, 0);
     for seed in 0..SEEDS {
         let mut rng = StdRng::seed_from_u64(seed);

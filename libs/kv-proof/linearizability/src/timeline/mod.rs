@@ -1,8 +1,8 @@
 //! Drawings of histories: as text for a terminal, and as SVG.
 //!
-//! Both have one lane per client. An operation lasts from its call to its answer; one without an answer stays open. Time is not to scale.
-//! The drawing only shows the order of calls and answers, because mistakes happen where they are close together. A number such as `#3` is
-//! the operation's place in an order that explains all answers up to the first impossible one, which is marked.
+//! Both have one lane per client. An operation lasts from its call to its response; one without a response stays open. Time is not to
+//! scale. The drawing only shows the order of calls and responses, because mistakes happen where they are close together. A number such as
+//! `#3` is the operation's place in an order that explains all responses up to the first impossible one, which is marked.
 
 mod lanes;
 mod svg;
@@ -15,7 +15,7 @@ use crate::history::{Entry, NEVER};
 use crate::search::Checker;
 use crate::violation::{Violation, ViolationKind};
 
-/// The budget of the search that finds the answer to mark. It is small, because the result only serves a drawing.
+/// The budget of the search that finds the response to mark. It is small, because the result only serves a drawing.
 const MARK_BUDGET_STEPS: u64 = 1_000_000;
 
 /// Most rows of a violation that are shown: a few screens.
@@ -57,7 +57,7 @@ struct Picture {
     /// Sorted by call.
     history: Vec<Entry>,
     /// For each entry: its place in the order, from 1.
-    places: Vec<Option<usize>>,
+    positions: Vec<Option<usize>>,
     /// For each entry: whether it is marked as the violation.
     wrong: Vec<bool>,
     /// Text below the picture.
@@ -67,11 +67,11 @@ struct Picture {
 impl Picture {
     fn of_violation(violation: &Violation) -> Self {
         let mut picture = Self::plain(violation.key, violation.history.clone());
-        for (number, &place) in violation.order.iter().enumerate() {
-            picture.places[place] = Some(number + 1);
+        for (number, &position) in violation.order.iter().enumerate() {
+            picture.positions[position] = Some(number + 1);
         }
-        for &place in &violation.stuck {
-            picture.wrong[place] = true;
+        for &position in &violation.stuck {
+            picture.wrong[position] = true;
         }
         picture
     }
@@ -79,7 +79,7 @@ impl Picture {
     fn plain(key: u32, history: Vec<Entry>) -> Self {
         Self {
             key,
-            places: vec![None; history.len()],
+            positions: vec![None; history.len()],
             wrong: vec![false; history.len()],
             history,
             remark: None,
@@ -101,13 +101,13 @@ impl Picture {
         }
     }
 
-    /// The text beside an operation: the operation, its answer and its place.
+    /// The text beside an operation: the operation, its response and its place.
     fn label(&self, entry: usize) -> String {
-        let place = self.places[entry]
-            .map(|place| format!("  #{place}"))
+        let position = self.positions[entry]
+            .map(|position| format!("  #{position}"))
             .unwrap_or_default();
         let wrong = if self.wrong[entry] { "  ✗" } else { "" };
-        format!("{}{place}{wrong}", self.history[entry])
+        format!("{}{position}{wrong}", self.history[entry])
     }
 }
 

@@ -1,4 +1,4 @@
-//! Draws a history as SVG. There is one lane per client, and time flows to the right by one step per call or answer.
+//! Draws a history as SVG. There is one lane per client, and time flows to the right by one step per call or response.
 
 use std::fmt::Write as _;
 
@@ -61,11 +61,11 @@ fn height_of(layout: &Layout) -> usize {
     HEAD + layout.lanes.len() * LANE + FOOT
 }
 
-/// The position of each call and answer. They are in order, and every operation has room for its label.
+/// The position of each call and response. They are in order, and every operation has room for its label.
 fn positions(picture: &Picture, layout: &Layout) -> Vec<usize> {
     let mut free_from = vec![0; layout.lanes.len()];
     let mut x = LEFT;
-    let place = |event: &Event| {
+    let position = |event: &Event| {
         let free_from = &mut free_from[layout.lane_of[event.entry]];
         x = (x + STEP).max(*free_from);
         if event.is_call {
@@ -73,14 +73,14 @@ fn positions(picture: &Picture, layout: &Layout) -> Vec<usize> {
         }
         x
     };
-    layout.events.iter().map(place).collect()
+    layout.events.iter().map(position).collect()
 }
 
 fn label_width(picture: &Picture, entry: usize) -> usize {
     picture.history[entry].to_string().chars().count() * LETTER + LETTER
 }
 
-/// Where the lanes end, with room for the label of an operation without an answer.
+/// Where the lanes end, with room for the label of an operation without a response.
 fn end_of(positions: &[usize]) -> usize {
     positions.last().map_or(LEFT, |last| last + OPEN)
 }
@@ -146,7 +146,7 @@ fn draw_bar(body: &mut String, picture: &Picture, entry: usize, (from, until, y)
     } else {
         until.saturating_sub(from).max(STEP / 2)
     };
-    let answered = if of.returned == NEVER {
+    let return_text = if of.returned == NEVER {
         "never".to_owned()
     } else {
         of.returned.to_string()
@@ -154,7 +154,7 @@ fn draw_bar(body: &mut String, picture: &Picture, entry: usize, (from, until, y)
     let label = escaped(&of.to_string());
     let _ = write!(
         body,
-        "<g><title>client {}: {label}\ncalled {}, answered {answered}</title>\
+        "<g><title>client {}: {label}\ncalled {}, answered {return_text}</title>\
          <rect class=\"{class}\" x=\"{from}\" y=\"{y}\" width=\"{width}\" height=\"{BAR}\" rx=\"4\"/>\
          <text x=\"{}\" y=\"{}\">{label}</text>",
         of.client,
@@ -162,10 +162,10 @@ fn draw_bar(body: &mut String, picture: &Picture, entry: usize, (from, until, y)
         from + 4,
         y + BAR - 7
     );
-    if let Some(place) = picture.places[entry] {
+    if let Some(position) = picture.positions[entry] {
         let _ = write!(
             body,
-            "<text class=\"place\" x=\"{from}\" y=\"{}\">#{place}</text>",
+            "<text class=\"place\" x=\"{from}\" y=\"{}\">#{position}</text>",
             y.saturating_sub(2)
         );
     }

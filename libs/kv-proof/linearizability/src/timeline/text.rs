@@ -1,4 +1,4 @@
-//! Draws a history as text, with one row per call or answer.
+//! Draws a history as text, with one row per call or response.
 
 use std::fmt::Write as _;
 use std::ops::Range;
@@ -66,7 +66,7 @@ pub(super) fn draw(picture: &Picture, rows_max: Option<usize>) -> String {
     drawn
 }
 
-/// The rows to show. They end shortly after the answer that is wrong.
+/// The rows to show. They end shortly after the response that is wrong.
 fn shown(picture: &Picture, layout: &Layout, rows_max: Option<usize>) -> Range<usize> {
     let rows = layout.events.len();
     let Some(rows_max) = rows_max.filter(|&most| most < rows) else {
@@ -102,8 +102,8 @@ fn cell(mark: char, pitch: usize) -> String {
 }
 
 fn marks(layout: &Layout, event: &Event, busy: &[Option<usize>], pitch: usize) -> String {
-    let mine = layout.lane_of[event.entry];
-    let mark = |(lane, busy): (usize, &Option<usize>)| match (lane == mine, event.is_call, busy) {
+    let own = layout.lane_of[event.entry];
+    let mark = |(lane, busy): (usize, &Option<usize>)| match (lane == own, event.is_call, busy) {
         (true, _, _) if layout.lanes[lane].client.is_none() => '·',
         (true, true, _) => '┬',
         (true, false, _) => '┴',
@@ -113,7 +113,7 @@ fn marks(layout: &Layout, event: &Event, busy: &[Option<usize>], pitch: usize) -
     busy.iter().enumerate().map(|lane| cell(mark(lane), pitch)).collect()
 }
 
-/// `c1 ▸ cas 3→7` for a call, `c1 ◂ cas 3→7 ok  #4` for an answer.
+/// `c1 ▸ cas 3→7` for a call, `c1 ◂ cas 3→7 ok  #4` for a response.
 fn label(picture: &Picture, event: &Event) -> String {
     let entry = &picture.history[event.entry];
     match entry.op {

@@ -8,7 +8,7 @@ use proptest::option;
 use proptest::prelude::{Just, ProptestConfig, Strategy, any, prop_oneof, proptest};
 
 use crate::machine::{Machine, unknown};
-use crate::workload::{COUNTER, INSPECTED_LOCK, LOCK, REGISTER, Workload, with_a_lie};
+use crate::workload::{COUNTER, INSPECTED_LOCK, LOCK, REGISTER, Workload, with_changed_response};
 
 /// Whether any order explains the history. It tries all of them.
 pub(crate) fn explained(history: &[Entry]) -> bool {
@@ -35,7 +35,7 @@ fn explained_from(history: &[&Entry], placed: &mut [bool], machine: Machine) -> 
         }
         placed[i] = true;
         let explained = with_any_fence(history[i], history).any(|entry| {
-            let next = machine.gave(&entry, is_certain(&entry));
+            let next = machine.replay(&entry, is_certain(&entry));
             next.is_some_and(|next| explained_from(history, placed, next))
         });
         placed[i] = false;
@@ -43,7 +43,7 @@ fn explained_from(history: &[&Entry], placed: &mut [bool], machine: Machine) -> 
     })
 }
 
-/// The entry; and if it is an acquisition whose fence is not known, also the same with each fence that an answer names.
+/// The entry; and if it is an acquisition whose fence is not known, also the same with each fence that a response names.
 fn with_any_fence(entry: &Entry, history: &[&Entry]) -> impl Iterator<Item = Entry> {
     let is_open = matches!(entry.op, Op::Acquire { .. }) && entry.fence.is_none();
     let named = history.iter().filter_map(move |other| match other.op {
@@ -54,7 +54,7 @@ fn with_any_fence(entry: &Entry, history: &[&Entry]) -> impl Iterator<Item = Ent
 }
 
 /// The checker's verdict.
-pub(crate) fn judged(history: &[Entry]) -> bool {
+pub(crate) fn passes_checker(history: &[Entry]) -> bool {
     match check(history) {
         Ok(_) => true,
         Err(violation) if violation.kind == ViolationKind::NotLinearizable => false,
@@ -105,14 +105,14 @@ fn inspected_lock_op() -> impl Strategy<Value = Op> {
 fn history(op: impl Strategy<Value = Op>) -> impl Strategy<Value = Vec<Entry>> {
     let returned = prop_oneof![4 => (0..12_u64).prop_map(Some), 1 => Just(None)];
     let fence = option::weighted(0.4, 1..5_u64);
-    let refused = option::weighted(0.1, 1..5_u64);
-    let entry = (op, 0..12_u64, returned, fence, refused).prop_map(|(op, called, lasts, fence, refused)| {
+    let rejected = option::weighted(0.1, 1..5_u64);
+    let entry = (op, 0..12_u64, returned, fence, rejected).prop_map(|(op, called, lasts, fence, rejected)| {
         let mut entry = Entry::new(0, 0, called, lasts.map_or(NEVER, |lasts| called + lasts), op);
         if !matches!(op, Op::Read(_) | Op::End(_)) {
             entry.fence = fence;
         }
         if matches!(op, Op::Write(_) | Op::Cas { .. } | Op::Incr { .. }) && entry.returned != NEVER {
-            entry.refused_below = refused;
+            entry.refused_below = rejected;
         }
         entry
     });
@@ -124,41 +124,45 @@ proptest! {
 
     #[test]
     fn any_history_of_a_register(history in history(register_op())) {
-        assert_eq!(judged(&history), explained(&history), "{history:#?}");
+        assert_eq!(passes_checker(&history), explained(&history), "{history:#?}");
     }
 
     #[test]
     fn any_history_of_a_counter(history in history(counter_op())) {
-        assert_eq!(judged(&history), explained(&history), "{history:#?}");
+        assert_eq!(passes_checker(&history), explained(&history), "{history:#?}");
     }
 
     #[test]
     fn any_history_of_an_inspected_lock(history in history(inspected_lock_op())) {
-        assert_eq!(judged(&history), explained(&history), "{history:#?}");
+        assert_eq!(passes_checker(&history), explained(&history), "{history:#?}");
     }
 
     #[test]
     fn any_history_of_a_lock(history in history(lock_op())) {
-        assert_eq!(judged(&history), explained(&history), "{history:#?}");
+        assert_eq!(passes_checker(&history), explained(&history), "{history:#?}");
     }
 }
 
-/// Correct histories must pass. With one answer changed, both checkers must agree.
+/// Correct histories must pass. With one response changed, both checkers must agree.
 fn compare(workload: Workload, seeds: u64) {
     let mut wrong = 0;
     for seed in 0..seeds {
         let history = workload.history(seed);
-        assert!(judged(&history), "seed {seed} of {workload:?}: {history:#?}");
-        let lie = with_a_lie(&history, seed);
-        let verdict = judged(&lie);
-        assert_eq!(verdict, explained(&lie), "seed {seed} of {workload:?}: {lie:#?}");
+        assert!(passes_checker(&history), "seed {seed} of {workload:?}: {history:#?}");
+        let corrupted = with_changed_response(&history, seed);
+        let verdict = passes_checker(&corrupted);
+        assert_eq!(
+            verdict,
+            explained(&corrupted),
+            "seed {seed} of {workload:?}: {corrupted:#?}"
+        );
         wrong += u64::from(!verdict);
     }
     assert!(wrong > seeds / 10, "{wrong} of {seeds} were wrong: too few to compare");
 }
 
 #[test]
-fn a_real_register_and_one_that_lies() {
+fn correct_and_corrupted_histories_of_a_register() {
     let small = Workload {
         operations: 8,
         clients: 3,
@@ -186,7 +190,7 @@ fn a_real_register_and_one_that_lies() {
 }
 
 #[test]
-fn a_real_lock_and_one_that_lies() {
+fn correct_and_corrupted_histories_of_a_lock() {
     let small = Workload {
         operations: 8,
         clients: 3,
@@ -204,7 +208,7 @@ fn a_real_lock_and_one_that_lies() {
 }
 
 #[test]
-fn a_real_counter_and_one_that_lies() {
+fn correct_and_corrupted_histories_of_a_counter() {
     let small = Workload {
         operations: 7,
         clients: 3,
@@ -222,7 +226,7 @@ fn a_real_counter_and_one_that_lies() {
 }
 
 #[test]
-fn a_real_inspected_lock_and_one_that_lies() {
+fn correct_and_corrupted_histories_of_an_inspected_lock() {
     let small = Workload {
         operations: 7,
         clients: 3,

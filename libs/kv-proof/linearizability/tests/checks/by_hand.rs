@@ -4,10 +4,10 @@ use std::num::NonZeroU32;
 
 use linearizability::{Checker, Entry, Holder, ModelKind, NEVER, Op, Time, Value, ViolationKind, check};
 
-use crate::brute::{explained, judged};
+use crate::brute::{explained, passes_checker};
 
-/// Operations one after the other, each answered before the next is called.
-fn in_turn(ops: &[Op]) -> Vec<Entry> {
+/// Operations one after the other, each returning before the next is called.
+fn sequential(ops: &[Op]) -> Vec<Entry> {
     let entry = |(at, op): (Time, &Op)| Entry::new(0, 0, at * 10, at * 10 + 5, *op);
     (0..).zip(ops).map(entry).collect()
 }
@@ -18,20 +18,20 @@ fn together(ops: &[Op]) -> Vec<Entry> {
     (0..).zip(ops).map(entry).collect()
 }
 
-/// The first operation never gets an answer.
+/// The first operation never gets a response.
 fn after_unknown(mut history: Vec<Entry>) -> Vec<Entry> {
     history[0].returned = NEVER;
     history
 }
 
-fn right(history: &[Entry]) {
+fn assert_linearizable(history: &[Entry]) {
     assert!(explained(history), "{history:#?}");
-    assert!(judged(history), "{history:#?}");
+    assert!(passes_checker(history), "{history:#?}");
 }
 
-fn wrong(history: &[Entry]) {
+fn assert_violation(history: &[Entry]) {
     assert!(!explained(history), "{history:#?}");
-    assert!(!judged(history), "{history:#?}");
+    assert!(!passes_checker(history), "{history:#?}");
 }
 
 fn cas(expected: Value, new: u32, swapped: Option<bool>) -> Op {
@@ -73,13 +73,13 @@ const DELETE: Op = Op::Write(None);
 
 #[test]
 fn reads_and_writes() {
-    right(&[]);
-    right(&in_turn(&[ABSENT, W1, R1, W2, R2, DELETE, ABSENT]));
-    wrong(&in_turn(&[R1]));
-    wrong(&in_turn(&[W1, ABSENT]));
-    wrong(&in_turn(&[W1, W2, R1]));
-    wrong(&in_turn(&[W1, DELETE, R1]));
-    right(&together(&[W1, W2, R1, R2, ABSENT]));
+    assert_linearizable(&[]);
+    assert_linearizable(&sequential(&[ABSENT, W1, R1, W2, R2, DELETE, ABSENT]));
+    assert_violation(&sequential(&[R1]));
+    assert_violation(&sequential(&[W1, ABSENT]));
+    assert_violation(&sequential(&[W1, W2, R1]));
+    assert_violation(&sequential(&[W1, DELETE, R1]));
+    assert_linearizable(&together(&[W1, W2, R1, R2, ABSENT]));
 }
 
 #[test]
@@ -87,112 +87,112 @@ fn readers_agree_on_the_order_of_writes() {
     let read = |client, called, op| Entry::new(client, 0, called, called + 5, op);
     let mut history = together(&[W1, W2]);
     history.extend([read(2, 20, R1), read(2, 30, R1)]);
-    right(&history);
+    assert_linearizable(&history);
     history.push(read(3, 40, R2));
-    wrong(&history);
+    assert_violation(&history);
 }
 
 #[test]
 fn a_moment_in_common_is_an_overlap() {
     let write = Entry::new(0, 0, 0, 5, W1);
-    right(&[write, Entry::new(1, 0, 5, 6, ABSENT)]);
-    wrong(&[write, Entry::new(1, 0, 6, 7, ABSENT)]);
+    assert_linearizable(&[write, Entry::new(1, 0, 5, 6, ABSENT)]);
+    assert_violation(&[write, Entry::new(1, 0, 6, 7, ABSENT)]);
 }
 
 #[test]
 fn an_unknown_write_happens_once_or_never() {
-    let history = |ops: &[Op]| after_unknown(in_turn(ops));
-    right(&history(&[W1, ABSENT, ABSENT]));
-    right(&history(&[W1, ABSENT, R1, R1]));
-    wrong(&history(&[W1, ABSENT, R1, ABSENT]));
-    wrong(&history(&[W1, W2, R1, W2, R1]));
-    right(&history(&[W1, W2, R1, W2, R2]));
+    let history = |ops: &[Op]| after_unknown(sequential(ops));
+    assert_linearizable(&history(&[W1, ABSENT, ABSENT]));
+    assert_linearizable(&history(&[W1, ABSENT, R1, R1]));
+    assert_violation(&history(&[W1, ABSENT, R1, ABSENT]));
+    assert_violation(&history(&[W1, W2, R1, W2, R1]));
+    assert_linearizable(&history(&[W1, W2, R1, W2, R2]));
     let mut early = history(&[W1, R1]);
     early[0].called = 100;
-    wrong(&early);
+    assert_violation(&early);
 }
 
 #[test]
 fn compare_and_swap() {
-    right(&in_turn(&[
+    assert_linearizable(&sequential(&[
         cas(None, 1, Some(true)),
         cas(None, 2, Some(false)),
         cas(Some(1), 2, Some(true)),
         R2,
     ]));
-    wrong(&in_turn(&[cas(Some(1), 2, Some(true))]));
-    wrong(&in_turn(&[W1, cas(Some(1), 2, Some(false))]));
-    wrong(&together(&[cas(None, 1, Some(true)), cas(None, 2, Some(true))]));
-    right(&together(&[cas(None, 1, Some(true)), cas(None, 2, Some(false))]));
-    wrong(&together(&[cas(None, 1, Some(false)), cas(None, 2, Some(false))]));
-    right(&after_unknown(in_turn(&[cas(None, 1, None), R1])));
-    wrong(&after_unknown(in_turn(&[cas(Some(2), 1, None), R1])));
-    // The write with unknown outcome may be why a CAS failed, although nobody read its value.
-    right(&after_unknown(in_turn(&[W1, cas(None, 2, Some(false))])));
-    wrong(&after_unknown(in_turn(&[
+    assert_violation(&sequential(&[cas(Some(1), 2, Some(true))]));
+    assert_violation(&sequential(&[W1, cas(Some(1), 2, Some(false))]));
+    assert_violation(&together(&[cas(None, 1, Some(true)), cas(None, 2, Some(true))]));
+    assert_linearizable(&together(&[cas(None, 1, Some(true)), cas(None, 2, Some(false))]));
+    assert_violation(&together(&[cas(None, 1, Some(false)), cas(None, 2, Some(false))]));
+    assert_linearizable(&after_unknown(sequential(&[cas(None, 1, None), R1])));
+    assert_violation(&after_unknown(sequential(&[cas(Some(2), 1, None), R1])));
+    // The write with unknown outcome may be why a CAS failed, although no client read its value.
+    assert_linearizable(&after_unknown(sequential(&[W1, cas(None, 2, Some(false))])));
+    assert_violation(&after_unknown(sequential(&[
         cas(Some(2), 1, None),
         cas(None, 2, Some(false)),
     ])));
 }
 
 #[test]
-fn a_cas_that_says_what_it_found() {
+fn a_failed_cas_that_reports_the_current_value() {
     let missed = |expected, found| Op::CasMissed { expected, found };
-    right(&in_turn(&[W1, missed(Some(2), Some(1))]));
-    wrong(&in_turn(&[W1, missed(Some(1), Some(1))]));
-    wrong(&in_turn(&[W1, missed(Some(2), Some(3))]));
+    assert_linearizable(&sequential(&[W1, missed(Some(2), Some(1))]));
+    assert_violation(&sequential(&[W1, missed(Some(1), Some(1))]));
+    assert_violation(&sequential(&[W1, missed(Some(2), Some(3))]));
 }
 
 #[test]
 fn fences_of_a_register() {
     let fenced = |fences: &[Option<u64>], ops: &[Op]| {
-        let mut history = in_turn(ops);
+        let mut history = sequential(ops);
         for (entry, fence) in history.iter_mut().zip(fences) {
             entry.fence = *fence;
         }
         history
     };
-    right(&fenced(&[Some(3), Some(3), Some(4)], &[W1, W2, W1]));
-    wrong(&fenced(&[Some(3), Some(2)], &[W1, W2]));
-    wrong(&fenced(&[Some(3), None, Some(2)], &[W1, W2, W1]));
-    wrong(&fenced(&[Some(3), Some(2)], &[W1, cas(None, 2, Some(false))]));
-    let mut refused = fenced(&[Some(3), Some(2)], &[W1, W2]);
-    refused[1].refused_below = Some(3);
-    refused.extend([Entry::new(0, 0, 100, 101, R1)]);
-    right(&refused);
-    refused[1].refused_below = Some(4);
-    wrong(&refused);
-    refused[1] = refused[1].fenced(3).refused(3);
-    wrong(&refused);
-    // Only the pending write can have raised the fence named by the refusal, although nobody read its value.
+    assert_linearizable(&fenced(&[Some(3), Some(3), Some(4)], &[W1, W2, W1]));
+    assert_violation(&fenced(&[Some(3), Some(2)], &[W1, W2]));
+    assert_violation(&fenced(&[Some(3), None, Some(2)], &[W1, W2, W1]));
+    assert_violation(&fenced(&[Some(3), Some(2)], &[W1, cas(None, 2, Some(false))]));
+    let mut rejected = fenced(&[Some(3), Some(2)], &[W1, W2]);
+    rejected[1].refused_below = Some(3);
+    rejected.extend([Entry::new(0, 0, 100, 101, R1)]);
+    assert_linearizable(&rejected);
+    rejected[1].refused_below = Some(4);
+    assert_violation(&rejected);
+    rejected[1] = rejected[1].fenced(3).refused(3);
+    assert_violation(&rejected);
+    // Only the pending write can have raised the fence named by the rejection, although no client read its value.
     let mut unseen = fenced(&[Some(5), None, Some(4)], &[W1, W2, W1]);
     unseen[0].returned = NEVER;
     unseen[2].refused_below = Some(5);
-    right(&unseen);
+    assert_linearizable(&unseen);
     unseen[0].fence = Some(6);
-    wrong(&unseen);
+    assert_violation(&unseen);
 }
 
 #[test]
-fn values_that_end() {
+fn values_that_expire() {
     let end = |called, returned| Entry::new(9, 0, called, returned, Op::End(1));
-    let mut history = in_turn(&[W1, R1, ABSENT]);
-    wrong(&history);
+    let mut history = sequential(&[W1, R1, ABSENT]);
+    assert_violation(&history);
     history.push(end(12, NEVER));
-    right(&history);
+    assert_linearizable(&history);
     history[3].called = 30;
-    wrong(&history);
+    assert_violation(&history);
     // The value expires by 40 at the latest.
-    let mut late = in_turn(&[W1, R1]);
+    let mut late = sequential(&[W1, R1]);
     late.push(end(20, 40));
-    right(&late);
+    assert_linearizable(&late);
     late.push(Entry::new(1, 0, 41, 42, R1));
-    wrong(&late);
+    assert_violation(&late);
     // The key had another value by then.
-    let mut other = in_turn(&[W1, W2]);
+    let mut other = sequential(&[W1, W2]);
     other.push(end(20, 40));
     other.push(Entry::new(1, 0, 41, 42, R2));
-    right(&other);
+    assert_linearizable(&other);
 }
 
 /// Gives the successful acquisitions the fences 1, 2, ….
@@ -206,31 +206,35 @@ fn with_lock_fences(mut history: Vec<Entry>) -> Vec<Entry> {
 
 #[test]
 fn locks() {
-    let turn = |ops: &[Op]| with_lock_fences(in_turn(ops));
-    let (took, refused) = (Some(true), Some(false));
-    right(&turn(&[
+    let with_fences = |ops: &[Op]| with_lock_fences(sequential(ops));
+    let (took, rejected) = (Some(true), Some(false));
+    assert_linearizable(&with_fences(&[
         acquire(1, took),
-        acquire(2, refused),
+        acquire(2, rejected),
         release(Some(1), true),
         acquire(2, took),
     ]));
-    wrong(&turn(&[acquire(1, took), acquire(2, took)]));
-    wrong(&turn(&[acquire(1, refused)]));
-    wrong(&turn(&[acquire(1, took), release(Some(2), true)]));
-    right(&turn(&[acquire(1, took), release(Some(2), false)]));
-    wrong(&turn(&[release(Some(2), false)]));
-    right(&turn(&[release(Some(2), true), release(None, true)]));
-    right(&turn(&[acquire(1, took), release(None, true), acquire(2, took)]));
-    wrong(&turn(&[acquire(1, took), release(None, false)]));
-    right(&turn(&[acquire(1, took), renew(1, true), renew(2, false)]));
-    wrong(&turn(&[acquire(1, took), release(Some(1), true), renew(1, true)]));
-    wrong(&turn(&[acquire(1, took), renew(1, false)]));
-    right(&after_unknown(turn(&[
+    assert_violation(&with_fences(&[acquire(1, took), acquire(2, took)]));
+    assert_violation(&with_fences(&[acquire(1, rejected)]));
+    assert_violation(&with_fences(&[acquire(1, took), release(Some(2), true)]));
+    assert_linearizable(&with_fences(&[acquire(1, took), release(Some(2), false)]));
+    assert_violation(&with_fences(&[release(Some(2), false)]));
+    assert_linearizable(&with_fences(&[release(Some(2), true), release(None, true)]));
+    assert_linearizable(&with_fences(&[acquire(1, took), release(None, true), acquire(2, took)]));
+    assert_violation(&with_fences(&[acquire(1, took), release(None, false)]));
+    assert_linearizable(&with_fences(&[acquire(1, took), renew(1, true), renew(2, false)]));
+    assert_violation(&with_fences(&[
+        acquire(1, took),
+        release(Some(1), true),
+        renew(1, true),
+    ]));
+    assert_violation(&with_fences(&[acquire(1, took), renew(1, false)]));
+    assert_linearizable(&after_unknown(with_fences(&[
         acquire(1, None),
-        acquire(2, refused),
+        acquire(2, rejected),
         renew(1, true),
     ])));
-    wrong(&after_unknown(turn(&[
+    assert_violation(&after_unknown(with_fences(&[
         acquire(1, None),
         renew(1, true),
         acquire(2, took),
@@ -244,11 +248,11 @@ fn only_its_token_frees_an_owned_lock() {
         owned: true,
         took: Some(true),
     };
-    let turn = |ops: &[Op]| with_lock_fences(in_turn(ops));
-    right(&turn(&[owned, release(None, false), release(Some(1), true)]));
-    wrong(&turn(&[owned, release(None, true)]));
+    let with_fences = |ops: &[Op]| with_lock_fences(sequential(ops));
+    assert_linearizable(&with_fences(&[owned, release(None, false), release(Some(1), true)]));
+    assert_violation(&with_fences(&[owned, release(None, true)]));
     // The next holder's lock has no owner.
-    right(&turn(&[
+    assert_linearizable(&with_fences(&[
         owned,
         release(Some(1), true),
         acquire(2, Some(true)),
@@ -260,15 +264,15 @@ fn only_its_token_frees_an_owned_lock() {
 fn fences_of_a_lock_grow() {
     let ops = [acquire(1, Some(true)), release(Some(1), true), acquire(2, Some(true))];
     let fences = |first, second| {
-        let mut history = in_turn(&ops);
+        let mut history = sequential(&ops);
         (history[0].fence, history[2].fence) = (first, second);
         history
     };
-    right(&fences(Some(4), Some(9)));
-    wrong(&fences(Some(4), Some(4)));
-    wrong(&fences(Some(4), Some(3)));
+    assert_linearizable(&fences(Some(4), Some(9)));
+    assert_violation(&fences(Some(4), Some(4)));
+    assert_violation(&fences(Some(4), Some(3)));
     // A fence that no client learned is above the previous one and below the next one.
-    let untold = [
+    let unreported = [
         ops[0],
         ops[1],
         acquire(3, None),
@@ -276,26 +280,26 @@ fn fences_of_a_lock_grow() {
         release(Some(3), true),
         ops[2],
     ];
-    let mut history = in_turn(&untold);
+    let mut history = sequential(&unreported);
     history[2].returned = NEVER;
     (history[0].fence, history[5].fence) = (Some(4), Some(6));
-    right(&history);
+    assert_linearizable(&history);
     history[5].fence = Some(5);
-    wrong(&history);
+    assert_violation(&history);
 }
 
 #[test]
-fn locks_that_end() {
-    let mut history = with_lock_fences(in_turn(&[acquire(1, Some(true)), acquire(2, Some(true))]));
-    wrong(&history);
+fn locks_that_expire() {
+    let mut history = with_lock_fences(sequential(&[acquire(1, Some(true)), acquire(2, Some(true))]));
+    assert_violation(&history);
     history.push(Entry::new(9, 0, 4, NEVER, Op::End(1)));
-    right(&history);
+    assert_linearizable(&history);
     history.push(Entry::new(0, 0, 50, 51, renew(1, true)));
-    wrong(&history);
+    assert_violation(&history);
 }
 
 #[test]
-fn keys_are_judged_apart() {
+fn keys_are_checked_separately() {
     let on = |key, called, op| Entry::new(0, key, called, called + 1, op);
     let history = [
         on(1, 0, W1),
@@ -312,31 +316,31 @@ fn keys_are_judged_apart() {
 
 #[test]
 fn the_order_of_entries_does_not_matter() {
-    let mut history = in_turn(&[W1, R1, W2, R2]);
+    let mut history = sequential(&[W1, R1, W2, R2]);
     history.reverse();
-    right(&history);
-    let mut stale = in_turn(&[W1, W2, R1]);
+    assert_linearizable(&history);
+    let mut stale = sequential(&[W1, W2, R1]);
     stale.reverse();
-    wrong(&stale);
+    assert_violation(&stale);
 }
 
 #[test]
-fn what_is_no_history_is_told_so() {
+fn a_malformed_history_is_reported() {
     let kind = |history: &[Entry]| check(history).expect_err("no history").kind;
-    assert_eq!(kind(&in_turn(&[W1, acquire(1, None)])), ViolationKind::Malformed);
+    assert_eq!(kind(&sequential(&[W1, acquire(1, None)])), ViolationKind::Malformed);
     assert_eq!(kind(&[Entry::new(0, 0, 5, 4, W1)]), ViolationKind::Malformed);
-    assert_eq!(ModelKind::of(&in_turn(&[W1, acquire(1, None)])), None);
+    assert_eq!(ModelKind::of(&sequential(&[W1, acquire(1, None)])), None);
     assert_eq!(
-        ModelKind::of(&in_turn(&[Op::End(1), acquire(1, None)])),
+        ModelKind::of(&sequential(&[Op::End(1), acquire(1, None)])),
         Some(ModelKind::Lock)
     );
     // An operation that was never called does not belong to the history.
-    right(&[Entry::new(0, 0, NEVER, NEVER, R1)]);
+    assert_linearizable(&[Entry::new(0, 0, NEVER, NEVER, R1)]);
 }
 
 #[test]
-fn a_checker_forgets_what_it_judged_before() {
-    let (good, bad) = (in_turn(&[W1, R1]), in_turn(&[W1, R2]));
+fn a_reused_checker_keeps_no_state() {
+    let (good, bad) = (sequential(&[W1, R1]), sequential(&[W1, R2]));
     let mut checker = Checker::new();
     for _ in 0..3 {
         checker.check(&good).expect("right");
@@ -352,28 +356,28 @@ fn incr(by: u32, result: Option<u32>) -> Op {
 
 #[test]
 fn each_increment_counts_once_and_returns_its_own_value() {
-    right(&in_turn(&[incr(1, Some(1)), incr(2, Some(3)), Op::Read(Some(3))]));
-    right(&together(&[incr(1, Some(3)), incr(2, Some(2))]));
-    right(&in_turn(&[
+    assert_linearizable(&sequential(&[incr(1, Some(1)), incr(2, Some(3)), Op::Read(Some(3))]));
+    assert_linearizable(&together(&[incr(1, Some(3)), incr(2, Some(2))]));
+    assert_linearizable(&sequential(&[
         Op::Write(Some(7)),
         incr(1, Some(8)),
         Op::Write(None),
         incr(1, Some(1)),
     ]));
     // The same ticket twice, and one that was counted twice.
-    wrong(&together(&[incr(1, Some(1)), incr(1, Some(1))]));
-    wrong(&together(&[incr(1, Some(2)), incr(1, Some(2))]));
-    wrong(&in_turn(&[incr(1, Some(1)), Op::Read(Some(2))]));
+    assert_violation(&together(&[incr(1, Some(1)), incr(1, Some(1))]));
+    assert_violation(&together(&[incr(1, Some(2)), incr(1, Some(2))]));
+    assert_violation(&sequential(&[incr(1, Some(1)), Op::Read(Some(2))]));
 }
 
 #[test]
 fn increments_with_unknown_outcomes_count_at_most_once_each() {
     for count in 1..10 {
-        let history = in_turn(&[incr(2, None), incr(2, None), incr(3, None), Op::Read(Some(count))]);
+        let history = sequential(&[incr(2, None), incr(2, None), incr(3, None), Op::Read(Some(count))]);
         if [2, 3, 4, 5, 7].contains(&count) {
-            right(&history);
+            assert_linearizable(&history);
         } else {
-            wrong(&history);
+            assert_violation(&history);
         }
     }
 }
@@ -383,29 +387,29 @@ fn inspections_and_rejections_name_the_holder() {
     let held = |owner, fence| Op::Inspect(Some(Holder { owner, fence }));
     let after_acquiring = |owned, op| {
         let took = Some(true);
-        let mut history = in_turn(&[Op::Acquire { token: 1, owned, took }, op]);
+        let mut history = sequential(&[Op::Acquire { token: 1, owned, took }, op]);
         history[0].fence = Some(5);
         history
     };
-    right(&after_acquiring(true, held(Some(1), 5)));
-    right(&after_acquiring(
+    assert_linearizable(&after_acquiring(true, held(Some(1), 5)));
+    assert_linearizable(&after_acquiring(
         false,
         Op::AcquireMissed(Holder { owner: None, fence: 5 }),
     ));
     for op in [held(Some(2), 5), held(None, 5), held(Some(1), 6), Op::Inspect(None)] {
-        wrong(&after_acquiring(true, op));
+        assert_violation(&after_acquiring(true, op));
     }
-    // The fence of an acquisition without an answer is known once it was seen.
-    right(&in_turn(&[acquire(1, None), held(None, 9), held(None, 9)]));
-    wrong(&in_turn(&[acquire(1, None), held(None, 9), held(None, 10)]));
-    let mut next = in_turn(&[
+    // The fence of an acquisition without a response is known once it was seen.
+    assert_linearizable(&sequential(&[acquire(1, None), held(None, 9), held(None, 9)]));
+    assert_violation(&sequential(&[acquire(1, None), held(None, 9), held(None, 10)]));
+    let mut next = sequential(&[
         acquire(1, None),
         held(None, 9),
         release(None, true),
         acquire(2, Some(true)),
     ]);
     next[3].fence = Some(9);
-    wrong(&next);
+    assert_violation(&next);
     next[3].fence = Some(10);
-    right(&next);
+    assert_linearizable(&next);
 }

@@ -1,4 +1,4 @@
-//! The texts and drawings for people.
+//! The text and SVG timelines.
 
 use std::num::NonZeroU32;
 
@@ -76,7 +76,7 @@ fn a_violation_as_an_image() {
 }
 
 #[test]
-fn the_violation_shows_itself() {
+fn a_violation_displays_its_timeline() {
     let violation = check(&stale_read()).expect_err("stale");
     let shown = violation.to_string();
     assert!(
@@ -88,7 +88,7 @@ fn the_violation_shows_itself() {
 
 #[test]
 fn everything_can_be_drawn_within_the_columns() {
-    let crowd = Workload {
+    let many_clients = Workload {
         operations: 300,
         clients: 40,
         unknown: 0.1,
@@ -97,9 +97,15 @@ fn everything_can_be_drawn_within_the_columns() {
     let kinds = [
         REGISTER,
         LOCK,
-        crowd,
-        Workload { ending: 0.5, ..crowd },
-        Workload { fenced: 0.9, ..crowd },
+        many_clients,
+        Workload {
+            ending: 0.5,
+            ..many_clients
+        },
+        Workload {
+            fenced: 0.9,
+            ..many_clients
+        },
     ];
     for workload in kinds {
         let mut history = workload.history(3);
@@ -142,7 +148,7 @@ fn keys_are_drawn_one_after_the_other() {
 }
 
 #[test]
-fn increments_and_holders_are_drawn_with_their_answers() {
+fn increments_and_holders_are_drawn_with_their_responses() {
     let incr = |result| Op::Incr {
         by: NonZeroU32::MIN,
         result,

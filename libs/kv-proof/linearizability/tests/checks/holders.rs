@@ -32,7 +32,7 @@ fn assert_two(history: &[Entry]) {
 }
 
 #[test]
-fn one_after_the_other() {
+fn holders_must_not_overlap() {
     one_holder(&[acquire(1, 0, false), acquire(2, 90, false)], CERTAIN).expect("the first one's time is up");
     assert_two(&[acquire(1, 0, false), acquire(2, 89, false)]);
     assert_two(&[acquire(2, 50, false), acquire(1, 0, false)]);
@@ -50,7 +50,7 @@ fn one_after_the_other() {
 }
 
 #[test]
-fn until_it_is_released() {
+fn a_release_ends_the_hold() {
     let released = |release| [acquire(1, 0, false), release, acquire(2, 50, false)];
     one_holder(&released(release(Some(1), 40, Some(true))), CERTAIN).expect("released");
     one_holder(&released(release(Some(1), 40, None)), CERTAIN).expect("perhaps released");
@@ -66,7 +66,7 @@ fn until_it_is_released() {
 }
 
 #[test]
-fn for_longer_when_renewed() {
+fn a_renewal_extends_the_hold() {
     one_holder(&[acquire(1, 0, false), acquire(2, 120, false)], CERTAIN).expect("its time is up");
     assert_two(&[acquire(1, 0, false), renew(1, 60), acquire(2, 120, false)]);
     one_holder(&[acquire(1, 0, false), renew(1, 60), acquire(2, 160, false)], CERTAIN).expect("its time is up");

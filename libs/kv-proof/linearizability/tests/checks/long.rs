@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use linearizability::{Entry, NEVER, Op, ViolationKind, check};
 
-use crate::workload::{COUNTER, INSPECTED_LOCK, LOCK, REGISTER, Workload, with_a_lie};
+use crate::workload::{COUNTER, INSPECTED_LOCK, LOCK, REGISTER, Workload, with_changed_response};
 
 const LONG: Workload = Workload {
     operations: 5_000,
@@ -16,15 +16,33 @@ const LONG: Workload = Workload {
 
 /// Long workloads with different kinds of operations.
 fn workloads() -> Vec<(&'static str, Workload)> {
-    let crowd = Workload { clients: 32, ..LONG };
+    let many_clients = Workload { clients: 32, ..LONG };
     vec![
         ("plain", LONG),
-        ("crowd", crowd),
-        ("failed cas that say nothing", Workload { missed: false, ..crowd }),
-        ("mostly writes", Workload { blind: 0.8, ..crowd }),
+        ("crowd", many_clients),
+        (
+            "failed cas that say nothing",
+            Workload {
+                missed: false,
+                ..many_clients
+            },
+        ),
+        (
+            "mostly writes",
+            Workload {
+                blind: 0.8,
+                ..many_clients
+            },
+        ),
         ("fenced", Workload { fenced: 0.5, ..LONG }),
         ("ending", Workload { ending: 0.5, ..LONG }),
-        ("many unknown", Workload { unknown: 0.1, ..crowd }),
+        (
+            "many unknown",
+            Workload {
+                unknown: 0.1,
+                ..many_clients
+            },
+        ),
         (
             "lock",
             Workload {
@@ -48,7 +66,7 @@ fn workloads() -> Vec<(&'static str, Workload)> {
 }
 
 #[test]
-fn right_ones_are_accepted() {
+fn correct_histories_are_accepted() {
     for (name, workload) in workloads() {
         for seed in 0..3 {
             let history = workload.history(seed);
@@ -63,33 +81,37 @@ fn right_ones_are_accepted() {
 /// Changes one late read so that it returns a value that had been overwritten long before.
 fn with_a_stale_read(history: &[Entry]) -> Option<(u64, Vec<Entry>)> {
     let mut history = history.to_vec();
-    let answered = |entry: &&Entry| entry.returned != NEVER;
-    let old = history.iter().filter(answered).find_map(|entry| match entry.op {
+    let has_response = |entry: &&Entry| entry.returned != NEVER;
+    let old = history.iter().filter(has_response).find_map(|entry| match entry.op {
         Op::Read(seen @ Some(_)) if entry.returned > 300 => Some(seen),
         _ => None,
     })?;
-    let end = history.iter().filter(answered).map(|entry| entry.returned).max()?;
+    let end = history.iter().filter(has_response).map(|entry| entry.returned).max()?;
     let late =
         |entry: &&mut Entry| matches!(entry.op, Op::Read(_)) && entry.returned != NEVER && entry.called > end / 2;
     let read = history.iter_mut().find(late)?;
     read.op = Op::Read(old);
-    let answered = read.returned;
-    Some((answered, history))
+    let has_response = read.returned;
+    Some((has_response, history))
 }
 
 #[test]
 fn a_stale_read_is_found() {
     for (name, workload) in workloads() {
         for seed in 0..2 {
-            let Some((answered, history)) = with_a_stale_read(&workload.history(seed)) else {
+            let Some((has_response, history)) = with_a_stale_read(&workload.history(seed)) else {
                 assert!(name.contains("lock"), "{name} has reads");
                 continue;
             };
             let violation = check(&history).expect_err(name);
             assert_eq!(violation.kind, ViolationKind::NotLinearizable, "{name}, seed {seed}");
-            let stuck: Vec<_> = violation.stuck.iter().map(|&place| violation.history[place]).collect();
+            let stuck: Vec<_> = violation
+                .stuck
+                .iter()
+                .map(|&position| violation.history[position])
+                .collect();
             assert!(
-                stuck.iter().any(|entry| entry.returned == answered),
+                stuck.iter().any(|entry| entry.returned == has_response),
                 "{name}, seed {seed}: {stuck:?}"
             );
             assert!(violation.order.len() > 1_000, "{name}: an order for all that was right");
@@ -101,9 +123,9 @@ fn a_stale_read_is_found() {
 fn a_lock_taken_twice_is_found() {
     let (name, workload) = workloads().pop().expect("there are some");
     let mut history = workload.history(1);
-    let refused =
+    let rejected =
         |entry: &&mut Entry| matches!(entry.op, Op::Acquire { took: Some(false), .. }) && entry.called > 2_000;
-    let entry = history.iter_mut().find(refused).expect(name);
+    let entry = history.iter_mut().find(rejected).expect(name);
     if let Op::Acquire { took, .. } = &mut entry.op {
         *took = Some(true);
     }
@@ -113,7 +135,7 @@ fn a_lock_taken_twice_is_found() {
 }
 
 #[test]
-fn what_cannot_be_decided_is_no_pass() {
+fn an_undecided_history_does_not_pass() {
     let history = LONG.history(1);
     let violation = linearizability::Checker::with_budget(100)
         .check(&history)
@@ -122,7 +144,7 @@ fn what_cannot_be_decided_is_no_pass() {
     assert!(violation.explanation.contains("100"), "{}", violation.explanation);
 }
 
-/// Measures how many steps the search takes for long histories, correct ones and ones with a random answer changed: `cargo test --release
+/// Measures how many steps the search takes for long histories, correct ones and ones with a random response changed: `cargo test --release
 /// -p linearizability --test checks -- --ignored --nocapture budget`.
 #[test]
 #[ignore = "a measurement, for release builds"]
@@ -134,7 +156,7 @@ fn budget() {
             let history = workload.history(seed);
             let started = Instant::now();
             most = check(&history).expect("right by construction").steps.max(most);
-            match check(&with_a_lie(&history, seed)) {
+            match check(&with_changed_response(&history, seed)) {
                 Ok(_) => {}
                 Err(violation) if violation.kind == ViolationKind::NotLinearizable => wrong += 1,
                 Err(_) => undecided += 1,

@@ -17,24 +17,24 @@ impl Machine {
         })
     }
 
-    /// Runs the operation in `asked` and ignores its answer. Returns the entry with the real answer.
-    pub(crate) fn run(&mut self, asked: &Entry) -> Entry {
-        let mut told = *asked;
-        told.refused_below = None;
-        match &mut told.op {
+    /// Runs the operation in `request` and ignores its response. Returns the entry with the real response.
+    pub(crate) fn run(&mut self, request: &Entry) -> Entry {
+        let mut response = *request;
+        response.refused_below = None;
+        match &mut response.op {
             Op::Read(seen) => *seen = self.value,
-            Op::Write(_) | Op::Cas { .. } | Op::CasMissed { .. } | Op::Incr { .. } => return self.change(asked),
+            Op::Write(_) | Op::Cas { .. } | Op::CasMissed { .. } | Op::Incr { .. } => return self.change(request),
             Op::Inspect(seen) => *seen = self.holder(),
             // Only reports the holder. Without one, the acquisition would not have failed.
-            Op::AcquireMissed(_) => told.op = self.holder().map_or(Op::Inspect(None), Op::AcquireMissed),
+            Op::AcquireMissed(_) => response.op = self.holder().map_or(Op::Inspect(None), Op::AcquireMissed),
             Op::Acquire { token, owned, took } => {
                 *took = Some(self.value.is_none());
                 if self.value.is_none() {
                     (self.value, self.owned) = (Some(*token), *owned);
-                    self.fence = asked.fence.unwrap_or(0).max(self.fence + 1);
-                    told.fence = Some(self.fence);
+                    self.fence = request.fence.unwrap_or(0).max(self.fence + 1);
+                    response.fence = Some(self.fence);
                 } else {
-                    told.fence = None;
+                    response.fence = None;
                 }
             }
             Op::Release { token, freed } => {
@@ -54,21 +54,21 @@ impl Machine {
                 }
             }
         }
-        told
+        response
     }
 
-    fn change(&mut self, asked: &Entry) -> Entry {
-        let mut told = *asked;
-        if asked.fence.is_some_and(|fence| fence < self.fence) {
-            told.refused_below = Some(self.fence);
-            return told;
+    fn change(&mut self, request: &Entry) -> Entry {
+        let mut response = *request;
+        if request.fence.is_some_and(|fence| fence < self.fence) {
+            response.refused_below = Some(self.fence);
+            return response;
         }
-        told.refused_below = None;
+        response.refused_below = None;
         let swap = |machine: &mut Self, new| {
             machine.value = new;
-            machine.fence = asked.fence.unwrap_or(machine.fence);
+            machine.fence = request.fence.unwrap_or(machine.fence);
         };
-        match &mut told.op {
+        match &mut response.op {
             Op::Write(new) => swap(self, *new),
             Op::Cas { expected, new, swapped } => {
                 *swapped = Some(self.value == *expected);
@@ -84,20 +84,20 @@ impl Machine {
             }
             other => panic!("{other:?} changes nothing"),
         }
-        told
+        response
     }
 
-    /// The state after `entry`, if the machine would have given its answer, or if the answer is unknown.
-    pub(crate) fn gave(mut self, entry: &Entry, certain: bool) -> Option<Self> {
+    /// The state after `entry`, if the machine would have given its response, or if the response is unknown.
+    pub(crate) fn replay(mut self, entry: &Entry, certain: bool) -> Option<Self> {
         let before = self;
         let certain = certain || !unknown(&entry.op);
         if let Op::Acquire { took, .. } = entry.op {
             // The lock may choose any fence above the last one.
-            let told = self.run(&Entry { fence: None, ..*entry });
-            if certain && told.op != entry.op {
+            let response = self.run(&Entry { fence: None, ..*entry });
+            if certain && response.op != entry.op {
                 return None;
             }
-            if told.fence.is_some()
+            if response.fence.is_some()
                 && let Some(fence) = entry.fence
             {
                 self.fence = fence;
@@ -110,8 +110,8 @@ impl Machine {
         {
             return None;
         }
-        let told = self.run(entry);
-        (!certain || told.op == entry.op && told.refused_below == entry.refused_below).then_some(self)
+        let response = self.run(entry);
+        (!certain || response.op == entry.op && response.refused_below == entry.refused_below).then_some(self)
     }
 }
 

@@ -2,13 +2,13 @@
 
 use linearizability::{Entry, NEVER, Op, ViolationKind, check, shrink};
 
-use crate::brute::{explained, judged};
-use crate::workload::{COUNTER, INSPECTED_LOCK, LOCK, REGISTER, Workload, with_a_lie};
+use crate::brute::{explained, passes_checker};
+use crate::workload::{COUNTER, INSPECTED_LOCK, LOCK, REGISTER, Workload, with_changed_response};
 
-/// Shrinks histories with one changed answer. A history that is still correct must stay unchanged. A wrong one must stay wrong and must not
-/// grow. Results of up to six operations are also checked by trying every order.
+/// Shrinks histories with one changed response. A history that is still correct must stay unchanged. A wrong one must stay wrong and must
+/// not grow. Results of up to six operations are also checked by trying every order.
 #[test]
-fn what_is_left_is_wrong_and_shows_the_whole_to_be() {
+fn shrinking_preserves_the_verdict() {
     let kinds = [
         REGISTER,
         Workload {
@@ -37,19 +37,22 @@ fn what_is_left_is_wrong_and_shows_the_whole_to_be() {
         };
         let mut wrong = 0;
         for seed in 0..1_500 {
-            let lie = with_a_lie(&small.history(seed), seed);
-            let short = shrink(&lie);
-            if judged(&lie) {
-                assert_eq!(short, lie, "right, so left alone");
+            let corrupted = with_changed_response(&small.history(seed), seed);
+            let short = shrink(&corrupted);
+            if passes_checker(&corrupted) {
+                assert_eq!(short, corrupted, "right, so left alone");
                 continue;
             }
             wrong += 1;
-            assert!(!judged(&short), "seed {seed} of {small:?}: {lie:#?} became {short:#?}");
+            assert!(
+                !passes_checker(&short),
+                "seed {seed} of {small:?}: {corrupted:#?} became {short:#?}"
+            );
             assert!(
                 short.len() > 6 || !explained(&short),
                 "seed {seed} of {small:?}: {short:#?}"
             );
-            assert!(short.len() <= lie.len());
+            assert!(short.len() <= corrupted.len());
         }
         assert!(wrong > 100, "{wrong} wrong ones of {workload:?}");
     }
@@ -57,7 +60,7 @@ fn what_is_left_is_wrong_and_shows_the_whole_to_be() {
 
 /// A stale read among thousands of operations.
 #[test]
-fn a_long_one_gets_short() {
+fn a_long_history_shrinks() {
     let workload = Workload {
         operations: 2_000,
         clients: 8,
@@ -93,7 +96,7 @@ fn a_long_one_gets_short() {
 
 /// Changes that depend on each other can only be removed once the swaps have become writes.
 #[test]
-fn a_chain_of_swaps_gets_short() {
+fn a_chain_of_swaps_shrinks() {
     let swap = |at: u32| {
         let op = Op::Cas {
             expected: (at > 0).then_some(at),

@@ -23,7 +23,7 @@ pub(crate) struct Workload {
     pub(crate) ending: f64,
     /// Chance of a write or delete. The rest are reads and CAS.
     pub(crate) blind: f64,
-    /// Whether a failed CAS or acquisition says what it found.
+    /// Whether a failed CAS or acquisition reports the current value.
     pub(crate) missed: bool,
     /// Chance of an increment or, for a lock, of an inspection.
     pub(crate) counts_or_inspects: f64,
@@ -69,9 +69,9 @@ struct Slot {
 
 #[derive(Clone, Copy, PartialEq)]
 enum Effect {
-    Told,
+    Reported,
     /// It happens, but the client does not learn that.
-    Untold,
+    Unreported,
     /// It does not happen, and the client does not learn that.
     Lost,
     Ends(u32),
@@ -117,9 +117,9 @@ impl Run {
             let mut happens = called + self.rng.random_range(0..20);
             let mut returned = happens + self.rng.random_range(0..20);
             now[client as usize] = returned + 1;
-            let mut what = Effect::Told;
+            let mut what = Effect::Reported;
             if self.rng.random_bool(self.workload.unknown) {
-                what = [Effect::Untold, Effect::Lost][self.rng.random_range(0..2)];
+                what = [Effect::Unreported, Effect::Lost][self.rng.random_range(0..2)];
                 returned = NEVER;
                 happens = called + self.rng.random_range(0..400);
             }
@@ -134,15 +134,15 @@ impl Run {
     }
 
     fn happen(&mut self, now: u64, slot: &Slot, fresh: u32) {
-        let mut asked = Entry::new(slot.client, 7, slot.called, slot.returned, Op::Read(None));
+        let mut request = Entry::new(slot.client, 7, slot.called, slot.returned, Op::Read(None));
         if let Effect::Ends(value) = slot.what {
-            asked.op = Op::End(value);
-            self.machine.run(&asked);
-            return self.history.push(asked);
+            request.op = Op::End(value);
+            self.machine.run(&request);
+            return self.history.push(request);
         }
         let chance = self.workload.counts_or_inspects;
         let counts_or_inspects = chance > 0.0 && self.rng.random_bool(chance);
-        asked.op = match self.workload.model {
+        request.op = match self.workload.model {
             ModelKind::Register if counts_or_inspects => Op::Incr {
                 by: NonZeroU32::MIN.saturating_add(self.rng.random_range(0..3)),
                 result: None,
@@ -151,25 +151,25 @@ impl Run {
             ModelKind::Register => self.choose_change(slot.client, fresh),
             ModelKind::Lock => self.choose_lock(slot.client, fresh),
         };
-        if matches!(asked.op, Op::Write(_) | Op::Cas { .. } | Op::Incr { .. })
+        if matches!(request.op, Op::Write(_) | Op::Cas { .. } | Op::Incr { .. })
             && self.rng.random_bool(self.workload.fenced)
         {
-            asked.fence = Some((self.machine.fence + self.rng.random_range(0..4)).saturating_sub(1));
+            request.fence = Some((self.machine.fence + self.rng.random_range(0..4)).saturating_sub(1));
         }
-        if slot.what == Effect::Told {
-            let told = self.machine.run(&asked);
-            self.remember(slot.client, &told);
-            self.history.push(self.with_what_was_found(told));
+        if slot.what == Effect::Reported {
+            let response = self.machine.run(&request);
+            self.remember(slot.client, &response);
+            self.history.push(self.with_what_was_found(response));
         } else {
-            if slot.what == Effect::Untold {
+            if slot.what == Effect::Unreported {
                 // The client does not learn the fence of such an acquisition, which need not be the lowest possible one.
                 let is_inspected = chance > 0.0 && self.workload.model == ModelKind::Lock;
-                let fence = is_inspected.then_some(self.machine.fence + 2).or(asked.fence);
-                self.machine.run(&Entry { fence, ..asked });
+                let fence = is_inspected.then_some(self.machine.fence + 2).or(request.fence);
+                self.machine.run(&Entry { fence, ..request });
             }
-            self.history.push(asked);
+            self.history.push(request);
         }
-        let (Op::Write(Some(value)) | Op::Acquire { token: value, .. }) = asked.op else {
+        let (Op::Write(Some(value)) | Op::Acquire { token: value, .. }) = request.op else {
             return;
         };
         if self.rng.random_bool(self.workload.ending) {
@@ -204,10 +204,10 @@ impl Run {
 
     fn choose_lock(&mut self, client: u32, fresh: u32) -> Op {
         let owned = self.rng.random_bool(0.5);
-        let mine = self.seen[client as usize];
-        match (self.rng.random_range(0..10), mine) {
+        let own = self.seen[client as usize];
+        match (self.rng.random_range(0..10), own) {
             (0..4, Some(_)) => Op::Release {
-                token: mine,
+                token: own,
                 freed: None,
             },
             (4..6, Some(token)) => Op::Renew { token, held: None },
@@ -223,8 +223,8 @@ impl Run {
         }
     }
 
-    fn remember(&mut self, client: u32, told: &Entry) {
-        match told.op {
+    fn remember(&mut self, client: u32, response: &Entry) {
+        match response.op {
             Op::Read(value) | Op::Write(value) => self.seen[client as usize] = value,
             Op::Acquire {
                 token,
@@ -235,36 +235,36 @@ impl Run {
         }
     }
 
-    /// Turns a failed CAS or acquisition into one that says what it found, if the workload has these.
-    fn with_what_was_found(&self, mut told: Entry) -> Entry {
+    /// Turns a failed CAS or acquisition into one that reports the current value, if the workload has these.
+    fn with_what_was_found(&self, mut response: Entry) -> Entry {
         if let Op::Cas {
             expected,
             swapped: Some(false),
             ..
-        } = told.op
+        } = response.op
             && self.workload.missed
-            && told.refused_below.is_none()
+            && response.refused_below.is_none()
         {
             let found = self.machine.value;
-            told.op = Op::CasMissed { expected, found };
+            response.op = Op::CasMissed { expected, found };
         }
-        if let (Op::Acquire { took: Some(false), .. }, Some(holder)) = (told.op, self.machine.holder())
+        if let (Op::Acquire { took: Some(false), .. }, Some(holder)) = (response.op, self.machine.holder())
             && self.workload.missed
         {
-            told.op = Op::AcquireMissed(holder);
+            response.op = Op::AcquireMissed(holder);
         }
-        told
+        response
     }
 }
 
-/// The history with one answer changed.
-pub(crate) fn with_a_lie(history: &[Entry], seed: u64) -> Vec<Entry> {
+/// The history with one response changed.
+pub(crate) fn with_changed_response(history: &[Entry], seed: u64) -> Vec<Entry> {
     let mut rng = StdRng::seed_from_u64(seed);
     let mut history = history.to_vec();
-    let place = rng.random_range(0..history.len());
+    let position = rng.random_range(0..history.len());
     let one = rng.random_range(1..=u32::try_from(history.len()).expect("few"));
     let some = Some(one);
-    let entry = &mut history[place];
+    let entry = &mut history[position];
     match &mut entry.op {
         Op::Read(value) | Op::Write(value) => *value = some,
         Op::CasMissed { found, .. } => *found = some,

@@ -74,11 +74,11 @@ impl Versions {
     /// # Errors
     /// The version recorded before, if it is a different one.
     pub(super) fn agree(&mut self, number: u32, version: Ballot) -> Result<(), Ballot> {
-        let place = number as usize;
-        if self.0.len() <= place {
-            self.0.resize(place + 1, Ballot::ZERO);
+        let position = number as usize;
+        if self.0.len() <= position {
+            self.0.resize(position + 1, Ballot::ZERO);
         }
-        let known = &mut self.0[place];
+        let known = &mut self.0[position];
         if known.is_zero() {
             *known = version;
         }

@@ -7,7 +7,7 @@ use crate::overrides::Tilt;
 use crate::rng::Rng;
 use crate::workload::Work;
 
-/// What goes wrong early in a world, besides its nemeses.
+/// A fault early in a world, besides its nemeses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Incident {
     /// Clients send five times as much for a while.
@@ -34,7 +34,7 @@ pub(crate) struct Conditions {
     /// The interval between two requests, of any clients.
     pub(super) request_every_ms: u64,
     pub(super) incident: Option<Incident>,
-    /// Requests are judged from this long after the faults.
+    /// Requests are measured from this long after the faults.
     pub(super) recovery_ms: u64,
     /// The share of those that may fail.
     pub(super) failures_per_mille: u64,

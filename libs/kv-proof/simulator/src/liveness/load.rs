@@ -13,9 +13,9 @@ const TICK_MS: u64 = 5;
 const PROBE_EVERY_MS: u64 = 250;
 const INCIDENT_AT_MS: u64 = 10_000;
 /// The incident and all other faults end by then.
-const CALM_AT_MS: u64 = 15_000;
-/// Requests are judged for at least this long, and until repair has finished.
-const JUDGED_MS: u64 = 20_000;
+const FAULTS_END_AT_MS: u64 = 15_000;
+/// Requests are measured for at least this long, and until repair has finished.
+const MEASURED_MS: u64 = 20_000;
 const REPAIRED_BY_MS: u64 = 150_000;
 const BURST_FACTOR: u64 = 5;
 /// A client retries a request that fails this often, after this pause.
@@ -28,17 +28,17 @@ impl World<'_> {
     /// Runs until the verdict, and then makes the hardware fast for the check of convergence.
     pub(crate) fn run_liveness(&mut self) {
         let conditions = self.live().conditions;
-        let judged_from_ms = CALM_AT_MS + conditions.recovery_ms;
+        let measured_from_ms = FAULTS_END_AT_MS + conditions.recovery_ms;
         let (mut now_ms, mut next_request_us) = (0, 0);
-        while self.error.is_none() && (now_ms < judged_from_ms + JUDGED_MS || self.unrepaired().is_some()) {
+        while self.error.is_none() && (now_ms < measured_from_ms + MEASURED_MS || self.unrepaired().is_some()) {
             if now_ms == INCIDENT_AT_MS {
                 self.begin_incident();
                 // Nemeses strike only until here, so that their last faults end with the incident.
                 self.limits.faults = 0;
             }
             while next_request_us <= self.now_us {
-                let is_burst =
-                    conditions.incident == Some(Incident::Burst) && (INCIDENT_AT_MS..CALM_AT_MS).contains(&now_ms);
+                let is_burst = conditions.incident == Some(Incident::Burst)
+                    && (INCIDENT_AT_MS..FAULTS_END_AT_MS).contains(&now_ms);
                 next_request_us += conditions.request_every_ms * US_PER_MS / if is_burst { BURST_FACTOR } else { 1 };
                 self.request(RETRIES);
             }
@@ -52,7 +52,7 @@ impl World<'_> {
         while self.error.is_none() && !self.calls().ids(|_| true).is_empty() {
             now_ms = self.tick(now_ms);
         }
-        let disk_ms = now_ms.saturating_sub(judged_from_ms) * self.nodes.len() as u64;
+        let disk_ms = now_ms.saturating_sub(measured_from_ms) * self.nodes.len() as u64;
         let tally = std::mem::take(&mut self.live().tally);
         if tally.failed * 1_000 > tally.requests * conditions.failures_per_mille
             || tally.late * 10 > tally.requests
@@ -79,7 +79,7 @@ impl World<'_> {
     fn begin_incident(&mut self) {
         let (node, lasts_us) = (
             self.rng.index(self.nodes.len()),
-            (CALM_AT_MS - INCIDENT_AT_MS) * US_PER_MS,
+            (FAULTS_END_AT_MS - INCIDENT_AT_MS) * US_PER_MS,
         );
         match self.live().conditions.incident {
             None => return,
@@ -112,8 +112,8 @@ impl World<'_> {
         if !is_served && retries > 0 {
             self.after(RETRY_AFTER_MS * US_PER_MS, SimEvent::Retry { retries: retries - 1 });
         }
-        // At any speed, a write of a new key that a rising floor overtakes can have an unknown outcome. Its retry is judged.
-        if self.is_judged(called_us) && called_us > self.live().floor_raised_at_us {
+        // At any speed, a write of a new key that a rising floor overtakes can have an unknown outcome. Its retry is measured.
+        if self.is_measured(called_us) && called_us > self.live().floor_raised_at_us {
             let (took_ms, live) = ((self.now_us - called_us) / US_PER_MS, self.live());
             live.tally.requests += 1;
             live.tally.failed += u64::from(!is_served);
@@ -121,8 +121,8 @@ impl World<'_> {
         }
     }
 
-    pub(super) fn is_judged(&mut self, at_us: u64) -> bool {
-        at_us >= (CALM_AT_MS + self.live().conditions.recovery_ms) * US_PER_MS
+    pub(super) fn is_measured(&mut self, at_us: u64) -> bool {
+        at_us >= (FAULTS_END_AT_MS + self.live().conditions.recovery_ms) * US_PER_MS
     }
 
     /// The repair that is left to do, if any. Beside a bypassed node or a duel, new hints keep coming.

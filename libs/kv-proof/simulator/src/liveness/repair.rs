@@ -27,7 +27,7 @@ impl World<'_> {
             peer.progress_at_us = now_us;
             self.send_envelope(LaneId { front, node, access });
             self.sync_us(node);
-            if self.is_judged(now_us) {
+            if self.is_measured(now_us) {
                 self.live().tally.progress_ms += self.live().conditions.sync_ms;
             }
         }

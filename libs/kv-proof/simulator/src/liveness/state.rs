@@ -27,7 +27,7 @@ pub(crate) struct Liveness {
     pub(super) tally: Tally,
 }
 
-/// The requests that are judged, and their cost.
+/// The requests that are measured, and their cost.
 #[derive(Debug, Default)]
 pub(super) struct Tally {
     pub(super) requests: u64,

@@ -11,7 +11,7 @@ pub struct Changes {
     pub rf: (u8, u8),
     /// Fewest and most nodes that leave in one change, beyond those that the next ring has no room for.
     pub leaving: (u8, u8),
-    /// Share of the newcomers that take the seat of a node that leaves in the same change.
+    /// Share of the joining nodes that take the seat of a node that leaves in the same change.
     pub replaces_per_mille: u32,
     /// Share of the changes that lead back to the ring before.
     pub back_per_mille: u32,
@@ -21,7 +21,7 @@ pub struct Changes {
     pub begin_per_mille: u32,
     /// While copying: a key is copied.
     pub copy_per_mille: u32,
-    /// While copying: the joint phase begins, if the newcomers vote.
+    /// While copying: the joint phase begins, if the joining nodes vote.
     pub join_per_mille: u32,
     /// The change is abandoned. As often, the joint phase goes back to copying.
     pub abandon_per_mille: u32,

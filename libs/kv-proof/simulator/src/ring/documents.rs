@@ -39,7 +39,7 @@ impl World<'_> {
     /// The key with this index under a coordinator's document.
     pub(crate) fn key_name(&self, front: usize, key: usize) -> Key {
         match self.placements.get(key) {
-            Some(place) => place.key.clone(),
+            Some(placement) => placement.key.clone(),
             None => self.view_of(front).document.successor_key(),
         }
     }
@@ -67,7 +67,11 @@ impl World<'_> {
 
     fn add_view(&mut self, document: Document) {
         let settled = NodeSet::of(&document.ring.nodes);
-        let mut ranks: Vec<_> = self.placements.iter().map(|place| rank(&document, place)).collect();
+        let mut ranks: Vec<_> = self
+            .placements
+            .iter()
+            .map(|placement| rank(&document, placement))
+            .collect();
         ranks.push((document.own_lists(), settled.iter().map(small).collect()));
         let ranked = |(lists, nodes): (Lists, Vec<u8>)| Ranked {
             names: nodes.iter().map(|node| self.node_name(usize::from(*node))).collect(),
@@ -105,9 +109,9 @@ impl World<'_> {
         let name = self.node_name(node);
         let view = self.view(id);
         let mut keeps = Partitions::default();
-        for (place, ranked) in self.placements.iter().zip(&self.view(view.settled_id()).keys) {
+        for (placement, ranked) in self.placements.iter().zip(&self.view(view.settled_id()).keys) {
             if ranked.nodes.contains(&small(node)) {
-                keeps.insert(partition_of(&place.key));
+                keeps.insert(partition_of(&placement.key));
             }
         }
         Adoption {

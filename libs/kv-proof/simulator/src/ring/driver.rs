@@ -1,4 +1,4 @@
-//! The driver of a ring change, modelled on kvfront. It proposes any step that the protocol allows, however unwise: it enters the joint
+//! The driver of a ring change, modelled on kvfront. It proposes any step that the protocol allows, even a useless one: it enters the joint
 //! phase before the keys are copied, and returns to copying for no reason.
 
 use std::rc::Rc;

@@ -21,7 +21,7 @@ impl World<'_> {
         if !self.chance(changes.begin_per_mille) {
             return None;
         }
-        self.empty_an_outsider();
+        self.wipe_a_removed_node();
         let next = self.draw_ring(view, changes);
         let mut seen = Vec::new();
         for node in 0..self.nodes.len() {
@@ -39,11 +39,11 @@ impl World<'_> {
         let now_ms = self.wall_ms(self.fronts[front].offset_ms);
         let begun = view.document.begin_change(next, &seen, now_ms);
         begun
-            .inspect_err(|obstacle| self.trace_line(format_args!("f{front} rejects a change: {obstacle}")))
+            .inspect_err(|error| self.trace_line(format_args!("f{front} rejects a change: {error}")))
             .ok()
     }
 
-    fn empty_an_outsider(&mut self) {
+    fn wipe_a_removed_node(&mut self) {
         let members = self.newest_view().members;
         let is_in_use = |node: &usize| {
             let status = &self.nodes[*node].disk.status;
@@ -69,8 +69,8 @@ impl World<'_> {
         let staying = nodes.len().saturating_sub(leaving).min(size);
         let mut vacated = Vec::new();
         while nodes.len() > staying {
-            let leaver = nodes.swap_remove(self.rng.index(nodes.len()));
-            vacated.push(usize::from(number(&leaver.seat)));
+            let removed = nodes.swap_remove(self.rng.index(nodes.len()));
+            vacated.push(usize::from(number(&removed.seat)));
         }
         let all = 0..self.nodes.len();
         let mut outside: Vec<usize> = all.clone().filter(|node| !view.settled.contains(*node)).collect();

@@ -94,21 +94,25 @@ pub(crate) struct KeyPlacement {
 }
 
 /// The key's preference list: the first nodes clockwise from it.
-fn list_of(layout: &Layout, place: &KeyPlacement) -> Vec<u8> {
+fn list_of(layout: &Layout, placement: &KeyPlacement) -> Vec<u8> {
     let on_seat = |seat: &u8| layout.nodes.iter().find(|node| number(&node.seat) == *seat);
-    let nodes = place.seats.iter().filter_map(on_seat).map(|node| number(&node.name));
+    let nodes = placement
+        .seats
+        .iter()
+        .filter_map(on_seat)
+        .map(|node| number(&node.name));
     nodes.take(layout.list_len()).collect()
 }
 
-pub(super) fn rank(document: &Document, place: &KeyPlacement) -> (Lists, Vec<u8>) {
-    let nodes = list_of(&document.ring, place);
+pub(super) fn rank(document: &Document, placement: &KeyPlacement) -> (Lists, Vec<u8>) {
+    let nodes = list_of(&document.ring, placement);
     let homes = document.ring.rf;
     let Some(next) = document.next_ring() else {
         return (Lists::one(homes, nodes.len()), nodes);
     };
     let old = List { nodes: &nodes, homes };
     let new = List {
-        nodes: &list_of(next, place),
+        nodes: &list_of(next, placement),
         homes: next.rf,
     };
     match document.phase {

@@ -3,7 +3,7 @@
 use exhaustive::{Bounds, Chore, Configuration, NODES, RingChange, RingStep, Start, Verb};
 
 use super::{COPYING, JOINT, NEW, OLD, RENEWED, SHIFTED, bounds};
-use crate::plans::{DELETED, HELD, HINTED, in_turn};
+use crate::plans::{DELETED, HELD, HINTED, sequential};
 use crate::protocol::{is_right, larger};
 
 const SWAP: Verb = Verb::Cas(Some(1), 10);
@@ -51,22 +51,22 @@ fn neighbours(bounds: Bounds) -> Vec<Configuration> {
     })
 }
 
-/// A whole change from document 1 on, in which each node may take each document at any moment, and then a get.
+/// A whole change from document 1 on, in which each node may adopt each document at any moment, and then a get.
 fn whole_changes(bounds: Bounds) -> Vec<Configuration> {
     for_both_lists(|list| {
-        let plan = in_turn(&[Verb::Get], bounds).starting(HELD);
+        let plan = sequential(&[Verb::Get], bounds).starting(HELD);
         let plan = plan.changing(RingChange::to(list), &[NEW]);
         vec![plan.with_under(Chore::Copy, COPYING)]
     })
 }
 
-/// The key was not copied, so the mover has to carry it over.
-fn carried(bounds: Bounds) -> Vec<Configuration> {
+/// The key was not copied, so the mover has to transfer it.
+fn transferred(bounds: Bounds) -> Vec<Configuration> {
     for_both_lists(|list| {
         let plan = |start: Start| {
             let mut ring = RingChange::to(list).lazily();
             ring.high_floors = start == HINTED;
-            let plan = in_turn(&[Verb::Get], bounds).starting(start);
+            let plan = sequential(&[Verb::Get], bounds).starting(start);
             plan.changing(ring, &[NEW]).with_under(Chore::Carry, JOINT)
         };
         [HELD, HINTED, DELETED].map(plan).into()
@@ -77,7 +77,7 @@ fn carried(bounds: Bounds) -> Vec<Configuration> {
 fn moving(bounds: Bounds) -> Vec<Configuration> {
     for_both_lists(|list| {
         let plan = |verb| {
-            let plan = in_turn(&[verb, Verb::Get], bounds).starting(HELD);
+            let plan = sequential(&[verb, Verb::Get], bounds).starting(HELD);
             let ring = RingChange::to(list).starting_under(COPYING).lazily();
             plan.changing(ring, &[COPYING, NEW]).moving(0, &[NEW]).with_rounds(1, 2)
         };
@@ -89,14 +89,14 @@ fn moving(bounds: Bounds) -> Vec<Configuration> {
 fn reserved(bounds: Bounds) -> Vec<Configuration> {
     for_both_lists(|list| {
         let verbs = [Verb::Put(10), Verb::Cas(Some(10), 11), Verb::Cas(Some(10), 12)];
-        let mut plan = in_turn(&verbs, bounds).reserving();
+        let mut plan = sequential(&verbs, bounds).reserving();
         (plan.operations[2].coordinator, plan.operations[2].after) = (0, vec![0]);
         let ring = RingChange::to(list).starting_under(COPYING).lazily();
         vec![plan.changing(ring, &[COPYING, COPYING, NEW]).with_rounds(0, 1)]
     })
 }
 
-/// Each node may take each document at any moment, while an operation under document 1 runs beside one under the new ring.
+/// Each node may adopt each document at any moment, while an operation under document 1 runs beside one under the new ring.
 fn with_eager_nodes(list: [usize; NODES], verbs: [Verb; 2], bounds: Bounds) -> Configuration {
     beside(RingChange::to(list), verbs, [OLD, NEW], bounds).with_under(Chore::Copy, COPYING)
 }
@@ -107,7 +107,7 @@ fn usual() -> [Vec<Configuration>; 6] {
         old_beside_new(bounds(2, 1)),
         neighbours(bounds(2, 0)),
         whole_changes(bounds(2, 1)),
-        carried(bounds(4, 0)),
+        transferred(bounds(4, 0)),
         moving(bounds(4, 0)),
         reserved(bounds(2, 0)),
     ]
@@ -118,17 +118,17 @@ fn operations_while_the_ring_changes() {
     for plan in usual().concat() {
         // Operations are numbered from 1 in a history.
         let last = format!("{}: ", plan.operations.len());
-        let is_last_answered = |entry: &str| entry.starts_with(&last) && !entry.contains('?');
+        let is_last_completed = |entry: &str| entry.starts_with(&last) && !entry.contains('?');
         let report = is_right(&plan);
         let mut entries = report.histories.iter().flat_map(|history| history.split(", "));
         assert!(
-            entries.any(is_last_answered),
+            entries.any(is_last_completed),
             "{plan}: the bounds let the last operation never end"
         );
     }
 }
 
-/// Clients observe the same histories whether nodes take documents at any moment or only when they have to.
+/// Clients observe the same histories whether nodes adopt documents at any moment or only when they have to.
 #[test]
 fn lazy_nodes_hide_no_history() {
     let eager = with_eager_nodes(SHIFTED, [Verb::Put(10), Verb::Get], bounds(1, 0));
@@ -140,9 +140,9 @@ fn lazy_nodes_hide_no_history() {
 }
 
 #[test]
-fn steps_that_do_not_fit_are_rejected() {
+fn invalid_ring_steps_are_rejected() {
     let error = |steps: &[RingStep], document| {
-        let plan = in_turn(&[Verb::Get], bounds(1, 0)).changing(RingChange::of(steps), &[document]);
+        let plan = sequential(&[Verb::Get], bounds(1, 0)).changing(RingChange::of(steps), &[document]);
         plan.validate().unwrap_err()
     };
     assert_eq!(error(&[RingStep::Join], OLD), "Join cannot follow document 1");
@@ -166,7 +166,7 @@ fn usual_ring_changes() {
 fn larger_ring_changes() {
     larger(&old_beside_new(bounds(3, 1)));
     larger(&neighbours(bounds(3, 1)));
-    larger(&carried(bounds(4, 1)));
+    larger(&transferred(bounds(4, 1)));
     larger(&moving(bounds(4, 1)));
     larger(&reserved(bounds(2, 1)));
     larger(&for_both_lists(|list| {

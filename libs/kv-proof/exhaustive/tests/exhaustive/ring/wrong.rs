@@ -6,7 +6,7 @@ use exhaustive::{Chore, Configuration, FIRST_LIST, Mistake, NODES, RingChange, R
 use register::mutants::Mutant;
 
 use super::{COPYING, JOINT, NEW, NEW_HOMES, OLD, RENEWED, SHIFTED, bounds};
-use crate::plans::{HELD, HINTED, in_turn};
+use crate::plans::{HELD, HINTED, sequential};
 
 const MOST_STATES: u64 = 1_500_000;
 
@@ -43,7 +43,7 @@ fn copied(list: [usize; NODES]) -> RingChange {
 /// A swap by a fast clock reaches only the spare. It surfaces after another swap of the same value in the new ring.
 #[test]
 fn promises_that_are_left_behind() {
-    let mut plan = in_turn(
+    let mut plan = sequential(
         &[Verb::Cas(Some(1), 10), Verb::Cas(Some(1), 11), Verb::Get],
         bounds(2, 2),
     );
@@ -54,7 +54,7 @@ fn promises_that_are_left_behind() {
 
 #[test]
 fn an_operation_that_keeps_its_old_list() {
-    let plan = in_turn(&[Verb::Get], bounds(2, 1)).starting(HELD);
+    let plan = sequential(&[Verb::Get], bounds(2, 1)).starting(HELD);
     let plan = plan.changing(copied(RENEWED), &[COPYING]).moving(0, &[NEW]);
     finds(Mistake::OperationCrossesRings, &plan);
 }
@@ -63,7 +63,7 @@ fn an_operation_that_keeps_its_old_list() {
 #[test]
 fn a_tombstone_collected_while_copying() {
     let ring = RingChange::of(&[RingStep::Begin(RENEWED), RingStep::Join]);
-    let plan = in_turn(&[Verb::Delete, Verb::Get], bounds(4, 0))
+    let plan = sequential(&[Verb::Delete, Verb::Get], bounds(4, 0))
         .starting(HELD)
         .changing(ring.starting_under(COPYING).lazily(), &[COPYING, JOINT])
         .with_under(Chore::Collect, COPYING);
@@ -71,8 +71,8 @@ fn a_tombstone_collected_while_copying() {
 }
 
 #[test]
-fn a_change_completed_without_a_look() {
-    let plan = in_turn(&[Verb::Put(10), Verb::Get], bounds(2, 1)).starting(HELD);
+fn a_change_completed_without_verification() {
+    let plan = sequential(&[Verb::Put(10), Verb::Get], bounds(2, 1)).starting(HELD);
     finds(
         Mutant::SettledWithoutLook,
         &plan.changing(copied(RENEWED), &[COPYING, NEW]),
@@ -82,7 +82,7 @@ fn a_change_completed_without_a_look() {
 /// The old spare is a new home. It forgets after the verification has counted on it.
 #[test]
 fn a_spare_that_forgets_while_joint() {
-    let plan = in_turn(&[Verb::Get], bounds(4, 1))
+    let plan = sequential(&[Verb::Get], bounds(4, 1))
         .starting(HINTED)
         .changing(RingChange::to(SHIFTED).lazily(), &[NEW])
         .with_under(Chore::HandOver, JOINT);
@@ -90,8 +90,8 @@ fn a_spare_that_forgets_while_joint() {
 }
 
 #[test]
-fn messages_of_old_documents_that_are_taken() {
-    let plan = in_turn(&[Verb::Put(10), Verb::Get], bounds(2, 1)).starting(HELD);
+fn messages_of_old_documents_that_are_accepted() {
+    let plan = sequential(&[Verb::Put(10), Verb::Get], bounds(2, 1)).starting(HELD);
     finds(
         Mistake::OldMessagesTaken,
         &plan.changing(copied(RENEWED), &[COPYING, NEW]),
@@ -100,15 +100,15 @@ fn messages_of_old_documents_that_are_taken() {
 
 #[test]
 fn an_old_quorum_that_is_enough_while_joint() {
-    let plan = in_turn(&[Verb::Put(10), Verb::Get], bounds(2, 0)).starting(HELD);
+    let plan = sequential(&[Verb::Put(10), Verb::Get], bounds(2, 0)).starting(HELD);
     let plan = plan.changing(copied(RENEWED), &[JOINT, NEW]);
     finds(Mutant::OldQuorumWhileJoint, &plan.cutting_off(0, &[0]));
 }
 
-/// A put is read, deleted and collected while it waits for an answer. The new ring has no trace of it, so it is made again.
+/// A put is read, deleted and collected while it waits for a response. The new ring has no trace of it, so it is made again.
 #[test]
 fn floors_that_are_left_behind() {
-    let mut plan = in_turn(&[Verb::Put(10), Verb::Get, Verb::Delete, Verb::Get], bounds(1, 0));
+    let mut plan = sequential(&[Verb::Put(10), Verb::Get, Verb::Delete, Verb::Get], bounds(1, 0));
     (plan.operations[1].after, plan.operations[2].after) = (vec![], vec![1]);
     (plan.operations[2].coordinator, plan.operations[3].coordinator) = (1, 1);
     let mut ring = RingChange::to(NEW_HOMES).lazily();
@@ -122,7 +122,7 @@ fn floors_that_are_left_behind() {
 #[test]
 fn a_spare_that_forgets_while_copying() {
     let ring = RingChange::of(&[RingStep::Begin(SHIFTED)]).lazily();
-    let mut plan = in_turn(&[Verb::Put(10), Verb::Get], bounds(1, 2))
+    let mut plan = sequential(&[Verb::Put(10), Verb::Get], bounds(1, 2))
         .starting(HELD)
         .changing(ring, &[COPYING, COPYING])
         .with_under(Chore::Copy, COPYING)
@@ -135,7 +135,7 @@ fn a_spare_that_forgets_while_copying() {
 fn there_and_back(asleep: Option<usize>) -> Configuration {
     let mut ring = RingChange::to(SHIFTED).then_to(FIRST_LIST).starting_under(NEW).lazily();
     (ring.asleep, ring.looks_after_chores) = (asleep, true);
-    let mut plan = in_turn(&[Verb::Delete, Verb::Get], bounds(1, 0));
+    let mut plan = sequential(&[Verb::Delete, Verb::Get], bounds(1, 0));
     // Otherwise the bar would cost the get a round.
     plan.clocks_ahead_ms[1] = 50;
     plan.starting(HELD)
@@ -150,7 +150,7 @@ fn partitions_that_are_kept() {
 }
 
 #[test]
-fn a_node_that_votes_after_it_slept_through_a_ring() {
+fn a_node_that_votes_after_it_missed_a_ring() {
     finds(Mutant::SleeperVotes, &there_and_back(Some(0)));
 }
 
@@ -174,7 +174,7 @@ fn an_accept_without_a_prepare_while_joint() {
         Verb::Get,
         Verb::Cas(Some(10), 12),
     ];
-    let mut plan = in_turn(&verbs, bounds(2, 0)).starting(HELD);
+    let mut plan = sequential(&verbs, bounds(2, 0)).starting(HELD);
     plan.clocks_ahead_ms = vec![50, 0, 0, 100];
     let plan = plan.changing(copied(NEW_HOMES), &[COPYING, JOINT, NEW, NEW]);
     let plan = plan.cutting_off(0, &[1]).cutting_off(3, &[4]).with_rounds(2, 1);

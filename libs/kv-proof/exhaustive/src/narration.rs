@@ -6,7 +6,7 @@ use register::message::Held;
 use register::{Ballot, Reply, State, display};
 
 use crate::engine::{EPOCH_MS, Engine, Input, StepInput};
-use crate::message::{Body, Message, NOBODY};
+use crate::message::{Body, Message, NO_SENDER};
 use crate::process::{ENDED, Timer};
 use crate::world::{Successors, Transition, World};
 
@@ -17,9 +17,9 @@ pub(crate) fn describe(engine: &mut Engine<'_>, first: &World, path: &[Transitio
     let mut world = *first;
     let mut lines = Vec::new();
     for transition in path {
-        let mut line = what(engine, &world, *transition);
-        if let Some((place, input)) = step_of(engine, &world, *transition) {
-            let done = reaction(engine, &world, place, input);
+        let mut line = description(engine, &world, *transition);
+        if let Some((slot, input)) = step_of(engine, &world, *transition) {
+            let done = reaction(engine, &world, slot, input);
             let _ = write!(line, "{done}");
         }
         let mut next = Successors::default();
@@ -39,41 +39,41 @@ pub(crate) fn describe(engine: &mut Engine<'_>, first: &World, path: &[Transitio
     lines
 }
 
-fn what(engine: &mut Engine<'_>, world: &World, transition: Transition) -> String {
+fn description(engine: &mut Engine<'_>, world: &World, transition: Transition) -> String {
     match transition {
-        Transition::Call(place) => {
-            let planned = &engine.plan.operations[usize::from(place)];
+        Transition::Call(slot) => {
+            let planned = &engine.plan.operations[usize::from(slot)];
             let running = planned.after.iter().filter(|other| world.processes[**other] != ENDED);
             let deadlines = running.fold(String::new(), |text, other| {
                 format!("{text}{} reaches its deadline; ", name(engine, *other))
             });
-            let called = name(engine, place.into());
+            let called = name(engine, slot.into());
             format!(
                 "{deadlines}{called} is called at c{}{}",
                 planned.coordinator + 1,
                 under(engine, planned.document)
             )
         }
-        Transition::Begin(place, Some(node)) => {
-            format!("{} begins with what n{node} holds", name(engine, place.into()))
+        Transition::Begin(slot, Some(node)) => {
+            format!("{} begins with what n{node} holds", name(engine, slot.into()))
         }
-        Transition::Begin(place, None) => format!("{} begins", name(engine, place.into())),
+        Transition::Begin(slot, None) => format!("{} begins", name(engine, slot.into())),
         Transition::Adopts(node, document) => format!("n{node} takes document {document}"),
-        Transition::Looks(node) => format!(
+        Transition::Inspects(node) => format!(
             "the mover looks at n{node}{}",
             under(engine, engine.newest(world.mover))
         ),
-        Transition::Moves(place, document) => {
-            format!("{} goes on{}", name(engine, place.into()), under(engine, document))
+        Transition::Moves(slot, document) => {
+            format!("{} goes on{}", name(engine, slot.into()), under(engine, document))
         }
         Transition::Deliver(message) => delivery(engine, world, message, ""),
         Transition::DeliverAndKeep(message) => delivery(engine, world, message, " (a copy of it is still on its way)"),
         Transition::DeliverCopy(message) => {
             delivery(engine, world, message, " (a copy of it; itself is still on its way)")
         }
-        Transition::DeliverLosingAnswer(message) => delivery(engine, world, message, " (the answer is lost)"),
+        Transition::DeliverLosingResponse(message) => delivery(engine, world, message, " (the answer is lost)"),
         Transition::NotDelivered(message) => {
-            let message = engine.messages.thing(message).clone();
+            let message = engine.messages.get(message).clone();
             format!(
                 "n{} is down for {} of {}",
                 message.node,
@@ -81,33 +81,33 @@ fn what(engine: &mut Engine<'_>, world: &World, transition: Transition) -> Strin
                 name(engine, message.from)
             )
         }
-        Transition::Fires(place, timer) => {
-            let what = match timer {
+        Transition::Fires(slot, timer) => {
+            let description = match timer {
                 Timer::Deadline => "reaches its deadline",
                 Timer::Spare => "has waited for the homes long enough",
                 Timer::Phase => "has waited for this round long enough",
                 Timer::Pause => "has paused",
             };
-            format!("{} {what}", name(engine, place.into()))
+            format!("{} {description}", name(engine, slot.into()))
         }
         Transition::ClockJumps(coordinator) => format!("the clock of c{} jumps ahead", coordinator + 1),
     }
 }
 
 fn delivery(engine: &mut Engine<'_>, world: &World, number: u32, remark: &str) -> String {
-    let message = engine.messages.thing(number).clone();
+    let message = engine.messages.get(number).clone();
     let from = name(engine, message.from);
     match &message.body {
         Body::Reply(_) | Body::Rejected => format!("{from} hears from n{}: {}", message.node, body(&message)),
         Body::Request(request) => {
-            let answer = match engine.receiver(world, number) {
+            let response = match engine.receiver(world, number) {
                 Ok(node) if engine.rejects(node, &message) => REJECTED.to_owned(),
-                Ok(node) => reply(&engine.nodes.thing(node).ask(request).reply),
+                Ok(node) => reply(&engine.nodes.get(node).decide(request).reply),
                 Err(rule) => rule.to_string(),
             };
             let under = under(engine, message.document);
             format!(
-                "n{} takes {} of {from}{under}{remark}: {answer}",
+                "n{} takes {} of {from}{under}{remark}: {response}",
                 message.node,
                 body(&message)
             )
@@ -125,76 +125,76 @@ fn under(engine: &Engine<'_>, document: u8) -> String {
 
 /// The process that takes a step in this transition, and the input of the step.
 fn step_of(engine: &mut Engine<'_>, world: &World, transition: Transition) -> Option<(usize, Input)> {
-    let from = |message: u32| engine.messages.thing(message).from;
+    let from = |message: u32| engine.messages.get(message).from;
     match transition {
-        Transition::Call(place) => Some((place.into(), Input::Call)),
-        Transition::Begin(place, node) => {
+        Transition::Call(slot) => Some((slot.into(), Input::Call)),
+        Transition::Begin(slot, node) => {
             let record = node.map(|node| world.nodes[usize::from(node)]);
-            Some((place.into(), Input::Begin(record)))
+            Some((slot.into(), Input::Begin(record)))
         }
-        Transition::Moves(place, document) => Some((place.into(), Input::Move(document))),
-        Transition::Deliver(message) if !engine.messages.thing(message).is_request() => {
+        Transition::Moves(slot, document) => Some((slot.into(), Input::Move(document))),
+        Transition::Deliver(message) if !engine.messages.get(message).is_request() => {
             Some((from(message), Input::Reply(message)))
         }
         Transition::Deliver(message) | Transition::DeliverAndKeep(message) if engine.plan.prompt_answers => {
             let (from, receiver) = (from(message), engine.receiver(world, message).ok()?);
-            let answer = engine.ask(receiver, message).answer?;
-            let heard = engine.awaits(world.processes[from], answer);
-            heard.then_some((from, Input::Reply(answer)))
+            let response = engine.decide(receiver, message).response?;
+            let is_awaited = engine.awaits(world.processes[from], response);
+            is_awaited.then_some((from, Input::Reply(response)))
         }
         Transition::NotDelivered(message) => Some((from(message), Input::NotDelivered(message))),
-        Transition::Fires(place, timer) => Some((place.into(), Input::Timer(timer))),
+        Transition::Fires(slot, timer) => Some((slot.into(), Input::Timer(timer))),
         _ => None,
     }
 }
 
-fn reaction(engine: &mut Engine<'_>, world: &World, place: usize, input: Input) -> String {
-    let at = engine.coordinator_of(place);
+fn reaction(engine: &mut Engine<'_>, world: &World, slot: usize, input: Input) -> String {
+    let at = engine.coordinator_of(slot);
     let step = engine.step(StepInput {
-        place,
-        process: world.processes[place],
+        slot,
+        process: world.processes[slot],
         coordinator: world.coordinators[at],
         jumped: world.jumped(at),
         input,
     });
     let step = engine.taken(step);
     let mut text = String::new();
-    let mut asked: Vec<(String, Vec<String>)> = Vec::new();
+    let mut requests: Vec<(String, Vec<String>)> = Vec::new();
     for message in &step.sent {
-        let message = engine.messages.thing(*message);
+        let message = engine.messages.get(*message);
         let to = format!("n{}", message.node);
-        let what = body(message);
-        match asked.iter_mut().find(|(other, _)| *other == what) {
+        let description = body(message);
+        match requests.iter_mut().find(|(other, _)| *other == description) {
             Some((_, nodes)) => nodes.push(to),
-            None => asked.push((what, vec![to])),
+            None => requests.push((description, vec![to])),
         }
     }
-    for (what, nodes) in asked {
-        let _ = write!(text, "; sends {what} to {}", nodes.join(", "));
+    for (description, nodes) in requests {
+        let _ = write!(text, "; sends {description} to {}", nodes.join(", "));
     }
-    if let Some(told) = &step.answer {
-        let _ = write!(text, "; the client is told: {told}");
+    if let Some(result) = &step.response {
+        let _ = write!(text, "; the client is told: {result}");
     } else if step.process == ENDED {
         text.push_str("; it has ended");
     }
     text
 }
 
-fn name(engine: &Engine<'_>, place: usize) -> String {
-    if place == NOBODY {
+fn name(engine: &Engine<'_>, slot: usize) -> String {
+    if slot == NO_SENDER {
         return "nobody".to_owned();
     }
     let operations = &engine.plan.operations;
-    match operations.get(place) {
-        Some(planned) => format!("#{} ({})", place + 1, planned.verb),
-        None => format!("{:?}", engine.plan.chores[place - operations.len()].chore),
+    match operations.get(slot) {
+        Some(planned) => format!("#{} ({})", slot + 1, planned.verb),
+        None => format!("{:?}", engine.plan.chores[slot - operations.len()].chore),
     }
 }
 
 fn body(message: &Message) -> String {
     match &message.body {
         Body::Request(request) => display::request(request, EPOCH_MS, |state| value(state).to_owned()),
-        Body::Reply(answer) => reply(answer),
+        Body::Reply(response) => reply(response),
         Body::Rejected => REJECTED.to_owned(),
     }
 }
