@@ -21,7 +21,7 @@ use tokio_rustls::TlsConnector;
 use tower_service::Service;
 
 use crate::check::{ConnectionCheck, NewConnection, Pending};
-use crate::error::NO_HANDSHAKE;
+use crate::error::ConnectFailure;
 use crate::lookup::lookup;
 use crate::policy::{Reach, Rules};
 use crate::watched::Watched;
@@ -131,7 +131,7 @@ impl Connector {
             (false, false) => timeout(self.timeout, tls.connect_internal(socket, host)).await,
         };
         let stream = stream.unwrap_or_else(|late| Err(late.into()));
-        let stream = stream.map_err(|error| io::Error::other(format!("{NO_HANDSHAKE}: {error}")))?;
+        let stream = stream.map_err(|error| io::Error::other(ConnectFailure::Handshake.error(&error)))?;
         Ok(Watched::new(stream, true))
     }
 

@@ -1,8 +1,8 @@
-//! Why a request has no complete answer.
+//! Why a request has no complete response.
 
-use std::io;
+use std::{fmt, io};
 
-/// Why a request has no complete answer.
+/// Why a request has no complete response.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// The URL, a header or the body cannot be used. Nothing was sent.
@@ -17,33 +17,64 @@ pub enum Error {
     /// The time ran out. The request may have arrived.
     #[error("no answer in time")]
     Timeout,
-    /// The connection broke, or the answer cannot be read. The request may have arrived.
+    /// The connection broke, or the response cannot be read. The request may have arrived.
     #[error("{0}")]
     Broken(String),
 }
 
-pub(crate) const NO_HANDSHAKE: &str = "no TLS handshake";
-const WRONG_PEER: &str = "wrong peer";
+/// The kinds of [`Error::Connect`] that callers distinguish.
+///
+/// That released variant holds only text, and callers rely on it for every failure to connect. So the kind is a prefix of the text,
+/// which only this type writes and parses.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ConnectFailure {
+    WrongPeer,
+    Handshake,
+}
+
+impl ConnectFailure {
+    const fn prefix(self) -> &'static str {
+        match self {
+            Self::WrongPeer => "wrong peer",
+            Self::Handshake => "no TLS handshake",
+        }
+    }
+
+    pub(crate) fn error(self, detail: &dyn fmt::Display) -> Error {
+        Error::Connect(format!("{self}: {detail}"))
+    }
+
+    fn of(error: &Error) -> Option<Self> {
+        let Error::Connect(text) = error else { return None };
+        [Self::WrongPeer, Self::Handshake]
+            .into_iter()
+            .find(|kind| text.starts_with(kind.prefix()))
+    }
+}
+
+impl fmt::Display for ConnectFailure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.prefix())
+    }
+}
 
 impl Error {
     /// The error for an address that leads to the service `found`.
     #[must_use]
     pub fn wrong_peer(found: &str, expected: &str) -> Self {
-        Self::Connect(format!("{WRONG_PEER}: it is a {found:.32}; expected a {expected}"))
+        ConnectFailure::WrongPeer.error(&format_args!("it is a {found:.32}; expected a {expected}"))
     }
 
     /// Whether the address leads to another service, which has done nothing with the request.
     #[must_use]
     pub fn is_wrong_peer(&self) -> bool {
-        matches!(self, Self::Connect(why) if why.starts_with(WRONG_PEER))
+        ConnectFailure::of(self) == Some(ConnectFailure::WrongPeer)
     }
 
     /// Whether the server accepted the connection, but the TLS handshake failed.
-    ///
-    /// This is a prefix of the text and not a variant, because callers rely on [`Error::Connect`] for every failure to connect.
     #[must_use]
     pub fn is_handshake(&self) -> bool {
-        matches!(self, Self::Connect(why) if why.starts_with(NO_HANDSHAKE))
+        ConnectFailure::of(self) == Some(ConnectFailure::Handshake)
     }
 }
 
@@ -66,4 +97,30 @@ pub fn with_causes(error: &dyn std::error::Error) -> String {
         }
     }
     text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{ConnectFailure, Error};
+
+    #[test]
+    fn connect_failures_keep_their_sentences_and_kinds() {
+        let kinds = |error: &Error| (error.is_wrong_peer(), error.is_handshake());
+        for (error, sentence, expected) in [
+            (
+                Error::wrong_peer("gateway", "kvfront"),
+                "wrong peer: it is a gateway; expected a kvfront",
+                (true, false),
+            ),
+            (
+                ConnectFailure::Handshake.error(&"wrong peer"),
+                "no TLS handshake: wrong peer",
+                (false, true),
+            ),
+            (Error::Connect("refused".to_owned()), "refused", (false, false)),
+        ] {
+            assert_eq!((error.to_string().as_str(), kinds(&error)), (sentence, expected));
+            assert_eq!(kinds(&Error::Broken(sentence.to_owned())), (false, false));
+        }
+    }
 }
