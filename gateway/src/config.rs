@@ -189,18 +189,28 @@ pub struct Config {
     pub common: CommonArgs,
 }
 
-fn grid_side(text: &str) -> Result<u32, String> {
+#[derive(Debug, thiserror::Error)]
+#[error("a whole number from {least} to {most} is expected")]
+struct OutOfRange {
+    least: u64,
+    most: u64,
+}
+
+fn grid_side(text: &str) -> Result<u32, OutOfRange> {
     match text.trim().parse() {
         Ok(side) if (1..=MAX_GRID_SIDE).contains(&side) => Ok(side),
-        _ => Err(format!("a whole number from 1 to {MAX_GRID_SIDE} is expected")),
+        _ => Err(OutOfRange {
+            least: 1,
+            most: MAX_GRID_SIDE.into(),
+        }),
     }
 }
 
-fn events_interval_ms(text: &str) -> Result<u64, String> {
+fn events_interval_ms(text: &str) -> Result<u64, OutOfRange> {
     let (least, most) = EVENTS_INTERVAL_MS.into_inner();
     match text.trim().parse() {
         Ok(ms) if (least..=most).contains(&ms) => Ok(ms),
-        _ => Err(format!("a whole number from {least} to {most} is expected")),
+        _ => Err(OutOfRange { least, most }),
     }
 }
 

@@ -12,7 +12,7 @@ use service::auth::{Principal, Right};
 use service::http::ApiError;
 use service::http::route::{Input, Route, get, post};
 
-use super::{ClusterView, Shared, json_answer};
+use super::{ClusterView, Shared, json_response};
 
 /// Requests that inject a failure must have this header, so that nobody sends one by accident. `service::origin_check` keeps
 /// out pages of other sites.
@@ -124,10 +124,13 @@ pub(super) fn routes() -> [Route<Shared>; 2] {
 
 async fn list(State(Shared { view, .. }): State<Shared>, principal: Principal) -> Result<Response, ApiError> {
     let url = control_url(&view)?;
-    let answer = view.foreign.get(&format!("{url}/chaos")).await;
-    let answer = answer.map_err(ApiError::unavailable)?;
+    let response = view.foreign.get(&format!("{url}/chaos")).await?;
     let allowed = HeaderValue::from(u16::from(principal.may(Right::Operate)));
-    Ok(([(ALLOWED_HEADER, allowed)], json_answer(answer.status, answer.body)).into_response())
+    Ok((
+        [(ALLOWED_HEADER, allowed)],
+        json_response(response.status, response.body),
+    )
+        .into_response())
 }
 
 async fn act(
@@ -144,10 +147,8 @@ async fn act(
             "names of services and actions consist of letters, digits, `_` and `-`",
         ));
     }
-    let answer = view.foreign.post(&format!("{url}/chaos/{service}/{action}")).await;
-    answer
-        .map(|answer| json_answer(answer.status, answer.body))
-        .map_err(ApiError::unavailable)
+    let response = view.foreign.post(&format!("{url}/chaos/{service}/{action}")).await?;
+    Ok(json_response(response.status, response.body))
 }
 
 /// The control port's URL, or 404 if fault injection is off.

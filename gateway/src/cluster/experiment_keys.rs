@@ -13,7 +13,7 @@ use service::auth::Right;
 use service::http::route::{Input, Route, post};
 use service::http::{ApiError, Json};
 
-use super::{KvResponse, Shared, chaos, json_answer};
+use super::{KvResponse, Shared, chaos, json_response};
 
 /// What the names of these keys and locks begin with.
 pub(super) const PREFIX: &str = "chaos:learn:";
@@ -113,8 +113,7 @@ async fn run(
             (Method::POST, format!("/lock/acquire/{name}"), Some(body))
         }
     };
-    let kvfront = view.live_kvfront().await.map_err(ApiError::unavailable)?;
-    let response = view.kvfronts.request(method, &format!("{kvfront}{path}"), body).await;
-    let response = response.map_err(ApiError::unavailable)?;
-    Ok(json_answer(response.status, response.body))
+    let kvfront = view.live_kvfront().await?;
+    let response = view.kvfronts.request(method, &format!("{kvfront}{path}"), body).await?;
+    Ok(json_response(response.status, response.body))
 }

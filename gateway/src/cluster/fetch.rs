@@ -5,34 +5,70 @@ use std::time::Duration;
 use axum::body::Bytes;
 use http::{Method, StatusCode};
 use http_client::{Client, Credentials, Error, Options, Request};
+use service::http::ApiError;
 
-/// Longest wait for an answer, its body included.
+/// Longest wait for a response, its body included.
 const FETCH_TIMEOUT: Duration = Duration::from_millis(2_500);
 /// Longest wait for a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
-/// Largest answer, in bytes: enough for the metrics of a load balancer with hundreds of gateways.
-const ANSWER_MAX_BYTES: usize = 4 << 20;
+/// Largest response, in bytes: enough for the metrics of a load balancer with hundreds of gateways.
+const RESPONSE_MAX_BYTES: usize = 4 << 20;
+
+/// A source of the cluster view gave no usable response. Viewers see the text, so `host` has no user or password.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum FetchError {
+    #[error("{host} {}", summary(.cause))]
+    Transport { host: String, cause: Error },
+    #[error("{host} answered {status}")]
+    Status { host: String, status: StatusCode },
+    #[error("{host} answered more than {RESPONSE_MAX_BYTES} bytes")]
+    TooLarge { host: String },
+    #[error("KV_URL names no kvfront")]
+    NoKvfront,
+    #[error("kvfront's response is not JSON: {0}")]
+    InvalidKvStatus(serde_json::Error),
+    #[error("RabbitMQ's list of queues cannot be read: {0}")]
+    InvalidQueues(serde_json::Error),
+}
+
+impl From<FetchError> for ApiError {
+    fn from(error: FetchError) -> Self {
+        Self::unavailable(error.to_string())
+    }
+}
+
+fn summary(error: &Error) -> &'static str {
+    match error {
+        Error::Timeout => "did not answer in time",
+        _ if error.is_wrong_peer() => "leads to another service",
+        Error::Connect(_) => "cannot be reached",
+        _ => "closed the connection",
+    }
+}
 
 /// An HTTP client for the services of the cluster.
 #[derive(Debug)]
 pub(super) struct Fetcher(Client);
 
-/// An answer with any status.
+/// A response with any status.
 #[derive(Debug)]
-pub(super) struct Answer {
+pub(super) struct Fetched {
     pub(super) status: StatusCode,
     pub(super) body: Bytes,
     /// Host and port of the sender.
-    from: String,
+    host: String,
 }
 
-impl Answer {
-    /// The body of a successful answer; otherwise an error with sender and status.
-    pub(super) fn success(self) -> Result<Bytes, String> {
+impl Fetched {
+    /// The body of a successful response; otherwise an error with sender and status.
+    pub(super) fn success(self) -> Result<Bytes, FetchError> {
         if self.status.is_success() {
             Ok(self.body)
         } else {
-            Err(format!("{} answered {}", self.from, self.status))
+            Err(FetchError::Status {
+                host: self.host,
+                status: self.status,
+            })
         }
     }
 }
@@ -54,13 +90,13 @@ impl Fetcher {
     }
 
     /// # Errors
-    /// There was no answer in time, or it was too large. The text contains no user or password of the URL.
-    pub(super) async fn get(&self, url: &str) -> Result<Answer, String> {
+    /// There was no response in time, or it was too large. The text contains no user or password of the URL.
+    pub(super) async fn get(&self, url: &str) -> Result<Fetched, FetchError> {
         self.send(url, self.0.get(url)).await
     }
 
     /// Like [`Self::get`], but an empty POST.
-    pub(super) async fn post(&self, url: &str) -> Result<Answer, String> {
+    pub(super) async fn post(&self, url: &str) -> Result<Fetched, FetchError> {
         self.send(url, self.0.post(url)).await
     }
 
@@ -70,7 +106,7 @@ impl Fetcher {
         method: Method,
         url: &str,
         body: Option<serde_json::Value>,
-    ) -> Result<Answer, String> {
+    ) -> Result<Fetched, FetchError> {
         let mut request = self.0.request(method, url);
         if let Some(body) = body {
             request = request.json(&body);
@@ -78,27 +114,22 @@ impl Fetcher {
         self.send(url, request).await
     }
 
-    async fn send(&self, url: &str, request: Request<'_>) -> Result<Answer, String> {
-        let from = host_of(url);
-        let failed = |error: Error| {
-            let what = match error {
-                Error::Timeout => "did not answer in time",
-                _ if error.is_wrong_peer() => "leads to another service",
-                Error::Connect(_) => "cannot be reached",
-                _ => "closed the connection",
-            };
-            format!("{from} {what}")
+    async fn send(&self, url: &str, request: Request<'_>) -> Result<Fetched, FetchError> {
+        let host = host_of(url);
+        let failed = |cause| FetchError::Transport {
+            host: host.clone(),
+            cause,
         };
-        let answer = request.send().await.map_err(failed)?;
-        let status = answer.status();
-        let body = answer.beginning(ANSWER_MAX_BYTES + 1).await.map_err(failed)?;
-        if body.len() > ANSWER_MAX_BYTES {
-            return Err(format!("{from} answered more than {ANSWER_MAX_BYTES} bytes"));
+        let response = request.send().await.map_err(failed)?;
+        let status = response.status();
+        let body = response.beginning(RESPONSE_MAX_BYTES + 1).await.map_err(failed)?;
+        if body.len() > RESPONSE_MAX_BYTES {
+            return Err(FetchError::TooLarge { host });
         }
-        Ok(Answer {
+        Ok(Fetched {
             status,
             body: body.into(),
-            from,
+            host,
         })
     }
 }

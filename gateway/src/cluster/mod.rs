@@ -2,7 +2,7 @@
 //! dispatchers, and the journey of a key. The gateway fetches it, so that the page needs only its own origin.
 //!
 //! Promises: each source is asked at most once per [`STATUS_INTERVAL`], however many viewers there are, with
-//! a time limit and a bounded answer. When a source does not answer, its error takes its place and the others
+//! a time limit and a bounded response. When a source does not respond, its error takes its place and the others
 //! are not affected.
 
 mod chaos;
@@ -32,7 +32,7 @@ use service::http::route::get;
 use service::http::{ApiError, Routes};
 use tokio::sync::Semaphore;
 
-use self::fetch::{Answer, Fetcher};
+use self::fetch::{FetchError, Fetched, Fetcher};
 use crate::clock::Clock;
 use crate::config::Config;
 use crate::kv::coalesce::Coalesced;
@@ -60,7 +60,7 @@ type KvResponse = Map<String, Value>;
 #[expect(dead_code, reason = "describes the API")]
 struct Key(#[schemars(length(max = kv_api::MAX_KEY_BYTES))] String);
 
-/// The sources, and their last answers.
+/// The sources, and their last responses.
 #[derive(Debug)]
 pub(crate) struct ClusterView {
     fetcher: Fetcher,
@@ -68,7 +68,7 @@ pub(crate) struct ClusterView {
     /// The client for RabbitMQ and the failure injection at `CHAOS_URL`, which have passwords of their own.
     foreign: Fetcher,
     kv_urls: Vec<String>,
-    /// Index of the kvfront that answered last.
+    /// Index of the kvfront that responded last.
     kv_preferred: AtomicUsize,
     lb_url: Option<String>,
     rabbit_url: Option<String>,
@@ -88,11 +88,11 @@ struct Source<T> {
 }
 
 impl<T> Source<T> {
-    fn of(result: Option<Result<T, String>>) -> Self {
+    fn of(result: Option<Result<T, FetchError>>) -> Self {
         let (says, error) = match result {
             None => (None, None),
             Some(Ok(says)) => (Some(says), None),
-            Some(Err(error)) => (None, Some(error)),
+            Some(Err(error)) => (None, Some(error.to_string())),
         };
         Self { says, error }
     }
@@ -136,48 +136,52 @@ impl ClusterView {
         }
     }
 
-    /// Asks the kvfronts, one after the other until one answers.
-    async fn ask_kvfront(&self, path: &str) -> Result<Answer, String> {
+    /// Tries the kvfronts in turn until one responds.
+    async fn query_kvfront(&self, path: &str) -> Result<Fetched, FetchError> {
         let count = self.kv_urls.len();
         let first = self.kv_preferred.load(Ordering::Relaxed);
-        let mut trouble = "KV_URL names no kvfront".to_owned();
+        let mut last_error = FetchError::NoKvfront;
         for place in (0..count).map(|i| (first + i) % count) {
             match self.kvfronts.get(&format!("{}{path}", self.kv_urls[place])).await {
-                Ok(answer) => {
+                Ok(response) => {
                     self.kv_preferred.store(place, Ordering::Relaxed);
-                    return Ok(answer);
+                    return Ok(response);
                 }
-                Err(error) => trouble = error,
+                Err(error) => last_error = error,
             }
         }
-        Err(trouble)
+        Err(last_error)
     }
 
     /// The URL of a kvfront that responds, for a request that must not be sent twice.
-    async fn live_kvfront(&self) -> Result<&str, String> {
-        self.ask_kvfront("/health").await?;
+    async fn live_kvfront(&self) -> Result<&str, FetchError> {
+        self.query_kvfront("/health").await?;
         Ok(&self.kv_urls[self.kv_preferred.load(Ordering::Relaxed)])
     }
 
-    async fn kv_status(&self) -> Result<Box<RawValue>, String> {
-        let body = self.ask_kvfront("/cluster").await?.success()?;
-        serde_json::from_slice(&body).map_err(|error| format!("kvfront's response is not JSON: {error}"))
+    async fn kv_status(&self) -> Result<Box<RawValue>, FetchError> {
+        let body = self.query_kvfront("/cluster").await?.success()?;
+        serde_json::from_slice(&body).map_err(FetchError::InvalidKvStatus)
     }
 
-    async fn lb_figures(&self) -> Option<Result<lb::Figures, String>> {
+    async fn lb_figures(&self) -> Option<Result<lb::Figures, FetchError>> {
         let url = format!("{}/metrics", self.lb_url.as_ref()?);
-        let answer = self.fetcher.get(&url).await;
+        let response = self.fetcher.get(&url).await;
         Some(
-            answer
-                .and_then(Answer::success)
+            response
+                .and_then(Fetched::success)
                 .map(|text| lb::figures(&String::from_utf8_lossy(&text))),
         )
     }
 
-    async fn rabbit_queues(&self) -> Option<Result<Vec<rabbit::Queue>, String>> {
+    async fn rabbit_queues(&self) -> Option<Result<Vec<rabbit::Queue>, FetchError>> {
         let url = format!("{}{}", self.rabbit_url.as_ref()?, rabbit::PATH);
-        let answer = self.foreign.get(&url).await;
-        Some(answer.and_then(Answer::success).and_then(|body| rabbit::queues(&body)))
+        let response = self.foreign.get(&url).await;
+        Some(
+            response
+                .and_then(Fetched::success)
+                .and_then(|body| rabbit::queues(&body)),
+        )
     }
 
     async fn fetch_status(&self, now: f64) -> Result<Bytes, ApiError> {
@@ -237,26 +241,26 @@ pub(crate) fn only_switches(view: ClusterView, clock: Clock) -> Routes {
 }
 
 async fn status(State(Shared { view, clock }): State<Shared>) -> Result<Response, ApiError> {
-    let look = || async { view.fetch_status(clock()).await };
+    let fetch = || async { view.fetch_status(clock()).await };
     view.status
-        .recent(look)
+        .recent(fetch)
         .await
-        .map(|body| json_answer(StatusCode::OK, body))
+        .map(|body| json_response(StatusCode::OK, body))
 }
 
 async fn ring(State(Shared { view, .. }): State<Shared>) -> Result<Response, ApiError> {
-    let look = || async {
-        match view.ask_kvfront("/ring").await {
-            Ok(answer) if answer.status == StatusCode::NOT_FOUND => {
+    let fetch = || async {
+        match view.query_kvfront("/ring").await {
+            Ok(response) if response.status == StatusCode::NOT_FOUND => {
                 Err(ApiError::not_found("the KV runs on etcd, which has no ring"))
             }
-            answer => answer.and_then(Answer::success).map_err(ApiError::unavailable),
+            response => Ok(response?.success()?),
         }
     };
     view.ring
-        .recent(look)
+        .recent(fetch)
         .await
-        .map(|body| json_answer(StatusCode::OK, body))
+        .map(|body| json_response(StatusCode::OK, body))
 }
 
 async fn journey(State(Shared { view, .. }): State<Shared>, uri: Uri) -> Result<Response, ApiError> {
@@ -265,10 +269,8 @@ async fn journey(State(Shared { view, .. }): State<Shared>, uri: Uri) -> Result<
         let detail = format!("too many concurrent key lookups; the limit is {JOURNEYS_MAX}");
         return Err(ApiError::unavailable(detail).retry_after_sec(1));
     };
-    let answer = view.ask_kvfront(&path).await;
-    answer
-        .map(|answer| json_answer(answer.status, answer.body))
-        .map_err(ApiError::unavailable)
+    let response = view.query_kvfront(&path).await?;
+    Ok(json_response(response.status, response.body))
 }
 
 /// kvfront's path for the key in `path`. The key is encoded as one segment, whatever it contains. A key
@@ -293,7 +295,7 @@ fn explain_path(path: &str, has_experiments: bool) -> Result<String, ApiError> {
     ))
 }
 
-fn json_answer(status: StatusCode, body: Bytes) -> Response {
+fn json_response(status: StatusCode, body: Bytes) -> Response {
     (status, [(CONTENT_TYPE, "application/json")], body).into_response()
 }
 

@@ -3,6 +3,8 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::fetch::FetchError;
+
 /// Path and query of the management API.
 pub(super) const PATH: &str = "/api/queues?columns=name,messages_ready,messages_unacknowledged,consumers,message_stats.publish,message_stats.redeliver&disable_stats=false";
 /// Most queues shown.
@@ -43,10 +45,9 @@ struct MessageStats {
     redeliver: u64,
 }
 
-/// Reads the queues from an answer of the management API.
-pub(super) fn queues(body: &[u8]) -> Result<Vec<Queue>, String> {
-    let queues: Vec<ApiQueue> =
-        serde_json::from_slice(body).map_err(|error| format!("RabbitMQ's list of queues cannot be read: {error}"))?;
+/// Reads the queues from a response of the management API.
+pub(super) fn queues(body: &[u8]) -> Result<Vec<Queue>, FetchError> {
+    let queues: Vec<ApiQueue> = serde_json::from_slice(body).map_err(FetchError::InvalidQueues)?;
     let queue = |queues: ApiQueue| Queue {
         name: queues.name,
         ready: queues.messages_ready,
@@ -70,6 +71,6 @@ mod tests {
         assert_eq!((first.ready, first.unacked, first.consumers), (3, 2, 1));
         assert_eq!((first.published, first.redelivered), (9, 4));
         assert_eq!((queues[1].name.as_str(), queues[1].ready), ("new", 0));
-        assert!(super::queues(b"{}").unwrap_err().contains("queues"));
+        assert!(super::queues(b"{}").unwrap_err().to_string().contains("queues"));
     }
 }

@@ -29,13 +29,15 @@ pub struct HistoryArgs {
     pub keep_delivered_hours: Option<f64>,
 }
 
-fn keep_hours(text: &str) -> Result<f64, String> {
+#[derive(Debug, thiserror::Error)]
+#[error("at least {KEEP_HOURS_MIN} hours are expected, because an Idempotency-Key names its order for a day")]
+struct InvalidRetention;
+
+fn keep_hours(text: &str) -> Result<f64, InvalidRetention> {
     let hours = text
         .trim()
         .parse()
         .ok()
         .filter(|hours| (KEEP_HOURS_MIN..f64::INFINITY).contains(hours));
-    hours.ok_or_else(|| {
-        format!("at least {KEEP_HOURS_MIN} hours are expected, because an Idempotency-Key names its order for a day")
-    })
+    hours.ok_or(InvalidRetention)
 }
