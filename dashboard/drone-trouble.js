@@ -65,7 +65,7 @@ export function troubleOf(drone) {
   if (trouble?.action === "hold" && trouble.reason === "low_battery") return found(drone, "critical", t("drone.noCharger"));
   const inside = alerted.drone_in_no_fly_zone.get(id);
   if (inside) return found(drone, "critical", t(inside.no_fly_zone ? "drone.inNamedZone" : "drone.inZone", { zone: inside.no_fly_zone }));
-  const fault = Object.keys(FAULTS).find((name) => drone.faults?.[FAULTS[name]] !== undefined);
+  const fault = Object.keys(FAULTS).find((name) => (drone.faults?.[FAULTS[name]] ?? null) !== null);
   if (fault) return found(drone, "warning", reasonWords(fault));
   if (trouble?.action) return found(drone, "warning", reasonWords(trouble.reason));
   if (alerted.drone_outside_area.has(id)) return found(drone, "warning", t("drone.outside"));

@@ -30,6 +30,7 @@ pub struct DispatchMetrics {
     invalid_drones: Gauge,
     /// Invalid versions of drone records that were read.
     pub invalid_reports: Counter,
+    pub(crate) unreadable_drone_values: Counter,
     transitions: Family<KindLabel, Counter>,
     drone_changes: Family<KindLabel, Counter>,
     lost_races: Family<KindLabel, Counter>,
@@ -71,6 +72,11 @@ impl DispatchMetrics {
             invalid_reports: metrics.register(
                 "invalid_reports",
                 "Invalid versions of drone records that were read",
+                Counter::default(),
+            ),
+            unreadable_drone_values: metrics.register(
+                "unreadable_drone_values",
+                "Malformed or unknown values in trouble, faults and landed, per version of a drone record",
                 Counter::default(),
             ),
             transitions: metrics.register("transitions", "Delivery state transitions", Family::default()),

@@ -1,4 +1,4 @@
-//! Rounds that skip their scans still meet every deadline.
+//! Rounds that skip their scans still meet every deadline, and repeated scans count nothing twice.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -108,4 +108,24 @@ async fn after_a_failure_no_scan_is_skipped() {
     let mut world = World::at_rest().await;
     world.engine.prepare_gates(true);
     assert_eq!((world.round().await, world.round().await), (2, 2));
+}
+
+#[tokio::test]
+async fn an_unreadable_value_is_logged_and_counted_once_per_version() {
+    let mut world = World::at_rest().await;
+    let mut drone = testing::drone(1, PLACE, 100.0);
+    drone.extra.insert("landed".to_owned(), json!("yes"));
+    for versions in 1..=2 {
+        drone.battery -= 1.0;
+        world.kv.set(&keys::drone(&drone.id), &drone);
+        for _ in 0..3 {
+            world.engine.state.outdated.fleet.force();
+            world.round().await;
+        }
+        assert_eq!(world.engine.state.parts.metrics.unreadable_drone_values.get(), versions);
+    }
+    let state = &mut world.engine.state;
+    assert_eq!(state.mirror.drones[&drone.id].record.extra["landed"], "yes");
+    let now = state.now();
+    assert!(!state.log_limiter.allows("landed", now), "one warning covers the fleet");
 }

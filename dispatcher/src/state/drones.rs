@@ -4,7 +4,7 @@ use std::fmt::Display;
 
 use domain::drone::{Drone, DroneStatus};
 use domain::keys;
-use kv_client::{KvError, Swap, Versioned, op};
+use kv_client::{KvError, Swap, Version, Versioned, op};
 use serde_json::Value;
 
 use crate::fleet::{Change, DroneChange};
@@ -169,6 +169,7 @@ impl State {
         match Drone::from_record(id, &found.value) {
             Ok(record) => {
                 let version = found.version;
+                self.report_unreadable_values(&record, &version);
                 self.mirror.put_drone(Stored { record, version });
             }
             Err(error) => {
@@ -178,6 +179,20 @@ impl State {
                 }
                 self.warn_unreadable(&found.key, &error);
                 self.mirror.put_invalid(id, InvalidDrone { stored: Some(found) });
+            }
+        }
+    }
+
+    /// Counts the errors in a drone's [condition](domain::condition) once per version, and logs some of them.
+    fn report_unreadable_values(&mut self, drone: &Drone, version: &Version) {
+        for error in drone.condition().errors() {
+            if (self.mirror.drones.get(&drone.id)).is_none_or(|known| known.version != *version) {
+                self.parts.metrics.unreadable_drone_values.inc();
+            }
+            // The limit is per field and not per drone, because a whole fleet tends to share a mistake.
+            let now = self.now();
+            if self.log_limiter.allows(&error.field, now) {
+                tracing::warn!(drone = drone.id, %error, "unreadable value in a valid drone record");
             }
         }
     }

@@ -1,8 +1,9 @@
 //! What a gateway knows of one drone: its state, when it last reported, and the forbidden places that it was seen in.
 
+use domain::condition::Condition;
 use domain::control::OutOfService;
 use domain::drone::{Drone, DroneStatus, HEARTBEAT_SEC};
-use domain::faults::{FAULTS_FIELD, Faults};
+use domain::faults::Faults;
 use domain::geo::Point;
 use domain::mission::Trouble;
 use domain::telemetry::ERROR_FIELD;
@@ -34,6 +35,8 @@ pub(super) struct State {
     out_of_service: Option<OutOfService>,
     pub(super) is_stranded: bool,
     pub(super) trouble: Option<Trouble>,
+    /// Known even if the rest of the trouble is unreadable.
+    pub(super) interrupted_delivery: Option<String>,
     pub(super) faults: Faults,
     landed: Option<bool>,
     /// The dispatcher does not miss it.
@@ -96,13 +99,15 @@ impl State {
         fn field<'a, T: Deserialize<'a>>(record: &'a Map<String, Value>, name: &str) -> Option<T> {
             T::deserialize(record.get(name)?).ok()
         }
+        let condition = Condition::of(record);
         Self {
             status: field(record, "status"),
             out_of_service: field(record, "out_of_service"),
             is_stranded: field(record, "stranded").unwrap_or(false),
-            trouble: field(record, "trouble"),
-            faults: field(record, FAULTS_FIELD).unwrap_or_default(),
-            landed: field(record, "landed"),
+            trouble: condition.trouble(),
+            interrupted_delivery: condition.delivery_id().map(str::to_owned),
+            faults: condition.faults(),
+            landed: condition.landed(),
             may_be_switched_off: record.contains_key("out_of_service")
                 && Drone::from_fields(field(record, "id").unwrap_or_default(), record)
                     .is_ok_and(|drone| drone.may_be_switched_off()),

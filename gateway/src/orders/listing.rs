@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
+use domain::condition::Condition;
 use domain::delivery::DeliveryStatus;
 use domain::drone::{Drone, number_of};
 use domain::keys::{self, DELIVERY_PREFIX, DRONE_PREFIX, OPEN_PREFIX};
@@ -157,7 +158,7 @@ impl ZonedDrone {
 
     /// As [`Drone::order_id`].
     pub(crate) fn order_id(&self) -> Option<&str> {
-        (self.text("current_delivery")).or_else(|| self.record.get("trouble")?["delivery_id"].as_str())
+        (self.text("current_delivery")).or_else(|| Condition::of(&self.record).delivery_id())
     }
 
     /// A field of the record, if it is a string.

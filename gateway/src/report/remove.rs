@@ -1,5 +1,6 @@
 //! Deletes a drone's record, valid or not, unless it flies an order.
 
+use domain::condition::Condition;
 use domain::keys;
 use kv_api::RawValue;
 use kv_client::{Kv, KvError};
@@ -28,7 +29,7 @@ async fn attempt(kv: &Kv, id: &str) -> Result<Result<(), ApiError>, KvError> {
     let record: Value = serde_json::from_str(found.value.get()).unwrap_or_default();
     if let Some(order) = record["current_delivery"]
         .as_str()
-        .or(record["trouble"]["delivery_id"].as_str())
+        .or_else(|| Condition::of(record.as_object()?).delivery_id())
         && kv_api::check_key(&keys::open(order)).is_ok()
         && kv.get::<Box<RawValue>>(&keys::open(order)).await?.is_some()
     {

@@ -101,7 +101,7 @@ fn corrections<'a>(state: &State, drones: impl Iterator<Item = &'a Stored<Drone>
     let diverted = state
         .mirror
         .carriers()
-        .filter(|(drone, _)| drone.trouble().is_some() || drone.is_grounded(&state.zones));
+        .filter(|(drone, _)| drone.condition().is_interrupted() || drone.is_grounded(&state.zones));
     let parcels: HashMap<&str, &Delivery> = diverted.map(|(drone, order)| (drone.id.as_str(), order)).collect();
     let correction = |drone: &Drone| {
         let order_id = drone

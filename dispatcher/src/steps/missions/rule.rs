@@ -13,7 +13,7 @@ use crate::rules::Rules;
 pub(super) fn next_record(drone: &Drone, decision: &Decision, now: f64) -> Option<Drone> {
     if drone.status == DroneStatus::Lost {
         // Its position and battery are outdated.
-        return drone.trouble().map(|_| drone.with_trouble(None));
+        return drone.condition().is_interrupted().then(|| drone.with_trouble(None));
     }
     let next = decision.apply(drone);
     if !decision.has_returned_parcel() {

@@ -86,7 +86,7 @@ pub(super) fn repair(
 /// Whether [`domain::mission`] has interrupted the flight of this parcel, which is no contradiction.
 pub(super) fn keeps_parcel_of(drone: &Drone, delivery: &Delivery) -> bool {
     let is_elsewhere = matches!(drone.status, DroneStatus::Busy | DroneStatus::Lost);
-    !is_elsewhere && delivery.is_on_board() && drone.trouble().is_some()
+    !is_elsewhere && delivery.is_on_board() && drone.condition().is_interrupted()
 }
 
 /// The drone resumes the delivery if its battery is enough. Otherwise it must charge first, which [`crate::charging::with_parcels`] arranges. If

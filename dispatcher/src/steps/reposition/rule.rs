@@ -157,7 +157,7 @@ fn is_movable(drone: &Drone, zones: &ZonesConfig) -> bool {
         && (drone.self_reporting || drone.is_of_simulator())
         && !drone.is_withheld()
         && !drone.stranded
-        && drone.trouble().is_none()
+        && !drone.condition().is_interrupted()
         && zones.no_fly.zone_of(drone.pos).is_none()
 }
 

@@ -19,7 +19,7 @@ use serde_json::{Map, Value};
 pub use crate::class::DroneType;
 use crate::control::marks::{OutOfService, Recall};
 use crate::energy::FULL_PCT;
-use crate::faults::{FAULTS_FIELD, Faults};
+use crate::faults::Faults;
 use crate::geo::Point;
 use crate::mission::trouble::{DIVERSIONS_FIELD, Trouble};
 use crate::parcel::{Confirmation, ParcelState};
@@ -310,27 +310,6 @@ impl Drone {
     #[must_use]
     pub fn is_charged(&self, full_after_pct: f64) -> bool {
         self.is_at_its_charger() && (self.battery >= full_after_pct || self.faults().charge_ended)
-    }
-
-    /// The faults in its record.
-    #[must_use]
-    pub fn faults(&self) -> Faults {
-        let stored = self.extra.get(FAULTS_FIELD);
-        stored
-            .and_then(|faults| Faults::deserialize(faults).ok())
-            .unwrap_or_default()
-    }
-
-    /// The record with these faults.
-    #[must_use]
-    pub fn with_faults(&self, faults: &Faults) -> Self {
-        let mut next = self.clone();
-        if *faults == Faults::default() {
-            next.extra.remove(FAULTS_FIELD);
-        } else {
-            next.extra.insert(FAULTS_FIELD.to_owned(), serde_json::json!(faults));
-        }
-        next
     }
 
     /// Whether it still carries the parcel that it was lost with.

@@ -12,6 +12,7 @@ pub mod alert;
 pub mod chargers;
 pub mod city;
 mod class;
+pub mod condition;
 pub mod control;
 pub mod delivery;
 pub mod drone;

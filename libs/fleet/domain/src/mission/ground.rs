@@ -8,14 +8,13 @@
 //! has fallen too. `parked_battery` remembers the level meanwhile.
 
 use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::trouble::{Action, Reason};
 use crate::drone::{Drone, DroneStatus};
 use crate::geo::Point;
 use crate::zones::ZonesConfig;
 
-const LANDED_FIELD: &str = "landed";
 const PARKED_AT_FIELD: &str = "parked_at";
 const PARKED_BATTERY_FIELD: &str = "parked_battery";
 
@@ -26,18 +25,6 @@ const FLIGHT_DRAIN_PCT: f64 = 1.5;
 const SWAP_GAIN_PCT: f64 = 10.0;
 
 impl Drone {
-    /// Whether it is on the ground; `None` if it does not report that.
-    #[must_use]
-    pub fn landed(&self) -> Option<bool> {
-        self.extra.get(LANDED_FIELD)?.as_bool()
-    }
-
-    /// The record with this value of `landed`.
-    #[must_use]
-    pub fn with_landed(&self, landed: Option<bool>) -> Self {
-        self.with_field(LANDED_FIELD, landed.map(Value::from))
-    }
-
     /// Updates `parked_at` after a step or report that followed `before`: a drone on the ground remains there until it moves. The
     /// field is left out where `at_charge` or `landed` says enough.
     pub fn note_parking(&mut self, before: &Self, zones: &ZonesConfig) {

@@ -1,28 +1,15 @@
 //! The fields of a drone's record that the mission rule maintains. They are in [`Drone::extra`], which every released program preserves.
 
-use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::Value;
 
-use super::trouble::{Action, DIVERSIONS_FIELD, Reason, TROUBLE_FIELD, Trouble};
+use super::trouble::{Action, DIVERSIONS_FIELD, Reason, Trouble};
 use crate::drone::Drone;
 
 impl Drone {
-    /// The interruption of its mission, if any.
-    #[must_use]
-    pub fn trouble(&self) -> Option<Trouble> {
-        Trouble::deserialize(self.extra.get(TROUBLE_FIELD)?).ok()
-    }
-
-    /// The record with this trouble, or with none.
-    #[must_use]
-    pub fn with_trouble(&self, trouble: Option<&Trouble>) -> Self {
-        self.with_field(TROUBLE_FIELD, trouble.map(|trouble| json!(trouble)))
-    }
-
     /// The delivery that it flies, or whose parcel it keeps on board while its mission is interrupted.
     #[must_use]
     pub fn order_id(&self) -> Option<&str> {
-        let carried = || self.extra.get(TROUBLE_FIELD)?.get("delivery_id")?.as_str();
+        let carried = || self.condition().delivery_id();
         self.current_delivery.as_deref().or_else(carried)
     }
 
@@ -48,7 +35,7 @@ impl Drone {
         self.with_field(DIVERSIONS_FIELD, Some(self.diversions().saturating_add(1).into()))
     }
 
-    pub(super) fn with_field(&self, name: &str, value: Option<Value>) -> Self {
+    pub(crate) fn with_field(&self, name: &str, value: Option<Value>) -> Self {
         let mut next = self.clone();
         match value {
             Some(value) => next.extra.insert(name.to_owned(), value),

@@ -5,7 +5,6 @@ use std::fmt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-pub(super) const TROUBLE_FIELD: &str = "trouble";
 pub(crate) const DIVERSIONS_FIELD: &str = "diversions";
 
 /// What a drone does instead of going on.

@@ -8,7 +8,7 @@ use domain::control::OutOfService;
 use http_client::Credentials;
 use kv_api::{RingPhase, RingStatus};
 use serde::Deserialize;
-use serde_json::Value;
+use serde_json::{Map, Value};
 use tokio::time::Instant;
 
 use super::trouble::Trouble;
@@ -62,11 +62,11 @@ pub(super) struct Drone {
     pub(super) reported_at: Option<f64>,
     pub(super) silent: bool,
     pub(super) stranded: bool,
-    /// Parsed later, because a drone may write anything here.
-    pub(super) trouble: Value,
-    pub(super) faults: Value,
     pub(super) telemetry_error: Option<String>,
     pub(super) out_of_service: Option<OutOfService>,
+    /// The other fields, for [`domain::condition::Condition`].
+    #[serde(flatten)]
+    pub(super) extra: Map<String, Value>,
 }
 
 #[derive(Debug, Clone, Copy, Deserialize)]

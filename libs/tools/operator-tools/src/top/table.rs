@@ -3,9 +3,8 @@
 use std::cmp::Ordering;
 
 use domain::alert::{Alert, AlertKind, Severity};
-use domain::faults::Faults;
+use domain::condition::Condition;
 use domain::mission::{Action, Reason, Trouble};
-use serde::Deserialize;
 
 use super::collect::{Drone, Order, Point, Snapshot};
 
@@ -110,7 +109,8 @@ impl Row {
             .reported_at
             .zip(now)
             .map(|(at, now)| format!("{:.0}", (now - at).max(0.0)));
-        let trouble = Trouble::deserialize(&drone.trouble).ok();
+        let condition = Condition::of(&drone.extra);
+        let trouble = condition.trouble();
         let (notes, severities): (Vec<_>, Vec<_>) = notes(drone, trouble.as_ref(), alerts).into_iter().unzip();
         let severity = severities.into_iter().flatten().min();
         Self {
@@ -132,7 +132,7 @@ impl Row {
                     drone
                         .current_delivery
                         .clone()
-                        .or_else(|| trouble.as_ref()?.delivery_id.clone()),
+                        .or_else(|| condition.delivery_id().map(str::to_owned)),
                 ),
                 ("trouble", trouble.as_ref().map(Trouble::to_string)),
                 ("telemetry", drone.telemetry_error.clone()),
@@ -202,7 +202,7 @@ fn notes(drone: &Drone, trouble: Option<&Trouble>, alerts: &[Alert]) -> Vec<(Str
         note(has(AlertKind::DroneOutsideArea), "outside the area", warning),
         note(drone.out_of_service.is_some(), "out of service", None),
     ];
-    let faults = Faults::deserialize(&drone.faults).unwrap_or_default();
+    let faults = Condition::of(&drone.extra).faults();
     let faults = faults.list().map(|fault| (fault.name().to_owned(), warning));
     notes.into_iter().flatten().chain(faults).collect()
 }
