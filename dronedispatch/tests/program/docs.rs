@@ -42,7 +42,20 @@ pub(crate) fn programs() -> Vec<(&'static str, Command)> {
     ]
 }
 
-/// The lines of all tables with the columns "variable" and "flag".
+/// The variable and the flag of a cell that names one or both. An omitted flag follows from the variable.
+fn variable_and_flag(cell: &str) -> (String, String) {
+    let text = cell.replace('`', "");
+    if let Some((variable, flag)) = text.split_once(", ") {
+        return (variable.to_owned(), flag.to_owned());
+    }
+    if text.starts_with("--") {
+        return (String::new(), text);
+    }
+    let flag = format!("--{}", text.to_lowercase().replace('_', "-"));
+    (text, flag)
+}
+
+/// The lines of all tables whose first column is "setting".
 fn rows(page: &str) -> Vec<Row> {
     let (mut heading, mut columns, mut rows) = ("", Vec::new(), Vec::new());
     for line in page.lines() {
@@ -52,12 +65,13 @@ fn rows(page: &str) -> Vec<Row> {
                 heading = text.strip_prefix("## ").unwrap_or(heading);
                 columns.clear();
             }
-            [_, "variable", "flag", ..] => columns = cells,
-            [_, variable, flag, ..] if !columns.is_empty() && !flag.starts_with("--") => {
+            [_, "setting", ..] => columns = cells,
+            [_, setting, ..] if !columns.is_empty() && !setting.starts_with("--") => {
+                let (variable, flag) = variable_and_flag(setting);
                 let cell = |name| Some(cells[columns.iter().position(|column| *column == name)?]);
                 rows.push(Row {
-                    variable: variable.replace('`', ""),
-                    flag: flag.replace('`', ""),
+                    variable,
+                    flag,
                     default: cell("default").unwrap().to_owned(),
                     programs: cell("programs")
                         .unwrap_or(heading)
