@@ -1,5 +1,6 @@
-"""The package as users get it: installed into an empty virtual environment, and placing the README's order."""
+"""The package as users get it: installed into an empty virtual environment, and the README's requests."""
 
+import json
 import re
 import subprocess
 import sys
@@ -73,3 +74,12 @@ def test_an_installation_delivers_the_readmes_order(
     run(sys.executable, "-m", "venv", "--without-pip", tmp_path / "venv")
     run(*PIP, "--python", python, "install", "--no-compile", request.getfixturevalue(source))
     assert run(python, "-I", "-c", PROGRAM, system.lb, found[1], cwd=tmp_path) == "delivered\n"
+
+
+def test_the_readmes_get_returns_the_value_of_its_put(system: System) -> None:
+    address = "127.0.0.1:9000"
+    commands = re.findall(rf"(?m)^curl .* {re.escape(address)}/kv/.*", (ROOT / "README.md").read_text())
+    assert len(commands) == 2, "README.md should have a put and a get"
+    put, get = (json.loads(run("sh", "-c", command.replace(address, system.kv))) for command in commands)
+    assert put["ok"], put
+    assert get == {"key": "greeting", "value": {"text": "ciao"}, "version": put["version"]}
