@@ -90,7 +90,12 @@ impl Decision {
     #[must_use]
     pub fn apply(&self, drone: &Drone) -> Option<Drone> {
         let next = self.redirected(drone);
-        if next.is_none() && drone.trouble() == self.trouble {
+        let is_recorded = match self.trouble {
+            Some(_) => drone.trouble() == self.trouble,
+            // An unreadable trouble must end too, or the order that it names would withhold the drone for ever.
+            None => !drone.condition().is_interrupted(),
+        };
+        if next.is_none() && is_recorded {
             return None;
         }
         let mut next = next.as_ref().unwrap_or(drone).with_trouble(self.trouble());

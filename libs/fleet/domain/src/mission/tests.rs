@@ -354,3 +354,14 @@ fn a_landed_drone_does_not_leave_an_announced_zone_through_one_that_applies() {
         assert_eq!(flight.drone.order_id(), Some("a"));
     }
 }
+
+#[test]
+fn an_unreadable_trouble_ends_with_its_order() {
+    let zones = ZonesConfig::rome(1, 1).unwrap();
+    let mut drone = Drone::new(1, &zones);
+    let trouble = serde_json::json!({"action": "glide", "delivery_id": "ended"});
+    drone.extra.insert("trouble".to_owned(), trouble);
+    assert!(drone.is_withheld());
+    let next = RULE.decide(&drone, None, &zones, NOW).apply(&drone).unwrap();
+    assert!(!next.is_withheld());
+}
