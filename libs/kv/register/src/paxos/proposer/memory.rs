@@ -8,6 +8,7 @@
 //! A cached state is used only for proposals, never for responses: it could be older than what another coordinator has committed since.
 //! Each entry is used once, so no ballot is proposed twice. Losing entries costs a round trip and nothing else.
 
+use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, HashMap};
 use std::hash::{Hash, Hasher};
 
@@ -103,16 +104,23 @@ impl Memory {
 
     /// Keeps this for the next change of the key, in place of anything reserved before.
     pub(super) fn keep(&mut self, key: &Key, cached: Reservation) {
-        let newer = |(_, held): &(u64, Reservation)| held.reserved > cached.reserved;
         let bytes = size_of_entry(key, &cached);
-        if bytes > self.limits.bytes || self.is_off() || self.entries.get(key).is_some_and(newer) {
+        if bytes > self.limits.bytes || self.is_off() {
             return;
         }
-        self.take(key);
+        let entry = self.entries.entry(key.clone());
+        if let Entry::Occupied(entry) = &entry {
+            let (number, held) = entry.get();
+            if held.reserved > cached.reserved {
+                return;
+            }
+            self.order.remove(number);
+            self.bytes -= size_of_entry(key, held);
+        }
         // Numbering continues from the last entry, not from a counter, so that caches with the same entries compare equal more often.
         let number = self.order.last_key_value().map_or(0, |(last, _)| last + 1);
         self.order.insert(number, key.clone());
-        self.entries.insert(key.clone(), (number, cached));
+        entry.insert_entry((number, cached));
         self.bytes += bytes;
         while self.entries.len() > self.limits.entries || self.bytes > self.limits.bytes {
             let Some((_, oldest)) = self.order.first_key_value() else {
