@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{SocketAddr, ToSocketAddrs};
+use std::pin::Pin;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
@@ -45,13 +46,18 @@ struct Lookups(Mutex<BTreeMap<String, Entry>>);
 /// # Errors
 /// The lookup has failed, or is late and has no recent predecessor.
 pub async fn lookup(authority: &str, limit: Duration) -> io::Result<Vec<SocketAddr>> {
-    static LOOKUPS: Lookups = Lookups(Mutex::new(BTreeMap::new()));
     if let Ok(addr) = authority.parse() {
         return Ok(vec![addr]);
     }
+    lookup_name(authority, limit).await
+}
+
+/// Boxed, so that callers do not compile it again.
+fn lookup_name(authority: &str, limit: Duration) -> Pin<Box<dyn Future<Output = io::Result<Vec<SocketAddr>>> + Send>> {
+    static LOOKUPS: Lookups = Lookups(Mutex::new(BTreeMap::new()));
     let query = authority.to_owned();
     let system = async { tokio::task::spawn_blocking(move || Ok(query.to_socket_addrs()?.collect())).await? };
-    LOOKUPS.get(authority.to_owned(), limit, system).await
+    Box::pin(LOOKUPS.get(authority.to_owned(), limit, system))
 }
 
 impl Lookups {

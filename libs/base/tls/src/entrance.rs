@@ -13,7 +13,7 @@ use crate::mutual::Tls;
 use crate::pem::{FileError, PemFile};
 use crate::reloading::Reloading;
 use crate::stream::Stream;
-use crate::{INTERNAL_PROTOCOL, handshake};
+use crate::{Handshake, INTERNAL_PROTOCOL, handshake};
 
 /// The type of a TLS record with a handshake. No HTTP request begins with this byte.
 const HANDSHAKE_RECORD: u8 = 22;
@@ -57,15 +57,18 @@ impl Entrance {
         if first != [HANDSHAKE_RECORD] {
             return Ok(Stream::Plain(socket));
         }
-        let own_address = ServerName::from(socket.local_addr()?.ip().to_canonical());
-        handshake(async {
+        self.accept_tls(socket).await
+    }
+
+    fn accept_tls(&self, socket: TcpStream) -> Handshake<'_> {
+        handshake(async move {
+            let own_address = ServerName::from(socket.local_addr()?.ip().to_canonical());
             let start = LazyConfigAcceptor::new(Acceptor::default(), socket).await?;
             let server = self
                 .choose(&start.client_hello(), own_address)
                 .ok_or(io::ErrorKind::Unsupported)?;
             start.into_stream(Arc::clone(&server.config)).await
         })
-        .await
     }
 
     /// The internal certificate is for our own services, and for names that only it has, such as `localhost`.

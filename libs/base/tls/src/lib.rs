@@ -30,10 +30,13 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Our own clients offer this protocol (ALPN). It tells the entrance to show the installation's certificate, not the public one.
 const INTERNAL_PROTOCOL: &[u8] = b"dronedispatch";
 
-/// Waits for a handshake. It is boxed, because its state would otherwise enlarge the task of every plain connection.
+/// It is boxed, because its state would otherwise enlarge the task of every plain connection.
+type Handshake<'a> = std::pin::Pin<Box<dyn Future<Output = io::Result<Stream>> + Send + 'a>>;
+
+/// Waits for a handshake. Call it outside `async` functions, which each calling crate compiles again.
 fn handshake<'a, S: Into<tokio_rustls::TlsStream<tokio::net::TcpStream>>>(
     steps: impl Future<Output = io::Result<S>> + Send + 'a,
-) -> std::pin::Pin<Box<dyn Future<Output = io::Result<Stream>> + Send + 'a>> {
+) -> Handshake<'a> {
     Box::pin(async {
         let stream = tokio::time::timeout(HANDSHAKE_TIMEOUT, steps).await??;
         Ok(Stream::Tls(Box::new(stream.into())))

@@ -10,10 +10,10 @@ use tokio::net::TcpStream;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use crate::configs::{Member, OpenServer, checking_client, client_config};
-use crate::handshake;
 use crate::pem::{FileError, PemFile};
 use crate::reloading::{RELOAD_EVERY, Reloading};
 use crate::stream::Stream;
+use crate::{Handshake, handshake};
 
 /// How often the certificate of an open connection is checked for its expiry.
 const VERIFY_EVERY: Duration = Duration::from_secs(60);
@@ -169,7 +169,7 @@ impl Tls {
             return Ok((Stream::Plain(socket), None));
         };
         let verified_by = member.current();
-        let stream = handshake(TlsAcceptor::from(adapt(&verified_by.server)).accept(socket)).await?;
+        let stream = accept(adapt(&verified_by.server), socket).await?;
         let chain = stream.peer_certificates().split_first();
         let (own, intermediates) = chain.ok_or_else(|| io::Error::other("the client has no certificate"))?;
         let certificate = ClientCertificate {
@@ -182,9 +182,15 @@ impl Tls {
     }
 }
 
-async fn connect(config: Arc<ClientConfig>, socket: TcpStream, host: &str) -> io::Result<Stream> {
-    let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned()).map_err(io::Error::other)?;
-    handshake(TlsConnector::from(config).connect(name, socket)).await
+fn accept(config: Arc<ServerConfig>, socket: TcpStream) -> Handshake<'static> {
+    handshake(TlsAcceptor::from(config).accept(socket))
+}
+
+fn connect(config: Arc<ClientConfig>, socket: TcpStream, host: &str) -> Handshake<'_> {
+    handshake(async move {
+        let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned()).map_err(io::Error::other)?;
+        TlsConnector::from(config).connect(name, socket).await
+    })
 }
 
 /// The certificate that a client has shown.

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use futures_util::future::{join, join_all};
+use futures_util::future::{BoxFuture, join, join_all};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
@@ -54,11 +54,15 @@ impl Cluster {
 
     /// Keeps the health up to date, for ever. `own_key` is any key that this user may read.
     pub async fn follow(&self, own_key: &Bytes) {
-        join_all(
-            (0..self.members.len())
-                .map(|member| join(self.follow_status(member, own_key), self.follow_metrics(member))),
-        )
-        .await;
+        self.follow_all(own_key).await;
+    }
+
+    /// Boxed, so that callers do not compile it again.
+    fn follow_all<'a>(&'a self, own_key: &'a Bytes) -> BoxFuture<'a, ()> {
+        let follow = move |member| join(self.follow_status(member, own_key), self.follow_metrics(member));
+        Box::pin(async move {
+            join_all((0..self.members.len()).map(follow)).await;
+        })
     }
 
     /// Waits until one member's request for quota and clock has ended, successfully or not.

@@ -1,4 +1,6 @@
 //! gRPC over one HTTP/2 connection. Callers set the time limits.
+//!
+//! Its futures are boxed, or each calling crate would compile HTTP/2 again.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -55,9 +57,11 @@ impl Connection {
     }
 
     /// Connects without logging in.
-    pub(crate) async fn connect(address: &str, security: &Security) -> Result<Self, Error> {
-        let connected = Box::pin(Self::handshake(address, security.tls.as_ref())).await;
-        connected.map_err(|error| Error::Unreachable(format!("{address}: {error}")))
+    pub(crate) fn connect<'a>(address: &'a str, security: &'a Security) -> BoxFuture<'a, Result<Self, Error>> {
+        Box::pin(async move {
+            let connected = Self::handshake(address, security.tls.as_ref()).await;
+            connected.map_err(|error| Error::Unreachable(format!("{address}: {error}")))
+        })
     }
 
     pub(crate) async fn log_in(mut self, security: &Security) -> Result<Self, Error> {
@@ -127,39 +131,41 @@ impl Connection {
             .await
     }
 
-    async fn start(
+    fn start(
         &self,
         path: &'static str,
         needs_leader: bool,
         message: Bytes,
         is_last: bool,
-    ) -> Result<ResponseStream, Error> {
-        let uri = Uri::builder()
-            .scheme(self.scheme.clone())
-            .authority(self.address.clone())
-            .path_and_query(PathAndQuery::from_static(path));
-        let mut request = Request::post(uri.build().map_err(unreadable)?)
-            .version(Version::HTTP_2)
-            .header(CONTENT_TYPE, "application/grpc")
-            .header(TE, "trailers");
-        if needs_leader {
-            request = request.header("hasleader", "true");
-        }
-        if let Some(token) = &self.token {
-            request = request.header("token", token);
-        }
-        let unsent = |error: h2::Error| Error::Unreachable(format!("{}: {error}", self.address));
-        let mut send = self.send.clone().ready().await.map_err(unsent)?;
-        let (response, mut requests) = send
-            .send_request(request.body(()).map_err(unreadable)?, false)
-            .map_err(unsent)?;
-        requests.send_data(message, is_last)?;
-        let (head, body) = response.await?.into_parts();
-        Ok(ResponseStream {
-            head: head.headers,
-            body,
-            buffer: BytesMut::new(),
-            _requests: requests,
+    ) -> BoxFuture<'_, Result<ResponseStream, Error>> {
+        Box::pin(async move {
+            let uri = Uri::builder()
+                .scheme(self.scheme.clone())
+                .authority(self.address.clone())
+                .path_and_query(PathAndQuery::from_static(path));
+            let mut request = Request::post(uri.build().map_err(unreadable)?)
+                .version(Version::HTTP_2)
+                .header(CONTENT_TYPE, "application/grpc")
+                .header(TE, "trailers");
+            if needs_leader {
+                request = request.header("hasleader", "true");
+            }
+            if let Some(token) = &self.token {
+                request = request.header("token", token);
+            }
+            let unsent = |error: h2::Error| Error::Unreachable(format!("{}: {error}", self.address));
+            let mut send = self.send.clone().ready().await.map_err(unsent)?;
+            let (response, mut requests) = send
+                .send_request(request.body(()).map_err(unreadable)?, false)
+                .map_err(unsent)?;
+            requests.send_data(message, is_last)?;
+            let (head, body) = response.await?.into_parts();
+            Ok(ResponseStream {
+                head: head.headers,
+                body,
+                buffer: BytesMut::new(),
+                _requests: requests,
+            })
         })
     }
 }
@@ -194,25 +200,27 @@ impl ResponseStream {
     }
 
     /// Reads the next chunk into the buffer. Returns false when the call has ended successfully.
-    async fn read_more(&mut self) -> Result<bool, Error> {
-        if let Some(chunk) = self.body.data().await.transpose()? {
-            self.body.flow_control().release_capacity(chunk.len())?;
-            self.buffer.extend_from_slice(&chunk);
-            return Ok(true);
-        }
-        // An error may consist of headers only.
-        let trailers = self.body.trailers().await?;
-        let field = |name| trailers.as_ref().unwrap_or(&self.head).get(name);
-        match field("grpc-status").and_then(|code| code.to_str().ok()?.parse().ok()) {
-            Some(0) => Ok(false),
-            Some(code) => {
-                let message = percent_decode(field("grpc-message").map_or(b"", HeaderValue::as_bytes))
-                    .decode_utf8_lossy()
-                    .into_owned();
-                Err(Error::Status { code, message })
+    fn read_more(&mut self) -> BoxFuture<'_, Result<bool, Error>> {
+        Box::pin(async move {
+            if let Some(chunk) = self.body.data().await.transpose()? {
+                self.body.flow_control().release_capacity(chunk.len())?;
+                self.buffer.extend_from_slice(&chunk);
+                return Ok(true);
             }
-            None => Err(unreadable("it has no grpc-status")),
-        }
+            // An error may consist of headers only.
+            let trailers = self.body.trailers().await?;
+            let field = |name| trailers.as_ref().unwrap_or(&self.head).get(name);
+            match field("grpc-status").and_then(|code| code.to_str().ok()?.parse().ok()) {
+                Some(0) => Ok(false),
+                Some(code) => {
+                    let message = percent_decode(field("grpc-message").map_or(b"", HeaderValue::as_bytes))
+                        .decode_utf8_lossy()
+                        .into_owned();
+                    Err(Error::Status { code, message })
+                }
+                None => Err(unreadable("it has no grpc-status")),
+            }
+        })
     }
 }
 

@@ -68,38 +68,42 @@ impl Session {
     }
 
     /// The shared connection. Cancel-safe.
-    pub(crate) async fn connection(&self) -> Result<Connection, Error> {
-        let opening = match &mut self.inner().state {
-            State::Open { connection, .. } => return Ok(connection.clone()),
-            State::Paused { error, until } if Instant::now() < *until => return Err(error.clone()),
-            State::Opening(opening) => opening.clone(),
-            state @ (State::Closed | State::Paused { .. }) => {
-                let opening = open(self.address.clone(), self.security.clone()).boxed().shared();
-                *state = State::Opening(opening.clone());
-                opening
-            }
-        };
-        let opened = timeout(CONNECT_TIMEOUT, opening.clone()).await;
-        let opened = opened.map_err(|_| no_connection(&self.address))?;
-        let mut inner = self.inner();
-        if matches!(&inner.state, State::Opening(current) if current.ptr_eq(&opening)) {
-            match &opened {
-                Ok(connection) => {
-                    let (connection, since) = (connection.clone(), Instant::now());
-                    inner.state = State::Open { connection, since };
+    pub(crate) fn connection(&self) -> BoxFuture<'_, Result<Connection, Error>> {
+        Box::pin(async move {
+            let opening = match &mut self.inner().state {
+                State::Open { connection, .. } => return Ok(connection.clone()),
+                State::Paused { error, until } if Instant::now() < *until => return Err(error.clone()),
+                State::Opening(opening) => opening.clone(),
+                state @ (State::Closed | State::Paused { .. }) => {
+                    let opening = open(self.address.clone(), self.security.clone()).boxed().shared();
+                    *state = State::Opening(opening.clone());
+                    opening
                 }
-                // No log-in was sent, and a member that returns should be used at once.
-                Err(Error::Unreachable(_)) => inner.state = State::Closed,
-                Err(error) => inner.pause(error),
+            };
+            let opened = timeout(CONNECT_TIMEOUT, opening.clone()).await;
+            let opened = opened.map_err(|_| no_connection(&self.address))?;
+            let mut inner = self.inner();
+            if matches!(&inner.state, State::Opening(current) if current.ptr_eq(&opening)) {
+                match &opened {
+                    Ok(connection) => {
+                        let (connection, since) = (connection.clone(), Instant::now());
+                        inner.state = State::Open { connection, since };
+                    }
+                    // No log-in was sent, and a member that returns should be used at once.
+                    Err(Error::Unreachable(_)) => inner.state = State::Closed,
+                    Err(error) => inner.pause(error),
+                }
             }
-        }
-        opened
+            opened
+        })
     }
 
     /// A further connection, with the token of the shared one.
-    pub(crate) async fn extra_connection(&self) -> Result<Connection, Error> {
-        let shared = self.connection().await?;
-        Ok(connect(&self.address, &self.security).await?.with_token_of(&shared))
+    pub(crate) fn extra_connection(&self) -> BoxFuture<'_, Result<Connection, Error>> {
+        Box::pin(async move {
+            let shared = self.connection().await?;
+            Ok(connect(&self.address, &self.security).await?.with_token_of(&shared))
+        })
     }
 
     /// Drops the shared connection after a call on `failed` has ended with `error`, unless it was replaced already.

@@ -8,7 +8,7 @@ use kv_api::{AcquireQuery, RawValue, ReleaseQuery, RenewQuery, WaitingAcquireQue
 use schemars::JsonSchema;
 use serde::de::DeserializeOwned;
 use service::http::route::{Input, Route};
-use service::http::{ApiError, Query, Warnings, body_text, packed};
+use service::http::{ApiError, Packed, Query, Warnings, body_text, packed};
 
 use crate::limits::Call;
 use crate::wrappers::Search;
@@ -121,10 +121,14 @@ async fn fields(request: Request, warnings: &Warnings) -> Result<Vec<(String, St
     let packed = packed(request.headers());
     let bytes = Bytes::from_request(request, &()).await;
     let bytes = bytes.map_err(|rejection| ApiError::new(rejection.status(), rejection.body_text()))?;
+    parse_fields(packed, &bytes, warnings)
+}
+
+fn parse_fields(packed: Packed, bytes: &[u8], warnings: &Warnings) -> Result<Vec<(String, String)>, ApiError> {
     if matches!(bytes.trim_ascii(), b"" | b"null") {
         return Ok(Vec::new());
     }
-    let text = body_text(packed, &bytes, 0)?;
+    let text = body_text(packed, bytes, 0)?;
     let text = text.trim_ascii();
     if text.starts_with(b"{") {
         let object: BTreeMap<String, Option<&RawValue>> =

@@ -211,19 +211,20 @@ where
     F: Future<Output = Result<T, ApiError>> + Send + 'static,
 {
     // Boxed before anything wraps it: each `async` layer keeps room for another copy of the future that it was given.
-    let work = Box::pin(work);
-    async move {
-        let ticket = current_ticket();
-        let work = Box::pin(
-            AssertUnwindSafe(trace::carried(work))
-                .catch_unwind()
-                .inspect(move |_| drop(ticket)),
-        );
-        Detached(Some(work)).await.unwrap_or_else(|_| {
-            tracing::error!("a request handler panicked");
-            Err(died())
-        })
-    }
+    run_detached(Box::pin(work))
+}
+
+async fn run_detached<T: Send + 'static>(work: BoxFuture<'static, Result<T, ApiError>>) -> Result<T, ApiError> {
+    let ticket = current_ticket();
+    let work = Box::pin(
+        AssertUnwindSafe(trace::carried(work))
+            .catch_unwind()
+            .inspect(move |_| drop(ticket)),
+    );
+    Detached(Some(work)).await.unwrap_or_else(|_| {
+        tracing::error!("a request handler panicked");
+        Err(died())
+    })
 }
 
 /// A future that continues as a task if it is dropped before its end.
