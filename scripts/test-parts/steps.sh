@@ -12,7 +12,7 @@ unit       | 2700 | cargo + python3 rabbitmq-server psql openssl etcd etcdctl sf
 recorded   |  900 | python3 psql | responses, messages and rows of distributor and workflow against recorded ones, on both databases
 channels   |  900 | python3 psql pgbouncer | the channels of the distributor against servers and clients that others wrote, on both databases
 e2e        | 2700 | + python3 go rabbitmq-server strace psql etcd etcdctl | the whole system over real processes; with --all also real servers and long fault runs
-python     |  600 | python3 git | the Python package against real programs; its models, its installation and its manual
+python     |  600 | python3 git curl | the Python package against real programs; its models, its installation and its manual
 examples   |  600 | python3 wrk ab curl jq | the example drones and load tests of the manual; the MAVLink bridge with a scripted vehicle
 consul     |  600 | python3 | the Consul API against a real Consul and with its command; tokens, TLS and backups
 secure     |  600 | python3 curl openssl | a closed installation: keys, rights, tenants, JWT, TLS

@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use clock::Timestamp;
+use cold::ColdSort;
 use lru::LruCache;
 
 /// Most destinations whose rotation is remembered.
@@ -70,7 +71,7 @@ impl Rotation {
     fn take_turn(&mut self, now: Timestamp) -> Vec<usize> {
         let count = self.urls.len();
         let mut order: Vec<usize> = (0..count).map(|step| (self.next + step) % count).collect();
-        order.sort_by_key(|index| self.avoided_until[*index].filter(|until| *until > now));
+        order.cold_sort_by_key(|index| self.avoided_until[*index].filter(|until| *until > now));
         self.next = order[0] + 1;
         if let Some(until) = &mut self.avoided_until[order[0]] {
             // Only this message finds out whether the endpoint is back.

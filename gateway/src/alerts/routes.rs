@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use axum::extract::State;
+use cold::ColdSort;
 use domain::alert::{Alert, AlertId, AlertKind, AlertList, lost_parcel_key};
 use domain::keys::{self, ENDED_ALERT_PREFIX};
 use kv_client::KvError;
@@ -147,7 +148,7 @@ async fn ended(app: &App) -> Result<(Vec<Alert>, bool), ApiError> {
             break;
         }
     }
-    alerts.sort_by(|a, b| a.id.cmp(&b.id));
+    alerts.cold_sort_by(|a, b| a.id.cmp(&b.id));
     alerts.dedup_by(|a, b| a.id == b.id);
     Ok((alerts, after.is_some()))
 }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use cold::ColdSort;
 use domain::keys::{DISPATCHER_ALIVE, DISPATCHER_PREFIX};
 use domain::presence::DispatcherPresence;
 use kv_client::Kv;
@@ -107,7 +108,7 @@ impl Dispatchers {
         .map_err(|error| api_error(&error))?;
         let records = records.into_good();
         let mut items: Vec<_> = records.map(|record| Dispatcher::new(record.value, now)).collect();
-        items.sort_by_key(|item| item.state);
+        items.cold_sort_by_key(|item| item.state);
         Ok(Arc::new(DispatcherList {
             now,
             dispatching: alive.is_some(),

@@ -7,6 +7,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::LazyLock;
 
 use axum::response::{IntoResponse, Response};
+use cold::ColdCollect;
 use http::header::{CONTENT_SECURITY_POLICY, InvalidHeaderValue, REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS};
 use http::{HeaderMap, HeaderValue};
 use service::http::ApiError;
@@ -42,7 +43,7 @@ pub(crate) fn folders() -> BTreeSet<&'static str> {
     FILES
         .iter()
         .filter_map(|(path, _)| Some(path.rsplit_once('/')?.0))
-        .collect()
+        .cold_collect()
 }
 
 fn media_type(name: &str) -> &'static str {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use axum::extract::State;
+use cold::ColdSort;
 use kv_api::{DamageReport, DamagedKey, KeyKind, MAX_DAMAGE_REPORT_KEYS, RescueAnswer, RescueBody};
 use register::Key;
 use service::http::{ApiError, Json, Warnings, detached};
@@ -26,7 +27,7 @@ pub(super) async fn list(State(api): State<Api>) -> Result<Json<DamageReport>, A
         report
             .keys
             .extend(page.iter().map(|damaged| entry(coordinator, damaged)));
-        report.keys.sort_by_key(|key| key.restorable);
+        report.keys.cold_sort_by_key(|key| key.restorable);
         report.truncated |= report.keys.len() > MAX_DAMAGE_REPORT_KEYS;
         report.keys.truncate(MAX_DAMAGE_REPORT_KEYS);
         if report.truncated && started.elapsed() > SEARCH_TIME {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use cold::ColdSort;
 use register::Standing;
 use service::Heartbeat;
 use tokio::time::Instant;
@@ -121,7 +122,7 @@ fn missing(coordinator: &Coordinator) -> Option<String> {
 fn own_clock_error(statuses: &[NodeStatus], may_be_missing: usize) -> Option<String> {
     let skewed = statuses.iter().filter(|status| status.is_skewed);
     let mut ahead_ms: Vec<i64> = skewed.filter_map(|status| status.clock_ahead_ms).collect();
-    ahead_ms.sort_unstable();
+    ahead_ms.cold_sort();
     let median_ms = *ahead_ms.get(ahead_ms.len() / 2)?;
     let same_direction = ahead_ms.iter().filter(|ms| ms.signum() == median_ms.signum()).count();
     let direction = if median_ms > 0 { "behind" } else { "ahead of" };

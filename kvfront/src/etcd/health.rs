@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
+use cold::ColdCollect;
 use etcd::Health;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
@@ -207,5 +208,5 @@ fn alarms(members: &[Health]) -> BTreeSet<&str> {
         .iter()
         .filter(|member| member.is_up())
         .flat_map(Health::alarms)
-        .collect()
+        .cold_collect()
 }

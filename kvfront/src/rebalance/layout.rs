@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use cold::ColdSort;
 use kv_api::{MAX_RING_NODES, NodeDescription, NodeEntry, RingBody};
 use register::reconfiguration::{Document, Layout, Member};
 
@@ -103,7 +104,7 @@ pub(super) fn next_ring(document: &Document, body: &RingBody, parse: Parse<'_>) 
             seated(ring, wanted)
         }
     };
-    nodes.sort();
+    nodes.cold_sort();
     let rf = body.rf.unwrap_or(ring.rf);
     Ok(Layout { nodes, rf })
 }

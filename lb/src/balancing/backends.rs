@@ -17,6 +17,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
+use cold::ColdSort;
 use tokio::sync::Notify;
 
 use crate::balancing::health::{Health, State};
@@ -385,7 +386,7 @@ impl Backends {
         let _one_at_a_time = self.replacing.lock().unwrap_or_else(PoisonError::into_inner);
         let old = self.list();
         let mut addrs = addrs.to_vec();
-        addrs.sort_unstable();
+        addrs.cold_sort();
         addrs.dedup();
         addrs.truncate(BACKENDS_MAX);
         if old.iter().map(|backend| backend.addr).eq(addrs.iter().copied()) {

@@ -4,6 +4,8 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use cold::ColdSort;
+
 use crate::balancing::addressee::Addressee;
 use crate::balancing::backends::{Backend, Backends};
 use crate::balancing::target::PathRoute;
@@ -43,7 +45,7 @@ pub(crate) struct Routes {
 
 impl Routes {
     pub(crate) fn new(gateways: Service, mut others: Vec<(String, Service)>) -> Self {
-        others.sort_by_key(|(prefix, _)| std::cmp::Reverse(prefix.len()));
+        others.cold_sort_by_key(|(prefix, _)| std::cmp::Reverse(prefix.len()));
         Self { gateways, others }
     }
 

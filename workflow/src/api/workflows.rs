@@ -7,6 +7,7 @@ use api_common::TenantId;
 use api_common::chain::Chain;
 use api_common::checks::take_key;
 use clock::Timestamp;
+use cold::ColdCollect;
 use db::Transaction;
 use error::{Error, Result};
 use http::{HeaderMap, StatusCode};
@@ -288,5 +289,5 @@ pub(super) fn steps(
         .iter()
         .map(|step| step.id.clone())
         .zip(progress)
-        .collect()
+        .cold_collect()
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use api_common::{TenantId, nearest};
 use clock::Timestamp;
+use cold::ColdCollect;
 use db::Transaction;
 use error::{Error, Result};
 use workflow_api::{DefinitionId, DefinitionStatus, ServiceName};
@@ -55,7 +56,7 @@ pub(crate) fn warnings(
         .references
         .iter()
         .map(|reference| &reference.referent)
-        .collect();
+        .cold_collect();
     let missing = missing(engine, tx, owner, referents)?;
     warnings.extend(missing.into_iter().map(|(_, issue)| issue));
     warnings.extend(stored.and_then(|stored| status_warning(&stored.version, stored.status)));

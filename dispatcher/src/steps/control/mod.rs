@@ -8,6 +8,7 @@ pub mod rule;
 
 use std::collections::BTreeSet;
 
+use cold::ColdCollect;
 use domain::control::OutOfService;
 use domain::delivery::Delivery;
 use domain::drone::Drone;
@@ -54,7 +55,7 @@ pub(crate) async fn stand_down(state: &mut State) -> Result<(), KvError> {
 /// The drone is written first, so that a confirmation of loading decides the race. Reconciling finishes the job after a crash in
 /// between, and lets the drone resume an order that another dispatcher has seen picked up meanwhile.
 async fn withdraw_orders(state: &mut State) -> Result<(), KvError> {
-    let ids: BTreeSet<String> = withdrawable(state).map(|(order, _)| order.id.clone()).collect();
+    let ids: BTreeSet<String> = withdrawable(state).map(|(order, _)| order.id.clone()).cold_collect();
     if ids.is_empty() {
         return Ok(());
     }

@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeMap, HashSet};
 
+use cold::ColdSort;
 use domain::delivery::Delivery;
 use kv_client::KvError;
 
@@ -62,7 +63,7 @@ fn by_precedence<'a>(state: &'a State, promised: &[Promise], now: f64) -> Vec<&'
             .or_insert(0_usize)
     };
     let mut turns: Vec<_> = orders.into_iter().map(|order| (turn(order), order)).collect();
-    turns.sort_by_key(|(turn, _)| *turn);
+    turns.cold_sort_by_key(|(turn, _)| *turn);
     turns
         .into_iter()
         .map(|(_, order)| order)

@@ -8,6 +8,7 @@ mod rule;
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
+use cold::ColdCollect;
 use domain::delivery::{Delivery, REASON_OUT_OF_RANGE};
 use domain::drone::Drone;
 use domain::events::DeliveryEvent;
@@ -79,7 +80,7 @@ async fn check_missions(state: &mut State, now: f64) -> Result<(), KvError> {
         let orders = todo.iter().filter_map(|correction| correction.order_id.clone());
         let orders: BTreeSet<String> = orders
             .filter(|id| kv_api::check_key(&keys::delivery(id)).is_ok())
-            .collect();
+            .cold_collect();
         state.read_orders(&orders, now).await?;
         let drones = todo
             .iter()

@@ -15,6 +15,7 @@ mod rule;
 
 use std::collections::HashMap;
 
+use cold::ColdSort;
 use domain::delivery::Delivery;
 use domain::events::DeliveryEvent;
 use domain::keys;
@@ -58,7 +59,7 @@ impl Reconcile {
             .filter(|(_, since)| now - **since >= RECONCILE_GRACE_SEC)
             .map(|(suspect, _)| suspect.clone())
             .collect();
-        overdue.sort();
+        overdue.cold_sort();
         self.suspects = suspects;
         if overdue.is_empty() {
             Ok(())

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use cold::ColdCollect;
 use distributor_api::subscription::ReportType;
 use expr::Json;
 use jiff::tz::TimeZone;
@@ -73,7 +74,7 @@ fn records(body: &str) -> Option<Spreadsheet> {
         values.into_iter().map(|(path, value)| (column(path), value)).collect()
     };
     let records: Vec<_> = items.iter().map(record).collect();
-    let columns: BTreeSet<&String> = records.iter().flat_map(BTreeMap::keys).collect();
+    let columns: BTreeSet<&String> = records.iter().flat_map(BTreeMap::keys).cold_collect();
     if columns.is_empty() || columns.len().saturating_mul(records.len()) > CELLS_MAX {
         return None;
     }

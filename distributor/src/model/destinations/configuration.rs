@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use api_common::checks::{ITEMS_MAX, check_texts, hash_of, is_short};
+use cold::ColdCollect;
 use distributor_api::ENDPOINTS_MAX;
 use distributor_api::destination::{ConfigurationChange, Protocol};
 use distributor_api::subscription::Format;
@@ -189,7 +190,7 @@ fn without_removed(headers: BTreeMap<String, Option<String>>) -> BTreeMap<String
     headers
         .into_iter()
         .filter_map(|(name, value)| Some((name, value?)))
-        .collect()
+        .cold_collect()
 }
 
 /// Validates the length of an address or a description.

@@ -5,6 +5,7 @@
 mod read;
 mod write;
 
+use cold::ColdSort;
 use db::{Row, Transaction, params, sql};
 use distributor_api::DistributionId;
 
@@ -57,7 +58,7 @@ fn parse(row: &Row) -> Result<(Series, Entry)> {
 /// Each id once, in order.
 fn distinct<'a>(ids: impl IntoIterator<Item = &'a DistributionId>) -> Vec<&'a str> {
     let mut ids: Vec<_> = ids.into_iter().map(DistributionId::as_str).collect();
-    ids.sort_unstable();
+    ids.cold_sort();
     ids.dedup();
     ids
 }

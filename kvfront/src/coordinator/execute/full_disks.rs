@@ -3,6 +3,7 @@
 //! The nodes enforce the same rule. But a write that has been sent ends only at its deadline, with an unknown outcome, and completing one
 //! that a minority has accepted uses up the reserves of the others.
 
+use cold::ColdSort;
 use register::Key;
 use register::command::{Answer, Command};
 use register::paxos::proposer::{Consistency, Outcome};
@@ -49,7 +50,7 @@ impl Coordinator {
         if names.is_empty() || !kv_api::is_growth(old_bytes, value_bytes(command)?) {
             return None;
         }
-        names.sort_unstable();
+        names.cold_sort();
         Some(format!(
             "the disk is full on {}: new keys and longer values are rejected; delete keys or add space",
             names.join(", ")

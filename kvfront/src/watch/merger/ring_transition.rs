@@ -11,6 +11,7 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
+use cold::ColdSort;
 use register::{Ballot, Key};
 
 use super::super::open_key::{OpenKey, Resolution};
@@ -108,7 +109,7 @@ impl Merger {
             Some(transition) => transition.members.contains(&name),
             None => self.ring.node(name).is_some_and(|node| self.ring.nodes[node].is_member),
         };
-        cursors.sort_by_key(|(name, _)| !is_member(*name));
+        cursors.cold_sort_by_key(|(name, _)| !is_member(*name));
         let members = cursors.partition_point(|(name, _)| is_member(*name));
         let (number, cover) = match &self.transition {
             Some(transition) => (transition.number, transition.cover),

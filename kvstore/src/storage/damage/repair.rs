@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use cold::ColdSort;
 use register::damage::Abstain;
 use register::partition::partition_of_text;
 use register::{Ballot, Key, Standing};
@@ -174,7 +175,7 @@ impl Writer {
             let reason = format!("abstain: the old records of the partition of {key:?} are still being dropped");
             return Err(StoreError::Failed { reason });
         }
-        keys.sort_unstable();
+        keys.cold_sort();
         keys.dedup();
         let (mut commit, mut key_changes) = (self.node.commit, Vec::new());
         for key in keys {

@@ -38,7 +38,8 @@ impl Values {
         let fields = fields
             .into_iter()
             .map(|(name, value)| (Value::from(name.into()), value.0));
-        Self(Value::from_pairs(fields))
+        // `from_pairs` compiles a sort for each type of iterator.
+        Self(Value::from_pairs(fields.collect::<Vec<_>>()))
     }
 
     /// Returns these values with `name` added or replaced.

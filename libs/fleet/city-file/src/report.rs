@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+use cold::ColdSort;
 use domain::geo::Bounds;
 use domain::no_fly::NoFlyZone;
 use domain::zones::ZonesConfig;
@@ -228,7 +229,7 @@ impl Notes {
     pub(crate) fn into_list(self) -> Vec<Note> {
         let mut notes: Vec<Note> = self.by_kind.into_values().collect();
         let is_escalated = |note: &Note| self.escalated.contains(&note.kind);
-        notes.sort_by_key(|note| {
+        notes.cold_sort_by_key(|note| {
             (
                 !note.kind.is_warning(),
                 !is_escalated(note),

@@ -12,6 +12,7 @@ use std::fs::File;
 use std::path::Path;
 
 use anyhow::Context;
+use cold::ColdSort;
 use dispatch_sim::{Order, Point};
 use domain::drone::DroneType;
 use domain::geo;
@@ -165,7 +166,7 @@ fn shown(value: Option<&Value>) -> String {
 /// Sorts the orders by time and projects their places onto a plane.
 fn flat(mut raw: Vec<Raw>, is_degrees: bool, notes: Notes) -> FileOrders {
     // Stable: orders of the same second stay in the order of the file.
-    raw.sort_by(|a, b| a.sec.total_cmp(&b.sec));
+    raw.cold_sort_by(|a, b| a.sec.total_cmp(&b.sec));
     let first_sec = raw.first().map_or(0.0, |order| order.sec);
     let lats = || {
         raw.iter()

@@ -2,6 +2,8 @@
 
 use std::fmt::Write as _;
 
+use cold::ColdSort;
+
 use crate::report::Summary;
 
 /// Size of the picture, and of the margins around the curves.
@@ -143,7 +145,7 @@ fn curve(summary: &Summary) -> Vec<(f64, f64)> {
         .iter()
         .flat_map(|run| run.quantiles_min.iter().copied())
         .collect();
-    minutes.sort_unstable_by(f64::total_cmp);
+    minutes.cold_sort_by(f64::total_cmp);
     let all = minutes.len().max(1) as f64;
     // Some hundred points are smooth enough.
     let step = minutes.len().div_ceil(400).max(1);

@@ -16,6 +16,7 @@ use std::process::ExitCode;
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context as _, ensure};
+use cold::ColdCollect;
 use rcgen::{
     BasicConstraints, CertificateParams, CertificateRevocationListParams, DnType, ExtendedKeyUsagePurpose, IsCa,
     Issuer, KeyIdMethod, KeyPair, KeyUsagePurpose, RevokedCertParams,
@@ -217,7 +218,7 @@ impl Service {
                     .filter(|second| second.strip_suffix("_2") == Some(name)),
             )
             .chain(LOCAL_HOSTS)
-            .collect();
+            .cold_collect();
         let mut request = request(name, hosts.into_iter().map(str::to_owned).collect(), days)?;
         request.serial_number = self.serials.last().map(|serial| (*serial).into());
         request.key_usages = vec![KeyUsagePurpose::DigitalSignature];

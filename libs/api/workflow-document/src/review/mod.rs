@@ -4,6 +4,7 @@
 mod tests;
 
 use api_common::Finding;
+use cold::ColdSort;
 use error::Result;
 use expr::Json;
 use workflow_api::checks::Report;
@@ -185,7 +186,7 @@ fn place(finding: &Finding) -> (u32, u32) {
 }
 
 fn sorted(mut findings: Vec<Finding>, last: Option<Finding>) -> Vec<Finding> {
-    findings.sort_by_key(place);
+    findings.cold_sort_by_key(place);
     findings.dedup();
     findings.extend(last);
     findings

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use cold::ColdCollect;
 use domain::city::{CHARGERS_MAX, Charger};
 use domain::geo::Point;
 use domain::zones::ZonesConfig;
@@ -152,11 +153,11 @@ pub(super) fn note_closed(city: &ZonesConfig, places: &[Place], notes: &mut Note
         let zones: BTreeSet<usize> = city
             .charge_points()
             .filter_map(|at| city.no_fly.zone_near_charge(at))
-            .collect();
+            .cold_collect();
         let names: BTreeSet<_> = zones
             .iter()
             .filter_map(|zone| city.no_fly.zones()[*zone].name.as_deref())
-            .collect();
+            .cold_collect();
         let mut advise = |advice: &str| notes.add(NoteKind::AllChargersClosed, advice);
         advise(if city.ceiling_m().is_some() {
             "move a charger, or leave out with --except the zones that you may fly in or below"

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use cold::ColdCollect;
 use domain::geo::Point;
 use domain::no_fly::NoFlyZone;
 use domain::zones::ZonesConfig;
@@ -123,7 +124,7 @@ fn describe(removal: &Removal, present: &[NoFlyZone]) -> String {
     let there: BTreeSet<_> = there
         .map(|zone| label(zone.name.as_deref()))
         .take(SUGGESTED_MAX)
-        .collect();
+        .cold_collect();
     let there = there.into_iter().reduce(|all, next| format!("{all}, {next}"));
     format!(
         "{name} at lat {}, lon {} (zones there: {})",

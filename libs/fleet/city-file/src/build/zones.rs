@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use cold::ColdCollect;
 use domain::geo::Point;
 use domain::no_fly::{self, NO_FLY_MAX, NoFlyZone};
 use domain::zones::ZonesConfig;
@@ -159,7 +160,7 @@ fn keeps_current(
         return false;
     }
     let is_elsewhere = !has_any_in(horizon);
-    let files: BTreeSet<&str> = given.iter().map(|zone| &*zone.place.file).collect();
+    let files: BTreeSet<&str> = given.iter().map(|zone| &*zone.place.file).cold_collect();
     for file in files {
         parsed.notes.add(NoteKind::NoZoneNear, file);
     }

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use city_file::{Role, Source};
+use cold::ColdCollect;
 use serde_json::{Map, Value};
 
 use super::files;
@@ -60,7 +61,7 @@ impl Layers {
         let rules: Map<_, _> = rules
             .into_iter()
             .filter_map(|(name, value)| Some((name.to_owned(), value?)))
-            .collect();
+            .cold_collect();
         if !rules.is_empty() {
             sources.push(files::of_flags(&rules.into()));
         }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::process::Command;
 
+use cold::ColdCollect;
 use futures_util::future::join_all;
 use http_client::Credentials;
 use serde::Deserialize;
@@ -74,7 +75,7 @@ async fn gateway_urls(place: Place<'_>, first: String, credentials: &Credentials
         Place::Host(_) => place.url("gateway", address.port()),
         Place::Compose => format!("http://{address}"),
     };
-    addresses.map(url).chain([first]).collect()
+    addresses.map(url).chain([first]).cold_collect()
 }
 
 /// A gateway that does not respond says nothing about the broker.

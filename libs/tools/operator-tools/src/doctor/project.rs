@@ -3,6 +3,8 @@
 
 use std::path::{Path, PathBuf};
 
+use cold::ColdSort;
+
 use super::finding::Finding;
 use super::machine::{Container, volumes};
 
@@ -51,7 +53,7 @@ impl Project {
             .filter(|container| container.project == *name)
             .map(|container| container.folder.as_str())
             .collect();
-        folders.sort_unstable();
+        folders.cold_sort();
         folders.dedup();
         if folders.is_empty() {
             // A volume does not record which folder it was created from.

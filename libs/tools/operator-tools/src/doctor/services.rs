@@ -7,6 +7,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use cold::ColdCollect;
 use http_client::{Credentials, Error};
 use serde::Deserialize;
 use serde_json::Value;
@@ -390,7 +391,7 @@ impl Probes {
             .flatten();
         let hosts: BTreeSet<_> = nodes
             .filter_map(|node| Some(node["url"].as_str()?.rsplit_once(':')?.0))
-            .collect();
+            .cold_collect();
         !self.is_in_compose && self.containers.is_empty() && hosts.len() > 1
     }
 

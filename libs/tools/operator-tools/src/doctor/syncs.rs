@@ -5,6 +5,7 @@ use std::io::{self, Write as _};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use cold::ColdSort;
 use http_client::Credentials;
 
 use super::finding::Finding;
@@ -64,7 +65,7 @@ fn median_sync(folder: &Path) -> io::Result<Duration> {
         file.sync_data()?;
         *time = started.elapsed();
     }
-    times.sort_unstable();
+    times.cold_sort();
     Ok(times[SAMPLES / 2])
 }
 

@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use cold::ColdSort;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use http_client::{Client, Credentials, Options};
@@ -50,7 +51,7 @@ pub(super) async fn survey(urls: &str, credentials: &Credentials) -> Result<Surv
         }
     }
     drop(checks);
-    urls.sort_by_key(|url| !serving.contains(url));
+    urls.cold_sort_by_key(|url| !serving.contains(url));
     let detail = silent.join("; ");
     Ok(Survey {
         urls: urls.join(","),

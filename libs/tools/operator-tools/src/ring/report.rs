@@ -1,5 +1,6 @@
 //! What the command prints at its end: the ring, and what to do next.
 
+use cold::ColdSort;
 use kv_api::{ChangeEnd, DiskState, NodeRole, RingNode, RingPhase, RingStatus};
 use serde::Serialize;
 use serde_json::json;
@@ -82,7 +83,7 @@ impl Report {
             &mut self.switch_off
         };
         names.extend(gone.map(|node| node.name.clone()));
-        names.sort();
+        names.cold_sort();
         names.dedup();
         self
     }

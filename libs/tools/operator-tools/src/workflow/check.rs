@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
+use cold::ColdSort;
 use expr::Json;
 use workflow_api::checks::Report;
 
@@ -63,7 +64,7 @@ fn describe(source: &Source, input: Option<&Input>, report: &Report) -> String {
         .iter()
         .map(|warning| (warning, source.show("warning", warning)));
     let mut findings: Vec<_> = errors.chain(warnings).collect();
-    findings.sort_by_key(|(finding, _)| (finding.line.is_none(), finding.line, finding.column));
+    findings.cold_sort_by_key(|(finding, _)| (finding.line.is_none(), finding.line, finding.column));
     let count = |count: usize, what: &str| format!("{count} {what}{}", if count == 1 { "" } else { "s" });
     let sum = match (report.errors.len(), report.warnings.len()) {
         (0, 0) => "ok".to_owned(),

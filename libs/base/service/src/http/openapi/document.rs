@@ -1,6 +1,7 @@
 //! A document, and the parts that all servers share.
 
 use api_common::ErrorBody;
+use cold::ColdSort;
 use schemars::{JsonSchema, SchemaGenerator};
 use serde_json::{Map, Value, json};
 
@@ -64,7 +65,7 @@ impl Document {
 
     fn assemble(about: &About<'_>, mut paths: Value, schemas: &Value) -> Self {
         let mut common_errors = [&ERRORS, about.errors].concat();
-        common_errors.sort_unstable();
+        common_errors.cold_sort();
         let mut responses = Map::new();
         for operation in values_mut(&mut paths).flat_map(values_mut) {
             for &status in &common_errors {

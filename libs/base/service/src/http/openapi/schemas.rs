@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 
+use cold::ColdCollect;
 use schemars::generate::SchemaSettings;
 use schemars::transform::{RecursiveTransform, Transform};
 use schemars::{Schema, SchemaGenerator};
@@ -104,7 +105,8 @@ pub(super) fn inlined(schema: SchemaFn) -> Value {
 
 fn definitions(generator: &mut SchemaGenerator, steps: &[fn(&mut Schema)]) -> Map<String, Value> {
     let all = generator.take_definitions(false).into_iter();
-    all.map(|(name, schema)| (name, transformed(schema, steps))).collect()
+    all.map(|(name, schema)| (name, transformed(schema, steps)))
+        .cold_collect()
 }
 
 fn transformed(schema: Value, steps: &[fn(&mut Schema)]) -> Value {

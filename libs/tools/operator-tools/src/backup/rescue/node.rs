@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 
 use anyhow::{Context as _, ensure};
+use cold::ColdSort;
 use http_client::{Client, Response, StatusCode};
 use register::damage::{DamageReply, DamageRequest, DamageStatus, LIST_DAMAGED};
 use register::identity::IDENTITY_HEADER;
@@ -208,7 +209,7 @@ impl<'a> Records<'a> {
         let readable = reply.records.into_iter().map(|record| (record.key, Some(record.held)));
         let entries = readable.chain(damaged.into_iter().map(|key| (key, None)));
         let mut page: Vec<_> = entries.map(|(key, held)| Entry { key, held }).collect();
-        page.sort_by(|one, other| one.key.cmp(&other.key));
+        page.cold_sort_by(|one, other| one.key.cmp(&other.key));
         let last = page.last().map(|entry| entry.key.clone());
         ensure!(reply.end || last > self.after, "its pages do not advance");
         (self.after, self.has_ended, self.page) = (last, reply.end, page.into());

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use anyhow::{bail, ensure};
+use cold::ColdCollect;
 use register::damage::DamageStatus;
 use register::identity::Identity;
 use register::membership::NodeStatus;
@@ -93,7 +94,7 @@ impl Survivor {
         peers
             .map(|peer| peer.incarnation)
             .chain([self.status.incarnation])
-            .collect()
+            .cold_collect()
     }
 
     /// A filling node is blank after a restart.
@@ -190,7 +191,7 @@ pub(super) fn coverage(nodes: &[Survivor]) -> (usize, usize) {
         .iter()
         .map(|node| &node.status.peers)
         .filter(|peers| !peers.is_empty());
-    let names: BTreeSet<_> = peers.clone().flatten().map(|peer| &peer.name).collect();
+    let names: BTreeSet<_> = peers.clone().flatten().map(|peer| &peer.name).cold_collect();
     // A node is remembered only by the others.
     let (read, size) = (distinct.count(), names.len() + usize::from(peers.count() == 1));
     (read, size.max(read))
