@@ -361,7 +361,7 @@ fn an_unreadable_trouble_ends_with_its_order() {
     let mut drone = Drone::new(1, &zones);
     let trouble = serde_json::json!({"action": "glide", "delivery_id": "ended"});
     drone.extra.insert("trouble".to_owned(), trouble);
-    assert!(drone.is_withheld());
+    drone.take("a").unwrap_err();
     let next = RULE.decide(&drone, None, &zones, NOW).apply(&drone).unwrap();
-    assert!(!next.is_withheld());
+    next.take("a").unwrap();
 }
